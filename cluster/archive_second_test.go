@@ -64,7 +64,7 @@ func newDrainedWriter(t *testing.T, free int64, imageErrno syscall.Errno) draine
 	target := new(crampedFS)
 	target.free.Store(free)
 	target.imageErrno.Store(int64(imageErrno))
-	x := newWished(t, func(n *testNode) {
+	x := newDesired(t, func(n *testNode) {
 		if n.name == "a" {
 			named, _ := archive.Targets{FS: vfs.OS, Dir: filepath.Dir(n.cfg.SecretFile), Node: n.name}.Read("t")
 			target.FS, target.dir = n.cfg.FS, named.Address
@@ -77,7 +77,7 @@ func newDrainedWriter(t *testing.T, free int64, imageErrno syscall.Errno) draine
 
 func (x drainedWriter) failBack() { x.a.remove(schema.Drained.Of("b").Path) }
 
-func (x drainedWriter) wishState() schema.WishState {
+func (x drainedWriter) policyState() schema.WishState {
 	return schema.Wishes.Of("r0", "a").Get(x.a.node.tree)
 }
 
@@ -112,7 +112,7 @@ func (x drainedWriter) awaitEnd(part string) {
 func TestSecondArchiveBeginsOnlyWithRoom(t *testing.T) {
 	fakeTime(t, func(t *testing.T) {
 		x := newDrainedWriter(t, 0, 0)
-		x.a.await("reports the lack of room", func() bool { return x.wishState().NoRoom != "" })
+		x.a.await("reports the lack of room", func() bool { return x.policyState().NoRoom != "" })
 		time.Sleep(30 * x.a.cfg.Scan)
 		objects, _ := filepath.Glob(x.target.dir + "/*/a.*")
 		if objects != nil || schema.Retention.Of("r0", "a").Exists(x.a.node.tree) {
@@ -124,8 +124,8 @@ func TestSecondArchiveBeginsOnlyWithRoom(t *testing.T) {
 		x.target.free.Store(0)
 		x.failBack()
 		time.Sleep(30 * x.a.cfg.Scan)
-		if x.secondArchive().From == 0 || x.wishState().NoRoom != "" {
-			t.Errorf("the complete second archive does not continue: %+v", x.wishState())
+		if x.secondArchive().From == 0 || x.policyState().NoRoom != "" {
+			t.Errorf("the complete second archive does not continue: %+v", x.policyState())
 		}
 	})
 }
@@ -137,7 +137,7 @@ func TestSecondArchiveEndsInFullTarget(t *testing.T) {
 		part := x.addPart()
 		x.target.imageErrno.Store(int64(syscall.EDQUOT))
 		x.awaitEnd(part)
-		x.a.await("reports the lack of room", func() bool { return x.wishState().NoRoom != "" })
+		x.a.await("reports the lack of room", func() bool { return x.policyState().NoRoom != "" })
 		attempts := x.target.images.Load()
 		x.a.stop()
 		x.a.start()
@@ -147,7 +147,7 @@ func TestSecondArchiveEndsInFullTarget(t *testing.T) {
 		}
 
 		x.failBack()
-		x.a.await("forgets the drain", func() bool { return !x.wishState().Relieves && x.wishState().NoRoom == "" })
+		x.a.await("forgets the drain", func() bool { return !x.policyState().Relieves && x.policyState().NoRoom == "" })
 		x.target.imageErrno.Store(0)
 		x.a.put(schema.Drained.Of("b").To(true))
 		x.a.await("has a recovery point", func() bool { return x.secondArchive().From != 0 })
@@ -160,7 +160,7 @@ func TestSecondArchiveEndsWhenTargetRunsShort(t *testing.T) {
 		part := x.addPart()
 		x.target.free.Store(0)
 		x.awaitEnd(part)
-		x.a.await("reports the lack of room", func() bool { return x.wishState().NoRoom != "" })
+		x.a.await("reports the lack of room", func() bool { return x.policyState().NoRoom != "" })
 	})
 }
 

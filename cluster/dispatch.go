@@ -109,7 +109,7 @@ func (n *Node) dispatchNodeLink(ctx context.Context, at schema.Place) (handled b
 	case at.Row == schema.FailsOver.Row && schema.Voters.Exists(n.tree):
 		n.wakeAll()
 	case at.Row == schema.Target.Row || at.Row == schema.MeetsWishes.Row || (at.Row == schema.Drained.Row && !own):
-		n.wakeWishes()
+		n.wakePolicies()
 	case at.Row == schema.LogRoom.Row || at.Row == schema.SpaceLevel.Row:
 		n.wakeResourcesOf(at.Host)
 	case at.Row == schema.Time.Row:

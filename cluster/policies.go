@@ -26,8 +26,8 @@ func (n *Node) publishTargets() {
 	}
 }
 
-// wakeWishes wakes the resources with a wish or an archive, after a change of a node.
-func (n *Node) wakeWishes() {
+// wakePolicies wakes the resources with a wish or an archive, after a change of a node.
+func (n *Node) wakePolicies() {
 	for _, w := range n.allWorkers() {
 		if policy.Concerns(n.tree, w.Res) || schema.Archived.Of(w.Res, w.Node).Exists(n.tree) {
 			w.Wake()

@@ -19,17 +19,17 @@ func (n *testNode) giveTarget(name, dir string) {
 	}
 }
 
-// newWished returns a pair whose secondary meets a wish for two days in the target t.
-func newWished(t *testing.T, prepare func(*testNode)) archived {
+// newDesired returns a pair whose secondary meets a wish for two days in the target t.
+func newDesired(t *testing.T, prepare func(*testNode)) archived {
 	x := archived{target: t.TempDir()}
 	x.verified = newVerified(t, func(n *testNode) { n.giveTarget("t", x.target); prepare(n) }, "a", "b")
 	x.writer = x.nodes[1]
-	x.wish("t", 48)
+	x.policy("t", 48)
 	x.awaitHours(48)
 	return x
 }
 
-func (x archived) wish(target string, hours int64) {
+func (x archived) policy(target string, hours int64) {
 	x.nodes[0].put(schema.WantedRetention.Of("r0").To(schema.RetentionPolicy{Keep: time.Duration(hours) * time.Hour}))
 	x.nodes[0].put(schema.WantedArchive.Of("r0").To(schema.ArchiveWish{Target: target, Keep: hours * 3600}))
 }
@@ -44,20 +44,20 @@ func (x archived) awaitHours(hours int64) {
 	x.writer.await("meets the wish", func() bool { return x.hasHours(hours) })
 }
 
-func TestWishOnlyLengthens(t *testing.T) {
+func TestPolicyOnlyLengthens(t *testing.T) {
 	fakeTime(t, func(t *testing.T) {
-		x := newWished(t, func(n *testNode) { n.giveTarget("u", t.TempDir()) })
+		x := newDesired(t, func(n *testNode) { n.giveTarget("u", t.TempDir()) })
 		a, b := x.nodes[0], x.nodes[1]
-		x.wish("t", 72)
+		x.policy("t", 72)
 		x.awaitHours(72)
 		for i, change := range []func(){
 			func() { b.stop(); b.start() },
-			func() { x.wish("t", 1) },
-			func() { x.wish("u", 72) },
-			func() { x.wish(t.TempDir(), 72) },
+			func() { x.policy("t", 1) },
+			func() { x.policy("u", 72) },
+			func() { x.policy(t.TempDir(), 72) },
 			func() { a.remove(schema.WantedArchive.Of("r0").Path, schema.WantedRetention.Of("r0").Path) },
 			func() {
-				x.wish("t", 1)
+				x.policy("t", 1)
 				a.put(schema.Archived.Of("r0", "a").To(x.state()))
 				a.remove(schema.Archived.Of("r0", "b").Path, schema.Retained.Of("r0", "b").Path, schema.Wishes.Of("r0", "b").Path, schema.Target.Of("b", "t").Path)
 			},
@@ -82,10 +82,10 @@ func TestWishOnlyLengthens(t *testing.T) {
 }
 
 // A successor with a short span leaves the moments of a dead member until they expire by the span of that member.
-func TestWishOutlastsMember(t *testing.T) {
+func TestPolicyOutlastsMember(t *testing.T) {
 	testutil.Long(t)
 	fakeTime(t, func(t *testing.T) {
-		x := newWished(t, func(n *testNode) {
+		x := newDesired(t, func(n *testNode) {
 			n.cfg.Scan, n.cfg.Heartbeat, n.cfg.TreePoll, n.cfg.RetryMax = time.Second, 2*time.Second, time.Second, 5*time.Second
 		})
 		a, b := x.nodes[0], x.nodes[1]
@@ -93,7 +93,7 @@ func TestWishOutlastsMember(t *testing.T) {
 		x.store(2)
 		b.stop()
 		x.writer, x.nodes = a, x.nodes[:1]
-		x.wish("t", 1)
+		x.policy("t", 1)
 		time.Sleep(29 * time.Minute)
 		if x.state().Keep != 0 {
 			t.Fatal("a has begun during a short outage of b")

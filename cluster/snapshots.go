@@ -61,7 +61,7 @@ func (w *worker) openSnapshots(left map[schema.SnapshotPart]snapshots.Leftover) 
 		Store: w.snapshots.Store, Past: w.past, Now: n.cfg.Now, Peer: n.peers.Client, Turns: n.archiveTurns, Poll: n.cfg.Scan,
 		SecretDir: filepath.Dir(n.cfg.SecretFile), ReadRate: n.verifiers.Share, FirstImages: n.firstImages, Ledger: w.ledger,
 	})
-	w.wisher = &policyctl.Wisher{Local: w.Local, Storage: w.snapshots, Archiver: w.archiver, Silences: n.peers.Silences, Scan: n.cfg.Scan}
+	w.policyController = &policyctl.Controller{Local: w.Local, Storage: w.snapshots, Archiver: w.archiver, Silences: n.peers.Silences, Scan: n.cfg.Scan}
 	w.keeper = snapshots.New(w.Replica, snapshots.Config{
 		OpenPast: w.past.Open,
 		Store:    w.snapshots.Store, Changed: changed, Open: n.exports.snapshotOpener(w.clients), Block: n.cfg.BlockDevices, Fuse: n.cfg.FuseDevices,

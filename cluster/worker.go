@@ -55,34 +55,34 @@ type worker struct {
 	reserve     reserveWatch
 
 	// The parts. Each is given parts before it, and single functions of the worker, but never the worker.
-	clients   *clients.Registry
-	remote    *diskless.Part
-	device    *devices.Set
-	auto      *autorole.Part
-	snapshots *snapshots.Storage
-	past      *pitr.Past
-	archiver  *archiver.Archiver
-	wisher    *policyctl.Wisher
-	keeper    *snapshots.Keeper // of the snapshots of users
-	jobs      *jobrunner.Runner
-	hold      *pitr.Holder
-	fetch     *fetch.Fetcher
-	logs      *logFiles
-	room      *roomPart
-	ages      *logAges
-	versions  *versionLinks
-	own       *ownLogs
-	disk      *checkedDisk
-	switcher  *switcher
-	sync      *fullsync.Syncer
-	kept      *preresync.Keeper
-	resizer   *resizer.Resizer
-	verify    *verifier.Verifier
-	ledger    *scrubsums.Ledger
-	replicas  *readrepair.Replicas
-	syncMode  *syncmode.Part
-	recorder  *changetracking.Recorder
-	service   *services.Part
+	clients          *clients.Registry
+	remote           *diskless.Part
+	device           *devices.Set
+	auto             *autorole.Part
+	snapshots        *snapshots.Storage
+	past             *pitr.Past
+	archiver         *archiver.Archiver
+	policyController *policyctl.Controller
+	keeper           *snapshots.Keeper // of the snapshots of users
+	jobs             *jobrunner.Runner
+	hold             *pitr.Holder
+	fetch            *fetch.Fetcher
+	logs             *logFiles
+	room             *roomPart
+	ages             *logAges
+	versions         *versionLinks
+	own              *ownLogs
+	disk             *checkedDisk
+	switcher         *switcher
+	sync             *fullsync.Syncer
+	kept             *preresync.Keeper
+	resizer          *resizer.Resizer
+	verify           *verifier.Verifier
+	ledger           *scrubsums.Ledger
+	replicas         *readrepair.Replicas
+	syncMode         *syncmode.Part
+	recorder         *changetracking.Recorder
+	service          *services.Part
 
 	damagedEnd *damagedEndPart
 

@@ -40,7 +40,7 @@ func (w *worker) listParts() []replica.Part {
 		&fusePart{devices: w.device},
 		snapshotPart{keeper: w.keeper},
 		verifyPart{res: w.Res, verifier: w.verify},
-		wishPart{wisher: w.wisher},
+		policyPart{policyController: w.policyController},
 		pastPart{resource: w.resource, past: w.past, devices: w.device, step: &w.step, alone: w.auto.Alone},
 		archivePart{archiver: w.archiver},
 		w.room,
@@ -163,13 +163,15 @@ func (p verifyPart) Finish(s *symlinktree.Snapshot, f *plan.Facts, _ message.Set
 func (p verifyPart) Busy() bool { return p.verifier.Busy() }
 func (p verifyPart) Close()     { p.verifier.Close() }
 
-// wishPart applies the wishes for retention and archive.
-type wishPart struct {
+// policyPart applies the wishes for retention and archive.
+type policyPart struct {
 	replica.NopPart
-	wisher *policyctl.Wisher
+	policyController *policyctl.Controller
 }
 
-func (p wishPart) Finish(s *symlinktree.Snapshot, _ *plan.Facts, _ message.Set) { p.wisher.Round(s) }
+func (p policyPart) Finish(s *symlinktree.Snapshot, _ *plan.Facts, _ message.Set) {
+	p.policyController.Round(s)
+}
 
 // archivePart continues the archive.
 type archivePart struct {

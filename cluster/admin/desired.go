@@ -36,7 +36,7 @@ func (c *Client) Apply(ctx context.Context, file []byte, o Options) (ApplyResult
 // a wish needs a command. It returns those that are not met, with NoWait at once and without an error.
 func (c *Client) AwaitWishes(ctx context.Context, file []byte, o Options) (unmet []status.WishReport, err error) {
 	_, err = c.onCluster(ctx, "apply", rules.Access{ReadOnly: true}, o, func(ctx context.Context, s *control.Session) (err error) {
-		unmet, err = desiredops.AwaitWishes(ctx, s, file)
+		unmet, err = desiredops.AwaitPolicies(ctx, s, file)
 		return err
 	})
 	return unmet, err

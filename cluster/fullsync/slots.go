@@ -17,14 +17,14 @@ type Wish struct {
 
 // Turns returns which syncs may run: at most limit at a time, any number if limit is 0. Running ones continue. Others
 // follow in the order of prefer, then by name. A sync that cannot run uses no slot.
-func Turns(limit int, prefer []string, wishes []Wish) map[symlinktree.Resource]bool {
+func Turns(limit int, prefer []string, policies []Wish) map[symlinktree.Resource]bool {
 	rank := func(w Wish) int {
 		if i := slices.Index(prefer, string(w.Res)); i >= 0 {
 			return i
 		}
 		return len(prefer)
 	}
-	list := slices.Clone(wishes)
+	list := slices.Clone(policies)
 	slices.SortFunc(list, func(a, b Wish) int {
 		switch {
 		case a.Running != b.Running:

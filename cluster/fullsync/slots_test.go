@@ -11,7 +11,7 @@ import (
 )
 
 func TestTurns(t *testing.T) {
-	wishes := func(s string) (w []Wish) { // r0 can run, r1! cannot, r2* is running
+	policies := func(s string) (w []Wish) { // r0 can run, r1! cannot, r2* is running
 		for _, f := range strings.Fields(s) {
 			name := strings.TrimRight(f, "!*")
 			w = append(w, Wish{symlinktree.Resource(name), !strings.Contains(f, "!"), strings.Contains(f, "*")})
@@ -19,10 +19,10 @@ func TestTurns(t *testing.T) {
 		return w
 	}
 	for _, tc := range []struct {
-		limit  int
-		prefer string
-		wishes string
-		want   string
+		limit    int
+		prefer   string
+		policies string
+		want     string
 	}{
 		{0, "", "r0 r1 r2 r3", "r0 r1 r2 r3"},
 		{1, "", "r3 r1 r0 r2", "r0"},
@@ -40,14 +40,14 @@ func TestTurns(t *testing.T) {
 		{0, "", "r0!", ""},
 		{-1, "", "r0 r1", "r0 r1"},
 	} {
-		turns := Turns(tc.limit, strings.Fields(tc.prefer), wishes(tc.wishes))
+		turns := Turns(tc.limit, strings.Fields(tc.prefer), policies(tc.policies))
 		var got []string
 		for r := range turns {
 			got = append(got, string(r))
 		}
 		slices.Sort(got)
 		if s := strings.Join(got, " "); s != tc.want {
-			t.Errorf("limit %d, order %q, wishes %q: %q, want %q", tc.limit, tc.prefer, tc.wishes, s, tc.want)
+			t.Errorf("limit %d, order %q, wishes %q: %q, want %q", tc.limit, tc.prefer, tc.policies, s, tc.want)
 		}
 	}
 }

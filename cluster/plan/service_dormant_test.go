@@ -11,7 +11,7 @@ func TestDormantServiceDoesNotFail(t *testing.T) {
 	refuses := func(c *serviceCase) {
 		c.Obstacles = []service.Obstacle{{Kind: service.NoneAllowed, Text: "it lacks /srv"}}
 	}
-	held := func(c *serviceCase) { c.Wish = service.Local{} }
+	held := func(c *serviceCase) { c.Spec = service.Local{} }
 	for name, c := range map[string]struct {
 		changes    []serviceChange
 		state      schema.ServiceState

@@ -46,13 +46,13 @@ func TestServiceShowsMissingFilesystem(t *testing.T) {
 }
 
 func TestStartedServiceFollowsChanges(t *testing.T) {
-	differs := func(c *serviceCase) { c.WishDiffers = true }
-	needsStop := func(c *serviceCase) { c.WishNeedsStop = true }
+	differs := func(c *serviceCase) { c.SpecDiffers = true }
+	needsStop := func(c *serviceCase) { c.SpecNeedsStop = true }
 	mounted := func(c *serviceCase) { c.Mounted = true }
 	fuseUnwanted := func(c *serviceCase) { planning.PartsOf(&c.facts).FuseUnwanted = true }
 	outgrown := func(point string) serviceChange {
 		return func(c *serviceCase) {
-			c.Wish.Volumes = []service.Volume{{Mount: schema.Mount{Path: point}}}
+			c.Spec.Volumes = []service.Volume{{Mount: schema.Mount{Path: point}}}
 			c.Outgrown = []string{""}
 		}
 	}

@@ -40,7 +40,7 @@ func planService(t *testing.T, changes ...serviceChange) (steps string, report s
 	c := serviceCase{facts: caughtUpFacts(), links: maps.Clone(base), reports: map[string]schema.ServiceReport{"b": {}}}
 	maps.Copy(c.links, leadingTree("defaults/service-units", "db.service"))
 	leading(&c.facts)
-	c.Wish = service.Local{Units: []string{"db.service"}, Address: netip.MustParsePrefix("192.0.2.10/24")}
+	c.Spec = service.Local{Units: []string{"db.service"}, Address: netip.MustParsePrefix("192.0.2.10/24")}
 	c.Fresh = true
 	c.ServiceState = planning.ServiceState{Prepared: true, DevicesReady: true}
 	for _, change := range changes {
@@ -134,7 +134,7 @@ func unitsUp(c *serviceCase) {
 func allUp(c *serviceCase) {
 	unitsUp(c)
 	c.StaysUp = true
-	c.HeldAddress = c.Wish.Address
+	c.HeldAddress = c.Spec.Address
 	c.reports["b"] = schema.ServiceReport{State: schema.ServiceRunning, Active: true}
 }
 
@@ -144,7 +144,7 @@ func reserved(c *serviceCase)    { c.Reserved = []string{""} }
 func unformatted(c *serviceCase) { c.FormatDue = []string{""} }
 
 func TestServiceStarts(t *testing.T) {
-	outdated := func(c *serviceCase) { c.WishNeedsStop = true }
+	outdated := func(c *serviceCase) { c.SpecNeedsStop = true }
 	stopsOnA := reportedBy("a", schema.ServiceReport{State: schema.ServiceStopping, Active: true})
 	gaveUp := failedStep(planning.StepStart, 3, time.Hour)
 	runServiceRows(t, []serviceRow{
@@ -153,13 +153,13 @@ func TestServiceStarts(t *testing.T) {
 		{"format", given(unformatted, reserved), "format", "starting"},
 		{"start", nil, "start-service", "starting"},
 		{"the address comes last", given(unitsUp), "hold-address", "starting"},
-		{"it can still die", given(unitsUp, func(c *serviceCase) { c.HeldAddress = c.Wish.Address }), "", "starting"},
+		{"it can still die", given(unitsUp, func(c *serviceCase) { c.HeldAddress = c.Spec.Address }), "", "starting"},
 		{"runs", given(allUp), "", "running"},
 		{"grow", given(allUp, func(c *serviceCase) { c.GrowDue = []string{""} }), "grow-filesystem", "running"},
 
 		{"no export", given(func(c *serviceCase) { c.facts.Exported = false }), "export", "starting"},
 		{"no block device", given(func(c *serviceCase) { c.DevicesReady = false }), "", "starting"},
-		{"held back", given(func(c *serviceCase) { c.Wish = service.Local{Held: c.Wish.Units} }), "", "stopped"},
+		{"held back", given(func(c *serviceCase) { c.Spec = service.Local{Held: c.Spec.Units} }), "", "stopped"},
 		{"the predecessor stops", given(stopsOnA), "", "starting"},
 		{"a takeover does not wait", given(stopsOnA, linked("todo-b/accept-loss", "log-000000001-a,100")), "start-service", "starting"},
 		{"the predecessor is silent", given(stopsOnA, func(c *serviceCase) { c.facts.Alive = nil }), "start-service", "starting"},
@@ -203,7 +203,7 @@ func TestServiceStops(t *testing.T) {
 		planning.PartsOf(&c.facts).Failover = &planning.FailoverFacts{Record: schema.RoleRecord{Holder: "a", Phase: schema.RoleHeld}}
 	}
 	keysRemoved := func(c *serviceCase) {
-		c.Wish = service.Local{}
+		c.Spec = service.Local{}
 		delete(c.links, "defaults/service-units")
 	}
 	stuck := failedStep(planning.StepStop, 1, 0)
@@ -242,11 +242,11 @@ func TestLeftAddressIsAdopted(t *testing.T) {
 		c.HeldAddress = netip.Prefix{}
 		c.TakenAddress = netip.MustParsePrefix("192.0.2.9/24")
 	}
-	wishesNone := func(c *serviceCase) { c.Wish.Address = netip.Prefix{} }
+	policiesNone := func(c *serviceCase) { c.Spec.Address = netip.Prefix{} }
 	runServiceRows(t, []serviceRow{
 		{"the service has failed", given(partlyUp, lacksUnit, left), "hold-address", "failed"},
 		{"a new address waits", given(allUp, lacksUnit, left), "hold-address", "running"},
-		{"the wish has none for this site", given(allUp, lacksUnit, wishesNone, left), "hold-address", "running"},
+		{"the wish has none for this site", given(allUp, lacksUnit, policiesNone, left), "hold-address", "running"},
 		{"not before the node serves", given(allUp, left, onNode(detached)), "attach", "running"},
 		{"not without the role", given(allUp, left, linked("primary", "(none)")), "stop-service", "stopping"},
 	})
@@ -316,7 +316,7 @@ func TestServiceFailureIsRemembered(t *testing.T) {
 
 func TestTemplatesAreOnlyPrepared(t *testing.T) {
 	template := func(c *serviceCase) {
-		c.Wish = service.Local{}
+		c.Spec = service.Local{}
 		c.Template = "app.service"
 		c.links = with(c.links, "defaults/service-units", "", "systemd-want", "b")
 	}

@@ -15,7 +15,7 @@ var Conditions, byName = joinTables(
 	finding.VolumeConditions,
 	finding.PastConditions,
 	finding.ArchiveConditions,
-	finding.WishConditions,
+	finding.PolicyConditions,
 	finding.TargetConditions,
 	finding.UnfinishedConditions,
 	finding.DrainConditions,

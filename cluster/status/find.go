@@ -78,7 +78,7 @@ func (x *finder) find() {
 	finding.FindSnapshots(x.Finder, r.Snapshots, r.Rehearsals)
 	finding.FindTimelines(x.Finder, r.Timelines)
 	finding.FindArchives(x.Finder, r.Archives)
-	finding.FindWishes(x.Finder)
+	finding.FindPolicies(x.Finder)
 	finding.FindLost(x.Finder, r.Lost)
 	finding.FindVerify(x.Finder, r.Verify)
 	finding.FindCopies(x.Finder, r.Copies)

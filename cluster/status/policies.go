@@ -16,8 +16,8 @@ func (c *Context) targetFindings() []finding.Finding {
 	return x.Findings
 }
 
-// unmetWishes judges the keys of the resource, after its conditions were found. A node without current links judges none.
-func (x *finder) unmetWishes(targets []finding.Finding) []WishReport {
+// unmetPolicies judges the keys of the resource, after its conditions were found. A node without current links judges none.
+func (x *finder) unmetPolicies(targets []finding.Finding) []WishReport {
 	if x.Silent(x.Node) || x.c.TreeFault(x.Node) != "" || trust.KeepsDeleted(x.Tree, x.Res, x.Node) {
 		return nil
 	}

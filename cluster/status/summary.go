@@ -211,7 +211,7 @@ func (c *Context) Summary(resources []string) *Summary {
 		x, list := c.examine(res)
 		one := x.c
 		r := x.r
-		s.UnmetWishes = append(s.UnmetWishes, x.unmetWishes(targets)...)
+		s.UnmetWishes = append(s.UnmetWishes, x.unmetPolicies(targets)...)
 		sum := ResourceSummary{Resource: res, SizeBytes: r.SizeBytes, Primary: r.DesignatedPrimary,
 			Members: one.MemberSummaries(r), Split: []string{}}
 		sum.KeptStates = r.KeptStates

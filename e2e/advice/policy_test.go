@@ -10,8 +10,8 @@ import (
 	"mars/internal/testkit/testutil"
 )
 
-// TestAdviceWishes follows the advice for settings that have ended with their member, and for unmet wishes.
-func TestAdviceWishes(t *testing.T) {
+// TestAdvicePolicies follows the advice for settings that have ended with their member, and for unmet wishes.
+func TestAdvicePolicies(t *testing.T) {
 	c, a, b := advisedPair(t, 4*rig.MiB)
 	target := b.Path("archive")
 	rejoin := func() {
@@ -21,7 +21,7 @@ func TestAdviceWishes(t *testing.T) {
 		b.Adm("join-resource", "r0", disk, "--force")
 		b.Adm("wait-resource", "r0", "is-consistent")
 	}
-	endWish := func(n *rig.Node) {
+	endPolicy := func(n *rig.Node) {
 		n.Adm("set-archive-wish", "r0", "off", "--force")
 		n.Adm("wait-cluster")
 	}
@@ -53,8 +53,8 @@ func TestAdviceWishes(t *testing.T) {
 		}, a, []string{"target-missing"}},
 		{"two archives", func() { b.Adm("set-archive", "r0", "t", "8d") }, a, []string{"archive-twice"}},
 		{"target away", func() {
-			endWish(a)
-			endWish(b)
+			endPolicy(a)
+			endPolicy(b)
 			rig.Tool(t, "mv", target, target+".away")
 			c.Cure = func() { rig.Tool(t, "mv", target+".away", target) }
 			a.Adm("set-archive-wish", "r0", "t", "8d")

@@ -87,7 +87,7 @@ func findNoStandby(x *Finder, r *FailoverReport, set schema.FailoverSettings) {
 func findUndecidable(x *Finder, r *FailoverReport) {
 	primary := x.Designated()
 	lastChange := max(x.Stamp(schema.AutoFailover.Of(x.Res).Path), x.Stamp(schema.Primary.Of(x.Res).Path), x.Stamp(schema.Voters.Path))
-	unrecorded := r.Holder == "" && x.Is(schema.IsPrimary, primary) && x.Age(lastChange) > wishGrace
+	unrecorded := r.Holder == "" && x.Is(schema.IsPrimary, primary) && x.Age(lastChange) > policyGrace
 	undecidable := r.Obstacle == r.prospect(x.View).Obstacle
 	if (unrecorded || undecidable) && auto.QuorumOf(x.Tree, x.Silent).Settled {
 		x.Add("no-standby", schema.Voters.Path, "member", primary, "cause", r.Obstacle, "alone", "", "command", revive(x, x.Host))

@@ -68,7 +68,7 @@ type Finder struct {
 	// Explained: a cause of the replication problem was found. Its effects are left out.
 	Explained bool
 
-	wished *policy.Resource // see wishes
+	desired *policy.Resource // see wishes
 }
 
 // Add adds the condition of that name. link shows it; values are pairs of a word and its value. The result is valid

@@ -12,8 +12,8 @@ import (
 	"mars/internal/sys/lists"
 )
 
-// WishConditions is the part of status.Conditions about wishes, and settings that have ended with their member.
-var WishConditions = []Row{
+// PolicyConditions is the part of status.Conditions about wishes, and settings that have ended with their member.
+var PolicyConditions = []Row{
 	{"retention-unmet", Warning, "", "no member keeps the wished past of {wish}: {cause}",
 		"new moments cannot be opened or rewound to. marsd begins when the cause has ended",
 		"marsadm set-retention {res} {wish}", "{on}"},
@@ -47,11 +47,11 @@ func IsLastingNote(f Finding) bool {
 	return f.Name == "archive-relieved" || f.Name == "copy-in-other-pool" || f.Name == "service-dormant"
 }
 
-// wishGrace is how long the chosen member has for a new wish.
-const wishGrace = time.Minute
+// policyGrace is how long the chosen member has for a new wish.
+const policyGrace = time.Minute
 
-// FindWishes reports unmet wishes, and ended settings.
-func FindWishes(x *Finder) {
+// FindPolicies reports unmet wishes, and ended settings.
+func FindPolicies(x *Finder) {
 	for _, k := range []policy.Kind{policy.Retention, policy.Archive} {
 		link := policy.Ended(k, x.Res)
 		if ended, ok := link.Lookup(x.Tree); ok && !policy.Continues(x.Tree, x.Res, k, ended, x.Members...) {
@@ -63,18 +63,18 @@ func FindWishes(x *Finder) {
 	} else if _, incomplete := schema.CloneOf(x.Tree, x.Res); incomplete {
 		return
 	}
-	res := x.wishes()
-	findUnmetWish(x, res, policy.Retention, schema.WantedRetention.Of(x.Res).Path)
-	findUnmetWish(x, res, policy.Archive, schema.WantedArchive.Of(x.Res).Path)
+	res := x.policies()
+	findUnmetPolicy(x, res, policy.Retention, schema.WantedRetention.Of(x.Res).Path)
+	findUnmetPolicy(x, res, policy.Archive, schema.WantedArchive.Of(x.Res).Path)
 	findArchiveTwice(x, res)
 }
 
-// wishes reads the wishes of the resource and its members once.
-func (x *Finder) wishes() policy.Resource {
-	if x.wished == nil {
-		x.wished = new(policy.Read(x.Tree, x.Res, x.Silence))
+// policies reads the wishes of the resource and its members once.
+func (x *Finder) policies() policy.Resource {
+	if x.desired == nil {
+		x.desired = new(policy.Read(x.Tree, x.Res, x.Silence))
 	}
-	return *x.wished
+	return *x.desired
 }
 
 // advisedMember returns the member on which a setting should be typed.
@@ -86,7 +86,7 @@ func memberNames(members []policy.Member) string {
 	return strings.Join(lists.Map(members, func(m policy.Member) string { return m.Host }), ", ")
 }
 
-func findUnmetWish(x *Finder, res policy.Resource, k policy.Kind, link string) {
+func findUnmetPolicy(x *Finder, res policy.Resource, k policy.Kind, link string) {
 	words, name := res.Wanted.Words(k), res.Wanted.Archive.Target
 	unmet := func(on, cause string) { x.Add(string(k)+"-unmet", link, "wish", words, "cause", cause, "on", on) }
 	for _, m := range res.Differing(k) {
@@ -113,7 +113,7 @@ func findUnmetWish(x *Finder, res policy.Resource, k policy.Kind, link string) {
 	case k == policy.Archive && res.PauseCause() != "":
 		x.Add("archive-paused", schema.Wishes.Of(x.Res, chosen).Path, "cause", res.PauseCause(), "writer", res.Keepers(k)[0].Host)
 	case chosen != "":
-		if x.Since(x.Stamp(link), link) > wishGrace {
+		if x.Since(x.Stamp(link), link) > policyGrace {
 			unmet(chosen, chosen+" has not begun yet")
 		}
 	case x.Designated() != "" && x.Silent(x.Designated()):
@@ -132,9 +132,9 @@ func findArchiveTwice(x *Finder, res policy.Resource) {
 		_, moves := schema.Placed.Of(x.Res).Get(x.Tree).Replacing(m.Host)
 		return m.Covers(policy.Archive, res.Wanted) && !moves && !x.Silent(m.Host) && state(m).From != 0 && state(m).Problem == ""
 	})
-	wished := lists.Filter(working, func(m policy.Member) bool { return res.Follows(policy.Archive, m) })
-	if res.Wanted.Has(policy.Archive) && len(working) > 1 && len(wished) > 0 {
-		m := slices.MaxFunc(wished, func(a, b policy.Member) int { return cmp.Compare(state(a).From, state(b).From) })
+	wanted := lists.Filter(working, func(m policy.Member) bool { return res.Follows(policy.Archive, m) })
+	if res.Wanted.Has(policy.Archive) && len(working) > 1 && len(wanted) > 0 {
+		m := slices.MaxFunc(wanted, func(a, b policy.Member) int { return cmp.Compare(state(a).From, state(b).From) })
 		name := "archive-twice"
 		if slices.ContainsFunc(working, func(m policy.Member) bool { return m.Relieves }) {
 			name = "archive-relieved"

@@ -214,7 +214,7 @@ func (j Judge) standbys(*desired.Key) setting.Judgment {
 	if verdict := j.suffice(func(list []pool.Copy) bool { return len(list) > 1 }, r.Obstacle); verdict != met {
 		return verdict
 	}
-	isNew := j.Age(j.Stamp(schema.AutoFailover.Of(j.Res).Path)) < wishGrace
+	isNew := j.Age(j.Stamp(schema.AutoFailover.Of(j.Res).Path)) < policyGrace
 	roleMoves := r.Holder == "" && j.Designated() != ""
 	if isNew || roleMoves || len(quorum.Missing) > 0 {
 		return setting.Pending(r.Obstacle)
@@ -230,7 +230,7 @@ func (j Judge) past(*desired.Key) setting.Judgment {
 
 func (j Judge) archive(*desired.Key) setting.Judgment {
 	for _, f := range j.Targets {
-		for _, m := range j.wishes().Keepers(policy.Archive) {
+		for _, m := range j.policies().Keepers(policy.Archive) {
 			if f.Link == schema.Target.Of(m.Host, m.Archive.Target).Path {
 				return setting.Blocked(m.Host + " writes it outside of the shared directory")
 			}
@@ -244,7 +244,7 @@ func (j Judge) keeping(k policy.Kind, faults ...string) setting.Judgment {
 	if !policy.Concerns(j.Tree, j.Res, j.Members...) {
 		return met
 	}
-	res := j.wishes()
+	res := j.policies()
 	if differing := res.Differing(k); len(differing) > 0 {
 		return setting.Blocked(fmt.Sprintf("%s has the %s %s", differing[0].Host, k, differing[0].Words(k)))
 	}

@@ -18,14 +18,14 @@ type WishReport struct {
 	NeedsCommand bool   `json:"needs_command"` // waiting does not help
 }
 
-// maxWishNames is how many resources a sentence about wishes names.
-const maxWishNames = 3
+// maxPolicyNames is how many resources a sentence about wishes names.
+const maxPolicyNames = 3
 
-// WishSentences returns one sentence for each key and state, with the cause of its first resource. Keys of which it
+// PolicySentences returns one sentence for each key and state, with the cause of its first resource. Keys of which it
 // would say the same share a sentence.
-func WishSentences(list []WishReport) []string {
-	var statements []wishStatement
-	keys := map[wishStatement][]string{}
+func PolicySentences(list []WishReport) []string {
+	var statements []policyStatement
+	keys := map[policyStatement][]string{}
 	for i, w := range list {
 		isSimilar := func(other WishReport) bool { return other.Key == w.Key && other.State == w.State }
 		if slices.ContainsFunc(list[:i], isSimilar) {
@@ -37,18 +37,18 @@ func WishSentences(list []WishReport) []string {
 		}
 		keys[s] = append(keys[s], w.Key)
 	}
-	return lists.Map(statements, func(s wishStatement) string { return s.sentence(keys[s]) })
+	return lists.Map(statements, func(s policyStatement) string { return s.sentence(keys[s]) })
 }
 
-// wishStatement is a sentence about wishes without its keys.
-type wishStatement struct{ ofResources, state, cause string }
+// policyStatement is a sentence about wishes without its keys.
+type policyStatement struct{ ofResources, state, cause string }
 
 // statementAbout sums up reports that have the same key and state.
-func statementAbout(similar []WishReport) wishStatement {
+func statementAbout(similar []WishReport) policyStatement {
 	first := similar[0]
-	s := wishStatement{state: first.State, cause: first.Cause}
+	s := policyStatement{state: first.State, cause: first.Cause}
 	if first.Resource != "" {
-		s.ofResources = " of " + wording.Names(lists.Map(similar, func(w WishReport) string { return w.Resource }), maxWishNames)
+		s.ofResources = " of " + wording.Names(lists.Map(similar, func(w WishReport) string { return w.Resource }), maxPolicyNames)
 	}
 	if slices.ContainsFunc(similar, func(w WishReport) bool { return w.Cause != first.Cause }) {
 		s.cause = "for " + first.Resource + ", " + s.cause
@@ -56,7 +56,7 @@ func statementAbout(similar []WishReport) wishStatement {
 	return s
 }
 
-func (s wishStatement) sentence(keys []string) string {
+func (s policyStatement) sentence(keys []string) string {
 	last := len(keys) - 1
 	subject := keys[last]
 	if last > 0 {

@@ -52,7 +52,7 @@ func findStalledKeepers(x *Finder, k policy.Kind, link string) {
 	if !policy.Wanted(x.Tree, x.Res).Has(k) {
 		return
 	}
-	res := x.wishes()
+	res := x.policies()
 	keepers := res.Keepers(k)
 	hasBegun := func(m policy.Member) bool { return m.Covers(k, res.Wanted) && (k == policy.Archive || m.PastGrows) }
 	if slices.ContainsFunc(keepers, hasBegun) {

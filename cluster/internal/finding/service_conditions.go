@@ -58,16 +58,16 @@ func FindService(x *Finder, r *ServiceReport) {
 	if r == nil {
 		return
 	}
-	wish := service.Wanted(x.Tree, x.Res)
+	spec := service.Wanted(x.Tree, x.Res)
 	if r.is(serviceDormant) {
-		x.Add("service-dormant", "", "words", strings.Join(wish.AllowanceWords(x.Res), ","))
-		if wish.HasOnlyVolumes() { // the administrator can mount them, so nothing has to be down
+		x.Add("service-dormant", "", "words", strings.Join(spec.AllowanceWords(x.Res), ","))
+		if spec.HasOnlyVolumes() { // the administrator can mount them, so nothing has to be down
 			return
 		}
 	}
-	if wish.IsHeld() {
-		x.Add("service-held-"+string(wish.Hold.Reason), schema.ServiceHeld.Of(x.Res).Path,
-			"name", wish.Hold.Target, "command", RestoreCommandFor(wish.Hold), "on", x.OrderingHost(x.Host, x.Members))
+	if spec.IsHeld() {
+		x.Add("service-held-"+string(spec.Hold.Reason), schema.ServiceHeld.Of(x.Res).Path,
+			"name", spec.Hold.Target, "command", RestoreCommandFor(spec.Hold), "on", x.OrderingHost(x.Host, x.Members))
 	}
 	add := func(name, member, cause string) {
 		f := x.Add(name, schema.Service.Of(x.Res, member).Path, "member", member, "cause", cause)
@@ -76,13 +76,13 @@ func FindService(x *Finder, r *ServiceReport) {
 	switch {
 	case r.is(schema.ServiceFailed):
 		add("service-failed", r.Host, r.Cause)
-	case r.is(schema.ServiceStarting) && wish.Exists() && x.Is(schema.DeviceOn, r.Host):
+	case r.is(schema.ServiceStarting) && spec.Exists() && x.Is(schema.DeviceOn, r.Host):
 		add("service-starting", r.Host, cmp.Or(r.Cause, "it is starting"))
 	case r.Runs() && r.Cause != "":
 		add("service-filesystem", r.Host, r.Cause)
 	}
 	// Templates are installed node by node, so a replica that only keeps the data can lack them on purpose.
-	movesOnlyByHand := !wish.Exists() && !auto.Enabled(x.Tree, x.Res)
+	movesOnlyByHand := !spec.Exists() && !auto.Enabled(x.Tree, x.Res)
 	for _, m := range x.Members {
 		report, _ := service.Answer(x.Tree, x.Res, m)
 		switch {

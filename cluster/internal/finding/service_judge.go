@@ -75,7 +75,7 @@ func uncheckedMembers(x *Finder) []string {
 	})
 }
 
-func hasServiceKey(w service.Wish, k *desired.Key) bool {
+func hasServiceKey(w service.Spec, k *desired.Key) bool {
 	switch k {
 	case desired.Filesystem:
 		return slices.ContainsFunc(w.Volumes, func(v service.Volume) bool { return v.Filesystem != "" })

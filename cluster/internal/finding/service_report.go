@@ -28,21 +28,21 @@ const (
 
 // Service returns nil for a resource that has neither keys nor templates.
 func Service(v *View, members []string) *ServiceReport {
-	wish := service.Wanted(v.Tree, v.Res)
+	spec := service.Wanted(v.Tree, v.Res)
 	template := schema.StartUnit.Of(v.Res).Get(v.Tree)
-	if !wish.Exists() && template == "" {
+	if !spec.Exists() && template == "" {
 		return nil
 	}
-	r := &ServiceReport{Host: v.Designated(), Mounts: []string{}, Units: append([]string{}, wish.Units...), Unfit: map[string]string{}}
-	if !wish.Exists() {
+	r := &ServiceReport{Host: v.Designated(), Mounts: []string{}, Units: append([]string{}, spec.Units...), Unfit: map[string]string{}}
+	if !spec.Exists() {
 		r.Units = []string{template}
 	}
-	for _, volume := range wish.Volumes {
+	for _, volume := range spec.Volumes {
 		if volume.Path != "" {
 			r.Mounts = append(r.Mounts, volume.Path)
 		}
 	}
-	if address := wish.On(v.Tree, r.Host).Address; address.IsValid() {
+	if address := spec.On(v.Tree, r.Host).Address; address.IsValid() {
 		r.Address = address.Addr().String()
 	}
 	for _, m := range members {
@@ -51,28 +51,28 @@ func Service(v *View, members []string) *ServiceReport {
 			r.Unfit[m] = why
 		}
 	}
-	state, cause := serviceState(v, wish)
+	state, cause := serviceState(v, spec)
 	r.State = string(state)
 	r.Cause = cause
 	return r
 }
 
-func serviceState(v *View, wish service.Wish) (state schema.ServiceState, cause string) {
+func serviceState(v *View, spec service.Spec) (state schema.ServiceState, cause string) {
 	primary := v.Designated()
 	_, reports := service.ReportOf(v.Tree, v.Res, primary)
 	switch {
-	case wish.Exists() && service.IsDormant(v.Tree, v.Res):
+	case spec.Exists() && service.IsDormant(v.Tree, v.Res):
 		return serviceDormant, "no member allows it"
 	case primary == "":
 		return schema.ServiceStopped, "no primary is designated"
 	case v.Silent(primary):
 		return serviceUnknown, "marsd does not answer"
-	case !wish.Exists() && !reports:
+	case !spec.Exists() && !reports:
 		return serviceUnknown, "marsd does not report on it"
 	}
 	state, cause = service.StateOn(v.Tree, v.Res, primary)
-	if wish.IsHeld() && state != schema.ServiceFailed {
-		if wish.Hold.Reason == schema.HoldArchive {
+	if spec.IsHeld() && state != schema.ServiceFailed {
+		if spec.Hold.Reason == schema.HoldArchive {
 			return serviceHeld, "it waits for the restore of its data"
 		}
 		return serviceHeld, "it waits for marsadm start-service"

@@ -100,8 +100,8 @@ func differenceOf(x *Finder, name string, hosts []string) (d targetDifference, f
 			}
 		}
 	}
-	wishes := func(r symlinktree.Resource) bool { return policy.Wanted(x.Tree, r).Archive.Target == name }
-	if len(opponents) == 0 || !slices.ContainsFunc(symlinktree.Resources(x.Tree), wishes) {
+	policies := func(r symlinktree.Resource) bool { return policy.Wanted(x.Tree, r).Archive.Target == name }
+	if len(opponents) == 0 || !slices.ContainsFunc(symlinktree.Resources(x.Tree), policies) {
 		return d, false
 	}
 	missing := lists.Filter(hosts, func(host string) bool {

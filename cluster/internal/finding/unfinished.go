@@ -120,8 +120,8 @@ func describeEnd(record schema.UnfinishedCommand) string {
 		text = "has failed"
 	}
 	names := lists.Filter(record.Resources, func(name string) bool { return name != desired.WholeCluster })
-	if len(names) > maxWishNames {
-		names = append(names[:maxWishNames], "and others")
+	if len(names) > maxPolicyNames {
+		names = append(names[:maxPolicyNames], "and others")
 	}
 	if len(names) > 0 {
 		text += ", and leaves work for " + strings.Join(names, ", ")

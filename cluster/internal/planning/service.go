@@ -9,7 +9,7 @@ import (
 
 // ServiceFacts describes the service of a resource on this node.
 type ServiceFacts struct {
-	Wish     service.Local
+	Spec     service.Local
 	Template string // the start unit of set-systemd-unit, if the resource has none of the keys
 
 	// Fresh is set if ServiceState is newer than the last step, and than the last change of the wish or of the devices.
@@ -42,8 +42,8 @@ type ServiceState struct {
 	AllUp         bool   // all mounts and units of that start are up
 	Died          string // tells which of them has ended
 
-	WishDiffers   bool // from that start
-	WishNeedsStop bool // it has other mounts than that start, or lacks one of its units
+	SpecDiffers   bool // from that start
+	SpecNeedsStop bool // it has other mounts than that start, or lacks one of its units
 	DeviceLost    bool // a mount is on a former device of its volume
 
 	TakenAddress netip.Prefix // by any marsd, and not dropped since; it can have expired

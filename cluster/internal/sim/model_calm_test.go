@@ -31,8 +31,8 @@ type calmWatch struct {
 	lastFault time.Duration
 }
 
-// brokenWish is a key that does not hold in fact.
-type brokenWish struct {
+// brokenPolicy is a key that does not hold in fact.
+type brokenPolicy struct {
 	res       symlinktree.Resource
 	key, fact string
 }
@@ -65,7 +65,7 @@ func (m *model) demandTruth(rule string, timeout time.Duration, listSuffices boo
 	end := m.w.now() + timeout
 	for _, n := range nodes {
 		for m.works(n) && !m.faulty(n) && !m.w.failed() {
-			concealed := m.concealedWishes(n, listSuffices)
+			concealed := m.concealedPolicies(n, listSuffices)
 			if len(concealed) == 0 {
 				break
 			}
@@ -82,9 +82,9 @@ func (m *model) works(n *node) bool {
 	return n.snapshot() != nil && !m.machines[n].stopped && !m.machines[n].removed
 }
 
-// concealedWishes returns the broken wishes beside which status on a node has no problems.
-func (m *model) concealedWishes(n *node, listSuffices bool) []brokenWish {
-	broken := m.brokenWishes(n.snapshot())
+// concealedPolicies returns the broken wishes beside which status on a node has no problems.
+func (m *model) concealedPolicies(n *node, listSuffices bool) []brokenPolicy {
+	broken := m.brokenPolicies(n.snapshot())
 	if len(broken) == 0 {
 		return nil
 	}
@@ -98,31 +98,31 @@ func (m *model) concealedWishes(n *node, listSuffices bool) []brokenWish {
 	if slices.ContainsFunc(report.Problems, func(p status.Problem) bool { return p.Condition != "command-unfinished" }) {
 		return nil
 	}
-	return slices.DeleteFunc(broken, func(b brokenWish) bool {
+	return slices.DeleteFunc(broken, func(b brokenPolicy) bool {
 		isListed := slices.ContainsFunc(report.UnmetWishes, func(w status.WishReport) bool { return w.Resource == string(b.res) && w.Key == b.key })
 		return isListed && listSuffices
 	})
 }
 
-// brokenWishes compares the wishes of a tree with the facts.
-func (m *model) brokenWishes(t *symlinktree.Snapshot) (list []brokenWish) {
+// brokenPolicies compares the wishes of a tree with the facts.
+func (m *model) brokenPolicies(t *symlinktree.Snapshot) (list []brokenPolicy) {
 	for _, voter := range schema.Voters.Get(t).Nodes {
 		if !m.works(m.w.named(voter)) {
-			list = append(list, brokenWish{"", "voters", voter + " does not run in the cluster"})
+			list = append(list, brokenPolicy{"", "voters", voter + " does not run in the cluster"})
 		}
 	}
 	for _, r := range symlinktree.Resources(t) {
 		if schema.Size.Of(r).Exists(t) {
-			list = append(list, m.brokenWishesOf(t, r)...)
+			list = append(list, m.brokenPoliciesOf(t, r)...)
 		}
 	}
 	return list
 }
 
-func (m *model) brokenWishesOf(t *symlinktree.Snapshot, r symlinktree.Resource) (list []brokenWish) {
+func (m *model) brokenPoliciesOf(t *symlinktree.Snapshot, r symlinktree.Resource) (list []brokenPolicy) {
 	demand := func(key string, holds bool, format string, args ...any) {
 		if !holds {
-			list = append(list, brokenWish{r, key, fmt.Sprintf(format, args...)})
+			list = append(list, brokenPolicy{r, key, fmt.Sprintf(format, args...)})
 		}
 	}
 	holders := lists.Filter(m.w.nodes, func(n *node) bool {
@@ -170,8 +170,8 @@ func (m *model) hasStoredMoment(n *node) bool {
 	return slices.ContainsFunc(a.Chains, func(c *archive.Chain) bool { return c.Host == n.name && len(c.Spans()) > 0 })
 }
 
-// wishMutants has the scenario and the rule that notice each mistake of overlay.Mutants about wishes.
-var wishMutants = map[string]struct{ scenario, rule string }{
+// policyMutants has the scenario and the rule that notice each mistake of overlay.Mutants about wishes.
+var policyMutants = map[string]struct{ scenario, rule string }{
 	"removed-voter-counts":  {"calm-removed-voter", "calm"},
 	"drained-writer-counts": {"calm-drained-writer", "calm"},
 	"drained-copy-counts":   {"calm-drained-copy", "calm"},

@@ -54,7 +54,7 @@ func (d drawer) clusterSteps() string {
 	case x == 15:
 		return d.drawNamesakes()
 	}
-	return joinSteps(d.vary(d.wish()), d.pick("", "sleep 5s", "sleep 5s\n"+d.secondary()+": set-protection r on"), d.pick("", d.vary(d.wish())))
+	return joinSteps(d.vary(d.policy()), d.pick("", "sleep 5s", "sleep 5s\n"+d.secondary()+": set-protection r on"), d.pick("", d.vary(d.policy())))
 }
 
 func (d drawer) runningNode() string { return d.nodeOutside("") }
@@ -119,8 +119,8 @@ func (d drawer) apply() string {
 		d.pick("", "", "defaults: {verify-interval: 7d}, "), strings.Join(keys[:1+d.rng.IntN(3)], ", "))
 }
 
-// wish draws a wish or a named target. All names have the same address, which the rules for P24 check.
-func (d drawer) wish() string {
+// policy draws a wish or a named target. All names have the same address, which the rules for P24 check.
+func (d drawer) policy() string {
 	name, force := d.pick("offsite", "offsite", "offsite", "spare"), d.pick("", " --force")
 	retention := "set-retention-wish r " + d.pick("1h", "1h", "20s", "off") + force
 	archive := "set-archive-wish r " + d.pick(name+" 7d --interval=1s", name+" 14d", name+" 3d", "off") + force

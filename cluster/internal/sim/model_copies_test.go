@@ -44,8 +44,8 @@ func (m *model) expectMembers(want int) {
 // lacksCopy reports whether marsd has to add a replica to a cluster without faults.
 func (m *model) lacksCopy() bool {
 	t := m.primary().snapshot()
-	wish := schema.WantedCopies.Of(res).Get(t)
-	return wish.ReplaceAfter > 0 && len(m.members()) < wish.Copies && slices.ContainsFunc(m.w.nodes, func(n *node) bool {
+	wanted := schema.WantedCopies.Of(res).Get(t)
+	return wanted.ReplaceAfter > 0 && len(m.members()) < wanted.Copies && slices.ContainsFunc(m.w.nodes, func(n *node) bool {
 		return !m.machines[n].removed && !n.isMember() && !m.drained(n) && !schema.Evacuated.Of(n.name).Get(t)
 	})
 }

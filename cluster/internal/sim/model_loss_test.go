@@ -134,7 +134,7 @@ func (m *model) noteNamedLosses(c *command) {
 			if a.snapshot == "" {
 				return says("loses the past on "+n.name) || says("loses the discarded branch in the past on "+n.name) ||
 					(says("loses the marks") && slices.Contains(strings.Fields(c.text), m.assets[a].mark)) ||
-					(n == c.on && ((c.args[0] == "set-retention" && c.has("0")) || (c.forcesWish() && (c.has("off") || c.has("off,")))))
+					(n == c.on && ((c.args[0] == "set-retention" && c.has("0")) || (c.forcesPolicy() && (c.has("off") || c.has("off,")))))
 			}
 			if c.args[0] == "rewind" && c.code != adm.ExitDone && strings.HasPrefix(a.snapshot, "before-rewind-") && m.assets[a].seen >= c.began {
 				return true // marsd undoes the rewind after the command has ended, so the device has that content again

@@ -83,7 +83,7 @@ func (x *momentModel) begin(c *command) {
 		if c.args[0] == "set-retention" && o.on == c.on {
 			span, _ := time.ParseDuration(c.args[2])
 			o.keep = min(o.keep, span)
-		} else if c.forcesWish() && o.on == c.on {
+		} else if c.forcesPolicy() && o.on == c.on {
 			o.keep = 0
 		}
 	}

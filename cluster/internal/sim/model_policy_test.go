@@ -24,8 +24,8 @@ func provideSecretDir(_ *model, c *command) {
 	_ = c.on.files().MkdirAll(path.Dir(control.DefaultSecret)) // the command fails without it
 }
 
-// forcesWish reports whether a command may shorten a wish, and with it the settings of its own node.
-func (c *command) forcesWish() bool {
+// forcesPolicy reports whether a command may shorten a wish, and with it the settings of its own node.
+func (c *command) forcesPolicy() bool {
 	return c.has("--force") && (strings.HasSuffix(c.args[0], "-wish") || c.applies("retention") || c.applies("archive"))
 }
 
@@ -35,7 +35,7 @@ func (c *command) mayShorten(n *node) bool {
 	case "move", "evacuate", "leave-resource", "leave-cluster", "delete-resource":
 		return true
 	}
-	return c.on == n && (c.args[0] == "set-retention" || c.args[0] == "set-archive" || c.forcesWish())
+	return c.on == n && (c.args[0] == "set-retention" || c.args[0] == "set-archive" || c.forcesPolicy())
 }
 
 // checkKeeping: only a command on a member shortens its past, protected or not, or shortens or redirects its archive.
@@ -56,28 +56,28 @@ func (m *model) checkKeeping() {
 	}
 }
 
-// wishTime is how long marsd may take for a wish. After a failed attempt it pauses.
-const wishTime = 90 * time.Second
+// policyTime is how long marsd may take for a wish. After a failed attempt it pauses.
+const policyTime = 90 * time.Second
 
-// checkWishes: in a cluster at rest, each wish is met, or is a condition on each member. A condition is no excuse if no
+// checkPolicies: in a cluster at rest, each wish is met, or is a condition on each member. A condition is no excuse if no
 // member has the setting, and one could begin.
-func (m *model) checkWishes() {
+func (m *model) checkPolicies() {
 	t := m.primary().snapshot()
 	if want := schema.WantedRetention.Of(res).Get(t); want.Keep > 0 {
 		span := func(n *node) time.Duration { return snapshot.PastOf(m.store(n)).Timeline().Policy.Keep }
-		m.checkWish("retention", func(n *node) bool { return span(n) >= want.Keep },
+		m.checkPolicy("retention", func(n *node) bool { return span(n) >= want.Keep },
 			slices.ContainsFunc(m.members(), func(n *node) bool { return span(n) > 0 }))
 	}
 	if want := schema.WantedArchive.Of(res).Get(t); want.Keep > 0 {
 		hasTarget := func(n *node) bool { return schema.Target.Of(n.name, want.Target).Exists(t) }
-		m.checkWish("archive", func(n *node) bool {
+		m.checkPolicy("archive", func(n *node) bool {
 			a := schema.Archived.Of(res, n.name).Get(n.snapshot())
 			return a.Keep >= want.Keep && (a.Name == "" || a.Name == want.Target)
 		}, slices.ContainsFunc(m.members(), (*node).archives) || !slices.ContainsFunc(m.members(), hasTarget))
 	}
 }
 
-func (m *model) checkWish(kind string, meets func(*node) bool, hindered bool) {
+func (m *model) checkPolicy(kind string, meets func(*node) bool, hindered bool) {
 	conceals := func(n *node) bool {
 		for _, r := range n.why().Reasons {
 			if slices.Contains([]string{kind + "-unmet", "wish-differs"}, r.Condition) || (kind == "archive" && r.Condition == "target-missing") {
@@ -87,7 +87,7 @@ func (m *model) checkWish(kind string, meets func(*node) bool, hindered bool) {
 		return true
 	}
 	m.demanded["wish"]++
-	for end := m.w.now() + wishTime; !m.w.failed(); m.pass(3 * time.Second) {
+	for end := m.w.now() + policyTime; !m.w.failed(); m.pass(3 * time.Second) {
 		if slices.ContainsFunc(m.members(), meets) || (hindered && !slices.ContainsFunc(m.members(), conceals)) {
 			return
 		} else if m.w.now() > end {
@@ -96,8 +96,8 @@ func (m *model) checkWish(kind string, meets func(*node) bool, hindered bool) {
 	}
 }
 
-// canWish: a shorter wish needs force, and an archive needs a node with the target.
-func canWish(_ *model, c *command) bool {
+// canPolicy: a shorter wish needs force, and an archive needs a node with the target.
+func canPolicy(_ *model, c *command) bool {
 	t := c.on.snapshot()
 	if c.args[0] == "set-retention-wish" {
 		return c.has("1h") || c.has("--force")
@@ -105,6 +105,6 @@ func canWish(_ *model, c *command) bool {
 	return !schema.WantedArchive.Of(res).Exists(t) && schema.Target.Of(c.on.name, c.args[2]).Exists(t)
 }
 
-func (n *node) knowsWish() bool {
+func (n *node) knowsPolicy() bool {
 	return schema.WantedRetention.Of(res).Exists(n.snapshot()) || schema.WantedArchive.Of(res).Exists(n.snapshot())
 }

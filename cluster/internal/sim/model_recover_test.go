@@ -37,7 +37,7 @@ func (m *model) heal() {
 		m.checkClosed()
 		m.checkServiceRecovers()
 		m.finishOperations()
-		m.checkWishes()
+		m.checkPolicies()
 		m.checkExcuses()
 	}
 }

@@ -117,8 +117,8 @@ func (h *serviceHost) Look(_ context.Context, t services.Target) (s planning.Ser
 	s.AllUp = h.unitsUp
 	s.Mounted = h.mounted != nil
 	s.DeviceLost = s.Mounted && device != nil && h.mounted != device
-	s.WishDiffers = !slices.Equal(h.started.Units, t.Wish.Units) || !slices.Equal(h.started.Volumes, t.Wish.Volumes)
-	s.WishNeedsStop = s.WishDiffers
+	s.SpecDiffers = !slices.Equal(h.started.Units, t.Wish.Units) || !slices.Equal(h.started.Volumes, t.Wish.Volumes)
+	s.SpecNeedsStop = s.SpecDiffers
 	if h.died {
 		s.Died = "the unit has failed"
 	}

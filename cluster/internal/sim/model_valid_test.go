@@ -34,8 +34,8 @@ var contracts = []contract{
 	}, healthy},
 	{"clone", canClone, healthy},
 	{"set-retention", canSetRetention, healthy},
-	{"set-archive", func(m *model, c *command) bool { return byMember(m, c) && (!c.has("off") || !c.on.knowsWish()) }, healthy},
-	{"set-retention-wish set-archive-wish", canWish, healthy},
+	{"set-archive", func(m *model, c *command) bool { return byMember(m, c) && (!c.has("off") || !c.on.knowsPolicy()) }, healthy},
+	{"set-retention-wish set-archive-wish", canPolicy, healthy},
 	{"archive", canUseArchive, healthy},
 
 	{"primary failover", func(m *model, c *command) bool { return byMember(m, c) && !c.has("--force") }, converging},
@@ -159,7 +159,7 @@ func canClone(m *model, c *command) bool {
 
 // canSetRetention: an archive or a wish needs the past, and a shorter span needs --force.
 func canSetRetention(m *model, c *command) bool {
-	return byMember(m, c) && (c.args[2] != "0" || (!c.on.archives() && !c.on.knowsWish())) && (c.has("--force") || c.args[2] == "1h")
+	return byMember(m, c) && (c.args[2] != "0" || (!c.on.archives() && !c.on.knowsPolicy())) && (c.has("--force") || c.args[2] == "1h")
 }
 
 func canUseArchive(m *model, c *command) bool {

@@ -334,7 +334,7 @@ func TestProductMutant(t *testing.T) {
 		return
 	}
 	tables := []map[string]struct{ scenario, rule string }{
-		rejoinMutants, handoverMutants, autoMutants, absenceMutants, identityMutants, serviceMutants, wishMutants, sectorMutants,
+		rejoinMutants, handoverMutants, autoMutants, absenceMutants, identityMutants, serviceMutants, policyMutants, sectorMutants,
 	}
 	for _, table := range tables {
 		if m, ok := table[*productMutant]; ok {

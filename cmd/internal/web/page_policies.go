@@ -2,7 +2,7 @@ package web
 
 import "mars/cluster/status"
 
-func wishTable(sum *status.Summary) *table {
+func policyTable(sum *status.Summary) *table {
 	t := newTable("Wishes that are not met yet", "Resource", "Key", "State", "Cause")
 	for _, w := range sum.UnmetWishes {
 		first := rowOf(w.Resource, warning)

@@ -7,7 +7,7 @@ import (
 	"mars/cluster/status"
 )
 
-func TestWishesOnPage(t *testing.T) {
+func TestPoliciesOnPage(t *testing.T) {
 	const title = "Wishes that are not met yet"
 	sum := clusterOf(resource("r0", member("a", isPrimary), member("b")))
 	if page := words(pageOf(t, sum).get("/").Body.String()); strings.Contains(page, title) {

@@ -77,8 +77,8 @@ func ParseOptions(text string) (string, error) {
 }
 
 // MountOptions completes a result of ParseOptions for mount(8). It ends with nosuid and nodev, unless their opposites are there.
-func MountOptions(wished string) string {
-	options := input.Words(wished)
+func MountOptions(wanted string) string {
+	options := input.Words(wanted)
 	for _, option := range privilegedOptions {
 		if !slices.Contains(options, option) {
 			options = append(options, "no"+option)

@@ -61,13 +61,13 @@ func TestRefusedValues(t *testing.T) {
 }
 
 func TestMountOptions(t *testing.T) {
-	for wished, want := range map[string]string{
+	for wanted, want := range map[string]string{
 		"":             "nosuid,nodev",
 		"defaults":     "defaults,nosuid,nodev",
 		"suid,noatime": "suid,noatime,nodev",
 	} {
-		if got := MountOptions(wished); got != want {
-			t.Errorf("%q gives %q, want %q", wished, got, want)
+		if got := MountOptions(wanted); got != want {
+			t.Errorf("%q gives %q, want %q", wanted, got, want)
 		}
 	}
 }

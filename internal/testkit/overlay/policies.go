@@ -1,14 +1,14 @@
 package overlay
 
-// wishMutants are mistakes in the judgment of wishes, and in the limits of their excuses.
-var wishMutants = []Mutant{
+// policyMutants are mistakes in the judgment of wishes, and in the limits of their excuses.
+var policyMutants = []Mutant{
 	{"removed-voter-counts", "a voter that has left the cluster counts as long as its name is stored"},
 	{"drained-writer-counts", "the archive of a drained member that is off meets the wish"},
 	{"drained-copy-counts", "the copy on a drained node that is off counts as sound"},
 	{"killed-apply-goes-on", "missing settings stay on their way, however long ago their command has ended"},
 }
 
-func wishPatches() []Patch {
+func policyPatches() []Patch {
 	const dir = "cluster/internal/finding/"
 	add := func(file, old, code string) Patch { return Patch{File: dir + file, Old: old, New: old + code} }
 	return []Patch{

@@ -128,7 +128,7 @@ func backup(ctx context.Context, j *job) error {
 	return archiveops.Backup(ctx, j.Session, j.target(j.args[0]), maxAge)
 }
 
-func setArchive(ctx context.Context, j *job, w setting.ArchiveWish) error {
+func setArchive(ctx context.Context, j *job, w setting.ArchivePolicy) error {
 	if w.Off {
 		for _, o := range uses(targetOptions, optDaily, optLock, optInterval, optShorten) {
 			if o.given(j) {

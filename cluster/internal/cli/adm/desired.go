@@ -68,11 +68,11 @@ func apply(ctx context.Context, s *session, args []string) error {
 	if err := s.recordDifferences(s.client().Apply(ctx, file, s.options())); err != nil {
 		return fileError{err}
 	}
-	return awaitWishes(ctx, s, file)
+	return awaitPolicies(ctx, s, file)
 }
 
-// awaitWishes carries out --wait, and records the unmet wishes for --json.
-func awaitWishes(ctx context.Context, s *session, file []byte) error {
+// awaitPolicies carries out --wait, and records the unmet wishes for --json.
+func awaitPolicies(ctx context.Context, s *session, file []byte) error {
 	o := s.options()
 	o.NoWait = !optWait.of(s)
 	if s.DryRun || (o.NoWait && !s.opt.json) {

@@ -70,15 +70,15 @@ resource-r0/actual-hostc/archive -> {"target":"/archive","name":"offsite","keep"
 actual-hostb/buildtag -> marsd-userspace[0.6]
 actual-hostb/meets-wishes -> marsd-userspace[0.6]`
 	const target = "\n" + `actual-hostb/target-offsite -> {"address":"/archive","revision":"1"}`
-	const wish = "\n" + `resource-r0/defaults/archive -> {"target":"offsite","keep":86400}`
+	const wanted = "\n" + `resource-r0/defaults/archive -> {"target":"offsite","keep":86400}`
 	for name, c := range map[string]struct {
 		links     string
 		continues bool
 	}{
-		"a wish":         {target + wish, true},
+		"a wish":         {target + wanted, true},
 		"no wish":        {target, false},
-		"no target":      {wish, false},
-		"a shorter wish": {target + strings.Replace(wish, "86400", "3600", 1), false},
+		"no target":      {wanted, false},
+		"a shorter wish": {target + strings.Replace(wanted, "86400", "3600", 1), false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

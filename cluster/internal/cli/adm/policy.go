@@ -24,7 +24,7 @@ func maxLock(s valueSource) *time.Duration {
 	return new(optMaxLock.of(s))
 }
 
-func wishVerbs() []verb {
+func policyVerbs() []verb {
 	return []verb{setVerb(setting.Target, setTarget, verb{
 		help: "give a directory or bucket a name on this host",
 		about: "The name then stands for the address, the writer key and the credentials, which stay in a file beside the cluster secret. " +
@@ -32,13 +32,13 @@ func wishVerbs() []verb {
 		example:  "marsadm set-target offsite s3://backups/mars --key writer.key",
 		options:  uses(optKey, optCredentials, optNoEncryption, optMaxLock, optCreate, optUnshared),
 		complete: files,
-	}), setVerb(setting.WantedArchive, setArchiveWish, verb{
+	}), setVerb(setting.WantedArchive, setArchivePolicy, verb{
 		help: "let marsd choose a member that archives in a named target",
 		about: "It prefers a secondary, and chooses again when that has left, or has been silent for 30 minutes. " +
 			"A shorter wish, or another target, needs --force on that member.",
 		example: "marsadm set-archive-wish r0 offsite 7d --daily 90",
 		options: uses(optDaily, optLock, optInterval),
-	}), setVerb(setting.WantedRetention, setRetentionWish, verb{
+	}), setVerb(setting.WantedRetention, setRetentionPolicy, verb{
 		help:    "let marsd choose a member that keeps the past; 0 = off",
 		about:   "It chooses as for set-archive-wish. A shorter wish needs --force on that member.",
 		example: "marsadm set-retention-wish r0 24h --daily 30",
@@ -52,7 +52,7 @@ func setTarget(ctx context.Context, j *job, t setting.Pair[string]) error {
 		Unshared: optUnshared.of(j)}))
 }
 
-func setArchiveWish(ctx context.Context, j *job, typed setting.ArchiveWish) error {
+func setArchivePolicy(ctx context.Context, j *job, typed setting.ArchivePolicy) error {
 	if typed.Off && typed.Target != "" {
 		return refusal.Usage("set-archive-wish: off takes no target")
 	}
@@ -63,7 +63,7 @@ func setArchiveWish(ctx context.Context, j *job, typed setting.ArchiveWish) erro
 	return errorOf(j.client().SetArchiveWish(ctx, string(j.Res), w, j.options()))
 }
 
-func setRetentionWish(ctx context.Context, j *job, p schema.RetentionPolicy) error {
+func setRetentionPolicy(ctx context.Context, j *job, p schema.RetentionPolicy) error {
 	r, err := j.retention(p)
 	if err != nil {
 		return err

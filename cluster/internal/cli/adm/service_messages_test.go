@@ -65,8 +65,8 @@ func TestServiceKeepsFormerKeys(t *testing.T) {
 	r := pairWithService(t, "/srv/db")
 	r.putServiceReports(serviceRuns+`,"unfit":"no such network"`, serviceStopped)
 	r.wantPhrases(map[string]int{"keeps running on hosta": 1, "fail over to hosta": 0, "at 192.0.2.10": 0, "setup": 0}, "status")
-	if _, wish := r.judged("address"); !wish.NeedsCommand {
-		t.Errorf("the judgment is %+v", wish)
+	if _, spec := r.judged("address"); !spec.NeedsCommand {
+		t.Errorf("the judgment is %+v", spec)
 	}
 }
 

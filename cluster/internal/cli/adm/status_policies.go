@@ -7,8 +7,8 @@ import (
 	"mars/internal/sys/lists"
 )
 
-// wishes notes the wishes that are not met yet. Problems and incidents explain theirs, but none is about the pool.
-func (p *page) wishes(sum *status.Summary) {
+// policies notes the wishes that are not met yet. Problems and incidents explain theirs, but none is about the pool.
+func (p *page) policies(sum *status.Summary) {
 	hasProblem := map[string]bool{"": len(sum.Problems) > 0}
 	for _, r := range sum.Resources {
 		hasProblem[r.Resource] = r.Severity() > status.Info
@@ -17,7 +17,7 @@ func (p *page) wishes(sum *status.Summary) {
 		explained := hasProblem[w.Resource] || (len(sum.Incidents) > 0 && !p.all)
 		return !explained || w.Key == desired.Pool.Name
 	})
-	for _, sentence := range finding.WishSentences(unexplained) {
+	for _, sentence := range finding.PolicySentences(unexplained) {
 		p.note(sentence)
 	}
 }

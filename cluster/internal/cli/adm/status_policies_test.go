@@ -30,7 +30,7 @@ actual-%[1]s/target-t -> {"address":"/a"}`, host, "marsd-userspace[0.6]"))
 }
 
 // judged returns the conditions of the problems in status, and its judgment of a key.
-func (r *rig) judged(key string) (conditions []string, wish status.WishReport) {
+func (r *rig) judged(key string) (conditions []string, wanted status.WishReport) {
 	r.t.Helper()
 	var doc statusDocument
 	must(r.t, json.Unmarshal([]byte(r.run("status", "--json").out), &doc))
@@ -81,11 +81,11 @@ resource-r0/actual-hostb/wishes -> {"retention":{"Keep":3600000000000}}`, day, 3
 			}
 			return r.judged(c.key)
 		}
-		if conditions, wish := after(c.limit - 5); slices.Contains(conditions, c.condition) || wish.State != "on its way" {
-			t.Errorf("%s, before the limit: %v, %+v", name, conditions, wish)
+		if conditions, wanted := after(c.limit - 5); slices.Contains(conditions, c.condition) || wanted.State != "on its way" {
+			t.Errorf("%s, before the limit: %v, %+v", name, conditions, wanted)
 		}
-		if conditions, wish := after(c.limit + 5); !slices.Contains(conditions, c.condition) || wish.State == "met" {
-			t.Errorf("%s, after the limit: %v, %+v", name, conditions, wish)
+		if conditions, wanted := after(c.limit + 5); !slices.Contains(conditions, c.condition) || wanted.State == "met" {
+			t.Errorf("%s, after the limit: %v, %+v", name, conditions, wanted)
 		}
 	}
 }
@@ -96,8 +96,8 @@ func TestSyncModeAwaitsFirstStandby(t *testing.T) {
 		r := currentPair(t, "hosta", "auto")
 		r.put("resource-r0/actual-hosta/role-record -> " + record)
 		r.put(fmt.Sprintf(`resource-r0/defaults/auto-failover -> {"switch":"on"} @-%d`, seconds))
-		if conditions, wish := r.judged("sync-mode"); wish.State != want || !slices.Contains(conditions, "no-standby") {
-			t.Errorf("after %d s: %v, %+v, want %s", seconds, conditions, wish, want)
+		if conditions, wanted := r.judged("sync-mode"); wanted.State != want || !slices.Contains(conditions, "no-standby") {
+			t.Errorf("after %d s: %v, %+v, want %s", seconds, conditions, wanted, want)
 		}
 	}
 }
@@ -131,8 +131,8 @@ func TestJudgmentOfService(t *testing.T) {
 		r := currentPair(t, "hosta", strings.Fields(c.trees)...)
 		r.put("resource-r0/defaults/service-units -> db.service\n" + service.FilesystemLink("r0", "").Path + " -> ext4\n" + c.links)
 		r.put(r.serviceReport("hosta", c.primary) + "\n" + r.serviceReport("hostb", c.secondary))
-		if _, wish := r.judged(c.key); wish.State != c.want || wish.NeedsCommand != c.needsCommand {
-			t.Errorf("%s: %+v, want %s, and the need of a command: %v", name, wish, c.want, c.needsCommand)
+		if _, wanted := r.judged(c.key); wanted.State != c.want || wanted.NeedsCommand != c.needsCommand {
+			t.Errorf("%s: %+v, want %s, and the need of a command: %v", name, wanted, c.want, c.needsCommand)
 		}
 	}
 }
@@ -143,8 +143,8 @@ func TestGuestShowsProblemsOfMembers(t *testing.T) {
 	if why := r.run("why", "r0").out; !strings.Contains(why, "is a guest") {
 		t.Fatalf("hostc is no guest:\n%s", why)
 	}
-	if conditions, wish := r.judged("copies"); !slices.Contains(conditions, "copies-missing") || wish.State != "not met" {
-		t.Errorf("status has %v and %+v", conditions, wish)
+	if conditions, wanted := r.judged("copies"); !slices.Contains(conditions, "copies-missing") || wanted.State != "not met" {
+		t.Errorf("status has %v and %+v", conditions, wanted)
 	}
 }
 

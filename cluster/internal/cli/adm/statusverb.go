@@ -151,7 +151,7 @@ func (p *page) render(sum *status.Summary) string {
 	for _, note := range sum.Notes {
 		p.note(note)
 	}
-	p.wishes(sum)
+	p.policies(sum)
 	allNames := !incidentNeedsRoom && len(sum.Resources) <= maxNamedResources
 	p.resources(sum.Resources, short, allNames)
 	p.forecasts(sum.Resources)

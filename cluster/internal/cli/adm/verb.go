@@ -140,7 +140,7 @@ func declaredGroups() []group {
 		{"Consistency", slices.Concat(dataVerbs(), verifyVerbs(), consistentVerbs(), diskErrorVerbs())},
 		{"Snapshots", snapshotVerbs()},
 		{"The past", pastVerbs()},
-		{"Backup and restore", append(archiveVerbs(), wishVerbs()...)},
+		{"Backup and restore", append(archiveVerbs(), policyVerbs()...)},
 		{"Waiting", waitVerbs()},
 		{"Logs and housekeeping", maintenanceVerbs()},
 		{"Services", append(serviceVerbs(), systemdVerbs()...)},

@@ -13,14 +13,14 @@ import (
 	"mars/symlinktree"
 )
 
-// ReadWishes is policy.Read for a command.
-func ReadWishes(c *status.Context) policy.Resource {
+// ReadPolicies is policy.Read for a command.
+func ReadPolicies(c *status.Context) policy.Resource {
 	return policy.Read(c.Tree, c.Resource(), func(host string) time.Duration { return c.Contact(host).Silence })
 }
 
-// CheckWishOff refuses to end a setting of this node that marsd would begin again.
-func CheckWishOff(c *status.Context, k policy.Kind) error {
-	res := ReadWishes(c)
+// CheckPolicyOff refuses to end a setting of this node that marsd would begin again.
+func CheckPolicyOff(c *status.Context, k policy.Kind) error {
+	res := ReadPolicies(c)
 	own := res.Member(c.Node)
 	had := own.Has(k)
 	own.Archive = schema.ArchiveWish{}
@@ -73,7 +73,7 @@ func PlanTypedSetting(t status.Tree, r symlinktree.Resource, host string, k poli
 func PlanEndedSettings(c *status.Context, host string) (batch []change.Op) {
 	t := c.Tree
 	r := c.Resource()
-	res := ReadWishes(c)
+	res := ReadPolicies(c)
 	m := *res.Member(host)
 	others := lists.Filter(symlinktree.Members(t, r), func(m string) bool { return m != host })
 	record := func(k policy.Kind, target string) {

@@ -81,16 +81,16 @@ type Archiver struct {
 	stop context.CancelFunc
 	wg   sync.WaitGroup
 
-	file       stateFile
-	orders     Turns // one order changes the targets at a time
-	continuous atomic.Pointer[follower]
-	demands    atomic.Int64
-	ending     atomic.Bool            // see End
-	deleted    atomic.Bool            // likewise
-	successor  atomic.Pointer[string] // see archive.HandOver
-	answering  atomic.Bool            // see answerWait
-	wished     wished
-	second     second
+	file        stateFile
+	orders      Turns // one order changes the targets at a time
+	continuous  atomic.Pointer[follower]
+	demands     atomic.Int64
+	ending      atomic.Bool            // see End
+	deleted     atomic.Bool            // likewise
+	successor   atomic.Pointer[string] // see archive.HandOver
+	answering   atomic.Bool            // see answerWait
+	policyState policyState
+	second      second
 
 	comparing       Turns                  // one comparison with the disk runs at a time
 	pinned          atomic.Pointer[string] // the anchor that it reads

@@ -16,8 +16,8 @@ import (
 	"mars/internal/format/schema"
 )
 
-// wished is the state of the changes that no command waits for: those of a wish, and of the file of a named target.
-type wished struct {
+// policyState is the state of the changes that no command waits for: those of a wish, and of the file of a named target.
+type policyState struct {
 	problem atomic.Pointer[string] // of the last attempt
 
 	// These belong to the worker of the resource.
@@ -42,8 +42,8 @@ func (a *Archiver) Setting() schema.ArchiveState {
 	return t.state()
 }
 
-// IsWished reports whether a wish, and no command, has last changed the continuous archive.
-func (a *Archiver) IsWished() bool {
+// IsFromPolicy reports whether a wish, and no command, has last changed the continuous archive.
+func (a *Archiver) IsFromPolicy() bool {
 	t, _ := a.file.continuous()
 	return t.Wished
 }
@@ -59,10 +59,10 @@ func (s settings) state() schema.ArchiveState {
 // Want lets the next Round begin or lengthen the archive; with zero it does not. It returns why the last attempt has
 // failed. Only the worker of the resource calls it.
 func (a *Archiver) Want(w schema.ArchiveWish) (problem string) {
-	a.wished.order = w
+	a.policyState.order = w
 	if t, _ := a.file.continuous(); !a.wantsChange(t) {
-		a.wished.problem.Store(nil)
-	} else if text := a.wished.problem.Load(); text != nil {
+		a.policyState.problem.Store(nil)
+	} else if text := a.policyState.problem.Load(); text != nil {
 		return *text
 	}
 	return ""
@@ -77,7 +77,7 @@ func (a *Archiver) revisionOf(name string) string {
 }
 
 func (a *Archiver) wantsChange(t target) bool {
-	if a.wished.order.Keep > 0 {
+	if a.policyState.order.Keep > 0 {
 		return true
 	}
 	if t.Name == "" {
@@ -89,8 +89,8 @@ func (a *Archiver) wantsChange(t target) bool {
 
 // dueChange returns the next attempt; nil during a pause. orders is held.
 func (a *Archiver) dueChange(t target) func() error {
-	x := &a.wished
-	order := a.wished.order
+	x := &a.policyState
+	order := a.policyState.order
 	limit := maxChangePolls * a.cfg.Poll
 	if t.Policy.Keep == 0 {
 		limit = maxBeginPolls * a.cfg.Poll
@@ -104,7 +104,7 @@ func (a *Archiver) dueChange(t target) func() error {
 		return nil
 	}
 	return func() error {
-		err := a.applyWish(order)
+		err := a.applyPolicy(order)
 		if err != nil {
 			x.problem.Store(new(shortened(err.Error())))
 		}
@@ -115,8 +115,8 @@ func (a *Archiver) dueChange(t target) func() error {
 	}
 }
 
-// applyWish applies a wish, and the file of the target. Only a new archive takes its target from the wish. orders is held.
-func (a *Archiver) applyWish(w schema.ArchiveWish) error {
+// applyPolicy applies a wish, and the file of the target. Only a new archive takes its target from the wish. orders is held.
+func (a *Archiver) applyPolicy(w schema.ArchiveWish) error {
 	t, set := a.file.continuous()
 	s := settings{Target: t.Target, Name: t.Name, Policy: t.Policy, Interval: t.Interval, Wished: t.Wished}
 	if !set {

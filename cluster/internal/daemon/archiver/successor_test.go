@@ -52,19 +52,19 @@ func TestTargetConfirmsHandover(t *testing.T) {
 	}
 }
 
-func TestTargetLimitsWishedLock(t *testing.T) {
+func TestTargetLimitsDesiredLock(t *testing.T) {
 	a := withTarget(t, archive.Named{Address: storetest.Target, Access: archive.Access{Credentials: storetest.NewServer(t).Credentials()}, MaxLock: 7 * day})
 	for _, c := range []struct {
-		address               string
-		present, wished, want time.Duration
+		address                    string
+		present, policyState, want time.Duration
 	}{
 		{storetest.Target, 0, 7 * day, 7 * day},
 		{storetest.Target, 0, 3000 * day, 7 * day},
 		{storetest.Target, 30 * day, 3000 * day, 30 * day},
 		{"s3://other/mars", 0, day, 0},
 	} {
-		s := settings{Target: c.address, Policy: archive.Policy{Lock: c.wished}}
-		if err := a.limitLock(&s, "t", c.present); s.Policy.Lock != c.want || (err == nil) != (c.want == c.wished) {
+		s := settings{Target: c.address, Policy: archive.Policy{Lock: c.policyState}}
+		if err := a.limitLock(&s, "t", c.present); s.Policy.Lock != c.want || (err == nil) != (c.want == c.policyState) {
 			t.Errorf("%+v: %v, %v", c, s.Policy.Lock, err)
 		}
 	}

@@ -37,7 +37,7 @@ type settings struct {
 
 	Name     string `json:",omitempty"` // of the named target whose file the archive follows
 	Revision string `json:",omitempty"` // of that file
-	Wished   bool   `json:",omitempty"` // see IsWished
+	Wished   bool   `json:",omitempty"` // see IsFromPolicy
 }
 
 // target is what this node knows about one target. It is saved after each upload, so the store can be ahead of it by

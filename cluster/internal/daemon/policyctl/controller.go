@@ -19,8 +19,8 @@ import (
 	"mars/symlinktree"
 )
 
-// Wisher meets the wishes of one resource. It belongs to the goroutine of the worker.
-type Wisher struct {
+// Controller meets the wishes of one resource. It belongs to the goroutine of the worker.
+type Controller struct {
 	*replica.Local
 	Storage  *snapshots.Storage
 	Archiver *archiver.Archiver
@@ -35,7 +35,7 @@ type Wisher struct {
 const settleScans = 3
 
 // Round begins or lengthens the settings that are due, and publishes which ones come from wishes.
-func (w *Wisher) Round(s *symlinktree.Snapshot) {
+func (w *Controller) Round(s *symlinktree.Snapshot) {
 	w.forgetEnded(s)
 	var state schema.WishState
 	var order schema.ArchiveWish
@@ -49,7 +49,7 @@ func (w *Wisher) Round(s *symlinktree.Snapshot) {
 }
 
 // meet sets the retention, and returns the archive that has to begin or to grow, if any.
-func (w *Wisher) meet(s *symlinktree.Snapshot) (state schema.WishState, order schema.ArchiveWish) {
+func (w *Controller) meet(s *symlinktree.Snapshot) (state schema.WishState, order schema.ArchiveWish) {
 	mayBegin := w.Archiver.IsBusy() // read before the setting, so that a beginning archive shows in one of them
 	silences := w.Silences()
 	res := policy.Read(s, w.Res, func(host string) time.Duration { return silences[host].For })
@@ -59,7 +59,7 @@ func (w *Wisher) meet(s *symlinktree.Snapshot) (state schema.WishState, order sc
 	if res.Follows(policy.Retention, *own) {
 		state.Retention = own.Retention
 	}
-	if res.Follows(policy.Archive, *own) || w.Archiver.IsWished() {
+	if res.Follows(policy.Archive, *own) || w.Archiver.IsFromPolicy() {
 		state.Archive, own.Taken.Archive = own.Archive, own.Archive
 	}
 	own.Relieves = own.Relieves && (own.Has(policy.Archive) || mayBegin)
@@ -85,7 +85,7 @@ func (w *Wisher) meet(s *symlinktree.Snapshot) (state schema.WishState, order sc
 }
 
 // settled reports whether this member may act on the choice, and plans a round for the time when that can change.
-func (w *Wisher) settled(s *symlinktree.Snapshot, res policy.Resource) bool {
+func (w *Controller) settled(s *symlinktree.Snapshot, res policy.Resource) bool {
 	_, incomplete := schema.CloneOf(s, w.Res)
 	var rest time.Duration
 	if incomplete || (res.Choose(policy.Retention) != w.Node && res.Choose(policy.Archive) != w.Node) {
@@ -106,7 +106,7 @@ func (w *Wisher) settled(s *symlinktree.Snapshot, res policy.Resource) bool {
 }
 
 // retention returns the retention in force.
-func (w *Wisher) retention() schema.RetentionPolicy {
+func (w *Controller) retention() schema.RetentionPolicy {
 	if p, ok := schema.Retention.Of(w.Res, w.Node).Lookup(w.Tree); ok {
 		return p
 	}
@@ -114,7 +114,7 @@ func (w *Wisher) retention() schema.RetentionPolicy {
 }
 
 // setRetention replaces a retention, unless a command has just done that. It reports success.
-func (w *Wisher) setRetention(old, next schema.RetentionPolicy) bool {
+func (w *Controller) setRetention(old, next schema.RetentionPolicy) bool {
 	link := schema.Retention.Of(w.Res, w.Node)
 	if _, err := w.Tree.Rescan(filepath.Dir(link.Path)); err != nil {
 		w.Log.Warn("cannot read the tree", logkey.Err, err)
@@ -125,7 +125,7 @@ func (w *Wisher) setRetention(old, next schema.RetentionPolicy) bool {
 }
 
 // forgetEnded deletes the record of an ended setting that this member continues.
-func (w *Wisher) forgetEnded(s *symlinktree.Snapshot) {
+func (w *Controller) forgetEnded(s *symlinktree.Snapshot) {
 	for _, k := range []policy.Kind{policy.Retention, policy.Archive} {
 		link := policy.Ended(k, w.Res)
 		if ended, ok := link.Lookup(s); ok && ended.Host != w.Node && policy.Continues(s, w.Res, k, ended, w.Node) {

@@ -101,8 +101,8 @@ func (p *Part) readTarget(s *symlinktree.Snapshot) (t Target) {
 	if !schema.Disk.Of(p.Res, p.Node).Exists(s) {
 		return t
 	}
-	if wish := service.Wanted(s, p.Res); wish.Exists() {
-		t.Wish = wish.On(s, p.Node)
+	if spec := service.Wanted(s, p.Res); spec.Exists() {
+		t.Wish = spec.On(s, p.Node)
 		t.Devices = p.devicePaths(t.Wish)
 	} else if p.Host.RunsTemplates() {
 		t.Template = schema.StartUnit.Of(p.Res).Get(s)
@@ -113,9 +113,9 @@ func (p *Part) readTarget(s *symlinktree.Snapshot) (t Target) {
 }
 
 // devicePaths leaves out a device that is about to be replaced by a larger one.
-func (p *Part) devicePaths(wish service.Local) map[string]string {
+func (p *Part) devicePaths(spec service.Local) map[string]string {
 	paths := map[string]string{}
-	for _, v := range wish.Volumes {
+	for _, v := range spec.Volumes {
 		b := p.Devices.Block(v.Name)
 		if b.Path != "" && (b.InUse || !b.Outgrown) {
 			paths[v.Name] = b.Path
@@ -141,7 +141,7 @@ func (p *Part) Collect(s *symlinktree.Snapshot, to *planning.Facts) {
 	f.HeldAddress, f.AddressFault = p.address.state()
 	f.Reserved = p.reserved
 	f.DeviceEnds = to.Closing && len(p.target.Devices) > 0 && !p.Devices.Outlives()
-	for _, v := range f.Wish.Volumes {
+	for _, v := range f.Spec.Volumes {
 		if service.FormatDue(s, p.Res, p.Node, v.Name) {
 			f.FormatDue = append(f.FormatDue, v.Name)
 		}

@@ -105,7 +105,7 @@ func (r *runner) facts() planning.ServiceFacts {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	f := planning.ServiceFacts{
-		Wish: r.target.Wish, Template: r.target.Template,
+		Spec: r.target.Wish, Template: r.target.Template,
 		Fresh: r.fresh, ServiceState: r.state, StaysUp: r.staysUp, Failure: r.failures.last(),
 	}
 	if r.step != nil {

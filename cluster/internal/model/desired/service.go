@@ -16,7 +16,7 @@ type Service struct {
 	Address string                    // likewise
 }
 
-func serviceOf(w service.Wish) Service {
+func serviceOf(w service.Spec) Service {
 	s := Service{Units: strings.Join(w.Units, " "), Address: w.Addresses.String()}
 	for _, v := range w.Volumes {
 		s.SetVolume(v)

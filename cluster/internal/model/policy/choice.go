@@ -216,8 +216,8 @@ func (r Resource) Differing(k Kind) []Member {
 		if !met {
 			return true
 		}
-		keepsFormerWish := r.Follows(k, m) && !r.Next(m).equals(k, r.Wanted)
-		return keepsFormerWish && (k == Archive || !r.onlyQueues(m))
+		keepsFormerPolicy := r.Follows(k, m) && !r.Next(m).equals(k, r.Wanted)
+		return keepsFormerPolicy && (k == Archive || !r.onlyQueues(m))
 	})
 }
 

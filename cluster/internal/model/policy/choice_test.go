@@ -170,7 +170,7 @@ func findLoss(seed uint64, next func(Resource, Member) Settings) string {
 	return ""
 }
 
-func TestNoWishShortens(t *testing.T) {
+func TestNoPolicyShortens(t *testing.T) {
 	seed := testutil.Seed(t)
 	if loss := findLoss(seed, Resource.Next); loss != "" {
 		t.Error(loss)

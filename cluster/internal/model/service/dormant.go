@@ -42,7 +42,7 @@ func (l Local) HasAllowedPart(allowed servicespec.Allowance) bool {
 }
 
 // AllowanceWords returns a value of the setting allow-services with which each node allows the service of r.
-func (w Wish) AllowanceWords(r symlinktree.Resource) (words []string) {
+func (w Spec) AllowanceWords(r symlinktree.Resource) (words []string) {
 	var nothing servicespec.Allowance
 	for _, v := range w.Volumes {
 		if v.Path != "" {

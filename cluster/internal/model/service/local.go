@@ -29,7 +29,7 @@ type Local struct {
 func For(t readonly.Tree, r symlinktree.Resource, host string) Local { return Wanted(t, r).On(t, host) }
 
 // On returns the parts of the wish that no hold keeps back, with the address for the site of a host.
-func (w Wish) On(t readonly.Tree, host string) Local {
+func (w Spec) On(t readonly.Tree, host string) Local {
 	switch w.Hold.Reason {
 	case schema.HoldArchive:
 		return Local{Held: w.Units}
@@ -84,7 +84,7 @@ const allowanceLacks = "the setting " + servicespec.AllowanceSetting + " lacks "
 
 // LackingWords returns what a member has to add to its allowance, by the text of its obstacles; nil if it needs nothing.
 // The text comes from another node and can be shortened, so it only selects among the words of the wish.
-func (w Wish) LackingWords(r symlinktree.Resource, unfit string) []string {
+func (w Spec) LackingWords(r symlinktree.Resource, unfit string) []string {
 	_, list, lacks := strings.Cut(unfit, allowanceLacks)
 	if !lacks {
 		return nil

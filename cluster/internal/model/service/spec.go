@@ -15,8 +15,8 @@ import (
 	"mars/symlinktree"
 )
 
-// Wish has the keys of the service of a resource.
-type Wish struct {
+// Spec has the keys of the service of a resource.
+type Spec struct {
 	Volumes   []Volume // those with a key; a mount point comes before those below it
 	Units     []string // in the order of their start
 	Addresses servicespec.Addresses
@@ -48,17 +48,17 @@ func MountLink(r symlinktree.Resource, name string) *schema.Link[schema.Mount] {
 }
 
 // Wanted returns the keys that are in force. Templates take the place of keys that only describe volumes.
-func Wanted(t schema.Getter, r symlinktree.Resource) Wish {
+func Wanted(t schema.Getter, r symlinktree.Resource) Spec {
 	w := Declared(t, r)
 	if w.HasOnlyVolumes() && schema.StartUnit.Of(r).Get(t) != "" {
-		return Wish{}
+		return Spec{}
 	}
 	return w
 }
 
 // Declared reads the keys of a resource.
-func Declared(t schema.Getter, r symlinktree.Resource) Wish {
-	var w Wish
+func Declared(t schema.Getter, r symlinktree.Resource) Spec {
+	var w Spec
 	for _, name := range volumeNames(t, r) {
 		v := Volume{Name: name}
 		v.Filesystem = read(t, FilesystemLink(r, name), servicespec.ParseFilesystem, &w.Broken)
@@ -126,17 +126,17 @@ func ParseMount(given schema.Mount) (m schema.Mount, err error) {
 func (v Volume) HasKeys() bool { return v.Filesystem != "" || v.Path != "" }
 
 // Exists reports whether the resource has one of the keys.
-func (w Wish) Exists() bool {
+func (w Spec) Exists() bool {
 	return len(w.Volumes) > 0 || len(w.Units) > 0 || len(w.Addresses) > 0 || w.Broken != ""
 }
 
 // HasOnlyVolumes reports whether the resource has file systems or mounts, but neither units nor an address.
-func (w Wish) HasOnlyVolumes() bool {
+func (w Spec) HasOnlyVolumes() bool {
 	return len(w.Volumes) > 0 && len(w.Units) == 0 && len(w.Addresses) == 0
 }
 
 // IsHeld reports whether a part of the service waits for marsadm start-service.
-func (w Wish) IsHeld() bool {
+func (w Spec) IsHeld() bool {
 	if w.Hold.Reason == schema.HoldRestored {
 		return len(w.Units) > 0 || len(w.Addresses) > 0
 	}
@@ -144,7 +144,7 @@ func (w Wish) IsHeld() bool {
 }
 
 // Volume returns the keys of a volume.
-func (w Wish) Volume(name string) Volume {
+func (w Spec) Volume(name string) Volume {
 	for _, v := range w.Volumes {
 		if v.Name == name {
 			return v
@@ -154,7 +154,7 @@ func (w Wish) Volume(name string) Volume {
 }
 
 // Digest changes with each key and with the hold. It is equal on all nodes, and empty without keys.
-func (w Wish) Digest() string {
+func (w Spec) Digest() string {
 	if !w.Exists() {
 		return ""
 	}

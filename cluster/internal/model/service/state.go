@@ -24,7 +24,7 @@ func FollowsAfterHold(t readonly.Tree, r symlinktree.Resource) bool {
 }
 
 // HasMovingPart reports whether the wish has a mount, a unit or an address that is not held back.
-func (w Wish) HasMovingPart() bool {
+func (w Spec) HasMovingPart() bool {
 	mounts := slices.ContainsFunc(w.Volumes, func(v Volume) bool { return v.Path != "" })
 	switch w.Hold.Reason {
 	case schema.HoldArchive:

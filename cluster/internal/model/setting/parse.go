@@ -25,8 +25,8 @@ type Pair[T any] struct {
 	Value T
 }
 
-// ArchiveWish is the value of Archive.
-type ArchiveWish struct {
+// ArchivePolicy is the value of Archive.
+type ArchivePolicy struct {
 	Target string // can be empty with Off
 	Keep   time.Duration
 	Off    bool
@@ -160,9 +160,9 @@ func parseRetention(words []string) (p schema.RetentionPolicy, err error) {
 	return p, usage("%v; 0 switches retention off", err)
 }
 
-func parseArchive(words []string) (w ArchiveWish, err error) {
+func parseArchive(words []string) (w ArchivePolicy, err error) {
 	last := words[len(words)-1]
-	w = ArchiveWish{Target: strings.Join(words[:len(words)-1], ""), Off: IsOff(last) || last == "0"}
+	w = ArchivePolicy{Target: strings.Join(words[:len(words)-1], ""), Off: IsOff(last) || last == "0"}
 	switch {
 	case w.Off && words[0] == "":
 		return w, refusal.Usage("the target is empty")

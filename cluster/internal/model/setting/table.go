@@ -135,7 +135,7 @@ var (
 	WantedArchive = add(parseArchive, Row{
 		Key: "archive-wish", Command: "set-archive-wish", Syntax: Syntax{"NAME SPAN | RES off", 1, 2},
 		Scope: OfResourceByAnyNode, Default: "off", Fates: withResource, Evidence: ByArchive,
-		Links: []Link{{schema.WantedArchive.Row, asArchiveWish}},
+		Links: []Link{{schema.WantedArchive.Row, asArchivePolicy}},
 	})
 	Activation = add(parseSwitch("set-activation"), Row{
 		Key: "activation", Command: "set-activation", Syntax: oneWord("on|off"),

@@ -35,9 +35,9 @@ func asTraffic(v Value, kib any) string {
 	return strings.TrimSpace(v.At.Key + " " + input.FormatSize(kib.(int64)<<10) + " " + v.At.Peer)
 }
 
-func asTarget(v Value, t any) string      { return v.At.Key + " " + t.(schema.TargetState).Address }
-func asArchiveWish(_ Value, w any) string { return ArchiveWords(w.(schema.ArchiveWish)) }
-func asRetention(_ Value, p any) string   { return RetentionWords(p.(schema.RetentionPolicy)) }
+func asTarget(v Value, t any) string        { return v.At.Key + " " + t.(schema.TargetState).Address }
+func asArchivePolicy(_ Value, w any) string { return ArchiveWords(w.(schema.ArchiveWish)) }
+func asRetention(_ Value, p any) string     { return RetentionWords(p.(schema.RetentionPolicy)) }
 
 // RetentionWords returns a retention as its commands take it.
 func RetentionWords(p schema.RetentionPolicy) string {

@@ -15,14 +15,14 @@ func (p *planner) keepsStart() bool { return p.StartRecorded && len(p.Obstacles)
 func (p *planner) isPrepared() bool { return p.Prepared || p.keepsStart() }
 
 // runs reports whether no mount and no unit remains to be started.
-func (p *planner) runs() bool { return p.AllUp && (!p.WishDiffers || p.keepsStart()) }
+func (p *planner) runs() bool { return p.AllUp && (!p.SpecDiffers || p.keepsStart()) }
 
 // isOutdated reports whether what has been started has to stop before the wish can be met.
 func (p *planner) isOutdated() bool {
 	if !p.StartRecorded || p.keepsStart() {
 		return p.DeviceLost
 	}
-	return p.DeviceLost || p.WishNeedsStop || slices.ContainsFunc(p.Wish.Volumes, p.blocksGrowth)
+	return p.DeviceLost || p.SpecNeedsStop || slices.ContainsFunc(p.Spec.Volumes, p.blocksGrowth)
 }
 
 // blocksGrowth reports whether the mount of a volume keeps a device that has to be replaced to grow. That holds once for
@@ -33,5 +33,5 @@ func (p *planner) blocksGrowth(v service.Volume) bool {
 
 func (p *planner) lacksAddress() bool {
 	keepsFormer := p.HeldAddress.IsValid() && p.keepsStart()
-	return p.Wish.Address.IsValid() && p.HeldAddress != p.Wish.Address && !keepsFormer
+	return p.Spec.Address.IsValid() && p.HeldAddress != p.Spec.Address && !keepsFormer
 }

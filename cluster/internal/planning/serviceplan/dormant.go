@@ -12,7 +12,7 @@ func (p *planner) allowsNone() bool {
 	if p.report.Wish == "" || p.StartRecorded || p.isUp() {
 		return false
 	}
-	if p.Wish.IsZero() { // a hold hides the volumes from the machine
+	if p.Spec.IsZero() { // a hold hides the volumes from the machine
 		return !schema.Allowance.Of(p.Facts.Node).Exists(p.Tree)
 	}
 	return slices.ContainsFunc(p.Obstacles, func(o service.Obstacle) bool { return o.Kind == service.NoneAllowed })

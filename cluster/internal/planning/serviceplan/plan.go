@@ -113,7 +113,7 @@ func (p *planner) isUp() bool {
 }
 
 // isEmpty reports whether a wish has nothing to start.
-func isEmpty(wish service.Local) bool {
-	wish.Held = nil
-	return wish.IsZero()
+func isEmpty(spec service.Local) bool {
+	spec.Held = nil
+	return spec.IsZero()
 }

@@ -130,7 +130,7 @@ func (p *planner) keepRunning() {
 	lacksAddress := p.lacksAddress()
 	if p.serves() && p.Fresh && p.isPrepared() {
 		if lacksAddress {
-			p.Emit(HoldAddress{Address: p.Wish.Address})
+			p.Emit(HoldAddress{Address: p.Spec.Address})
 		}
 		p.followVolumes()
 	}

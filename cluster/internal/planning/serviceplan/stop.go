@@ -11,7 +11,7 @@ func (p *planner) mustStop() bool {
 	isMember := p.Intent.Member && !p.Expelled && !p.Facts.Unconfirmed
 	keepsRole := isMember && p.Intent.Attach && p.Primary == p.Facts.Node && !p.hasLostRole()
 	deviceEnds := p.DeviceEnds || p.Facts.Withheld || p.Facts.LogState == planning.LogLost
-	return !keepsRole || deviceEnds || p.machineStops() || isEmpty(p.Wish)
+	return !keepsRole || deviceEnds || p.machineStops() || isEmpty(p.Spec)
 }
 
 func (p *planner) machineStops() bool {
@@ -76,6 +76,6 @@ func HoldsBlockDevice(d *planning.Decision) bool {
 	if f == nil {
 		return false
 	}
-	hasFormerMount := f.Mounted && len(f.Wish.Volumes) == 0
+	hasFormerMount := f.Mounted && len(f.Spec.Volumes) == 0
 	return hasFormerMount || f.Step.UsesDevice()
 }

@@ -20,12 +20,12 @@ import (
 // Before the writer of a wished archive goes, another member begins that archive with its own named target. No secret
 // passes between the two, so any node can order it.
 
-// WritesWished reports whether one of some hosts writes the wished archive, or is about to begin it.
-func WritesWished(s *control.Session, hosts ...string) bool {
+// WritesByPolicy reports whether one of some hosts writes the wished archive, or is about to begin it.
+func WritesByPolicy(s *control.Session, hosts ...string) bool {
 	if !policy.Wanted(s.Tree, s.Res).Has(policy.Archive) {
 		return false
 	}
-	res := rules.ReadWishes(s.Status())
+	res := rules.ReadPolicies(s.Status())
 	isNamed := func(m policy.Member) bool { return slices.Contains(hosts, m.Host) }
 	return slices.ContainsFunc(res.Keepers(policy.Archive), isNamed) || slices.Contains(hosts, res.Choose(policy.Archive))
 }
@@ -33,7 +33,7 @@ func WritesWished(s *control.Session, hosts ...string) bool {
 // JudgeWithout tells whether the wished archive is met when some hosts have gone.
 func JudgeWithout(s *control.Session, gone []string) setting.Judgment {
 	c := s.Status()
-	res := rules.ReadWishes(c)
+	res := rules.ReadPolicies(c)
 	for _, host := range gone {
 		if m := res.Member(host); !m.Drained {
 			m.Leaves = true // a dry run has not marked it
@@ -64,7 +64,7 @@ func AwaitRelief(ctx context.Context, s *control.Session, gone []string, began t
 // canBeRelieved reports whether a member writes the wished archive, and another node could do that.
 func canBeRelieved(s *control.Session, from string) bool {
 	target := policy.Wanted(s.Tree, s.Res).Archive.Target
-	return WritesWished(s, from) && slices.ContainsFunc(symlinktree.Hosts(s.Tree), func(host string) bool {
+	return WritesByPolicy(s, from) && slices.ContainsFunc(symlinktree.Hosts(s.Tree), func(host string) bool {
 		return host != from && buildtag.Has(s.Tree, host, buildtag.Level06) && schema.Target.Of(host, target).Exists(s.Tree)
 	})
 }

@@ -54,7 +54,7 @@ func Wait(ctx context.Context, s *control.Session) error {
 // firstWriterBeside returns the member to ask if host ends its archive, as a second writer without a recovery point can.
 // It returns "" if there is none.
 func firstWriterBeside(s *control.Session, host string) string {
-	res := rules.ReadWishes(s.Status())
+	res := rules.ReadPolicies(s.Status())
 	second := *res.Member(host)
 	if second.HasMoment {
 		return ""
@@ -79,14 +79,14 @@ func whyHint(s *control.Session) string { return fmt.Sprintf("marsadm why %s", s
 
 // awaitArchiver returns the member to ask. It waits for one that has to begin.
 func awaitArchiver(ctx context.Context, s *control.Session) (string, error) {
-	wished := policy.Wanted(s.Tree, s.Res).Has(policy.Archive)
-	if wished && !slices.Contains(archivers(s), s.Node) {
+	wanted := policy.Wanted(s.Tree, s.Res).Has(policy.Archive)
+	if wanted && !slices.Contains(archivers(s), s.Node) {
 		var dirs []string
-		for _, m := range rules.ReadWishes(s.Status()).Members {
+		for _, m := range rules.ReadPolicies(s.Status()).Members {
 			dirs = append(dirs, schema.StatusDir.Of(s.Res, m.Host).Path, schema.HostStatusDir.Of(m.Host).Path)
 		}
 		err := s.Await(ctx, s.Where(), "a member begins the archive", append(dirs, s.Res.Dir()), func(t *symlinktree.Snapshot) (bool, string) {
-			chosen := rules.ReadWishes(s.Status()).Choose(policy.Archive)
+			chosen := rules.ReadPolicies(s.Status()).Choose(policy.Archive)
 			state := schema.Wishes.Of(s.Res, chosen).Get(t)
 			return chosen == "" || state.NoRoom != "", cmp.Or(state.Problem, chosen+" is chosen")
 		})
@@ -99,7 +99,7 @@ func awaitArchiver(ctx context.Context, s *control.Session) (string, error) {
 	switch {
 	case slices.Contains(hosts, s.Node):
 		return s.Node, nil
-	case len(hosts) == 0 && wished:
+	case len(hosts) == 0 && wanted:
 		return "", refusal.NotFound.New(whyHint(s), "no member archives %s", s.Res)
 	case len(hosts) == 0:
 		return "", refusal.NotFound.New(fmt.Sprintf("marsadm set-archive %s TARGET 7d", s.Res), "no member archives %s", s.Res)

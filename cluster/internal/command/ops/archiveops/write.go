@@ -213,7 +213,7 @@ func Off(ctx context.Context, s *control.Session, target string) (err error) {
 	if ended := schema.EndedArchive.Of(s.Res); !continuous && target == ended.Get(s.Tree).Target {
 		s.Done("no member archives %s in %s; the stored moments stay", s.Res, target)
 		return s.Apply(rules.DeleteAll(s.Tree, ended.Path))
-	} else if err := rules.CheckWishOff(s.Status(), policy.Archive); err != nil && continuous {
+	} else if err := rules.CheckPolicyOff(s.Status(), policy.Archive); err != nil && continuous {
 		return err
 	}
 	if err := checkHost(ctx, s); err != nil {

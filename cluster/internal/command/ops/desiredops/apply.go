@@ -160,7 +160,7 @@ func (w worker) applyPlan(ctx context.Context, s *control.Session, plan desiredr
 func (w worker) changedWithFailover(plan desiredrules.Plan) (list []symlinktree.Resource) {
 	for _, g := range plan.Resources {
 		want := desired.SpecOf(w.Tree, g.Name).With(g.Settings)
-		wouldFollow := w.DryRun && wishOf(want.Service).HasMovingPart()
+		wouldFollow := w.DryRun && specOf(want.Service).HasMovingPart()
 		if len(g.Differences) > 0 && want.Failover.Enabled() && !wouldFollow {
 			list = append(list, g.Name)
 		}

@@ -83,15 +83,15 @@ func (w worker) configure(ctx context.Context, settings desired.Settings) error 
 
 // order returns one key for each link outside of the service. The keys that wait for new copies are last.
 func order(now, want desired.Spec) []*desired.Key {
-	wishes, modes := []*desired.Key{desired.Retention, desired.Archive}, []*desired.Key{desired.SyncMode, desired.AutoFailover}
+	policies, modes := []*desired.Key{desired.Retention, desired.Archive}, []*desired.Key{desired.SyncMode, desired.AutoFailover}
 	if want.Archive.Target == "" {
-		slices.Reverse(wishes)
+		slices.Reverse(policies)
 	}
 	if now.Failover.Enabled() && !want.Synchronous() { // the other modes need max-loss first
 		slices.Reverse(modes)
 	}
 	first := []*desired.Key{desired.Copies, desired.AutoResync, desired.Follow, desired.Activation, desired.VerifyInterval, desired.CheckLimits}
-	return slices.Concat(first, wishes, modes)
+	return slices.Concat(first, policies, modes)
 }
 
 // set calls the operation of a key.

@@ -99,14 +99,14 @@ func (w worker) confirmEndOfSettings() error {
 
 // followsFromKey reports whether a value has a key in the file, or was taken from a wish.
 func (w worker) followsFromKey(v setting.Value) bool {
-	wished := policy.Read(w.Tree, w.Res, func(string) time.Duration { return 0 })
-	for _, m := range wished.Members {
+	wanted := policy.Read(w.Tree, w.Res, func(string) time.Duration { return 0 })
+	for _, m := range wanted.Members {
 		switch {
 		case m.Host != v.At.Host:
 		case v.Row == setting.Retention.Row:
-			return wished.Follows(policy.Retention, m) || m.Retention == policy.Queue
+			return wanted.Follows(policy.Retention, m) || m.Retention == policy.Queue
 		case v.Row == setting.Archive.Row:
-			return wished.Follows(policy.Archive, m)
+			return wanted.Follows(policy.Archive, m)
 		}
 	}
 	return slices.ContainsFunc(desired.Keys, func(k *desired.Key) bool { return k.Link == v.Row.Links[0].Row })

@@ -25,7 +25,7 @@ func SetRetention(ctx context.Context, s *control.Session, p schema.RetentionPol
 	}
 	next := policy.Wanted(s.Tree, s.Res)
 	next.Retention = p
-	return setWish(s, policy.Retention, next, change.Set(schema.WantedRetention.Of(s.Res).To(p)), func(own policy.Member) error {
+	return setPolicy(s, policy.Retention, next, change.Set(schema.WantedRetention.Of(s.Res).To(p)), func(own policy.Member) error {
 		if own.Has(policy.Archive) {
 			p = cmp.Or(p, policy.Queue)
 		}
@@ -42,7 +42,7 @@ func SetArchive(ctx context.Context, s *control.Session, w schema.ArchiveWish) e
 		return err
 	}
 	next.Archive = policy.WithInterval(w)
-	return setWish(s, policy.Archive, next, change.Set(schema.WantedArchive.Of(s.Res).To(w)), func(own policy.Member) error {
+	return setPolicy(s, policy.Archive, next, change.Set(schema.WantedArchive.Of(s.Res).To(w)), func(own policy.Member) error {
 		local := s.On(s.Node)
 		if next.Has(policy.Archive) {
 			local.Force = false // it would store a full image, and accept a missing mount
@@ -56,9 +56,9 @@ func SetArchive(ctx context.Context, s *control.Session, w schema.ArchiveWish) e
 	})
 }
 
-// setWish stores a wish. conform applies it to this node.
-func setWish(s *control.Session, k policy.Kind, next policy.Settings, store change.Op, conform func(own policy.Member) error) error {
-	res := rules.ReadWishes(s.Status())
+// setPolicy stores a wish. conform applies it to this node.
+func setPolicy(s *control.Session, k policy.Kind, next policy.Settings, store change.Op, conform func(own policy.Member) error) error {
+	res := rules.ReadPolicies(s.Status())
 	if !next.Covers(k, res.Wanted) && !s.Force {
 		return refusal.WouldLoseData.New("--force sets it anyway; options that are left out are reset",
 			"this shortens or ends the wished %s %s", k, res.Wanted.Words(k))

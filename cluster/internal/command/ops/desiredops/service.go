@@ -133,16 +133,16 @@ func storeService(s *control.Session, settings desired.Settings) error {
 
 // StartService ends the hold of the session's service.
 func StartService(s *control.Session) error {
-	wish := service.Wanted(s.Tree, s.Res)
+	spec := service.Wanted(s.Tree, s.Res)
 	_, incomplete := schema.CloneOf(s.Tree, s.Res)
 	switch {
 	case incomplete:
 		return refusal.New(fmt.Sprintf("marsadm why %s", s.Res), "its clone or restore has not finished")
-	case wish.Hold.Reason == "":
+	case spec.Hold.Reason == "":
 		s.Inform("nothing of %s waits for this command; marsadm why %[1]s shows its state", s.Res)
 		return nil
-	case wish.Hold.Reason == schema.HoldArchive:
-		err := s.Caution("Start without that data?", "%s begins without the data that the target %s can have of that name", s.Res, wish.Hold.Target)
+	case spec.Hold.Reason == schema.HoldArchive:
+		err := s.Caution("Start without that data?", "%s begins without the data that the target %s can have of that name", s.Res, spec.Hold.Target)
 		if err != nil {
 			return err
 		}
@@ -157,14 +157,14 @@ func StartService(s *control.Session) error {
 
 // tellHold names the ways on for a service that waits for a person.
 func tellHold(s *control.Session) {
-	wish := service.Wanted(s.Tree, s.Res)
+	spec := service.Wanted(s.Tree, s.Res)
 	switch {
-	case !wish.IsHeld():
-	case wish.Hold.Reason == schema.HoldRestored:
+	case !spec.IsHeld():
+	case spec.Hold.Reason == schema.HoldRestored:
 		s.Warn("%s gets neither units nor an address, because its restore can be a rehearsal. To start them: marsadm start-service %[1]s", s.Res)
 	default:
 		s.Warn("%s is neither formatted nor started, because an archive can have its data. "+
-			"To get that data: %s. To begin empty: marsadm start-service %[1]s", s.Res, finding.RestoreCommandFor(wish.Hold))
+			"To get that data: %s. To begin empty: marsadm start-service %[1]s", s.Res, finding.RestoreCommandFor(spec.Hold))
 	}
 }
 
@@ -207,7 +207,7 @@ func (w worker) configureRestored(ctx context.Context, want desired.Spec) error 
 	if err := w.configure(ctx, settings); err != nil {
 		return err
 	}
-	if wish := service.Wanted(w.Tree, w.Res); wish.Exists() && !wish.IsHeld() {
+	if spec := service.Wanted(w.Tree, w.Res); spec.Exists() && !spec.IsHeld() {
 		w.command.Inform("the restore does not wait for the service of %s to start; marsadm status shows when it runs", w.Res)
 	}
 	return nil

@@ -20,14 +20,14 @@ import (
 func (w worker) previewService(g desiredrules.Goal) {
 	now := desired.SpecOf(w.Tree, w.Res)
 	want := now.With(g.Settings)
-	wish := wishOf(want.Service)
-	if !wish.Exists() || !slices.ContainsFunc(now.Differing(want), (*desired.Key).IsOfService) {
+	spec := specOf(want.Service)
+	if !spec.Exists() || !slices.ContainsFunc(now.Differing(want), (*desired.Key).IsOfService) {
 		return
 	}
 	allowed, known := w.ownAllowance()
 	canBeMember := g.Request != nil || slices.Contains(symlinktree.Members(w.Tree, w.Res), w.Node)
 	if known && canBeMember {
-		for _, obstacle := range wish.On(w.Tree, w.Node).Obstacles(allowed) {
+		for _, obstacle := range spec.On(w.Tree, w.Node).Obstacles(allowed) {
 			w.command.Warn("%s could not run the service of %s: %s", w.Node, w.Res, obstacle.Text)
 		}
 	}
@@ -48,14 +48,14 @@ func (w worker) ownAllowance() (allowed servicespec.Allowance, known bool) {
 	return allowed, inForce && err == nil
 }
 
-// wishOf returns the wish that checked keys will be once they are stored.
-func wishOf(keys desired.Service) service.Wish {
-	wish := service.Wish{Units: input.Words(keys.Units)}
-	wish.Addresses, _ = servicespec.ParseAddresses(keys.Address) // it fails only without an address
+// specOf returns the wish that checked keys will be once they are stored.
+func specOf(keys desired.Service) service.Spec {
+	spec := service.Spec{Units: input.Words(keys.Units)}
+	spec.Addresses, _ = servicespec.ParseAddresses(keys.Address) // it fails only without an address
 	for _, name := range slices.Sorted(maps.Keys(keys.Volumes)) {
 		if v := keys.Volumes[name]; v.HasKeys() {
-			wish.Volumes = append(wish.Volumes, v)
+			spec.Volumes = append(spec.Volumes, v)
 		}
 	}
-	return wish
+	return spec
 }

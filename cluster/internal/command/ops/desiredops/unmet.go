@@ -22,7 +22,7 @@ import (
 // pollsPerJudgment makes the wait for wishes slower than others, because each of its rounds is a whole report.
 const pollsPerJudgment = 25
 
-// blockedTimeout is how long AwaitWishes tolerates a wish that needs a command, because reports lag behind changes.
+// blockedTimeout is how long AwaitPolicies tolerates a wish that needs a command, because reports lag behind changes.
 const blockedTimeout = 5 * time.Second
 
 // unmetOf returns the judgments of status about the resources and the voters of a file.
@@ -46,23 +46,23 @@ func unmetOf(s *control.Session, file desired.State) (list []status.WishReport) 
 
 // tellUnmet lists wishes. Those that need a command are warnings.
 func (w worker) tellUnmet(list []status.WishReport) {
-	for _, sentence := range finding.WishSentences(slices.DeleteFunc(slices.Clone(list), needsCommand)) {
+	for _, sentence := range finding.PolicySentences(slices.DeleteFunc(slices.Clone(list), needsCommand)) {
 		w.command.Inform("%s", sentence)
 	}
-	for _, sentence := range finding.WishSentences(lists.Filter(list, needsCommand)) {
+	for _, sentence := range finding.PolicySentences(lists.Filter(list, needsCommand)) {
 		w.command.Warn("%s", sentence)
 	}
 }
 
 func needsCommand(w status.WishReport) bool { return w.NeedsCommand }
 
-func describeWishes(list []status.WishReport) string {
-	return strings.Join(finding.WishSentences(list), "; ")
+func describePolicies(list []status.WishReport) string {
+	return strings.Join(finding.PolicySentences(list), "; ")
 }
 
-// AwaitWishes waits until the voters and the resources of an applied file have all their wishes, and returns those that
+// AwaitPolicies waits until the voters and the resources of an applied file have all their wishes, and returns those that
 // are not met. It fails early if one of them needs a command. With NoWait it only judges.
-func AwaitWishes(ctx context.Context, s *control.Session, text []byte) (unmet []status.WishReport, err error) {
+func AwaitPolicies(ctx context.Context, s *control.Session, text []byte) (unmet []status.WishReport, err error) {
 	file, err := desiredfile.Parse(text)
 	if err != nil {
 		return nil, err
@@ -85,7 +85,7 @@ func AwaitWishes(ctx context.Context, s *control.Session, text []byte) (unmet []
 		if !slices.ContainsFunc(unmet, needsCommand) {
 			lastHopeful = s.Env.Clock()
 		}
-		return len(unmet) == 0 || s.Env.Clock().Sub(lastHopeful) > blockedTimeout, describeWishes(unmet)
+		return len(unmet) == 0 || s.Env.Clock().Sub(lastHopeful) > blockedTimeout, describePolicies(unmet)
 	})
 	var timeout *refusal.TimeoutError
 	if errors.As(err, &timeout) {
@@ -95,7 +95,7 @@ func AwaitWishes(ctx context.Context, s *control.Session, text []byte) (unmet []
 	case err != nil:
 		return unmet, operation.WithHint(err, "marsd goes on; marsadm status shows the causes")
 	case len(unmet) > 0:
-		return unmet, refusal.New("marsadm status", "%s", describeWishes(lists.Filter(unmet, needsCommand)))
+		return unmet, refusal.New("marsadm status", "%s", describePolicies(lists.Filter(unmet, needsCommand)))
 	}
 	s.Done("all wishes are met")
 	return nil, nil

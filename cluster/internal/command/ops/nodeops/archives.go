@@ -38,7 +38,7 @@ func (r *Run) relieveArchives(ctx context.Context) error {
 	if slices.ContainsFunc(r.Rows, func(row Row) bool { return row.Err != nil }) {
 		return nil // the nodes have to stay anyway
 	}
-	wished, typed := r.archives()
+	wanted, typed := r.archives()
 	if len(typed) > 0 {
 		r.s.Warn("the archive of %s has no wish, so it stands still while its member is off", wording.Names(typed, maxNamed))
 	}
@@ -50,12 +50,12 @@ func (r *Run) relieveArchives(ctx context.Context) error {
 	began := r.s.Env.Clock()
 	var stopping, pausing []string
 	var cause, pauseCause string
-	for _, res := range wished {
+	for _, res := range wanted {
 		j, err := archiveops.AwaitRelief(limited, r.s.For(res), gone, began)
 		if err != nil && refusal.CodeOf(err) != refusal.Timeout {
 			return err
 		}
-		switch pause := rules.ReadWishes(r.s.For(res).Status()).PauseCause(); {
+		switch pause := rules.ReadPolicies(r.s.For(res).Status()).PauseCause(); {
 		case j.State == setting.NotMet && pause != "":
 			pausing = append(pausing, res)
 			pauseCause = pause
@@ -74,23 +74,23 @@ func (r *Run) relieveArchives(ctx context.Context) error {
 	if len(warnings) > 0 {
 		return r.s.Caution("Go on, although the archive stands still?", "%s", strings.Join(warnings, "; "))
 	}
-	if len(wished) > 0 {
+	if len(wanted) > 0 {
 		r.s.Done("the archive of %s continues on another member. After the failback both write it; marsadm why tells how to end one",
-			wording.Names(wished, maxNamed))
+			wording.Names(wanted, maxNamed))
 	}
 	return nil
 }
 
 // archives returns the resources whose archive one of the nodes writes, with and without a wish.
-func (r *Run) archives() (wished, typed []string) {
+func (r *Run) archives() (wanted, typed []string) {
 	for _, res := range rules.Known(r.s.Tree) {
 		s := r.s.For(res)
 		writes := func(node string) bool { return schema.Archived.Of(s.Res, node).Get(s.Tree).Keep > 0 }
-		if archiveops.WritesWished(s, r.Nodes...) {
-			wished = append(wished, res)
+		if archiveops.WritesByPolicy(s, r.Nodes...) {
+			wanted = append(wanted, res)
 		} else if slices.ContainsFunc(r.Nodes, writes) {
 			typed = append(typed, res)
 		}
 	}
-	return wished, typed
+	return wanted, typed
 }

@@ -34,7 +34,7 @@ func SetRetention(ctx context.Context, s *control.Session, p schema.RetentionPol
 	if p.Keep == 0 && schema.Archived.Of(s.Res, s.Host).Get(s.Tree).Keep > 0 {
 		return refusal.InUse.New(fmt.Sprintf("marsadm set-archive %s off", s.Res), "the archive of %s reads its past", s.Host)
 	}
-	if err := rules.CheckWishOff(s.Status(), policy.Retention); err != nil && p.Keep == 0 {
+	if err := rules.CheckPolicyOff(s.Status(), policy.Retention); err != nil && p.Keep == 0 {
 		return err
 	}
 	if p.Keep == 0 || p.MaxSize != 0 {

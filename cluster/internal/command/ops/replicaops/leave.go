@@ -98,13 +98,13 @@ func RemoveMember(ctx context.Context, s *control.Session) error {
 // warnLossOfMember states what the resource loses with the session's host, apart from its writes.
 func warnLossOfMember(s *control.Session) {
 	kinds := (loss.Everything | loss.OutnumberedBlocks) &^ loss.Volumes // WarnOnlyHere has named the last replica
-	wishes := rules.ReadWishes(s.Status())
-	next, continues := rules.NextArchiveWriter(wishes, s.Host)
-	if continues && next.Covers(policy.Retention, wishes.Member(s.Host).Settings) {
+	policies := rules.ReadPolicies(s.Status())
+	next, continues := rules.NextArchiveWriter(policies, s.Host)
+	if continues && next.Covers(policy.Retention, policies.Member(s.Host).Settings) {
 		kinds &^= loss.Retention
 	}
 	operation.WarnLoss(s, operation.LossOn(s, kinds, s.Host))
-	if continues && !wishes.Member(next.Host).Has(policy.Archive) {
+	if continues && !policies.Member(next.Host).Has(policy.Archive) {
 		s.WarnOfLoss("the archive of %s has a gap until %s continues it with a full image", s.Res, next.Host)
 	}
 }

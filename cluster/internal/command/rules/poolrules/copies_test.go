@@ -35,7 +35,7 @@ func fivePools() *status.Context {
 }
 
 func TestPlanReplacement(t *testing.T) {
-	const wish, placement = "resource-r/defaults/copies", "resource-r/placement"
+	const wanted, placement = "resource-r/defaults/copies", "resource-r/placement"
 	const withC = `{"replicas":[{"host":"a","id":"aaaaaaaa"},{"host":"b","id":"bbbbbbbb"},{"host":"c","id":"cccccccc",`
 	for name, tt := range map[string]struct {
 		silent      string // for 100 s
@@ -49,12 +49,12 @@ func TestPlanReplacement(t *testing.T) {
 		"... and the best node":     {silent: "b c", want: "d"},
 		"... and most nodes":        {silent: "b c d"},
 		"... and exactly half":      {silent: "b c", link: "ips/ip-e", value: symlinktree.Deleted, want: "d"},
-		"... not long enough":       {silent: "b", link: wish, value: `{"copies":2,"replace_after":200}`},
-		"... without replace-after": {silent: "b", link: wish, value: `{"copies":2}`},
+		"... not long enough":       {silent: "b", link: wanted, value: `{"copies":2,"replace_after":200}`},
+		"... without replace-after": {silent: "b", link: wanted, value: `{"copies":2}`},
 		"... after a partition":     {silent: "b", heardHalf: 30 * time.Second},
 		"... seen by another node":  {silent: "b", node: "c"},
-		"... with a spread":         {silent: "b", link: wish, value: `{"copies":2,"replace_after":60,"spread":"site"}`, want: "d"},
-		"... with another pool":     {silent: "b", link: wish, value: `{"copies":2,"replace_after":60,"pool":"q"}`},
+		"... with a spread":         {silent: "b", link: wanted, value: `{"copies":2,"replace_after":60,"spread":"site"}`, want: "d"},
+		"... with another pool":     {silent: "b", link: wanted, value: `{"copies":2,"replace_after":60,"pool":"q"}`},
 		"... with an evacuation":    {silent: "b", link: "defaults-c/evacuated", value: "1", want: "d"},
 		"... in emergency mode":     {silent: "b", link: "resource-r/actual-a/has-emergency", value: "1"},
 		"the primary is silent":     {silent: "a", node: "b"},
@@ -68,7 +68,7 @@ func TestPlanReplacement(t *testing.T) {
 		"a replica is ordered":      {silent: "b", link: placement, value: withC + `"added":true}]}`},
 		"a member has detached":     {link: "resource-r/actual-b/is-attached", value: "0"},
 		"a member is in a sync":     {link: "resource-r/syncstatus-b", value: "0"},
-		"three copies are missing":  {link: wish, value: `{"copies":5,"replace_after":60}`, want: "c d"},
+		"three copies are missing":  {link: wanted, value: `{"copies":5,"replace_after":60}`, want: "c d"},
 	} {
 		c := fivePools()
 		tree := c.Tree.(memtree.Tree)

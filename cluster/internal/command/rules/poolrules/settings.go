@@ -51,7 +51,7 @@ func PlanReplacedSettings(c *status.Context, replica schema.PlacedReplica) Inher
 
 // inherit plans the settings in force of one replica for another one. That keeps the values that it has already.
 func inherit(c status.Context, from, to string, fateOf func(*setting.Row) setting.Fate) (in Inherited) {
-	_, archiveContinues := rules.NextArchiveWriter(rules.ReadWishes(&c), from)
+	_, archiveContinues := rules.NextArchiveWriter(rules.ReadPolicies(&c), from)
 	c.Host = from
 	t, r := c.InForce().Tree, c.Resource()
 	for _, v := range replicaValues(t, r, from) {

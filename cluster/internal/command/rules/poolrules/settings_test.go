@@ -78,7 +78,7 @@ func TestMovedSettings(t *testing.T) {
 	}
 }
 
-func TestWishedArchiveIsNotLeft(t *testing.T) {
+func TestDesiredArchiveIsNotLeft(t *testing.T) {
 	const all = sources + emergency + delay + traffic
 	c := withSettings("actual-b/archive", `{"target":"/x","name":"far","keep":3600}`, "defaults/archive", `{"target":"far","keep":3600}`)
 	move := Move{From: "b", To: "c"}

@@ -13,11 +13,11 @@ func unfitPair(onA schema.ServiceState) memtree.Tree {
 	const tag = "marsd-userspace[0.6]"
 	tree := memtree.Tree{schema.ServiceUnits.Of("r").Path: "misspelt.service"}
 	set := func(path, value string) { tree[path] = value }
-	wish := service.Wanted(tree, "r").Digest()
+	spec := service.Wanted(tree, "r").Digest()
 	for host, state := range map[string]schema.ServiceState{"a": onA, "b": schema.ServiceStopped} {
 		set(schema.Buildtag.Of(host).To(tag))
 		set(schema.Capability.Of(host).To(schema.Capable{Level: 6, Tag: tag}))
-		set(schema.Service.Of("r", host).To(schema.ServiceReport{Wish: wish, State: state, Unfit: "no such unit"}))
+		set(schema.Service.Of("r", host).To(schema.ServiceReport{Wish: spec, State: state, Unfit: "no such unit"}))
 	}
 	return tree
 }

@@ -17,8 +17,8 @@ const (
 	minTimeout, maxTimeout = electionTicks * tick, 5 * time.Second
 )
 
-// wish is the result of Config.Timeout for a version of a key.
-type wish struct {
+// timeoutRequest is the result of Config.Timeout for a version of a key.
+type timeoutRequest struct {
 	version uint64
 	timeout time.Duration
 }
@@ -60,20 +60,20 @@ func (v *voter) awaitsVotes() bool {
 	return time.Since(v.electionBegan) < 2*min(slowest.Sync, maxSync)
 }
 
-// followWishes sets leaderTimeout to the shortest one that a value asks for. All voters have the same values, so none
+// followTimeoutRequests sets leaderTimeout to the shortest one that a value asks for. All voters have the same values, so none
 // of them refuses its vote for longer than the others wait.
-func (v *voter) followWishes() {
-	if v.wishesIndex == v.table.Index {
+func (v *voter) followTimeoutRequests() {
+	if v.timeoutRequestsIndex == v.table.Index {
 		return
 	}
-	v.wishesIndex = v.table.Index
-	maps.DeleteFunc(v.wishes, func(key string, w wish) bool { return v.table.Entries[key].Version != w.version })
+	v.timeoutRequestsIndex = v.table.Index
+	maps.DeleteFunc(v.timeoutRequests, func(key string, w timeoutRequest) bool { return v.table.Entries[key].Version != w.version })
 	var shortest time.Duration
 	for key, e := range v.table.Entries {
-		w, known := v.wishes[key]
+		w, known := v.timeoutRequests[key]
 		if !known {
-			w = wish{e.Version, v.a.cfg.Timeout(e)}
-			v.wishes[key] = w
+			w = timeoutRequest{e.Version, v.a.cfg.Timeout(e)}
+			v.timeoutRequests[key] = w
 		}
 		if w.timeout > 0 && (shortest == 0 || w.timeout < shortest) {
 			shortest = w.timeout

@@ -35,9 +35,9 @@ type voter struct {
 	led        bool // the leader has just restarted the time-out of the election
 	saving     saving
 
-	leaderTimeout time.Duration   // the silence of the leader after which an election begins within a second
-	wishes        map[string]wish // by key
-	wishesIndex   uint64          // table.Index of the wishes
+	leaderTimeout        time.Duration             // the silence of the leader after which an election begins within a second
+	timeoutRequests      map[string]timeoutRequest // by key
+	timeoutRequestsIndex uint64                    // table.Index of the wishes
 
 	// Of the present term:
 	electionBegan time.Time          // zero: the term has had a leader, or has begun before this start
@@ -101,7 +101,7 @@ func (a *Arbiter) showProblem(err error) {
 func (a *Arbiter) runVoter(outdated *bool) (err error) {
 	v := &voter{replica: replica{store: &store{}, serials: map[uint64]uint64{}}, a: a, peers: map[string]peer{},
 		heard: map[uint64]time.Time{}, waiting: map[string]waiter{}, proposed: map[string]session{},
-		leaderTimeout: minTimeout, wishes: map[string]wish{}}
+		leaderTimeout: minTimeout, timeoutRequests: map[string]timeoutRequest{}}
 	defer func() {
 		a.greeting.Store(nil)
 		if cause := recover(); cause != nil { // all voters can have this fault, so the store stays
@@ -142,7 +142,7 @@ func (v *voter) run() error {
 				return nil
 			}
 			v.regroup(wanted)
-			v.followWishes()
+			v.followTimeoutRequests()
 			v.showState()
 		}
 		leader := v.shown.leader

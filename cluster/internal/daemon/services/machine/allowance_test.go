@@ -30,7 +30,7 @@ func (b *bench) prepareOnce() {
 	}
 }
 
-func TestRefusedWishGuardsAllowedUnits(t *testing.T) {
+func TestRefusedSpecGuardsAllowedUnits(t *testing.T) {
 	b := newBench(t)
 	b.target.Wish.Units = []string{"a.service"}
 	b.prepareOnce()

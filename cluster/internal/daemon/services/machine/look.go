@@ -19,12 +19,12 @@ type view struct {
 	isStarted bool
 }
 
-func (m *machine) view(ctx context.Context, wish service.Local) (v view, err error) {
+func (m *machine) view(ctx context.Context, spec service.Local) (v view, err error) {
 	v.start, v.isStarted = m.started.read()
 	if v.mounts, err = readMounts(m.mountTable); err != nil {
 		return v, err
 	}
-	v.systemdState, err = m.units.get(ctx, slices.Concat(wish.Units, v.start.Units, m.guardedUnits()))
+	v.systemdState, err = m.units.get(ctx, slices.Concat(spec.Units, v.start.Units, m.guardedUnits()))
 	return v, err
 }
 
@@ -56,8 +56,8 @@ func (m *machine) lookAtService(ctx context.Context, t services.Target) (plannin
 	}
 	s.Mounted = v.hasMount()
 	s.DeviceLost = v.hasLostDevice(t)
-	s.WishDiffers = !v.start.meets(t.Wish)
-	s.WishNeedsStop = !v.start.leadsTo(t.Wish)
+	s.SpecDiffers = !v.start.meets(t.Wish)
+	s.SpecNeedsStop = !v.start.leadsTo(t.Wish)
 	if v.start.Complete {
 		s.Died = v.firstEnded()
 		s.AllUp = s.Died == ""

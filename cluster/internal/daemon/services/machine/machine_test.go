@@ -120,7 +120,7 @@ func TestOrderAcrossRestart(t *testing.T) {
 	}
 
 	b.restart()
-	if s := b.look(); !s.Prepared || !s.AllUp || s.WishDiffers || s.DeviceLost || !slices.Contains(b.host.Left(), "db") {
+	if s := b.look(); !s.Prepared || !s.AllUp || s.SpecDiffers || s.DeviceLost || !slices.Contains(b.host.Left(), "db") {
 		t.Errorf("the next marsd finds %+v of %v", s, b.host.Left())
 	}
 	b.must(services.Remove(t.Context(), b))
@@ -152,7 +152,7 @@ func TestChangesOfStartedService(t *testing.T) {
 			b.start()
 			c.change(b)
 			s := b.look()
-			got := result{s.Died != "", s.DeviceLost, s.WishDiffers, s.WishNeedsStop}
+			got := result{s.Died != "", s.DeviceLost, s.SpecDiffers, s.SpecNeedsStop}
 			if got != c.want || s.AllUp == got.died {
 				t.Errorf("%+v, want %+v", s, c.want)
 			}

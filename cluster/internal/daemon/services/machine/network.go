@@ -135,7 +135,7 @@ func (n *network) takenAddress() netip.Prefix {
 	return taken.Prefix
 }
 
-func (n *network) hasOtherAddress(wished netip.Prefix) bool {
+func (n *network) hasOtherAddress(wanted netip.Prefix) bool {
 	taken := n.takenAddress()
-	return taken.IsValid() && taken != wished
+	return taken.IsValid() && taken != wanted
 }

@@ -30,18 +30,18 @@ func asError(obstacles []service.Obstacle) error {
 }
 
 // isUninvolved reports whether the node allows no part of a wish, and has nothing of a former one. It needs no systemd then.
-func (m *machine) isUninvolved(wish service.Local) bool {
+func (m *machine) isUninvolved(spec service.Local) bool {
 	_, isStarted := m.started.read()
 	hasRemains := isStarted || m.unloaded || len(m.files()) > 0 || m.takenAddress().IsValid()
-	return !hasRemains && !wish.HasAllowedPart(m.Allowed)
+	return !hasRemains && !spec.HasAllowedPart(m.Allowed)
 }
 
 // refusals returns the obstacles with which the machine gets nothing of a wish but guards.
-func (m *machine) refusals(wish service.Local) []service.Obstacle {
-	if list := wish.Obstacles(m.Allowed); len(list) > 0 {
+func (m *machine) refusals(spec service.Local) []service.Obstacle {
+	if list := spec.Obstacles(m.Allowed); len(list) > 0 {
 		return list
 	}
-	files := m.filesFor(wish)
+	files := m.filesFor(spec)
 	if len(files) > 0 && !m.engine.Available() {
 		return missing("systemd does not run")
 	}
@@ -88,8 +88,8 @@ func (m *machine) obstacles(ctx context.Context, t services.Target, v view) []se
 }
 
 // programsFor returns the programs without which a start fails, or an order to format is spent in vain.
-func (m *machine) programsFor(wish service.Local) (programs []string) {
-	for _, v := range wish.Volumes {
+func (m *machine) programsFor(spec service.Local) (programs []string) {
+	for _, v := range spec.Volumes {
 		if !m.HasDriver {
 			programs = append(programs, "nbdfuse")
 		}

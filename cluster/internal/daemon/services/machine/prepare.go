@@ -43,11 +43,11 @@ func (m *machine) Prepare(ctx context.Context, t services.Target) error {
 	return nil
 }
 
-func (m *machine) isPrepared(wish service.Local) bool {
-	if len(m.refusals(wish)) > 0 {
-		return !m.unloaded && len(m.missingGuards(wish)) == 0
+func (m *machine) isPrepared(spec service.Local) bool {
+	if len(m.refusals(spec)) > 0 {
+		return !m.unloaded && len(m.missingGuards(spec)) == 0
 	}
-	return m.hasFiles(m.filesFor(wish)) && !m.hasOtherAddress(wish.Address)
+	return m.hasFiles(m.filesFor(spec)) && !m.hasOtherAddress(spec.Address)
 }
 
 func (m *machine) hasFiles(want []systemd.File) bool {
@@ -77,10 +77,10 @@ func (m *machine) replaceFiles(ctx context.Context, old, want []systemd.File) er
 }
 
 // filesFor returns the mount units and the guards of a wish.
-func (m *machine) filesFor(wish service.Local) (files []systemd.File) {
+func (m *machine) filesFor(spec service.Local) (files []systemd.File) {
 	after := []string{"marsd.service"}
 	var needs string
-	for _, v := range mounted(wish.Volumes) {
+	for _, v := range mounted(spec.Volumes) {
 		files = append(files, m.mountFile(v))
 		after = append(after, mountUnit(v))
 		needs += "AssertPathIsMountPoint=" + v.Path + "\n"
@@ -88,28 +88,28 @@ func (m *machine) filesFor(wish service.Local) (files []systemd.File) {
 	if needs == "" {
 		needs = "AssertPathExists=" + m.startedPattern() + "\n"
 	}
-	for _, unit := range m.withActivated(wish.Units) {
+	for _, unit := range m.withActivated(spec.Units) {
 		order := "After=" + strings.Join(after, " ") + "\n"
 		if startsEarly(unit) {
 			order = ""
 		}
 		files = append(files, m.guardFile(unit, needs+order))
-		if slices.Contains(wish.Units, unit) { // no unit has to wait for the job of a timer
+		if slices.Contains(spec.Units, unit) { // no unit has to wait for the job of a timer
 			after = append(after, unit)
 		}
 	}
-	for _, unit := range m.withActivated(wish.Held) {
+	for _, unit := range m.withActivated(spec.Held) {
 		files = append(files, m.blockingGuard(unit, "waits-for-start-service"))
 	}
 	return files
 }
 
 // missingGuards returns a guard for each allowed unit of a refused wish that has none.
-func (m *machine) missingGuards(wish service.Local) (files []systemd.File) {
+func (m *machine) missingGuards(spec service.Local) (files []systemd.File) {
 	if !m.engine.Available() {
 		return nil
 	}
-	for _, unit := range m.withActivated(slices.Concat(wish.Units, wish.Held)) {
+	for _, unit := range m.withActivated(slices.Concat(spec.Units, spec.Held)) {
 		isGuarded := slices.Contains(m.guardedUnits(), unit) || m.otherUser(unit) != ""
 		if m.Allowed.AllowsUnit(unit) && !isGuarded {
 			files = append(files, m.blockingGuard(unit, "node-cannot-run-service"))

@@ -24,14 +24,14 @@ type start struct {
 }
 
 // leadsTo reports whether a wish can be met without a stop.
-func (s start) leadsTo(wish service.Local) bool {
+func (s start) leadsTo(spec service.Local) bool {
 	sameMount := func(a, b service.Volume) bool { return a.Name == b.Name && a.Path == b.Path && a.Options == b.Options }
-	isDropped := func(unit string) bool { return !slices.Contains(wish.Units, unit) }
-	return slices.EqualFunc(s.Mounts, mounted(wish.Volumes), sameMount) && !slices.ContainsFunc(s.Units, isDropped)
+	isDropped := func(unit string) bool { return !slices.Contains(spec.Units, unit) }
+	return slices.EqualFunc(s.Mounts, mounted(spec.Volumes), sameMount) && !slices.ContainsFunc(s.Units, isDropped)
 }
 
-func (s start) meets(wish service.Local) bool {
-	return slices.Equal(s.Mounts, mounted(wish.Volumes)) && slices.Equal(s.Units, wish.Units)
+func (s start) meets(spec service.Local) bool {
+	return slices.Equal(s.Mounts, mounted(spec.Volumes)) && slices.Equal(s.Units, spec.Units)
 }
 
 // Start mounts the volumes, and then starts the units in their order.
