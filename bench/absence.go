@@ -61,17 +61,17 @@ func (c *smallCluster) leaveAndReturn(ctx context.Context) error {
 	var outcome string
 	target := c.b.Path("archive")
 	err := inOrder(ctx, c.shrinkRoots(c.a, c.far), c.form, c.a.command("set-auto-resync", "r0", "on"),
-		c.b.keepPast, c.b.command("set-archive", "r0", target, "7d", "--no-encryption"), c.b.command("archive", "wait", "r0"),
+		c.b.keepRecoveryWindow, c.b.command("set-archive", "r0", target, "7d", "--no-encryption"), c.b.command("archive", "wait", "r0"),
 		c.far.kill, c.flood(&outcome, c.b), c.equal(c.b), c.b.command("archive", "wait", "r0"))
 	if err != nil {
 		return err
 	}
-	inPast, inArchive, err := c.b.countGaps(ctx, target)
+	inRecoveryWindow, inArchive, err := c.b.countGaps(ctx, target)
 	if err != nil {
 		return err
 	}
 	c.row("one of three is away while ten times /mars is written", "no emergency mode, no gap",
-		"%s; %d gaps in the past, %d in the archive", outcome, inPast, inArchive)
+		"%s; %d gaps in the past, %d in the archive", outcome, inRecoveryWindow, inArchive)
 	if err := c.measureReturn(ctx, "its return at 150 ms", "no command, 1.2 times", c.hotBytes()); err != nil {
 		return err
 	}
@@ -85,8 +85,8 @@ func (c *smallCluster) leaveAndReturn(ctx context.Context) error {
 }
 
 // countGaps returns the numbers of gaps in the past of a node, and in its archive.
-func (n *marsNode) countGaps(ctx context.Context, target string) (inPast, inArchive int, err error) {
-	var past struct{ Ranges []any }
+func (n *marsNode) countGaps(ctx context.Context, target string) (inRecoveryWindow, inArchive int, err error) {
+	var window struct{ Ranges []any }
 	var archive struct {
 		Resources []struct {
 			Spans []struct {
@@ -94,8 +94,8 @@ func (n *marsNode) countGaps(ctx context.Context, target string) (inPast, inArch
 			}
 		}
 	}
-	err = errors.Join(n.decode(ctx, &past, "timeline", "r0"), n.decode(ctx, &archive, "archive", "list", target))
-	if err != nil || len(past.Ranges) == 0 || len(archive.Resources) != 1 {
+	err = errors.Join(n.decode(ctx, &window, "timeline", "r0"), n.decode(ctx, &archive, "archive", "list", target))
+	if err != nil || len(window.Ranges) == 0 || len(archive.Resources) != 1 {
 		return 0, 0, errors.Join(errors.New("the past or the archive is not listed"), err)
 	}
 	for i, span := range archive.Resources[0].Spans {
@@ -103,7 +103,7 @@ func (n *marsNode) countGaps(ctx context.Context, target string) (inPast, inArch
 			inArchive++
 		}
 	}
-	return len(past.Ranges) - 1, inArchive, nil
+	return len(window.Ranges) - 1, inArchive, nil
 }
 
 // decode runs marsadm with --json, and stores its output in result.

@@ -15,7 +15,7 @@ func (p *distantPair) rewind(ctx context.Context) (ours, line transfer, err erro
 	b := p.b
 	changed := p.amount()
 	err = inOrder(ctx, a.noisyDisk(2*changed, 1), b.noisyDisk(2*changed, 1), p.create, p.join,
-		b.keepPast, a.command("mark", "r0", "good"), a.writeScattered(int(changed/changedBlock), changedBlock, 1), b.reaches(a),
+		b.keepRecoveryWindow, a.command("mark", "r0", "good"), a.writeScattered(int(changed/changedBlock), changedBlock, 1), b.reaches(a),
 		a.command("wait-cluster"), p.profiled(p.timed(&ours, a.command("rewind", "r0", "--to=good"))))
 	return ours, p.atFullRate(changed), err
 }
@@ -28,7 +28,7 @@ func (p *distantPair) move(ctx context.Context) (ours, line transfer, err error)
 	blocks := p.amount() / 6 / changedBlock
 	changed := blocks * changedBlock
 	err = inOrder(ctx, a.noisyDisk(4*changed, 1), p.create,
-		a.keepPast, a.command("mark", "r0", "good"), a.writeScattered(int(blocks), changedBlock, 1),
+		a.keepRecoveryWindow, a.command("mark", "r0", "good"), a.writeScattered(int(blocks), changedBlock, 1),
 		p.profiled(p.timed(&ours, a.command("move", "r0", a.Name, b.Name))),
 		b.command("snapshot", "r0", "moved", "--at=good"))
 	return ours, p.atFullRate(6 * changed), err
@@ -39,8 +39,8 @@ func (p *distantPair) atFullRate(bytes int64) transfer {
 	return transfer{seconds: float64(bytes) / float64(p.shape.Rate), bytes: bytes}
 }
 
-// keepPast sets a retention, and waits until the past of the node has begun.
-func (n *marsNode) keepPast(ctx context.Context) error {
+// keepRecoveryWindow sets a retention, and waits until the past of the node has begun.
+func (n *marsNode) keepRecoveryWindow(ctx context.Context) error {
 	if _, err := n.adm(ctx, "set-retention", "r0", "1d"); err != nil {
 		return err
 	}

@@ -44,7 +44,7 @@ func (r *hugeRun) space(ctx context.Context) error {
 	if err := r.node.rests(ctx); err != nil {
 		return err
 	}
-	used, written := inMiB(r.node.pastBytes()), inMiB(int64(r.o.hugePeriods*r.o.hugeWrites)*smallBlock)
+	used, written := inMiB(r.node.recoveryWindowBytes()), inMiB(int64(r.o.hugePeriods*r.o.hugeWrites)*smallBlock)
 	r.row("space of the past / written bytes", used/written, 2.1, fmt.Sprintf("%.0f MiB / %.0f MiB", used, written))
 	return nil
 }

@@ -21,7 +21,7 @@ func main() {
 	flag.Int64Var(&o.size, "size", 256<<20, "device size in bytes")
 	flag.Int64Var(&o.syncSize, "sync-size", 1<<30,
 		"device size of the sync, lag, handover, verify and distance-scattered rows, in bytes; the snapshot rows use half of it")
-	flag.Int64Var(&o.pastSize, "past-size", 1<<30,
+	flag.Int64Var(&o.recoveryWindowSize, "past-size", 1<<30,
 		"bytes of 4 KiB writes after which a moment is opened, and again after ten times as many")
 	flag.Int64Var(&o.backupSize, "backup-size", 1<<30, "bytes that are backed up and restored, and then four and ten times as many")
 	flag.Int64Var(&o.sustainedSize, "sustained-size", 2<<30, "device size of the sustained rows, in bytes; a multiple of 1 MiB")
@@ -88,8 +88,8 @@ type options struct {
 	budget  time.Duration
 	size    int64
 	// syncSize is the device size for the sync, lag, handover and verify tables.
-	syncSize int64
-	pastSize int64
+	syncSize           int64
+	recoveryWindowSize int64
 	// backupSize is the smaller one of the two device sizes for backup and restore.
 	backupSize int64
 	// Device size and time of a load in the table of sustained loads.
@@ -172,7 +172,7 @@ func run(ctx context.Context, o options) error {
 		func() error { return remoteTables(ctx, o, bin, rep) },
 		func() error { return volumeTable(ctx, o, bin, rep) },
 		func() error { return snapshotTable(ctx, o, bin, rep) },
-		func() error { return pastTable(ctx, o, bin, rep) },
+		func() error { return pitrTable(ctx, o, bin, rep) },
 		func() error { return backupTable(ctx, o, bin, rep) },
 		func() error { return hugeTable(ctx, o, bin, rep) },
 		func() error { return verifyTable(ctx, o, bin, rep) },

@@ -89,8 +89,8 @@ func keptLogTable(ctx context.Context, b *marsNode, logs []string, rep *report) 
 		return err
 	}
 	replay := time.Since(begin).Seconds()
-	past := sumFiles([]string{filepath.Join(b.Root(), "resource-r0", "local-*", "snapshot*")}, allocatedBytes)
-	t := &table{Title: fmt.Sprintf("The past of that log: %d MB, replayed in %.2f s", past/1e6, replay),
+	window := sumFiles([]string{filepath.Join(b.Root(), "resource-r0", "local-*", "snapshot*")}, allocatedBytes)
+	t := &table{Title: fmt.Sprintf("The past of that log: %d MB, replayed in %.2f s", window/1e6, replay),
 		Head: []string{"bare copy of the log in pieces of 1 MiB, synced", "MB", "s"}}
 	packer, err := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest))
 	if err != nil {

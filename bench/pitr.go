@@ -17,8 +17,8 @@ import (
 	"mars/internal/sys/vfs"
 )
 
-// pastTable measures what retention on a secondary costs, and how fast its moments open.
-func pastTable(ctx context.Context, o options, bin string, rep *report) (err error) {
+// pitrTable measures what retention on a secondary costs, and how fast its moments open.
+func pitrTable(ctx context.Context, o options, bin string, rep *report) (err error) {
 	if !o.rows.MatchString("past") && !o.rows.MatchString("retention") {
 		return nil
 	}
@@ -118,7 +118,7 @@ func replayRate(ctx context.Context, o options, a, b *marsNode) (float64, error)
 	return float64(o.size) / 1e6 / time.Since(begin).Seconds(), errors.Join(err, a.deleteLogs(ctx))
 }
 
-// openingRows measures the slowest moment, the space and the memory after o.pastSize of writes, and after ten times as many.
+// openingRows measures the slowest moment, the space and the memory after o.recoveryWindowSize of writes, and after ten times as many.
 func openingRows(ctx context.Context, o options, a, b *marsNode) (rows [][]string, err error) {
 	for _, span := range []string{"0", "24h"} {
 		if _, err := b.adm(ctx, "set-retention", "r0", span, "--force"); err != nil {
@@ -126,7 +126,7 @@ func openingRows(ctx context.Context, o options, a, b *marsNode) (rows [][]strin
 		}
 	}
 	var written int64
-	for i, want := range []int64{o.pastSize, 10 * o.pastSize} {
+	for i, want := range []int64{o.recoveryWindowSize, 10 * o.recoveryWindowSize} {
 		for ; written < want; written += o.size {
 			_, err := a.scatter(ctx, o, o.size)
 			if err := errors.Join(err, a.settle(ctx), a.deleteLogs(ctx)); err != nil {
@@ -160,15 +160,15 @@ func (n *marsNode) openSlowest(ctx context.Context) (seconds float64, used int64
 		return 0, 0, err
 	}
 	seconds = time.Since(begin).Seconds()
-	used = n.pastBytes()
+	used = n.recoveryWindowBytes()
 	_, err = n.adm(ctx, "snapshot-delete", "r0", "bench")
 	return seconds, used, err
 }
 
 func (n *marsNode) stateDir() string { return filepath.Join(n.Root(), "resource-r0", "local-"+n.Name) }
 
-// pastBytes returns the space of all files of snapshots and of the past.
-func (n *marsNode) pastBytes() (used int64) {
+// recoveryWindowBytes returns the space of all files of snapshots and of the past.
+func (n *marsNode) recoveryWindowBytes() (used int64) {
 	files, _ := filepath.Glob(filepath.Join(n.stateDir(), "snapshot*")) // the pattern is valid
 	for _, name := range files {
 		var st syscall.Stat_t

@@ -63,7 +63,7 @@ func (x archived) pass(span time.Duration) {
 		n.start()
 	}
 	x.nodes[0].device("r0").Close()
-	if err := x.writer.node.worker("r0").past.TakePoint(x.t.Context()); err != nil { // as marsd does within minutes
+	if err := x.writer.node.worker("r0").pitr.TakePoint(x.t.Context()); err != nil { // as marsd does within minutes
 		x.t.Fatal(err)
 	}
 }
@@ -98,8 +98,8 @@ func (x archived) has(at logfile.Position, last byte) bool {
 	if err != nil {
 		x.t.Fatal(err)
 	}
-	moment, _ := timeline.ParseMoment(at.String(), time.Now())
-	p, err := a.Find(ctx, moment, "")
+	pointInTime, _ := timeline.ParsePointInTime(at.String(), time.Now())
+	p, err := a.Find(ctx, pointInTime, "")
 	if err != nil {
 		x.t.Log(err)
 		return false
@@ -118,14 +118,14 @@ func (x archived) has(at logfile.Position, last byte) bool {
 func TestArchiveOverDays(t *testing.T) {
 	fakeTime(t, func(t *testing.T) {
 		x := newArchived(t, archive.Policy{Keep: 24 * time.Hour}, "a")
-		var moments []logfile.Position
+		var pointsInTime []logfile.Position
 		for range 12 {
 			x.pass(9 * time.Hour)
-			moments = append(moments, x.store(byte(len(moments)+1)))
+			pointsInTime = append(pointsInTime, x.store(byte(len(pointsInTime)+1)))
 		}
-		for i, at := range moments {
-			if kept := x.has(at, byte(i+1)); (!kept && i >= len(moments)-3) || (kept && i == 0) {
-				t.Errorf("write %d of %d is kept: %v", i+1, len(moments), kept)
+		for i, at := range pointsInTime {
+			if kept := x.has(at, byte(i+1)); (!kept && i >= len(pointsInTime)-3) || (kept && i == 0) {
+				t.Errorf("write %d of %d is kept: %v", i+1, len(pointsInTime), kept)
 			}
 		}
 		days, steps := x.objects("day"), x.objects("step")
@@ -176,7 +176,7 @@ func TestArchiveAfterLongOutage(t *testing.T) {
 				marks[block] = a.logEnd()
 				a.put(schema.Mark.Of("r0", name).To(schema.MarkedPosition{Time: a.node.tree.Clock().Now(), At: marks[block]}))
 				a.await("keeps the mark", func() bool {
-					_, kept := snapshot.PastOf(a.node.worker("r0").snapshots.Store).Timeline().Mark(name)
+					_, kept := snapshot.RecoveryWindowOf(a.node.worker("r0").snapshots.Store).Timeline().Mark(name)
 					return kept
 				})
 			}

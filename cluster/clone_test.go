@@ -30,19 +30,19 @@ func TestFillClone(t *testing.T) {
 		o.await(fill, "wait,the copy waits for space")
 		bad.free.Store(64 * mib)
 		o.await(fill, "done,")
-		if a.past().Timeline().Growing() {
+		if a.pitr().Timeline().Growing() {
 			t.Error("the incomplete clone has a past")
 		}
 		last := a.logEnd().Log
 		a.rotateLog(last.Seq + 1)
 		a.await("deletes the log", func() bool { return !isRegular(filepath.Join(a.cfg.Root, d0, last.String())) })
 		a.edit(func(tr *symlinktree.Tree) error { return tr.Delete(link.Path) })
-		a.await("has a timeline", func() bool { return a.past().Timeline().Growing() })
+		a.await("has a timeline", func() bool { return a.pitr().Timeline().Growing() })
 	})
 }
 
 // The past of a member that lags may never get the present content, so the primary keeps that itself.
-func TestRewindBesideLaggingPast(t *testing.T) {
+func TestRewindBesideLaggingRecoveryWindow(t *testing.T) {
 	fakeTime(t, func(t *testing.T) {
 		x := newVerified(t, nil, "a", "b")
 		a, b := x.nodes[0], x.nodes[1]
@@ -56,8 +56,8 @@ func TestRewindBesideLaggingPast(t *testing.T) {
 		b.put(schema.Connect.Of("r0", "b").To(false))
 		x.writeBlock(0, 7)
 		a.awaitLink(d0+"actual-a/open-count", "0")
-		moment := schema.SnapshotMoment{Name: "s", Host: "a", At: snap.Info().At.String()}
-		result, err := job.Rewind.Result(a.runJob("T", job.Rewind.Request(job.RewindArgs{Moment: moment.String()})))
+		pointInTime := schema.SnapshotPointInTime{Name: "s", Host: "a", At: snap.Info().At.String()}
+		result, err := job.Rewind.Result(a.runJob("T", job.Rewind.Request(job.RewindArgs{Moment: pointInTime.String()})))
 		if err != nil || result.Undo != "before-rewind-1" {
 			t.Errorf("got %v, %v; want the snapshot before-rewind-1", result, err)
 		}
@@ -75,9 +75,9 @@ func TestRepeatedRewindKeepsUndo(t *testing.T) {
 		}
 		a.fillWithNoise(1)
 		a.awaitLink(d0+"actual-a/open-count", "0")
-		moment := schema.SnapshotMoment{Name: "s", Host: "a", At: snap.Info().At.String()}
+		pointInTime := schema.SnapshotPointInTime{Name: "s", Host: "a", At: snap.Info().At.String()}
 		for range 2 {
-			result, err := job.Rewind.Result(a.runJob("T", job.Rewind.Request(job.RewindArgs{Moment: moment.String()})))
+			result, err := job.Rewind.Result(a.runJob("T", job.Rewind.Request(job.RewindArgs{Moment: pointInTime.String()})))
 			if err != nil || result.Undo != "before-rewind-1" {
 				t.Fatalf("result %v, %v; want the undo before-rewind-1", result, err)
 			}

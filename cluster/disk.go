@@ -70,7 +70,7 @@ func (w *worker) attach(ctx context.Context) (func(), error) {
 		w.keepDiscardedEnds(ctx, chain, branch.Of(s, w.Res, in.DiskPosition().Log))
 	}
 	w.kept.Vouch(in, disk)
-	changed := w.disk.changedBeforeSync(in, disk, snapshot.PastOf(w.snapshots.Store)) // before check discards the evidence
+	changed := w.disk.changedBeforeSync(in, disk, snapshot.RecoveryWindowOf(w.snapshots.Store)) // before check discards the evidence
 	evidence, other, adopted, err := w.disk.check(s, in, disk)
 	if err != nil {
 		return func() { w.disk.other = other }, errors.Join(err, chain.Close(), disk.Close(), w.own.publishClosedEnd(ctx))

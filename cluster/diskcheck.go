@@ -168,11 +168,11 @@ func (d *checkedDisk) writtenInvalidReason(s *symlinktree.Snapshot, in plan.Inte
 
 // changedBeforeSync reports whether a disk that a full sync will overwrite is known to differ from what this node has
 // written. marsadm invalidate has replaced the position to which the evidence belongs.
-func (d *checkedDisk) changedBeforeSync(in plan.Intent, disk *device.Disk, past *snapshot.Past) bool {
+func (d *checkedDisk) changedBeforeSync(in plan.Intent, disk *device.Disk, window *snapshot.RecoveryWindow) bool {
 	if in.Synced > 0 {
 		return false
 	}
-	at, known := past.DetachedAt()
+	at, known := window.DetachedAt()
 	if !known {
 		return false
 	}

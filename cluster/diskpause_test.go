@@ -119,8 +119,8 @@ func TestRewindWaitsForPausingDisk(t *testing.T) {
 		a.awaitLink(d0+"actual-a/open-count", "0")
 		a.runJob("T", job.WriteBack.Request(job.None{}))
 		time.AfterFunc(diskPause, storage.hold(t))
-		moment := schema.SnapshotMoment{Name: "s", Host: "a", At: at.String()}
-		result, err := job.Rewind.Result(a.runJob("T", job.Rewind.Request(job.RewindArgs{Moment: moment.String()})))
+		pointInTime := schema.SnapshotPointInTime{Name: "s", Host: "a", At: at.String()}
+		result, err := job.Rewind.Result(a.runJob("T", job.Rewind.Request(job.RewindArgs{Moment: pointInTime.String()})))
 		if err != nil || result.Undo == "" {
 			t.Fatalf("the rewind returns %v, %v; want a snapshot for its undo", result, err)
 		}

@@ -35,9 +35,9 @@ func (w *worker) facts(s *symlinktree.Snapshot) plan.Facts {
 	if eng == nil {
 		return f
 	}
-	rewinds := w.past.WantsClosed()
+	rewinds := w.pitr.WantsClosed()
 	st := eng.Status()
-	f.Withheld = rewinds || st.RewindMark || w.past.Unfinished() // in the order in which a rewind, the index and the store have its mark
+	f.Withheld = rewinds || st.RewindMark || w.pitr.Unfinished() // in the order in which a rewind, the index and the store have its mark
 	w.engineFacts(&f, chain, st)
 	addDiskFailure(&f, st)
 	w.logs.staleFacts(&f, st, w.versions.lineage)

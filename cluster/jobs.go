@@ -15,7 +15,7 @@ const jobPoll = 100 * time.Millisecond
 
 // jobHandlers connects each kind of job with the part of the worker that carries it out.
 func (w *worker) jobHandlers() job.Handlers {
-	return append(w.past.Jobs(),
+	return append(w.pitr.Jobs(),
 		archive.Job.Handler(w.archiver.Job),
 		job.RestoreKept.Handler(func(ctx context.Context, args job.RestoreKeptArgs, _ job.Run) (string, error) {
 			return w.verify.RestoreKept(ctx, args.Repair, args.Member)
@@ -32,7 +32,7 @@ func (w *worker) newJobRunner() *jobrunner.Runner {
 
 // closeRequests ends the work for commands, and publishes nothing. It can be repeated.
 func (w *worker) closeRequests() {
-	w.past.Close()
+	w.pitr.Close()
 	w.jobs.Stop()
 	w.keeper.Close() // a job can wait for a snapshot that is being taken
 	w.jobs.Wait()

@@ -82,10 +82,10 @@ func TestKeptLogDecides(t *testing.T) {
 		if _, err := b.node.worker("r0").Engine().TakeSnapshot(t.Context(), snapshot.NextPoint); err != nil {
 			t.Fatal(err)
 		}
-		moment := a.logEnd()
+		pointInTime := a.logEnd()
 		b.flip(off)
 		v.writeBlock(off, 'Y')
-		a.order(rewindTo(moment), "no,(b) the past of b contradicts its kept log")
+		a.order(rewindTo(pointInTime), "no,(b) the past of b contradicts its kept log")
 	})
 }
 
@@ -184,7 +184,7 @@ func TestRewindAsksWitnesses(t *testing.T) {
 			n.retain()
 		}
 		v.writeBlock(0, 'X')
-		moment := a.logEnd()
+		pointInTime := a.logEnd()
 		a.flip(off)
 		v.writeBlock(off, 'Y')
 		allowReplay := func(on string) {
@@ -192,9 +192,9 @@ func TestRewindAsksWitnesses(t *testing.T) {
 			a.awaitLink(d0+"todo-c/allow-replay", on)
 		}
 		allowReplay("0")
-		a.order(rewindTo(moment), "no,the pasts of a and b differ")
+		a.order(rewindTo(pointInTime), "no,the pasts of a and b differ")
 		allowReplay("1")
-		a.order(rewindTo(moment), "done,")
+		a.order(rewindTo(pointInTime), "done,")
 		v.wantByte(off, 'A')
 	})
 }
@@ -206,10 +206,10 @@ func TestRewindKeepsItsTarget(t *testing.T) {
 		r := newRewound(t)
 		r.allHave(r.sum, r.c)
 		r.a.order("measure,-,ro,at="+r.old.String(), "done,")
-		line := r.c.past().Timeline()
+		line := r.c.pitr().Timeline()
 		limit := line.Bytes + size/2
 		r.c.put(schema.Retention.Of("r0", "c").To(schema.RetentionPolicy{Keep: time.Hour, MaxSize: limit}))
-		r.c.await("has the limit", func() bool { return r.c.past().Timeline().Policy.MaxSize == limit })
+		r.c.await("has the limit", func() bool { return r.c.pitr().Timeline().Policy.MaxSize == limit })
 		r.a.order(rewindTo(line.Points[0].At), "no,(c) the rewind can push its target")
 		if r.a.firstContent() != r.sum {
 			t.Error("the refused rewind has changed the device")

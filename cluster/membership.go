@@ -126,7 +126,7 @@ func (w *worker) finishBeginning(s *symlinktree.Snapshot) error {
 }
 
 // release publishes how far the end of the membership has come.
-func (w *worker) release(f *plan.Facts, keepsPast bool) {
+func (w *worker) release(f *plan.Facts, keepsRecoveryWindow bool) {
 	dev := planning.RoleDeviceOf(f)
 	inUse := dev.OpenCount > 0 || dev.HeldInUse
 	switch {
@@ -135,7 +135,7 @@ func (w *worker) release(f *plan.Facts, keepsPast bool) {
 	case w.held.ending() && !w.held.clean:
 		w.setPhase(schema.HeldClosing)
 	case w.held.Phase == "", !w.held.clean:
-	case keepsPast && !w.held.succeeded:
+	case keepsRecoveryWindow && !w.held.succeeded:
 		w.setPhase(schema.HeldReleased)
 	case w.unlink(schema.Held.Of(w.Res, w.Node).Path):
 		w.held.Phase = schema.HeldReleased

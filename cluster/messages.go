@@ -55,7 +55,7 @@ func (w *worker) publishMessages(msgs message.Set, st device.Status) {
 	if text := w.fetch.Damaged(); text != "" {
 		msgs.Say(msgLogChanged, text)
 	}
-	w.past.ReportUndo(msgs)
+	w.pitr.ReportUndo(msgs)
 	m := w.messages()
 	if text, disk := msgs[plan.ReasonTransition].Text, message.OfDisk(w.step.err); text != "" && disk.Arg(message.Path) != "" {
 		msgs[plan.ReasonTransition] = message.Message{Text: text, Reason: disk}

@@ -26,20 +26,20 @@ import (
 	"mars/transport"
 )
 
-// pastPart connects the past with the role and the device.
-type pastPart struct {
+// pitrPart connects the past with the role and the device.
+type pitrPart struct {
 	replica.NopPart
 	resource
-	past    *pitr.Past
+	pitr    *pitr.Controller
 	devices *devices.Set
 	step    *step
 	alone   func() bool // no member can take over by itself
 }
 
 // Collect counts the users of a device for whose removal a rewind waits.
-func (p pastPart) Collect(_ *symlinktree.Snapshot, f *plan.Facts) {
+func (p pitrPart) Collect(_ *symlinktree.Snapshot, f *plan.Facts) {
 	facts := &planning.PartsOf(f).Rewind
-	facts.Wanted = p.past.WantsClosed()
+	facts.Wanted = p.pitr.WantsClosed()
 	awaitsClose := f.Withheld && facts.Wanted
 	if f.Busy != "" || !awaitsClose || !p.devices.Exported() {
 		return
@@ -51,31 +51,31 @@ func (p pastPart) Collect(_ *symlinktree.Snapshot, f *plan.Facts) {
 	facts.InUse = now.OpenCount > 0 || len(remote.Openings(p.Links(), p.Res)) > 0
 }
 
-func (p pastPart) Execute(_ *symlinktree.Snapshot, a plan.Action) (replica.Transition, bool) {
+func (p pitrPart) Execute(_ *symlinktree.Snapshot, a plan.Action) (replica.Transition, bool) {
 	switch a.(type) {
 	case pitrplan.CloseDevice:
 		return p.closeDevice, true
 	case pitrplan.RefuseRewind:
-		p.past.DeviceInUse()
+		p.pitr.DeviceInUse()
 		return nil, true
 	}
 	return nil, false
 }
 
-func (p pastPart) closeDevice(context.Context) (apply func(), err error) {
+func (p pitrPart) closeDevice(context.Context) (apply func(), err error) {
 	used, err := p.devices.Close()
 	if used || err != nil {
-		p.past.DeviceInUse()
+		p.pitr.DeviceInUse()
 		return nil, err
 	}
 	return p.devices.Closed, nil
 }
 
 // Finish tells the past whether a rewind may write.
-func (p pastPart) Finish(s *symlinktree.Snapshot, f *plan.Facts, _ message.Set) {
+func (p pitrPart) Finish(s *symlinktree.Snapshot, f *plan.Facts, _ message.Set) {
 	primary := leads(s, p.Res, f)
 	deviceGone := f.Withheld && p.step.name == "" && !p.devices.Exists()
-	p.past.Round(pitr.Device{Primary: primary, Log: f.Current, Hidden: primary && deviceGone && p.alone()})
+	p.pitr.Round(pitr.Device{Primary: primary, Log: f.Current, Hidden: primary && deviceGone && p.alone()})
 }
 
 // listenFeed is pitr.Config.ListenFeed.
@@ -131,7 +131,7 @@ var _ transport.PastSender = (*handler)(nil)
 func (h *handler) SendPast(ctx context.Context, peer, resource string, query url.Values, out io.Writer) error {
 	if w, err := h.resource(resource); err == nil && pitr.AsksPresent(query) {
 		if _, opens := remote.OpeningOn(h.n.tree, w.Res, peer); opens { // it can set a mark without being a member
-			return w.past.Serve(ctx, peer, query, out)
+			return w.pitr.Serve(ctx, peer, query, out)
 		}
 	}
 	w, err := h.content(peer, resource)
@@ -141,5 +141,5 @@ func (h *handler) SendPast(ctx context.Context, peer, resource string, query url
 	if query.Has(archiver.SuccessorKey) {
 		return w.archiver.ServeSuccessor(peer, out)
 	}
-	return w.past.Serve(ctx, peer, query, out)
+	return w.pitr.Serve(ctx, peer, query, out)
 }

@@ -32,13 +32,13 @@ func TestMarksAreKeptOrReported(t *testing.T) {
 
 		a.put(schema.Retention.Of("r0", "a").To(schema.RetentionPolicy{Keep: time.Second}))
 		a.fillWithNoise(2)
-		a.await("lets the position expire", func() bool { _, ok := a.past().Timeline().Cut(inside); return !ok })
+		a.await("lets the position expire", func() bool { _, ok := a.pitr().Timeline().Cut(inside); return !ok })
 		a.kill()
 		a.start()
 		a.device("r0").Close()
 		a.retain()
 		a.await("publishes its timeline", func() bool { return state().Policy().Keep == time.Hour })
-		if a.pastSum(at, size) != sum || state().Unkept.Count != 1 {
+		if a.recoveryWindowSum(at, size) != sum || state().Unkept.Count != 1 {
 			t.Errorf("the last mark has another content, or the lost one is not reported: %+v", state())
 		}
 		a.edit(func(tr *symlinktree.Tree) error { return tr.Delete(schema.Mark.Of("r0", "inside").Path) })

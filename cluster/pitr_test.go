@@ -21,29 +21,29 @@ import (
 	"mars/symlinktree"
 )
 
-func (n *testNode) past() *snapshot.Past {
+func (n *testNode) pitr() *snapshot.RecoveryWindow {
 	n.await("has a worker", func() bool { return n.node.worker("r0") != nil })
-	return snapshot.PastOf(n.node.worker("r0").snapshots.Store)
+	return snapshot.RecoveryWindowOf(n.node.worker("r0").snapshots.Store)
 }
 
 func (n *testNode) retain() {
 	n.t.Helper()
 	n.put(schema.Retention.Of("r0", n.name).To(schema.RetentionPolicy{Keep: time.Hour}))
-	n.await("has a timeline", func() bool { return n.past().Timeline().Growing() })
+	n.await("has a timeline", func() bool { return n.pitr().Timeline().Growing() })
 }
 
 // logEnd returns the position after the last write of a primary.
 func (n *testNode) logEnd() logfile.Position { return n.node.worker("r0").Engine().Status().IngestEnd }
 
-func (n *testNode) awaitPast(at logfile.Position) {
+func (n *testNode) awaitRecoveryWindow(at logfile.Position) {
 	n.t.Helper()
-	n.await(fmt.Sprint("keeps ", at), func() bool { _, ok := n.past().Timeline().Cut(at); return ok })
+	n.await(fmt.Sprint("keeps ", at), func() bool { _, ok := n.pitr().Timeline().Cut(at); return ok })
 }
 
-// pastSum returns the digest of the first length bytes of a moment. The rest has to be zeroes.
-func (n *testNode) pastSum(at logfile.Position, length int) digest {
+// recoveryWindowSum returns the digest of the first length bytes of a moment. The rest has to be zeroes.
+func (n *testNode) recoveryWindowSum(at logfile.Position, length int) digest {
 	n.t.Helper()
-	snap, err := n.past().Open(n.t.Context(), snapshot.Spec{Name: ".test", Temporary: true}, timeline.Moment{At: at})
+	snap, err := n.pitr().Open(n.t.Context(), snapshot.Spec{Name: ".test", Temporary: true}, timeline.PointInTime{At: at})
 	if err != nil {
 		n.t.Fatalf("%s: %v", n.name, err)
 	}
@@ -55,8 +55,8 @@ func (n *testNode) pastSum(at logfile.Position, length int) digest {
 	return digestOf(p[:length])
 }
 
-// moment is a position with the content that the client has given the device there.
-type moment struct {
+// pointInTime is a position with the content that the client has given the device there.
+type pointInTime struct {
 	at     logfile.Position
 	length int
 	sum    digest
@@ -64,7 +64,7 @@ type moment struct {
 
 // Primary and secondary have the exact content at positions drawn by lot, over rotations, TRIM, growth, kills, a handover
 // and a failover.
-func TestPastIsExact(t *testing.T) {
+func TestPITRIsExact(t *testing.T) {
 	writes, draws := 60, 200
 	if testutil.Short() {
 		writes, draws = 4, 5
@@ -75,7 +75,7 @@ func TestPastIsExact(t *testing.T) {
 		a, b, c := v.nodes[0], v.nodes[1], v.nodes[2]
 		a.retain()
 		b.retain()
-		image, moments := bytes.Repeat([]byte{'A'}, size), []moment(nil)
+		image, pointsInTime := bytes.Repeat([]byte{'A'}, size), []pointInTime(nil)
 		work := func(n *testNode) {
 			client := n.device("r0")
 			defer client.Close()
@@ -90,13 +90,13 @@ func TestPastIsExact(t *testing.T) {
 				if rng.IntN(5) == 0 {
 					err = client.Trim(t.Context(), int64(off), int64(length))
 				} else {
-					copy(part, bytes.Repeat([]byte(fmt.Sprint(len(moments), " ")), length))
+					copy(part, bytes.Repeat([]byte(fmt.Sprint(len(pointsInTime), " ")), length))
 					err = client.Write(t.Context(), part, int64(off))
 				}
 				if err != nil {
 					t.Fatal(err)
 				}
-				moments = append(moments, moment{n.logEnd(), len(image), digestOf(image)})
+				pointsInTime = append(pointsInTime, pointInTime{n.logEnd(), len(image), digestOf(image)})
 				time.Sleep(time.Duration(rng.IntN(20)) * time.Millisecond) // fake time: writeback makes other layers
 			}
 			flush(t, client)
@@ -110,26 +110,26 @@ func TestPastIsExact(t *testing.T) {
 		a.kill()
 		a.start()
 		work(a)
-		b.awaitPast(a.logEnd())
+		b.awaitRecoveryWindow(a.logEnd())
 		image = append(image, make([]byte, 1<<20)...)
 		v.growByZeroes(int64(len(image)))
 		work(a)
 		b.put(d0+"primary", "b")
 		work(b)
-		a.awaitPast(b.logEnd())
+		a.awaitRecoveryWindow(b.logEnd())
 		c.await("has everything", func() bool { return c.logEnd() == b.logEnd() })
 		b.kill()
 		c.force()
 		work(c)
 		b.start()
 		for _, n := range []*testNode{a, b} {
-			n.awaitPast(moments[len(moments)-1].at)
+			n.awaitRecoveryWindow(pointsInTime[len(pointsInTime)-1].at)
 			for range draws {
-				if m := moments[rng.IntN(len(moments))]; n.pastSum(m.at, m.length) != m.sum {
+				if m := pointsInTime[rng.IntN(len(pointsInTime))]; n.recoveryWindowSum(m.at, m.length) != m.sum {
 					t.Fatalf("%s has other content at %v than the client has written", n.name, m.at)
 				}
 			}
-			if ranges := n.past().Timeline().Ranges(); len(ranges) != 1 {
+			if ranges := n.pitr().Timeline().Ranges(); len(ranges) != 1 {
 				t.Errorf("%s has gaps: %+v", n.name, ranges)
 			}
 		}
@@ -210,7 +210,7 @@ func (n *testNode) firstContent() digest {
 func (r *rewound) allHave(sum digest, nodes ...*testNode) {
 	r.t.Helper()
 	for _, n := range nodes {
-		n.await("has the content, and is not inside a rewind", func() bool { return n.diskSum() == sum && n.past().Rewinding() == nil })
+		n.await("has the content, and is not inside a rewind", func() bool { return n.diskSum() == sum && n.pitr().Rewinding() == nil })
 	}
 }
 
@@ -223,7 +223,7 @@ func TestRewind(t *testing.T) {
 		rewind := job.Rewind.Request(job.RewindArgs{Moment: r.old.String()})
 		r.a.failsJob(rewind, job.InUse)
 		r.b.failsJob(rewind, job.NotPrimary)
-		r.a.failsJob(job.Rewind.Request(job.RewindArgs{Moment: "missing", Measure: true}), job.NoMoment)
+		r.a.failsJob(job.Rewind.Request(job.RewindArgs{Moment: "missing", Measure: true}), job.NoPointInTime)
 		client.Close()
 		r.a.awaitLink(d0+"actual-a/open-count", "0")
 		r.b.order(rewindTo(r.old), "no,b is not the primary")
@@ -249,27 +249,27 @@ func TestRewindAfterRepair(t *testing.T) {
 		const off = 5 << 20
 		v := newVerified(t, nil, "a", "b", "c")
 		a, b, c := v.nodes[0], v.nodes[1], v.nodes[2]
-		writeMoment := func() logfile.Position {
+		writePointInTime := func() logfile.Position {
 			client := a.device("r0")
 			write(t, client, 0, make([]byte, 4096))
 			flush(t, client)
 			client.Close()
 			a.awaitLink(d0+"actual-a/open-count", "0")
-			b.awaitPast(a.logEnd())
+			b.awaitRecoveryWindow(a.logEnd())
 			return a.logEnd()
 		}
 		a.verify(schema.VerifyCompare, "a equal, b equal, c equal") // so each copy has a vote
 		b.retain()
-		onlyOnB := writeMoment()
-		c.awaitLink(d0+"replay-c", writeMoment().String()+",0")
+		onlyOnB := writePointInTime()
+		c.awaitLink(d0+"replay-c", writePointInTime().String()+",0")
 		c.retain()
-		onBoth := writeMoment()
+		onBoth := writePointInTime()
 		b.flip(off)
 		a.verify(schema.VerifyCompare, "a equal, b different odd, c equal")
 		const refused = "no,(b) verify has found the copy of b different"
 		a.order(rewindTo(onlyOnB), refused)
 		a.verify(schema.VerifyRepair, "a equal, b repaired, c equal")
-		repaired := writeMoment()
+		repaired := writePointInTime()
 		a.verify(schema.VerifyCompare, "a equal, b equal, c equal")
 		a.order(rewindTo(onlyOnB), refused)
 		a.order(rewindTo(onBoth), "done,")
@@ -362,7 +362,7 @@ func TestRewindIsStuck(t *testing.T) {
 }
 
 // Any node can order fake-sync. The past of a member survives it, unless the disk was exchanged.
-func TestPastSurvivesFakeSync(t *testing.T) {
+func TestPITRSurvivesFakeSync(t *testing.T) {
 	testutil.Long(t)
 	for _, exchanged := range []bool{false, true} {
 		runInFakeTime(t, fmt.Sprint("exchanged=", exchanged), func(t *testing.T) {
@@ -371,7 +371,7 @@ func TestPastSurvivesFakeSync(t *testing.T) {
 			b.retain()
 			old, oldSum := a.fillWithNoise(1)
 			present, _ := a.fillWithNoise(2)
-			b.awaitPast(present)
+			b.awaitRecoveryWindow(present)
 			b.stop()
 			if exchanged {
 				b.makeDisk('X')
@@ -382,11 +382,11 @@ func TestPastSurvivesFakeSync(t *testing.T) {
 			b.start()
 			b.await("has opened the disk", func() bool { return b.node.worker("r0") != nil && b.node.worker("r0").Engine() != nil })
 			later, laterSum := a.fillWithNoise(3)
-			if _, kept := b.past().Timeline().Cut(old); kept == exchanged {
+			if _, kept := b.pitr().Timeline().Cut(old); kept == exchanged {
 				t.Fatalf("the old moment is kept: %v", kept)
 			}
-			b.await("has a timeline again", func() bool { return b.past().Timeline().Growing() && b.diskSum() == laterSum })
-			if !exchanged && b.pastSum(old, size) != oldSum {
+			b.await("has a timeline again", func() bool { return b.pitr().Timeline().Growing() && b.diskSum() == laterSum })
+			if !exchanged && b.recoveryWindowSum(old, size) != oldSum {
 				t.Errorf("%v has other content after the writes up to %v", old, later)
 			}
 		})
@@ -394,7 +394,7 @@ func TestPastSurvivesFakeSync(t *testing.T) {
 }
 
 // The branch of a primary that a failover has passed over stays readable after invalidate. No link of a peer deletes it.
-func TestPastKeepsDiscardedBranch(t *testing.T) {
+func TestPITRKeepsDiscardedBranch(t *testing.T) {
 	testutil.Long(t)
 	fakeTime(t, func(t *testing.T) {
 		v := newVerified(t, nil, "a", "b")
@@ -408,11 +408,11 @@ func TestPastKeepsDiscardedBranch(t *testing.T) {
 		_, sum := b.fillWithNoise(2)
 		b.put(schema.Retention.Of("r0", "a").Path, "0,0,0")
 		a.start()
-		a.awaitPast(lost)
+		a.awaitRecoveryWindow(lost)
 		a.awaitSplitBrain()
 		a.invalidate("r0", "b")
-		a.await("is a replica again", func() bool { return a.diskSum() == sum && a.past().Timeline().Growing() })
-		if ranges := a.past().Timeline().Ranges(); a.pastSum(lost, size) != lostSum || ranges[0].Gap != timeline.GapFullSync {
+		a.await("is a replica again", func() bool { return a.diskSum() == sum && a.pitr().Timeline().Growing() })
+		if ranges := a.pitr().Timeline().Ranges(); a.recoveryWindowSum(lost, size) != lostSum || ranges[0].Hole != timeline.HoleFullSync {
 			t.Errorf("the discarded branch has other content, or no gap after it: %+v", ranges)
 		}
 		b.awaitLink(d0+"actual-b/open-count", "0")
@@ -422,15 +422,15 @@ func TestPastKeepsDiscardedBranch(t *testing.T) {
 	})
 }
 
-// TestPastMutants is the negative control of the tests above.
-func TestPastMutants(t *testing.T) {
+// TestPITRMutants is the negative control of the tests above.
+func TestPITRMutants(t *testing.T) {
 	testutil.Long(t)
 	for name, c := range map[string]struct {
 		overlay.Patch
 		test string
 	}{
 		"the device appears inside a rewind": {overlay.Patch{File: "cluster/plan/primary.go", Old: "!d.Facts.Exported && !d.Facts.Withheld", New: "!d.Facts.Exported && (!d.Facts.Withheld || d.Facts.Node == \"b\")"}, "TestRewindIsInterrupted"},
-		"a moment lacks its last write":      {overlay.Patch{File: "internal/storage/snapshot/overlay.go", Old: "refused == nil {", New: "refused == nil && rec.End() < seg.End {"}, "TestPastIsExact"},
+		"a moment lacks its last write":      {overlay.Patch{File: "internal/storage/snapshot/overlay.go", Old: "refused == nil {", New: "refused == nil && rec.End() < seg.End {"}, "TestPITRIsExact"},
 	} {
 		t.Run(name, func(t *testing.T) { testutil.Detects(t, c.Patch, "-run=^"+c.test+"$") })
 	}

@@ -36,7 +36,7 @@ func (x archived) policy(target string, hours int64) {
 
 func (x archived) hasHours(hours int64) bool {
 	s := x.state()
-	return s.Keep == hours*3600 && s.Target == x.target && s.From != 0 && x.writer.past().Timeline().Policy.Keep == time.Duration(hours)*time.Hour
+	return s.Keep == hours*3600 && s.Target == x.target && s.From != 0 && x.writer.pitr().Timeline().Policy.Keep == time.Duration(hours)*time.Hour
 }
 
 func (x archived) awaitHours(hours int64) {
@@ -102,8 +102,8 @@ func TestPolicyOutlastsMember(t *testing.T) {
 		x.awaitHours(1)
 		b.start()
 		at := x.store(3)
-		b.awaitPast(at)
-		b.awaitPast(first)
+		b.awaitRecoveryWindow(at)
+		b.awaitRecoveryWindow(first)
 		b.stop()
 		for i, hours := range []time.Duration{3, 25, 25, 25, 25} {
 			x.pass(hours * time.Hour)

@@ -41,9 +41,9 @@ func (w *worker) cleanUp(f *plan.Facts) {
 			w.deleteLogs(s, f)
 		}
 		otherResource := schema.MemberID.Of(w.Res, w.Node).Get(s).Resource > w.held.Resource
-		w.held.clean = w.endPast(s, deleted || otherResource) && w.held.clean
+		w.held.clean = w.endRecoveryWindow(s, deleted || otherResource) && w.held.clean
 	}
-	w.release(f, snapshot.PastOf(w.snapshots.Store).On())
+	w.release(f, snapshot.RecoveryWindowOf(w.snapshots.Store).On())
 }
 
 // closed reports whether no part of the worker uses the disk or the logs.
@@ -137,17 +137,17 @@ func (w *worker) deleteLogs(s *symlinktree.Snapshot, f *plan.Facts) {
 	}
 }
 
-// endPast ends the past together with its resource, and then retention and archive. A member that another node has only
+// endRecoveryWindow ends the past together with its resource, and then retention and archive. A member that another node has only
 // removed keeps them until the past has expired. It returns false if the next round has to go on.
-func (w *worker) endPast(s *symlinktree.Snapshot, resourceEnded bool) (done bool) {
-	past := snapshot.PastOf(w.snapshots.Store)
+func (w *worker) endRecoveryWindow(s *symlinktree.Snapshot, resourceEnded bool) (done bool) {
+	window := snapshot.RecoveryWindowOf(w.snapshots.Store)
 	if resourceEnded && !w.snapshots.Protected() {
-		if err := past.SetPolicy(timeline.Policy{}); err != nil {
+		if err := window.SetPolicy(timeline.Policy{}); err != nil {
 			w.Log.Error("cannot delete the past", logkey.Err, err)
 			return false
 		}
 	}
-	if past.On() {
+	if window.On() {
 		return true
 	}
 	// A link that is newer than data-H belongs to the next membership.
@@ -168,7 +168,7 @@ func (w *worker) removable() bool {
 	if w.hasSuccessor() {
 		return true
 	}
-	if w.n.needsWorker(w.Tree.Snapshot(), w.Res) || len(w.snapshots.List()) > 0 || snapshot.PastOf(w.snapshots.Store).On() {
+	if w.n.needsWorker(w.Tree.Snapshot(), w.Res) || len(w.snapshots.List()) > 0 || snapshot.RecoveryWindowOf(w.snapshots.Store).On() {
 		return false
 	}
 	chain := w.Chain()

@@ -207,9 +207,9 @@ func TestNewCopyVotesWithSource(t *testing.T) {
 		b.flip(oldData)
 		b.handOver().Close()
 		b.verify(schema.VerifyCompare, "a equal, b different outnumbered, c equal")
-		moment := b.logEnd()
-		checkPast := func() error { return verifystate.CheckPast(b.node.tree.Snapshot(), "r0", "a", moment) }
-		if err := checkPast(); err != nil {
+		pointInTime := b.logEnd()
+		checkRecoveryWindow := func() error { return verifystate.CheckRecoveryWindow(b.node.tree.Snapshot(), "r0", "a", pointInTime) }
+		if err := checkRecoveryWindow(); err != nil {
 			t.Errorf("a backup of most copies is refused: %v", err)
 		}
 		b.verify(schema.VerifyRepair, "a repaired, b repaired, c repaired")
@@ -217,7 +217,7 @@ func TestNewCopyVotesWithSource(t *testing.T) {
 		if b.byteAt(0) != 'X' || b.byteAt(oldData) != 'A' {
 			t.Error("a flipped bit has won")
 		}
-		if checkPast() == nil {
+		if checkRecoveryWindow() == nil {
 			t.Error("a rewind would take the flipped bit from the past of a")
 		}
 	})

@@ -29,8 +29,8 @@ import (
 	"mars/symlinktree"
 )
 
-// pastTimeoutScans is pitr.Config.Timeout in multiples of Config.Scan.
-const pastTimeoutScans = 30
+// pitrTimeoutScans is pitr.Config.Timeout in multiples of Config.Scan.
+const pitrTimeoutScans = 30
 
 // openSnapshots opens the store of the resource's snapshots, and creates their Keeper. Both stay while the disk is
 // detached.
@@ -43,28 +43,28 @@ func (w *worker) openSnapshots(left map[schema.SnapshotPart]snapshots.Leftover) 
 	if n.cfg.SnapshotDir != "" {
 		cfg.DataDir = filepath.Join(n.cfg.SnapshotDir, string(w.Res)+"."+w.Node) // no name has a dot
 	}
-	cfg.Spare = func(at logfile.Position, off int64) iter.Seq[[]byte] { return w.past.Spare(at, off) }
+	cfg.Spare = func(at logfile.Position, off int64) iter.Seq[[]byte] { return w.pitr.Spare(at, off) }
 	w.snapshots = snapshots.OpenStorage(w.Replica, n.snapshotRoom, cfg)
-	w.past = pitr.New(w.Replica, pitr.Config{
+	w.pitr = pitr.New(w.Replica, pitr.Config{
 		Store: w.snapshots.Store, Now: n.cfg.Now, Peer: n.peers.Client, Alive: n.peers.Alive, BeforeRewind: w.clients.NewEpoch,
-		Room: w.snapshots.CheckRoom, ReadRate: n.verifiers.Share, Poll: n.cfg.Scan, Timeout: pastTimeoutScans * n.cfg.Scan,
+		Room: w.snapshots.CheckRoom, ReadRate: n.verifiers.Share, Poll: n.cfg.Scan, Timeout: pitrTimeoutScans * n.cfg.Scan,
 		Transfers: n.transfers, LogsShort: w.logsShort, Ends: w.Closing.Load, ListenFeed: w.listenFeed, Fenced: w.Guard.Fenced,
 		AwaitStandbys: w.Guard.AwaitConfirmed, Ledger: w.ledger,
-		Other: func(r symlinktree.Resource) *pitr.Past {
+		Other: func(r symlinktree.Resource) *pitr.Controller {
 			if other := n.worker(r); other != nil && other.Engine() != nil {
-				return other.past
+				return other.pitr
 			}
 			return nil
 		},
 	})
 	w.archiver = archiver.New(w.Replica, archiver.Config{
-		Store: w.snapshots.Store, Past: w.past, Now: n.cfg.Now, Peer: n.peers.Client, Turns: n.archiveTurns, Poll: n.cfg.Scan,
+		Store: w.snapshots.Store, PITR: w.pitr, Now: n.cfg.Now, Peer: n.peers.Client, Turns: n.archiveTurns, Poll: n.cfg.Scan,
 		SecretDir: filepath.Dir(n.cfg.SecretFile), ReadRate: n.verifiers.Share, FirstImages: n.firstImages, Ledger: w.ledger,
 	})
 	w.policyController = &policyctl.Controller{Local: w.Local, Storage: w.snapshots, Archiver: w.archiver, Silences: n.peers.Silences, Scan: n.cfg.Scan}
 	w.keeper = snapshots.New(w.Replica, snapshots.Config{
-		OpenPast: w.past.Open,
-		Store:    w.snapshots.Store, Changed: changed, Open: n.exports.snapshotOpener(w.clients), Block: n.cfg.BlockDevices, Fuse: n.cfg.FuseDevices,
+		OpenRecoveryWindow: w.pitr.Open,
+		Store:              w.snapshots.Store, Changed: changed, Open: n.exports.snapshotOpener(w.clients), Block: n.cfg.BlockDevices, Fuse: n.cfg.FuseDevices,
 		Leftovers: left, Down: n.lastAlive,
 		Ends: w.Closing.Load, HandOver: n.handsOver.Load, Give: func(name string, parts []nbd.Handed) {
 			n.keepHanded(symlinktree.Resource(name), parts)

@@ -171,7 +171,7 @@ func TestVerifyDuringRemoval(t *testing.T) {
 }
 
 // The past lasts over the addition, the growth and the removal of volumes. A rewind restores the volumes of its moment.
-func TestPastOfVolumes(t *testing.T) {
+func TestPITROfVolumes(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
 	a, b := members(t, "r0")
@@ -188,7 +188,7 @@ func TestPastOfVolumes(t *testing.T) {
 		}
 	}
 	alone := a.writeBlocks('1', "r0")
-	b.awaitPast(a.writeBlocks('2', "r0"))
+	b.awaitRecoveryWindow(a.writeBlocks('2', "r0"))
 	for _, name := range []string{"wal", "tmp"} {
 		start := a.layout().Size()
 		a.addVolume(name)
@@ -196,10 +196,10 @@ func TestPastOfVolumes(t *testing.T) {
 		b.awaitComplete(a.layout())
 	}
 	b.await("has a new range", func() bool {
-		points := b.past().Timeline().Points
-		return b.past().Timeline().Growing() && points[len(points)-1].Size == a.layout().Size()
+		points := b.pitr().Timeline().Points
+		return b.pitr().Timeline().Growing() && points[len(points)-1].Size == a.layout().Size()
 	})
-	three, ranges := a.writeBlocks('3', "r0", "r0.wal", "r0.tmp"), len(b.past().Timeline().Ranges())
+	three, ranges := a.writeBlocks('3', "r0", "r0.wal", "r0.tmp"), len(b.pitr().Timeline().Ranges())
 
 	for _, n := range []*testNode{a, b} {
 		if err := os.Truncate(n.disk+".wal", 2*walSize); err != nil {
@@ -217,8 +217,8 @@ func TestPastOfVolumes(t *testing.T) {
 	a.writeBlocks('4', "r0", "r0.wal", "r0.tmp")
 	a.orderLayout(grown.Remove("tmp"))
 	last := a.writeBlocks('5', "r0", "r0.wal")
-	b.awaitPast(last)
-	if got := b.past().Timeline().Ranges(); len(got) != ranges {
+	b.awaitRecoveryWindow(last)
+	if got := b.pitr().Timeline().Ranges(); len(got) != ranges {
 		t.Errorf("growth or removal has made a gap: %+v", got)
 	}
 

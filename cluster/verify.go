@@ -24,7 +24,7 @@ func (w *worker) newVerifier() *verifier.Verifier {
 		Snapshots: w.snapshots.Store, Ledger: w.ledger, Shared: &n.verifiers, Transfers: n.transfers,
 		Grace: verifyGraceScans * n.cfg.Scan, Timeout: verifyTimeoutScans * n.cfg.Scan, Publish: n.cfg.Scan,
 		RetryMin: n.cfg.RetryMin, RetryMax: n.cfg.RetryMax,
-		Peer: n.peers.Client, Alive: n.peers.Alive, Room: w.roomForRepair, KeptWrites: w.past.KeptWrites,
+		Peer: n.peers.Client, Alive: n.peers.Alive, Room: w.roomForRepair, KeptWrites: w.pitr.KeptWrites,
 		Spare: func(bytes int64) error { return n.snapshotRoom.Check(w.Dir(), bytes) },
 		Age:   func(s symlinktree.Stamp) time.Duration { return n.linkAges.Age(s, n.tree.Clock().Now()) },
 	})

@@ -216,7 +216,7 @@ func TestVerifyForce(t *testing.T) {
 		a.flip(5 << 20)
 		before := a.logEnd()
 		a.verify(schema.VerifyForce, "a repaired, b equal, c equal")
-		if verifystate.CheckPast(a.node.tree.Snapshot(), "r0", "b", before) == nil {
+		if verifystate.CheckRecoveryWindow(a.node.tree.Snapshot(), "r0", "b", before) == nil {
 			t.Error("a rewind would take the rejected content from the past of b")
 		}
 		v.awaitSameDisks(a)

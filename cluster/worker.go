@@ -60,7 +60,7 @@ type worker struct {
 	device           *devices.Set
 	auto             *autorole.Part
 	snapshots        *snapshots.Storage
-	past             *pitr.Past
+	pitr             *pitr.Controller
 	archiver         *archiver.Archiver
 	policyController *policyctl.Controller
 	keeper           *snapshots.Keeper // of the snapshots of users

@@ -41,7 +41,7 @@ func (w *worker) listParts() []replica.Part {
 		snapshotPart{keeper: w.keeper},
 		verifyPart{res: w.Res, verifier: w.verify},
 		policyPart{policyController: w.policyController},
-		pastPart{resource: w.resource, past: w.past, devices: w.device, step: &w.step, alone: w.auto.Alone},
+		pitrPart{resource: w.resource, pitr: w.pitr, devices: w.device, step: &w.step, alone: w.auto.Alone},
 		archivePart{archiver: w.archiver},
 		w.room,
 		relay.New(w.Local, w.cfg.Scan),

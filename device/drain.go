@@ -46,7 +46,7 @@ func (e *Engine) hasPosition(op string) func() error {
 		case Recovering, Closed:
 			return e.rep.StateErr(op, "engine is "+mode.String())
 		}
-		if past := (follower{e}).past(); past != nil && past.Rewinding() != nil {
+		if window := (follower{e}).window(); window != nil && window.Rewinding() != nil {
 			return e.rep.StateErr(op, "a rewind is unfinished")
 		}
 		return nil

@@ -14,18 +14,18 @@ import (
 // writeback.Snapshots.
 type follower struct{ e *Engine }
 
-// past returns the past of the store; nil if the engine has none.
-func (f follower) past() *snapshot.Past {
+// window returns the past of the store; nil if the engine has none.
+func (f follower) window() *snapshot.RecoveryWindow {
 	if f.e.cfg.Snapshots == nil {
 		return nil
 	}
-	return snapshot.PastOf(f.e.cfg.Snapshots)
+	return snapshot.RecoveryWindowOf(f.e.cfg.Snapshots)
 }
 
 // limitLayers makes writeback reach a position as often as retention needs one.
 func (f follower) limitLayers() {
-	if past := f.past(); past != nil {
-		f.e.idx.LimitLayers(past.CycleBytes())
+	if window := f.window(); window != nil {
+		f.e.idx.LimitLayers(window.CycleBytes())
 	}
 }
 
@@ -34,15 +34,15 @@ func (f follower) BeforeLayer(l *extent.Layer) error {
 	if ledger := f.e.ledger(); ledger != nil {
 		ledger.Writing(l.Extents.Ranges())
 	}
-	if f.past() == nil {
+	if f.window() == nil {
 		return nil
 	}
 	f.limitLayers()
-	if f.past().On() && f.e.rescue != nil {
+	if f.window().On() && f.e.rescue != nil {
 		// The scan mends damaged records before the past copies them. Writeback and the past notice those that remain.
 		_ = f.e.reader.Logs.Scan(f.e.ctx, l.Log.Name, l.Start, l.End, f.e.Size(), func(*logfile.Record) error { return nil })
 	}
-	return f.past().Keep(f.e.ctx, snapshot.Records{
+	return f.window().Keep(f.e.ctx, snapshot.Records{
 		Log: l.Log.Name, Start: l.Start, End: l.End, Writes: l.Extents.Count > 0, Size: f.e.Size(), File: chainFile{f.e.cfg.Chain, l.Log.Name},
 	})
 }
@@ -61,8 +61,8 @@ func (c chainFile) ReadAt(p []byte, off int64) (int, error) {
 }
 
 func (f follower) AtPosition(at logfile.Position) {
-	if past := f.past(); past != nil && past.On() && f.unusable(true) == nil {
-		past.AtPosition(at, f.e.Size())
+	if window := f.window(); window != nil && window.On() && f.unusable(true) == nil {
+		window.AtPosition(at, f.e.Size())
 	}
 }
 
@@ -83,7 +83,7 @@ func (f follower) unusable(exact bool) error {
 // Engine.Mark finds that the disk has passed the mark without a snapshot.
 func (f follower) AtMark(token string, at logfile.Position, exact bool) error {
 	e := f.e
-	if f.past() == nil || e.cfg.AtMark == nil {
+	if f.window() == nil || e.cfg.AtMark == nil {
 		return nil
 	}
 	if snapshot.IsRewindMark(token) {
@@ -91,7 +91,7 @@ func (f follower) AtMark(token string, at logfile.Position, exact bool) error {
 		if _, consistent := e.cfg.AtMark(token); !consistent {
 			err = errors.New("the disk was not consistent")
 		}
-		return f.past().AtRewindMark(token, at, e.Size(), err)
+		return f.window().AtRewindMark(token, at, e.Size(), err)
 	}
 	if !exact || e.diskWriter.Syncing() {
 		return nil

@@ -118,21 +118,21 @@ func TestBadSectorInOnlyLog(t *testing.T) {
 }
 
 // The past gets the sound record, although writeback does not read one that was overwritten.
-func TestDamagedRecordBeforeThePast(t *testing.T) {
+func TestDamagedRecordBeforeRecoveryWindow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPair(t)
-		past := snapshot.PastOf(p.keepSnapshots(p.b))
-		must(t, past.SetPolicy(timeline.Policy{Keep: time.Hour}))
+		window := snapshot.RecoveryWindowOf(p.keepSnapshots(p.b))
+		must(t, window.SetPolicy(timeline.Policy{Keep: time.Hour}))
 		_, err := p.b.e.TakeSnapshot(t.Context(), snapshot.NextPoint)
 		must(t, err)
 		resume := p.b.pauseWriteback()
 		want := p.logOnBoth()
-		moment := timeline.Moment{At: LogEnd(p.b.e)}
+		pointInTime := timeline.PointInTime{At: LogEnd(p.b.e)}
 		p.logOnBoth()
 		p.b.flipInLog(inFirstRecord)
 		resume()
 		must(t, p.b.e.WriteBack(t.Context()))
-		snap, err := past.Open(t.Context(), snapshot.Spec{Name: "s"}, moment)
+		snap, err := window.Open(t.Context(), snapshot.Spec{Name: "s"}, pointInTime)
 		must(t, err)
 		got := make([]byte, pairSize)
 		must(t, snap.ReadAt(got, 0))

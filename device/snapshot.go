@@ -52,9 +52,9 @@ func (e *Engine) attachSnapshots(at snapshot.Zone, next disk.Hook) (disk.Hook, e
 		case disk.ByWriteback:
 			err = store.Save(e.ctx, ranges)
 		case disk.ByEmergency:
-			err = snapshot.PastOf(store).SaveUnlogged(e.ctx, ranges)
+			err = snapshot.RecoveryWindowOf(store).SaveUnlogged(e.ctx, ranges)
 		case disk.ByFullSync:
-			err = snapshot.PastOf(store).SaveForSync(e.ctx, ranges)
+			err = snapshot.RecoveryWindowOf(store).SaveForSync(e.ctx, ranges)
 		case disk.ByGrowth: // no snapshot reaches beyond the end of the device
 		}
 		if err != nil || next == nil {

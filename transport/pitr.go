@@ -16,8 +16,8 @@ type PastSender interface {
 	SendPast(ctx context.Context, peer, resource string, query url.Values, w io.Writer) error
 }
 
-// past replies with what the handler writes, and with heartbeats while it writes nothing.
-func (c *call) past() error {
+// pitr replies with what the handler writes, and with heartbeats while it writes nothing.
+func (c *call) pitr() error {
 	resource, err := c.resource()
 	if err != nil {
 		return err

@@ -88,7 +88,7 @@ type RestoreAllOptions struct {
 // defaults or voters also gets these. Failures and the observer are as for Apply.
 func (c *Client) RestoreAll(ctx context.Context, target string, o RestoreAllOptions) (ApplyResult, error) {
 	src := archiveops.Source{Target: archiveops.Target{Name: target, KeyFile: o.KeyFile, CredentialsFile: o.CredentialsFile},
-		Resource: o.Resource, At: o.At, StoredBefore: o.StoredBefore, Rehearsal: o.Rehearsal}
+		Resource: o.Resource, At: o.At, StoredBefore: o.StoredBefore, Drill: o.Rehearsal}
 	return c.converge(ctx, "restore", o.Options, func(s *control.Session) ([]desiredops.Outcome, error) {
 		return desiredops.RestoreAll(ctx, s, src, o.StartServices)
 	})

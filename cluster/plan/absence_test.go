@@ -79,7 +79,7 @@ func TestAbsence(t *testing.T) {
 	levelOfA, level := schema.Capability.Of("a").To(schema.Capable{Level: 6, Tag: "x"})
 	returns := tree("defaults/auto-resync", "1", "../actual-c/buildtag", "x", "../actual-c/capability", level)
 	backup := with(returns, "../todo-global/backup-c", "r0")
-	_, past := schema.Retained.Of("r0", "c").To(schema.TimelineState{Keep: 3600})
+	_, window := schema.Retained.Of("r0", "c").To(schema.TimelineState{Keep: 3600})
 	_, archive := schema.Archived.Of("r0", "c").To(schema.ArchiveState{Target: "/archive", Keep: 3600})
 	room := func(mib, total int64) map[string]string {
 		return with(returns, "../actual-c/log-room", fmt.Sprintf(`{"bytes":%d,"total":%d,"short":true}`, mib<<20, total<<20))
@@ -100,7 +100,7 @@ func TestAbsence(t *testing.T) {
 		{"a delayed copy does not", with(returns, "todo-c/replay-delay", "3600"), fifthLeft, watches},
 		{"a backup node does not", backup, all(short, larger), watches},
 		{"... but causes no emergency mode", backup, all(usedUp, larger), givesUp},
-		{"its past would get a gap", with(returns, "actual-c/timeline", past), all(short, larger), watches},
+		{"its past would get a gap", with(returns, "actual-c/timeline", window), all(short, larger), watches},
 		{"its archive would get a gap", with(returns, "actual-c/archive", archive), all(short, larger), watches},
 		{"the record comes first", nil, all(short, unrecorded), records + watches},
 		{"it has failed", nil, all(short, unrecorded, func(f *Facts) { record(f).Failed = true }), records + givesUp},

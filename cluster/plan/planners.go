@@ -47,7 +47,7 @@ var planners = []planner{
 	(*decision).discard,
 	(*decision).detachAfterLostLog,
 	always((*decision).reportMembership),
-	(*decision).protectPast,
+	(*decision).protectRecoveryWindow,
 	always((*decision).stopCopying),
 	(*decision).changeVolumes,
 	(*decision).removeLeftoverDevice,
@@ -166,8 +166,8 @@ func (d *decision) reportMembership() {
 	}
 }
 
-// protectPast stops a replica whose orders would end its protected past.
-func (d *decision) protectPast() (done bool) {
+// protectRecoveryWindow stops a replica whose orders would end its protected past.
+func (d *decision) protectRecoveryWindow() (done bool) {
 	threat := pitrplan.Threat(d.Decision)
 	if threat == "" || !d.shouldAttach() {
 		return false

@@ -95,7 +95,7 @@ func TestKeptStateEnds(t *testing.T) {
 		{"grown", nil, syncs("2048", "4096"), "end kept state: the device has grown by content that only the primary had"},
 		{"grown by zeroes", map[string]string{"grown-by-zeroes": "2048,4096"}, syncs("2048", "4096"), ""},
 		{"missing disk", nil, syncs(two, two), "end all snapshots: " + noDisk},
-		{"missing disk with retention", nil, all(syncs(two, two), func(f *Facts) { planning.PartsOf(f).KeptReview.RetainsPast = true }),
+		{"missing disk with retention", nil, all(syncs(two, two), func(f *Facts) { planning.PartsOf(f).KeptReview.RetainsRecoveryWindow = true }),
 			"end kept state: " + noDisk},
 	})
 }

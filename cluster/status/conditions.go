@@ -13,7 +13,7 @@ var Conditions, byName = joinTables(
 	finding.ForecastConditions,
 	finding.RoleConditions,
 	finding.VolumeConditions,
-	finding.PastConditions,
+	finding.PITRConditions,
 	finding.ArchiveConditions,
 	finding.PolicyConditions,
 	finding.TargetConditions,

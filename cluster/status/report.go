@@ -229,7 +229,7 @@ func (c *Context) Report(host string) *Report {
 	r.AutoFailover = finding.AutoFailover(c.view(), r.Members)
 	r.Service = finding.Service(c.view(), r.Members)
 	r.KeptStates = finding.KeptStates(c.view(), r.Members)
-	r.Snapshots, r.Rehearsals = c.Snapshots(r.Members...), finding.Rehearsals(c.view(), r.Members)
+	r.Snapshots, r.Rehearsals = c.Snapshots(r.Members...), finding.Drills(c.view(), r.Members)
 	r.Timelines, r.Archives = c.Timelines(r.Members...), c.Archives(r.Members...)
 	r.Messages = c.reportMessages(message.Of(c.Resource(), host))
 	r.Broken = brokenLinks(c.AsWritten(), schema.ResourceDir.Of(c.Resource()).Path, schema.ResourceDefaultsDir.Of(c.Resource()).Path,

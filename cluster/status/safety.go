@@ -91,7 +91,7 @@ func (c safetyCheck) safety(r ResourceSummary, problems []Finding) Safety {
 		s.Runs = fact(FactNone, "deleted", "the other nodes have deleted the resource")
 		s.Copies = fact(FactRisk, "last copy", c.Node+" protects the last copy")
 		s.Loss = fact(FactNone, "-", "there is no primary")
-		s.Past = c.pastFact(own)
+		s.Past = c.pitrFact(own)
 		s.Archive = archiveFact(own, problems)
 	default:
 		s.Runs = c.runsFact(r)
@@ -101,7 +101,7 @@ func (c safetyCheck) safety(r ResourceSummary, problems []Finding) Safety {
 		s.Loss = l.Fact
 		s.LossBytes = l.bytes
 		s.SilentLossBytes = l.silentBytes
-		s.Past = c.pastFact(r)
+		s.Past = c.pitrFact(r)
 		s.Archive = archiveFact(r, problems)
 	}
 	return s

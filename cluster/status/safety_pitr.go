@@ -10,9 +10,9 @@ import (
 	"mars/internal/format/verifyreport"
 )
 
-// pastFact tells the oldest moment that can be restored. The past on a silent member and an archive with an error do not count.
+// pitrFact tells the oldest moment that can be restored. The past on a silent member and an archive with an error do not count.
 // Neither does a writable snapshot, whose content can have changed.
-func (c safetyCheck) pastFact(r ResourceSummary) Fact {
+func (c safetyCheck) pitrFact(r ResourceSummary) Fact {
 	f := fact(FactNone, "none", "no retention, snapshot or archive has an earlier moment")
 	offer := func(age *float64, reachable bool, source string) {
 		switch {

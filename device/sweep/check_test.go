@@ -245,7 +245,7 @@ func (c *checker) checkPrefix(s *state) error {
 		}
 	}
 	told, _ = n.promises()
-	return errors.Join(c.checkSnapshots(s, n), c.checkPast(s, n, told.pos), c.checkEmpty(fsys, n))
+	return errors.Join(c.checkSnapshots(s, n), c.checkRecoveryWindow(s, n, told.pos), c.checkEmpty(fsys, n))
 }
 
 // catchUp lets a secondary fetch and replay the rest of the logs.
@@ -361,7 +361,7 @@ func (c *checker) checkPrimary(s *state) (image []byte, err error) {
 	if err := n.e.Submit([]nbd.Op{extra}); err != nil {
 		return nil, err
 	}
-	if err := errors.Join(n.e.StopLogging(context.Background()), c.checkSnapshots(s, n), c.checkPast(s, n, end), n.close()); err != nil {
+	if err := errors.Join(n.e.StopLogging(context.Background()), c.checkSnapshots(s, n), c.checkRecoveryWindow(s, n, end), n.close()); err != nil {
 		return nil, err
 	}
 	disk, err := c.w.readDisks(fsys)

@@ -69,24 +69,24 @@ func (r *run) retains() bool {
 	return r.snapshots && r.meta == crashfs.Unordered && r.mutant == nil && !r.w.reshapes
 }
 
-// beginPast switches retention on before the first write.
-func (r *run) beginPast() error {
-	if err := snapshot.PastOf(r.n.snapshots).SetPolicy(timeline.Policy{Keep: 1000 * time.Hour}); err != nil {
+// beginPITR switches retention on before the first write.
+func (r *run) beginPITR() error {
+	if err := snapshot.RecoveryWindowOf(r.n.snapshots).SetPolicy(timeline.Policy{Keep: 1000 * time.Hour}); err != nil {
 		return err
 	}
 	_, err := r.n.snapshots.Take(snapshot.NextPoint, r.n.told.pos, r.n.e.Size())
 	return err
 }
 
-// checkPast checks that the timeline reaches the disk without a gap, and opens one position up to end. Later ones
+// checkRecoveryWindow checks that the timeline reaches the disk without a gap, and opens one position up to end. Later ones
 // are those of the check, not of the run.
-func (c *checker) checkPast(s *state, n *node, end logfile.Position) error {
+func (c *checker) checkRecoveryWindow(s *state, n *node, end logfile.Position) error {
 	if !c.retains() {
 		return nil
 	}
-	past := snapshot.PastOf(n.snapshots)
+	window := snapshot.RecoveryWindowOf(n.snapshots)
 	told, _ := n.promises()
-	line := past.Timeline()
+	line := window.Timeline()
 	if _, ok := line.Cut(told.pos); !ok || !line.Growing() || len(line.Ranges()) != 1 {
 		return fmt.Errorf("the timeline does not lead to the disk at %v: %+v", told.pos, line)
 	}
@@ -100,7 +100,7 @@ func (c *checker) checkPast(s *state, n *node, end logfile.Position) error {
 	slices.SortFunc(kept, func(a, b logfile.Position) int { return cmp.Or(a.Log.Compare(b.Log), cmp.Compare(a.Offset, b.Offset)) })
 	at := kept[(s.cut+s.variant)%len(kept)]
 	var p []byte
-	snap, err := past.Open(context.Background(), snapshot.Spec{Name: "past"}, timeline.Moment{At: at})
+	snap, err := window.Open(context.Background(), snapshot.Spec{Name: "past"}, timeline.PointInTime{At: at})
 	if err == nil {
 		p, err = c.read(snap, snap.Size())
 		err = errors.Join(err, n.snapshots.Delete("past"))

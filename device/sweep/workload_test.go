@@ -184,7 +184,7 @@ func (r *run) execute(t testing.TB) {
 		r.n.onDirty = r.mutant.dirty
 	}
 	if r.retains() {
-		must(t, r.beginPast())
+		must(t, r.beginPITR())
 	}
 	r.s = newSched(r.fs)
 	var cancel context.CancelFunc

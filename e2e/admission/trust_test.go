@@ -293,7 +293,7 @@ func TestRestoreFromBackupNode(t *testing.T) {
 }
 
 // A primary cannot push a protected past out of its space. The member stands still, and continues when it has space.
-func TestProtectedPastWithoutSpace(t *testing.T) {
+func TestProtectedRecoveryWindowWithoutSpace(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
 	const size = 4 * rig.MiB
@@ -349,7 +349,7 @@ func TestKeyInRoot(t *testing.T) {
 }
 
 // No order of another node ends a protected snapshot.
-func TestProtectedPast(t *testing.T) {
+func TestProtectedRecoveryWindow(t *testing.T) {
 	testutil.Long(t)
 	c := rig.FirstNodes(t, 2, 2)
 	a, b := c.Nodes[0], c.Nodes[1]

@@ -38,8 +38,8 @@ func beginSlowRewind(primary, source *rig.Node) (wait func()) {
 	return func() { <-done }
 }
 
-// TestAdvicePast follows the advice for a timeline that is too short or damaged, and for rewinds.
-func TestAdvicePast(t *testing.T) {
+// TestAdvicePITR follows the advice for a timeline that is too short or damaged, and for rewinds.
+func TestAdvicePITR(t *testing.T) {
 	c, a, b := advisedPair(t, 4*rig.MiB)
 	retain := func(span string) func() { return func() { b.Adm("set-retention", "r0", span, "--force") } }
 	var good []byte

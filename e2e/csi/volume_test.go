@@ -67,13 +67,13 @@ func TestCopies(t *testing.T) {
 	c.b.write(v, "at the mark")
 	must(t, errorOf(c.b.admin.Mark(t.Context(), v.Name, "good", admin.Options{})))
 	c.b.write(v, "the present")
-	past := func(moment string) *volume {
-		c.objects.Store(moment, `{"metadata": {"annotations": {"csi.mars/at": "`+moment+`"}}}`)
-		return newVolume("past", "ext4", mib, "csi.storage.k8s.io/pvc/namespace=test", "csi.storage.k8s.io/pvc/name="+moment)
+	window := func(pointInTime string) *volume {
+		c.objects.Store(pointInTime, `{"metadata": {"annotations": {"csi.mars/at": "`+pointInTime+`"}}}`)
+		return newVolume("past", "ext4", mib, "csi.storage.k8s.io/pvc/namespace=test", "csi.storage.k8s.io/pvc/name="+pointInTime)
 	}
 	for want, copied := range map[string]*volume{
 		"only in the cache": newVolume("restored", "ext4", mib).fromSnapshot(snapshot),
-		"at the mark":       past("good").fromVolume(v),
+		"at the mark":       window("good").fromVolume(v),
 		"the present":       newVolume("clone", "ext4", mib).fromVolume(v),
 	} {
 		c.a.wantContent(c.a.use(copied), want)
@@ -82,8 +82,8 @@ func TestCopies(t *testing.T) {
 		c.a.wantContent(copied, "changed")
 		c.a.discard(copied)
 	}
-	wantRefusal(t, c.create(past("2d").fromVolume(v)), codes.FailedPrecondition, "timeline")
-	wantRefusal(t, c.create(past("good")), codes.InvalidArgument, "dataSource")
+	wantRefusal(t, c.create(window("2d").fromVolume(v)), codes.FailedPrecondition, "timeline")
+	wantRefusal(t, c.create(window("good")), codes.InvalidArgument, "dataSource")
 	must(t, c.b.unmount(v))
 	wantRefusal(t, c.delete(v), codes.FailedPrecondition, snapshot)
 	must(t, c.deleteSnapshot(snapshot))

@@ -11,8 +11,8 @@ import (
 	"mars/internal/testkit/testutil"
 )
 
-// TestPastOutlastsAccidents: the past outlasts a crash after fake-sync, and emergency mode of its member.
-func TestPastOutlastsAccidents(t *testing.T) {
+// TestPITROutlastsAccidents: the past outlasts a crash after fake-sync, and emergency mode of its member.
+func TestPITROutlastsAccidents(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
 	cl := rig.PoolCluster(t, []string{"limit=8M", "limit=8M"}, append([]string{"--snapshot-dir=" + otherFileSystem(t)}, rig.FastArgs...)...)

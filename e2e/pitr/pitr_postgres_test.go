@@ -13,9 +13,9 @@ import (
 	"mars/internal/testkit/testutil"
 )
 
-// TestPastPostgreSQL: a table is dropped while pgbench runs. bisect on a secondary finds the moment, the snapshot before
+// TestPITRPostgreSQL: a table is dropped while pgbench runs. bisect on a secondary finds the moment, the snapshot before
 // it has every row that was committed, and after a rewind all three members are equal and the database has the table.
-func TestPastPostgreSQL(t *testing.T) {
+func TestPITRPostgreSQL(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
 	rig.NeedBlockLayer(t, "runuser")

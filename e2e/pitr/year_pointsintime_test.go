@@ -11,12 +11,12 @@ import (
 )
 
 // sample is a moment, and a file with all bytes that the device had then.
-type sample struct{ moment, image string }
+type sample struct{ pointInTime, image string }
 
 // takeSample copies the file below the disk of the primary, so that the reference does not depend on what marsd takes
 // for empty. The copy must have the files that were written. The file system is frozen.
-func (y *year) takeSample(name, moment string) sample {
-	s, dir := sample{moment, filepath.Join(y.a.Cluster.Dir, name+".img")}, rig.WorkDir(y.t)
+func (y *year) takeSample(name, pointInTime string) sample {
+	s, dir := sample{pointInTime, filepath.Join(y.a.Cluster.Dir, name+".img")}, rig.WorkDir(y.t)
 	y.settle()
 	rig.Tool(y.t, "cp", "--sparse=always", y.primary.Path(diskFile), s.image)
 	rig.Tool(y.t, "mount", "-t", "xfs", "-o", "loop,ro,norecovery,nouuid", s.image, dir)
@@ -27,13 +27,13 @@ func (y *year) takeSample(name, moment string) sample {
 	return s
 }
 
-// checkMoments compares the samples with each past and each target that must have them.
-func (y *year) checkMoments() {
+// checkPointsInTime compares the samples with each past and each target that must have them.
+func (y *year) checkPointsInTime() {
 	image := filepath.Join(y.a.Cluster.Dir, "moment.img")
 	check := func(source string, s sample, n *rig.Node, command ...string) {
-		n.Adm(append([]string{"--at", s.moment}, command...)...)
+		n.Adm(append([]string{"--at", s.pointInTime}, command...)...)
 		if err := realnode.CompareDisks(s.image, image); err != nil {
-			y.fault("day %d: the %s of %s is wrong at %s: %v", y.day, source, n.Name, s.moment, err)
+			y.fault("day %d: the %s of %s is wrong at %s: %v", y.day, source, n.Name, s.pointInTime, err)
 		}
 		must(y.t, os.Remove(image))
 	}

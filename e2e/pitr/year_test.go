@@ -140,7 +140,7 @@ func (y *year) run(months int) {
 			y.playDay(date)
 		}
 		y.restart()
-		y.checkMoments()
+		y.checkPointsInTime()
 		y.t.Logf("month %d has taken %v", month, time.Since(begin).Round(time.Second))
 	}
 	y.mount.Umount()

@@ -36,8 +36,8 @@ func TestPoolMoveKeepsData(t *testing.T) {
 	c.StoresInPool(make([]byte, rig.MiB))
 }
 
-// TestPoolMoveTakesPastAlong: the new replica has the snapshots, moments, marks and settings of the old one.
-func TestPoolMoveTakesPastAlong(t *testing.T) {
+// TestPoolMoveTakesRecoveryWindowAlong: the new replica has the snapshots, moments, marks and settings of the old one.
+func TestPoolMoveTakesRecoveryWindowAlong(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
 	cl := rig.PoolCluster(t, []string{"limit=16M", "limit=16M", "limit=16M"}, rig.FastArgs...)

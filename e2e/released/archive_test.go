@@ -30,20 +30,20 @@ func TestReleasedArchives(t *testing.T) {
 				}
 				adm("archive", "list", path(target))
 				adm("archive", "check", path(target), "--read")
-				for moment, want := range recordedMoments(t, path("sums"), target) {
-					if testutil.Short() && moment != "newest" {
+				for pointInTime, want := range recordedPointsInTime(t, path("sums"), target) {
+					if testutil.Short() && pointInTime != "newest" {
 						continue
 					}
 					dir := t.TempDir()
 					files := []string{filepath.Join(dir, "data"), filepath.Join(dir, "wal")}
 					args := []string{"restore", path(target), files[0], "wal=" + files[1]}
-					if moment != "newest" {
-						args = append(args, "--at", moment)
+					if pointInTime != "newest" {
+						args = append(args, "--at", pointInTime)
 					}
 					adm(args...)
 					for i, file := range files {
 						if got := fmt.Sprintf("%x", sha256.Sum256(rig.ReadFile(t, file))); got != want[i] {
-							t.Errorf("%s at %s has SHA-256 %s, want %s", filepath.Base(file), moment, got, want[i])
+							t.Errorf("%s at %s has SHA-256 %s, want %s", filepath.Base(file), pointInTime, got, want[i])
 						}
 					}
 				}
@@ -86,8 +86,8 @@ func TestReleasedBackupsContinue(t *testing.T) {
 	restore()
 }
 
-// recordedMoments returns the SHA-256 of both devices for each moment that the file lists for a target.
-func recordedMoments(t *testing.T, file, target string) map[string][]string {
+// recordedPointsInTime returns the SHA-256 of both devices for each moment that the file lists for a target.
+func recordedPointsInTime(t *testing.T, file, target string) map[string][]string {
 	sums := map[string][]string{}
 	for line := range strings.Lines(string(rig.ReadFile(t, file))) {
 		if f := strings.Fields(line); slices.Contains(strings.Split(f[0], ","), target) {

@@ -39,7 +39,7 @@ func alternateWith(t *testing.T, release string) {
 			c.Form()
 			rig.Replicate(c.Nodes[0], c.Nodes[1], rig.MiB)
 			for _, n := range c.Nodes {
-				keepPast(n)
+				keepRecoveryWindow(n)
 				n.Adm("set-archive", "r0", n.Path("archive"), "7d", "--interval=1s")
 				n.Adm("archive", "wait", "r0")
 			}

@@ -17,7 +17,7 @@ func TestReleasedJobs(t *testing.T) {
 				t.Parallel()
 				a, _ := pairWithPools(t, bin.marsd, bin.marsd)
 				a.Adm("create-resource", "r0", "--size=1M", "--copies=1", "--on=hosta")
-				keepPast(a) // it reads the catalog of snapshots, whose format an older marsadm may not know
+				keepRecoveryWindow(a) // it reads the catalog of snapshots, whose format an older marsadm may not know
 				a.Bin = bin.marsadm
 				putPattern(a, "r0", 1)
 				a.Adm("mark", "r0", "one")

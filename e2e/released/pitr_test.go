@@ -8,8 +8,8 @@ import (
 	"mars/internal/testkit/testutil"
 )
 
-// TestReleasedExchangesPast: version 0.4 and today's give each other the past for a move, and for a rewind.
-func TestReleasedExchangesPast(t *testing.T) {
+// TestReleasedExchangesRecoveryWindow: version 0.4 and today's give each other the past for a move, and for a rewind.
+func TestReleasedExchangesRecoveryWindow(t *testing.T) {
 	testutil.Long(t)
 	released := rig.ReleasedBin(t, "45bfaed")
 	for name, bins := range map[string][2]string{"from released": {released, rig.Bin}, "to released": {rig.Bin, released}} {
@@ -17,7 +17,7 @@ func TestReleasedExchangesPast(t *testing.T) {
 			t.Parallel()
 			a, b := pairWithPools(t, bins[0], bins[1])
 			a.Adm("create-resource", "r0", "--size=1M", "--copies=1", "--on=hosta")
-			keepPast(a)
+			keepRecoveryWindow(a)
 			putPattern(a, "r0", 1)
 			a.Adm("mark", "r0", "one")
 			putPattern(a, "r0", 2)
@@ -38,8 +38,8 @@ func TestReleasedExchangesPast(t *testing.T) {
 	}
 }
 
-// keepPast sets a retention on a node of any release, and waits until its past has begun.
-func keepPast(n *rig.Node) {
+// keepRecoveryWindow sets a retention on a node of any release, and waits until its past has begun.
+func keepRecoveryWindow(n *rig.Node) {
 	n.T.Helper()
 	n.Adm("set-retention", "r0", "1h")
 	n.WaitFor("keeps its past", func() bool { return strings.Contains(n.Adm("timeline", "r0", "--json"), `"growing": true`) })

@@ -12,10 +12,10 @@ import (
 	"mars/internal/testkit/testutil"
 )
 
-// TestReleasedVolumesAndPast: a released version stores a resource in pools, with a further volume, snapshots, a mark and
+// TestReleasedVolumesAndPITR: a released version stores a resource in pools, with a further volume, snapshots, a mark and
 // a past. Its daemons are killed, and today's version takes over on one node after the other. It opens all of that with
 // the same content.
-func TestReleasedVolumesAndPast(t *testing.T) {
+func TestReleasedVolumesAndPITR(t *testing.T) {
 	testutil.Long(t)
 	for _, version := range rig.Released[len(rig.OlderReleases):] {
 		t.Run(version, func(t *testing.T) {
@@ -29,7 +29,7 @@ func TestReleasedVolumesAndPast(t *testing.T) {
 			a.Adm("add-volume", "r0", "wal", "--size=1M")
 			b.WaitFor("has both volumes", func() bool { return len(b.PoolDisks()) == 2 && b.View("lacking-volumes", "r0") == "" })
 			b.WaitView("is-consistent", "1")
-			keepPast(b)
+			keepRecoveryWindow(b)
 			putPattern(a, "r0", 1)
 			putPattern(a, "r0.wal", 2)
 			a.Adm("mark", "r0", "one")
@@ -39,7 +39,7 @@ func TestReleasedVolumesAndPast(t *testing.T) {
 			putPattern(a, "r0", 3)
 			putPattern(a, "r0.wal", 4)
 			rig.Settle(a, b)
-			moment := time.Now().UTC().Format(time.RFC3339Nano)
+			pointInTime := time.Now().UTC().Format(time.RFC3339Nano)
 			a.Rotate()
 			putPattern(a, "r0", 5)
 			putPattern(a, "r0.wal", 6)
@@ -56,7 +56,7 @@ func TestReleasedVolumesAndPast(t *testing.T) {
 			upgrade(a)
 			wantPatterns(a, map[string]byte{"r0": 8, "r0.wal": 6, "r0@kept": 1, "r0.wal@kept": 2, "r0@changed": 7})
 			b.Adm("snapshot", "r0", "marked", "--at=one")
-			b.Adm("snapshot", "r0", "timed", "--at="+moment)
+			b.Adm("snapshot", "r0", "timed", "--at="+pointInTime)
 			wantPatterns(b, map[string]byte{"r0@marked": 1, "r0.wal@marked": 2, "r0@timed": 3, "r0.wal@timed": 4})
 			a.Adm("verify", "r0")
 			a.Adm("rewind", "r0", "--to=one")
@@ -66,13 +66,13 @@ func TestReleasedVolumesAndPast(t *testing.T) {
 	}
 }
 
-// TestReleasedMoveWithPast: snapshots and marks move to a node of version 0.4, which knows no lists of blocks, and back.
-func TestReleasedMoveWithPast(t *testing.T) {
+// TestReleasedMoveWithPITR: snapshots and marks move to a node of version 0.4, which knows no lists of blocks, and back.
+func TestReleasedMoveWithPITR(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
 	a, b := pairWithPools(t, rig.Bin, rig.ReleasedBin(t, rig.Released[len(rig.OlderReleases)+1]))
 	a.Adm("create-resource", "r0", "--size=1M", "--on=hosta")
-	keepPast(a)
+	keepRecoveryWindow(a)
 	putPattern(a, "r0", 1)
 	a.Adm("mark", "r0", "one")
 	putPattern(a, "r0", 2)

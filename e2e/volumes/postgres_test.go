@@ -64,9 +64,9 @@ func TestVolumesPostgreSQL(t *testing.T) {
 	}
 }
 
-// TestRehearsalOfVolumes: the shipped script starts a copy of a database beside the real one, and leaves
+// TestDrillOfVolumes: the shipped script starts a copy of a database beside the real one, and leaves
 // the real WAL alone. Without the mount point of the WAL, the script refuses that database.
-func TestRehearsalOfVolumes(t *testing.T) {
+func TestDrillOfVolumes(t *testing.T) {
 	c, p := postgres.NewPair(t, "db", "db.wal", rig.WithNetwork())
 	a := c.Nodes[0]
 	a.Adm("create-resource", "db", a.Disk("data", postgres.DataSize))

@@ -61,7 +61,7 @@ func Archives(c *View, hosts ...string) (list []ArchiveReport) {
 			if backup {
 				link = schema.BackedUp.Of(c.Res, host)
 			}
-			if at, err := logfile.ParsePosition(s.At); backup && err == nil && verifystate.CheckPast(c.Tree, c.Res, host, at) != nil {
+			if at, err := logfile.ParsePosition(s.At); backup && err == nil && verifystate.CheckRecoveryWindow(c.Tree, c.Res, host, at) != nil {
 				s.Problem = cmp.Or(s.Problem, "verify has found the copy of "+host+" different")
 			}
 			if s.LostBytes > 0 && s.Problem == "" {

@@ -31,7 +31,7 @@ const archivePause = time.Hour
 func (v *View) ArchiveMayPause(member string) bool {
 	res := policy.Read(v.Tree, v.Res, v.Silence)
 	if res.Wanted.Has(policy.Archive) && res.Member(member).Archive.Target == res.Wanted.Archive.Target {
-		return slices.ContainsFunc(res.Keepers(policy.Archive), func(m policy.Member) bool { return m.HasMoment && !v.Silent(m.Host) })
+		return slices.ContainsFunc(res.Keepers(policy.Archive), func(m policy.Member) bool { return m.HasPointInTime && !v.Silent(m.Host) })
 	}
 	return v.Silence(member) <= archivePause
 }

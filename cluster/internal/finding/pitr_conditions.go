@@ -1,7 +1,7 @@
 package finding
 
-// PastConditions is the part of status.Conditions about snapshots, rehearsals, retention and rewinds.
-var PastConditions = []Row{
+// PITRConditions is the part of status.Conditions about snapshots, rehearsals, retention and rewinds.
+var PITRConditions = []Row{
 	{"protection-holds", Warning, "", "{member} protects its past of {res}, and stands still: {cause}",
 		"{member} gets no new data, and the members keep their logs for it. Make room or change the order; " +
 			"the action lets {member} follow, which can end moments",

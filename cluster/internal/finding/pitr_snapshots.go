@@ -119,8 +119,8 @@ func agoText(seconds float64) string {
 	}
 }
 
-// Rehearsals returns the last rehearsal of each member that had one, the newest first.
-func Rehearsals(c *View, members []string) []RehearsalReport {
+// Drills returns the last rehearsal of each member that had one, the newest first.
+func Drills(c *View, members []string) []RehearsalReport {
 	list := []RehearsalReport{}
 	for _, host := range members {
 		link := schema.Rehearsed.Of(c.Res, host)
@@ -137,7 +137,7 @@ func Rehearsals(c *View, members []string) []RehearsalReport {
 
 // FindSnapshots reports snapshots that have ended or cannot be used, and failed rehearsals. It leaves out silent members,
 // on which no command helps.
-func FindSnapshots(x *Finder, snapshots []SnapshotReport, rehearsals []RehearsalReport) {
+func FindSnapshots(x *Finder, snapshots []SnapshotReport, drills []RehearsalReport) {
 	for _, host := range x.Members {
 		var ended []SnapshotReport
 		var names []string
@@ -162,7 +162,7 @@ func FindSnapshots(x *Finder, snapshots []SnapshotReport, rehearsals []Rehearsal
 				"member", host, "name", last.Name, "cause", last.Problem, "others", others, "names", input.ShellWords(names...))
 		}
 	}
-	for _, r := range rehearsals {
+	for _, r := range drills {
 		if !r.Passed && !x.Silent(r.Host) {
 			x.Add("rehearsal-failed", schema.Rehearsed.Of(x.Res, r.Host).Path, "member", r.Host,
 				"code", strconv.Itoa(r.ExitCode), "took", wording.SpanText(r.Duration))

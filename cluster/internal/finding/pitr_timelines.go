@@ -91,7 +91,7 @@ func FindTimelines(x *Finder, timelines []TimelineReport) {
 		name := "retention-damaged"
 		if cause := snapshot.Cause(t.Short); cause == snapshot.BySpace || cause == snapshot.ByMaxSize || cause == snapshot.ByLimit {
 			name = "retention-short"
-		} else if t.Short == string(timeline.GapNoDirectory) {
+		} else if t.Short == string(timeline.HoleNoDirectory) {
 			name = "snapshot-dir-missing"
 		}
 		x.Add(name, schema.Retained.Of(x.Res, t.Host).Path, "member", t.Host, "cause", t.Problem,

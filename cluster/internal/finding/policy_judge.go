@@ -21,16 +21,16 @@ var met setting.Judgment
 
 // judges has the function for each kind of evidence.
 var judges = map[setting.Evidence]func(Judge, *desired.Key) setting.Judgment{
-	setting.ByLink:     func(Judge, *desired.Key) setting.Judgment { return met },
-	setting.ByCopies:   Judge.copies,
-	setting.ByPools:    Judge.pools,
-	setting.ByLabels:   Judge.labels,
-	setting.ByFlush:    Judge.flush,
-	setting.ByStandbys: Judge.standbys,
-	setting.ByProofs:   Judge.proofs,
-	setting.ByPast:     Judge.past,
-	setting.ByArchive:  Judge.archive,
-	setting.ByService:  Judge.service,
+	setting.ByLink:           func(Judge, *desired.Key) setting.Judgment { return met },
+	setting.ByCopies:         Judge.copies,
+	setting.ByPools:          Judge.pools,
+	setting.ByLabels:         Judge.labels,
+	setting.ByFlush:          Judge.flush,
+	setting.ByStandbys:       Judge.standbys,
+	setting.ByProofs:         Judge.proofs,
+	setting.ByRecoveryWindow: Judge.pitr,
+	setting.ByArchive:        Judge.archive,
+	setting.ByService:        Judge.service,
 }
 
 // Judge has the facts about a resource. Its Finder has found all conditions.
@@ -224,7 +224,7 @@ func (j Judge) standbys(*desired.Key) setting.Judgment {
 
 func (j Judge) proofs(*desired.Key) setting.Judgment { return j.unless("verify-overdue") }
 
-func (j Judge) past(*desired.Key) setting.Judgment {
+func (j Judge) pitr(*desired.Key) setting.Judgment {
 	return j.keeping(policy.Retention, "retention-short", "retention-damaged", "snapshot-dir-missing")
 }
 

@@ -54,7 +54,9 @@ func findStalledKeepers(x *Finder, k policy.Kind, link string) {
 	}
 	res := x.policies()
 	keepers := res.Keepers(k)
-	hasBegun := func(m policy.Member) bool { return m.Covers(k, res.Wanted) && (k == policy.Archive || m.PastGrows) }
+	hasBegun := func(m policy.Member) bool {
+		return m.Covers(k, res.Wanted) && (k == policy.Archive || m.RecoveryWindowGrows)
+	}
 	if slices.ContainsFunc(keepers, hasBegun) {
 		return
 	}

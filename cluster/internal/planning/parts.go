@@ -77,11 +77,11 @@ type KeptReviewFacts struct {
 	Superseded   bool // see KeptFacts
 	JustRestored bool // the replica has neither replayed nor logged anything since its restore
 
-	Size        int64            // of the state, in bytes
-	KeptLayout  volume.Layout    // of the state
-	Layout      volume.Layout    // of the engine
-	Disks       map[string]int64 // sizes of the open disks, by volume
-	RetainsPast bool
+	Size                  int64            // of the state, in bytes
+	KeptLayout            volume.Layout    // of the state
+	Layout                volume.Layout    // of the engine
+	Disks                 map[string]int64 // sizes of the open disks, by volume
+	RetainsRecoveryWindow bool
 }
 
 // RequestFacts describes what the requests of clients pass on their way to the engine.

@@ -90,9 +90,9 @@ func (w *world) set(flag *bool, on bool) {
 	*flag = on
 }
 
-// handOverPast pauses fetch or replay on a member, rotates the log, and hands the role over to n. The member resumes
+// handOverPITR pauses fetch or replay on a member, rotates the log, and hands the role over to n. The member resumes
 // e.lasts later.
-func (w *world) handOverPast(n, lagging *node, e event) {
+func (w *world) handOverPITR(n, lagging *node, e event) {
 	p := w.primary()
 	n = w.secondary(n, p, nil)
 	if p == nil || n == nil {

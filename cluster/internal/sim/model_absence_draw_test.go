@@ -67,7 +67,7 @@ func (d drawer) absenceSteps() string {
 	return text
 }
 
-func (d drawer) beforeAbsence() string { return joinSteps("heal", d.keptMoments()) }
+func (d drawer) beforeAbsence() string { return joinSteps("heal", d.keptPointsInTime()) }
 
 // departure lets a secondary fail or pause. No FLUSH needs it, because it would then keep its logs.
 func (d drawer) departure() string {

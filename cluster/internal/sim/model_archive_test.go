@@ -83,11 +83,11 @@ func drawBackup(d drawer) string {
 
 func (n *node) archives() bool { return schema.Archived.Of(res, n.name).Get(n.snapshot()).Keep > 0 }
 
-// storedMoment is a moment that a command has reported as stored, or that a target has listed.
-type storedMoment struct {
-	target, moment, branch string
-	versions               []*version
-	at                     time.Duration // from which its age counts
+// storedPointInTime is a moment that a command has reported as stored, or that a target has listed.
+type storedPointInTime struct {
+	target, pointInTime, branch string
+	versions                    []*version
+	at                          time.Duration // from which its age counts
 }
 
 var reportedPosition = regexp.MustCompile(`has r (?:at|up to) (log-\S+,\d+),`)
@@ -97,7 +97,7 @@ func noteStored(m *model, c *command) {
 	if !c.has(string(res)) { // prune, check, or another resource
 		return
 	}
-	s := storedMoment{archiveTarget, reportedPosition.FindStringSubmatch(c.text)[1], c.on.name, m.versions[c.common:], c.began}
+	s := storedPointInTime{archiveTarget, reportedPosition.FindStringSubmatch(c.text)[1], c.on.name, m.versions[c.common:], c.began}
 	if c.args[0] == "backup" {
 		s.target = backupTarget
 	}
@@ -127,9 +127,9 @@ func (m *model) openTarget(target string) *archive.Archive {
 
 // restore restores a moment onto disks with other data, and compares it with some versions. It returns the error of the
 // search for the moment.
-func (m *model) restore(a *archive.Archive, moment, branch string, versions []*version) error {
-	at, _ := timeline.ParseMoment(moment, time.Time{})
-	if noted, ok := m.times[moment]; ok {
+func (m *model) restore(a *archive.Archive, pointInTime, branch string, versions []*version) error {
+	at, _ := timeline.ParsePointInTime(pointInTime, time.Time{})
+	if noted, ok := m.times[pointInTime]; ok {
 		at.Time = m.w.begin.Add(noted)
 	}
 	if a == nil {
@@ -157,17 +157,17 @@ func (m *model) restore(a *archive.Archive, moment, branch string, versions []*v
 		m.misrestore(&have)
 	}
 	if wrong := m.mismatch(have, versions); err != nil || wrong != "" {
-		m.w.violation("P24", "the restore of %q from %s at %v: %v %s", moment, p.Chain.Name, p.At, err, wrong)
+		m.w.violation("P24", "the restore of %q from %s at %v: %v %s", pointInTime, p.Chain.Name, p.At, err, wrong)
 	}
 	m.succeeded["restore"]++
 	return nil
 }
 
 // onAnyBranch returns the versions that a mark or a noted time can mean in an archive.
-func (m *model) onAnyBranch(moment string) (list []*version) {
-	at, isTime := m.times[moment]
+func (m *model) onAnyBranch(pointInTime string) (list []*version) {
+	at, isTime := m.times[pointInTime]
 	if !isTime {
-		return m.marks[moment]
+		return m.marks[pointInTime]
 	}
 	for _, v := range m.versions {
 		continued := slices.ContainsFunc(m.versions, func(next *version) bool { return slices.Equal(next.parents, []*version{v}) })
@@ -179,9 +179,9 @@ func (m *model) onAnyBranch(moment string) (list []*version) {
 }
 
 // mustRestore is the step "restore": the archive has to have a mark or a noted time.
-func (m *model) mustRestore(moment string) {
-	if err := m.restore(m.openTarget(archiveTarget), moment, "", m.onAnyBranch(moment)); err != nil {
-		m.w.violation("must", "the archive lacks %s: %v", moment, err)
+func (m *model) mustRestore(pointInTime string) {
+	if err := m.restore(m.openTarget(archiveTarget), pointInTime, "", m.onAnyBranch(pointInTime)); err != nil {
+		m.w.violation("must", "the archive lacks %s: %v", pointInTime, err)
 	}
 }
 
@@ -201,17 +201,17 @@ func (m *model) checkArchives() {
 		if a != nil && !slices.Contains(m.spoiled, target) {
 			a.Check(context.Background(), false, func(_, _ int64) {}, func(err error) { m.w.violation("P24", "%v", err) })
 		}
-		promised := slices.DeleteFunc(slices.Clone(m.stored), func(s storedMoment) bool {
-			return s.target != target || slices.Contains(m.moments.unmarked, s.moment)
+		promised := slices.DeleteFunc(slices.Clone(m.stored), func(s storedPointInTime) bool {
+			return s.target != target || slices.Contains(m.pointsInTime.unmarked, s.pointInTime)
 		})
-		for _, s := range append(promised, m.listedMoments(a, target)...) {
-			if err := m.restore(a, s.moment, s.branch, s.versions); err != nil {
-				m.w.violation("P24", "%s does not restore %s of %s: %v", target, s.moment, s.branch, err)
+		for _, s := range append(promised, m.listedPointsInTime(a, target)...) {
+			if err := m.restore(a, s.pointInTime, s.branch, s.versions); err != nil {
+				m.w.violation("P24", "%s does not restore %s of %s: %v", target, s.pointInTime, s.branch, err)
 			}
 			m.demanded["restore"]++
 		}
-		for _, moment := range m.momentNames() {
-			_ = m.restore(a, moment, "", m.onAnyBranch(moment)) // it can lie in a gap, or need a branch
+		for _, pointInTime := range m.pointInTimeNames() {
+			_ = m.restore(a, pointInTime, "", m.onAnyBranch(pointInTime)) // it can lie in a gap, or need a branch
 		}
 	}
 }

@@ -150,19 +150,19 @@ func (m *model) brokenPoliciesOf(t *symlinktree.Snapshot, r symlinktree.Resource
 	}
 	if want := schema.WantedRetention.Of(r).Get(t); want.Keep > 0 {
 		keeps := func(n *node) bool {
-			return m.store(n) != nil && snapshot.PastOf(m.store(n)).Timeline().Policy.Keep >= want.Keep
+			return m.store(n) != nil && snapshot.RecoveryWindowOf(m.store(n)).Timeline().Policy.Keep >= want.Keep
 		}
 		demand("retention", slices.ContainsFunc(holders, keeps), "no running node keeps %v", want.Keep)
 	}
 	serverIsSound := m.mendServer == nil && len(m.spoiled) == 0 // an idle writer notices neither
 	if schema.WantedArchive.Of(r).Get(t).Keep > 0 && serverIsSound {
-		demand("archive", slices.ContainsFunc(holders, m.hasStoredMoment), "the target has no moment of a running writer")
+		demand("archive", slices.ContainsFunc(holders, m.hasStoredPointInTime), "the target has no moment of a running writer")
 	}
 	return list
 }
 
-// hasStoredMoment reports whether a node archives the resource, and the file server has a moment of it.
-func (m *model) hasStoredMoment(n *node) bool {
+// hasStoredPointInTime reports whether a node archives the resource, and the file server has a moment of it.
+func (m *model) hasStoredPointInTime(n *node) bool {
 	a := m.openTarget(archiveTarget)
 	if a == nil || !n.archives() {
 		return false

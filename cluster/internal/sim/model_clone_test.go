@@ -11,7 +11,7 @@ import (
 
 // drawClone makes a clone, perhaps after an interrupted attempt, and deletes it.
 func drawClone(d drawer) string {
-	n, at := d.localMoment()
+	n, at := d.localPointInTime()
 	name := d.unique("c")
 	if d.scenario.drawsLife() {
 		name = "copy"
@@ -34,8 +34,8 @@ func (m *model) checkClone(c *command) {
 		return
 	}
 	candidates := m.versions
-	if c.moment() != "" {
-		candidates = append(m.versionsOf(c.moment(), c.on), c.targets...)
+	if c.pointInTime() != "" {
+		candidates = append(m.versionsOf(c.pointInTime(), c.on), c.targets...)
 	} else if c.undisturbed && m.device(c.on) != nil {
 		candidates = m.seen(c)
 	}

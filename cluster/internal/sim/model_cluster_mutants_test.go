@@ -66,7 +66,7 @@ func TestClusterMutants(t *testing.T) {
 	const (
 		web     = "must b: create-resource web --size 72K --on b,c;sleep 2s;"
 		split   = "isolate a;write r 0 1;must c: failover --from a;mend;"
-		past    = "must a: set-retention-wish r 1h;sleep 8s;must b: set-protection r on;"
+		window  = "must a: set-retention-wish r 1h;sleep 8s;must b: set-protection r on;"
 		archive = "must b: set-target offsite /server/archive;sleep 1s;must a: set-archive-wish r offsite 7d;sleep 8s;"
 	)
 	for name, c := range map[string]struct {
@@ -91,7 +91,7 @@ func TestClusterMutants(t *testing.T) {
 		"restore-all, the content":  {"heal;restore-all c 0", func(m *model) { m.misrestore = func(s *state) { s.data[100]++ } }},
 		"restore-all, a setting":    {"heal;restore-all c 9", also("restore", "set-retention-wish k1 3h")},
 		"wish":                      {archive + "heal", afterwards("set-target", hideTarget)},
-		"shortened, a past":         {past + "a: set-retention-wish r 20s --force", also("20s", "b: set-retention r 20s --force")},
+		"shortened, a past":         {window + "a: set-retention-wish r 20s --force", also("20s", "b: set-retention r 20s --force")},
 		"shortened, an archive":     {archive + "a: set-archive-wish r off --force", also("off", "b: set-archive r off")},
 	} {
 		rule, _, _ := strings.Cut(name, ",")

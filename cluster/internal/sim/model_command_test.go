@@ -53,8 +53,8 @@ func (c *command) String() string { return c.on.name + ": " + strings.Join(c.arg
 
 func (c *command) has(word string) bool { return slices.Contains(c.args, word) }
 
-// moment returns the value of --at or --to.
-func (c *command) moment() string {
+// pointInTime returns the value of --at or --to.
+func (c *command) pointInTime() string {
 	if i := slices.IndexFunc(c.args, func(a string) bool { return a == "--at" || a == "--to" }); i >= 0 {
 		return c.args[i+1]
 	}
@@ -120,13 +120,13 @@ func (m *model) start(n *node, killAt int, args []string) *command {
 	c.undisturbed = c.alone && !m.anyFault() && !m.anyDiskFailure() && !m.sabotaged()
 	c.primary = p
 	line := slices.Clone(args)
-	if moment := c.moment(); moment != "" {
-		if at, noted := m.times[moment]; noted {
-			line[slices.Index(line, moment)] = m.w.begin.Add(at).Format(time.RFC3339Nano)
-		} else if strings.HasPrefix(moment, "@") {
+	if pointInTime := c.pointInTime(); pointInTime != "" {
+		if at, noted := m.times[pointInTime]; noted {
+			line[slices.Index(line, pointInTime)] = m.w.begin.Add(at).Format(time.RFC3339Nano)
+		} else if strings.HasPrefix(pointInTime, "@") {
 			return nil
 		}
-		c.targets = m.versionsOf(moment, n)
+		c.targets = m.versionsOf(pointInTime, n)
 	}
 	m.noteValid(c)
 	m.disturb()
@@ -140,7 +140,7 @@ func (m *model) start(n *node, killAt int, args []string) *command {
 	m.clients.begin(c)
 	m.notePromises(c)
 	m.noteOverruling(c)
-	m.moments.begin(c)
+	m.pointsInTime.begin(c)
 	n.provideDisks(args)
 	n.doomed.Store(int64(killAt))
 	m.w.work.Go(func() {
@@ -195,7 +195,7 @@ func (m *model) judge(c *command) {
 		m.hint = hintOf(c)
 	}
 	if strings.Contains(c.text, "ends the past and the snapshots on "+c.on.name) { // the command has named the loss
-		m.machines[c.on].mayLosePast = true
+		m.machines[c.on].mayLoseRecoveryWindow = true
 	}
 	m.noteNamedLosses(c)
 	if namesLostBlocks.MatchString(c.text) {

@@ -65,7 +65,7 @@ func (m *model) spoil(target, how string, number int64) {
 		panic(err)
 	}
 	m.spoiled = append(m.spoiled, target)
-	m.stored = slices.DeleteFunc(m.stored, func(s storedMoment) bool { return s.target == target })
+	m.stored = slices.DeleteFunc(m.stored, func(s storedPointInTime) bool { return s.target == target })
 	m.checkOffers(target)
 }
 
@@ -91,7 +91,7 @@ func (m *model) checkOffers(target string) {
 		for _, stamp := range slices.Compact([]symlinktree.Stamp{s.Oldest, s.From}) {
 			m.restoreByCommand(n, target, stamp.Time().Format(time.RFC3339Nano), m.everyVersion())
 		}
-		for _, name := range m.momentNames() {
+		for _, name := range m.pointInTimeNames() {
 			if at, isTime := m.times[name]; isTime && m.w.begin.Add(at).After(s.From.Time()) && m.w.begin.Add(at).Before(s.To.Time()) {
 				m.restoreByCommand(n, target, m.w.begin.Add(at).Format(time.RFC3339Nano), m.onAnyBranch(name))
 			}
@@ -100,26 +100,26 @@ func (m *model) checkOffers(target string) {
 }
 
 // restoreByCommand lets marsadm restore a moment to files, and compares these with some versions.
-func (m *model) restoreByCommand(n *node, target, moment string, versions []*version) {
+func (m *model) restoreByCommand(n *node, target, pointInTime string, versions []*version) {
 	dir, err := os.MkdirTemp("", fmt.Sprintf("mars-restore-%d-%p-", os.Getpid(), m)) // exact runs draw equal names
 	if err != nil {
 		panic(err)
 	}
 	defer os.RemoveAll(dir)
-	at, _ := timeline.ParseMoment(moment, time.Now())
+	at, _ := timeline.ParsePointInTime(pointInTime, time.Now())
 	p, err := m.locate(target, at, n.name)
 	if err != nil {
-		m.w.violation("P24", "%s offers %s in %s: %v", n.name, moment, target, err)
+		m.w.violation("P24", "%s offers %s in %s: %v", n.name, pointInTime, target, err)
 		return
 	}
-	line, file := []string{"restore", target, "--at=" + moment, "--branch=" + p.Chain.Name}, func(volume string) string {
+	line, file := []string{"restore", target, "--at=" + pointInTime, "--branch=" + p.Chain.Name}, func(volume string) string {
 		return filepath.Join(dir, cmp.Or(volume, "first"))
 	}
 	for _, v := range p.Layout.Volumes() {
 		line = append(line, strings.TrimPrefix(v.Name+"="+file(v.Name), "="))
 	}
 	if code, text := n.marsadmWatched(scenarioTimeout, func(_, _ string) {}, line...); code != adm.ExitDone {
-		m.w.violation("P24", "%s offers %s in %s, and the restore fails: %s", n.name, moment, target, text)
+		m.w.violation("P24", "%s offers %s in %s, and the restore fails: %s", n.name, pointInTime, target, text)
 		return
 	}
 	have := state{p.Layout, make([]byte, p.Layout.Size())}
@@ -129,13 +129,13 @@ func (m *model) restoreByCommand(n *node, target, moment string, versions []*ver
 		}
 	}
 	if wrong := m.mismatch(have, versions); wrong != "" {
-		m.w.violation("P24", "%s offers %s in %s, and after the restore %s", n.name, moment, target, wrong)
+		m.w.violation("P24", "%s offers %s in %s, and after the restore %s", n.name, pointInTime, target, wrong)
 	}
 	m.demanded["offered moment"]++
 }
 
 // locate finds the layout and the branch of a moment. It can be in the chain that a member has continued after a move.
-func (m *model) locate(target string, at timeline.Moment, member string) (p *archive.Place, err error) {
+func (m *model) locate(target string, at timeline.PointInTime, member string) (p *archive.Place, err error) {
 	a := m.openTarget(target)
 	if a == nil {
 		return nil, os.ErrNotExist

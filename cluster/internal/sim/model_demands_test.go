@@ -8,8 +8,8 @@ import (
 	"mars/internal/testkit/testutil"
 )
 
-// momentDemands are the keys of model.demanded that are no commands.
-var momentDemands = []string{"restore", "offered moment", "kept moment", "expired moment", "pruned moment"}
+// pointInTimeDemands are the keys of model.demanded that are no commands.
+var pointInTimeDemands = []string{"restore", "offered moment", "kept moment", "expired moment", "pruned moment"}
 
 func notDemanded(names []string, demanded map[string]int) []string {
 	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return demanded[name] > 0 })
@@ -32,7 +32,7 @@ c: down r;c: leave-resource r;heal;b: move r b c;heal;c: evacuate c;heal;a: set-
 c: drain a;heal;b: failback a;heal;c: set-retention-wish r 1h;a: set-target t /server/archive;a: set-archive-wish r t 7d
 a: set-voters a b c;heal;a: set-auto-failover r on --max-loss=2s`
 	s, log := &scenario{seed: 1, nodes: 3, members: 2, steps: strings.Split(strings.ReplaceAll(session, "\n", ";"), ";")}, &record{}
-	names := append([]string{"leave-resource"}, momentDemands...)
+	names := append([]string{"leave-resource"}, pointInTimeDemands...)
 	for _, x := range contracts {
 		names = append(names, strings.Fields(x.verbs)...)
 	}
@@ -48,7 +48,7 @@ func TestSeedsDemandSuccess(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
 	const maxSeeds = 100
-	missing := slices.Concat(longVerbs, momentDemands)
+	missing := slices.Concat(longVerbs, pointInTimeDemands)
 	for i := uint64(1); i <= maxSeeds && len(missing) > 0; i++ {
 		missing = notDemanded(missing, playScenarioSeed(t, scenarioSeeds+i).stats.demanded)
 		t.Logf("after %d seeds, not demanded: %q", i, missing)

@@ -62,7 +62,7 @@ func (m *model) setDiskFault(n *node, name string) {
 	}[name]
 	x.readFault = map[string]*readFault{"bad-sectors": {every: 5}, "fail": {every: 1}, "hang": {hang: hang}}[name]
 	if name == "bad-sectors" {
-		x.mayLosePast = true // its old blocks cannot be saved
+		x.mayLoseRecoveryWindow = true // its old blocks cannot be saved
 	}
 	pooled := plain
 	plain.Path, pooled.Path = "/dev/*", poolDir+"/*/*"

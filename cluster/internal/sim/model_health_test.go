@@ -48,7 +48,7 @@ func (m *model) noteHealth() string {
 	if m.anyFault() || m.sabotaged() || m.renewal != nil || m.mendServer != nil || m.corruption != nil || h.faults != m.faults {
 		h.condition, h.faults, h.faultAt = troubled, m.faults, m.w.now()
 	}
-	m.releaseMoments()
+	m.releasePointsInTime()
 	if h.faultAt > 0 && m.w.now() < h.faultAt+reconnectTime {
 		return "a fault has just existed"
 	}
@@ -149,7 +149,7 @@ func (m *model) finishOperations() {
 	if !m.w.failed() && !m.awaitRest() {
 		m.w.violation("liveness", "the replicas are equal, but %s", cmp.Or(m.noteHealth(), "not for long"))
 	}
-	m.checkMoments()
+	m.checkPointsInTime()
 	m.forgetExcuses()
 }
 
@@ -175,8 +175,8 @@ func (m *model) forgetExcuses() {
 	m.commands = nil
 	maps.DeleteFunc(m.heads, func(n *node, _ *version) bool { return n != m.primary() })
 	for _, n := range m.members() {
-		if x := m.machines[n]; !x.corrupted && m.lostPast(n) == "" {
-			x.mayLosePast, x.invalidated = false, nil
+		if x := m.machines[n]; !x.corrupted && m.lostRecoveryWindow(n) == "" {
+			x.mayLoseRecoveryWindow, x.invalidated = false, nil
 		}
 	}
 }

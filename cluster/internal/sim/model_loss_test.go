@@ -86,7 +86,7 @@ func (m *model) takeInventory() {
 		if n.snapshot() != nil && !n.isMember() {
 			x.holdings = holdings{line: timeline.Timeline{Policy: x.holdings.line.Policy}} // its moments can have expired
 		} else if store != nil {
-			x.holdings = holdings{line: snapshot.PastOf(store).Timeline()}
+			x.holdings = holdings{line: snapshot.RecoveryWindowOf(store).Timeline()}
 			for _, info := range store.List() {
 				if info.Ended == "" && !snapshot.IsInternal(info.Name) && !info.Temporary {
 					x.holdings.snapshots = append(x.holdings.snapshots, info.Name)
@@ -163,7 +163,7 @@ func (m *model) checkAssets() {
 			continue
 		}
 		delete(m.assets, a)
-		if (state.expired && state.mark == "") || slices.Contains(m.moments.unmarked, state.mark) {
+		if (state.expired && state.mark == "") || slices.Contains(m.pointsInTime.unmarked, state.mark) {
 			continue
 		}
 		hit := slices.ContainsFunc(before, func(n *node) bool { return m.machines[n].corrupted })

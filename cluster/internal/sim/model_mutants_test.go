@@ -61,7 +61,7 @@ func TestModelMutants(t *testing.T) {
 		}
 	}
 	const (
-		past    = "a: set-retention r 1h;a: mark r m1;write r 0 1;a: mark r m2;"
+		window  = "a: set-retention r 1h;a: mark r m1;write r 0 1;a: mark r m2;"
 		split   = "isolate a;b: pause-fetch r;b: primary r --force;write r 0 1"
 		backups = "a: backup r /server/backup;write r 0 1;sleep 2s;a: backup r /server/backup --force;"
 		nothing = "view r"
@@ -71,14 +71,14 @@ func TestModelMutants(t *testing.T) {
 		steps  string
 		mutate func(*model)
 	}{
-		"present":   {past + "a: cron", instead("cron", "rewind r --to m1", -1)},
-		"moment":    {past + "a: snapshot r s --at m1", instead("snapshot", "snapshot r s --at m2", -1)},
-		"done":      {past + "a: rewind r --to m1", instead("rewind", nothing, adm.ExitDone)},
+		"present":   {window + "a: cron", instead("cron", "rewind r --to m1", -1)},
+		"moment":    {window + "a: snapshot r s --at m1", instead("snapshot", "snapshot r s --at m2", -1)},
+		"done":      {window + "a: rewind r --to m1", instead("rewind", nothing, adm.ExitDone)},
 		"refusal":   {"b: pause-fetch r", instead("pause-fetch", "pause-fetch r", adm.ExitFailed)},
 		"P4":        {"b: pause-replay r", misreadFrom(1)},
 		"P19":       {"b: snapshot r s", misreadFrom(2)},
 		"P22":       {"b: snapshot r s;b: down r;b: cron;b: up r;sleep 1s", instead("cron", "fake-sync r --force", -1)},
-		"P23":       {past + "a: cron;a: rewind r --to m1", instead("cron", "admit-clients r", -1)},
+		"P23":       {window + "a: cron;a: rewind r --to m1", instead("cron", "admit-clients r", -1)},
 		"P24":       {"a: backup r " + backupTarget, func(m *model) { m.misrestore = func(s *state) { s.data[100]++ } }},
 		"failover":  {"sleep 1s;stop a;fail-over b", instead("failover", nothing, adm.ExitFailed)},
 		"sync-mode": {"a: set-sync-mode r sync 1;b: pause-fetch r;write r 0 1;stop a;b: failover r", instead("failover", "primary r --force", -1)},
@@ -99,7 +99,7 @@ func TestModelMutants(t *testing.T) {
 		"valid, a refusal":         {"b: backup r " + backupTarget, instead("backup", nothing, adm.ExitFailed)},
 		"valid, a timeout":         {"a: resize r 81920", instead("resize", nothing, adm.ExitTimeout)},
 		"valid, a repetition":      {"kill-at 1 b: invalidate r;b: invalidate r", instead("invalidate", nothing, adm.ExitFailed)},
-		"valid, a listed mark":     {past + "sleep 1s", instead("snapshot", nothing, adm.ExitFailed)},
+		"valid, a listed mark":     {window + "sleep 1s", instead("snapshot", nothing, adm.ExitFailed)},
 		"valid, a listed time":     {"a: set-retention r 1h;note @t", instead("snapshot", nothing, adm.ExitFailed)},
 		"valid, a listed snapshot": {"b: snapshot r s;sleep 1s;a: rewind r --to s", instead("rewind", nothing, adm.ExitFailed)},
 		"done, no sync":            {"b: invalidate r", instead("invalidate", nothing, adm.ExitDone)},
@@ -107,7 +107,7 @@ func TestModelMutants(t *testing.T) {
 		"settle":                   {"b: cron", instead("cron", "pause-sync r", -1)},
 		"moment, an old present":   {"b: set-retention r 1h;a: mark r m;write r 0 1;heal;b: snapshot r s", instead("snapshot", "snapshot r s --at m", -1)},
 		"retention, a time":        {"a: set-retention r 1h;note @t;write r 0 1;a: cron;sleep 8s", instead("cron", "set-retention r 2s --force", -1)},
-		"retention, a mark":        {past + "a: cron", instead("cron", "mark r m1 --delete", -1)},
+		"retention, a mark":        {window + "a: cron", instead("cron", "mark r m1 --delete", -1)},
 		"P24, a blind check":       {"a: backup r /server/backup;spoil /server/backup flip 1", instead("archive", nothing, adm.ExitDone)},
 		"P24, no moment stays":     {backups + "sleep 2s;a: archive prune /server/backup 1s --force", emptiesTarget},
 		"P24, an early expiry":     {backups + "a: archive prune /server/backup 1h --force", instead("archive", "archive prune /server/backup 1s --force", -1)},

@@ -64,7 +64,7 @@ const policyTime = 90 * time.Second
 func (m *model) checkPolicies() {
 	t := m.primary().snapshot()
 	if want := schema.WantedRetention.Of(res).Get(t); want.Keep > 0 {
-		span := func(n *node) time.Duration { return snapshot.PastOf(m.store(n)).Timeline().Policy.Keep }
+		span := func(n *node) time.Duration { return snapshot.RecoveryWindowOf(m.store(n)).Timeline().Policy.Keep }
 		m.checkPolicy("retention", func(n *node) bool { return span(n) >= want.Keep },
 			slices.ContainsFunc(m.members(), func(n *node) bool { return span(n) > 0 }))
 	}

@@ -42,7 +42,7 @@ func beginInvalidate(m *model, c *command) {
 // mustKeepState reports whether a node has to have the state from before its sync, and nothing forbids it to take over.
 func (m *model) mustKeepState(n *node) bool {
 	x, t := m.machines[n], n.snapshot()
-	if x.invalidated == nil || m.faulty(n) || x.corrupted || x.mayLosePast || m.running() > 0 || schema.Protect.Of(res, n.name).Get(t) {
+	if x.invalidated == nil || m.faulty(n) || x.corrupted || x.mayLoseRecoveryWindow || m.running() > 0 || schema.Protect.Of(res, n.name).Get(t) {
 		return false
 	}
 	c := x.invalidated.command
@@ -161,7 +161,7 @@ func (m *model) exchangeDisk(n *node) {
 		_, err = f.WriteAt(slices.Repeat([]byte{0xee}, scenarioSize), 0)
 		err = errors.Join(err, f.Datasync(), f.Close())
 	}
-	m.machines[n].mayLosePast = true
+	m.machines[n].mayLoseRecoveryWindow = true
 	if err != nil {
 		m.w.violation("scenario", "%v", err)
 	}
@@ -170,7 +170,7 @@ func (m *model) exchangeDisk(n *node) {
 // fillSnapshots leaves no space for the old data of snapshots, until the machine starts again.
 func (m *model) fillSnapshots(n *node) {
 	n.files().Inject(crashfs.Fault{Ops: crashfs.OpWrite, Path: "snapshot-*.old", Err: syscall.ENOSPC})
-	m.machines[n].mayLosePast = true
+	m.machines[n].mayLoseRecoveryWindow = true
 }
 
 // checkIdentity: the log of a new primary names the identity of the log that it continues, also if that is deleted.

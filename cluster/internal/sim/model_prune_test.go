@@ -12,19 +12,19 @@ import (
 
 // This file checks that a target restores what it lists, and that archive prune deletes only expired moments.
 
-// listedMoments returns the ends of the spans of a target, and the marks and noted times that it lists.
-func (m *model) listedMoments(a *archive.Archive, target string) (list []storedMoment) {
+// listedPointsInTime returns the ends of the spans of a target, and the marks and noted times that it lists.
+func (m *model) listedPointsInTime(a *archive.Archive, target string) (list []storedPointInTime) {
 	if a == nil || slices.Contains(m.spoiled, target) { // checkOffers judges a target with damage
 		return nil
 	}
 	for _, s := range a.Spans() {
 		from, to := s.From.Time.Sub(m.w.begin), s.To.Time.Sub(m.w.begin)
-		list = append(list, storedMoment{target, s.From.At.String(), s.Chain.Name, m.everyVersion(), from},
-			storedMoment{target, s.To.At.String(), s.Chain.Name, m.everyVersion(), to})
+		list = append(list, storedPointInTime{target, s.From.At.String(), s.Chain.Name, m.everyVersion(), from},
+			storedPointInTime{target, s.To.At.String(), s.Chain.Name, m.everyVersion(), to})
 		for _, name := range slices.Sorted(maps.Keys(m.times)) {
 			if at := m.times[name]; from <= at && at <= to {
 				text := m.w.begin.Add(at).Format(time.RFC3339Nano) // the name ends with the resource
-				list = append(list, storedMoment{target, text, s.Chain.Name, m.onAnyBranch(name), at})
+				list = append(list, storedPointInTime{target, text, s.Chain.Name, m.onAnyBranch(name), at})
 			}
 		}
 	}
@@ -32,7 +32,7 @@ func (m *model) listedMoments(a *archive.Archive, target string) (list []storedM
 		facts, _ := c.Facts(context.Background()) // Check reports the error
 		for _, name := range slices.Sorted(maps.Keys(facts.Marks)) {
 			if c.Has(facts.Marks[name]) && m.marks[name] != nil {
-				list = append(list, storedMoment{target, name, c.Name, m.marks[name], never})
+				list = append(list, storedPointInTime{target, name, c.Name, m.marks[name], never})
 			}
 		}
 	}
@@ -45,7 +45,7 @@ const never = time.Duration(1 << 62)
 // beginPrune promises what the target lists before archive prune.
 func beginPrune(m *model, c *command) {
 	if c.has("prune") && m.mendServer == nil {
-		m.stored = append(m.stored, m.listedMoments(m.openTarget(c.args[2]), c.args[2])...)
+		m.stored = append(m.stored, m.listedPointsInTime(m.openTarget(c.args[2]), c.args[2])...)
 	}
 }
 
@@ -57,12 +57,12 @@ func (m *model) notePruned(c *command) {
 	}
 	target, before := c.args[2], len(m.stored)
 	span, _ := time.ParseDuration(c.args[3])
-	m.stored = slices.DeleteFunc(m.stored, func(s storedMoment) bool { return s.target == target && s.at <= m.w.now()-span })
+	m.stored = slices.DeleteFunc(m.stored, func(s storedPointInTime) bool { return s.target == target && s.at <= m.w.now()-span })
 	if len(m.stored) == before || m.mendServer != nil || slices.Contains(m.spoiled, target) {
 		return
 	}
 	m.demanded["pruned moment"] += before - len(m.stored)
-	if m.listedMoments(m.openTarget(target), target) == nil {
+	if m.listedPointsInTime(m.openTarget(target), target) == nil {
 		m.w.violation("P24", "%q has deleted the newest moment", c)
 	}
 }

@@ -51,7 +51,7 @@ func (m *model) recover() {
 	}
 	m.checkStatesReleased()
 	m.checkAssets()
-	m.openMoments()
+	m.openPointsInTime()
 	m.checkArchives()
 	members := m.members()
 	if c := m.run(members[len(m.versions)%len(members)], 0, "primary", string(res)); c.code != adm.ExitDone {

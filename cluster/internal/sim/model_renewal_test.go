@@ -327,7 +327,7 @@ func (m *model) forgetResource() {
 	m.former.versions = m.everyVersion()
 	m.resourceState = newResourceState()
 	for n, x := range m.machines {
-		x.replicaState = replicaState{mayLosePast: !n.isMember()}
+		x.replicaState = replicaState{mayLoseRecoveryWindow: !n.isMember()}
 	}
 }
 

@@ -81,7 +81,7 @@ func (m *model) changeBlock(n *node, block int64) bool {
 	if err != nil {
 		panic(err)
 	}
-	m.rotten[addr], m.machines[n].corrupted, m.machines[n].mayLosePast = true, true, true
+	m.rotten[addr], m.machines[n].corrupted, m.machines[n].mayLoseRecoveryWindow = true, true, true
 	return true
 }
 

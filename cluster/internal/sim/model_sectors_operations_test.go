@@ -30,9 +30,9 @@ var wornOperations = map[string]wornOperation{
 	"restart":    {run: (*wornResource).restartLeader},
 	"power-loss": {run: (*wornResource).cutPower},
 
-	"rewind":        {prepare: (*wornResource).keepMoment, run: (*wornResource).writeAndRewind},
-	"rewind-over":   {prepare: (*wornResource).leaveMoment, run: (*wornResource).rewind},
-	"rewind-beside": {prepare: (*wornResource).leaveMomentFarAway, run: (*wornResource).rewind},
+	"rewind":        {prepare: (*wornResource).keepPointInTime, run: (*wornResource).writeAndRewind},
+	"rewind-over":   {prepare: (*wornResource).leavePointInTime, run: (*wornResource).rewind},
+	"rewind-beside": {prepare: (*wornResource).leavePointInTimeFarAway, run: (*wornResource).rewind},
 
 	"clone":          {run: (*wornResource).cloneWithLoss},
 	"restore-as":     {prepare: (*wornResource).storeOutdated, run: (*wornResource).restoreWithLoss},
@@ -94,27 +94,27 @@ func (x *wornResource) interrupt(fault string, n *node) {
 	x.pass(reconnectTime)
 }
 
-// wornMoment is a snapshot on the primary. The resource differs from it in one block.
-type wornMoment struct {
+// wornPointInTime is a snapshot on the primary. The resource differs from it in one block.
+type wornPointInTime struct {
 	snapshot string
 	block    extent.Range
 	content  []byte // of the block
 }
 
-// keepMoment takes a snapshot that has all of a block.
-func (x *wornResource) keepMoment(block extent.Range) {
+// keepPointInTime takes a snapshot that has all of a block.
+func (x *wornResource) keepPointInTime(block extent.Range) {
 	x.endLoss(block)
-	x.moment = wornMoment{x.unique("s"), block, slices.Clone(x.content[block.Off:block.End()])}
-	x.must(x.leader, "snapshot", x.moment.snapshot)
+	x.pointInTime = wornPointInTime{x.unique("s"), block, slices.Clone(x.content[block.Off:block.End()])}
+	x.must(x.leader, "snapshot", x.pointInTime.snapshot)
 }
 
-// leaveMoment takes a snapshot, and overwrites a block.
-func (x *wornResource) leaveMoment(block extent.Range) {
-	x.keepMoment(block)
+// leavePointInTime takes a snapshot, and overwrites a block.
+func (x *wornResource) leavePointInTime(block extent.Range) {
+	x.keepPointInTime(block)
 	x.overwrite(block)
 }
 
-func (x *wornResource) leaveMomentFarAway(extent.Range) { x.leaveMoment(farBlock) }
+func (x *wornResource) leavePointInTimeFarAway(extent.Range) { x.leavePointInTime(farBlock) }
 
 // writeAndRewind undoes a write to a bad block, whose old content the snapshot has to get from a replica.
 func (x *wornResource) writeAndRewind(block extent.Range) {
@@ -134,10 +134,10 @@ func (x *wornResource) overwriteAhead(block extent.Range) {
 
 // rewind goes back to the moment. That ends a loss of its block.
 func (x *wornResource) rewind(extent.Range) {
-	x.must(x.leader, "rewind", "--to", x.moment.snapshot)
-	x.must(x.leader, "snapshot-delete", x.moment.snapshot)
-	copy(x.content[x.moment.block.Off:], x.moment.content)
-	x.lost = x.lost.Subtract(extent.Ranges{x.moment.block})
+	x.must(x.leader, "rewind", "--to", x.pointInTime.snapshot)
+	x.must(x.leader, "snapshot-delete", x.pointInTime.snapshot)
+	copy(x.content[x.pointInTime.block.Off:], x.pointInTime.content)
+	x.lost = x.lost.Subtract(extent.Ranges{x.pointInTime.block})
 }
 
 // backUp: a backup has all that is not lost, and neither it nor its restore passes a loss in silence.

@@ -68,13 +68,13 @@ type wornBlock struct {
 // wornResource is what the model knows about the resource of a step "sectors".
 type wornResource struct {
 	*model
-	name    symlinktree.Resource
-	content []byte
-	lost    extent.Ranges // that no running member has
-	leader  *node         // the primary
-	holders []*node       // the running members
-	moment  wornMoment    // to which the next rewind goes
-	target  string        // from which the next restore comes
+	name        symlinktree.Resource
+	content     []byte
+	lost        extent.Ranges   // that no running member has
+	leader      *node           // the primary
+	holders     []*node         // the running members
+	pointInTime wornPointInTime // to which the next rewind goes
+	target      string          // from which the next restore comes
 }
 
 // obstacleToSectors tells why the step "sectors" cannot be played now; "" if it can.

@@ -50,8 +50,8 @@ func (m *model) tookSnapshot(c *command) {
 		return
 	}
 	candidates := m.versions[c.common:]
-	if c.moment() != "" {
-		candidates = append(m.versionsOf(c.moment(), c.on), c.targets...)
+	if c.pointInTime() != "" {
+		candidates = append(m.versionsOf(c.pointInTime(), c.on), c.targets...)
 	} else if c.undisturbed && m.device(c.on) != nil {
 		candidates = m.seen(c)
 	}
@@ -114,19 +114,19 @@ func (m *model) checkKeptSnapshots() {
 	}
 	for _, n := range m.w.nodes {
 		mayNameLoss := func(c *command) bool { return c.on == n && c.args[0] == "invalidate" && !c.judged }
-		if lost := m.lostPast(n); lost != "" && !m.machines[n].mayLosePast && m.pending(mayNameLoss) == nil {
+		if lost := m.lostRecoveryWindow(n); lost != "" && !m.machines[n].mayLoseRecoveryWindow && m.pending(mayNameLoss) == nil {
 			m.w.violation("P22", "%s has lost %s", n.name, lost)
 		}
 	}
 }
 
-// lostPast describes the past or a snapshot that a node reports as lost; "" if there is none.
-func (m *model) lostPast(n *node) string {
+// lostRecoveryWindow describes the past or a snapshot that a node reports as lost; "" if there is none.
+func (m *model) lostRecoveryWindow(n *node) string {
 	store := m.store(n)
 	if store == nil {
 		return ""
 	}
-	if loss := snapshot.PastOf(store).Timeline().Loss; loss.Cause != "" {
+	if loss := snapshot.RecoveryWindowOf(store).Timeline().Loss; loss.Cause != "" {
 		return "its past: " + loss.Detail
 	}
 	for _, info := range store.List() {

@@ -42,7 +42,7 @@ type model struct {
 	hint       string      // the command that the last command has advised with its refusal, as a step; "": none
 	server     *crashfs.FS // has the targets
 	mendServer func()
-	stored     []storedMoment
+	stored     []storedPointInTime
 	spoiled    []string // targets with a lost or damaged object
 	mendNet    []func()
 	hasVoters  bool      // set-voters has run
@@ -64,21 +64,21 @@ type model struct {
 
 // resourceState is the part of the model that ends with the deletion of the resource.
 type resourceState struct {
-	health     health
-	auto       autoModel
-	moments    momentModel
-	versions   []*version
-	heads      map[*node]*version // of each branch that can continue, by the node that has served it last
-	confirmed  *version           // the last one that a member has confirmed in mode sync, while no copy was at risk
-	times      map[string]time.Duration
-	marks      map[string][]*version
-	snapshots  map[snapshotName]*keptSnapshot
-	taken      map[string][]*version // what the snapshots of a name had at first
-	corruption *corruption           // that is not repaired yet; nil: none
-	assets     map[asset]*assetState
-	clients    clientModel
-	users      []*user    // also those that have ended
-	commands   []*command // that run, or can still have an effect
+	health       health
+	auto         autoModel
+	pointsInTime pointInTimeModel
+	versions     []*version
+	heads        map[*node]*version // of each branch that can continue, by the node that has served it last
+	confirmed    *version           // the last one that a member has confirmed in mode sync, while no copy was at risk
+	times        map[string]time.Duration
+	marks        map[string][]*version
+	snapshots    map[snapshotName]*keptSnapshot
+	taken        map[string][]*version // what the snapshots of a name had at first
+	corruption   *corruption           // that is not repaired yet; nil: none
+	assets       map[asset]*assetState
+	clients      clientModel
+	users        []*user    // also those that have ended
+	commands     []*command // that run, or can still have an effect
 }
 
 func newResourceState() resourceState {
@@ -104,17 +104,17 @@ type machineState struct {
 
 // replicaState is the part of a machineState that ends with the deletion of the resource.
 type replicaState struct {
-	sound       bool          // its replica was consistent, and nothing has discarded it since
-	mayLosePast bool          // a command or a fault can have ended its snapshots
-	corrupted   bool          // the step "rot" has changed its disk
-	invalidated *invalidation // nil: it need not keep a state
-	promised    *modelDevice  // was in mode sync when a failover began
-	succeeded   *modelDevice  // has lost the role record to a newer device
-	fencedBy    int64         // the group of voters that has this record
-	lostTerm    uint64        // in which it has served
-	holdings    holdings
-	keeping     keeping
-	exposure    exposure
+	sound                 bool          // its replica was consistent, and nothing has discarded it since
+	mayLoseRecoveryWindow bool          // a command or a fault can have ended its snapshots
+	corrupted             bool          // the step "rot" has changed its disk
+	invalidated           *invalidation // nil: it need not keep a state
+	promised              *modelDevice  // was in mode sync when a failover began
+	succeeded             *modelDevice  // has lost the role record to a newer device
+	fencedBy              int64         // the group of voters that has this record
+	lostTerm              uint64        // in which it has served
+	holdings              holdings
+	keeping               keeping
+	exposure              exposure
 }
 
 func newModel(s *scenario) *model {
@@ -354,10 +354,10 @@ func (m *model) mismatch(have state, candidates []*version) string {
 }
 
 // versionsOf returns the versions that a moment of a scenario can mean on a node: a mark, a snapshot, or a noted time.
-func (m *model) versionsOf(moment string, n *node) (list []*version) {
-	at, isTime := m.times[moment]
+func (m *model) versionsOf(pointInTime string, n *node) (list []*version) {
+	at, isTime := m.times[pointInTime]
 	if !isTime {
-		return slices.Concat(m.marks[moment], m.taken[moment])
+		return slices.Concat(m.marks[pointInTime], m.taken[pointInTime])
 	}
 	// A time means the branch of the primary that the node knows.
 	if p := m.w.named(n.get(res.PrimaryPath())); p != nil && p == m.latest && m.heads[p] != nil {

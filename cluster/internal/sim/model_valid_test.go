@@ -110,7 +110,7 @@ func (m *model) checkValid(c *command) {
 		if c.args[0] == "mark" && !c.has("--delete") {
 			m.owe(c.args[2])
 		}
-	case c.killed, c.moment() != "" && !m.hasMoment(c): // the moment has expired meanwhile, or checkMoments misses it
+	case c.killed, c.pointInTime() != "" && !m.hasPointInTime(c): // the moment has expired meanwhile, or checkPointsInTime misses it
 	case m.needsLostBlock(c):
 	default:
 		m.w.violation("valid", "%q is valid, and fails in a healthy cluster: %s", c, c.text)
@@ -121,22 +121,22 @@ func byMember(_ *model, c *command) bool    { return c.on.isMember() }
 func byPrimary(m *model, c *command) bool   { return c.on == m.primary() }
 func bySecondary(m *model, c *command) bool { return byMember(m, c) && !byPrimary(m, c) }
 
-// hasMoment reports whether the moment of a command is listed where the command can get it.
-func (m *model) hasMoment(c *command) bool {
-	moment := c.moment()
+// hasPointInTime reports whether the moment of a command is listed where the command can get it.
+func (m *model) hasPointInTime(c *command) bool {
+	pointInTime := c.pointInTime()
 	if c.args[0] != "rewind" {
-		return moment == "" || m.lists(c.on, moment)
+		return pointInTime == "" || m.lists(c.on, pointInTime)
 	}
-	return slices.ContainsFunc(m.members(), func(n *node) bool { return m.lists(n, moment) })
+	return slices.ContainsFunc(m.members(), func(n *node) bool { return m.lists(n, pointInTime) })
 }
 
 func canSnapshot(m *model, c *command) bool {
-	return byMember(m, c) && m.store(c.on).Get(c.args[2]) == nil && m.hasMoment(c)
+	return byMember(m, c) && m.store(c.on).Get(c.args[2]) == nil && m.hasPointInTime(c)
 }
 
 // canRewind: the past of a member whose copy has differed needs --force, and a sync mode waits for a member.
 func canRewind(m *model, c *command) bool {
-	return byPrimary(m, c) && m.hasMoment(c) && len(m.rotten) == 0 && (len(m.members()) > 1 || !m.flushWaits(c.on))
+	return byPrimary(m, c) && m.hasPointInTime(c) && len(m.rotten) == 0 && (len(m.members()) > 1 || !m.flushWaits(c.on))
 }
 
 // withPool returns the nodes that can get new replicas.
@@ -154,7 +154,7 @@ func (m *model) spareNodes() []*node { return slices.DeleteFunc(m.withPool(), (*
 func canClone(m *model, c *command) bool {
 	exists := slices.ContainsFunc(m.w.nodes, func(n *node) bool { return n.get("resource-"+c.args[2]+"/size") != "" })
 	nodes := m.withPool()
-	return byMember(m, c) && m.hasMoment(c) && !exists && slices.Contains(nodes, c.on) && (len(nodes) > 1 || c.has("--copies=1"))
+	return byMember(m, c) && m.hasPointInTime(c) && !exists && slices.Contains(nodes, c.on) && (len(nodes) > 1 || c.has("--copies=1"))
 }
 
 // canSetRetention: an archive or a wish needs the past, and a shorter span needs --force.
@@ -277,7 +277,7 @@ func (d drawer) healing() (text string) {
 		if d.rng.IntN(20) > 0 {
 			return ""
 		}
-		h.toDraw, text = 3, "heal\n"+d.keptMoments()
+		h.toDraw, text = 3, "heal\n"+d.keptPointsInTime()
 	} else {
 		for h.toDraw--; text == ""; {
 			text = d.vary(operations[d.pick(longVerbs...)].draw(d))

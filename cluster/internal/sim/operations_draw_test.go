@@ -233,7 +233,7 @@ func (d drawer) secondary() string {
 func (d drawer) paused() string { return d.memberWith(func(n *node) bool { return !allOn(n) }) }
 
 func (d drawer) keeper() string {
-	return d.memberWith(func(n *node) bool { return d.store(n) != nil && snapshot.PastOf(d.store(n)).On() })
+	return d.memberWith(func(n *node) bool { return d.store(n) != nil && snapshot.RecoveryWindowOf(d.store(n)).On() })
 }
 
 func (d drawer) layout() volume.Layout { return d.heads[d.primary()].layout }
@@ -245,8 +245,8 @@ func (d drawer) volume() volume.Volume {
 
 func (d drawer) deviceName() string { return volume.DeviceName(res, d.volume().Name) }
 
-func (d drawer) moment() string {
-	return d.pick(d.momentNames()...)
+func (d drawer) pointInTime() string {
+	return d.pick(d.pointInTimeNames()...)
 }
 
 // liveSnapshot returns a snapshot with its node; "" if there is none.
@@ -260,13 +260,13 @@ func (d drawer) liveSnapshot() (on, name string) {
 	return on, name
 }
 
-// localMoment returns a node, and the option for a moment that it can have; "" for the present.
-func (d drawer) localMoment() (on, option string) {
+// localPointInTime returns a node, and the option for a moment that it can have; "" for the present.
+func (d drawer) localPointInTime() (on, option string) {
 	if on, name := d.liveSnapshot(); name != "" && d.rng.IntN(4) == 0 {
 		return on, " --at " + name
 	}
-	if moment := d.moment(); moment != "" && d.rng.IntN(3) > 0 {
-		return d.keeper(), " --at " + moment
+	if pointInTime := d.pointInTime(); pointInTime != "" && d.rng.IntN(3) > 0 {
+		return d.keeper(), " --at " + pointInTime
 	}
 	return d.member(), ""
 }
@@ -392,7 +392,7 @@ func drawRemoveVolume(d drawer) string {
 }
 
 func drawSnapshot(d drawer) string {
-	n, at := d.localMoment()
+	n, at := d.localPointInTime()
 	name := d.unique("s")
 	text := fmt.Sprintf("%s: snapshot r %s%s", n, name, at)
 	if d.rng.IntN(3) == 0 {
@@ -419,8 +419,8 @@ func drawRewind(d drawer) string {
 	if _, name := d.liveSnapshot(); name != "" && d.rng.IntN(2) == 0 {
 		return d.primary().name + ": rewind r --to " + name
 	}
-	if moment := d.moment(); moment != "" {
-		return d.primary().name + ": rewind r --to " + moment
+	if pointInTime := d.pointInTime(); pointInTime != "" {
+		return d.primary().name + ": rewind r --to " + pointInTime
 	}
 	return ""
 }

@@ -199,7 +199,7 @@ func pausedAtVersion(m *model, c *command) {
 
 func leaves(m *model, c *command) {
 	m.discard(c.on)
-	m.machines[c.on].mayLosePast = true
+	m.machines[c.on].mayLoseRecoveryWindow = true
 }
 
 func removesNode(m *model, c *command) {
@@ -219,7 +219,7 @@ func moves(m *model, c *command) {
 	}
 	from := movedFrom(m, c)
 	m.discard(from)
-	m.machines[from].mayLosePast = true
+	m.machines[from].mayLoseRecoveryWindow = true
 }
 
 // copies returns the number of members, without those that are to replace another one.
@@ -286,7 +286,7 @@ func marked(m *model, c *command) {
 func rewound(m *model, c *command) {
 	m.noteUndo(c)
 	overtaken := m.pending(func(x *command) bool { return x != c && x.args[0] == "rewind" && !c.alone }) != nil
-	if c.moment() == "" || m.device(c.on) == nil || overtaken {
+	if c.pointInTime() == "" || m.device(c.on) == nil || overtaken {
 		return
 	}
 	wrong := "the model knows no such moment"

@@ -94,7 +94,7 @@ func (w *world) happen(e event) {
 	case takeover:
 		w.launch(func() { w.takeOver(n, e) })
 	case laggingHandover:
-		w.launch(func() { w.handOverPast(n, to, e) })
+		w.launch(func() { w.handOverPITR(n, to, e) })
 	case failoverCommand:
 		w.launch(func() { w.failOverLiving(n, e) })
 	case outage:

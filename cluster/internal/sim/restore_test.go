@@ -39,7 +39,7 @@ func (m *model) checkRestore(c *command) {
 	}
 	for _, host := range symlinktree.Members(t, r) {
 		have, err := m.w.named(host).readReplicaOf(r)
-		restored := func(s storedMoment) bool {
+		restored := func(s storedPointInTime) bool {
 			return slices.ContainsFunc(s.versions, func(v *version) bool { return m.isCloneOf(have, v.state) })
 		}
 		if (err != nil && c.undisturbed) || (err == nil && !slices.ContainsFunc(m.stored, restored)) {

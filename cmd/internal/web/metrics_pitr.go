@@ -42,9 +42,9 @@ var (
 	keptStateAge    = gauge("kept_state_age_seconds", "Time since the last write of the kept state of a member.", "resource", "replica")
 	keptStateSize   = gauge("kept_state_used_bytes", "Space that the kept state of a member takes.", "resource", "replica")
 
-	rehearsalAge    = gauge("rehearsal_age_seconds", "Time since the last rehearsal on a member.", "resource", "replica")
-	rehearsalPassed = gauge("rehearsal_passed", "Whether the last rehearsal on a member has passed.", "resource", "replica")
-	rehearsalTime   = gauge("rehearsal_duration_seconds", "How long the last rehearsal on a member took.", "resource", "replica")
+	drillAge    = gauge("rehearsal_age_seconds", "Time since the last rehearsal on a member.", "resource", "replica")
+	drillPassed = gauge("rehearsal_passed", "Whether the last rehearsal on a member has passed.", "resource", "replica")
+	drillTime   = gauge("rehearsal_duration_seconds", "How long the last rehearsal on a member took.", "resource", "replica")
 )
 
 // snapshots puts the snapshots of this node, and the rehearsals of all members.
@@ -75,8 +75,8 @@ func (o out) snapshots(r *status.Report) {
 		o.put(keptStateSize, float64(k.UsedBytes), r.Resource, k.Host)
 	}
 	for _, h := range r.Rehearsals {
-		o.put(rehearsalAge, h.Age, r.Resource, h.Host)
-		o.putBool(rehearsalPassed, h.Passed, r.Resource, h.Host)
-		o.put(rehearsalTime, h.Duration, r.Resource, h.Host)
+		o.put(drillAge, h.Age, r.Resource, h.Host)
+		o.putBool(drillPassed, h.Passed, r.Resource, h.Host)
+		o.put(drillTime, h.Duration, r.Resource, h.Host)
 	}
 }

@@ -98,7 +98,7 @@ func (p *page) makeView(ctx context.Context, resource string) (*view, error) {
 		v.Charts = newCharts(t, only, until)
 		if v.known() && p.src.Timeline != nil {
 			line, _ := p.src.Timeline(resource) // marsd reports a damage as a problem
-			v.Past = newPast(resource, line, now)
+			v.Past = newPITR(resource, line, now)
 		}
 		return v, nil
 	}

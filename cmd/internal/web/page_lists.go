@@ -128,7 +128,7 @@ func snapshotTable(sum *status.Summary) *table {
 	return t
 }
 
-func rehearsalTable(sum *status.Summary) *table {
+func drillTable(sum *status.Summary) *table {
 	t := newTable("Rehearsals", "Resource", "Last rehearsed")
 	for _, r := range sum.Resources {
 		if len(r.Rehearsals) > 0 {

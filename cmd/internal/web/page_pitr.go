@@ -9,14 +9,14 @@ import (
 	"mars/internal/storage/timeline"
 )
 
-// past is the timeline that this node keeps of a resource.
-type past struct {
+// pitr is the timeline that this node keeps of a resource.
+type pitr struct {
 	Most    string
 	From    string
 	Columns []column
 	Gaps    []string
-	Marks   []moment
-	Daily   []moment
+	Marks   []timestamp
+	Daily   []timestamp
 }
 
 // column is a span of the timeline. Choosing it shows the command for its start.
@@ -24,21 +24,21 @@ type column struct {
 	Height int // in percent of the highest one
 	Kept   bool
 	Marked bool
-	moment
+	timestamp
 }
 
-// moment is a moment with the command that opens it.
-type moment struct{ Label, Command string }
+// timestamp is a moment with the command that opens it.
+type timestamp struct{ Label, Command string }
 
-// newPast draws a timeline; nil if it is empty.
-func newPast(resource string, line timeline.Timeline, now time.Time) *past {
+// newPITR draws a timeline; nil if it is empty.
+func newPITR(resource string, line timeline.Timeline, now time.Time) *pitr {
 	buckets := line.Buckets(chartSteps, now)
 	if len(buckets) == 0 {
 		return nil
 	}
-	open := func(label, at string) moment {
+	open := func(label, at string) timestamp {
 		command := fmt.Sprintf("marsadm snapshot %s rescue --writable --at %s", resource, input.ShellWord(at))
-		return moment{status.Printable(label), status.Printable(command)}
+		return timestamp{status.Printable(label), status.Printable(command)}
 	}
 	text := func(t time.Time) string { return timeline.TimeText(t.In(now.Location())) }
 	most := int64(1)
@@ -49,14 +49,14 @@ func newPast(resource string, line timeline.Timeline, now time.Time) *past {
 	perSecond := func(n int64) string {
 		return status.SizeText(int64(float64(n)/buckets[0].To.Sub(buckets[0].From).Seconds())) + "/s"
 	}
-	p := &past{Most: "up to " + perSecond(most), From: text(buckets[0].From)}
+	p := &pitr{Most: "up to " + perSecond(most), From: text(buckets[0].From)}
 	for _, b := range buckets {
 		c := column{Height: int(b.Written * 100 / most), Kept: b.Kept}
 		for _, r := range ranges { // the first moment of the span that can be opened
 			at := timeline.Later(b.From, r.From.Time)
-			inRange := r.Gap == "" || !at.After(r.To.Time)
+			inRange := r.Hole == "" || !at.After(r.To.Time)
 			if c.Command == "" && !at.After(b.To) && inRange {
-				c.moment = open(text(at)+", "+perSecond(b.Written), text(at))
+				c.timestamp = open(text(at)+", "+perSecond(b.Written), text(at))
 			}
 		}
 		for _, m := range line.Marks {
@@ -67,10 +67,10 @@ func newPast(resource string, line timeline.Timeline, now time.Time) *past {
 		p.Columns = append(p.Columns, c)
 	}
 	for _, r := range ranges {
-		if r.Gap == timeline.GapDaily {
+		if r.Hole == timeline.HoleDaily {
 			p.Daily = append(p.Daily, open(text(r.From.Time), r.From.At.String()))
-		} else if r.Gap != "" {
-			p.Gaps = append(p.Gaps, status.Printable(fmt.Sprintf("after %s: %v", text(r.To.Time), r.Gap)))
+		} else if r.Hole != "" {
+			p.Gaps = append(p.Gaps, status.Printable(fmt.Sprintf("after %s: %v", text(r.To.Time), r.Hole)))
 		}
 	}
 	for _, m := range line.Marks {

@@ -405,7 +405,7 @@ func TestPageNamesDelay(t *testing.T) {
 }
 
 // The pages of the cluster and of a resource show its last rehearsal and its snapshots.
-func TestPageRehearsal(t *testing.T) {
+func TestPageDrill(t *testing.T) {
 	r := resource("r0", member("hosta", isPrimary), member("hostb"))
 	r.Rehearsals = []status.RehearsalReport{{Host: "hostb", Passed: true, Age: 100000, Duration: 14}}
 	taken := time.Date(2026, 5, 4, 15, 0, 0, 0, time.Local)
@@ -441,16 +441,16 @@ func TestPageAutoFailover(t *testing.T) {
 }
 
 // The timeline shows gaps and marks, and offers only moments that can be opened.
-func TestPastOnPage(t *testing.T) {
+func TestPITROnPage(t *testing.T) {
 	begin := time.Date(2026, 12, 24, 10, 0, 0, 0, time.UTC)
-	point := func(minute int, gap timeline.Gap) timeline.Point {
+	point := func(minute int, gap timeline.Hole) timeline.Point {
 		at := begin.Add(time.Duration(minute) * time.Minute)
-		return timeline.Point{Time: at, Gap: gap, Log: []timeline.Segment{{End: 60 << 20, Last: at.Add(30 * time.Second)}}}
+		return timeline.Point{Time: at, Hole: gap, Log: []timeline.Segment{{End: 60 << 20, Last: at.Add(30 * time.Second)}}}
 	}
-	line := timeline.Timeline{Points: []timeline.Point{point(0, timeline.GapFullSync), point(30, "")},
+	line := timeline.Timeline{Points: []timeline.Point{point(0, timeline.HoleFullSync), point(30, "")},
 		Marks: []timeline.Mark{{Name: "<m>", Place: timeline.Place{Time: begin.Add(40 * time.Minute)}}}}
 	var b strings.Builder
-	if err := pageTemplates.ExecuteTemplate(&b, "past", &view{Past: newPast("r0", line, begin.Add(time.Hour))}); err != nil {
+	if err := pageTemplates.ExecuteTemplate(&b, "past", &view{Past: newPITR("r0", line, begin.Add(time.Hour))}); err != nil {
 		t.Fatal(err)
 	}
 	for text, want := range map[string]int{

@@ -66,7 +66,7 @@ type view struct {
 	Replicas []replica   // of the only resource
 	Volumes  []volumeRow // likewise
 	Verified *verified   // likewise
-	Past     *past       // likewise
+	Past     *pitr       // likewise
 
 	Resources *table
 	Verdict   string   // the resources, counted by their safety
@@ -127,7 +127,7 @@ func newView(node, resource string, sum *status.Summary, t *trend.Trend, now tim
 	}
 	sum = withoutFormerMembers(sum, node)
 	v.Resources, v.Verdict = resourceTable(sum, m), verdict(sum.Resources)
-	shared := []*table{policyTable(sum), voterTable(sum.Voters), backupTable(sum, m), deviceTable(sum), snapshotTable(sum), rehearsalTable(sum)}
+	shared := []*table{policyTable(sum), voterTable(sum.Voters), backupTable(sum, m), deviceTable(sum), snapshotTable(sum), drillTable(sum)}
 	if resource == "" {
 		v.Upper = []*table{lastCopyTable(sum), serviceTable(sum), failoverTable(sum), operationTable(sum), forecastTable(sum)}
 		v.Lower = append([]*table{poolTable(sum)}, shared...)

@@ -25,7 +25,7 @@ func TestReadPastState(t *testing.T) {
 	must(err)
 	defer chain.Close()
 	base := bytes.Repeat([]byte{0xee}, size)
-	image, past := bytes.Clone(base), map[logfile.Position][]byte{}
+	image, window := bytes.Clone(base), map[logfile.Position][]byte{}
 	r := rand.New(rand.NewPCG(testutil.Seed(t), 1))
 	first, second := logfile.Name{Seq: 1, Host: "a"}, logfile.Name{Seq: 2, Host: "a"}
 	for _, name := range []logfile.Name{first, second} {
@@ -44,12 +44,12 @@ func TestReadPastState(t *testing.T) {
 			}
 			_, err = w.Append([]logfile.Entry{entry})
 			must(err)
-			past[logfile.Position{Log: name, Offset: w.End()}] = bytes.Clone(image)
+			window[logfile.Position{Log: name, Offset: w.End()}] = bytes.Clone(image)
 		}
 		_, err = w.Finish()
 		must(errors.Join(err, w.Close()))
 	}
-	for at, want := range past {
+	for at, want := range window {
 		device := Reader{Index: extent.NewIndex(logfile.Position{Log: first}, extent.Limits{}), Logs: Logs{Chain: chain}, Base: bytes.NewReader(base)}
 		must(device.Logs.Fill(t.Context(), device.Index, at, size, func(logfile.Name) (logfile.Name, error) { return second, nil }))
 		got := make([]byte, size)

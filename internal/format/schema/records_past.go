@@ -105,18 +105,18 @@ func parseMarkedPosition(v string) (m MarkedPosition, err error) {
 	return m, nil
 }
 
-// SnapshotMoment is the moment at which a snapshot was taken. The position tells it from a later snapshot of that name.
-type SnapshotMoment struct{ Name, Host, At string }
+// SnapshotPointInTime is the moment at which a snapshot was taken. The position tells it from a later snapshot of that name.
+type SnapshotPointInTime struct{ Name, Host, At string }
 
 // String returns the moment for requests and queries. Older releases refuse this text.
-func (m SnapshotMoment) String() string {
+func (m SnapshotPointInTime) String() string {
 	return "snapshot/" + m.Name + "/" + m.Host + "/" + m.At + "/"
 }
 
-// ParseSnapshotMoment is the inverse of SnapshotMoment.String. ok is false for other moments.
-func ParseSnapshotMoment(text string) (m SnapshotMoment, ok bool) {
+// ParseSnapshotPointInTime is the inverse of SnapshotPointInTime.String. ok is false for other moments.
+func ParseSnapshotPointInTime(text string) (m SnapshotPointInTime, ok bool) {
 	if f := strings.Split(text, "/"); len(f) == 5 && f[0] == "snapshot" {
-		return SnapshotMoment{f[1], f[2], f[3]}, true
+		return SnapshotPointInTime{f[1], f[2], f[3]}, true
 	}
 	return m, false
 }

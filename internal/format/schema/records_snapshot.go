@@ -28,10 +28,10 @@ const (
 
 // SnapshotRequest is a request of marsadm about the snapshot Name.
 type SnapshotRequest struct {
-	Order    SnapshotOrder
-	Name     string
-	Writable bool
-	Moment   string // of the past, as timeline.Moment prints it; "": the present
+	Order       SnapshotOrder
+	Name        string
+	Writable    bool
+	PointInTime string // of the past, as timeline.PointInTime prints it; "": the present
 }
 
 func (r SnapshotRequest) String() string {
@@ -39,8 +39,8 @@ func (r SnapshotRequest) String() string {
 	if r.Writable {
 		mode = ",rw"
 	}
-	if r.Moment != "" {
-		mode += ",at=" + r.Moment
+	if r.PointInTime != "" {
+		mode += ",at=" + r.PointInTime
 	}
 	return string(r.Order) + "," + r.Name + mode
 }

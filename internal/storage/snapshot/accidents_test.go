@@ -49,7 +49,7 @@ func TestDirectoryIsMountedLate(t *testing.T) {
 
 func testLateMount(t *testing.T, mountAfter time.Duration) {
 	var hidden atomic.Bool
-	w := newPastWorld(t, testutil.Seed(t), timeline.Policy{Keep: time.Hour}, func(c *Config) {
+	w := newWindowWorld(t, testutil.Seed(t), timeline.Policy{Keep: time.Hour}, func(c *Config) {
 		c.FS, c.DataDir = unmounted{c.FS, &hidden}, dataDir
 	})
 	w.writeSome(3)
@@ -172,21 +172,21 @@ func TestExpiryByElapsedTime(t *testing.T) {
 	const year = 365 * 24 * 3600
 	var uptime time.Duration
 	var protected bool
-	elapse := func(w *pastWorld, d time.Duration) { uptime += d; w.clock.Add(int64(d / time.Second)) }
-	for name, event := range map[string]func(*pastWorld){
-		"the clock jumps ahead":  func(w *pastWorld) { w.clock.Add(year) },
-		"the clock jumps back":   func(w *pastWorld) { w.clock.Add(-year) },
-		"it jumps at a restart":  func(w *pastWorld) { must(t, w.Close()); w.clock.Add(year); w.open() },
-		"protected without data": func(w *pastWorld) { protected = true; elapse(w, 5*time.Hour) },
+	elapse := func(w *windowWorld, d time.Duration) { uptime += d; w.clock.Add(int64(d / time.Second)) }
+	for name, event := range map[string]func(*windowWorld){
+		"the clock jumps ahead":  func(w *windowWorld) { w.clock.Add(year) },
+		"the clock jumps back":   func(w *windowWorld) { w.clock.Add(-year) },
+		"it jumps at a restart":  func(w *windowWorld) { must(t, w.Close()); w.clock.Add(year); w.open() },
+		"protected without data": func(w *windowWorld) { protected = true; elapse(w, 5*time.Hour) },
 	} {
 		protected = false
-		w := newPastWorld(t, testutil.Seed(t), timeline.Policy{Keep: time.Hour}, func(c *Config) {
+		w := newWindowWorld(t, testutil.Seed(t), timeline.Policy{Keep: time.Hour}, func(c *Config) {
 			c.Uptime, c.Protected = func() time.Duration { return uptime }, func() bool { return protected }
 		})
 		w.writeSome(3)
 		w.point()
 		event(w)
-		if err := errors.Join(w.past.Expire(), w.opens(w.order[1])); err != nil {
+		if err := errors.Join(w.window.Expire(), w.opens(w.order[1])); err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
 		elapse(w, 61*time.Minute)
@@ -198,18 +198,18 @@ func TestExpiryByElapsedTime(t *testing.T) {
 }
 
 // A past in its own directory outlasts emergency mode with a gap.
-func TestEmergencyLeavesGap(t *testing.T) {
+func TestEmergencyLeavesWindowHole(t *testing.T) {
 	for dir, ranges := range map[string]int{dataDir: 2, "": 1} {
-		w := newPastWorld(t, testutil.Seed(t), timeline.Policy{Keep: time.Hour}, func(c *Config) { c.DataDir = dir })
+		w := newWindowWorld(t, testutil.Seed(t), timeline.Policy{Keep: time.Hour}, func(c *Config) { c.DataDir = dir })
 		w.writeSome(3)
-		must(t, w.past.SaveUnlogged(t.Context(), maps.All(map[int64]int64{0: pastSize})))
-		w.disk.set(w.random(pastSize))
+		must(t, w.window.SaveUnlogged(t.Context(), maps.All(map[int64]int64{0: recoveryWindowSize})))
+		w.disk.set(w.random(recoveryWindowSize))
 		w.nextLog()
 		w.point()
 		w.writeSome(3)
 		must(t, w.checkTimeline(3))
-		if len(w.past.Timeline().Ranges()) != ranges {
-			t.Errorf("in %q the timeline has the ranges %v", dir, w.past.Timeline().Ranges())
+		if len(w.window.Timeline().Ranges()) != ranges {
+			t.Errorf("in %q the timeline has the ranges %v", dir, w.window.Timeline().Ranges())
 		}
 	}
 }
@@ -232,7 +232,7 @@ func TestDirectoryHangs(t *testing.T) {
 	for _, waiter := range []string{"writeback", "protected writeback", "reader"} {
 		synctest.Test(t, func(t *testing.T) {
 			var released chan struct{}
-			w := newPastWorld(t, testutil.Seed(t), timeline.Policy{Keep: time.Hour}, func(c *Config) {
+			w := newWindowWorld(t, testutil.Seed(t), timeline.Policy{Keep: time.Hour}, func(c *Config) {
 				c.FS, c.DataDir, c.Protected = hanging{c.FS, &released}, dataDir, func() bool { return waiter == "protected writeback" }
 			})
 			w.take(Spec{Name: "kept"})
@@ -276,10 +276,10 @@ func (f *filling) FreeSpace(string) (free, total int64, err error) {
 }
 
 // Writeback of a protected past waits for space, before the log is kept and before old data is saved.
-func TestProtectedPastWaitsForSpace(t *testing.T) {
+func TestProtectedRecoveryWindowWaitsForSpace(t *testing.T) {
 	for n := 1; n <= 2; n++ {
 		synctest.Test(t, func(t *testing.T) {
-			w := newPastWorld(t, testutil.Seed(t), timeline.Policy{Keep: time.Hour}, func(c *Config) {
+			w := newWindowWorld(t, testutil.Seed(t), timeline.Policy{Keep: time.Hour}, func(c *Config) {
 				c.FS, c.Protected = &filling{FS: c.FS, n: n}, func() bool { return true }
 			})
 			begin := time.Now()

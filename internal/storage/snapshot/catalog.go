@@ -36,9 +36,9 @@ const maxCatalog = 2 * (maxPoints + MaxMarks) * maxSegments * 512
 
 // The versions of a catalog. It gets the lowest one that fits.
 const (
-	firstVersion = 1
-	pastVersion  = 2 // it has retention, or snapshots of the past
-	listVersion  = 3 // it has a period of listFormat
+	firstVersion  = 1
+	windowVersion = 2 // it has retention, or snapshots of the past
+	listVersion   = 3 // it has a period of listFormat
 )
 
 // catalog is the stored list of periods and snapshots, both oldest first.
@@ -50,7 +50,7 @@ type catalog struct {
 	Retention timeline.Policy `json:"retention,omitzero"`
 	Loss      timeline.Loss   `json:"loss,omitzero"`
 	Samples   *samples        `json:"samples,omitempty"`
-	Clock     time.Time       `json:"clock,omitzero"` // see Past.readClock
+	Clock     time.Time       `json:"clock,omitzero"` // see RecoveryWindow.readClock
 }
 
 // record is a snapshot in the catalog.
@@ -61,7 +61,7 @@ type record struct {
 	Released int64  `json:"released,omitempty"`
 	ID       uint64 `json:"id,omitempty"`            // of a snapshot that shares the period of a point
 	Mixture  bool   `json:"inside_rewind,omitempty"` // see InsideRewind
-	pastFields
+	windowFields
 }
 
 // fileID returns the number of the scratch file.
@@ -86,7 +86,7 @@ func (c *catalog) ids() (list []uint64) {
 func (c *catalog) timeline() timeline.Timeline {
 	t := timeline.Timeline{Policy: c.Retention, Loss: c.Loss}
 	for _, r := range c.Snapshots {
-		addToTimeline(&t, r.Period, r.Info, r.pastFields)
+		addToTimeline(&t, r.Period, r.Info, r.windowFields)
 	}
 	return t
 }
@@ -115,7 +115,7 @@ func (s *Store) store(unused ...*blockFile) error {
 		err = nil
 	}
 	s.stale = err != nil
-	s.past.stored()
+	s.window.stored()
 	s.startMerging()
 	if err != nil {
 		return fmt.Errorf("store that the snapshots have ended: %w", err)
@@ -133,10 +133,10 @@ func (s *Store) storeIfStale() error {
 
 // catalog returns the present lists. change is held.
 func (s *Store) catalog() catalog {
-	c := catalog{Version: firstVersion, Retention: s.past.policy, Loss: s.past.loss, Samples: s.past.samples}
+	c := catalog{Version: firstVersion, Retention: s.window.policy, Loss: s.window.loss, Samples: s.window.samples}
 	if c.Retention.Keep > 0 {
-		c.Version = pastVersion
-		c.Clock = s.past.clock.wall
+		c.Version = windowVersion
+		c.Clock = s.window.clock.wall
 	}
 	for _, p := range s.periods {
 		c.Periods = append(c.Periods, *p)
@@ -145,14 +145,14 @@ func (s *Store) catalog() catalog {
 		}
 	}
 	for _, snap := range s.all() {
-		r := record{Info: *snap.info.Load(), Released: snap.released, Mixture: snap.insideRewind, pastFields: snap.past}
+		r := record{Info: *snap.info.Load(), Released: snap.released, Mixture: snap.insideRewind, windowFields: snap.window}
 		r.Position = r.At.String()
 		if snap.period != nil {
 			r.Period = snap.period.ID
 		}
 		if snap.overlaid() {
 			r.ID = snap.id
-			c.Version = max(c.Version, pastVersion)
+			c.Version = max(c.Version, windowVersion)
 		}
 		c.Snapshots = append(c.Snapshots, r)
 	}
@@ -163,7 +163,7 @@ func (s *Store) writeCatalog() error {
 	if s.later != nil {
 		return s.writeCatalogAs(s.catalog(), interimName)
 	}
-	if len(s.all()) == 0 && s.past.policy.Keep == 0 {
+	if len(s.all()) == 0 && s.window.policy.Keep == 0 {
 		return errors.Join(s.removeStateFile(spareName), s.removeStateFile(catalogName), s.removeStateFile(positionName))
 	}
 	return s.writeCatalogAs(s.catalog(), spareName, catalogName) // in this order, so that the spare copy is never older

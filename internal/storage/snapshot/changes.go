@@ -116,7 +116,7 @@ func (r *remembering) stretch(blocks span) (n int64, has content, err error) {
 func Anchor(s *Store, name string, point timeline.Point) (*Snapshot, error) {
 	s.change.Lock()
 	defer s.change.Unlock()
-	return s.past.insert(Spec{Name: name}, point.Start())
+	return s.window.insert(Spec{Name: name}, point.Start())
 }
 
 // PeriodOf returns the number of the period of a snapshot, which can be compared with timeline.Point.ID; 0 if the

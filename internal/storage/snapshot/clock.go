@@ -31,7 +31,7 @@ func (now clockReading) jumpSince(was clockReading, keep time.Duration) time.Dur
 
 // readClock returns the time, after it has applied a jump of the clock to the points. The catalog stores the points
 // together with the reading, so a crash repeats this step. change is held.
-func (p *Past) readClock() time.Time {
+func (p *RecoveryWindow) readClock() time.Time {
 	cfg := p.s.cfg
 	if cfg.Uptime == nil {
 		return cfg.Now()
@@ -40,7 +40,7 @@ func (p *Past) readClock() time.Time {
 	if jump := now.jumpSince(p.clock, p.policy.Keep); jump != 0 && len(p.points()) > 0 {
 		cfg.Log.Warn("the clock has jumped, or marsd was down for long; that time does not count for the retention", "by", jump.String())
 		for _, snap := range p.points() {
-			snap.past.Taken = snap.past.Taken.Add(jump)
+			snap.window.Taken = snap.window.Taken.Add(jump)
 		}
 		p.publish()
 	}
@@ -50,10 +50,10 @@ func (p *Past) readClock() time.Time {
 
 // expiryTime returns the time by which points expire. For a protected past it stands still while no data arrives: new
 // data leads to a new point within one Interval. change is held.
-func (p *Past) expiryTime() time.Time {
+func (p *RecoveryWindow) expiryTime() time.Time {
 	now := p.readClock()
 	if points := p.points(); len(points) > 0 && p.s.cfg.Protected() {
-		if last := points[len(points)-1].past.Taken.Add(Interval(p.policy)); last.Before(now) {
+		if last := points[len(points)-1].window.Taken.Add(Interval(p.policy)); last.Before(now) {
 			return last
 		}
 	}
@@ -61,7 +61,7 @@ func (p *Past) expiryTime() time.Time {
 }
 
 // ExpiryTime returns the time with which Point.Taken is compared.
-func (p *Past) ExpiryTime() time.Time {
+func (p *RecoveryWindow) ExpiryTime() time.Time {
 	p.s.change.Lock()
 	defer p.s.change.Unlock()
 	return p.expiryTime()

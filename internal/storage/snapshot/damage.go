@@ -13,12 +13,12 @@ import (
 const damageNotice = 24 * time.Hour
 
 // notice returns the report of an error, which lasts for damageNotice.
-func (p *Past) notice(cause string, err error) timeline.Loss {
+func (p *RecoveryWindow) notice(cause string, err error) timeline.Loss {
 	return timeline.Loss{Cause: cause, Detail: err.Error(), Until: p.s.cfg.Now().Add(damageNotice)}
 }
 
 // noteDamage reports a wrong checksum of saved blocks. The rest of their file stays in use. It takes no lock.
-func (p *Past) noteDamage(err error) {
+func (p *RecoveryWindow) noteDamage(err error) {
 	if _, damaged := errors.AsType[damagedError](err); (damaged || errors.Is(err, errEntriesLost)) && p.On() {
 		p.damage.Store(new(p.notice(string(ByFileError), err)))
 		p.s.cfg.Changed()
@@ -27,15 +27,15 @@ func (p *Past) noteDamage(err error) {
 
 // openSegments checks the files of all segments after the catalog was read, and finds the end of the one that grows. It
 // reports whether the catalog has to be stored. change is held.
-func (p *Past) openSegments() (changed bool) {
+func (p *RecoveryWindow) openSegments() (changed bool) {
 	growing, checked := p.growing(), make(map[uint64]int64)
 	for _, snap := range p.s.live() {
-		for i := 0; i < len(snap.past.Log); i++ {
-			seg := &snap.past.Log[i]
+		for i := 0; i < len(snap.window.Log); i++ {
+			seg := &snap.window.Log[i]
 			if seg.ID == 0 || checked[seg.ID] >= seg.End {
 				continue
 			}
-			grows := (snap == growing || snap.past.Gap == timeline.GapNoDirectory) && i == len(snap.past.Log)-1
+			grows := (snap == growing || snap.window.Gap == timeline.HoleNoDirectory) && i == len(snap.window.Log)-1
 			if damage := p.checkSegment(seg, grows); damage != nil {
 				p.cutAt(damage, snap)
 				changed = true
@@ -48,7 +48,7 @@ func (p *Past) openSegments() (changed bool) {
 }
 
 // checkSegment checks the header and the length of the file of a segment. If it grows, it gets the end of its file.
-func (p *Past) checkSegment(seg *timeline.Segment, grows bool) *timeline.DamageError {
+func (p *RecoveryWindow) checkSegment(seg *timeline.Segment, grows bool) *timeline.DamageError {
 	damage := &timeline.DamageError{ID: seg.ID, Offset: seg.Start, Path: p.files().Path(*seg)}
 	f, err := p.files().Open(*seg, os.O_RDWR)
 	if known, ok := errors.AsType[*timeline.DamageError](err); ok {
@@ -74,15 +74,15 @@ func (p *Past) checkSegment(seg *timeline.Segment, grows bool) *timeline.DamageE
 
 // cutAt shortens the log of a point to what lies before a damage. Another snapshot that needs the damaged part ends.
 // change is held, and store has to follow.
-func (p *Past) cutAt(damage *timeline.DamageError, snap *Snapshot) {
-	i := slices.IndexFunc(snap.past.Log, func(seg timeline.Segment) bool { return seg.ID == damage.ID && seg.End > damage.Offset })
+func (p *RecoveryWindow) cutAt(damage *timeline.DamageError, snap *Snapshot) {
+	i := slices.IndexFunc(snap.window.Log, func(seg timeline.Segment) bool { return seg.ID == damage.ID && seg.End > damage.Offset })
 	switch {
 	case i < 0:
 	case snap.isPoint():
 		p.noteLoss([]*Snapshot{snap}, ByFileError, damage.Error())
-		snap.past.Log = slices.Clone(snap.past.Log[:i+1])
-		snap.past.Gap = timeline.GapFile
-		seg := &snap.past.Log[i]
+		snap.window.Log = slices.Clone(snap.window.Log[:i+1])
+		snap.window.Gap = timeline.HoleFile
+		seg := &snap.window.Log[i]
 		seg.End = damage.Offset
 		seg.Last = damage.Before
 		if seg.End == seg.Start {
@@ -95,7 +95,7 @@ func (p *Past) cutAt(damage *timeline.DamageError, snap *Snapshot) {
 }
 
 // handleDamage shortens the timeline if err says that a kept log is damaged. No lock is held.
-func (p *Past) handleDamage(err error) {
+func (p *RecoveryWindow) handleDamage(err error) {
 	damage, ok := errors.AsType[*timeline.DamageError](err)
 	if !ok {
 		return

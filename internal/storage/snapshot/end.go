@@ -69,7 +69,7 @@ func (s *Store) end(snaps []*Snapshot, why Cause, detail string) error {
 
 // markEnded ends snapshots in memory, and returns the files that have no use any more. change is held.
 func (s *Store) markEnded(snaps []*Snapshot, why Cause, detail string) []*blockFile {
-	s.past.noteLoss(snaps, why, detail)
+	s.window.noteLoss(snaps, why, detail)
 	for _, snap := range snaps {
 		info := *snap.info.Load()
 		info.Ended, info.Detail = why, detail
@@ -93,7 +93,7 @@ func (s *Store) release(snaps []*Snapshot) (unused []*blockFile) {
 	s.view.Lock()
 	defer s.view.Unlock()
 	for _, snap := range snaps {
-		snap.period, snap.past.Log = nil, nil
+		snap.period, snap.window.Log = nil, nil
 		snap.overlay.close()
 	}
 	live := s.live()

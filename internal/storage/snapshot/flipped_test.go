@@ -59,7 +59,7 @@ func TestFlippedOwnWrite(t *testing.T) {
 
 func TestFlippedOwnWriteInTransfer(t *testing.T) {
 	seed := testutil.Seed(t)
-	m := &moved{from: &pastWorld{world: newWorld(t, seed)}, to: &pastWorld{world: newWorld(t, seed)}, asked: func() error { return nil }}
+	m := &moved{from: &windowWorld{world: newWorld(t, seed)}, to: &windowWorld{world: newWorld(t, seed)}, asked: func() error { return nil }}
 	m.to.lastID = 100
 	f, want := m.from.takeWritten()
 	m.from.flipBit(f.path, f.dataStart+77, 0)
@@ -124,12 +124,12 @@ func TestFlippedCatalog(t *testing.T) {
 
 // The kept log is checked at each read, and not only when its moment is opened.
 func TestFlippedKeptLog(t *testing.T) {
-	w := newPastWorld(t, testutil.Seed(t), timeline.Policy{Keep: time.Hour})
+	w := newWindowWorld(t, testutil.Seed(t), timeline.Policy{Keep: time.Hour})
 	w.writeSome(20)
-	snap, err := w.past.Open(t.Context(), Spec{Name: "s"}, timeline.Moment{At: w.at})
+	snap, err := w.window.Open(t.Context(), Spec{Name: "s"}, timeline.PointInTime{At: w.at})
 	must(t, err)
-	for _, seg := range snap.past.Log {
-		path := w.past.files().Path(seg)
+	for _, seg := range snap.window.Log {
+		path := w.window.files().Path(seg)
 		file, _ := w.fs.ReadFile(path) // an empty segment has none
 		for at := blockSize; at < len(file); at++ {
 			if bytes.HasPrefix(file[at:], file[blockSize:][:8]) { // a record begins

@@ -30,13 +30,13 @@ type Records struct {
 
 // Keep copies records to the past, durably. If it cannot, the timeline gets a gap. It fails only if that cannot be
 // stored, or if ctx ends while it waits for space. Records can be announced again.
-func (p *Past) Keep(ctx context.Context, r Records) error {
+func (p *RecoveryWindow) Keep(ctx context.Context, r Records) error {
 	defer p.s.hurry()()
 	return p.s.withRoom(ctx, func() error { return p.keep(r) })
 }
 
 // keep is one attempt of Keep. change is held.
-func (p *Past) keep(r Records) error {
+func (p *RecoveryWindow) keep(r Records) error {
 	s := p.s
 	p.followed = logrecord.Position{Log: r.Log, Offset: r.End}
 	if err := p.checkRewindLog(r); err != nil {
@@ -46,17 +46,17 @@ func (p *Past) keep(r Records) error {
 	if point == nil {
 		return nil
 	}
-	last := point.past.Log[len(point.past.Log)-1]
+	last := point.window.Log[len(point.window.Log)-1]
 	has := func(seg timeline.Segment) bool { return seg.Log == r.Log && r.End <= seg.End }
 	switch {
-	case slices.ContainsFunc(point.past.Log, has):
+	case slices.ContainsFunc(point.window.Log, has):
 		return nil
 	case MissingDir(s) != nil:
-		return p.interrupt(timeline.GapNoDirectory)
+		return p.interrupt(timeline.HoleNoDirectory)
 	case last.Log != r.Log || r.Start > last.End:
-		return p.interrupt(timeline.GapLostLog)
+		return p.interrupt(timeline.HoleLostLog)
 	case !p.knowsSize(point, r.Size):
-		return p.interrupt(timeline.GapResize)
+		return p.interrupt(timeline.HoleResize)
 	case s.checkLastRoom(point.period, r.End-last.End) != nil:
 		return errNoRoom
 	}
@@ -67,18 +67,18 @@ func (p *Past) keep(r Records) error {
 	}
 	p.closeSegment()
 	p.lose(causeOf(err), err.Error(), s.cfg.Now().Add(p.policy.Keep))
-	return p.interrupt(timeline.GapFile)
+	return p.interrupt(timeline.HoleFile)
 }
 
 // knowsSize reports whether the log of a point explains the content of a device of that size.
-func (p *Past) knowsSize(point *Snapshot, size int64) bool {
-	known, zeroed := point.past.Log[len(point.past.Log)-1].Size, p.zeroed.Load()
+func (p *RecoveryWindow) knowsSize(point *Snapshot, size int64) bool {
+	known, zeroed := point.window.Log[len(point.window.Log)-1].Size, p.zeroed.Load()
 	return size <= known || (zeroed != nil && zeroed[0] <= known && size <= zeroed[1])
 }
 
 // append adds records to the log of the newest point.
-func (p *Past) append(point *Snapshot, r Records) error {
-	s, log := p.s, slices.Clone(point.past.Log) // timelines share the old list
+func (p *RecoveryWindow) append(point *Snapshot, r Records) error {
+	s, log := p.s, slices.Clone(point.window.Log) // timelines share the old list
 	last := log[len(log)-1]
 	if err := s.makeRoomFor(point.period, r.End-last.End); err != nil || point.period == nil {
 		return err
@@ -98,7 +98,7 @@ func (p *Past) append(point *Snapshot, r Records) error {
 		return err
 	}
 	if !isNew {
-		log[len(log)-1], point.past.Log = p.open.Segment, log
+		log[len(log)-1], point.window.Log = p.open.Segment, log
 		return nil
 	}
 	if err := s.cfg.FS.SyncDir(s.dir(point.period)); err != nil {
@@ -110,23 +110,23 @@ func (p *Past) append(point *Snapshot, r Records) error {
 		info.Time = first.Add(-time.Microsecond)
 		point.info.Store(&info)
 	}
-	log[len(log)-1], point.past.Log = p.open.Segment, log
+	log[len(log)-1], point.window.Log = p.open.Segment, log
 	return s.store()
 }
 
 // beginsRange reports whether no log leads to the newest point, and none follows it yet.
-func (p *Past) beginsRange(point *Snapshot) bool {
-	return timeline.Point{Log: point.past.Log}.Length() == 0 && p.newestFollowsGap()
+func (p *RecoveryWindow) beginsRange(point *Snapshot) bool {
+	return timeline.Point{Log: point.window.Log}.Length() == 0 && p.newestFollowsWindowHole()
 }
 
-// newestFollowsGap reports whether no log leads to the newest point. change is held.
-func (p *Past) newestFollowsGap() bool {
+// newestFollowsWindowHole reports whether no log leads to the newest point. change is held.
+func (p *RecoveryWindow) newestFollowsWindowHole() bool {
 	points := p.points()
-	return len(points) < 2 || points[len(points)-2].past.Gap != ""
+	return len(points) < 2 || points[len(points)-2].window.Gap != ""
 }
 
 // openSegment makes seg the open segment. An empty one gets a file beside a period, for a device of size bytes.
-func (p *Past) openSegment(seg timeline.Segment, beside *period, size int64) (err error) {
+func (p *RecoveryWindow) openSegment(seg timeline.Segment, beside *period, size int64) (err error) {
 	if p.open != nil && p.open.ID == seg.ID {
 		return nil
 	}
@@ -144,7 +144,7 @@ func (p *Past) openSegment(seg timeline.Segment, beside *period, size int64) (er
 	return err
 }
 
-func (p *Past) closeSegment() {
+func (p *RecoveryWindow) closeSegment() {
 	if p.open != nil {
 		_ = p.open.Close() // Append has synced it
 		p.open = nil
@@ -153,7 +153,7 @@ func (p *Past) closeSegment() {
 
 // endsAt reports whether the log of a point ends at a position, apart from empty logs that follow.
 func endsAt(point *Snapshot, at logrecord.Position) bool {
-	for _, seg := range slices.Backward(point.past.Log) {
+	for _, seg := range slices.Backward(point.window.Log) {
 		if seg.Log == at.Log || seg.Length() > 0 {
 			return seg.Log == at.Log && seg.End == at.Offset
 		}
@@ -162,7 +162,7 @@ func endsAt(point *Snapshot, at logrecord.Position) bool {
 }
 
 // enterLog continues the newest point in the log that the disk is in, if that is another one. change is held.
-func (p *Past) enterLog(log logrecord.Name) error {
+func (p *RecoveryWindow) enterLog(log logrecord.Name) error {
 	left := p.followed
 	point := p.growing()
 	if left.Log == log {
@@ -172,19 +172,19 @@ func (p *Past) enterLog(log logrecord.Name) error {
 	if point == nil {
 		return nil
 	}
-	switch last := point.past.Log[len(point.past.Log)-1]; {
+	switch last := point.window.Log[len(point.window.Log)-1]; {
 	case last.Log == log: // a crash came before the position was published
 		return nil
 	case !endsAt(point, left):
-		return p.interrupt(timeline.GapLostLog)
+		return p.interrupt(timeline.HoleLostLog)
 	default:
-		point.past.Log = append(slices.Clone(point.past.Log), timeline.Segment{Log: log, Size: last.Size})
+		point.window.Log = append(slices.Clone(point.window.Log), timeline.Segment{Log: log, Size: last.Size})
 		return p.s.store()
 	}
 }
 
 // Interrupt leaves the following writes out of the timeline, until the next point.
-func (p *Past) Interrupt(why timeline.Gap) error {
+func (p *RecoveryWindow) Interrupt(why timeline.Hole) error {
 	defer p.s.hurry()()
 	p.s.change.Lock()
 	defer p.s.change.Unlock()
@@ -192,25 +192,25 @@ func (p *Past) Interrupt(why timeline.Gap) error {
 }
 
 // interrupt ends the log of the newest point. The next point begins a new range. change is held.
-func (p *Past) interrupt(why timeline.Gap) error {
+func (p *RecoveryWindow) interrupt(why timeline.Hole) error {
 	point := p.growing()
 	if point == nil {
 		return p.s.storeIfStale()
 	}
 	if MissingDir(p.s) != nil {
-		why = timeline.GapNoDirectory // openSegments still has to read the end of the log from its file
+		why = timeline.HoleNoDirectory // openSegments still has to read the end of the log from its file
 	}
 	p.s.cfg.Log.Warn("the timeline gets a gap", "cause", string(why))
-	point.past.Gap = why
+	point.window.Gap = why
 	return p.s.store()
 }
 
 // GrewByZeroes announces that the part [from, to) of the device has begun as zeroes, also on this disk. Other growth
 // makes a gap.
-func (p *Past) GrewByZeroes(from, to int64) { p.zeroed.Store(&[2]int64{from, to}) }
+func (p *RecoveryWindow) GrewByZeroes(from, to int64) { p.zeroed.Store(&[2]int64{from, to}) }
 
 // AtPosition takes a point if one is due, and applies the limits. Only the engine calls it, as it calls Store.Take.
-func (p *Past) AtPosition(at logrecord.Position, size int64) {
+func (p *RecoveryWindow) AtPosition(at logrecord.Position, size int64) {
 	s := p.s
 	defer s.hurry()()
 	s.change.Lock()
@@ -221,7 +221,7 @@ func (p *Past) AtPosition(at logrecord.Position, size int64) {
 	}
 	p.publish() // the period has grown
 	if !p.knowsSize(point, size) {
-		_ = p.interrupt(timeline.GapResize) // after an error the catalog is stale, and Save stores it again
+		_ = p.interrupt(timeline.HoleResize) // after an error the catalog is stale, and Save stores it again
 	} else if pointDue(*p.timeline.Load()) {
 		if err := p.takePoint(at, size); err != nil && !errors.Is(err, ErrRepeating) {
 			s.cfg.Log.Debug("the next point of the past has to wait", "error", err)
@@ -231,7 +231,7 @@ func (p *Past) AtPosition(at logrecord.Position, size int64) {
 }
 
 // takePoint takes a point. change is held.
-func (p *Past) takePoint(at logrecord.Position, size int64) error {
+func (p *RecoveryWindow) takePoint(at logrecord.Position, size int64) error {
 	s := p.s
 	if p.policy.Keep == 0 || p.Rewinding() != nil { // a rewind can begin while the engine seeks a position
 		return nil
@@ -242,19 +242,19 @@ func (p *Past) takePoint(at logrecord.Position, size int64) error {
 	now := p.readClock()
 	info := Info{At: at, Time: now, Size: size}
 	if before := p.growing(); before != nil {
-		end := timeline.Point{Time: before.Info().Time, Log: before.past.Log}.End()
+		end := timeline.Point{Time: before.Info().Time, Log: before.window.Log}.End()
 		switch {
 		case end.At == at && p.knowsSize(before, size):
 			info.Time = end.Time
 		case end.At == at:
-			before.past.Gap = timeline.GapResize
+			before.window.Gap = timeline.HoleResize
 		default: // Keep or enterLog continues the point, or ends it
 			return ErrRepeating
 		}
 	}
 	info.Name = fmt.Sprint(pointPrefix, s.newID())
 	point := s.newSnapshot(info)
-	point.past = pastFields{Taken: now, Log: []timeline.Segment{{Log: at.Log, Start: at.Offset, End: at.Offset, Size: size}}}
+	point.window = windowFields{Taken: now, Log: []timeline.Segment{{Log: at.Log, Start: at.Offset, End: at.Offset, Size: size}}}
 	if err := s.take(point); err != nil {
 		return fmt.Errorf("take a point of the past: %w", err)
 	}
@@ -262,10 +262,10 @@ func (p *Past) takePoint(at logrecord.Position, size int64) error {
 }
 
 // Retract deletes the newest point if it begins a range, because the disk has turned out not to be consistent.
-func (p *Past) Retract() error {
+func (p *RecoveryWindow) Retract() error {
 	p.s.change.Lock()
 	defer p.s.change.Unlock()
-	if point := p.growing(); point != nil && p.newestFollowsGap() {
+	if point := p.growing(); point != nil && p.newestFollowsWindowHole() {
 		return p.s.remove(point)
 	}
 	return nil

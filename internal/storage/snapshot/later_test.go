@@ -34,10 +34,10 @@ func TestStoreOfLaterRelease(t *testing.T) {
 		w.overwrite(8, 4)
 		before := w.files()
 		w.replaceInCatalog(today, later)
-		must(t, w.past.SetPolicy(timeline.Policy{Keep: time.Hour}))
-		must(t, w.past.AtRewindMark(BeginRewind, w.at, w.size(), nil))
+		must(t, w.window.SetPolicy(timeline.Policy{Keep: time.Hour}))
+		must(t, w.window.AtRewindMark(BeginRewind, w.at, w.size(), nil))
 		w.reopen()
-		if _, err := w.Take(Spec{Name: "b"}, w.at, w.size()); !errors.Is(err, errVersion) || w.past.Rewinding() == nil || w.past.Timeline().Loss.Cause == "" {
+		if _, err := w.Take(Spec{Name: "b"}, w.at, w.size()); !errors.Is(err, errVersion) || w.window.Rewinding() == nil || w.window.Timeline().Loss.Cause == "" {
 			t.Fatalf("a new snapshot gives %v, or the rewind or the notice is missing", err)
 		}
 		if now := slices.DeleteFunc(w.files(), func(name string) bool { return name == interimName }); !slices.Equal(now, before) {
@@ -55,7 +55,7 @@ func TestStoreOfLaterRelease(t *testing.T) {
 		default:
 			must(t, w.fs.Remove(filepath.Join(stateDir, catalogName)))
 			w.reopen()
-			if len(w.files()) != 3 || w.past.Rewinding() == nil {
+			if len(w.files()) != 3 || w.window.Rewinding() == nil {
 				t.Errorf("files are left, or the rewind is missing: %v", w.files())
 			}
 			w.take(Spec{Name: "b"})
@@ -70,10 +70,10 @@ func TestRewindAcrossReleases(t *testing.T) {
 		w := newWorld(t, testutil.Seed(t))
 		w.take(Spec{Name: "a"})
 		for i, change := range [][2]string{{today, later}, {later, today}} {
-			must(t, w.past.AtRewindMark(marks[i], w.at, w.size(), nil))
+			must(t, w.window.AtRewindMark(marks[i], w.at, w.size(), nil))
 			w.replaceInCatalog(change[0], change[1])
 			w.reopen()
-			if (w.past.Rewinding() != nil) != (marks[i] == BeginRewind) {
+			if (w.window.Rewinding() != nil) != (marks[i] == BeginRewind) {
 				t.Errorf("after %s the catalog with %s gives %v", marks[i], change[1], w.List())
 			}
 		}

@@ -22,7 +22,7 @@ func (s *Store) load() error {
 		failed := s.store()
 		s.openIndex(nil)
 		s.removeOrphans()
-		s.past.damage.Store(new(s.past.notice(string(ByFileError), err)))
+		s.window.damage.Store(new(s.window.notice(string(ByFileError), err)))
 		return errors.Join(err, failed)
 	}
 	if _, err := s.cfg.FS.Lstat(s.positionPath()); err == nil && c.Version == 0 && s.later == nil {
@@ -31,10 +31,10 @@ func (s *Store) load() error {
 			return err
 		}
 	}
-	s.past.policy = c.Retention
-	s.past.loss = c.Loss
-	s.past.samples = c.Samples
-	s.past.clock = clockReading{wall: c.Clock, stored: true}
+	s.window.policy = c.Retention
+	s.window.loss = c.Loss
+	s.window.samples = c.Samples
+	s.window.clock = clockReading{wall: c.Clock, stored: true}
 	periods, list := s.buildLists(c)
 	s.setPeriods(periods)
 	s.lastID = slices.Max(append(c.ids(), 0))
@@ -46,7 +46,7 @@ func (s *Store) load() error {
 	}
 	if err := s.checkDirs(); err != nil {
 		s.missing.Store(&missingDir{err, time.Now().Add(mountTimeout)})
-		s.past.stored()
+		s.window.stored()
 		return err
 	}
 	return s.openFiles()
@@ -61,7 +61,7 @@ func (s *Store) buildLists(c catalog) (periods []*period, list []*Snapshot) {
 		p.file = s.fileOf(&p)
 	}
 	for _, r := range c.Snapshots {
-		snap := &Snapshot{store: s, id: r.fileID(), released: r.Released, past: r.pastFields, insideRewind: r.Mixture}
+		snap := &Snapshot{store: s, id: r.fileID(), released: r.Released, window: r.windowFields, insideRewind: r.Mixture}
 		snap.info.Store(&r.Info)
 		list = append(list, snap)
 		if r.Ended != "" {
@@ -100,7 +100,7 @@ func (s *Store) scratchFileOf(snap *Snapshot) *blockFile {
 func (s *Store) openFiles() error {
 	broken := s.openBlockFiles()
 	temporary := slices.DeleteFunc(slices.Clone(s.all()), func(snap *Snapshot) bool { return !snap.info.Load().Temporary })
-	changed := s.past.openSegments() || len(temporary) > 0
+	changed := s.window.openSegments() || len(temporary) > 0
 	unused := s.release(temporary)
 	for _, snap := range s.live() {
 		if err := broken[snap]; err != nil {
@@ -114,7 +114,7 @@ func (s *Store) openFiles() error {
 			return err
 		}
 	}
-	s.past.stored()
+	s.window.stored()
 	s.startMerging()
 	s.removeOrphans()
 	return nil
@@ -178,7 +178,7 @@ func (s *Store) removeOrphans() {
 		used[s.path(snap.period, snap.id, newSuffix)] = true
 		used[s.path(snap.period, snap.id, sumSuffix)] = true
 	}
-	maps.Copy(used, s.past.segmentFiles)
+	maps.Copy(used, s.window.segmentFiles)
 	for _, dir := range s.ownDirs() {
 		entries, _ := s.cfg.FS.ReadDir(dir) // the directory is missing before the first snapshot
 		for _, e := range entries {

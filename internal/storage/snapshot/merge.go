@@ -169,7 +169,7 @@ func (m *merger) readList() {
 	}
 	entries, next, err := list.Entries(m.next, list.end)
 	if err != nil {
-		m.store.past.noteDamage(err)
+		m.store.window.noteDamage(err)
 		return
 	}
 	m.todo = nil
@@ -242,7 +242,7 @@ func (m *merger) copyAroundDamage(blocks span, err error) error {
 		return err
 	}
 	if blocks.n == 1 {
-		m.store.past.noteDamage(err)
+		m.store.window.noteDamage(err)
 		return m.addEmpty(blocks, slotUnreadable)
 	}
 	half := blocks.n / 2

@@ -31,7 +31,7 @@ type logIndex struct {
 
 // Open makes a moment of the past a snapshot. It returns an error that wraps timeline.ErrOutside if the timeline lacks
 // the moment.
-func (p *Past) Open(ctx context.Context, spec Spec, m timeline.Moment) (*Snapshot, error) {
+func (p *RecoveryWindow) Open(ctx context.Context, spec Spec, m timeline.PointInTime) (*Snapshot, error) {
 	s := p.s
 	place, err := p.find(ctx, m)
 	if err != nil {
@@ -52,7 +52,7 @@ func (p *Past) Open(ctx context.Context, spec Spec, m timeline.Moment) (*Snapsho
 
 // Reopen makes the moment of a snapshot a further snapshot, which outlasts the deletion of the first one. It lacks the
 // writes to a writable snapshot, and needs no retention.
-func (p *Past) Reopen(ctx context.Context, spec Spec, from *Snapshot) (*Snapshot, error) {
+func (p *RecoveryWindow) Reopen(ctx context.Context, spec Spec, from *Snapshot) (*Snapshot, error) {
 	snap, err := p.insertAfter(spec, from)
 	if err != nil {
 		return nil, err
@@ -64,7 +64,7 @@ func (p *Past) Reopen(ctx context.Context, spec Spec, from *Snapshot) (*Snapshot
 }
 
 // insertAfter adds a snapshot that shares the period and the log of another one.
-func (p *Past) insertAfter(spec Spec, from *Snapshot) (*Snapshot, error) {
+func (p *RecoveryWindow) insertAfter(spec Spec, from *Snapshot) (*Snapshot, error) {
 	s := p.s
 	s.change.Lock()
 	defer s.change.Unlock()
@@ -74,7 +74,7 @@ func (p *Past) insertAfter(spec Spec, from *Snapshot) (*Snapshot, error) {
 	}
 	snap := s.newSnapshot(Info{Spec: spec, At: info.At, Time: info.Time, Size: info.Size})
 	snap.overlay = new(logIndex)
-	snap.past.Log = slices.Clone(from.past.Log)
+	snap.window.Log = slices.Clone(from.window.Log)
 	snap.period = from.period
 	snap.insideRewind = from.insideRewind
 	if err := s.admit(snap); err != nil {
@@ -87,7 +87,7 @@ func (p *Past) insertAfter(spec Spec, from *Snapshot) (*Snapshot, error) {
 }
 
 // find returns the place of a moment. No lock is held.
-func (p *Past) find(ctx context.Context, m timeline.Moment) (timeline.Place, error) {
+func (p *RecoveryWindow) find(ctx context.Context, m timeline.PointInTime) (timeline.Place, error) {
 	if err := MissingDir(p.s); err != nil {
 		return timeline.Place{}, err
 	}
@@ -97,11 +97,11 @@ func (p *Past) find(ctx context.Context, m timeline.Moment) (timeline.Place, err
 }
 
 // insert adds the snapshot of a place. change is held.
-func (p *Past) insert(spec Spec, place timeline.Place) (*Snapshot, error) {
+func (p *RecoveryWindow) insert(spec Spec, place timeline.Place) (*Snapshot, error) {
 	s := p.s
 	snap := s.newSnapshot(Info{Spec: spec, At: place.At, Time: place.Time, Size: place.Size})
 	snap.overlay = new(logIndex)
-	snap.past.Log = place.Log
+	snap.window.Log = place.Log
 	if err := s.admit(snap); err != nil {
 		return nil, err
 	}
@@ -109,7 +109,7 @@ func (p *Past) insert(spec Spec, place timeline.Place) (*Snapshot, error) {
 	for i, other := range s.all() {
 		if other.period != nil && other.period.ID == place.Point {
 			after = i + 1
-			reachesPlace := timeline.Point{Log: other.past.Log}.Length() >= timeline.Point{Log: place.Log}.Length()
+			reachesPlace := timeline.Point{Log: other.window.Log}.Length() >= timeline.Point{Log: place.Log}.Length()
 			if other.retained() && reachesPlace {
 				snap.period = other.period
 			}
@@ -139,15 +139,15 @@ func (snap *Snapshot) loadOverlay(ctx context.Context) error {
 		return nil
 	}
 	s.view.RLock()
-	log := snap.past.Log // only the log of a point is changed without this lock
+	log := snap.window.Log // only the log of a point is changed without this lock
 	s.view.RUnlock()
 	built := logIndex{index: extent.NewIndex(snap.info.Load().At, extent.Limits{}), files: make(map[*extent.Log]*timeline.SegmentFile)}
 	o.read.Store(0)
 	o.total.Store(timeline.Point{Log: log}.Length())
 	for _, seg := range log {
-		if err := built.add(ctx, s.past.files(), seg, &o.read); err != nil {
+		if err := built.add(ctx, s.window.files(), seg, &o.read); err != nil {
 			built.close()
-			s.past.handleDamage(err)
+			s.window.handleDamage(err)
 			return fmt.Errorf("snapshot %s: %w: %w", snap.Info().Name, syscall.EIO, err)
 		}
 	}

@@ -74,7 +74,7 @@ func (s *Store) writePosition() error {
 }
 
 // Attach gives the Store its disk, which is at a position. If the Store has not followed the disk to there, and
-// neither Past.ExpectSync nor ExpectFakeSync has announced that, all snapshots end. After an error the disk must not be
+// neither RecoveryWindow.ExpectSync nor ExpectFakeSync has announced that, all snapshots end. After an error the disk must not be
 // written.
 func (s *Store) Attach(d Disk, at Zone) error {
 	s.change.Lock()
@@ -86,21 +86,21 @@ func (s *Store) Attach(d Disk, at Zone) error {
 	var unknown []*Snapshot
 	detail := fmt.Sprintf("the disk is at %v, and has got there without saving old data", at)
 	if len(s.periods) > 0 {
-		sampledKeptState := s.keptState() != nil && s.past.samples != nil && MissingDir(s) == nil
+		sampledKeptState := s.keptState() != nil && s.window.samples != nil && MissingDir(s) == nil
 		switch stored, err := vfs.ReadFile(s.cfg.FS, s.positionPath(), 2*sha256.Size); {
 		case errors.Is(err, fs.ErrNotExist):
 			unknown, detail = s.live(), "an older release has used the disk, or "+err.Error()
 		case err != nil:
 			unknown, detail = s.live(), err.Error()
-		case (s.past.syncs || sampledKeptState) && !s.past.recognises(d):
+		case (s.window.syncs || sampledKeptState) && !s.window.recognises(d):
 			unknown, detail = s.live(), otherDisk
-		case !s.past.syncs && !bytes.HasPrefix(stored, positionSum(at)) && !bytes.HasSuffix(stored, positionSum(at)):
+		case !s.window.syncs && !bytes.HasPrefix(stored, positionSum(at)) && !bytes.HasSuffix(stored, positionSum(at)):
 			unknown = s.live()
 		}
 	}
 	endErr := s.end(unknown, ByOtherDisk, detail)
-	pastErr := s.past.attached(at)
-	if err := cmp.Or(endErr, pastErr); err != nil {
+	pitrErr := s.window.attached(at)
+	if err := cmp.Or(endErr, pitrErr); err != nil {
 		return err
 	}
 	if err := s.recordPosition(); err != nil { // a killed process may not have synced the file
@@ -116,7 +116,7 @@ func (s *Store) Attach(d Disk, at Zone) error {
 func (s *Store) Detach() {
 	s.change.Lock()
 	defer s.change.Unlock()
-	s.past.sampleDisk(true)
+	s.window.sampleDisk(true)
 	s.view.Lock()
 	defer s.view.Unlock()
 	s.disk = nil
@@ -132,7 +132,7 @@ func (s *Store) Move(at Zone, publish func() error) error {
 		err = s.recordPosition()
 	}
 	if err == nil {
-		err = s.past.enterLog(at.Log)
+		err = s.window.enterLog(at.Log)
 	}
 	s.change.Unlock()
 	if err == nil {

@@ -103,7 +103,7 @@ func Restore(ctx context.Context, snap *Snapshot, disk Target, progress func(byt
 func (snap *Snapshot) restorePart(ctx context.Context, disk Target, p []byte, off int64) error {
 	s, length := snap.store, int64(len(p))
 	part := func(yield func(int64, int64) bool) { yield(off, length) }
-	interruptErr := s.past.Interrupt(timeline.GapFullSync)
+	interruptErr := s.window.Interrupt(timeline.HoleFullSync)
 	saveErr := s.Save(ctx, part)
 	readErr := snap.ReadAt(p, off)
 	if err := cmp.Or(interruptErr, saveErr, readErr); err != nil {
@@ -117,7 +117,7 @@ func (snap *Snapshot) restorePart(ctx context.Context, disk Target, p []byte, of
 }
 
 // Discarded returns the time after which the moments of a point are discarded, for each point that has such moments.
-func (p *Past) Discarded() map[uint64]time.Time { return discardedOf(p.Timeline()) }
+func (p *RecoveryWindow) Discarded() map[uint64]time.Time { return discardedOf(p.Timeline()) }
 
 func discardedOf(line timeline.Timeline) map[uint64]time.Time {
 	times := make(map[uint64]time.Time)
@@ -130,13 +130,13 @@ func discardedOf(line timeline.Timeline) map[uint64]time.Time {
 }
 
 // SetDiscarded replaces the result of Discarded, durably.
-func (p *Past) SetDiscarded(times map[uint64]time.Time) error {
+func (p *RecoveryWindow) SetDiscarded(times map[uint64]time.Time) error {
 	p.s.change.Lock()
 	defer p.s.change.Unlock()
 	changed := false
 	for _, snap := range p.points() {
-		if at := times[snap.period.ID]; !at.Equal(snap.past.Discarded) {
-			snap.past.Discarded, changed = at, true
+		if at := times[snap.period.ID]; !at.Equal(snap.window.Discarded) {
+			snap.window.Discarded, changed = at, true
 		}
 	}
 	if !changed {

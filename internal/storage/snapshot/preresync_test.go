@@ -27,7 +27,7 @@ func (d *memDisk) Flush() error { return nil }
 
 // announce tells the Store that a full sync overwrites blocks.
 func (w *world) announce(first, n int64) {
-	if err := w.past.SaveForSync(w.t.Context(), func(yield func(int64, int64) bool) { yield(first*blockSize, n*blockSize) }); err != nil {
+	if err := w.window.SaveForSync(w.t.Context(), func(yield func(int64, int64) bool) { yield(first*blockSize, n*blockSize) }); err != nil {
 		w.t.Error(err)
 	}
 }
@@ -41,7 +41,7 @@ func (w *world) sync(first, n int64) {
 // attachForSync attaches the disk at the position of an invalidated replica.
 func (w *world) attachForSync() {
 	w.at.Log.Seq++
-	must(w.t, errors.Join(w.past.ExpectSync(w.at, false), w.Attach(w.disk, exactly(w.at))))
+	must(w.t, errors.Join(w.window.ExpectSync(w.at, false), w.Attach(w.disk, exactly(w.at))))
 }
 
 // keepState invalidates the replica, and returns its kept state.
@@ -107,7 +107,7 @@ func TestKeptStateNeedsProof(t *testing.T) {
 		t.Run(proof, func(t *testing.T) {
 			w := newWorld(t, 1)
 			_, want := w.keepState()
-			for off := range w.past.samples.Sums {
+			for off := range w.window.samples.Sums {
 				w.sync(off/blockSize, 1)
 			}
 			switch proof {
@@ -125,7 +125,7 @@ func TestKeptStateNeedsProof(t *testing.T) {
 			w.fs = w.fs.KillState()
 			must(t, w.Close())
 			w.Store = openStore(w.fs, nil)
-			w.past.Vouch(proof == "evidence" || proof == "older period")
+			w.window.Vouch(proof == "evidence" || proof == "older period")
 			w.attachForSync()
 			if proof == "none" {
 				w.wantEnded(KeptStateName, ByOtherDisk)

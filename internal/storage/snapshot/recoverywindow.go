@@ -14,9 +14,9 @@ import (
 	"mars/internal/sys/vfs"
 )
 
-// Past is the part of a Store that keeps past positions. A point is a snapshot that also keeps a copy of the log that
+// RecoveryWindow is the part of a Store that keeps past positions. A point is a snapshot that also keeps a copy of the log that
 // follows it. A mark, or a user's snapshot of the past, shares the period and a part of the log of a point.
-type Past struct {
+type RecoveryWindow struct {
 	s        *Store
 	timeline atomic.Pointer[timeline.Timeline]
 	damage   atomic.Pointer[timeline.Loss] // that a read has found; it is not stored
@@ -34,11 +34,11 @@ type Past struct {
 	clock        clockReading          // the last one
 }
 
-// pastFields are the fields of snapshots that belong to the past.
-type pastFields struct {
+// windowFields are the fields of snapshots that belong to the past.
+type windowFields struct {
 	Log       []timeline.Segment `json:"log,omitempty"` // of a point: what follows it. Of others: from their period up to them
 	Taken     time.Time          `json:"taken,omitzero"`
-	Gap       timeline.Gap       `json:"gap,omitempty"`
+	Gap       timeline.Hole      `json:"gap,omitempty"`
 	Discarded time.Time          `json:"discarded,omitzero"` // see timeline.Point
 }
 
@@ -48,10 +48,10 @@ const (
 	markPrefix  = ".mark-" // then NAME@POSITION
 )
 
-// PastOf returns the past of a Store.
-func PastOf(s *Store) *Past { return &s.past }
+// RecoveryWindowOf returns the past of a Store.
+func RecoveryWindowOf(s *Store) *RecoveryWindow { return &s.window }
 
-func (p *Past) init(s *Store) {
+func (p *RecoveryWindow) init(s *Store) {
 	p.s = s
 	p.publish()
 }
@@ -62,14 +62,14 @@ func (snap *Snapshot) retained() bool { return snap.isPoint() || snap.isMark() }
 func (snap *Snapshot) overlaid() bool { return snap.overlay != nil }
 
 // points returns the points, oldest first. change is held.
-func (p *Past) points() []*Snapshot {
+func (p *RecoveryWindow) points() []*Snapshot {
 	return slices.DeleteFunc(p.s.live(), func(snap *Snapshot) bool { return !snap.isPoint() })
 }
 
 // growing returns the newest point if new writes extend its log; else nil. change is held.
-func (p *Past) growing() *Snapshot {
+func (p *RecoveryWindow) growing() *Snapshot {
 	for _, snap := range slices.Backward(p.s.all()) {
-		if snap.isPoint() && snap.period != nil && snap.past.Gap == "" {
+		if snap.isPoint() && snap.period != nil && snap.window.Gap == "" {
 			return snap
 		}
 		if snap.isPoint() {
@@ -79,10 +79,12 @@ func (p *Past) growing() *Snapshot {
 	return nil
 }
 
-func (p *Past) files() timeline.Files { return timeline.Files{FS: p.s.cfg.FS, Dir: p.s.cfg.StateDir} }
+func (p *RecoveryWindow) files() timeline.Files {
+	return timeline.Files{FS: p.s.cfg.FS, Dir: p.s.cfg.StateDir}
+}
 
 // Timeline describes the past. It does not wait for I/O.
-func (p *Past) Timeline() timeline.Timeline {
+func (p *RecoveryWindow) Timeline() timeline.Timeline {
 	t := *p.timeline.Load()
 	if damage := p.damage.Load(); damage != nil && damage.Until.After(t.Loss.Until) {
 		t.Loss = *damage
@@ -91,29 +93,29 @@ func (p *Past) Timeline() timeline.Timeline {
 		t.Loss = p.notice(string(ByFileError), err)
 	}
 	if err := MissingDir(p.s); err != nil {
-		t.Loss = p.notice(string(timeline.GapNoDirectory), err)
+		t.Loss = p.notice(string(timeline.HoleNoDirectory), err)
 	}
 	return t
 }
 
 // On reports whether retention is switched on.
-func (p *Past) On() bool { return p.timeline.Load().Policy.Keep > 0 }
+func (p *RecoveryWindow) On() bool { return p.timeline.Load().Policy.Keep > 0 }
 
 // publish updates what Timeline returns. change is held.
-func (p *Past) publish() {
+func (p *RecoveryWindow) publish() {
 	t := timeline.Timeline{Files: p.files(), Policy: p.policy, Loss: p.loss}
 	for _, snap := range p.s.live() {
-		addToTimeline(&t, snap.period.ID, *snap.info.Load(), snap.past)
+		addToTimeline(&t, snap.period.ID, *snap.info.Load(), snap.window)
 	}
 	t.Bytes = p.bytesFrom(0)
 	p.timeline.Store(&t)
 }
 
 // addToTimeline adds a snapshot to a timeline if it is a point or a mark.
-func addToTimeline(t *timeline.Timeline, period uint64, info Info, f pastFields) {
+func addToTimeline(t *timeline.Timeline, period uint64, info Info, f windowFields) {
 	if strings.HasPrefix(info.Name, pointPrefix) {
 		t.Points = append(t.Points, timeline.Point{ID: period, At: info.At, Time: info.Time, Taken: f.Taken,
-			Size: info.Size, Log: f.Log, Gap: f.Gap, Discarded: f.Discarded})
+			Size: info.Size, Log: f.Log, Hole: f.Gap, Discarded: f.Discarded})
 	} else if rest, ok := strings.CutPrefix(info.Name, markPrefix); ok {
 		name, _, _ := strings.Cut(rest, "@")
 		t.Marks = append(t.Marks, timeline.Mark{Name: name,
@@ -123,7 +125,7 @@ func addToTimeline(t *timeline.Timeline, period uint64, info Info, f pastFields)
 
 // bytesFrom returns the space that the points and marks from a period on need: their logs, and all periods from the
 // oldest one on. A period that is being merged does not count. change is held.
-func (p *Past) bytesFrom(first uint64) (n int64) {
+func (p *RecoveryWindow) bytesFrom(first uint64) (n int64) {
 	logs := make(map[uint64]int64)
 	var last *period
 	for _, snap := range p.s.live() {
@@ -133,7 +135,7 @@ func (p *Past) bytesFrom(first uint64) (n int64) {
 		if snap.period != last && (last != nil || snap.retained()) {
 			n, last = n+snap.period.file.bytes(), snap.period
 		}
-		for _, seg := range snap.past.Log {
+		for _, seg := range snap.window.Log {
 			if more := seg.Length() - logs[seg.ID]; more > 0 && snap.retained() {
 				n, logs[seg.ID] = n+more, seg.Length()
 			}
@@ -143,10 +145,10 @@ func (p *Past) bytesFrom(first uint64) (n int64) {
 }
 
 // stored removes the segments that the catalog no longer names, after it was written or read. change is held.
-func (p *Past) stored() {
+func (p *RecoveryWindow) stored() {
 	used := make(map[string]bool)
 	for _, snap := range p.s.live() {
-		for _, seg := range snap.past.Log {
+		for _, seg := range snap.window.Log {
 			if seg.ID != 0 {
 				used[p.files().Path(seg)] = true
 			}

@@ -24,8 +24,8 @@ import (
 	"mars/logfile"
 )
 
-// pastWorld is a world with logs and a clock. It knows the content of each position.
-type pastWorld struct {
+// windowWorld is a world with logs and a clock. It knows the content of each position.
+type windowWorld struct {
 	*world
 	clock  *atomic.Int64 // seconds
 	chain  *logfile.Chain
@@ -38,29 +38,29 @@ type pastWorld struct {
 	order  []logrecord.Position
 }
 
-const pastSize = 40*blockSize + 512
+const recoveryWindowSize = 40*blockSize + 512
 
-func newPastWorld(t testing.TB, seed uint64, policy timeline.Policy, adjust ...func(*Config)) *pastWorld {
-	w := &pastWorld{adjust: adjust, clock: new(atomic.Int64), images: map[logrecord.Position][]byte{}}
+func newWindowWorld(t testing.TB, seed uint64, policy timeline.Policy, adjust ...func(*Config)) *windowWorld {
+	w := &windowWorld{adjust: adjust, clock: new(atomic.Int64), images: map[logrecord.Position][]byte{}}
 	w.world = &world{t: t, rng: rand.New(rand.NewPCG(seed, 2)), fs: crashfs.New(seed), disk: new(memDisk)}
 	w.clock.Store(time.Date(2026, 12, 1, 9, 0, 0, 0, time.UTC).Unix())
 	logs := crashfs.New(seed)
 	must(t, errors.Join(w.fs.MkdirAll("/mars"), logs.MkdirAll("/logs")))
-	w.disk.data = w.random(pastSize)
+	w.disk.data = w.random(recoveryWindowSize)
 	var err error
 	w.chain, err = logfile.OpenChain(logs, "/logs")
 	must(t, err)
 	w.nextLog()
 	w.open()
 	t.Cleanup(func() { w.Close(); w.writer.Close(); w.chain.Close() })
-	must(t, w.past.SetPolicy(policy))
+	must(t, w.window.SetPolicy(policy))
 	w.point()
 	return w
 }
 
-func (w *pastWorld) now() time.Time { return time.Unix(w.clock.Load(), 0).UTC() }
+func (w *windowWorld) now() time.Time { return time.Unix(w.clock.Load(), 0).UTC() }
 
-func (w *pastWorld) openDetached() {
+func (w *windowWorld) openDetached() {
 	cfg := Config{FS: w.fs, StateDir: stateDir, Log: slog.New(slog.DiscardHandler), Now: w.now, Room: func(dir string, bytes int64) error {
 		if w.room == nil {
 			return nil
@@ -71,21 +71,21 @@ func (w *pastWorld) openDetached() {
 		adjust(&cfg)
 	}
 	w.Store = Open(cfg)
-	w.past.GrewByZeroes(pastSize, 2*pastSize+1<<20)
+	w.window.GrewByZeroes(recoveryWindowSize, 2*recoveryWindowSize+1<<20)
 }
 
-func (w *pastWorld) open() {
+func (w *windowWorld) open() {
 	w.openDetached()
 	must(w.t, w.Attach(w.disk, w.zone))
 }
 
-func (w *pastWorld) note(at logrecord.Position, image []byte) {
+func (w *windowWorld) note(at logrecord.Position, image []byte) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.images[at], w.order = image, append(w.order, at)
 }
 
-func (w *pastWorld) move(z Zone) {
+func (w *windowWorld) move(z Zone) {
 	publish := func() error {
 		w.mu.Lock()
 		defer w.mu.Unlock()
@@ -100,7 +100,7 @@ func (w *pastWorld) move(z Zone) {
 }
 
 // nextLog continues in a new log.
-func (w *pastWorld) nextLog() {
+func (w *windowWorld) nextLog() {
 	if w.writer != nil {
 		must(w.t, w.writer.Close())
 	}
@@ -120,7 +120,7 @@ type chainFile struct {
 func (c chainFile) ReadAt(p []byte, off int64) (int, error) { return c.chain.ReadAt(c.log, p, off) }
 
 // writeSome logs some writes and TRIMs, and writes them back as the engine does.
-func (w *pastWorld) writeSome(n int) {
+func (w *windowWorld) writeSome(n int) {
 	w.t.Helper()
 	image, from := w.disk.content(), w.at
 	touched := make([]bool, len(image)/512)
@@ -147,7 +147,7 @@ func (w *pastWorld) writeSome(n int) {
 		w.note(logrecord.Position{Log: from.Log, Offset: end}, image)
 	}
 	end := w.writer.End()
-	must(w.t, w.past.Keep(context.Background(), Records{Log: from.Log, Start: from.Offset, End: end, Writes: true, Size: w.size(), File: chainFile{w.chain, from.Log}}))
+	must(w.t, w.window.Keep(context.Background(), Records{Log: from.Log, Start: from.Offset, End: end, Writes: true, Size: w.size(), File: chainFile{w.chain, from.Log}}))
 	w.move(Zone{from.Log, from.Offset, end})
 	must(w.t, w.Save(context.Background(), func(yield func(int64, int64) bool) {
 		for i, is := range touched {
@@ -158,34 +158,34 @@ func (w *pastWorld) writeSome(n int) {
 	}))
 	w.disk.set(image)
 	w.move(Zone{from.Log, end, end})
-	w.past.AtPosition(w.at, w.size())
+	w.window.AtPosition(w.at, w.size())
 }
 
-func (w *pastWorld) point() {
+func (w *windowWorld) point() {
 	w.t.Helper()
 	_, err := w.Take(NextPoint, w.at, w.size())
 	must(w.t, err)
 }
 
 // pass lets time pass, and the past expire.
-func (w *pastWorld) pass(d time.Duration) {
+func (w *windowWorld) pass(d time.Duration) {
 	w.t.Helper()
 	w.clock.Add(int64(d / time.Second))
 	w.point()
-	must(w.t, w.past.Expire())
+	must(w.t, w.window.Expire())
 }
 
 // opens returns an error unless a position can be opened and has its content. A device that has grown has zeroes after
 // the end of that.
-func (w *pastWorld) opens(at logrecord.Position) error {
-	snap, err := w.past.Open(context.Background(), Spec{Name: "check", Temporary: true}, timeline.Moment{At: at})
+func (w *windowWorld) opens(at logrecord.Position) error {
+	snap, err := w.window.Open(context.Background(), Spec{Name: "check", Temporary: true}, timeline.PointInTime{At: at})
 	if err != nil {
 		return err
 	}
 	return errors.Join(w.isAt(snap, at), w.Delete("check"))
 }
 
-func (w *pastWorld) isAt(snap *Snapshot, at logrecord.Position) error {
+func (w *windowWorld) isAt(snap *Snapshot, at logrecord.Position) error {
 	got, err := readAll(snap)
 	want := w.images[at]
 	if n := min(len(got), len(want)); err == nil && (n == 0 || !bytes.Equal(got[:n], want[:n]) || !allZero(got[n:]) || !allZero(want[n:])) {
@@ -203,8 +203,8 @@ func (w *pastWorld) isAt(snap *Snapshot, at logrecord.Position) error {
 }
 
 // checkTimeline opens the ends of all ranges, all marks, and some other positions.
-func (w *pastWorld) checkTimeline(others int) error {
-	line := w.past.Timeline()
+func (w *windowWorld) checkTimeline(others int) error {
+	line := w.window.Timeline()
 	var list []logrecord.Position
 	for _, r := range line.Ranges() {
 		from, to := slices.Index(w.order, r.From.At), slices.Index(w.order, r.To.At)
@@ -227,16 +227,16 @@ func (w *pastWorld) checkTimeline(others int) error {
 	return nil
 }
 
-// TestPastModel writes, grows, marks, expires and merges at random, and cuts the power or kills the process meanwhile.
+// TestPITRModel writes, grows, marks, expires and merges at random, and cuts the power or kills the process meanwhile.
 // The timeline always reaches the position of the disk, has no other gap than that of a daily point, and is exact.
-func TestPastModel(t *testing.T) {
+func TestPITRModel(t *testing.T) {
 	seed, rounds, steps := testutil.Seed(t), uint64(6), 80
 	if testutil.Short() {
 		rounds, steps = 1, 40
 	}
 	for round := range rounds {
-		w := newPastWorld(t, seed+round, timeline.Policy{Keep: 20 * time.Hour, Daily: 2})
-		var crashes []*pastWorld
+		w := newWindowWorld(t, seed+round, timeline.Policy{Keep: 20 * time.Hour, Daily: 2})
+		var crashes []*windowWorld
 		cuts, armed := rand.New(rand.NewPCG(seed, round)), atomic.Bool{}
 		w.fs.OnOp(func(c *crashfs.Cut) {
 			w.mu.Lock()
@@ -244,7 +244,7 @@ func TestPastModel(t *testing.T) {
 			if !armed.Load() || cuts.IntN(4) != 0 {
 				return
 			}
-			left := &pastWorld{clock: w.clock, zone: w.zone, images: w.images}
+			left := &windowWorld{clock: w.clock, zone: w.zone, images: w.images}
 			left.world = &world{t: t, rng: w.rng, fs: c.KillState(), disk: &memDisk{data: w.disk.content()}}
 			if k := cuts.IntN(len(crashfs.Policies) + 2); k < len(crashfs.Policies) {
 				left.fs = c.Crash(crashfs.Policies[k], cuts)
@@ -261,9 +261,9 @@ func TestPastModel(t *testing.T) {
 				if left != w {
 					left.open()
 				}
-				line := left.past.Timeline()
+				line := left.window.Timeline()
 				_, reaches := line.Cut(left.zone.start())
-				hasGap := slices.ContainsFunc(line.Points, func(p timeline.Point) bool { return p.Gap != "" && p.Gap != timeline.GapDaily })
+				hasGap := slices.ContainsFunc(line.Points, func(p timeline.Point) bool { return p.Hole != "" && p.Hole != timeline.HoleDaily })
 				if err := left.checkTimeline(2); err != nil || !reaches || hasGap || line.Loss.Cause != "" {
 					t.Fatalf("round %d, step %d, state %d of %d, disk at %v: %v\n%+v", round, step, i, len(crashes), left.zone, err, line)
 				}
@@ -273,14 +273,14 @@ func TestPastModel(t *testing.T) {
 			}
 			crashes = nil
 		}
-		must(t, w.past.SetPolicy(timeline.Policy{}))
+		must(t, w.window.SetPolicy(timeline.Policy{}))
 		if left := w.files(); len(left) > 0 {
 			t.Fatalf("files without retention: %v", left)
 		}
 	}
 }
 
-func (w *pastWorld) step(n int) {
+func (w *windowWorld) step(n int) {
 	switch k := w.rng.IntN(20); {
 	case k < 4:
 		w.pass(time.Duration(1+w.rng.IntN(12)) * time.Hour)
@@ -291,11 +291,11 @@ func (w *pastWorld) step(n int) {
 		w.open()
 	case k == 7:
 		at := w.order[len(w.order)-1-w.rng.IntN(min(5, len(w.order)))]
-		if err := w.past.Pin(context.Background(), timeline.Mark{Name: fmt.Sprint("m", n), Place: timeline.Place{At: at, Time: w.now()}}); !errors.Is(err, timeline.ErrOutside) {
+		if err := w.window.Pin(context.Background(), timeline.Mark{Name: fmt.Sprint("m", n), Place: timeline.Place{At: at, Time: w.now()}}); !errors.Is(err, timeline.ErrOutside) {
 			must(w.t, err)
 		}
-	case k == 8 && len(w.past.Timeline().Marks) > 0:
-		must(w.t, w.past.Unpin(w.past.Timeline().Marks[0].Name))
+	case k == 8 && len(w.window.Timeline().Marks) > 0:
+		must(w.t, w.window.Unpin(w.window.Timeline().Marks[0].Name))
 	case k == 9:
 		more := 512 * (1 + w.rng.Int64N(20))
 		w.disk.set(append(bytes.Clone(w.disk.content()), make([]byte, more)...))
@@ -305,8 +305,8 @@ func (w *pastWorld) step(n int) {
 	}
 }
 
-// TestPastModelFindsMistakes is the negative control of TestPastModel.
-func TestPastModelFindsMistakes(t *testing.T) {
+// TestPITRModelFindsMistakes is the negative control of TestPITRModel.
+func TestPITRModelFindsMistakes(t *testing.T) {
 	testutil.Long(t)
 	for name, mistake := range map[string]overlay.Patch{
 		"the end of a kept log is not durable": {File: "internal/storage/timeline/segment.go", Old: "	if err := f.file.Datasync(); err != nil {\n		return err\n	}\n	f.End,", New: "	f.End,"},
@@ -315,19 +315,19 @@ func TestPastModelFindsMistakes(t *testing.T) {
 		"the log of a mark is removed":         {File: "internal/storage/snapshot/recoverywindow.go", Old: "if seg.ID != 0 {\n				used", New: "if seg.ID != 0 && snap.isPoint() {\n				used"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			testutil.DetectsIn(t, testutil.TierAll, mistake, "-run", "^TestPastModel$", "-failfast")
+			testutil.DetectsIn(t, testutil.TierAll, mistake, "-run", "^TestPITRModel$", "-failfast")
 		})
 	}
 }
 
 // After the span only the last point of each day remains, and a mark. They keep no other log.
 func TestDailyPointsAndMarks(t *testing.T) {
-	w := newPastWorld(t, 1, timeline.Policy{Keep: 12 * time.Hour, Daily: 3})
+	w := newWindowWorld(t, 1, timeline.Policy{Keep: 12 * time.Hour, Daily: 3})
 	w.writeSome(3)
 	marked := w.order[2]
-	must(t, w.past.Pin(context.Background(), timeline.Mark{Name: "m", Place: timeline.Place{At: marked, Time: w.now()}}))
+	must(t, w.window.Pin(context.Background(), timeline.Mark{Name: "m", Place: timeline.Place{At: marked, Time: w.now()}}))
 	inside := logrecord.Position{Log: marked.Log, Offset: marked.Offset - 8}
-	if err := w.past.Pin(t.Context(), timeline.Mark{Name: "wrong", Place: timeline.Place{At: inside}}); err == nil {
+	if err := w.window.Pin(t.Context(), timeline.Mark{Name: "wrong", Place: timeline.Place{At: inside}}); err == nil {
 		t.Error("a mark inside a record is kept")
 	}
 	for range 6 * 4 {
@@ -336,8 +336,8 @@ func TestDailyPointsAndMarks(t *testing.T) {
 	}
 	w.awaitMerge()
 	var got []string
-	for _, p := range w.past.Timeline().Points {
-		got = append(got, p.Taken.Format("02T15")+string(p.Gap))
+	for _, p := range w.window.Timeline().Points {
+		got = append(got, p.Taken.Format("02T15")+string(p.Hole))
 	}
 	if want := "04T21daily 05T21daily 06T15 06T21 07T03 07T09"; strings.Join(got, " ") != want && strings.Join(got, " ") != strings.Replace(want, " 06T15", "", 1) {
 		t.Errorf("points %v, want %s", got, want)
@@ -352,10 +352,10 @@ func TestDailyPointsAndMarks(t *testing.T) {
 }
 
 // The limits drop the oldest moments, and say so. A user's snapshot of the past outlives its point.
-func TestPastYieldsSpace(t *testing.T) {
-	for cause, limit := range map[Cause]func(*pastWorld){
-		ByMaxSize: func(w *pastWorld) { must(t, w.past.SetPolicy(timeline.Policy{Keep: time.Hour, MaxSize: 1 << 20})) },
-		BySpace: func(w *pastWorld) {
+func TestPITRYieldsSpace(t *testing.T) {
+	for cause, limit := range map[Cause]func(*windowWorld){
+		ByMaxSize: func(w *windowWorld) { must(t, w.window.SetPolicy(timeline.Policy{Keep: time.Hour, MaxSize: 1 << 20})) },
+		BySpace: func(w *windowWorld) {
 			w.room = func(_ string, bytes int64) error {
 				if len(w.files()) > 14 {
 					return syscall.ENOSPC
@@ -364,17 +364,17 @@ func TestPastYieldsSpace(t *testing.T) {
 			}
 		},
 	} {
-		w := newPastWorld(t, 1, timeline.Policy{Keep: time.Hour})
+		w := newWindowWorld(t, 1, timeline.Policy{Keep: time.Hour})
 		limit(w)
 		w.writeSome(3)
-		rescue, err := w.past.Open(t.Context(), Spec{Name: "rescue"}, timeline.Moment{At: w.order[2]})
+		rescue, err := w.window.Open(t.Context(), Spec{Name: "rescue"}, timeline.PointInTime{At: w.order[2]})
 		must(t, err)
 		for range 40 {
 			w.writeSome(8)
 			w.point()
 		}
-		must(t, w.past.Expire())
-		line := w.past.Timeline()
+		must(t, w.window.Expire())
+		line := w.window.Timeline()
 		if line.Loss.Cause != string(cause) || !line.Loss.Until.After(w.now()) || line.Bytes > 1<<20 || len(line.Points) < 3 || !line.Growing() {
 			t.Errorf("%s: %d bytes in %d points, %+v", cause, line.Bytes, len(line.Points), line.Loss)
 		}
@@ -388,14 +388,14 @@ func TestPastYieldsSpace(t *testing.T) {
 }
 
 // A writable snapshot of the past keeps its writes over a restart, and changes no other moment.
-func TestWritablePast(t *testing.T) {
-	w := newPastWorld(t, 1, timeline.Policy{Keep: time.Hour})
+func TestWritablePITR(t *testing.T) {
+	w := newWindowWorld(t, 1, timeline.Policy{Keep: time.Hour})
 	w.writeSome(30)
 	at := w.order[20]
-	snap, err := w.past.Open(t.Context(), Spec{Name: "s", Writable: true}, timeline.Moment{At: at})
+	snap, err := w.window.Open(t.Context(), Spec{Name: "s", Writable: true}, timeline.PointInTime{At: at})
 	must(t, err)
 	want := bytes.Clone(w.images[at])
-	for off := int64(512); off < pastSize-3*blockSize; off += 3 * blockSize {
+	for off := int64(512); off < recoveryWindowSize-3*blockSize; off += 3 * blockSize {
 		data := w.random(1024)
 		copy(want[off:], data)
 		clear(want[off+blockSize:][:2*blockSize])
@@ -408,25 +408,25 @@ func TestWritablePast(t *testing.T) {
 }
 
 // A damaged file shortens the timeline and says so. The rest stays exact, and the timeline goes on.
-func TestDamagedPast(t *testing.T) {
+func TestDamagedRecoveryWindow(t *testing.T) {
 	for name, c := range map[string]struct {
 		suffix string
-		damage func(w *pastWorld, path string) error
+		damage func(w *windowWorld, path string) error
 		first  int // the first of three points that stays
 	}{
-		"a log is removed":    {"log", func(w *pastWorld, path string) error { return w.fs.Remove(path) }, 0},
-		"a log is truncated":  {"log", func(w *pastWorld, path string) error { return w.edit(path, 5000, nil) }, 0},
-		"a record is changed": {"log", func(w *pastWorld, path string) error { return w.edit(path, 4096+20, []byte("damage")) }, 0},
-		"a period is removed": {"old", func(w *pastWorld, path string) error { return w.fs.Remove(path) }, 2},
+		"a log is removed":    {"log", func(w *windowWorld, path string) error { return w.fs.Remove(path) }, 0},
+		"a log is truncated":  {"log", func(w *windowWorld, path string) error { return w.edit(path, 5000, nil) }, 0},
+		"a record is changed": {"log", func(w *windowWorld, path string) error { return w.edit(path, 4096+20, []byte("damage")) }, 0},
+		"a period is removed": {"old", func(w *windowWorld, path string) error { return w.fs.Remove(path) }, 2},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := newPastWorld(t, 1, timeline.Policy{Keep: time.Hour})
+			w := newWindowWorld(t, 1, timeline.Policy{Keep: time.Hour})
 			for range 2 {
 				w.writeSome(10)
 				w.point()
 			}
 			w.writeSome(10)
-			before := w.past.Timeline()
+			before := w.window.Timeline()
 			must(t, w.Close())
 			files := slices.DeleteFunc(w.files(), func(name string) bool { return !strings.HasSuffix(name, c.suffix) })
 			must(t, c.damage(w, stateDir+"/"+files[1]))
@@ -435,7 +435,7 @@ func TestDamagedPast(t *testing.T) {
 				t.Error("a moment after the damage can be opened")
 			}
 			w.writeSome(5)
-			line := w.past.Timeline()
+			line := w.window.Timeline()
 			if line.Loss.Cause != string(ByFileError) || !strings.Contains(line.Loss.Detail, files[1]) || line.Points[0].ID != before.Points[c.first].ID {
 				t.Errorf("%+v", line)
 			}
@@ -445,7 +445,7 @@ func TestDamagedPast(t *testing.T) {
 }
 
 // edit overwrites a file at an offset, or truncates it there if data is nil.
-func (w *pastWorld) edit(path string, off int64, data []byte) error {
+func (w *windowWorld) edit(path string, off int64, data []byte) error {
 	f, err := w.fs.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
 		return err
@@ -459,39 +459,39 @@ func (w *pastWorld) edit(path string, off int64, data []byte) error {
 
 // A full sync keeps the past of the same disk, also after a crash before its first chunk. With another disk, or after an
 // older release has run, the past ends.
-func TestPastAndFullSync(t *testing.T) {
+func TestPITRAndFullSync(t *testing.T) {
 	for name, c := range map[string]struct {
-		between func(w *pastWorld)
+		between func(w *windowWorld)
 		kept    bool
 	}{
-		"the same disk":    {func(*pastWorld) {}, true},
-		"another disk":     {func(w *pastWorld) { w.disk.set(w.random(pastSize)) }, false},
-		"an empty disk":    {func(w *pastWorld) { w.disk.set(make([]byte, pastSize)) }, false},
-		"an older release": {func(w *pastWorld) { must(t, Disown(w.fs, stateDir)) }, false},
+		"the same disk":    {func(*windowWorld) {}, true},
+		"another disk":     {func(w *windowWorld) { w.disk.set(w.random(recoveryWindowSize)) }, false},
+		"an empty disk":    {func(w *windowWorld) { w.disk.set(make([]byte, recoveryWindowSize)) }, false},
+		"an older release": {func(w *windowWorld) { must(t, Disown(w.fs, stateDir)) }, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := newPastWorld(t, 1, timeline.Policy{Keep: time.Hour})
+			w := newWindowWorld(t, 1, timeline.Policy{Keep: time.Hour})
 			w.writeSome(10)
 			branch := w.at
 			w.Detach()
 			c.between(w)
 			w.nextLog()
 			for range 2 {
-				must(t, errors.Join(w.past.ExpectSync(w.at, false), w.Attach(w.disk, w.zone)))
+				must(t, errors.Join(w.window.ExpectSync(w.at, false), w.Attach(w.disk, w.zone)))
 				killed := w.fs.KillState()
 				w.Close()
 				w.fs = killed
 				w.openDetached()
 			}
-			must(t, errors.Join(w.Attach(w.disk, w.zone), w.past.BeforeSync()))
-			must(t, w.Save(t.Context(), func(yield func(int64, int64) bool) { yield(0, pastSize) }))
-			w.disk.set(w.random(pastSize))
+			must(t, errors.Join(w.Attach(w.disk, w.zone), w.window.BeforeSync()))
+			must(t, w.Save(t.Context(), func(yield func(int64, int64) bool) { yield(0, recoveryWindowSize) }))
+			w.disk.set(w.random(recoveryWindowSize))
 			w.images[w.at] = w.disk.content()
 			w.point()
 			w.writeSome(5)
 			must(t, w.checkTimeline(5))
-			line := w.past.Timeline()
-			if err := w.opens(branch); (c.kept && (err != nil || line.Points[0].Gap != timeline.GapFullSync)) || (!c.kept && (err == nil || line.Loss.Cause != string(ByOtherDisk))) {
+			line := w.window.Timeline()
+			if err := w.opens(branch); (c.kept && (err != nil || line.Points[0].Hole != timeline.HoleFullSync)) || (!c.kept && (err == nil || line.Loss.Cause != string(ByOtherDisk))) {
 				t.Errorf("the discarded branch: %v\n%+v", err, line)
 			}
 		})
@@ -499,25 +499,25 @@ func TestPastAndFullSync(t *testing.T) {
 }
 
 // The timeline does not lead over the end of a log that was kept and then lost.
-func TestPastAndLostLog(t *testing.T) {
-	w := newPastWorld(t, 1, timeline.Policy{Keep: time.Hour})
+func TestPITRAndLostLog(t *testing.T) {
+	w := newWindowWorld(t, 1, timeline.Policy{Keep: time.Hour})
 	w.writeSome(3)
 	end, err := w.writer.Append([]logrecord.Entry{{Code: logrecord.CodeWrite, Data: w.random(512)}})
 	must(t, err)
-	must(t, w.past.Keep(context.Background(), Records{Log: w.at.Log, Start: w.at.Offset, End: end, Size: pastSize, File: chainFile{w.chain, w.at.Log}}))
+	must(t, w.window.Keep(context.Background(), Records{Log: w.at.Log, Start: w.at.Offset, End: end, Size: recoveryWindowSize, File: chainFile{w.chain, w.at.Log}}))
 	must(t, w.Close())
 	w.open()
 	w.nextLog()
 	w.writeSome(1)
-	if err := w.opens(w.at); !errors.Is(err, timeline.ErrOutside) || w.past.Timeline().Points[0].Gap != timeline.GapLostLog {
-		t.Errorf("%v\n%+v", err, w.past.Timeline())
+	if err := w.opens(w.at); !errors.Is(err, timeline.ErrOutside) || w.window.Timeline().Points[0].Hole != timeline.HoleLostLog {
+		t.Errorf("%v\n%+v", err, w.window.Timeline())
 	}
 }
 
 // The snapshot of a rewind lasts from its first mark to its last one. Writes without a mark in their log forbid the undo.
 func TestRewindMarks(t *testing.T) {
-	w := newPastWorld(t, 1, timeline.Policy{Keep: time.Hour})
-	mark := func(token string) { must(t, w.past.AtRewindMark(token, w.at, pastSize, nil)) }
+	w := newWindowWorld(t, 1, timeline.Policy{Keep: time.Hour})
+	mark := func(token string) { must(t, w.window.AtRewindMark(token, w.at, recoveryWindowSize, nil)) }
 	w.writeSome(3)
 	before := w.at
 	mark(BeginRewind + "1")
@@ -528,9 +528,9 @@ func TestRewindMarks(t *testing.T) {
 	w.writeSome(3)
 	must(t, w.Close())
 	w.open()
-	must(t, w.isAt(w.past.Rewinding(), before))
+	must(t, w.isAt(w.window.Rewinding(), before))
 	undone := bytes.Clone(w.disk.content())
-	must(t, Changes(t.Context(), w.past.Rewinding(), func(off, length int64) error { return w.past.Rewinding().ReadAt(undone[off:off+length], off) }))
+	must(t, Changes(t.Context(), w.window.Rewinding(), func(off, length int64) error { return w.window.Rewinding().ReadAt(undone[off:off+length], off) }))
 	if !bytes.Equal(undone, w.images[before]) {
 		t.Error("the changes do not lead back to the content before the rewind")
 	}
@@ -538,8 +538,8 @@ func TestRewindMarks(t *testing.T) {
 	w.writeSome(1)
 	w.wantEnded(rewindName, ByOtherDisk)
 	mark(EndRewind + "2")
-	if err := w.opens(inside); w.past.Rewinding() != nil || !errors.Is(err, timeline.ErrOutside) || !w.past.Timeline().Growing() {
-		t.Errorf("after the rewind: %v\n%+v", err, w.past.Timeline())
+	if err := w.opens(inside); w.window.Rewinding() != nil || !errors.Is(err, timeline.ErrOutside) || !w.window.Timeline().Growing() {
+		t.Errorf("after the rewind: %v\n%+v", err, w.window.Timeline())
 	}
 	must(t, w.checkTimeline(3))
 	mark(ContinueRewind + "3")
@@ -559,10 +559,10 @@ func TestLogLimit(t *testing.T) {
 }
 
 func TestInsideRewindIsStored(t *testing.T) {
-	w := newPastWorld(t, 1, timeline.Policy{Keep: time.Hour})
+	w := newWindowWorld(t, 1, timeline.Policy{Keep: time.Hour})
 	for _, name := range []string{BeginRewind, EndRewind} {
-		must(t, w.past.AtRewindMark(name, w.at, pastSize, nil))
-		_, err := w.Take(Spec{Name: name}, w.at, pastSize)
+		must(t, w.window.AtRewindMark(name, w.at, recoveryWindowSize, nil))
+		_, err := w.Take(Spec{Name: name}, w.at, recoveryWindowSize)
 		must(t, err)
 	}
 	must(t, w.Close())

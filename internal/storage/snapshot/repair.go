@@ -41,7 +41,7 @@ func (snap *Snapshot) readHealing(p []byte, off int64, read diskReader) error {
 		}
 		if damage.block <= healed || !snap.heal(damage.block, damage.at) {
 			snap.store.unhealed.add(damage.block)
-			snap.store.past.noteDamage(err)
+			snap.store.window.noteDamage(err)
 			return err
 		}
 		healed = damage.block

@@ -49,22 +49,22 @@ func TestOnlyUnhealedDamageIsReported(t *testing.T) {
 	w.overwrite(0, 2)
 	snap, want := w.take(Spec{Name: "a"})
 	w.overwrite(0, 2)
-	past := PastOf(w.Store)
-	must(t, past.SetPolicy(timeline.Policy{Keep: time.Hour}))
+	window := RecoveryWindowOf(w.Store)
+	must(t, window.SetPolicy(timeline.Policy{Keep: time.Hour}))
 	offered := Versions(w.Store, w.at, blockSize)
 	w.cfg.Spare = func(logrecord.Position, int64) iter.Seq[[]byte] { return slices.Values(offered) }
 	damage := func() { w.flipBit(snap.own.path, snap.own.slotOffset(slotFirst+1)+77, 0) }
 
 	damage()
 	must(t, hasContent(snap, want))
-	if loss := past.Timeline().Loss; loss.Cause != "" {
+	if loss := window.Timeline().Loss; loss.Cause != "" {
 		t.Errorf("a healed block is reported: %+v", loss)
 	}
 
 	offered = nil
 	damage()
 	_, err := readAll(snap)
-	if loss := past.Timeline().Loss; loss.Cause != string(ByFileError) {
+	if loss := window.Timeline().Loss; loss.Cause != string(ByFileError) {
 		t.Errorf("the read gives %v, and the report is %+v", err, loss)
 	}
 }

@@ -16,7 +16,9 @@ import (
 // is right only for the disk that the snapshots belong to, and a full sync often follows the exchange of a disk.
 
 // outlastsSync reports whether the snapshots stay when the replica is invalidated. change is held.
-func (p *Past) outlastsSync() bool { return p.policy.Keep > 0 || p.s.Get(KeptStateName) != nil }
+func (p *RecoveryWindow) outlastsSync() bool {
+	return p.policy.Keep > 0 || p.s.Get(KeptStateName) != nil
+}
 
 // samples are digests of blocks that the disk had when it was detached last.
 type samples struct {
@@ -54,7 +56,7 @@ func sample(d Disk, size int64) map[int64]string {
 }
 
 // sampleDisk stores the samples of the disk. exact: it is being detached. change is held.
-func (p *Past) sampleDisk(exact bool) {
+func (p *RecoveryWindow) sampleDisk(exact bool) {
 	if s := p.s; s.disk != nil && p.outlastsSync() && len(s.periods) > 0 {
 		p.samples = &samples{sample(s.disk, s.periods[len(s.periods)-1].Size), exact, s.position.published}
 		_ = s.store() // after an error the catalog is stale, and Attach stores it again
@@ -62,14 +64,14 @@ func (p *Past) sampleDisk(exact bool) {
 }
 
 // KeepSamples stores samples of the attached disk after a fake-sync, so that Attach recognises it after a crash.
-func (p *Past) KeepSamples() {
+func (p *RecoveryWindow) KeepSamples() {
 	p.s.change.Lock()
 	defer p.s.change.Unlock()
 	p.sampleDisk(false)
 }
 
 // recognises reports whether a disk is the one that was sampled. After a crash, replay can have changed some samples.
-func (p *Past) recognises(d Disk) bool {
+func (p *RecoveryWindow) recognises(d Disk) bool {
 	if p.samples == nil {
 		return false
 	}
@@ -100,7 +102,7 @@ func (p *Past) recognises(d Disk) bool {
 }
 
 // Vouch tells the next Attach whether the caller has proof that the disk is the one that was written last.
-func (p *Past) Vouch(proven bool) {
+func (p *RecoveryWindow) Vouch(proven bool) {
 	p.s.change.Lock()
 	defer p.s.change.Unlock()
 	p.vouched = proven
@@ -108,7 +110,7 @@ func (p *Past) Vouch(proven bool) {
 
 // recognisesOverwritten is recognises after a crash with a kept state. A sample that was overwritten may differ, so the
 // disk needs other proof if all were. change is held.
-func (p *Past) recognisesOverwritten(d Disk, size int64, list []blocksample.Sample, read func([]byte, int64) bool) bool {
+func (p *RecoveryWindow) recognisesOverwritten(d Disk, size int64, list []blocksample.Sample, read func([]byte, int64) bool) bool {
 	s := p.s
 	if _, differ := blocksample.Compare(slices.DeleteFunc(slices.Clone(list), s.overwritten), read); differ > 0 {
 		return false
@@ -174,7 +176,7 @@ func (s *Store) allSaved() bool {
 }
 
 // DetachedAt returns the position at which a disk with a past was detached, unless it has been attached since.
-func (p *Past) DetachedAt() (at Zone, known bool) {
+func (p *RecoveryWindow) DetachedAt() (at Zone, known bool) {
 	p.s.change.Lock()
 	defer p.s.change.Unlock()
 	if p.samples == nil || !p.samples.Exact {
@@ -184,7 +186,7 @@ func (p *Past) DetachedAt() (at Zone, known bool) {
 }
 
 // attached notes that the disk is going to change. change is held.
-func (p *Past) attached(at Zone) error {
+func (p *RecoveryWindow) attached(at Zone) error {
 	was, syncs := p.samples, p.syncs
 	p.samples = nil
 	p.syncs = false
@@ -201,7 +203,7 @@ func (p *Past) attached(at Zone) error {
 
 // ExpectSync announces that a full sync will replace the content of the disk, which Attach finds at a position.
 // changed: the caller knows that the disk is not as it was left. Without retention or a kept state all snapshots end.
-func (p *Past) ExpectSync(at logrecord.Position, changed bool) error {
+func (p *RecoveryWindow) ExpectSync(at logrecord.Position, changed bool) error {
 	s := p.s
 	s.change.Lock()
 	defer s.change.Unlock()
@@ -213,7 +215,7 @@ func (p *Past) ExpectSync(at logrecord.Position, changed bool) error {
 	p.syncs = p.outlastsSync() && !changed
 	switch {
 	case p.syncs:
-		return p.interrupt(timeline.GapFullSync)
+		return p.interrupt(timeline.HoleFullSync)
 	case p.outlastsSync():
 		return s.end(s.live(), ByOtherDisk, otherDisk)
 	}
@@ -222,19 +224,19 @@ func (p *Past) ExpectSync(at logrecord.Position, changed bool) error {
 
 // Discard notes durably which moments are not on the branch that the replica follows from now on. The links that show
 // the fork are deleted later.
-func (p *Past) Discard(ctx context.Context, surviving timeline.Branch) error {
+func (p *RecoveryWindow) Discard(ctx context.Context, surviving timeline.Branch) error {
 	return p.SetDiscarded(discardedOf(p.Timeline().On(ctx, surviving)))
 }
 
 // ExpectFakeSync announces that an order has declared the disk equal to a position. Any node can give that order, so a
 // member with retention or a kept state keeps its snapshots if Attach recognises the disk. Otherwise all snapshots end.
-func (p *Past) ExpectFakeSync() error {
+func (p *RecoveryWindow) ExpectFakeSync() error {
 	s := p.s
 	s.change.Lock()
 	defer s.change.Unlock()
 	p.syncs = p.outlastsSync()
 	if p.syncs {
-		return p.interrupt(timeline.GapFullSync)
+		return p.interrupt(timeline.HoleFullSync)
 	}
 	return s.end(s.live(), ByOtherDisk, "fake-sync has accepted the disk without a comparison")
 }
@@ -242,10 +244,10 @@ func (p *Past) ExpectFakeSync() error {
 const otherDisk = "the disk was exchanged or changed before its sync"
 
 // BeforeSync is called before a full sync writes to the disk of a member with snapshots. Save follows.
-func (p *Past) BeforeSync() error {
+func (p *RecoveryWindow) BeforeSync() error {
 	p.s.change.Lock()
 	defer p.s.change.Unlock()
 	undoErr := p.loseUndo(ByFullSync, "a full sync has overwritten the disk")
-	interruptErr := p.interrupt(timeline.GapFullSync)
+	interruptErr := p.interrupt(timeline.HoleFullSync)
 	return cmp.Or(undoErr, interruptErr)
 }

@@ -52,7 +52,7 @@ func maxSizePart(policy timeline.Policy) int64 {
 }
 
 // CycleBytes returns after how many bytes of log the disk should be at a position; 0: it does not matter.
-func (p *Past) CycleBytes() int64 {
+func (p *RecoveryWindow) CycleBytes() int64 {
 	if !p.On() {
 		return 0
 	}
@@ -92,7 +92,7 @@ func expiry(policy timeline.Policy, points []timeline.Point, i int, now time.Tim
 		log = next.Add(policy.Keep)
 	}
 	day := func(t time.Time) string { return t.In(now.Location()).Format(time.DateOnly) }
-	if policy.Daily > 0 && (day(p.Taken) != day(next) || p.Gap == timeline.GapDaily) { // a jump of the clock shifts the days
+	if policy.Daily > 0 && (day(p.Taken) != day(next) || p.Hole == timeline.HoleDaily) { // a jump of the clock shifts the days
 		return timeline.Later(log, p.Taken.AddDate(0, 0, policy.Daily)), log
 	}
 	return log, log
@@ -120,7 +120,7 @@ func Deletes(policy timeline.Policy, t timeline.Timeline, bytes int64, now time.
 }
 
 // SetPolicy changes how much is kept. Switching retention off deletes all points and marks.
-func (p *Past) SetPolicy(policy timeline.Policy) error {
+func (p *RecoveryWindow) SetPolicy(policy timeline.Policy) error {
 	s := p.s
 	s.change.Lock()
 	defer s.change.Unlock()
@@ -140,13 +140,13 @@ func (p *Past) SetPolicy(policy timeline.Policy) error {
 }
 
 // Expire removes what the policy no longer wants.
-func (p *Past) Expire() error {
+func (p *RecoveryWindow) Expire() error {
 	p.s.change.Lock()
 	defer p.s.change.Unlock()
 	return p.expire()
 }
 
-func (p *Past) expire() error {
+func (p *RecoveryWindow) expire() error {
 	if p.s.closed || MissingDir(p.s) != nil || Transfers(p.s) {
 		return nil
 	}
@@ -161,9 +161,9 @@ func (p *Past) expire() error {
 		case point.Before(now):
 			expired = append(expired, snap)
 			changed = true
-		case log.Before(now) && snap.past.Log != nil:
-			snap.past.Log = nil
-			snap.past.Gap = timeline.GapDaily
+		case log.Before(now) && snap.window.Log != nil:
+			snap.window.Log = nil
+			snap.window.Gap = timeline.HoleDaily
 			changed = true
 		case !log.Before(now): // a log must lead to the point after it, so no later one may expire first
 			return p.applyLimits(changed, expired)
@@ -173,7 +173,7 @@ func (p *Past) expire() error {
 }
 
 // applyLimits removes expired points, and then the oldest points and marks while there are too many.
-func (p *Past) applyLimits(changed bool, expired []*Snapshot) (err error) {
+func (p *RecoveryWindow) applyLimits(changed bool, expired []*Snapshot) (err error) {
 	s := p.s
 	if changed {
 		err = s.remove(expired...)
@@ -200,7 +200,7 @@ func (p *Past) applyLimits(changed bool, expired []*Snapshot) (err error) {
 
 // CheckMaxSize returns an error if the limit of its size would drop the moment of a snapshot after the past has grown
 // by so many bytes.
-func (p *Past) CheckMaxSize(snap *Snapshot, growth int64) error {
+func (p *RecoveryWindow) CheckMaxSize(snap *Snapshot, growth int64) error {
 	p.s.change.Lock()
 	defer p.s.change.Unlock()
 	if snap.period == nil || p.policy.MaxSize == 0 {
@@ -213,11 +213,11 @@ func (p *Past) CheckMaxSize(snap *Snapshot, growth int64) error {
 }
 
 // noteLoss notes that snapshots end, if points or marks are among them. change is held.
-func (p *Past) noteLoss(snaps []*Snapshot, why Cause, detail string) {
+func (p *RecoveryWindow) noteLoss(snaps []*Snapshot, why Cause, detail string) {
 	now := p.s.cfg.Now()
 	var t timeline.Timeline
 	for _, snap := range p.points() {
-		addToTimeline(&t, snap.id, *snap.info.Load(), snap.past)
+		addToTimeline(&t, snap.id, *snap.info.Load(), snap.window)
 	}
 	var until time.Time
 	for _, snap := range snaps {
@@ -234,7 +234,7 @@ func (p *Past) noteLoss(snaps []*Snapshot, why Cause, detail string) {
 }
 
 // lose notes that a part of the past is missing which the policy wants until a time. change is held.
-func (p *Past) lose(why Cause, detail string, until time.Time) {
+func (p *RecoveryWindow) lose(why Cause, detail string, until time.Time) {
 	if p.loss.Cause != string(why) || p.loss.Until.Before(p.s.cfg.Now()) {
 		p.s.cfg.Log.Warn("the timeline is shorter than wanted", "cause", string(why), "reason", detail)
 	}
@@ -243,12 +243,12 @@ func (p *Past) lose(why Cause, detail string, until time.Time) {
 
 // Pin keeps a position of the timeline under the name of a mark, also after its point has expired. It does nothing if
 // the timeline keeps the mark already.
-func (p *Past) Pin(ctx context.Context, mark timeline.Mark) error {
+func (p *RecoveryWindow) Pin(ctx context.Context, mark timeline.Mark) error {
 	if len(p.Timeline().Marks) >= MaxMarks {
 		return fmt.Errorf("a timeline keeps at most %d marks", MaxMarks)
 	}
 	// Any node can write a mark. A position inside a record would later look like a damage of the kept log.
-	place, err := p.find(ctx, timeline.Moment{At: mark.At})
+	place, err := p.find(ctx, timeline.PointInTime{At: mark.At})
 	if err != nil {
 		return err
 	}
@@ -262,7 +262,7 @@ func (p *Past) Pin(ctx context.Context, mark timeline.Mark) error {
 }
 
 // Unpin deletes the marks with a name.
-func (p *Past) Unpin(name string) error {
+func (p *RecoveryWindow) Unpin(name string) error {
 	s := p.s
 	s.change.Lock()
 	defer s.change.Unlock()

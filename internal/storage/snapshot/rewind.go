@@ -30,7 +30,7 @@ func IsRewindMark(token string) bool {
 
 // Rewinding returns the snapshot from before an unfinished rewind; nil if there is none. If it has ended, this member
 // cannot undo the rewind.
-func (p *Past) Rewinding() *Snapshot { return p.s.Get(rewindName) }
+func (p *RecoveryWindow) Rewinding() *Snapshot { return p.s.Get(rewindName) }
 
 // InsideRewind reports whether Store.Take has returned a mixture of two states.
 func InsideRewind(snap *Snapshot) bool { return snap.insideRewind }
@@ -38,7 +38,7 @@ func InsideRewind(snap *Snapshot) bool { return snap.insideRewind }
 // AtRewindMark is called by the engine when the disk has reached a mark of a rewind, also again after a crash. unusable
 // is why the disk does not have exactly the content at that position; nil if it has. After an error the disk must not
 // advance.
-func (p *Past) AtRewindMark(token string, at logrecord.Position, size int64, unusable error) error {
+func (p *RecoveryWindow) AtRewindMark(token string, at logrecord.Position, size int64, unusable error) error {
 	s := p.s
 	defer s.hurry()()
 	s.change.Lock()
@@ -54,7 +54,7 @@ func (p *Past) AtRewindMark(token string, at logrecord.Position, size int64, unu
 		_ = p.takePoint(at, size) // WantsPoint asks for it again
 		return nil
 	}
-	if err := p.interrupt(timeline.GapRewind); err != nil {
+	if err := p.interrupt(timeline.HoleRewind); err != nil {
 		return err
 	}
 	info := Info{Spec: Spec{Name: rewindName, Token: token}, At: at, Time: s.cfg.Now(), Size: size}
@@ -80,7 +80,7 @@ func (p *Past) AtRewindMark(token string, at logrecord.Position, size int64, unu
 }
 
 // storeRewind stores the catalog. Unlike Store.store it fails unless the catalog shows the unfinished rewind.
-func (p *Past) storeRewind() error {
+func (p *RecoveryWindow) storeRewind() error {
 	s := p.s
 	if err := s.makeDir(s.cfg.StateDir); err != nil {
 		return err
@@ -94,7 +94,7 @@ func (p *Past) storeRewind() error {
 
 // checkRewindLog forbids the undo of a rewind if records can be writes of clients. A primary that knows of the rewind
 // writes a mark first in each log; one of an older release exports the device instead. change is held.
-func (p *Past) checkRewindLog(r Records) error {
+func (p *RecoveryWindow) checkRewindLog(r Records) error {
 	if open := p.s.Get(rewindName); open == nil || !r.Writes || open.Info().At.Log == r.Log {
 		return nil
 	}
@@ -102,7 +102,7 @@ func (p *Past) checkRewindLog(r Records) error {
 }
 
 // loseUndo ends the snapshot of an unfinished rewind, if there is one. change is held.
-func (p *Past) loseUndo(why Cause, detail string) error {
+func (p *RecoveryWindow) loseUndo(why Cause, detail string) error {
 	if open := p.s.Get(rewindName); open != nil && open.period != nil {
 		return p.s.end([]*Snapshot{open}, why, detail)
 	}

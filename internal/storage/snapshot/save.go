@@ -108,7 +108,7 @@ func (s *Store) save(ctx context.Context, ranges iter.Seq2[int64, int64], done *
 
 // SaveUnlogged is Save for a write in emergency mode. Its client waits meanwhile, and the file system of the logs is
 // full. So only a past in a directory of its own stays, with a gap. Otherwise all snapshots end.
-func (p *Past) SaveUnlogged(ctx context.Context, ranges iter.Seq2[int64, int64]) error {
+func (p *RecoveryWindow) SaveUnlogged(ctx context.Context, ranges iter.Seq2[int64, int64]) error {
 	const why = "emergency mode writes to the disk directly"
 	s := p.s
 	defer s.hurry()()
@@ -117,7 +117,7 @@ func (p *Past) SaveUnlogged(ctx context.Context, ranges iter.Seq2[int64, int64])
 	}
 	s.change.Lock()
 	undoErr := p.loseUndo(ByEmergency, why)
-	interruptErr := p.interrupt(timeline.GapEmergency)
+	interruptErr := p.interrupt(timeline.HoleEmergency)
 	s.change.Unlock()
 	if err := cmp.Or(undoErr, interruptErr); err != nil {
 		return err

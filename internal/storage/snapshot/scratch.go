@@ -143,7 +143,7 @@ func (snap *Snapshot) write(p []byte, off int64) error {
 		whole := make([]byte, roundUp(end)-start)
 		after := whole[end-start:][:min(roundUp(end), snap.Size())-end]
 		if err := errors.Join(snap.read(whole[:off-start], start, Disk.ReadAt), snap.read(after, end, Disk.ReadAt)); err != nil {
-			snap.store.past.noteDamage(err)
+			snap.store.window.noteDamage(err)
 			return err
 		}
 		copy(whole[off-start:], p)

@@ -17,11 +17,11 @@ import (
 type Snapshot struct {
 	store   *Store
 	info    atomic.Pointer[Info]
-	id      uint64     // of its files
-	own     *blockFile // of its period, unless it shares that; for its size only
-	scratch *scratch   // nil: read-only
-	overlay *logIndex  // nil: it is the start of its period
-	past    pastFields // changed under Store.change
+	id      uint64       // of its files
+	own     *blockFile   // of its period, unless it shares that; for its size only
+	scratch *scratch     // nil: read-only
+	overlay *logIndex    // nil: it is the start of its period
+	window  windowFields // changed under Store.change
 
 	insideRewind bool
 
@@ -129,7 +129,7 @@ func (snap *Snapshot) viewed(ctx context.Context, look func() error) error {
 			}
 		}
 		if _, healable := errors.AsType[slotError](err); !healable { // the caller of read notes what stays damaged
-			s.past.noteDamage(err)
+			s.window.noteDamage(err)
 		}
 		return err
 	}

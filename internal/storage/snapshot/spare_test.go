@@ -29,7 +29,7 @@ func TestSparedKeptState(t *testing.T) {
 			must(t, KeptStateLacksRoom(w.Store))
 
 			c.shortage(w)
-			err := w.past.SaveForSync(t.Context(), func(yield func(int64, int64) bool) { yield(blockSize, blockSize) })
+			err := w.window.SaveForSync(t.Context(), func(yield func(int64, int64) bool) { yield(blockSize, blockSize) })
 			if !errors.Is(err, ErrSyncPaused) {
 				t.Fatalf("the write of the sync gives %v, want a pause", err)
 			}

@@ -75,7 +75,7 @@ type Store struct {
 	merging  bool
 	closed   bool
 	merges   sync.WaitGroup
-	past     Past
+	window   RecoveryWindow
 
 	// view is held for reading from a lookup to the end of its read. It is held for writing, together with change, to
 	// write map entries and to change the fields below.
@@ -126,7 +126,7 @@ func Open(cfg Config) *Store {
 	s.open, s.endOpen = context.WithCancel(context.Background())
 	s.index = blockindex.New(blockindex.Config{FS: s.cfg.FS, Room: cfg.Room, Log: cfg.Log})
 	s.list.Store(new([]*Snapshot))
-	s.past.init(s)
+	s.window.init(s)
 	s.change.Lock()
 	defer s.change.Unlock()
 	if err := s.load(); err != nil {
@@ -164,7 +164,7 @@ func (s *Store) Close() error {
 	for _, f := range s.release(s.live()) {
 		errs = append(errs, f.close())
 	}
-	s.past.closeSegment()
+	s.window.closeSegment()
 	return errors.Join(errs...)
 }
 
@@ -202,7 +202,7 @@ func (s *Store) Take(spec Spec, at logrecord.Position, size int64) (*Snapshot, e
 	s.change.Lock()
 	defer s.change.Unlock()
 	if spec == NextPoint {
-		return nil, s.past.takePoint(at, size)
+		return nil, s.window.takePoint(at, size)
 	}
 	if spec.limit > 0 {
 		size, spec.limit = min(size, spec.limit), 0
@@ -211,7 +211,7 @@ func (s *Store) Take(spec Spec, at logrecord.Position, size int64) (*Snapshot, e
 		}
 	}
 	snap := s.newSnapshot(Info{Spec: spec, At: at, Time: s.cfg.Now(), Size: size})
-	snap.insideRewind = s.past.Rewinding() != nil
+	snap.insideRewind = s.window.Rewinding() != nil
 	if err := s.take(snap); err != nil {
 		return nil, fmt.Errorf("take snapshot %s: %w", spec.Name, err)
 	}

@@ -27,7 +27,7 @@ type syncGroup struct {
 }
 
 // SaveForSync is Save for the writes of a full sync, and can fail with ErrSyncPaused. Concurrent calls have the same ctx.
-func (p *Past) SaveForSync(ctx context.Context, ranges iter.Seq2[int64, int64]) error {
+func (p *RecoveryWindow) SaveForSync(ctx context.Context, ranges iter.Seq2[int64, int64]) error {
 	s, q := p.s, &p.s.syncSaver
 	if !p.On() && !s.covers(ranges) {
 		s.change.Lock()
@@ -38,9 +38,9 @@ func (p *Past) SaveForSync(ctx context.Context, ranges iter.Seq2[int64, int64]) 
 	if leads {
 		q.turn.Lock()
 		q.closeGroup()
-		pastErr := p.BeforeSync()
+		pitrErr := p.BeforeSync()
 		saveErr := s.saveInSteps(ctx, g.ranges, saveProgress{forSync: true})
-		g.err = cmp.Or(pastErr, saveErr)
+		g.err = cmp.Or(pitrErr, saveErr)
 		q.turn.Unlock()
 		close(g.done)
 	}

@@ -210,7 +210,7 @@ func (t *transfer) checkScratch(snap *Snapshot) error {
 
 // copySegment copies a kept log. A point that ends earlier here than on the sender gets the time of its last record.
 func (c *copier) copySegment(seg timeline.Segment, list []*Snapshot) error {
-	files := c.Store.past.files()
+	files := c.Store.window.files()
 	f, err := files.Create(timeline.Segment{ID: seg.ID, Dir: seg.Dir, Log: seg.Log, Start: seg.Start, End: seg.Start, Size: seg.Size})
 	if err != nil {
 		return err
@@ -226,8 +226,8 @@ func (c *copier) copySegment(seg timeline.Segment, list []*Snapshot) error {
 	}
 	return c.finish(func() error {
 		for _, snap := range list {
-			if n := len(snap.past.Log); snap.isPoint() && n > 0 && snap.past.Log[n-1].ID == seg.ID {
-				snap.past.Log[n-1].Last, _ = logrecord.StampAt(f, snap.past.Log[n-1].End-1)
+			if n := len(snap.window.Log); snap.isPoint() && n > 0 && snap.window.Log[n-1].ID == seg.ID {
+				snap.window.Log[n-1].Last, _ = logrecord.StampAt(f, snap.window.Log[n-1].End-1)
 			}
 		}
 		c.logs.Delete(f)

@@ -148,10 +148,10 @@ func (t *transfer) commit(periods []*period, list []*Snapshot) error {
 	s := t.Store
 	s.change.Lock()
 	defer s.change.Unlock()
-	points := s.past.points()
+	points := s.window.points()
 	sameOldest := len(s.periods) > 0 && s.periods[0].ID == t.oldest
-	pastEnded := len(points) == 0 && slices.ContainsFunc(list, (*Snapshot).retained)
-	if s.closed || !sameOldest || pastEnded {
+	pitrEnded := len(points) == 0 && slices.ContainsFunc(list, (*Snapshot).retained)
+	if s.closed || !sameOldest || pitrEnded {
 		return errChanged
 	}
 	var replaced []*Snapshot
@@ -167,9 +167,9 @@ func (t *transfer) commit(periods []*period, list []*Snapshot) error {
 			return errChanged
 		}
 	}
-	if lastPoint != nil && lastPoint.past.Gap == "" { // as in takePoint
+	if lastPoint != nil && lastPoint.window.Gap == "" { // as in takePoint
 		info := *points[0].info.Load()
-		info.Time = timeline.Point{Time: lastPoint.Info().Time, Log: lastPoint.past.Log}.End().Time
+		info.Time = timeline.Point{Time: lastPoint.Info().Time, Log: lastPoint.window.Log}.End().Time
 		points[0].info.Store(&info)
 	}
 	all := slices.Concat(list, s.all())

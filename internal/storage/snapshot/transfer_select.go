@@ -34,7 +34,7 @@ func lacking(o, own offer, now time.Time) (list []record, err error) {
 		case r.Ended != "" || r.Temporary:
 		case strings.HasPrefix(r.Name, pointPrefix):
 			if k := slices.IndexFunc(points, func(p timeline.Point) bool { return p.ID == r.Period }); k >= 0 {
-				r.Log, r.Gap = points[k].Log, points[k].Gap
+				r.Log, r.Gap = points[k].Log, points[k].Hole
 				list = append(list, r)
 			}
 		case strings.HasPrefix(r.Name, markPrefix):
@@ -74,7 +74,7 @@ func lackingPoints(theirs, own timeline.Timeline, now time.Time) ([]timeline.Poi
 	}
 	for i, p := range theirs.Points[later:] {
 		_, until := expiry(own.Policy, theirs.Points, later+i, now)
-		if until.After(now) && (!coversEnd(own, p) || hasGapIn(own, p)) {
+		if until.After(now) && (!coversEnd(own, p) || hasWindowHoleIn(own, p)) {
 			return nil, fmt.Errorf("the past of the new replica has a gap at %v; cancel the move, and begin it again", p.End().At)
 		}
 	}
@@ -99,14 +99,14 @@ func pointsBefore(t timeline.Timeline, first timeline.Point) (before []timeline.
 			return before, i
 		case joins && p.ID == cut.Point:
 			p.Log = cut.Log
-			p.Gap = ""
+			p.Hole = ""
 			if len(p.Log) == 0 {
 				p.Log = []timeline.Segment{{Log: p.At.Log, Start: p.At.Offset, End: p.At.Offset, Size: p.Size}}
 			}
 			return append(before, p), i
 		case !joins && !p.End().Time.Before(first.Time):
-			if i > 0 && before[i-1].Gap == "" {
-				before[i-1].Gap = timeline.GapFullSync
+			if i > 0 && before[i-1].Hole == "" {
+				before[i-1].Hole = timeline.HoleFullSync
 			}
 			return before, i
 		}
@@ -131,8 +131,8 @@ func coversEnd(t timeline.Timeline, p timeline.Point) bool {
 	return t.Growing() && p.Discarded.IsZero() && extent.After(p.End().At, t.Points[len(t.Points)-1].End().At)
 }
 
-// hasGapIn reports whether a gap of a timeline leaves out writes of a point of another member.
-func hasGapIn(t timeline.Timeline, p timeline.Point) bool {
+// hasWindowHoleIn reports whether a gap of a timeline leaves out writes of a point of another member.
+func hasWindowHoleIn(t timeline.Timeline, p timeline.Point) bool {
 	// distance returns how much of the log of p lies before a position; -1 if p lacks that.
 	distance := func(at logrecord.Position) int64 {
 		if cut, inside := (timeline.Timeline{Points: []timeline.Point{p}}).Cut(at); inside {
@@ -142,7 +142,7 @@ func hasGapIn(t timeline.Timeline, p timeline.Point) bool {
 	}
 	for i, before := range t.Points[:len(t.Points)-1] {
 		from, to := distance(before.End().At), distance(t.Points[i+1].At)
-		if before.Gap != "" && before.Gap != timeline.GapDaily && to > max(from, 0) {
+		if before.Hole != "" && before.Hole != timeline.HoleDaily && to > max(from, 0) {
 			return true
 		}
 	}

@@ -65,7 +65,7 @@ func (s *Store) offer(format int) ([]byte, error) {
 	}
 	s.change.Lock()
 	defer s.change.Unlock()
-	o := offer{Now: s.past.expiryTime(), Scratch: scratch, Lengths: make(map[string]int64), Regions: true}
+	o := offer{Now: s.window.expiryTime(), Scratch: scratch, Lengths: make(map[string]int64), Regions: true}
 	if n := len(s.periods); n > 0 {
 		// Writeback can be in the middle of a cycle. The older periods have all blocks that it is writing.
 		info := Info{Spec: TransferSpec, At: s.position.published.start(), Time: s.cfg.Now(), Size: s.periods[n-1].Size}
@@ -149,9 +149,9 @@ func (s *Store) readSegment(id uint64, r byteRange) ([]byte, error) {
 	if !found {
 		return nil, errChanged
 	}
-	f, err := s.past.files().Open(seg, os.O_RDONLY)
+	f, err := s.window.files().Open(seg, os.O_RDONLY)
 	if err != nil {
-		s.past.handleDamage(err)
+		s.window.handleDamage(err)
 		return nil, err
 	}
 	p := make([]byte, r[1])

@@ -4,7 +4,7 @@ package snapshot
 
 // showTables gives all periods of an offer tableFormat.
 func (o *offer) showTables() {
-	o.Version = min(o.Version, pastVersion)
+	o.Version = min(o.Version, windowVersion)
 	for i, p := range o.Periods {
 		if p.Format == listFormat {
 			o.Periods[i].Format = 0

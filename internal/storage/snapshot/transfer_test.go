@@ -21,23 +21,23 @@ import (
 
 // moved is a sender with snapshots and a past, and a receiver that has replayed the same log with a shorter past.
 type moved struct {
-	from, to  *pastWorld
+	from, to  *windowWorld
 	snapshots map[string][]byte
 	asked     func() error // before each request
 }
 
 func newMoved(t *testing.T) *moved {
 	seed, policy := testutil.Seed(t), timeline.Policy{Keep: time.Hour}
-	m := &moved{from: newPastWorld(t, seed, policy), snapshots: map[string][]byte{}, asked: func() error { return nil },
-		to: newPastWorld(t, seed, timeline.Policy{}, func(c *Config) { c.DataDir = dataDir })}
+	m := &moved{from: newWindowWorld(t, seed, policy), snapshots: map[string][]byte{}, asked: func() error { return nil },
+		to: newWindowWorld(t, seed, timeline.Policy{}, func(c *Config) { c.DataDir = dataDir })}
 	take := func(spec Spec) { _, m.snapshots[spec.Name] = m.from.take(spec) }
 	m.write()
 	take(Spec{Name: "old"})
-	must(t, m.from.past.Pin(t.Context(), timeline.Mark{Name: "m", Place: timeline.Place{At: m.from.order[2]}}))
+	must(t, m.from.window.Pin(t.Context(), timeline.Mark{Name: "m", Place: timeline.Place{At: m.from.order[2]}}))
 	m.write()
 	m.from.point()
 	m.write()
-	must(t, m.to.past.SetPolicy(policy))
+	must(t, m.to.window.SetPolicy(policy))
 	m.to.point()
 	m.write()
 	take(Spec{Name: "written", Writable: true})
@@ -72,16 +72,16 @@ func (m *moved) run() error {
 }
 
 // hasAll returns an error unless a world has all snapshots, the mark, and each position and time in one range.
-func (m *moved) hasAll(w *pastWorld) (err error) {
+func (m *moved) hasAll(w *windowWorld) (err error) {
 	for name, want := range m.snapshots {
 		err = errors.Join(err, hasContent(w.Get(name), want))
 	}
-	line := w.past.Timeline()
+	line := w.window.Timeline()
 	if len(line.Ranges()) != 1 || len(line.Marks) != 1 {
 		return fmt.Errorf("the timeline has %d ranges and %d marks", len(line.Ranges()), len(line.Marks))
 	}
 	for i, at := range w.order { // one write a second
-		place, _ := line.Find(context.Background(), timeline.Moment{Time: line.Points[0].Time.Add(time.Duration(i) * time.Second)})
+		place, _ := line.Find(context.Background(), timeline.PointInTime{Time: line.Points[0].Time.Add(time.Duration(i) * time.Second)})
 		err = errors.Join(err, w.opens(at))
 		if place.At != at {
 			return fmt.Errorf("second %d gives %v, want %v", i, place.At, at)
@@ -109,7 +109,7 @@ func TestTransfer(t *testing.T) {
 func TestTransferBetweenFormats(t *testing.T) {
 	for _, formats := range [][2]int{{listFormat, tableFormat}, {tableFormat, listFormat}} {
 		seed := testutil.Seed(t)
-		m := &moved{from: &pastWorld{world: newWorld(t, seed)}, to: &pastWorld{world: newWorld(t, seed+1)}, asked: func() error { return nil }}
+		m := &moved{from: &windowWorld{world: newWorld(t, seed)}, to: &windowWorld{world: newWorld(t, seed+1)}, asked: func() error { return nil }}
 		m.from.format, m.to.format, m.to.lastID = formats[0], formats[1], 100
 		_, first := m.from.take(Spec{Name: "first"})
 		m.from.overwrite(30, 2*regionBlocks-28)
@@ -179,9 +179,9 @@ func TestTransferFails(t *testing.T) {
 		"after its transfer":    func(m *moved) { must(t, cmp.Or(m.run(), scribble(m))) },
 		"its own snapshot old":  func(m *moved) { m.to.take(Spec{Name: "old"}) },
 		"detached":              func(m *moved) { m.from.Detach() },
-		"new replica has a gap": func(m *moved) { must(t, m.to.past.BeforeSync()); m.write() },
-		"has a gap at":          func(m *moved) { must(t, m.to.past.BeforeSync()); m.write(); m.to.point(); m.write() },
-		"keeps no past":         func(m *moved) { must(t, m.to.past.SetPolicy(timeline.Policy{})) },
+		"new replica has a gap": func(m *moved) { must(t, m.to.window.BeforeSync()); m.write() },
+		"has a gap at":          func(m *moved) { must(t, m.to.window.BeforeSync()); m.write(); m.to.point(); m.write() },
+		"keeps no past":         func(m *moved) { must(t, m.to.window.SetPolicy(timeline.Policy{})) },
 		"has not reached":       func(m *moved) { must(t, m.to.EndAll(BySpace, "full")); m.to.writeSome(1); m.to.point() },
 		"further bytes do not f": func(m *moved) {
 			var full atomic.Bool
@@ -211,7 +211,7 @@ func TestTransferFails(t *testing.T) {
 // Snapshots keep their content on a disk that differs in data, in holes and in bad sectors.
 func TestTransferToOtherContent(t *testing.T) {
 	seed := testutil.Seed(t)
-	m := &moved{from: &pastWorld{world: newWorld(t, seed)}, to: &pastWorld{world: newWorld(t, seed+1)}, asked: func() error { return nil }}
+	m := &moved{from: &windowWorld{world: newWorld(t, seed)}, to: &windowWorld{world: newWorld(t, seed+1)}, asked: func() error { return nil }}
 	m.to.lastID = 100
 	m.to.overwrite(100, 1) // a hole has no bad sector
 	m.to.overwrite(regionBlocks+3, 2)

@@ -31,7 +31,7 @@ const maxSkips = 50
 type Boundary struct {
 	Good, Bad Place
 	Write     Write // the record that leads from Good to Bad; zero if a gap or skipped places lie between them
-	Gap       Gap   // the gap between them, if there is one
+	Hole      Hole  // the gap between them, if there is one
 	Skipped   int   // places between them that could not be tested
 }
 
@@ -40,7 +40,7 @@ type stop struct {
 	Place
 	distance int64
 	next     Write // zero at the end of a range
-	gap      Gap   // what follows the end of a range
+	hole     Hole  // what follows the end of a range
 	after    int64 // distance of the next place
 }
 
@@ -55,16 +55,16 @@ func (t Timeline) stopAt(ctx context.Context, distance int64) (stop, error) {
 		place, next, err := t.walk(ctx, p, func(w Write) bool { return start+w.distance <= distance })
 		s := stop{Place: place, distance: start + Point{Log: place.Log}.Length(), next: next, after: start + next.distance}
 		if next.distance == 0 {
-			s.gap, s.after = p.Gap, s.distance+1
+			s.hole, s.after = p.Hole, s.distance+1
 		}
 		return s, err
 	}
-	return stop{}, t.outside(Moment{})
+	return stop{}, t.outside(PointInTime{})
 }
 
 // span returns the distance from a point to the next one.
 func (p Point) span() int64 {
-	if p.Gap != "" {
+	if p.Hole != "" {
 		return p.Length() + 1
 	}
 	return p.Length()
@@ -191,7 +191,7 @@ func (b *bisection) narrow(known []stop) (Boundary, error) {
 	}
 	found := Boundary{Good: known[0].Place, Bad: known[len(known)-1].Place, Skipped: len(known) - 2}
 	if found.Skipped == 0 {
-		found.Write, found.Gap = known[0].next, known[0].gap
+		found.Write, found.Hole = known[0].next, known[0].hole
 	}
 	return found, nil
 }

@@ -30,7 +30,7 @@ func (t Timeline) On(ctx context.Context, b Branch) Timeline {
 		if !fork.IsZero() && (p.Discarded.IsZero() || fork.Before(p.Discarded)) {
 			p.Discarded = fork
 		}
-		if p.Gap != "" {
+		if p.Hole != "" {
 			fork = time.Time{}
 		}
 	}

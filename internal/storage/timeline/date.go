@@ -37,11 +37,11 @@ func parseTime(typed, text string, now time.Time) (time.Time, error) {
 	}
 	c, date, ok := cutClock(isoT().ReplaceAllString(strings.ToUpper(text), "$1 $2"), now.Location())
 	if !ok {
-		return time.Time{}, noMoment(typed)
+		return time.Time{}, noPointInTime(typed)
 	}
 	day, ok := c.day(date, now)
 	if !ok {
-		return time.Time{}, noMoment(typed)
+		return time.Time{}, noPointInTime(typed)
 	}
 	return c.onlyTime(typed, day)
 }

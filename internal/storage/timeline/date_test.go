@@ -9,9 +9,9 @@ import (
 
 func TestSpellings(t *testing.T) {
 	age := func(text string) (time.Duration, error) {
-		m, err := ParseMoment(text, spellings.Now)
+		m, err := ParsePointInTime(text, spellings.Now)
 		return spellings.Now.Sub(m.Time), err
 	}
-	spellings.Moments.Check(t, "a moment", age)
+	spellings.PointsInTime.Check(t, "a moment", age)
 	spellings.Spans.Check(t, "SPAN ago", func(text string) (time.Duration, error) { return age(text + " ago") })
 }

@@ -17,7 +17,7 @@ var ErrOutside = errors.New("is outside the timeline")
 
 // Find returns the place of a moment. A time gives the place after the last write up to then; if the timeline still
 // grows, that also holds for a time after its end.
-func (t Timeline) Find(ctx context.Context, m Moment) (Place, error) {
+func (t Timeline) Find(ctx context.Context, m PointInTime) (Place, error) {
 	if i := slices.IndexFunc(t.Marks, func(mark Mark) bool { return mark.At == m.At }); i >= 0 {
 		return t.Marks[i].Place, nil
 	}
@@ -33,7 +33,7 @@ func (t Timeline) Find(ctx context.Context, m Moment) (Place, error) {
 	return Place{}, fmt.Errorf("%s %w: no mark has this name", m.Mark, ErrOutside)
 }
 
-func (t Timeline) findPosition(ctx context.Context, m Moment) (Place, error) {
+func (t Timeline) findPosition(ctx context.Context, m PointInTime) (Place, error) {
 	cut, ok := t.Cut(m.At)
 	if !ok {
 		return Place{}, t.outside(m)
@@ -48,7 +48,7 @@ func (t Timeline) findPosition(ctx context.Context, m Moment) (Place, error) {
 	return cut, err
 }
 
-func (t Timeline) findTime(ctx context.Context, m Moment) (Place, error) {
+func (t Timeline) findTime(ctx context.Context, m PointInTime) (Place, error) {
 	// A time that was copied from an answer lacks its nanoseconds, or the whole fraction of its second.
 	reached := func(at time.Time) bool { return !at.Truncate(time.Microsecond).After(m.Time) }
 	listed := func(at time.Time) bool { return at.Truncate(time.Second).Equal(m.Time) }
@@ -56,7 +56,7 @@ func (t Timeline) findTime(ctx context.Context, m Moment) (Place, error) {
 		if !reached(p.Time) {
 			continue
 		}
-		if end := p.End().Time; p.Gap != "" && m.Time.After(end) {
+		if end := p.End().Time; p.Hole != "" && m.Time.After(end) {
 			break
 		}
 		place, _, err := t.walk(ctx, p, func(w Write) bool { return reached(w.Time) })
@@ -75,7 +75,7 @@ func (t Timeline) findTime(ctx context.Context, m Moment) (Place, error) {
 }
 
 // outside returns the error for a moment that the timeline lacks, with the nearest moments that it has.
-func (t Timeline) outside(m Moment) error {
+func (t Timeline) outside(m PointInTime) error {
 	ranges := t.Ranges()
 	if len(ranges) == 0 {
 		return fmt.Errorf("%s %w, which is empty", m.Text(), ErrOutside)
@@ -83,7 +83,7 @@ func (t Timeline) outside(m Moment) error {
 	text := func(at time.Time) string { return TimeText(at.Local()) }
 	for i, r := range ranges[:len(ranges)-1] {
 		if next := ranges[i+1].From.Time; m.Time.After(r.To.Time) && m.Time.Before(next) {
-			return fmt.Errorf("%s %w, which has a gap from %s to %s (%v)", m.Text(), ErrOutside, text(r.To.Time), text(next), r.Gap)
+			return fmt.Errorf("%s %w, which has a gap from %s to %s (%v)", m.Text(), ErrOutside, text(r.To.Time), text(next), r.Hole)
 		}
 	}
 	from, to := ranges[0].From, ranges[len(ranges)-1].To
@@ -149,7 +149,7 @@ func (t Timeline) walk(ctx context.Context, p Point, pass func(Write) bool) (pla
 func (t Timeline) Records(ctx context.Context, to Place, limit int64, visit func(*logrecord.Record) error) error {
 	last := max(0, slices.IndexFunc(t.Points, func(p Point) bool { return p.ID == to.Point }))
 	first := last
-	for ; first > 0 && t.Points[first-1].Gap == "" && limit > 0; first-- {
+	for ; first > 0 && t.Points[first-1].Hole == "" && limit > 0; first-- {
 		limit -= t.Points[first-1].Length()
 	}
 	var log []Segment

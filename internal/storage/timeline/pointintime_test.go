@@ -13,7 +13,7 @@ func berlin(t testing.TB) *time.Location {
 	return zone
 }
 
-func TestParseMoment(t *testing.T) {
+func TestParsePointInTime(t *testing.T) {
 	now := time.Date(2026, 12, 24, 12, 0, 0, 0, berlin(t))
 	for typed, want := range map[string]string{
 		"10:42":                            "2026-12-24T10:42:00+01:00",
@@ -59,7 +59,7 @@ func TestParseMoment(t *testing.T) {
 		"":                        "error: not a moment",
 		"../x":                    "error: not a moment",
 	} {
-		m, err := ParseMoment(typed, now)
+		m, err := ParsePointInTime(typed, now)
 		if cause, refused := strings.CutPrefix(want, "error: "); refused {
 			if err == nil || !strings.Contains(err.Error(), cause) {
 				t.Errorf("%q gives %v, %v; want an error with %q", typed, m, err, cause)
@@ -71,17 +71,17 @@ func TestParseMoment(t *testing.T) {
 }
 
 // marsd gets the moment that marsadm has read, although it may be in another zone.
-func FuzzMomentSurvivesRequest(f *testing.F) {
+func FuzzPointInTimeSurvivesRequest(f *testing.F) {
 	for _, s := range []string{"10:42", "yesterday 18:00", "15m", "mark", "log-000000001-a,0", "2026-12-24 10:42:07.5 +0530"} {
 		f.Add(s)
 	}
 	now := time.Date(2026, 12, 24, 12, 0, 0, 0, berlin(f))
 	f.Fuzz(func(t *testing.T, typed string) {
-		m, err := ParseMoment(typed, now)
+		m, err := ParsePointInTime(typed, now)
 		if err != nil || m.IsZero() {
 			return
 		}
-		if again, err := ParseMoment(m.String(), now.UTC().Add(time.Hour)); err != nil || !again.Time.Equal(m.Time) || again.At != m.At || again.Mark != m.Mark {
+		if again, err := ParsePointInTime(m.String(), now.UTC().Add(time.Hour)); err != nil || !again.Time.Equal(m.Time) || again.At != m.At || again.Mark != m.Mark {
 			t.Errorf("%q is %v, which is read as %v, %v", typed, m, again, err)
 		}
 	})

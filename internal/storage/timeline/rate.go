@@ -36,10 +36,10 @@ func (t Timeline) Buckets(n int, now time.Time) []Bucket {
 	index := func(at time.Time) int { return min(max(0, int(at.Sub(from)/width)), n-1) }
 	for _, r := range t.Ranges() {
 		last := index(r.To.Time)
-		if r.Gap == "" {
+		if r.Hole == "" {
 			last = n - 1
 		}
-		for i := index(r.From.Time); i <= last && r.Gap != GapDaily; i++ {
+		for i := index(r.From.Time); i <= last && r.Hole != HoleDaily; i++ {
 			list[i].Kept = true
 		}
 	}

@@ -53,28 +53,28 @@ type Loss struct {
 	Until  time.Time `json:"until"` // when that part would have expired
 }
 
-// Gap is the code of the reason why the log of a point does not lead to the next point.
-type Gap string
+// Hole is the code of the reason why the log of a point does not lead to the next point.
+type Hole string
 
 // The gaps.
 const (
-	GapDaily    Gap = "daily"     // the log has expired, and the point remains
-	GapFullSync Gap = "full-sync" // also after emergency mode of the primary, a split brain, fake-sync, and the copy of a clone
-	GapResize   Gap = "resize"    // the device has grown by a part whose content is in no log
-	GapRewind   Gap = "rewind"    // its positions are mixtures of two states
-	GapLostLog  Gap = "lost-log"  // the resource has continued without the end of a log
-	GapFile     Gap = "file"      // a kept log could not be written, or is damaged
+	HoleDaily    Hole = "daily"     // the log has expired, and the point remains
+	HoleFullSync Hole = "full-sync" // also after emergency mode of the primary, a split brain, fake-sync, and the copy of a clone
+	HoleResize   Hole = "resize"    // the device has grown by a part whose content is in no log
+	HoleRewind   Hole = "rewind"    // its positions are mixtures of two states
+	HoleLostLog  Hole = "lost-log"  // the resource has continued without the end of a log
+	HoleFile     Hole = "file"      // a kept log could not be written, or is damaged
 
-	GapEmergency   Gap = "emergency"    // this member has written without a log
-	GapNoDirectory Gap = "no-directory" // the log has gone on while the directory of the files was missing
+	HoleEmergency   Hole = "emergency"    // this member has written without a log
+	HoleNoDirectory Hole = "no-directory" // the log has gone on while the directory of the files was missing
 )
 
 // String returns the gap in words.
-func (g Gap) String() string {
-	words, known := map[Gap]string{
-		GapDaily: "only daily points remain", GapFullSync: "full sync", GapResize: "resize", GapRewind: "rewind",
-		GapLostLog: "the end of a log was lost", GapFile: "a file was damaged or could not be written",
-		GapNoDirectory: "snapshot-dir was missing", GapEmergency: "emergency mode",
+func (g Hole) String() string {
+	words, known := map[Hole]string{
+		HoleDaily: "only daily points remain", HoleFullSync: "full sync", HoleResize: "resize", HoleRewind: "rewind",
+		HoleLostLog: "the end of a log was lost", HoleFile: "a file was damaged or could not be written",
+		HoleNoDirectory: "snapshot-dir was missing", HoleEmergency: "emergency mode",
 	}[g]
 	if !known {
 		return string(g)
@@ -90,7 +90,7 @@ type Point struct {
 	Taken time.Time // by the clock of this member
 	Size  int64     // of the device
 	Log   []Segment // in order; empty for a daily point
-	Gap   Gap       // "": the log leads to the next point, or still grows
+	Hole  Hole      // "": the log leads to the next point, or still grows
 	// Discarded is the time after which its moments belong to a discarded branch; zero: none does.
 	Discarded time.Time
 }
@@ -145,20 +145,20 @@ type Mark struct {
 type Range struct {
 	From, To  Place
 	Written   int64     // bytes of log
-	Gap       Gap       // what follows it; "": it still grows
+	Hole      Hole      // what follows it; "": it still grows
 	Discarded time.Time // see Point.Discarded
 }
 
 // Ranges returns the parts of the timeline, oldest first.
 func (t Timeline) Ranges() (list []Range) {
 	for _, p := range t.Points {
-		if len(list) == 0 || list[len(list)-1].Gap != "" {
+		if len(list) == 0 || list[len(list)-1].Hole != "" {
 			list = append(list, Range{From: p.Start()})
 		}
 		r := &list[len(list)-1]
 		r.To = p.End()
 		r.Written += p.Length()
-		r.Gap = p.Gap
+		r.Hole = p.Hole
 		if r.Discarded.IsZero() {
 			r.Discarded = p.Discarded
 		}
@@ -167,13 +167,13 @@ func (t Timeline) Ranges() (list []Range) {
 }
 
 // Growing reports whether new writes extend the timeline.
-func (t Timeline) Growing() bool { return len(t.Points) > 0 && t.Points[len(t.Points)-1].Gap == "" }
+func (t Timeline) Growing() bool { return len(t.Points) > 0 && t.Points[len(t.Points)-1].Hole == "" }
 
 // LastWrite returns the time of the last record of the newest range; zero if it has none. The time of a point does not
 // count, because a member that lags has taken that later.
 func (t Timeline) LastWrite() (last time.Time) {
 	for i, p := range slices.Backward(t.Points) {
-		if i < len(t.Points)-1 && p.Gap != "" {
+		if i < len(t.Points)-1 && p.Hole != "" {
 			break
 		}
 		for _, s := range p.Log {

@@ -35,7 +35,7 @@ type sample struct {
 
 // newSample returns a timeline with a daily point, and then one point for each gap of the list. Each point has two logs
 // with so many writes, one a second. A gap takes an hour.
-func newSample(t *testing.T, writes int, gaps ...Gap) *sample {
+func newSample(t *testing.T, writes int, holes ...Hole) *sample {
 	dir, rng, now := t.TempDir(), rand.New(rand.NewPCG(testutil.Seed(t), 1)), begin
 	chain, err := logfile.OpenChain(vfs.OS, dir)
 	must(t, err)
@@ -44,16 +44,16 @@ func newSample(t *testing.T, writes int, gaps ...Gap) *sample {
 	add := func(at logrecord.Position) {
 		s.index[at], s.states = len(s.states), append(s.states, Place{At: at, Time: now})
 	}
-	seq, gap := 1, GapDaily
-	s.Points = []Point{{ID: 1, At: logrecord.Position{Log: logrecord.Name{Seq: 1, Host: "a"}}, Time: now, Gap: gap}}
+	seq, hole := 1, HoleDaily
+	s.Points = []Point{{ID: 1, At: logrecord.Position{Log: logrecord.Name{Seq: 1, Host: "a"}}, Time: now, Hole: hole}}
 	add(s.Points[0].At)
-	for _, next := range gaps {
-		p := Point{ID: uint64(seq + 1), At: logrecord.Position{Log: logrecord.Name{Seq: seq + 1, Host: "a"}}, Gap: next}
-		if gap != "" {
+	for _, next := range holes {
+		p := Point{ID: uint64(seq + 1), At: logrecord.Position{Log: logrecord.Name{Seq: seq + 1, Host: "a"}}, Hole: next}
+		if hole != "" {
 			now = now.Add(time.Hour + time.Millisecond)
 			add(p.At)
 		}
-		p.Time, gap = now, next
+		p.Time, hole = now, next
 		for range 2 {
 			seq++
 			name := logrecord.Name{Seq: seq, Host: "a"}
@@ -100,9 +100,9 @@ func goodUpTo(last int) func(int) Verdict {
 }
 
 func TestFind(t *testing.T) {
-	s := newSample(t, 5, "", GapFullSync, "")
+	s := newSample(t, 5, "", HoleFullSync, "")
 	for i, want := range s.states {
-		for _, m := range []Moment{{At: want.At}, {Time: want.Time}, {Time: want.Time.Truncate(time.Second).Add(time.Second / 2)}} {
+		for _, m := range []PointInTime{{At: want.At}, {Time: want.Time}, {Time: want.Time.Truncate(time.Second).Add(time.Second / 2)}} {
 			endsRange := i == 0 || i == 21
 			got, err := s.Find(t.Context(), m)
 			if endsRange && m.Time.After(want.Time) {
@@ -116,7 +116,7 @@ func TestFind(t *testing.T) {
 	}
 	inside := s.states[3].At
 	inside.Offset -= 8
-	for want, m := range map[string]Moment{
+	for want, m := range map[string]PointInTime{
 		"which reaches from 2026-12-24": {Time: begin.Add(-time.Minute)},
 		"which reaches from log-":       {At: logrecord.Position{Log: logrecord.Name{Seq: 2, Host: "b"}}},
 		"lies inside a write":           {At: inside},
@@ -126,17 +126,17 @@ func TestFind(t *testing.T) {
 			t.Errorf("%v: %v, want %q", m, err, want)
 		}
 	}
-	if got, err := s.Find(t.Context(), Moment{Time: s.states[1].Time.Truncate(time.Second)}); err != nil || got.At != s.states[1].At {
+	if got, err := s.Find(t.Context(), PointInTime{Time: s.states[1].Time.Truncate(time.Second)}); err != nil || got.At != s.states[1].At {
 		t.Errorf("the start of a range as a listing shows it gives %v, %v", got.At, err)
 	}
 }
 
 // Each boundary is found, in about as many runs as the number of writes has bits.
 func TestBisect(t *testing.T) {
-	s := newSample(t, 20, "", GapFullSync, "")
+	s := newSample(t, 20, "", HoleFullSync, "")
 	for last := range len(s.states) - 1 {
 		b, runs, err := s.bisect(t, goodUpTo(last))
-		if err != nil || s.index[b.Good.At] != last || s.index[b.Bad.At] != last+1 || (b.Gap != "") == (b.Write.Len > 0) {
+		if err != nil || s.index[b.Good.At] != last || s.index[b.Bad.At] != last+1 || (b.Hole != "") == (b.Write.Len > 0) {
 			t.Fatalf("good up to %v: %+v, %v", s.states[last].At, b, err)
 		}
 		if limit := bits.Len(uint(len(s.states))) + 5; runs > limit {
@@ -178,14 +178,14 @@ func TestBisectSkips(t *testing.T) {
 }
 
 func TestBuckets(t *testing.T) {
-	s := newSample(t, 30, GapFullSync, "")
+	s := newSample(t, 30, HoleFullSync, "")
 	list := s.Buckets(61, s.Points[1].Time.Add(61*time.Minute+time.Second)) // a minute of writes, and then the gap
 	var sum int64
 	for _, b := range list {
 		sum += b.Written
 	}
-	inGap := slices.ContainsFunc(list[1:60], func(b Bucket) bool { return b.Kept || b.Written > 0 })
-	if inGap || list[0].Written != s.Points[1].Length() || sum != s.Points[1].Length()+s.Points[2].Length() || !list[60].Kept {
+	inHole := slices.ContainsFunc(list[1:60], func(b Bucket) bool { return b.Kept || b.Written > 0 })
+	if inHole || list[0].Written != s.Points[1].Length() || sum != s.Points[1].Length()+s.Points[2].Length() || !list[60].Kept {
 		t.Errorf("%d bytes in %+v", sum, list)
 	}
 }
@@ -204,7 +204,7 @@ func TestDamagedSegment(t *testing.T) {
 		damaged := slices.Clone(sound)
 		damaged[at] ^= 1
 		must(t, os.WriteFile(path, damaged, 0o600))
-		if _, err := s.Find(t.Context(), Moment{At: p.End().At}); !errors.As(err, new(*DamageError)) {
+		if _, err := s.Find(t.Context(), PointInTime{At: p.End().At}); !errors.As(err, new(*DamageError)) {
 			t.Fatalf("byte %d: %v", at, err)
 		}
 	}

@@ -71,11 +71,11 @@ var Lists = Table[string]{
 	Accepted: map[string][]string{"hosta,hostb": {"hosta,hostb", "hosta, hostb", "hosta hostb", `"hosta", "hostb"`}},
 }
 
-// Now is the time at which Moments are typed.
+// Now is the time at which PointsInTime are typed.
 var Now = time.Date(2026, 11, 23, 12, 0, 0, 0, time.UTC)
 
-// Moments are times. The meaning is the span before Now.
-var Moments = Table[time.Duration]{
+// PointsInTime are times. The meaning is the span before Now.
+var PointsInTime = Table[time.Duration]{
 	Accepted: map[time.Duration][]string{14 * time.Hour: {
 		"2026-11-22T22:00:00Z", "22:00", "10:00 pm", "yesterday 22:00", "14h", "14 hours ago", "@1795384800",
 		// date

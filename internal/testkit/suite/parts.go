@@ -64,9 +64,9 @@ var (
 		sim + ":TestScenariosOfSectors", sim + ":TestSmallCacheSeeds"}
 	stories = []string{sim + ":TestStories", sim + ":TestRoundStories"}
 
-	// longScripts and verifyAndPast each take half of the time of a part that would run for more than 10 minutes.
+	// longScripts and verifyAndPITR each take half of the time of a part that would run for more than 10 minutes.
 	longScripts   = []string{sim + ":TestScenarioFiles", sim + ":TestFailoverStories", sim + ":TestVolumeStories"}
-	verifyAndPast = []string{"cluster:TestVerify*", "cluster:TestPast*"}
+	verifyAndPITR = []string{"cluster:TestVerify*", "cluster:TestPITR*"}
 
 	// releasedManuals has the tests that type the command lines of released versions.
 	releasedManuals = []string{"e2e/released/manual_*"}
@@ -149,8 +149,8 @@ var longParts = slices.Concat(e2eParts(func(*part) {}), []part{
 	{name: "sim-seeds-1", about: "half of the recorded seeds, then new ones", budget: 2*minute + 30*second,
 		tests: seeds[:1], exact: true, share: "0/2"},
 	{name: "unit-nodes", about: "long tests and mutants of nodes", budget: 3 * minute,
-		tests: []string{"cluster"}, except: verifyAndPast, reads: manual},
-	{name: "unit-past", about: "the same for verify and the past", budget: 3 * minute, tests: verifyAndPast, reads: manual},
+		tests: []string{"cluster"}, except: verifyAndPITR, reads: manual},
+	{name: "unit-past", about: "the same for verify and the past", budget: 3 * minute, tests: verifyAndPITR, reads: manual},
 	{name: "sim-seeds-2", about: "the other half of the recorded seeds, then new ones", budget: 2*minute + 30*second,
 		tests: seeds[:1], exact: true, share: "1/2"},
 	{name: "sim-rounds", about: "seeds with several rounds, with volumes, and with all commands", budget: 3 * minute,

@@ -186,7 +186,7 @@ func (j *job) restoreAs(ctx context.Context, src archiveops.Source) error {
 			return refusal.Usage("restore: --on has to begin with this node, which writes the data")
 		}
 	}
-	src.Rehearsal = optRehearsal.of(j)
+	src.Drill = optRehearsal.of(j)
 	j.liftTimeout()
 	return poolops.RestoreAs(ctx, j.Session, src, q)
 }
@@ -332,7 +332,7 @@ func (s *session) archiveTable(p *page, l archiveops.Listing) {
 	}
 	t := table{page: p, head: []string{"WHAT", "TIME", "POSITION"}}
 	branch := ""
-	add := func(what string, m archiveops.MomentReport) {
+	add := func(what string, m archiveops.PointInTimeReport) {
 		t.add(cell{what, ""}, cell{text(m.Time), ""}, cell{m.Position, ""})
 	}
 	for _, span := range l.Spans {

@@ -17,7 +17,7 @@ import (
 	"mars/logfile"
 )
 
-var optFrom = textOption(option{name: "from", value: "MOMENT", nonEmpty: true, strict: true, complete: moments,
+var optFrom = textOption(option{name: "from", value: "MOMENT", nonEmpty: true, strict: true, complete: pointsInTime,
 	help: "a moment at which the command succeeds (the oldest one)"})
 
 func bisectVerb() verb {
@@ -91,7 +91,7 @@ func (j *job) bisectRange(ctx context.Context) (line timeline.Timeline, from, to
 		if end.text == "" {
 			continue
 		}
-		m, err := pitrops.LocalMoment(j.Session, end.text)
+		m, err := pitrops.LocalPointInTime(j.Session, end.text)
 		if err != nil {
 			return line, from, to, err
 		}
@@ -147,8 +147,8 @@ func (j *job) printBoundary(b timeline.Boundary) {
 	switch w := b.Write; {
 	case b.Skipped > 0:
 		j.print("between them: %s\n", countOf(b.Skipped, "skipped moment", "skipped moments"))
-	case b.Gap != "":
-		j.print("between them: a gap of the timeline (%s)\n", printable(b.Gap.String()))
+	case b.Hole != "":
+		j.print("between them: a gap of the timeline (%s)\n", printable(b.Hole.String()))
 	case w.Code == logfile.CodeWrite:
 		j.print("between them: a write of %d bytes at %s\n", w.Len, j.addressText(w.Off))
 	case w.Len > 0:

@@ -84,15 +84,15 @@ func volumeDisksOr(other completion) completion {
 	}
 }
 
-func moments(c *completer) (words []string, _ cobra.ShellCompDirective) {
+func pointsInTime(c *completer) (words []string, _ cobra.ShellCompDirective) {
 	if len(c.args) > 0 {
-		words = c.namedMoments(c.args[0])
+		words = c.namedPointsInTime(c.args[0])
 	}
 	return append(words, "15m", "1h", "10:42"), noFiles
 }
 
-// namedMoments returns the names of the marks and snapshots of a resource.
-func (c *completer) namedMoments(res string) (names []string) {
+// namedPointsInTime returns the names of the marks and snapshots of a resource.
+func (c *completer) namedPointsInTime(res string) (names []string) {
 	s, ok := c.tree()
 	if !ok || symlinktree.ValidName(res) != nil {
 		return nil

@@ -28,7 +28,7 @@ var elsewhere = map[string]string{
 	"target-unshared":    "status/target-directories.txt", // only status shows it
 	"copy-changed":       "e2e TestAdviceVerify",
 	"content-changed":    "e2e TestAdviceVerify",
-	"mark-not-kept":      "e2e TestAdvicePast",
+	"mark-not-kept":      "e2e TestAdvicePITR",
 	"former-device-open": "e2e TestDeleteUnderClient",
 	"create-unfinished":  "why/create-unfinished.txt", // of a second resource
 	"pool-broken":        "e2e TestAdvicePools", "pool-low": "e2e TestAdvicePools", "pool-disk-unused": "e2e TestAdvicePools",

@@ -61,8 +61,8 @@ func failover(ctx context.Context, s *session, args []string) error {
 	if err != nil || len(list) == 0 {
 		return err
 	}
-	hooks := func(moment string, resources ...string) error {
-		errs := lists.Map(resources, func(res string) error { return s.For(res).Named(s.runHooks(ctx, moment, res, nil)) })
+	hooks := func(pointInTime string, resources ...string) error {
+		errs := lists.Map(resources, func(res string) error { return s.For(res).Named(s.runHooks(ctx, pointInTime, res, nil)) })
 		return refusal.Join(errs)
 	}
 	var together []string

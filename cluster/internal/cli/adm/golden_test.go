@@ -32,7 +32,7 @@ var update = flag.Bool("update", false, "rewrite the expected parts of testdata/
 //	                see rig.probed
 //	text FILE       a file with these lines
 //	log FILE N      an intact logfile of N records
-//	past            the files of a timeline, see rig.makePast
+//	past            the files of a timeline, see rig.makeRecoveryWindow
 //	damage FILE AT  changes one byte of a file
 //	run ARGS        a command ("" is an empty word), followed by the expected result:
 //	                "exit N", the standard output behind "| ", the error output behind
@@ -101,7 +101,7 @@ func golden(t *testing.T, file string, instead func(r *rig, words []string, want
 			must(t, err)
 			writeLog(t, path, records)
 		case "past":
-			r.makePast()
+			r.makeRecoveryWindow()
 		case "damage":
 			path, at, _ := strings.Cut(r.Expand(args), " ")
 			off, err := strconv.Atoi(at)

@@ -36,10 +36,10 @@ func etcDir(env Env) string {
 }
 
 // hooks returns the executables for a moment (pre, post, all-pre, all-post) of a command, in the order in which they run.
-func hooks(env Env, moment, command string) []string {
+func hooks(env Env, pointInTime, command string) []string {
 	var out []string
 	for _, dir := range searchPath(env) {
-		for _, name := range []string{"hook-" + moment + "-" + command, "hook-" + moment} {
+		for _, name := range []string{"hook-" + pointInTime + "-" + command, "hook-" + pointInTime} {
 			if executable(filepath.Join(dir, name)) {
 				out = append(out, filepath.Join(dir, name))
 			}
@@ -78,8 +78,8 @@ func trusted(path string) error {
 }
 
 // runHooks runs the hooks of one moment as COMMAND RESOURCE ARGS. If one fails, the command stops for that resource, unless it is forced.
-func (s *session) runHooks(ctx context.Context, moment, res string, args []string) error {
-	for _, hook := range hooks(s.env, moment, s.Command) {
+func (s *session) runHooks(ctx context.Context, pointInTime, res string, args []string) error {
+	for _, hook := range hooks(s.env, pointInTime, s.Command) {
 		if s.DryRun {
 			s.Plan("would run hook '%s'", strings.Join(append([]string{hook, s.Command, res}, args...), " "))
 			continue

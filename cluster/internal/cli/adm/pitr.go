@@ -22,11 +22,11 @@ var (
 	optMaxSize = textOption(option{name: "max-size", value: "SIZE", strict: true, complete: offer("10G", "200G"),
 		help: "the most space that the past may take (no limit)"})
 	optDelete = switchOption(option{name: "delete", strict: true, help: "delete the mark"})
-	optTo     = textOption(option{name: "to", value: "MOMENT", nonEmpty: true, strict: true, complete: moments,
+	optTo     = textOption(option{name: "to", value: "MOMENT", nonEmpty: true, strict: true, complete: pointsInTime,
 		help: "the moment that becomes the present"})
 )
 
-func pastVerbs() []verb {
+func pitrVerbs() []verb {
 	return []verb{setVerb(setting.Retention.Setting, setRetention, verb{
 		help: "keep every moment of a span like 24h on this host; 0 = off",
 		about: "The past begins now, and belongs to this host alone: choose a secondary, so that the primary pays nothing. " +

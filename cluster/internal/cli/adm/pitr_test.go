@@ -16,9 +16,9 @@ import (
 	"mars/logfile"
 )
 
-// makePast gives the node a timeline of r0: a daily point, an interrupted point without a log, and 16 writes of 512 bytes,
+// makeRecoveryWindow gives the node a timeline of r0: a daily point, an interrupted point without a log, and 16 writes of 512 bytes,
 // one a minute.
-func (r *rig) makePast() {
+func (r *rig) makeRecoveryWindow() {
 	r.t.Helper()
 	dir, scratch, now := r.Abs("resource-r0/local-"+r.node), r.t.TempDir(), at("-1800").Time().UTC()
 	begin, name := now, logfile.Name{Seq: 2, Host: "hosta"}
@@ -55,7 +55,7 @@ func TestBisectCommand(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, "hostb")
 	r.use("pair")
-	r.makePast()
+	r.makeRecoveryWindow()
 	r.startDaemon("")
 	r.script("test", `case $MARS_POSITION in *2-hosta,$2) exit $3;; *1-hosta,*) exit 0;; esac; test ${MARS_POSITION#*,} -le $1 || exit 127`)
 	for _, c := range []struct {

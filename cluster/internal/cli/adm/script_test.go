@@ -51,7 +51,7 @@ func TestAmbiguousValues(t *testing.T) {
 	}
 }
 
-func TestAmbiguousValueKeepsPast(t *testing.T) {
+func TestAmbiguousValueKeepsRecoveryWindow(t *testing.T) {
 	r := scriptRig(t)
 	r.ok("set-retention", "r0", "24h", "--no-wait")
 	r.ok("set-retention", "r0", "30M", "--no-wait") // there is no past yet

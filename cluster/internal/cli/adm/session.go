@@ -132,11 +132,11 @@ func listOf(args []string) []string {
 // each runs the verb on every resource: one after the other, or several at once with --parallel. After a failure it continues with the
 // other resources.
 func (s *session) each(ctx context.Context, v *verb, list, args []string) error {
-	hooks := func(moment string) error {
+	hooks := func(pointInTime string) error {
 		if v.readOnly || len(list) < 2 {
 			return nil
 		}
-		return s.Named(s.runHooks(ctx, moment, strings.Join(list, ","), args))
+		return s.Named(s.runHooks(ctx, pointInTime, strings.Join(list, ","), args))
 	}
 	if err := hooks("all-pre"); err != nil {
 		return err

@@ -21,7 +21,7 @@ import (
 
 var (
 	optWritable = switchOption(option{name: "writable", help: "it takes writes, which never reach the resource"})
-	optAt       = textOption(option{name: "at", value: "MOMENT", nonEmpty: true, strict: true, complete: moments,
+	optAt       = textOption(option{name: "at", value: "MOMENT", nonEmpty: true, strict: true, complete: pointsInTime,
 		help: "a moment of the past: 10:42, 15m, a mark, a log position"})
 )
 
@@ -105,7 +105,7 @@ func snapshotVerb(ctx context.Context, j *job) error {
 
 func rehearse(ctx context.Context, j *job) error {
 	if _, err := exec.LookPath(j.args[0]); err != nil {
-		return pitrops.FailRehearsal(j.Session, refusal.New("", "%v", err))
+		return pitrops.FailDrill(j.Session, refusal.New("", "%v", err))
 	}
 	err := j.onSnapshot(false, func(test func(context.Context, admin.Snapshot) error) error {
 		return errorOf(j.client().Rehearse(ctx, string(j.Res), j.options(), test))
@@ -130,14 +130,14 @@ func snapshotEnv(s admin.Snapshot) []string {
 }
 
 // onSnapshot runs the command of the job on the temporary snapshot that an operation provides.
-func (j *job) onSnapshot(ofPast bool, operation func(use func(context.Context, admin.Snapshot) error) error) error {
+func (j *job) onSnapshot(ofRecoveryWindow bool, operation func(use func(context.Context, admin.Snapshot) error) error) error {
 	name, err := exec.LookPath(j.args[0])
 	if err != nil {
 		return refusal.New("", "%v", err)
 	}
 	code := 0
 	err = operation(func(ctx context.Context, s admin.Snapshot) (err error) {
-		if ofPast { // the standard output belongs to the command
+		if ofRecoveryWindow { // the standard output belongs to the command
 			j.err.write(fmt.Sprintf("the snapshot is at %s, with the writes up to %s\n", s.Position, timeline.ExactText(j.local(s.Time))))
 		}
 		code, err = j.runCommand(ctx, name, snapshotEnv(s)...)

@@ -27,8 +27,8 @@ func answerSnapshots(tree *symlinktree.Tree, e symlinktree.Entry) (acted bool) {
 		name := string(to.Res) + "@" + r.Name
 		position := "log-000000001-hosta,4096"
 		answer.Verdict = schema.SnapshotTaken
-		if strings.HasPrefix(r.Moment, "log-") {
-			position = r.Moment
+		if strings.HasPrefix(r.PointInTime, "log-") {
+			position = r.PointInTime
 		}
 		for _, v := range schema.Layout.Of(to.Res).Get(tree).Volumes() {
 			if device := string(to.Res) + "." + v.Name + "@" + r.Name; v.Name != "" {

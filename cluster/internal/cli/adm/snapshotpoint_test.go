@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestSnapshotAsMoment(t *testing.T) {
+func TestSnapshotAsPointInTime(t *testing.T) {
 	const early, late = ` -> {"at":"log-000000001-hosta,0"}`, ` -> {"at":"log-000000001-hosta,4096"}`
 	r := pairRig(t, "hosta", "resource-r0/mark-m -> 1795409841.000000000,log-000000001-hosta,4096\n"+
 		"actual-hosta/buildtag -> t\nactual-hosta/copies-snapshots -> t\nlocal-hosta/can-snapshot -> t")

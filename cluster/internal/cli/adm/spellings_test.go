@@ -114,7 +114,7 @@ func TestSpellingsOfCommands(t *testing.T) {
 	checkCommands(r, spelled.Sizes, "set-retention r0 1h --max-size=%", "create-resource new --size=%", "resize r0 %")
 	checkCommands(r, spelled.Counts, "set-sync-mode r0 sync %", "set-copies r0 %")
 	checkCommands(r, spelled.Lists, "create-resource new --size=8M --on=%")
-	checkCommands(r, spelled.Moments, "snapshot r0 s --at=%", "rewind r0 --to=%")
+	checkCommands(r, spelled.PointsInTime, "snapshot r0 s --at=%", "rewind r0 --to=%")
 }
 
 // Views and getters show what marsd uses instead of a broken link, and why still shows the link.

@@ -55,7 +55,7 @@ func (r *rig) serviceReport(host, fields string) string {
 func TestExcusesEnd(t *testing.T) {
 	const (
 		day     = "defaults/retention -> 86400,0,0"
-		pastOfB = "resource-r0/actual-hostb/timeline -> "
+		pitrOfB = "resource-r0/actual-hostb/timeline -> "
 	)
 	for name, c := range map[string]struct {
 		trees          []string
@@ -63,8 +63,8 @@ func TestExcusesEnd(t *testing.T) {
 		limit          int    // seconds
 		key, condition string
 	}{
-		"the past does not grow": {nil, pastOfB + `{"keep":86400}`, day, 300, "retention", "retention-unmet"},
-		"the past stays short": {nil, pastOfB + `{"keep":3600,"growing":true} @-1
+		"the past does not grow": {nil, pitrOfB + `{"keep":86400}`, day, 300, "retention", "retention-unmet"},
+		"the past stays short": {nil, pitrOfB + `{"keep":3600,"growing":true} @-1
 resource-r0/actual-hostb/wishes -> {"retention":{"Keep":3600000000000}}`, day, 300, "retention", "retention-unmet"},
 		"the mode is not in force": {nil, "", "sync-mode -> sync,1", 300, "sync-mode", "flush-will-wait"},
 		"the service is unchecked": {nil, "", "defaults/service-units -> db.service", 300, "units", "service-unfit"},

@@ -31,9 +31,9 @@ func putMany(t *testing.T, r *rig, base string) {
 }
 
 // safetyOf returns facts of a resource that runs on hosta.
-func safetyOf(copies, loss, past, verified, archive string) status.Safety {
+func safetyOf(copies, loss, window, verified, archive string) status.Safety {
 	f := func(text string) status.Fact { return status.Fact{State: status.FactGood, Text: text} }
-	return status.Safety{Runs: f("hosta"), Copies: f(copies), Loss: f(loss), Past: f(past), Verify: f(verified), Archive: f(archive)}
+	return status.Safety{Runs: f("hosta"), Copies: f(copies), Loss: f(loss), Past: f(window), Verify: f(verified), Archive: f(archive)}
 }
 
 // A row of several resources has the worst value of each column.

@@ -148,7 +148,7 @@ func (j *job) timelineDocument(
 	d := timelineDocument{j.jsonHead(), string(j.Res), append([]status.TimelineReport{}, members...), []rangeReport{},
 		[]rateReport{}, []markReport{}, j.archives()}
 	for _, r := range line.Ranges() {
-		one := rangeReport{From: placeJSON(r.From), To: placeJSON(r.To), Written: r.Written, Gap: string(r.Gap)}
+		one := rangeReport{From: placeJSON(r.From), To: placeJSON(r.To), Written: r.Written, Gap: string(r.Hole)}
 		if !r.Discarded.IsZero() {
 			one.Discarded = new(unixSeconds(r.Discarded))
 		}
@@ -170,7 +170,7 @@ func (j *job) rangeTable(p *page, ranges []timeline.Range) {
 		t.add(cell{what, ""}, cell{timeline.TimeText(j.local(at.Time)), ""}, cell{at.At.String(), ""})
 	}
 	for _, r := range ranges {
-		if r.Gap == timeline.GapDaily {
+		if r.Hole == timeline.HoleDaily {
 			add("daily", r.From)
 			continue
 		}
@@ -179,8 +179,8 @@ func (j *job) rangeTable(p *page, ranges []timeline.Range) {
 			t.add(cell{"fork", yellow}, cell{timeline.TimeText(j.local(r.Discarded)), yellow}, cell{"then a discarded branch", yellow})
 		}
 		add("to", r.To)
-		if r.Gap != "" {
-			t.add(cell{"gap", yellow}, cell{r.Gap.String(), yellow}, cell{"", ""})
+		if r.Hole != "" {
+			t.add(cell{"gap", yellow}, cell{r.Hole.String(), yellow}, cell{"", ""})
 		}
 	}
 	p.b.WriteString("\n")

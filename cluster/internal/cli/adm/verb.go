@@ -139,7 +139,7 @@ func declaredGroups() []group {
 		{"Roles", slices.Concat(failoverVerbs(), nodeVerbs(), roleVerbs(), autoFailoverVerbs(), remoteVerbs(), clientVerbs())},
 		{"Consistency", slices.Concat(dataVerbs(), verifyVerbs(), consistentVerbs(), diskErrorVerbs())},
 		{"Snapshots", snapshotVerbs()},
-		{"The past", pastVerbs()},
+		{"The past", pitrVerbs()},
 		{"Backup and restore", append(archiveVerbs(), policyVerbs()...)},
 		{"Waiting", waitVerbs()},
 		{"Logs and housekeeping", maintenanceVerbs()},

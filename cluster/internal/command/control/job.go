@@ -62,7 +62,7 @@ func (s *Session) jobHint(code job.Code) string {
 		return fmt.Sprintf("repeat the command on the primary, which marsadm view %s names", s.Res)
 	case job.InUse:
 		return "unmount the device and end its clients, then repeat the command"
-	case job.NoMoment:
+	case job.NoPointInTime:
 		return fmt.Sprintf("marsadm timeline %s", s.Res)
 	case job.NotReady, job.Busy, job.Unconfirmed:
 		return fmt.Sprintf("marsadm why %s", s.Res)

@@ -21,12 +21,12 @@ func CheckSnapshotSupport(t status.Tree, node string) error {
 }
 
 // CheckSnapshot refuses unless host can take a snapshot with this name, of the past or of the present. marsd checks the same with its own state.
-func CheckSnapshot(t status.Tree, r symlinktree.Resource, host, name string, past bool) error {
+func CheckSnapshot(t status.Tree, r symlinktree.Resource, host, name string, fromWindow bool) error {
 	if old, exists := schema.Snapshot.Of(r, host, name).Lookup(t); exists {
 		return SnapshotExists(r, name, old.Why)
 	}
 	partial := len(growth.LacksAtPosition(t, r, host)) > 0 && !status.Unconfirmed(t, string(r), host)
-	if (past || partial) && schema.Attach.Of(r, host).Get(t) {
+	if (fromWindow || partial) && schema.Attach.Of(r, host).Get(t) {
 		return CheckComplete(t, r)
 	}
 	return CheckDiskHasPosition(t, r, host)

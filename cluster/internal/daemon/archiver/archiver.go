@@ -29,7 +29,7 @@ import (
 type Config struct {
 	Store       *snapshot.Store
 	Ledger      *scrubsums.Ledger // checks the source of an image; may be nil
-	Past        *pitr.Past
+	PITR        *pitr.Controller
 	Now         func() time.Time
 	Peer        func(name string) *transport.Peer // nil: it is not known
 	Turns       Turns
@@ -131,7 +131,7 @@ func (a *Archiver) drainForEnd(ctx context.Context, t target) string {
 	}
 	ctx, cancel := context.WithTimeout(ctx, drainLimit)
 	defer cancel()
-	_, _ = a.cfg.Past.Position(ctx) // the timeline has the writes now; without a position there are no new ones
+	_, _ = a.cfg.PITR.Position(ctx) // the timeline has the writes now; without a position there are no new ones
 	return a.drain(ctx, a.continuous.Load())
 }
 
@@ -233,7 +233,9 @@ func (a *Archiver) publishLoss() {
 
 const lostSettings = "the node does not have the settings of this archive: repeat marsadm set-archive"
 
-func (a *Archiver) timeline() timeline.Timeline { return snapshot.PastOf(a.cfg.Store).Timeline() }
+func (a *Archiver) timeline() timeline.Timeline {
+	return snapshot.RecoveryWindowOf(a.cfg.Store).Timeline()
+}
 
 // publish sets a status link, or deletes it if the value is zero. A former member publishes nothing.
 func (a *Archiver) publish(link *schema.Link[schema.ArchiveState], s schema.ArchiveState) {

@@ -82,7 +82,7 @@ func (a *Archiver) compare(ctx context.Context, name string, v schema.VerifyVerd
 	outcome = schema.CopySkipped
 	err = a.change(ctx, name, func(w *writer) error {
 		w.Verified = v.Order
-		suspect := verifystate.CheckPast(a.r.Links(), a.r.Res, a.r.Node, t.Step.At) != nil
+		suspect := verifystate.CheckRecoveryWindow(a.r.Links(), a.r.Res, a.r.Node, t.Step.At) != nil
 		if now := w.stepDigests(); readErr == nil && now.Origin == stored.Origin {
 			now.digests = combine(now.Layout, now.digests, difference)
 			now.Whole = true
@@ -110,7 +110,7 @@ func (a *Archiver) compare(ctx context.Context, name string, v schema.VerifyVerd
 			return context.Cause(ctx) // a stop says nothing about the target, so the next marsd compares it
 		}
 		if outcome != schema.CopyDifferent && (listErr != nil || w.hasLostTip()) {
-			a.r.Log.Warn("verify: a target cannot be restored", logkey.Path, name, logkey.Err, cmp.Or(listErr, errors.New(gapLostObject)))
+			a.r.Log.Warn("verify: a target cannot be restored", logkey.Path, name, logkey.Err, cmp.Or(listErr, errors.New(windowHoleLostObject)))
 			outcome = schema.CopySkipped
 		}
 		w.judgeBackup()

@@ -36,7 +36,7 @@ func TestStopDuringComparison(t *testing.T) {
 	defer a.cfg.Store.Close()
 	a = New(a.r, a.cfg)
 	defer a.Close()
-	w := &writer{Archiver: a, target: target{settings: settings{Target: root}, Gap: gapLostObject}}
+	w := &writer{Archiver: a, target: target{settings: settings{Target: root}, Gap: windowHoleLostObject}}
 	if err := w.save(); err != nil {
 		t.Fatal(err)
 	}

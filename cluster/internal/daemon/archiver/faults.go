@@ -25,7 +25,7 @@ const (
 	scrubBytes    = 8 << 20 // no further object follows after so many
 )
 
-const gapDifferent = "verify has found that it differs from the disks"
+const windowHoleDifferent = "verify has found that it differs from the disks"
 
 // scrub reads objects back, if that is due.
 func (w *writer) scrub(ctx context.Context, c *archive.Chain) error {
@@ -87,7 +87,7 @@ func (w *writer) avoidFaults(ctx context.Context, a *archive.Archive, c *archive
 	}
 	w.Oldest, w.From = reach(spans, w.chains())
 	if len(faults) > w.Faults {
-		w.Gap, w.GapFound = gapLostObject, w.cfg.Now()
+		w.Gap, w.GapFound = windowHoleLostObject, w.cfg.Now()
 	}
 	w.Faults = len(faults)
 	w.sound = new(archive.Name)
@@ -111,7 +111,7 @@ func (w *writer) noteDifference(ranges extent.Ranges, suspect bool) {
 	w.r.Log.Warn("verify: a target differs from the disk, and gets these ranges again", logkey.Path, w.Target, "bytes", ranges.Bytes())
 	w.storeAgain(ranges...)
 	w.dropTip()
-	w.Gap, w.Outdated = gapDifferent, w.newID()
+	w.Gap, w.Outdated = windowHoleDifferent, w.newID()
 }
 
 // change runs a function on the writer of a target, which has no store. It does nothing if the target is not known.
@@ -153,7 +153,7 @@ func (a *Archiver) learn(ctx context.Context, name string, file archive.OrderFil
 	return result, err
 }
 
-func (t *target) hasLostTip() bool { return t.Tip.ID == "" && t.Gap == gapLostObject }
+func (t *target) hasLostTip() bool { return t.Tip.ID == "" && t.Gap == windowHoleLostObject }
 
 func (t *target) needsSecrets() bool {
 	return store.IsS3(t.Target) || t.Key != (archive.Key{}).Fingerprint()

@@ -195,8 +195,8 @@ func (f *follower) advance(ctx context.Context, d *demand) (more bool, err error
 	switch {
 	case err != nil:
 		return false, err
-	case c.gap != "" && f.Pending.ID == "":
-		return true, f.bridge(ctx, c.gap)
+	case c.windowHole != "" && f.Pending.ID == "":
+		return true, f.bridge(ctx, c.windowHole)
 	case c.atPoint != nil:
 		return true, f.beginAt(ctx, *c.atPoint, image{})
 	case !c.atEnd:
@@ -285,20 +285,20 @@ func (f *follower) beginAt(ctx context.Context, p timeline.Point, next image) er
 	return err
 }
 
-// usualGaps lose no write that the administrator expects in the archive.
-var usualGaps = []string{gapFirst, timeline.GapRewind.String(), timeline.GapResize.String(), timeline.GapFullSync.String()}
+// usualWindowHoles lose no write that the administrator expects in the archive.
+var usualWindowHoles = []string{windowHoleFirst, timeline.HoleRewind.String(), timeline.HoleResize.String(), timeline.HoleFullSync.String()}
 
 // bridge begins an image at the first usable point after a gap. A new archive begins at the newest point.
 func (f *follower) bridge(ctx context.Context, gap string) error {
 	line := f.queue(ctx)
-	eng, err := f.cfg.Past.ConsistentEngine()
+	eng, err := f.cfg.PITR.ConsistentEngine()
 	switch {
 	case line.Policy.Keep == 0:
 		return fmt.Errorf("%s keeps no past: marsadm set-retention %s 1h", f.r.Node, f.r.Res)
 	case err != nil:
 		return err
 	case f.Cursor == cursor{}:
-		gap = cmp.Or(f.Gap, gapFirst)
+		gap = cmp.Or(f.Gap, windowHoleFirst)
 		line.Points = line.Points[max(0, len(line.Points)-1):]
 	}
 	layout := device.LayoutOf(eng)
@@ -320,7 +320,7 @@ func (f *follower) bridge(ctx context.Context, gap string) error {
 			s.Time = f.timeOf(p.At, p.Time) // a member that lags has taken the point later
 		}
 		f.Gap = gap
-		if slices.Contains(usualGaps, gap) {
+		if slices.Contains(usualWindowHoles, gap) {
 			f.Gap = ""
 		}
 		return f.beginAt(ctx, p, image{state: s, Gap: gap})
@@ -330,12 +330,12 @@ func (f *follower) bridge(ctx context.Context, gap string) error {
 	}
 	if !line.Growing() {
 		why := cmp.Or(line.Loss.Detail, gap)
-		if why == gapFirst {
+		if why == windowHoleFirst {
 			return fmt.Errorf("%s has not begun to keep the past yet", f.r.Node)
 		}
 		return fmt.Errorf("the past of %s is interrupted: %s", f.r.Node, why)
 	}
-	err = f.cfg.Past.TakePoint(ctx)
+	err = f.cfg.PITR.TakePoint(ctx)
 	sleepErr := wait.Sleep(ctx, f.cfg.Poll/10)
 	return cmp.Or(err, sleepErr)
 }
@@ -343,7 +343,7 @@ func (f *follower) bridge(ctx context.Context, gap string) error {
 // timeOf returns a time up to taken at which the device had the content of a position.
 func (a *Archiver) timeOf(at logfile.Position, taken time.Time) time.Time {
 	if eng := a.r.Engine(); eng == nil || eng.Status().Mode != device.Logging {
-		if until := a.cfg.Past.CompleteUntil(at); !until.IsZero() && until.Before(taken) {
+		if until := a.cfg.PITR.CompleteUntil(at); !until.IsZero() && until.Before(taken) {
 			taken = until
 		}
 	}

@@ -25,10 +25,10 @@ const (
 
 // Causes of gaps, beside those of the timeline.
 const (
-	gapFirst      = "the first image"
-	gapBackup     = "a backup"
-	gapExpired    = "the retention has dropped writes before they were stored"
-	gapLostObject = "the target has lost an object"
+	windowHoleFirst      = "the first image"
+	windowHoleBackup     = "a backup"
+	windowHoleExpired    = "the retention has dropped writes before they were stored"
+	windowHoleLostObject = "the target has lost an object"
 )
 
 // anchor returns the snapshot of an image; nil if it has ended.
@@ -107,7 +107,7 @@ func (w *writer) checkSource(s state) error {
 	if eng == nil {
 		return snapshot.ErrDetached
 	}
-	if err := verifystate.CheckPast(w.r.Links(), w.r.Res, w.r.Node, s.At); err != nil {
+	if err := verifystate.CheckRecoveryWindow(w.r.Links(), w.r.Res, w.r.Node, s.At); err != nil {
 		return fmt.Errorf("%w: %w", errUnusable, err)
 	}
 	if !leadsTo(device.LayoutOf(eng).Cut(s.Layout.Size()).Pad(s.Layout.Size()), s.Layout) {

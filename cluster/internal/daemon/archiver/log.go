@@ -25,9 +25,9 @@ type collector struct {
 	latest  time.Time // a later time is that of a wrong clock
 
 	// Why it has ended, unless the object is full.
-	atEnd   bool
-	atPoint *timeline.Point // an image is due there
-	gap     string
+	atEnd      bool
+	atPoint    *timeline.Point // an image is due there
+	windowHole string
 }
 
 // clockLead is by how much the clock of a primary may be ahead of this one.
@@ -44,13 +44,13 @@ func (c *collector) collect(ctx context.Context, imageDue func() bool) error {
 	for {
 		i := slices.IndexFunc(c.line.Points, func(p timeline.Point) bool { return p.ID == c.cursor.Point })
 		if i < 0 || c.cursor.Segment >= len(c.line.Points[i].Log) {
-			c.gap = gapExpired
+			c.windowHole = windowHoleExpired
 			return nil
 		}
 		p := c.line.Points[i]
 		switch s := p.Log[c.cursor.Segment]; {
 		case s.Log != c.cursor.At.Log || c.cursor.At.Offset < s.Start || c.cursor.At.Offset > s.End:
-			c.gap = timeline.GapFile.String()
+			c.windowHole = timeline.HoleFile.String()
 			return nil
 		case c.cursor == startOf(p) && p.Size == c.state.Layout.Size() && imageDue():
 			c.atPoint = &p
@@ -62,14 +62,14 @@ func (c *collector) collect(ctx context.Context, imageDue func() bool) error {
 		case c.cursor.Segment+1 < len(p.Log):
 			next := p.Log[c.cursor.Segment+1]
 			c.cursor = cursor{p.ID, c.cursor.Segment + 1, logfile.Position{Log: next.Log, Offset: next.Start}}
-		case p.Gap != "":
-			c.gap = p.Gap.String()
+		case p.Hole != "":
+			c.windowHole = p.Hole.String()
 			return nil
 		case i+1 == len(c.line.Points):
 			c.atEnd = true
 			return nil
 		case c.line.Points[i+1].At != c.cursor.At:
-			c.gap = timeline.GapFile.String()
+			c.windowHole = timeline.HoleFile.String()
 			return nil
 		default:
 			c.cursor = startOf(c.line.Points[i+1])
@@ -83,7 +83,7 @@ func startOf(p timeline.Point) cursor { return cursor{Point: p.ID, At: p.At} }
 func (c *collector) read(ctx context.Context, s timeline.Segment) error {
 	f, err := c.line.Files.Open(s, os.O_RDONLY)
 	if _, damaged := errors.AsType[*timeline.DamageError](err); damaged {
-		c.gap = timeline.GapFile.String()
+		c.windowHole = timeline.HoleFile.String()
 		return nil
 	} else if err != nil {
 		return err
@@ -94,7 +94,7 @@ func (c *collector) read(ctx context.Context, s timeline.Segment) error {
 	for c.cursor.At.Offset < s.End && !c.builder.Full() {
 		rec, err := records.Next(ctx)
 		if err != nil {
-			c.gap = timeline.GapFile.String()
+			c.windowHole = timeline.HoleFile.String()
 			return context.Cause(ctx)
 		}
 		if !c.add(rec, s) {
@@ -119,7 +119,7 @@ func (c *collector) add(rec *logfile.Record, s timeline.Segment) bool {
 	}
 	// Up to the size of the segment, the timeline vouches that the device has grown by zeroes.
 	if layout.Size() > s.Size || written.End() > layout.Size() {
-		c.gap = timeline.GapResize.String()
+		c.windowHole = timeline.HoleResize.String()
 		return false
 	}
 	if !c.builder.Empty() && (s.Log != c.state.At.Log || !slices.Equal(layout, c.state.Layout)) {

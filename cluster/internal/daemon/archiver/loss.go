@@ -104,6 +104,6 @@ func (w *writer) dropImage(id string) {
 func (w *writer) dropTip() {
 	w.Tip = state{}
 	w.Cursor = cursor{}
-	w.Gap = gapLostObject
+	w.Gap = windowHoleLostObject
 	w.setPending(image{})
 }

@@ -258,7 +258,7 @@ func (a *Archiver) switchOff(name string) (err error) {
 // catchUp waits until this member has replayed all writes up to now, for as long as patient returns true. It returns why
 // the member can lack some.
 func (a *Archiver) catchUp(ctx context.Context, progress func(string), patient func() bool) (stale string, err error) {
-	goal, err := a.cfg.Past.AskPrimary(ctx, "")
+	goal, err := a.cfg.PITR.AskPrimary(ctx, "")
 	if err != nil {
 		return "no primary has given its position", context.Cause(ctx)
 	}
@@ -284,7 +284,7 @@ func (a *Archiver) await(ctx context.Context, awaitReplay bool, progress func(st
 		d.until = time.Time{}
 	}
 	if err == nil {
-		_, err = a.cfg.Past.Position(ctx) // the timeline has the writes now
+		_, err = a.cfg.PITR.Position(ctx) // the timeline has the writes now
 	}
 	if err != nil {
 		return result, err
@@ -373,7 +373,7 @@ func (a *Archiver) backUp(ctx context.Context, o archive.Order, access archive.A
 	if o.Full {
 		w.Day, w.Step = image{}, image{}
 	}
-	result.Full, err = w.begin(image{state: next, Kind: archive.Backup, Gap: gapBackup})
+	result.Full, err = w.begin(image{state: next, Kind: archive.Backup, Gap: windowHoleBackup})
 	if err != nil {
 		return result, err
 	}
@@ -408,7 +408,7 @@ func (a *Archiver) backUp(ctx context.Context, o archive.Order, access archive.A
 func (w *writer) anchorPresent(ctx context.Context) (s state, err error) {
 	s.ID = w.newID()
 	for {
-		eng, err := w.cfg.Past.ConsistentEngine()
+		eng, err := w.cfg.PITR.ConsistentEngine()
 		if err != nil {
 			return s, err
 		}
@@ -426,7 +426,7 @@ func (w *writer) anchorPresent(ctx context.Context) (s state, err error) {
 		s.At = info.At
 		s.Time = w.timeOf(info.At, info.Time)
 		s.Layout = device.LayoutOf(eng).Cut(info.Size)
-		_, err = w.cfg.Past.ConsistentEngine() // the device can have grown by a part that is not copied yet
+		_, err = w.cfg.PITR.ConsistentEngine() // the device can have grown by a part that is not copied yet
 		if err != nil {
 			return s, err
 		}

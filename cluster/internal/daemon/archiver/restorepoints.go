@@ -39,7 +39,7 @@ func (c cursor) precedes(p timeline.Place) bool {
 
 // pointBelow returns the point of a place, with a log that ends at the place.
 func pointBelow(ctx context.Context, files timeline.Files, place timeline.Place) timeline.Point {
-	p := timeline.Point{ID: place.Point, Time: place.Time, Log: place.Log, Gap: gapExpired}
+	p := timeline.Point{ID: place.Point, Time: place.Time, Log: place.Log, Hole: windowHoleExpired}
 	if len(p.Log) == 0 {
 		p.Log = []timeline.Segment{{Log: place.At.Log, Start: place.At.Offset, End: place.At.Offset, Size: place.Size}}
 	}

@@ -87,7 +87,7 @@ func (w *writer) presentFacts(ctx context.Context) archive.Facts {
 		}
 	}
 	for _, s := range []state{w.Step.state, w.Tip} {
-		if s.ID != "" && verifystate.CheckPast(t, r, w.r.Node, s.At) != nil {
+		if s.ID != "" && verifystate.CheckRecoveryWindow(t, r, w.r.Node, s.At) != nil {
 			facts.Differed = timeline.Later(facts.Differed, s.Time.UTC())
 		}
 	}

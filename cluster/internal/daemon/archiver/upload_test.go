@@ -189,7 +189,7 @@ func (x *smallParts) backUp(onto string) error {
 	x.must(err)
 	if x.Pending.ID == "" {
 		at := logfile.Position{Log: logfile.Name{Seq: 1, Host: "a"}, Offset: x.Number}
-		x.setPending(image{state: state{ID: x.newID(), At: at, Time: time.Now(), Layout: layout}, Kind: archive.Backup, Gap: gapBackup,
+		x.setPending(image{state: state{ID: x.newID(), At: at, Time: time.Now(), Layout: layout}, Kind: archive.Backup, Gap: windowHoleBackup,
 			Below: x.Day.ID, Onto: onto})
 	}
 	for x.Pending.ID != "" {
@@ -211,7 +211,7 @@ func (x *smallParts) listing() *archive.Archive {
 func (x *smallParts) wantDisk() time.Duration {
 	x.t.Helper()
 	ctx, restored, viewed := x.t.Context(), bytes.Repeat([]byte{9}, len(x.disk)), make([]byte, len(x.disk))
-	p, err := x.listing().Find(ctx, timeline.Moment{}, "")
+	p, err := x.listing().Find(ctx, timeline.PointInTime{}, "")
 	x.must(err)
 	began := time.Now()
 	x.must(p.Restore(ctx, map[string]archive.Disk{"": memoryDisk(restored)}, false, func(_, _ int64) {}))

@@ -23,7 +23,7 @@ func firstSpans(ranges extent.Ranges) schema.Spans {
 }
 
 // lackError returns why a rewind to a moment that lacks ranges needs --force. other is a further risk, or nil.
-func (p *Past) lackError(lacking extent.Ranges, other error) error {
+func (p *Controller) lackError(lacking extent.Ranges, other error) error {
 	text := fmt.Sprintf("%s lacks %d bytes of that moment, first %v; they keep their present content (--force accepts that)",
 		p.r.Node, lacking.Bytes(), firstSpans(lacking))
 	if other != nil {
@@ -34,7 +34,7 @@ func (p *Past) lackError(lacking extent.Ranges, other error) error {
 
 // leftOut returns the ranges of a moment that a rewind does not write, and logs them. Without force there are none, so the
 // rewind fails at a block that the moment lacks.
-func (p *Past) leftOut(ctx context.Context, snap *snapshot.Snapshot, force bool) (extent.Ranges, error) {
+func (p *Controller) leftOut(ctx context.Context, snap *snapshot.Snapshot, force bool) (extent.Ranges, error) {
 	if !force {
 		return nil, nil
 	}
@@ -46,7 +46,7 @@ func (p *Past) leftOut(ctx context.Context, snap *snapshot.Snapshot, force bool)
 }
 
 // noteIncompleteUndo orders the warning of ReportUndo, if an undo leaves ranges out.
-func (p *Past) noteIncompleteUndo(leftOut extent.Ranges) {
+func (p *Controller) noteIncompleteUndo(leftOut extent.Ranges) {
 	if len(leftOut) == 0 {
 		return
 	}
@@ -59,7 +59,7 @@ func (p *Past) noteIncompleteUndo(leftOut extent.Ranges) {
 
 // ReportUndo adds the warning about an undo that has left ranges out. Its link keeps it across restarts, until the
 // administrator has confirmed it.
-func (p *Past) ReportUndo(msgs message.Set) {
+func (p *Controller) ReportUndo(msgs message.Set) {
 	published := message.Of(p.r.Res, p.r.Node).Get(p.r.Tree, message.KeyUndoLoss)
 	confirmed := schema.DiskErrorSeen.Of(p.r.Res, p.r.Node).Read(p.r.Tree).Stamp > published.Lamport
 	if text := p.undoWarning.Load(); text != nil {

@@ -29,7 +29,7 @@ func TestIncompleteUndoWarnsUntilConfirmed(t *testing.T) {
 		t.Fatal(err)
 	}
 	board := message.Board{Source: message.Of("r0", "a"), Tree: tree, Log: slog.New(slog.DiscardHandler), Now: time.Now}
-	p := &Past{r: &local.Replica{Node: "a", Res: "r0", Tree: tree}}
+	p := &Controller{r: &local.Replica{Node: "a", Res: "r0", Tree: tree}}
 	undo := func() { p.noteIncompleteUndo(extent.Ranges{{Off: 8192, Len: 4096}}) }
 	confirm := func() {
 		if err := tree.Touch(schema.DiskErrorSeen.Of("r0", "a").To(true)); err != nil {
@@ -45,7 +45,7 @@ func TestIncompleteUndoWarnsUntilConfirmed(t *testing.T) {
 		{"an incomplete undo", undo, true},
 		{"the confirmation", confirm, false},
 		{"the same undo again", undo, true},
-		{"a restart", func() { p = &Past{r: p.r} }, true},
+		{"a restart", func() { p = &Controller{r: p.r} }, true},
 		{"the second confirmation", confirm, false},
 	} {
 		step.do()

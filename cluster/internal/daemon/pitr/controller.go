@@ -28,7 +28,7 @@ import (
 	"mars/transport"
 )
 
-// Config connects a Past with its node.
+// Config connects a Controller with its node.
 type Config struct {
 	// BeforeRewind is called before a rewind changes the content. An error ends the rewind.
 	BeforeRewind func() error
@@ -39,8 +39,8 @@ type Config struct {
 	Now   func() time.Time
 	Peer  func(name string) *transport.Peer // nil: it is not known
 	Alive func() map[string]bool
-	// Other returns the Past of another resource on this node; nil if its disk is not open.
-	Other func(symlinktree.Resource) *Past
+	// Other returns the Controller of another resource on this node; nil if its disk is not open.
+	Other func(symlinktree.Resource) *Controller
 	// Room returns why the snapshots of the resource must not grow by so many bytes, and its logs by so many.
 	Room func(snapshots, logs int64) error
 	// LogsShort measures the space for logs, and reports whether a writer that can wait has to do so.
@@ -63,11 +63,11 @@ type Config struct {
 	Timeout time.Duration // how long a rewind waits for a member that makes no progress
 }
 
-// Past controls the past of one resource. Its methods can be called from any goroutine.
-type Past struct {
+// Controller controls the past of one resource. Its methods can be called from any goroutine.
+type Controller struct {
 	r        *local.Replica
 	cfg      Config
-	store    *snapshot.Past
+	store    *snapshot.RecoveryWindow
 	ctx      context.Context
 	stop     context.CancelFunc
 	wg       sync.WaitGroup
@@ -82,19 +82,19 @@ type Past struct {
 	undoWarning atomic.Pointer[string] // nil: there is none that the tree lacks
 }
 
-// New returns the Past of a resource. Close has to follow.
-func New(r *local.Replica, cfg Config) *Past {
-	p := &Past{r: r, cfg: cfg, store: snapshot.PastOf(cfg.Store)}
+// New returns the Controller of a resource. Close has to follow.
+func New(r *local.Replica, cfg Config) *Controller {
+	p := &Controller{r: r, cfg: cfg, store: snapshot.RecoveryWindowOf(cfg.Store)}
 	p.ctx, p.stop = context.WithCancel(context.Background())
-	p.retainer = retainer{Past: p, wake: make(chan struct{}, 1), faked: schema.Faked.Of(r.Res, r.Node).Read(r.Tree).Stamp}
-	p.rewinder = rewinder{Past: p, turn: make(chan struct{}, 1)}
-	p.mover = mover{Past: p}
-	p.supply = supply{Past: p, turn: make(chan struct{}, 1)}
+	p.retainer = retainer{Controller: p, wake: make(chan struct{}, 1), faked: schema.Faked.Of(r.Res, r.Node).Read(r.Tree).Stamp}
+	p.rewinder = rewinder{Controller: p, turn: make(chan struct{}, 1)}
+	p.mover = mover{Controller: p}
+	p.supply = supply{Controller: p, turn: make(chan struct{}, 1)}
 	return p
 }
 
 // Close ends all work. It can be repeated.
-func (p *Past) Close() {
+func (p *Controller) Close() {
 	p.spawning.Lock()
 	p.stop()
 	p.spawning.Unlock()
@@ -102,7 +102,7 @@ func (p *Past) Close() {
 }
 
 // spawn starts work for which Close waits. It returns false after Close.
-func (p *Past) spawn(work func()) bool {
+func (p *Controller) spawn(work func()) bool {
 	p.spawning.Lock()
 	defer p.spawning.Unlock()
 	if p.ctx.Err() != nil {
@@ -113,7 +113,7 @@ func (p *Past) spawn(work func()) bool {
 }
 
 // Round starts the work that is due. The worker of the resource calls it at the end of each round. It does not block.
-func (p *Past) Round(d Device) {
+func (p *Controller) Round(d Device) {
 	p.retainer.round()
 	p.rewinder.round(d)
 	p.mover.round()
@@ -121,7 +121,7 @@ func (p *Past) Round(d Device) {
 }
 
 // engine returns the engine, or an error if the disk is closed.
-func (p *Past) engine() (*device.Engine, error) {
+func (p *Controller) engine() (*device.Engine, error) {
 	if eng := p.r.Engine(); eng != nil {
 		return eng, nil
 	}
@@ -129,7 +129,7 @@ func (p *Past) engine() (*device.Engine, error) {
 }
 
 // ConsistentEngine is engine for a disk that has to be consistent.
-func (p *Past) ConsistentEngine() (*device.Engine, error) {
+func (p *Controller) ConsistentEngine() (*device.Engine, error) {
 	if order, incomplete := schema.CloneOf(p.r.Tree, p.r.Res); incomplete {
 		return nil, job.NotReady.Errorf("it is %s", order.Describe())
 	}
@@ -143,11 +143,11 @@ func (p *Past) ConsistentEngine() (*device.Engine, error) {
 }
 
 // Open takes the snapshot of a past moment.
-func (p *Past) Open(ctx context.Context, spec snapshot.Spec, moment string) (*snapshot.Snapshot, error) {
-	if m, ok := schema.ParseSnapshotMoment(moment); ok {
+func (p *Controller) Open(ctx context.Context, spec snapshot.Spec, pointInTime string) (*snapshot.Snapshot, error) {
+	if m, ok := schema.ParseSnapshotPointInTime(pointInTime); ok {
 		return p.reopen(ctx, spec, m)
 	}
-	m, err := timeline.ParseMoment(moment, p.cfg.Now())
+	m, err := timeline.ParsePointInTime(pointInTime, p.cfg.Now())
 	if err != nil {
 		return nil, err
 	}
@@ -163,7 +163,7 @@ func (p *Past) Open(ctx context.Context, spec snapshot.Spec, moment string) (*sn
 }
 
 // reopen is Open for the moment of a snapshot of this node.
-func (p *Past) reopen(ctx context.Context, spec snapshot.Spec, m schema.SnapshotMoment) (*snapshot.Snapshot, error) {
+func (p *Controller) reopen(ctx context.Context, spec snapshot.Spec, m schema.SnapshotPointInTime) (*snapshot.Snapshot, error) {
 	from, err := p.userSnapshot(m.Name)
 	if err != nil {
 		return nil, err
@@ -175,7 +175,7 @@ func (p *Past) reopen(ctx context.Context, spec snapshot.Spec, m schema.Snapshot
 }
 
 // userSnapshot returns a snapshot that a user has taken, if that is one moment.
-func (p *Past) userSnapshot(name string) (*snapshot.Snapshot, error) {
+func (p *Controller) userSnapshot(name string) (*snapshot.Snapshot, error) {
 	snap := p.cfg.Store.Get(name)
 	switch {
 	case snap == nil || snapshot.IsInternal(name):
@@ -187,7 +187,7 @@ func (p *Past) userSnapshot(name string) (*snapshot.Snapshot, error) {
 }
 
 // open is Open for a moment up to which this member is known to have every write.
-func (p *Past) open(ctx context.Context, spec snapshot.Spec, m timeline.Moment) (*snapshot.Snapshot, error) {
+func (p *Controller) open(ctx context.Context, spec snapshot.Spec, m timeline.PointInTime) (*snapshot.Snapshot, error) {
 	eng, err := p.engine()
 	if err != nil {
 		return nil, err
@@ -211,7 +211,7 @@ func (p *Past) open(ctx context.Context, spec snapshot.Spec, m timeline.Moment) 
 }
 
 // Jobs returns the handlers of the jobs about the past.
-func (p *Past) Jobs() job.Handlers {
+func (p *Controller) Jobs() job.Handlers {
 	return job.Handlers{
 		job.Mark.Handler(p.mark),
 		job.Rewind.Handler(p.rewinder.run),

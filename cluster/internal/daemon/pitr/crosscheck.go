@@ -26,18 +26,18 @@ import (
 // A past has what the disk of its member had, including corruption that was overwritten before a verify could find it.
 // So the other members that have the moment are witnesses: each sends a digest of what the rewind would write.
 
-// witnessPolls is how long a witness may take to replay the log, in multiples of Config.Poll.
-const witnessPolls = 3
+// crossCheckPolls is how long a witness may take to replay the log, in multiples of Config.Poll.
+const crossCheckPolls = 3
 
 // digestOf returns a digest of the blocks in which a snapshot differs from the device. It does not depend on when the
 // member has taken its points.
-func (p *Past) digestOf(ctx context.Context, eng *device.Engine, snap *snapshot.Snapshot) (string, error) {
+func (p *Controller) digestOf(ctx context.Context, eng *device.Engine, snap *snapshot.Snapshot) (string, error) {
 	sum := sha256.New()
 	then := make([]byte, pieceSize)
 	now := make([]byte, pieceSize)
-	readPast := p.readerOf(ctx, snap)
+	readRecoveryWindow := p.readerOf(ctx, snap)
 	add := func(off, length int64) error {
-		if err := readPast(then[:length], off); err != nil {
+		if err := readRecoveryWindow(then[:length], off); err != nil {
 			return err
 		}
 		if err := p.readPresent(ctx, eng, now[:length], off); err != nil {
@@ -63,8 +63,8 @@ func (p *Past) digestOf(ctx context.Context, eng *device.Engine, snap *snapshot.
 // sectorSize is the unit of a digest, in bytes. Holes can begin at any sector.
 const sectorSize = 512
 
-// witnesses returns the members whose past can confirm a moment now.
-func (w *rewinder) witnesses(source string, at logfile.Position) []string {
+// crossCheckers returns the members whose past can confirm a moment now.
+func (w *rewinder) crossCheckers(source string, at logfile.Position) []string {
 	s, r := w.r.Links(), w.r.Res
 	faked := func(m string) bool { return schema.Faked.Of(r, m).Get(s).All } // then the blocks that were never written can differ
 	if faked(source) {
@@ -75,16 +75,16 @@ func (w *rewinder) witnesses(source string, at logfile.Position) []string {
 		members = append(members, source)
 	}
 	return slices.DeleteFunc(members, func(m string) bool {
-		return m != source && (w.holdsBack(m) || faked(m) || !trust.MaySupply(s, r, m) || verifystate.CheckPast(s, r, m, at) != nil)
+		return m != source && (w.holdsBack(m) || faked(m) || !trust.MaySupply(s, r, m) || verifystate.CheckRecoveryWindow(s, r, m, at) != nil)
 	})
 }
 
 // confirm compares the source of a rewind with the witnesses, while the device is closed. It returns the rewind from a
 // member of their majority. If they differ without a majority, only force keeps the source.
-func (w *rewinder) confirm(ctx context.Context, moment string, planned schema.RewindResult, force bool) (schema.RewindResult, error) {
+func (w *rewinder) confirm(ctx context.Context, pointInTime string, planned schema.RewindResult, force bool) (schema.RewindResult, error) {
 	at, err := logfile.ParsePosition(planned.At)
 	since, sinceErr := logfile.ParsePosition(planned.Before)
-	members := w.witnesses(planned.Source, at)
+	members := w.crossCheckers(planned.Source, at)
 	if err := cmp.Or(err, sinceErr); err != nil || len(members) < 2 {
 		return planned, err
 	}
@@ -93,7 +93,7 @@ func (w *rewinder) confirm(ctx context.Context, moment string, planned schema.Re
 	for i, m := range members {
 		wg.Go(func() {
 			var err error
-			q := query{Moment: momentOn(m, moment, planned.At), Since: since, Force: true, Digest: true}
+			q := query{PointInTime: pointInTimeOn(m, pointInTime, planned.At), Since: since, Force: true, Digest: true}
 			if answers[i], _, err = w.askAmount(ctx, m, q); err != nil {
 				w.r.Log.Info("a member cannot confirm the moment of a rewind", logkey.Peer, m, logkey.Err, err)
 			}

@@ -13,12 +13,12 @@ import (
 // Only the disk of this node can answer the steps in this file, so they wait while it hangs.
 
 // drain waits until the disk has the log.
-func (p *Past) drain(ctx context.Context, eng *device.Engine) error {
+func (p *Controller) drain(ctx context.Context, eng *device.Engine) error {
 	return snapshots.AwaitDisk(ctx, p.r, eng, func() error { return eng.WriteBack(ctx) })
 }
 
 // awaitWriteBack is writeBack for a command.
-func (p *Past) awaitWriteBack(ctx context.Context, eng *device.Engine) (at logfile.Position, err error) {
+func (p *Controller) awaitWriteBack(ctx context.Context, eng *device.Engine) (at logfile.Position, err error) {
 	err = snapshots.AwaitDisk(ctx, p.r, eng, func() (err error) {
 		at, err = writeBack(ctx, eng)
 		return err
@@ -27,7 +27,7 @@ func (p *Past) awaitWriteBack(ctx context.Context, eng *device.Engine) (at logfi
 }
 
 // awaitPosition is Position for a command.
-func (p *Past) awaitPosition(ctx context.Context) (at logfile.Position, err error) {
+func (p *Controller) awaitPosition(ctx context.Context) (at logfile.Position, err error) {
 	err = snapshots.AwaitDisk(ctx, p.r, p.r.Engine(), func() (err error) {
 		at, err = p.Position(ctx)
 		return err
@@ -36,7 +36,7 @@ func (p *Past) awaitPosition(ctx context.Context) (at logfile.Position, err erro
 }
 
 // readPresent fills data from the device.
-func (p *Past) readPresent(ctx context.Context, eng *device.Engine, data []byte, off int64) error {
+func (p *Controller) readPresent(ctx context.Context, eng *device.Engine, data []byte, off int64) error {
 	return snapshots.AwaitDisk(ctx, p.r, eng, func() error { return eng.ReadAt(data, off) })
 }
 
@@ -44,14 +44,14 @@ func (p *Past) readPresent(ctx context.Context, eng *device.Engine, data []byte,
 type readFunc func(data []byte, off int64) error
 
 // readerOf returns the function that reads a snapshot of this resource.
-func (p *Past) readerOf(ctx context.Context, snap scrubsums.Content) readFunc {
+func (p *Controller) readerOf(ctx context.Context, snap scrubsums.Content) readFunc {
 	return func(data []byte, off int64) error {
 		return snapshots.AwaitDisk(ctx, p.r, p.r.Engine(), func() error { return snap.ReadAt(data, off) })
 	}
 }
 
 // takeSnapshot takes a snapshot of the present content.
-func (p *Past) takeSnapshot(ctx context.Context, eng *device.Engine, spec snapshot.Spec) error {
+func (p *Controller) takeSnapshot(ctx context.Context, eng *device.Engine, spec snapshot.Spec) error {
 	return snapshots.AwaitDisk(ctx, p.r, eng, func() error {
 		_, err := eng.TakeSnapshot(ctx, spec)
 		return err

@@ -23,8 +23,8 @@ var errOtherFill = errors.New("another command has taken the copy over, or has d
 // fill carries out job.Fill: it gives each volume of this primary the content of the volume of that name in a
 // snapshot of another resource, or in the feed of a restore. It writes only what differs, so a repetition continues an
 // interrupted copy.
-func (p *Past) fill(ctx context.Context, token string, report func(string)) (result job.Filled, err error) {
-	f := filler{Past: p, token: token, report: report}
+func (p *Controller) fill(ctx context.Context, token string, report func(string)) (result job.Filled, err error) {
+	f := filler{Controller: p, token: token, report: report}
 	begin := time.Now()
 	err = p.rewinder.await(ctx, func() (bool, error) { // the request can overtake its order
 		if err := f.checkOrder(); err == nil || time.Since(begin) > p.cfg.Timeout {
@@ -52,16 +52,16 @@ func (p *Past) fill(ctx context.Context, token string, report func(string)) (res
 }
 
 // skipCopy interrupts the timeline of a resource that has become an incomplete clone. A part of a copy is no moment.
-func (p *Past) skipCopy() error {
+func (p *Controller) skipCopy() error {
 	if _, incomplete := schema.CloneOf(p.r.Tree, p.r.Res); !incomplete {
 		return nil
 	}
-	return p.store.Interrupt(timeline.GapFullSync)
+	return p.store.Interrupt(timeline.HoleFullSync)
 }
 
 // filler is one run of fill.
 type filler struct {
-	*Past
+	*Controller
 	token  string
 	report func(string)
 	from   scrubsums.Content
@@ -139,7 +139,7 @@ func (f *filler) copyRange(ctx context.Context, from, to, length int64) error {
 			return err
 		}
 		if zero {
-			if n > shortGap {
+			if n > shortWindowHole {
 				shortest = blockSize
 			}
 			if err = f.advance(ctx, n); err == nil {

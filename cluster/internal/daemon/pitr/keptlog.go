@@ -33,7 +33,7 @@ const (
 )
 
 // KeptWrites returns the last writes to ranges from the kept log of a member, when that has reached a position.
-func (p *Past) KeptWrites(ctx context.Context, member string, ranges []extent.Range, since logfile.Position) (lastwrite.Sums, error) {
+func (p *Controller) KeptWrites(ctx context.Context, member string, ranges []extent.Range, since logfile.Position) (lastwrite.Sums, error) {
 	if member == p.r.Node {
 		return p.keptWrites(ctx, ranges, since)
 	}
@@ -53,7 +53,7 @@ func (p *Past) KeptWrites(ctx context.Context, member string, ranges []extent.Ra
 }
 
 // serveWrites answers KeptWrites.
-func (p *Past) serveWrites(ctx context.Context, text string, since logfile.Position, w io.Writer) error {
+func (p *Controller) serveWrites(ctx context.Context, text string, since logfile.Position, w io.Writer) error {
 	var ranges []extent.Range
 	if err := json.Unmarshal([]byte(text), &ranges); err != nil {
 		return err
@@ -72,7 +72,7 @@ func (p *Past) serveWrites(ctx context.Context, text string, since logfile.Posit
 	return json.NewEncoder(w).Encode(sums)
 }
 
-func (p *Past) keptWrites(ctx context.Context, ranges []extent.Range, since logfile.Position) (lastwrite.Sums, error) {
+func (p *Controller) keptWrites(ctx context.Context, ranges []extent.Range, since logfile.Position) (lastwrite.Sums, error) {
 	if err := p.reach(ctx, query{Since: since}); err != nil {
 		return nil, err
 	}
@@ -87,7 +87,7 @@ func (p *Past) keptWrites(ctx context.Context, ranges []extent.Range, since logf
 const checkedLog = 2 << 30
 
 // checkByLog returns an error if ranges of the snapshot of a moment lack their last write in the kept log.
-func (p *Past) checkByLog(ctx context.Context, snap *snapshot.Snapshot, ranges []extent.Range) error {
+func (p *Controller) checkByLog(ctx context.Context, snap *snapshot.Snapshot, ranges []extent.Range) error {
 	line := p.store.Timeline()
 	place, kept := line.Cut(snap.Info().At)
 	if !kept || len(ranges) == 0 {

@@ -23,7 +23,7 @@ import (
 
 // measure finds a member that has a moment, and returns the amount of the rewind. It takes a member whose copy has differed
 // only with force, and if no other member has the moment.
-func (w *rewinder) measure(ctx context.Context, eng *device.Engine, moment string, force bool) (schema.RewindResult, error) {
+func (w *rewinder) measure(ctx context.Context, eng *device.Engine, pointInTime string, force bool) (schema.RewindResult, error) {
 	present, err := w.awaitWriteBack(ctx, eng)
 	if err != nil {
 		return schema.RewindResult{}, err
@@ -31,13 +31,13 @@ func (w *rewinder) measure(ctx context.Context, eng *device.Engine, moment strin
 	var reasons []error
 	var risky, doubtful []schema.RewindResult
 	sources := w.sources()
-	if m, ok := schema.ParseSnapshotMoment(moment); ok {
+	if m, ok := schema.ParseSnapshotPointInTime(pointInTime); ok {
 		sources = []string{m.Host}
 	}
 	for _, m := range sources {
-		result, at, err := w.askAmount(ctx, m, query{Moment: moment, Since: present, Force: force})
+		result, at, err := w.askAmount(ctx, m, query{PointInTime: pointInTime, Since: present, Force: force})
 		if err == nil {
-			if err = verifystate.CheckPast(w.r.Links(), w.r.Res, m, at); err != nil {
+			if err = verifystate.CheckRecoveryWindow(w.r.Links(), w.r.Res, m, at); err != nil {
 				doubtful = append(doubtful, result)
 			}
 		}
@@ -55,7 +55,7 @@ func (w *rewinder) measure(ctx context.Context, eng *device.Engine, moment strin
 	if rest := append(wholeFirst(risky), wholeFirst(doubtful)...); force && len(rest) > 0 {
 		return rest[0], nil
 	}
-	return schema.RewindResult{}, job.NoMoment.Wrap(cmp.Or(errors.Join(reasons...), errors.New("no member keeps the past")))
+	return schema.RewindResult{}, job.NoPointInTime.Wrap(cmp.Or(errors.Join(reasons...), errors.New("no member keeps the past")))
 }
 
 // wholeFirst sorts sources by how much of the moment they lack. Equal ones keep their order.
@@ -63,10 +63,10 @@ func wholeFirst(sources []schema.RewindResult) []schema.RewindResult {
 	return slices.SortedStableFunc(slices.Values(sources), func(a, b schema.RewindResult) int { return cmp.Compare(a.Lacking, b.Lacking) })
 }
 
-// momentOn returns how a member finds a moment whose position is known: by its snapshot, or else by that position.
-func momentOn(member, moment, at string) string {
-	if m, ok := schema.ParseSnapshotMoment(moment); ok && m.Host == member {
-		return moment
+// pointInTimeOn returns how a member finds a moment whose position is known: by its snapshot, or else by that position.
+func pointInTimeOn(member, pointInTime, at string) string {
+	if m, ok := schema.ParseSnapshotPointInTime(pointInTime); ok && m.Host == member {
+		return pointInTime
 	}
 	return at
 }
@@ -140,7 +140,7 @@ func (w *rewinder) ask(ctx context.Context, member string, q query, out io.Write
 }
 
 // askPeer writes the answer of another member to out.
-func (p *Past) askPeer(ctx context.Context, member string, values url.Values, out io.Writer) error {
+func (p *Controller) askPeer(ctx context.Context, member string, values url.Values, out io.Writer) error {
 	peer := p.cfg.Peer(member)
 	if peer == nil || !p.cfg.Alive()[member] {
 		return outageError{errors.New("it does not answer")}

@@ -23,7 +23,7 @@ func (e outageError) Unwrap() error { return e.error }
 
 // supplier is the member from which a rewind or a transfer gets its data. It is safe for concurrent use.
 type supplier struct {
-	*Past
+	*Controller
 	name    string
 	report  func(text string) // tells that the work waits, or continues
 	startup time.Duration     // how long the member may refuse after an outage, because its marsd has just started

@@ -33,12 +33,12 @@ func AsksPresent(query url.Values) bool { return query.Has(presentKey) }
 const refusalPrefix = "refused: "
 
 // timeout returns how long a secondary waits for the primary, and then for its own replay.
-func (p *Past) timeout() time.Duration { return 3 * max(p.cfg.Poll, time.Second) }
+func (p *Controller) timeout() time.Duration { return 3 * max(p.cfg.Poll, time.Second) }
 
 var errNoPrimary = errors.New("no primary answers")
 
 // logging returns the engine if this node is the actual primary; else nil.
-func (p *Past) logging() *device.Engine {
+func (p *Controller) logging() *device.Engine {
 	if eng := p.r.Engine(); eng != nil {
 		switch eng.Status().Mode {
 		case device.Logging, device.LogFailed, device.Draining, device.Bypassing:
@@ -49,7 +49,7 @@ func (p *Past) logging() *device.Engine {
 }
 
 // present returns the end of the log of this primary. With a name it writes that mark first.
-func (p *Past) present(ctx context.Context, eng *device.Engine, name string) (logfile.Position, error) {
+func (p *Controller) present(ctx context.Context, eng *device.Engine, name string) (logfile.Position, error) {
 	if name != "" {
 		return p.markLog(ctx, eng, name)
 	}
@@ -60,7 +60,7 @@ func (p *Past) present(ctx context.Context, eng *device.Engine, name string) (lo
 }
 
 // servePresent answers AskPrimary.
-func (p *Past) servePresent(ctx context.Context, name string, mayMark bool, w io.Writer) error {
+func (p *Controller) servePresent(ctx context.Context, name string, mayMark bool, w io.Writer) error {
 	eng := p.logging()
 	switch {
 	case eng == nil:
@@ -79,7 +79,7 @@ func (p *Past) servePresent(ctx context.Context, name string, mayMark bool, w io
 
 // AskPrimary returns the result of present on the primary, which can be this node. The error wraps errNoPrimary if the
 // primary is unreachable, or of an older release.
-func (p *Past) AskPrimary(ctx context.Context, name string) (logfile.Position, error) {
+func (p *Controller) AskPrimary(ctx context.Context, name string) (logfile.Position, error) {
 	if eng := p.logging(); eng != nil {
 		return p.present(ctx, eng, name)
 	}
@@ -102,7 +102,7 @@ func (p *Past) AskPrimary(ctx context.Context, name string) (logfile.Position, e
 }
 
 // askBriefly returns the answer of a primary to a question that it answers within patience.
-func (p *Past) askBriefly(ctx context.Context, peer *transport.Peer, query url.Values) (string, error) {
+func (p *Controller) askBriefly(ctx context.Context, peer *transport.Peer, query url.Values) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, p.timeout())
 	defer cancel()
 	var answer bytes.Buffer
@@ -111,7 +111,7 @@ func (p *Past) askBriefly(ctx context.Context, peer *transport.Peer, query url.V
 }
 
 // checkComplete returns an error unless the timeline has every write up to a time. It can wait for replay.
-func (p *Past) checkComplete(ctx context.Context, eng *device.Engine, at time.Time) error {
+func (p *Controller) checkComplete(ctx context.Context, eng *device.Engine, at time.Time) error {
 	complete := func() bool {
 		err := eng.WriteBack(ctx)
 		return err == nil && !at.After(p.CompleteUntil(eng.Status().Applied))
@@ -138,7 +138,7 @@ func (p *Past) checkComplete(ctx context.Context, eng *device.Engine, at time.Ti
 
 // CompleteUntil returns the last time up to which a disk at a position is known to have every write; zero if there is
 // none.
-func (p *Past) CompleteUntil(at logfile.Position) time.Time {
+func (p *Controller) CompleteUntil(at logfile.Position) time.Time {
 	var until time.Time
 	if line := p.store.Timeline(); line.Growing() {
 		until = line.LastWrite()

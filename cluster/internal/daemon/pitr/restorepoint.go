@@ -15,7 +15,7 @@ import (
 const markPrefix = "mark-"
 
 // mark carries out job.Mark.
-func (p *Past) mark(ctx context.Context, args job.MarkArgs, _ job.Run) (job.MarkResult, error) {
+func (p *Controller) mark(ctx context.Context, args job.MarkArgs, _ job.Run) (job.MarkResult, error) {
 	at, err := p.AskPrimary(ctx, args.Name)
 	if err == nil {
 		err = p.confirmMark(ctx, at)
@@ -35,7 +35,7 @@ func (p *Past) mark(ctx context.Context, args job.MarkArgs, _ job.Run) (job.Mark
 
 // markLog writes the record of a mark into the log of this primary, and returns the position after it. That position has
 // the present layout, also if no client has written since the layout has changed.
-func (p *Past) markLog(ctx context.Context, eng *device.Engine, name string) (logfile.Position, error) {
+func (p *Controller) markLog(ctx context.Context, eng *device.Engine, name string) (logfile.Position, error) {
 	rewinds := func() bool { return p.WantsClosed() || eng.Status().RewindMark || p.Unfinished() }
 	if rewinds() {
 		return logfile.Position{}, p.errUnfinished()
@@ -50,11 +50,13 @@ func (p *Past) markLog(ctx context.Context, eng *device.Engine, name string) (lo
 	return at, err
 }
 
-func (p *Past) errUnfinished() error { return job.Busy.Errorf("a rewind of %s is unfinished", p.r.Res) }
+func (p *Controller) errUnfinished() error {
+	return job.Busy.Errorf("a rewind of %s is unfinished", p.r.Res)
+}
 
 // Position returns a position that covers everything acknowledged or replayed on this node before the call, and that no
 // crash can take back.
-func (p *Past) Position(ctx context.Context) (logfile.Position, error) {
+func (p *Controller) Position(ctx context.Context) (logfile.Position, error) {
 	eng, err := p.ConsistentEngine()
 	if err != nil {
 		return logfile.Position{}, err

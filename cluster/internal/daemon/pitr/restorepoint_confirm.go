@@ -25,7 +25,7 @@ const (
 )
 
 // confirmMark waits until no automatic takeover can lose the mark at a position, if the sync mode promises that.
-func (p *Past) confirmMark(ctx context.Context, at logfile.Position) error {
+func (p *Controller) confirmMark(ctx context.Context, at logfile.Position) error {
 	if !auto.Enabled(p.r.Tree, p.r.Res) || auto.Limits(p.r.Tree, p.r.Res).Sync == 0 {
 		return nil
 	}
@@ -41,7 +41,7 @@ func (p *Past) confirmMark(ctx context.Context, at logfile.Position) error {
 
 // askForConfirmation is Config.AwaitStandbys on the writer of a log. A primary of release 0.5 sees only the question about
 // the present, and answers at once.
-func (p *Past) askForConfirmation(ctx context.Context, at logfile.Position) error {
+func (p *Controller) askForConfirmation(ctx context.Context, at logfile.Position) error {
 	peer := p.cfg.Peer(at.Log.Host)
 	if peer == nil {
 		return errNoPrimary
@@ -55,7 +55,7 @@ func (p *Past) askForConfirmation(ctx context.Context, at logfile.Position) erro
 }
 
 // serveConfirm answers askForConfirmation.
-func (p *Past) serveConfirm(ctx context.Context, position string, w io.Writer) error {
+func (p *Controller) serveConfirm(ctx context.Context, position string, w io.Writer) error {
 	at, err := logfile.ParsePosition(position)
 	if err != nil {
 		return err

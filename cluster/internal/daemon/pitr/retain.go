@@ -22,7 +22,7 @@ import (
 // retainer applies the retention: it takes points, keeps marks, lets the past expire, and publishes its state. Its
 // goroutine runs only while retention is on.
 type retainer struct {
-	*Past
+	*Controller
 	running atomic.Bool
 	wake    chan struct{}
 
@@ -152,7 +152,7 @@ func (t *retainer) takePoint() {
 }
 
 // TakePoint takes a point now, unless the disk is inconsistent or inside a rewind.
-func (p *Past) TakePoint(ctx context.Context) error {
+func (p *Controller) TakePoint(ctx context.Context) error {
 	eng, err := p.ConsistentEngine()
 	if err != nil || p.Unfinished() {
 		return nil

@@ -29,7 +29,7 @@ type Device struct {
 
 // rewinder rewinds the device of a primary, and undoes interrupted rewinds.
 type rewinder struct {
-	*Past
+	*Controller
 	turn chan struct{} // has a value while a rewind, an undo or a fill runs
 
 	mu       sync.Mutex
@@ -43,17 +43,17 @@ type rewinder struct {
 }
 
 // Unfinished reports whether the disk is inside a rewind.
-func (p *Past) Unfinished() bool { return p.store.Rewinding() != nil }
+func (p *Controller) Unfinished() bool { return p.store.Rewinding() != nil }
 
 // WantsClosed reports whether a rewind waits for the worker to remove the device, or runs.
-func (p *Past) WantsClosed() bool {
+func (p *Controller) WantsClosed() bool {
 	p.rewinder.mu.Lock()
 	defer p.rewinder.mu.Unlock()
 	return p.rewinder.closing
 }
 
 // DeviceInUse tells a waiting rewind that the device cannot be removed.
-func (p *Past) DeviceInUse() {
+func (p *Controller) DeviceInUse() {
 	p.rewinder.update(func(w *rewinder) { w.closing, w.inUse = false, true })
 }
 
@@ -250,7 +250,7 @@ func (w *rewinder) rewind(
 }
 
 // overwrite begins a rewind, and writes the moment. After an error the content is unchanged, or the rewind is undone.
-func (w *rewinder) overwrite(ctx context.Context, eng *device.Engine, moment string, result *schema.RewindResult, progress func(string)) error {
+func (w *rewinder) overwrite(ctx context.Context, eng *device.Engine, pointInTime string, result *schema.RewindResult, progress func(string)) error {
 	if err := w.cfg.BeforeRewind(); err != nil {
 		return err
 	}
@@ -269,11 +269,11 @@ func (w *rewinder) overwrite(ctx context.Context, eng *device.Engine, moment str
 	w.r.Log.Warn("rewind begins", "to", result.At, "source", result.Source, logkey.Pos, at.String())
 	tell := w.teller(schema.RewindRunning, progress)
 	a := newApplier(eng, w.reporter(result.Data+result.Zeroes, tell))
-	q := query{Moment: momentOn(result.Source, moment, result.At), Since: at, Token: token, Force: result.Lacking > 0}
+	q := query{PointInTime: pointInTimeOn(result.Source, pointInTime, result.At), Since: at, Token: token, Force: result.Lacking > 0}
 	if result.Source == w.r.Node {
 		err = a.apply(ctx, func(ctx context.Context, out io.Writer) error { return w.serve(ctx, q, out) })
 	} else {
-		r := receiver{to: a, query: q, source: &supplier{Past: w.Past, name: result.Source, report: tell, startup: w.cfg.Timeout}}
+		r := receiver{to: a, query: q, source: &supplier{Controller: w.Controller, name: result.Source, report: tell, startup: w.cfg.Timeout}}
 		err = r.run(ctx)
 	}
 	if err != nil {

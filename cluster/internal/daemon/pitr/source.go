@@ -26,21 +26,21 @@ import (
 
 // query is what a primary asks a member that keeps the past or a snapshot.
 type query struct {
-	Moment string
-	Since  logfile.Position // of the primary; the member has to reach it first
-	Token  string           // of the mark at Since that has begun a rewind; "": only the amount is wanted
-	Force  bool             // the amount names its risks instead of failing; the stream leaves out what the moment lacks
-	Digest bool             // the amount comes with a digest
+	PointInTime string
+	Since       logfile.Position // of the primary; the member has to reach it first
+	Token       string           // of the mark at Since that has begun a rewind; "": only the amount is wanted
+	Force       bool             // the amount names its risks instead of failing; the stream leaves out what the moment lacks
+	Digest      bool             // the amount comes with a digest
 }
 
 func (q query) values() url.Values {
-	return url.Values{"moment": {q.Moment}, "since": {q.Since.String()}, "token": {q.Token}, "force": {fmt.Sprint(q.Force)},
+	return url.Values{"moment": {q.PointInTime}, "since": {q.Since.String()}, "token": {q.Token}, "force": {fmt.Sprint(q.Force)},
 		"digest": {fmt.Sprint(q.Digest)}}
 }
 
 // Serve answers the query of a primary: with a schema.RewindResult, or during a rewind with the stream of the moment.
 // It also answers the questions about the present, a transfer, a damaged block and the kept log.
-func (p *Past) Serve(ctx context.Context, peer string, values url.Values, w io.Writer) error {
+func (p *Controller) Serve(ctx context.Context, peer string, values url.Values, w io.Writer) error {
 	switch {
 	case values.Has(confirmKey):
 		return p.serveConfirm(ctx, values.Get(confirmKey), w)
@@ -59,7 +59,7 @@ func (p *Past) Serve(ctx context.Context, peer string, values url.Values, w io.W
 	if values.Has(writesKey) {
 		return p.serveWrites(ctx, values.Get(writesKey), since, w)
 	}
-	q := query{Moment: values.Get("moment"), Since: since, Token: values.Get("token"),
+	q := query{PointInTime: values.Get("moment"), Since: since, Token: values.Get("token"),
 		Force: values.Get("force") == "true", Digest: values.Get("digest") == "true"}
 	switch {
 	case q.Token != "" && values.Has(fromKey):
@@ -76,8 +76,8 @@ func (p *Past) Serve(ctx context.Context, peer string, values url.Values, w io.W
 }
 
 // openSource takes a temporary snapshot of the moment of a query. The caller deletes it.
-func (p *Past) openSource(ctx context.Context, q query) (*snapshot.Snapshot, error) {
-	if _, ofSnapshot := schema.ParseSnapshotMoment(q.Moment); !ofSnapshot && !p.store.On() {
+func (p *Controller) openSource(ctx context.Context, q query) (*snapshot.Snapshot, error) {
+	if _, ofSnapshot := schema.ParseSnapshotPointInTime(q.PointInTime); !ofSnapshot && !p.store.On() {
 		return nil, errors.New("retention is off")
 	}
 	if err := snapshot.MissingDir(p.cfg.Store); err != nil {
@@ -86,11 +86,11 @@ func (p *Past) openSource(ctx context.Context, q query) (*snapshot.Snapshot, err
 	if err := p.reach(ctx, q); err != nil {
 		return nil, err
 	}
-	return p.openReached(ctx, snapshot.Spec{Name: ".source-" + rand.Text(), Temporary: true}, q.Moment)
+	return p.openReached(ctx, snapshot.Spec{Name: ".source-" + rand.Text(), Temporary: true}, q.PointInTime)
 }
 
 // serve answers a query with the amount, or with the whole stream.
-func (p *Past) serve(ctx context.Context, q query, w io.Writer) (err error) {
+func (p *Controller) serve(ctx context.Context, q query, w io.Writer) (err error) {
 	snap, err := p.openSource(ctx, q)
 	if err != nil {
 		return err
@@ -115,11 +115,11 @@ func (p *Past) serve(ctx context.Context, q query, w io.Writer) (err error) {
 }
 
 // openReached is Open after reach.
-func (p *Past) openReached(ctx context.Context, spec snapshot.Spec, moment string) (*snapshot.Snapshot, error) {
-	if m, ok := schema.ParseSnapshotMoment(moment); ok {
+func (p *Controller) openReached(ctx context.Context, spec snapshot.Spec, pointInTime string) (*snapshot.Snapshot, error) {
+	if m, ok := schema.ParseSnapshotPointInTime(pointInTime); ok {
 		return p.reopen(ctx, spec, m)
 	}
-	m, err := timeline.ParseMoment(moment, p.cfg.Now())
+	m, err := timeline.ParsePointInTime(pointInTime, p.cfg.Now())
 	if err != nil {
 		return nil, err
 	}
@@ -128,7 +128,7 @@ func (p *Past) openReached(ctx context.Context, spec snapshot.Spec, moment strin
 
 // describe returns the amount of a rewind to a snapshot. Unless the query is forced, it fails if the rewind does not fit,
 // if the snapshot lacks blocks, or if the kept log contradicts it.
-func (p *Past) describe(ctx context.Context, eng *device.Engine, snap *snapshot.Snapshot, q query) (schema.RewindResult, error) {
+func (p *Controller) describe(ctx context.Context, eng *device.Engine, snap *snapshot.Snapshot, q query) (schema.RewindResult, error) {
 	info := snap.Info()
 	result := schema.RewindResult{Source: p.r.Node, At: info.At.String(), Time: info.Time, Size: info.Size}
 	var ranges []extent.Range
@@ -171,7 +171,7 @@ func (p *Past) describe(ctx context.Context, eng *device.Engine, snap *snapshot.
 
 // checkRoom returns an error if this member may lose snapshots during a rewind. It saves what the rewind overwrites, and
 // needs the log of the rewind and that of an undo.
-func (p *Past) checkRoom(r schema.RewindResult) error {
+func (p *Controller) checkRoom(r schema.RewindResult) error {
 	if err := p.cfg.Room(r.Data+r.Zeroes, 2*r.Data+r.Zeroes); err != nil {
 		return job.NeedsForce.Errorf("the space on %s may not suffice for the rewind (--force tries it): %w", p.r.Node, err)
 	}
@@ -180,8 +180,8 @@ func (p *Past) checkRoom(r schema.RewindResult) error {
 
 // drainFor writes the log to the disk for a query. It waits for a hanging disk unless the primary can still choose
 // another member.
-func (p *Past) drainFor(ctx context.Context, eng *device.Engine, q query) error {
-	_, ofSnapshot := schema.ParseSnapshotMoment(q.Moment)
+func (p *Controller) drainFor(ctx context.Context, eng *device.Engine, q query) error {
+	_, ofSnapshot := schema.ParseSnapshotPointInTime(q.PointInTime)
 	chosen := q.Token != "" || ofSnapshot
 	if chosen || p.logging() != nil {
 		return p.drain(ctx, eng)
@@ -191,7 +191,7 @@ func (p *Past) drainFor(ctx context.Context, eng *device.Engine, q query) error 
 
 // reach waits until the disk has everything that the primary has written. Only then the blocks that were overwritten
 // here since a moment are all that differ.
-func (p *Past) reach(ctx context.Context, q query) error {
+func (p *Controller) reach(ctx context.Context, q query) error {
 	var last logfile.Position
 	begin := time.Now()
 	for moved := time.Now(); ; wait.Sleep(ctx, p.cfg.Poll/minPause/5) {
@@ -212,7 +212,7 @@ func (p *Past) reach(ctx context.Context, q query) error {
 			return nil
 		case protection.Text != "":
 			return fmt.Errorf("it stands still to protect its past; copy from marsadm snapshot --at there, or see marsadm why %s", p.r.Res)
-		case q.Digest && time.Since(begin) > witnessPolls*p.cfg.Poll:
+		case q.Digest && time.Since(begin) > crossCheckPolls*p.cfg.Poll:
 			return errors.New("it lags")
 		case at != last:
 			last, moved = at, time.Now()

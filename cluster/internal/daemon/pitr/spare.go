@@ -31,7 +31,7 @@ const blockKey = "block"
 const spareTimeout = 10 * time.Second
 
 // Spare is that of snapshot.Config.
-func (p *Past) Spare(at logfile.Position, off int64) iter.Seq[[]byte] {
+func (p *Controller) Spare(at logfile.Position, off int64) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		s := p.r.Links()
 		for _, m := range symlinktree.Members(s, p.r.Res) {
@@ -48,7 +48,7 @@ func (p *Past) Spare(at logfile.Position, off int64) iter.Seq[[]byte] {
 }
 
 // askVersions returns the versions of a block that a member has, one after the other.
-func (p *Past) askVersions(member string, at logfile.Position, off int64) []byte {
+func (p *Controller) askVersions(member string, at logfile.Position, off int64) []byte {
 	ctx, cancel := context.WithTimeout(p.ctx, spareTimeout)
 	defer cancel()
 	var answer bytes.Buffer
@@ -60,13 +60,13 @@ func (p *Past) askVersions(member string, at logfile.Position, off int64) []byte
 }
 
 // serveVersions answers askVersions.
-func (p *Past) serveVersions(ctx context.Context, text string, at logfile.Position, w io.Writer) (err error) {
+func (p *Controller) serveVersions(ctx context.Context, text string, at logfile.Position, w io.Writer) (err error) {
 	off, err := strconv.ParseInt(text, 10, 64)
 	if err != nil {
 		return err
 	}
 	spec := snapshot.Spec{Name: ".spare-" + rand.Text(), Temporary: true}
-	if _, missing := p.store.Open(ctx, spec, timeline.Moment{At: at}); missing == nil {
+	if _, missing := p.store.Open(ctx, spec, timeline.PointInTime{At: at}); missing == nil {
 		defer func() { err = errors.Join(err, p.cfg.Store.Delete(spec.Name)) }()
 	}
 	_, err = w.Write(slices.Concat(snapshot.Versions(p.cfg.Store, at, off)...))

@@ -35,9 +35,9 @@ const (
 )
 
 const (
-	pieceSize = 1 << 20  // bytes that are read at once, and the longest range with data
-	shortGap  = 16 << 10 // so many unwanted bytes cost less than another read
-	blockSize = 4096     // the unit in which content is compared
+	pieceSize       = 1 << 20  // bytes that are read at once, and the longest range with data
+	shortWindowHole = 16 << 10 // so many unwanted bytes cost less than another read
+	blockSize       = 4096     // the unit in which content is compared
 )
 
 // inVolumes returns a function that calls visit for the parts of a range that belong to volumes. A rewind must not write
@@ -89,7 +89,7 @@ type nearReader struct {
 }
 
 func (r *nearReader) add(f frame) (err error) {
-	if last := len(r.near) - 1; last >= 0 && (r.near[0].Off/pieceSize != f.Off/pieceSize || f.Off > r.near[last].Off+r.near[last].Len+shortGap) {
+	if last := len(r.near) - 1; last >= 0 && (r.near[0].Off/pieceSize != f.Off/pieceSize || f.Off > r.near[last].Off+r.near[last].Len+shortWindowHole) {
 		err = r.flush()
 	}
 	r.near = append(r.near, f)
@@ -125,7 +125,7 @@ func (r *nearReader) flush() error {
 }
 
 // send writes the stream of a snapshot, without some ranges.
-func (p *Past) send(ctx context.Context, snap *snapshot.Snapshot, l volume.Layout, leftOut extent.Ranges, w io.Writer) error {
+func (p *Controller) send(ctx context.Context, snap *snapshot.Snapshot, l volume.Layout, leftOut extent.Ranges, w io.Writer) error {
 	out := bufio.NewWriterSize(w, pieceSize)
 	r := nearReader{read: p.readerOf(ctx, snap), take: func(f frame, data []byte) error {
 		_ = binary.Write(out, binary.BigEndian, f) // out keeps its first error
@@ -154,7 +154,7 @@ func (p *Past) send(ctx context.Context, snap *snapshot.Snapshot, l volume.Layou
 const maxListed = 16384
 
 // sendList writes a part of the stream of a moment from an offset on, without the data.
-func sendList(ctx context.Context, m *openMoment, l volume.Layout, from int64, w io.Writer) error {
+func sendList(ctx context.Context, m *openPointInTime, l volume.Layout, from int64, w io.Writer) error {
 	var list []frame
 	errFull, last := errors.New("the list is full"), frame{Kind: kindEnd}
 	err := changes(ctx, m.snap, l, from, except(m.leftOut, func(f frame) error {

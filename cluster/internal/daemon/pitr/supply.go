@@ -29,20 +29,20 @@ const maxRanges = pieceSize / blockSize
 
 // supply keeps the moment of a rewind open between the requests, because opening it reads the kept log.
 type supply struct {
-	*Past
-	turn chan struct{} // has a value while a goroutine uses open
-	open *openMoment   // nil: none
+	*Controller
+	turn chan struct{}    // has a value while a goroutine uses open
+	open *openPointInTime // nil: none
 }
 
-type openMoment struct {
+type openPointInTime struct {
 	query   query
 	snap    *snapshot.Snapshot
 	leftOut extent.Ranges
 	asked   time.Time
 }
 
-// moment returns the moment for the query of a running rewind.
-func (s *supply) moment(ctx context.Context, q query) (*openMoment, error) {
+// pointInTime returns the moment for the query of a running rewind.
+func (s *supply) pointInTime(ctx context.Context, q query) (*openPointInTime, error) {
 	select {
 	case s.turn <- struct{}{}:
 		defer func() { <-s.turn }()
@@ -55,7 +55,7 @@ func (s *supply) moment(ctx context.Context, q query) (*openMoment, error) {
 		if err != nil {
 			return nil, err
 		}
-		s.open = &openMoment{query: q, snap: snap}
+		s.open = &openPointInTime{query: q, snap: snap}
 		s.open.leftOut, err = s.leftOut(ctx, snap, q.Force)
 		if err != nil {
 			s.drop()
@@ -71,7 +71,7 @@ func (s *supply) moment(ctx context.Context, q query) (*openMoment, error) {
 }
 
 // expire drops a moment when its rewind has ended, or the primary has given up.
-func (s *supply) expire(m *openMoment) {
+func (s *supply) expire(m *openPointInTime) {
 	for open := true; open; {
 		closing := wait.Sleep(s.ctx, s.cfg.Poll/minPause) != nil
 		if !wait.TrySend(s.turn) {
@@ -104,7 +104,7 @@ func (s *supply) serveList(ctx context.Context, q query, text string, w io.Write
 	if err != nil {
 		return err
 	}
-	m, err := s.moment(ctx, q)
+	m, err := s.pointInTime(ctx, q)
 	if err != nil {
 		return err
 	}
@@ -121,7 +121,7 @@ func (s *supply) serveRanges(ctx context.Context, q query, text string, w io.Wri
 	if err != nil {
 		return err
 	}
-	m, err := s.moment(ctx, q)
+	m, err := s.pointInTime(ctx, q)
 	if err != nil {
 		return err
 	}

@@ -33,7 +33,7 @@ const transferAttempts = 4
 
 // mover takes part in the transfer of a move: the new replica copies the snapshots and the past of the old one.
 type mover struct {
-	*Past
+	*Controller
 
 	mu     sync.Mutex
 	token  string             // of the order that the goroutine carries out
@@ -169,7 +169,7 @@ func (m *mover) attempt(ctx context.Context, order schema.PlacedReplica, report 
 // copyFrom runs the transfer from a member.
 func (m *mover) copyFrom(ctx context.Context, from string, report func(string)) error {
 	report("it begins")
-	source := &supplier{Past: m.Past, name: from, report: report}
+	source := &supplier{Controller: m.Controller, name: from, report: report}
 	reported, paced := time.Now(), time.Now()
 	var meter progress.Meter
 	return snapshot.Receiver{Store: m.cfg.Store, Budget: m.cfg.Transfers, Pause: source.pause,
@@ -220,7 +220,7 @@ func (m *mover) lags(from string, at logfile.Position) bool {
 func (m *mover) adoptVerdict(from string) error {
 	s, link := m.r.Links(), schema.Differed.Of(m.r.Res, m.r.Node)
 	until, in := schema.Differed.Of(m.r.Res, from).Get(s), plan.ReadIntent(s, m.r.Res, from)
-	if at := in.DiskPosition(); verifystate.CheckPast(s, m.r.Res, from, at) != nil && !extent.After(until, at) {
+	if at := in.DiskPosition(); verifystate.CheckRecoveryWindow(s, m.r.Res, from, at) != nil && !extent.After(until, at) {
 		until = logfile.Position{Log: at.Log, Offset: at.Offset + 1}
 	}
 	if !extent.After(until, link.Get(s)) {

@@ -35,7 +35,7 @@ func (w *rewinder) keepPresent(
 	s := w.r.Links()
 	members := symlinktree.Members(s, w.r.Res)
 	keeps := w.store.Timeline().Growing()
-	if _, ofSnapshot := schema.ParseSnapshotMoment(args.Moment); !ofSnapshot || w.Unfinished() || keeps {
+	if _, ofSnapshot := schema.ParseSnapshotPointInTime(args.Moment); !ofSnapshot || w.Unfinished() || keeps {
 		return "", nil
 	}
 	spec := snapshot.Spec{Token: undoPrefix + request}

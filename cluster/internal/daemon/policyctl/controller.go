@@ -110,7 +110,7 @@ func (w *Controller) retention() schema.RetentionPolicy {
 	if p, ok := schema.Retention.Of(w.Res, w.Node).Lookup(w.Tree); ok {
 		return p
 	}
-	return schema.RetentionPolicy(snapshot.PastOf(w.Storage.Store).Timeline().Policy)
+	return schema.RetentionPolicy(snapshot.RecoveryWindowOf(w.Storage.Store).Timeline().Policy)
 }
 
 // setRetention replaces a retention, unless a command has just done that. It reports success.

@@ -105,7 +105,7 @@ func (k *Keeper) obstacle(s *symlinktree.Snapshot, in plan.Intent) error {
 		return errors.New("invalidate has not waited for marsd")
 	case in.Pos.Len > 0, k.cfg.Tainted(in.DiskPosition().Log):
 		return errors.New("the disk had only a part of its last writes")
-	case snapshot.PastOf(k.cfg.Storage.Store).Rewinding() != nil:
+	case snapshot.RecoveryWindowOf(k.cfg.Storage.Store).Rewinding() != nil:
 		return errors.New("the disk was inside a rewind")
 	case !schema.OtherLog.Of(k.r.Res, k.r.Node).Get(s).IsZero():
 		return errors.New("two logs have the name of its position")
@@ -125,7 +125,7 @@ func (k *Keeper) describe(s *symlinktree.Snapshot, in plan.Intent) note {
 	n := note{
 		at: in.DiskPosition(), layout: volume.Plain(in.Size), Size: k.consistentSize(s),
 		FirstLog: plan.FirstSeq(s, r, node), Links: make(map[string]string),
-		Lineage: k.lineageStore(s).Export(), Discarded: snapshot.PastOf(k.cfg.Storage.Store).Discarded(),
+		Lineage: k.lineageStore(s).Export(), Discarded: snapshot.RecoveryWindowOf(k.cfg.Storage.Store).Discarded(),
 		Wrong: verifystate.HasWrongContent(verifystate.Verdicts(s, r, symlinktree.Members(s, r))[node]),
 	}
 	if growth.HasVolumes(s, r, node) {

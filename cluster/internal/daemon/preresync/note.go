@@ -32,7 +32,7 @@ type note struct {
 	FirstLink int                  `json:"first_link"` // see schema.Kept.Links
 	Links     map[string]string    `json:"links"`      // by path; see describesContent
 	Lineage   string               `json:"lineage"`    // see lineage.Store.Export
-	Discarded map[uint64]time.Time `json:"discarded"`  // see snapshot.Past.Discarded
+	Discarded map[uint64]time.Time `json:"discarded"`  // see snapshot.RecoveryWindow.Discarded
 
 	Restored bool   `json:"restored,omitempty"` // a restore has written the content, and may have changed links
 	Wrong    bool   `json:"wrong,omitempty"`    // see schema.Kept.Wrong

@@ -54,13 +54,13 @@ func (k *Keeper) restoreStep(snap *snapshot.Snapshot, order symlinktree.Entry) r
 func (k *Keeper) Vouch(in plan.Intent, disk *device.Disk) {
 	if store := k.cfg.Storage.Store; store.Get(snapshot.KeptStateName) != nil {
 		c := device.OpenEvidence(k.r.FS, k.r.Path(schema.SamplesFile), in.DiskPosition(), in.Pos.End()).Check(disk)
-		snapshot.PastOf(store).Vouch(c.Places > 0 && c.Differ == 0)
+		snapshot.RecoveryWindowOf(store).Vouch(c.Places > 0 && c.Differ == 0)
 	}
 }
 
 // withDisk calls use while the snapshots have the disk of the inconsistent replica. They end if it is another disk.
 func (k *Keeper) withDisk(s *symlinktree.Snapshot, n note, use func(*device.Disk) error) error {
-	store, past := k.cfg.Storage, snapshot.PastOf(k.cfg.Storage.Store)
+	store, window := k.cfg.Storage, snapshot.RecoveryWindowOf(k.cfg.Storage.Store)
 	in := plan.ReadIntent(s, k.r.Res, k.r.Node)
 	disk, _, err := k.cfg.Open(s, in, n.layout.Cut(n.Size))
 	if err != nil {
@@ -69,7 +69,7 @@ func (k *Keeper) withDisk(s *symlinktree.Snapshot, n note, use func(*device.Disk
 	defer disk.Close()
 	k.Vouch(in, disk)
 	if in.Synced == 0 {
-		if err := past.ExpectSync(in.DiskPosition(), false); err != nil {
+		if err := window.ExpectSync(in.DiskPosition(), false); err != nil {
 			return err
 		}
 	}
@@ -95,7 +95,7 @@ func (k *Keeper) restoreContent(ctx context.Context, snap *snapshot.Snapshot, n 
 	if err := snapshot.Restore(ctx, snap, disk, k.noteProgress); err != nil {
 		return err
 	}
-	if err := snapshot.PastOf(k.cfg.Storage.Store).SetDiscarded(n.Discarded); err != nil {
+	if err := snapshot.RecoveryWindowOf(k.cfg.Storage.Store).SetDiscarded(n.Discarded); err != nil {
 		return err
 	}
 	return k.interruption()

@@ -23,12 +23,12 @@ func (k *Keeper) reviewFacts(s *symlinktree.Snapshot) *planning.KeptReviewFacts 
 	}
 	content, _ := k.content()
 	facts := &planning.KeptReviewFacts{
-		HasSnapshot: hasSnapshot,
-		DiskOpen:    true,
-		Exists:      content != nil,
-		Superseded:  k.superseded(s),
-		Layout:      device.LayoutOf(eng),
-		RetainsPast: snapshot.PastOf(store).On(),
+		HasSnapshot:           hasSnapshot,
+		DiskOpen:              true,
+		Exists:                content != nil,
+		Superseded:            k.superseded(s),
+		Layout:                device.LayoutOf(eng),
+		RetainsRecoveryWindow: snapshot.RecoveryWindowOf(store).On(),
 	}
 	if !facts.Layout.IsPlain() {
 		facts.Disks = device.DiskSizes(eng)

@@ -36,7 +36,7 @@ func (rs *Resizer) LogLayout(ctx context.Context) (func(), error) {
 func (rs *Resizer) atOnePosition(ctx context.Context, next volume.Layout, change func() error) error {
 	eng := rs.Engine()
 	old := device.LayoutOf(eng)
-	if !next.Reads(old) || (snapshot.PastOf(rs.Snapshots).On() && !next.Same(old)) {
+	if !next.Reads(old) || (snapshot.RecoveryWindowOf(rs.Snapshots).On() && !next.Same(old)) {
 		if err := rs.RetryWhileProgress(ctx, eng.Progress, eng.WriteBack); err != nil {
 			if next.Reads(old) && eng.Status().DiskErr != nil {
 				return err

@@ -177,6 +177,6 @@ func (rs *Resizer) MarkTailSynced(size int64) error {
 // AnnounceGrowth tells the past that the disk is going to be used with a size, if its new part has been zeroed.
 func (rs *Resizer) AnnounceGrowth(s *symlinktree.Snapshot, size int64) {
 	if zeroed := schema.GrownByZeroes.Of(rs.Res).Get(s); size <= min(zeroed.To, schema.SyncStatus.Of(rs.Res, rs.Node).Get(s)) {
-		snapshot.PastOf(rs.Snapshots).GrewByZeroes(zeroed.From, size)
+		snapshot.RecoveryWindowOf(rs.Snapshots).GrewByZeroes(zeroed.From, size)
 	}
 }

@@ -124,7 +124,7 @@ func (k keptSectors) restore(ctx context.Context, eng *device.Engine, member str
 }
 
 // A member saves what a repair or a full sync overwrites, so wrong content stays in its past after its verdict is cleared.
-// The link Differed records up to which position; see verifystate.CheckPast.
+// The link Differed records up to which position; see verifystate.CheckRecoveryWindow.
 
 // hasDiffered reports whether the copy of m had wrong content up to the comparison that has found the verdicts after. A forced
 // repair from a copy that differs declares all others wrong.
@@ -143,9 +143,9 @@ func (e *env) recordDiffered(m string, until logfile.Position) error {
 	return nil
 }
 
-// afterOwnPast returns a position after all moments that this node keeps; zero if it keeps none.
-func (e *env) afterOwnPast() (after logfile.Position) {
-	for _, p := range snapshot.PastOf(e.cfg.Snapshots).Timeline().Points {
+// afterOwnRecoveryWindow returns a position after all moments that this node keeps; zero if it keeps none.
+func (e *env) afterOwnRecoveryWindow() (after logfile.Position) {
+	for _, p := range snapshot.RecoveryWindowOf(e.cfg.Snapshots).Timeline().Points {
 		end := p.End().At
 		end.Offset++
 		if extent.After(end, after) {

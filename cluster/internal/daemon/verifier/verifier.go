@@ -169,7 +169,7 @@ func (v *Verifier) Forget() error {
 	publishChange(v.r, schema.Defect{})
 	all := v.verdicts()
 	if verifystate.HasWrongContent(all[v.r.Node]) {
-		if err := v.recordDiffered(v.r.Node, v.afterOwnPast()); err != nil {
+		if err := v.recordDiffered(v.r.Node, v.afterOwnRecoveryWindow()); err != nil {
 			return err
 		}
 	}

@@ -138,7 +138,7 @@ func TestOtherBranch(t *testing.T) {
 
 // After a restart the wall clock changes no age. After a reboot it changes only the greatest age.
 func TestRestart(t *testing.T) {
-	then := moment{[36]byte{1}, time.Hour, time.Unix(1e9, 0)}
+	then := instant{[36]byte{1}, time.Hour, time.Unix(1e9, 0)}
 	data := timeline{{mark{1, 1}, then.uptime - 11*time.Second, then.uptime - 10*time.Second}}.encode(then)
 	for _, c := range []struct {
 		boot                      byte
@@ -149,7 +149,7 @@ func TestRestart(t *testing.T) {
 		{2, time.Minute, day, 70 * time.Second, day + 11*time.Second},
 		{2, time.Minute, -day, 70 * time.Second, 71 * time.Second},
 	} {
-		spans, _ := decode(data, moment{[36]byte{c.boot}, c.uptime, then.wall.Add(c.wall)})
+		spans, _ := decode(data, instant{[36]byte{c.boot}, c.uptime, then.wall.Add(c.wall)})
 		if least, most := spans[0].ages(c.uptime); least != c.least || most != c.most {
 			t.Errorf("%+v: between %v and %v", c, least, most)
 		}

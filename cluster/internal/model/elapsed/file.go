@@ -40,20 +40,20 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// moment is a reading of the clocks of a machine.
-type moment struct {
+// instant is a reading of the clocks of a machine.
+type instant struct {
 	boot   [36]byte
 	uptime time.Duration
 	wall   time.Time
 }
 
-func present(wall time.Time) moment {
-	m := moment{uptime: uptime.Now(), wall: wall}
+func present(wall time.Time) instant {
+	m := instant{uptime: uptime.Now(), wall: wall}
 	copy(m.boot[:], uptime.Boot())
 	return m
 }
 
-func (t timeline) encode(now moment) []byte {
+func (t timeline) encode(now instant) []byte {
 	stored := make([]storedSpan, len(t))
 	for i, s := range t {
 		least, most := s.ages(now.uptime)
@@ -66,7 +66,7 @@ func (t timeline) encode(now moment) []byte {
 
 // decode returns nil if the data is damaged. After a reboot the spans are older by at least the present uptime, and by
 // downtime more if the wall clock is right. Their beginnings include downtime, their ends do not.
-func decode(data []byte, now moment) (t timeline, downtime time.Duration) {
+func decode(data []byte, now instant) (t timeline, downtime time.Duration) {
 	var h header
 	n, err := binary.Decode(data, binary.LittleEndian, &h)
 	end := int64(n) + int64(h.Spans)*int64(binary.Size(storedSpan{}))

@@ -10,16 +10,16 @@ type Code string
 
 // The codes.
 const (
-	Failed      Code = "error"       // none of the others
-	Untold      Code = "untold"      // the release of marsd has no codes
-	Unsupported Code = "unsupported" // marsd does not know the job, or one of its arguments
-	NotPrimary  Code = "not-primary"
-	NotReady    Code = "not-ready"   // the disk is detached, inconsistent or without a log position
-	Busy        Code = "busy"        // another operation is unfinished
-	InUse       Code = "in-use"      // the device has users
-	NoMoment    Code = "no-moment"   // no member supplies the moment
-	NeedsForce  Code = "needs-force" // the text names the risk that --force accepts
-	Unconfirmed Code = "unconfirmed" // the work is done, but can still be lost. The next marsd does not repeat it
+	Failed        Code = "error"       // none of the others
+	Untold        Code = "untold"      // the release of marsd has no codes
+	Unsupported   Code = "unsupported" // marsd does not know the job, or one of its arguments
+	NotPrimary    Code = "not-primary"
+	NotReady      Code = "not-ready"   // the disk is detached, inconsistent or without a log position
+	Busy          Code = "busy"        // another operation is unfinished
+	InUse         Code = "in-use"      // the device has users
+	NoPointInTime Code = "no-moment"   // no member supplies the moment
+	NeedsForce    Code = "needs-force" // the text names the risk that --force accepts
+	Unconfirmed   Code = "unconfirmed" // the work is done, but can still be lost. The next marsd does not repeat it
 )
 
 type codedError struct {

@@ -25,7 +25,7 @@ func TestAnswer(t *testing.T) {
 		if args.Name == "plain" {
 			return None{}, io.EOF
 		}
-		return None{}, NoMoment.Wrap(fmt.Errorf("%s: %w", strings.Repeat("a,\n", 999), Busy.Wrap(io.EOF)))
+		return None{}, NoPointInTime.Wrap(fmt.Errorf("%s: %w", strings.Repeat("a,\n", 999), Busy.Wrap(io.EOF)))
 	})}
 	for text, want := range map[string]Code{
 		`unmark,{"name":"m"}`: Busy, `unmark,{"name":"plain"}`: Failed, `unmark,{"name":"m","later":true}`: Unsupported,

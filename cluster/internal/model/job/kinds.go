@@ -42,7 +42,7 @@ type MarkResult struct {
 
 // RewindArgs are the arguments of Rewind.
 type RewindArgs struct {
-	Moment  string `json:"moment"`            // as timeline.Moment or schema.SnapshotMoment prints it
+	Moment  string `json:"moment"`            // as timeline.PointInTime or schema.SnapshotPointInTime prints it
 	Measure bool   `json:"measure,omitempty"` // change nothing, and return the amount and the risk
 	Force   bool   `json:"force,omitempty"`   // accept the risk
 }

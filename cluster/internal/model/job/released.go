@@ -24,9 +24,9 @@ const (
 )
 
 // orders has the meaning of each released order.
-var orders = map[schema.SnapshotOrder]func(name, moment string) schema.JobRequest{
-	"mark": func(name, moment string) schema.JobRequest {
-		if moment != atPrimary {
+var orders = map[schema.SnapshotOrder]func(name, pointInTime string) schema.JobRequest{
+	"mark": func(name, pointInTime string) schema.JobRequest {
+		if pointInTime != atPrimary {
 			return WriteBack.Request(None{})
 		}
 		return Mark.Request(MarkArgs{Name: name})
@@ -56,16 +56,16 @@ func orderOf(r schema.JobRequest) (o schema.SnapshotRequest, ok bool) {
 	var args struct{ Name, Order, Member, Moment, Repair string }
 	_ = json.Unmarshal([]byte(r.Args), &args) // no order matches other arguments
 	o.Name = cmp.Or(args.Name, args.Order, args.Member, noName)
-	o.Moment = cmp.Or(args.Moment, args.Repair)
+	o.PointInTime = cmp.Or(args.Moment, args.Repair)
 	switch {
 	case r.Kind == string(Mark):
-		o.Moment = atPrimary
+		o.PointInTime = atPrimary
 	case r.Kind == archiveKind && decode(r.Args, new(archiveArgs)) == nil:
-		o.Moment = r.Args
+		o.PointInTime = r.Args
 	}
 	for order, meaning := range orders {
 		o.Order = order
-		if meaning(o.Name, o.Moment) == r {
+		if meaning(o.Name, o.PointInTime) == r {
 			return o, true
 		}
 	}
@@ -102,7 +102,7 @@ func readReleasedCall(path, text string) (Call, bool) {
 	if !ok {
 		return Call{}, false
 	}
-	r := meaning(o.Name, o.Moment)
+	r := meaning(o.Name, o.PointInTime)
 	return Call{r, at.Res, at.Key, path, text, releasedReply{schema.SnapshotReply.Of(at.Host, string(at.Res), at.Key), r.Kind}}, true
 }
 

@@ -33,17 +33,17 @@ const (
 	RightBlocks      // ranges in which verify has found all remaining copies wrong
 	TiedBlocks       // ranges in which the copies differ without a majority
 	Snapshots
-	Past        // moments and marks
-	Retention   // no member keeps or archives future moments
-	KeptSectors // that a repair without a majority has overwritten
-	LostSectors // that all remaining copies have lost
+	RecoveryWindow // moments and marks
+	Retention      // no member keeps or archives future moments
+	KeptSectors    // that a repair without a majority has overwritten
+	LostSectors    // that all remaining copies have lost
 
 	// OutnumberedBlocks can be right, although most copies differ. They only cause a warning, so Everything lacks them.
 	OutnumberedBlocks
 
 	Blocks     = RightBlocks | TiedBlocks | LostSectors
 	Content    = Volumes | Blocks
-	Everything = Content | Snapshots | Past | Retention | KeptSectors
+	Everything = Content | Snapshots | RecoveryWindow | Retention | KeptSectors
 )
 
 // Step destroys some kinds of data on some members.
@@ -57,7 +57,7 @@ type Step struct {
 func Replacement(t readonly.Tree, r symlinktree.Resource, by schema.PlacedReplica) Step {
 	step := Step{[]string{by.Replaces}, Blocks}
 	if CheckTransfer(t, r, by) != nil || schema.TransferTo(t, r, by).Phase == schema.TransferFailed {
-		step.Destroys |= Snapshots | Past
+		step.Destroys |= Snapshots | RecoveryWindow
 	}
 	return step
 }
@@ -109,7 +109,7 @@ func Of(t readonly.Tree, r symlinktree.Resource, step Step, now time.Time) Accou
 		x.outnumbered(m)
 		x.lostSectors(m)
 		x.snapshots(m)
-		x.past(m)
+		x.window(m)
 		if token, kept := schema.RepairKept.Of(r, m).Lookup(t); kept {
 			x.add(KeptSectors, "the sectors that %s keeps of the repair %s", m, token)
 		}
@@ -233,8 +233,8 @@ func (x *counter) transferred(m string) bool {
 func (x *counter) timeline(m string) schema.TimelineState { return schema.Retained.Of(x.r, m).Get(x.t) }
 func (x *counter) retains(m string) bool                  { return x.timeline(m).Keep > 0 }
 
-// past counts the moments of m that have not expired, unless a remaining member has all of them.
-func (x *counter) past(m string) {
+// window counts the moments of m that have not expired, unless a remaining member has all of them.
+func (x *counter) window(m string) {
 	own := x.timeline(m)
 	exactSince := x.now.Add(-own.Policy().Keep)
 	exact := timeline.Later(own.Oldest.Time(), exactSince)
@@ -250,9 +250,9 @@ func (x *counter) past(m string) {
 	switch {
 	case own.Oldest == 0 || x.transferred(m):
 	case !slices.ContainsFunc(x.rest, covers) && !x.archived(inArchive):
-		x.add(Past, "the past on %s since %s", m, timeline.TimeText(oldest.In(x.now.Location())))
+		x.add(RecoveryWindow, "the past on %s since %s", m, timeline.TimeText(oldest.In(x.now.Location())))
 	case own.Discarded:
-		x.add(Past, "the discarded branch in the past on %s", m)
+		x.add(RecoveryWindow, "the discarded branch in the past on %s", m)
 	}
 }
 
@@ -282,6 +282,6 @@ func (x *counter) marks() {
 		}
 	}
 	if len(lost) > 0 && !slices.ContainsFunc(x.gone, x.transferred) {
-		x.add(Past, "the marks %s", strings.Join(slices.Sorted(maps.Keys(lost)), " "))
+		x.add(RecoveryWindow, "the marks %s", strings.Join(slices.Sorted(maps.Keys(lost)), " "))
 	}
 }

@@ -15,7 +15,7 @@ func TestOf(t *testing.T) {
 	ago := func(minutes time.Duration) symlinktree.Stamp {
 		return symlinktree.Stamp(now.Add(-minutes * time.Minute).UnixNano())
 	}
-	past := func(oldest, exact time.Duration, daily int) string {
+	window := func(oldest, exact time.Duration, daily int) string {
 		return schema.TimelineState{Keep: 3600, Daily: daily, Oldest: ago(oldest), From: ago(exact), Growing: true}.String()
 	}
 	defect := func(kind schema.DefectKind, off int64) string {
@@ -58,19 +58,19 @@ func TestOf(t *testing.T) {
 		"one has lost it":              {[]string{"actual-a/lost", sector}, 0},
 		"all have lost it":             {[]string{"actual-a/lost", sector, "actual-b/lost", sector, "actual-c/lost", sector}, 0},
 		"kept sectors":                 {[]string{"actual-b/repair-kept", "7"}, KeptSectors},
-		"the only past":                {[]string{onB, past(30, 30, 0)}, Past | Retention},
-		"a longer past stays":          {[]string{onB, past(30, 30, 0), onA, past(40, 40, 0)}, 0},
-		"a shorter past stays":         {[]string{onB, past(30, 30, 0), onA, past(20, 20, 0)}, Past},
-		"a past with a gap stays":      {[]string{onB, past(30, 30, 0), onA, past(40, 10, 0)}, Past},
-		"the excess has expired":       {[]string{onB, past(90, 90, 0), onA, past(61, 61, 0)}, 0},
-		"the excess has daily points":  {[]string{onB, past(900, 61, 3), onA, past(61, 61, 0)}, Past},
-		"the excess has a mark":        {[]string{onB, past(90, 61, 0), onA, past(61, 61, 0), "mark-m", ago(90).String() + ",log-000000001-a,0"}, Past},
+		"the only past":                {[]string{onB, window(30, 30, 0)}, RecoveryWindow | Retention},
+		"a longer past stays":          {[]string{onB, window(30, 30, 0), onA, window(40, 40, 0)}, 0},
+		"a shorter past stays":         {[]string{onB, window(30, 30, 0), onA, window(20, 20, 0)}, RecoveryWindow},
+		"a past with a gap stays":      {[]string{onB, window(30, 30, 0), onA, window(40, 10, 0)}, RecoveryWindow},
+		"the excess has expired":       {[]string{onB, window(90, 90, 0), onA, window(61, 61, 0)}, 0},
+		"the excess has daily points":  {[]string{onB, window(900, 61, 3), onA, window(61, 61, 0)}, RecoveryWindow},
+		"the excess has a mark":        {[]string{onB, window(90, 61, 0), onA, window(61, 61, 0), "mark-m", ago(90).String() + ",log-000000001-a,0"}, RecoveryWindow},
 
 		"a bucket has all writes":   {onlyCopy(backup, stored("s3://b", 0, 0, "900")), 0},
 		"it lacks some":             {onlyCopy(backup, stored("s3://b", 0, 0, "800")), Volumes},
 		"a directory of b has them": {onlyCopy(backup, stored("/b", 0, 0, "900")), Volumes},
-		"an archive has the past":   {[]string{onB, past(30, 30, 0), archive, stored("s3://b", 7200, 40, "900")}, Retention},
-		"it has a part of the past": {[]string{onB, past(30, 30, 0), archive, stored("s3://b", 7200, 20, "900")}, Past | Retention},
+		"an archive has the past":   {[]string{onB, window(30, 30, 0), archive, stored("s3://b", 7200, 40, "900")}, Retention},
+		"it has a part of the past": {[]string{onB, window(30, 30, 0), archive, stored("s3://b", 7200, 20, "900")}, RecoveryWindow | Retention},
 	} {
 		var got Kind
 		account := Of(base.With(c.links...), "r", Step{[]string{"b"}, Everything | OutnumberedBlocks}, now)

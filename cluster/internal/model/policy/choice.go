@@ -79,9 +79,9 @@ type Member struct {
 	Relieves   bool   // see schema.WishState
 	NoRoom     string // likewise
 
-	PastGrows      bool
-	HasMoment      bool   // in its archive
-	ArchiveProblem string // why that cannot begin, change or continue
+	RecoveryWindowGrows bool
+	HasPointInTime      bool   // in its archive
+	ArchiveProblem      string // why that cannot begin, change or continue
 }
 
 // departs reports whether a member is about to go.

@@ -38,7 +38,7 @@ func (r Resource) Judge(k Kind, off func(host string) bool) setting.Judgment {
 // judgeMember judges a keeper, or the member that has to begin.
 func (r Resource) judgeMember(k Kind, m Member) setting.Judgment {
 	covers := m.Covers(k, r.Wanted)
-	works := (k == Retention && m.PastGrows) || (k == Archive && m.HasMoment)
+	works := (k == Retention && m.RecoveryWindowGrows) || (k == Archive && m.HasPointInTime)
 	switch {
 	case k == Archive && !m.Has(k) && r.PauseCause() != "":
 		return setting.Blocked(r.PauseCause())

@@ -64,9 +64,9 @@ func Read(t readonly.Tree, r symlinktree.Resource, silence func(host string) tim
 			Relieves:   taken.Relieves,
 			NoRoom:     taken.NoRoom,
 
-			PastGrows:      schema.Retained.Of(r, h).Get(t).Growing,
-			HasMoment:      archive.From != 0,
-			ArchiveProblem: cmp.Or(archive.Problem, taken.Problem),
+			RecoveryWindowGrows: schema.Retained.Of(r, h).Get(t).Growing,
+			HasPointInTime:      archive.From != 0,
+			ArchiveProblem:      cmp.Or(archive.Problem, taken.Problem),
 		})
 	}
 	return res

@@ -25,7 +25,7 @@ type Relief struct {
 // It returns none if a move replaces one of them.
 func (r Resource) firstWriters(m Member) []Member {
 	first := lists.Filter(r.Keepers(Archive), func(other Member) bool {
-		return other.Host != m.Host && (other.HasMoment || !other.Relieves)
+		return other.Host != m.Host && (other.HasPointInTime || !other.Relieves)
 	})
 	if slices.ContainsFunc(first, func(other Member) bool { return other.Leaves }) {
 		return nil
@@ -46,7 +46,7 @@ func (r Resource) Relief(t readonly.Tree, m Member) Relief {
 		FirstIsBack:  slices.ContainsFunc(first, func(other Member) bool { return !other.Drained && other.Silence < beginGracePeriod }),
 		Filled:       schema.Wishes.Of(res, m.Host).Get(t).Filled,
 	}
-	if !m.HasMoment {
+	if !m.HasPointInTime {
 		relief.Reserved = reservedBefore(t, res, m.Host, relief.Target)
 	}
 	return relief

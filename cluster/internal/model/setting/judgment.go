@@ -7,16 +7,16 @@ type Evidence int
 
 // The kinds of evidence.
 const (
-	ByLink     Evidence = iota + 1 // marsd reads the link when it needs the value, so nothing else has to follow
-	ByCopies                       // the number of sound copies
-	ByPools                        // the pools that have the copies
-	ByLabels                       // the labels of the sound copies
-	ByFlush                        // the members that can confirm a FLUSH
-	ByStandbys                     // whether a member would take over
-	ByProofs                       // the results of verify
-	ByPast                         // the past that the members keep
-	ByArchive                      // the moments in the target
-	ByService                      // what the members report about mounts, units and the address
+	ByLink           Evidence = iota + 1 // marsd reads the link when it needs the value, so nothing else has to follow
+	ByCopies                             // the number of sound copies
+	ByPools                              // the pools that have the copies
+	ByLabels                             // the labels of the sound copies
+	ByFlush                              // the members that can confirm a FLUSH
+	ByStandbys                           // whether a member would take over
+	ByProofs                             // the results of verify
+	ByRecoveryWindow                     // the past that the members keep
+	ByArchive                            // the moments in the target
+	ByService                            // what the members report about mounts, units and the address
 )
 
 // EvidenceOf returns the evidence of the setting that links of a kind store; 0 if there is none.

@@ -129,7 +129,7 @@ var (
 	})
 	WantedRetention = add(parseRetention, Row{
 		Key: "retention-wish", Command: "set-retention-wish", Syntax: oneWord("SPAN"),
-		Scope: OfResourceByAnyNode, Default: "0", Fates: withResource, Evidence: ByPast,
+		Scope: OfResourceByAnyNode, Default: "0", Fates: withResource, Evidence: ByRecoveryWindow,
 		Links: []Link{{schema.WantedRetention.Row, asRetention}},
 	})
 	WantedArchive = add(parseArchive, Row{

@@ -31,9 +31,9 @@ type Links interface {
 	symlinktree.Reader
 }
 
-// CheckPast returns an error if the moment at can have wrong content on a member. A repair corrects only the present,
+// CheckRecoveryWindow returns an error if the moment at can have wrong content on a member. A repair corrects only the present,
 // because the member saves what the repair overwrites.
-func CheckPast(s Links, r symlinktree.Resource, member string, at logfile.Position) error {
+func CheckRecoveryWindow(s Links, r symlinktree.Resource, member string, at logfile.Position) error {
 	if HasWrongContent(Verdicts(s, r, symlinktree.Members(s, r))[member]) {
 		return fmt.Errorf("verify has found the copy of %s different, so its snapshots and its past can have wrong content", member)
 	}

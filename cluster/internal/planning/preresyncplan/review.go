@@ -69,7 +69,7 @@ func checkVolumes(d *planning.Decision, kept *planning.KeptReviewFacts) planning
 	case now.IsPlain() && now.Size() > kept.Size && !newPartIsZero:
 		return End{Why: "the device has grown by content that only the primary had"}
 	case !now.IsPlain() && now.FirstWithout(kept.Disks) < kept.Size: // the engine would accept any disk for it later
-		return End{Why: "the disk of a volume was missing during the sync", OtherDisk: true, AllSnapshots: !kept.RetainsPast}
+		return End{Why: "the disk of a volume was missing during the sync", OtherDisk: true, AllSnapshots: !kept.RetainsRecoveryWindow}
 	}
 	return nil
 }

@@ -34,22 +34,22 @@ func must(t testing.TB, err error) {
 	}
 }
 
-// moment is a content that the device has had.
-type moment struct {
+// pointInTime is a content that the device has had.
+type pointInTime struct {
 	Name
 	data []byte
 }
 
 // author writes a chain for a device in memory.
 type author struct {
-	t           *testing.T
-	root, chain string
-	key         Key
-	rng         *rand.Rand
-	now         time.Time
-	number      int64
-	tip         moment
-	moments     []moment
+	t            *testing.T
+	root, chain  string
+	key          Key
+	rng          *rand.Rand
+	now          time.Time
+	number       int64
+	tip          pointInTime
+	pointsInTime []pointInTime
 }
 
 func sampleKey(t testing.TB) Key {
@@ -63,7 +63,7 @@ func sampleKey(t testing.TB) Key {
 func newAuthor(t *testing.T, seed uint64, size int) *author {
 	w := &author{t: t, root: testutil.MemoryDir(t), key: sampleKey(t), rng: rand.New(rand.NewPCG(seed, 0)), now: time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)}
 	w.chain = NewChainName("a", w.key)
-	w.tip = moment{Name{State: w.id(), Time: w.now, At: logfile.Position{Log: logfile.Name{Seq: 1, Host: "a"}}}, make([]byte, size)}
+	w.tip = pointInTime{Name{State: w.id(), Time: w.now, At: logfile.Position{Log: logfile.Name{Seq: 1, Host: "a"}}}, make([]byte, size)}
 	w.fill(w.tip.data[:size*3/4])
 	return w
 }
@@ -85,7 +85,7 @@ func (w *author) put(b *Builder, n Name, h Header) Name {
 }
 
 // image stores the tip in two objects, as its difference to another moment.
-func (w *author) image(kind Kind, below moment) moment {
+func (w *author) image(kind Kind, below pointInTime) pointInTime {
 	n, half := w.tip.Name, len(w.tip.data)/2/blockSize*blockSize
 	n.Kind, n.Parent = kind, below.State
 	blocks := func(from, to int) *Builder {
@@ -119,7 +119,7 @@ func (w *author) log(span time.Duration) {
 			p = nil
 		}
 		b.AddWrite(r, p, w.now, w.tip.At.Offset)
-		w.moments = append(w.moments, w.tip)
+		w.pointsInTime = append(w.pointsInTime, w.tip)
 	}
 	w.put(b, w.tip.Name, Header{})
 }
@@ -130,10 +130,10 @@ func (w *author) note(f Facts) {
 
 // days writes days that begin with an image, and have a step. Each fourth one has a new base.
 func (w *author) days(n int) {
-	var day moment
+	var day pointInTime
 	for i := range n {
 		if i%4 == 0 {
-			day = moment{}
+			day = pointInTime{}
 		}
 		day = w.image(Day, day)
 		w.log(12 * time.Hour)
@@ -165,7 +165,7 @@ func (d memoryDisk) Zero(off, length int64) error             { clear(d[off:][:l
 func noProgress(_, _ int64) {}
 
 // restore returns the error of a restore. A restore, a resumed one and a view have to give the wanted content otherwise.
-func restore(t *testing.T, a *Archive, m timeline.Moment, want []byte) error {
+func restore(t *testing.T, a *Archive, m timeline.PointInTime, want []byte) error {
 	t.Helper()
 	p, err := a.Find(t.Context(), m, "")
 	if err != nil {
@@ -197,17 +197,17 @@ func faults(t *testing.T, a *Archive) (text string) {
 	return text
 }
 
-func TestEachMoment(t *testing.T) {
+func TestEachPointInTime(t *testing.T) {
 	w := newAuthor(t, testutil.Seed(t), 5*frameSize)
 	w.days(2)
 	w.note(Facts{})
 	a := w.open()
-	for _, m := range w.moments[:len(w.moments)-1] {
-		must(t, restore(t, a, timeline.Moment{At: m.At}, m.data))
-		must(t, restore(t, a, timeline.Moment{Time: m.Time.Add(time.Duration(w.rng.IntN(2)) * time.Minute)}, m.data))
+	for _, m := range w.pointsInTime[:len(w.pointsInTime)-1] {
+		must(t, restore(t, a, timeline.PointInTime{At: m.At}, m.data))
+		must(t, restore(t, a, timeline.PointInTime{Time: m.Time.Add(time.Duration(w.rng.IntN(2)) * time.Minute)}, m.data))
 	}
-	must(t, restore(t, a, timeline.Moment{}, w.tip.data))
-	for m, want := range map[timeline.Moment]string{
+	must(t, restore(t, a, timeline.PointInTime{}, w.tip.data))
+	for m, want := range map[timeline.PointInTime]string{
 		{Time: w.now.Add(time.Second)}: "the nearest moment is", {Mark: "none"}: "has no mark none",
 		{At: logfile.Position{Log: w.tip.At.Log, Offset: 150}}: "inside a write",
 	} {
@@ -240,7 +240,7 @@ func TestEachObjectFails(t *testing.T) {
 			}
 			must(t, spoil())
 			a := w.open()
-			err := restore(t, a, timeline.Moment{}, w.tip.data)
+			err := restore(t, a, timeline.PointInTime{}, w.tip.data)
 			if _, named := errors.AsType[*ObjectError](err); err != nil && (!named || !strings.Contains(err.Error(), id)) {
 				t.Errorf("%s, %s: %v", file, name, err)
 			}
@@ -255,7 +255,7 @@ func TestEachObjectFails(t *testing.T) {
 func TestPrune(t *testing.T) {
 	w := newAuthor(t, testutil.Seed(t), 4*blockSize)
 	w.days(14)
-	marked, end := w.moments[4*9+4], w.now
+	marked, end := w.pointsInTime[4*9+4], w.now
 	w.note(Facts{Policy: Policy{Keep: testDay, Daily: 5}, Marks: map[string]string{"m": marked.At.String()}})
 	prune := func(o Pruning) Pruned {
 		result, err := w.open().Prune(t.Context(), o)
@@ -280,23 +280,23 @@ func TestPrune(t *testing.T) {
 	if first := prune(Pruning{Now: w.now}); first != (Pruned{Announced: due.Deleted}) || prune(Pruning{Now: w.now}) != first {
 		t.Errorf("the first prune: %+v, want the announcement of %+v", first, due.Deleted)
 	}
-	must(t, restore(t, running, timeline.Moment{At: w.moments[0].At}, w.moments[0].data))
+	must(t, restore(t, running, timeline.PointInTime{At: w.pointsInTime[0].At}, w.pointsInTime[0].data))
 	w.now = w.now.Add(noticePeriod)
 	if second := prune(Pruning{Now: end}); second != due {
 		t.Errorf("the second prune: %+v, want %+v", second, due)
 	}
 	a := w.open()
-	for _, m := range w.moments {
+	for _, m := range w.pointsInTime {
 		age := end.Sub(m.Time)
 		wanted := age <= testDay || (age <= 4*testDay && age%testDay == 0) || m.At == marked.At
-		if err := restore(t, a, timeline.Moment{At: m.At}, m.data); (wanted && err != nil) || (age > 10*testDay && err == nil) {
+		if err := restore(t, a, timeline.PointInTime{At: m.At}, m.data); (wanted && err != nil) || (age > 10*testDay && err == nil) {
 			t.Errorf("a moment of %v ago: %v", age, err)
 		}
 	}
 	w.now = w.now.AddDate(1, 0, 0)
 	prune(Pruning{Now: w.now, AtOnce: true})
-	must(t, restore(t, w.open(), timeline.Moment{}, w.tip.data))
-	must(t, restore(t, w.open(), timeline.Moment{Mark: "m"}, marked.data))
+	must(t, restore(t, w.open(), timeline.PointInTime{}, w.tip.data))
+	must(t, restore(t, w.open(), timeline.PointInTime{Mark: "m"}, marked.data))
 }
 
 func TestBackupsExpireOnlyByOrder(t *testing.T) {
@@ -305,7 +305,7 @@ func TestBackupsExpireOnlyByOrder(t *testing.T) {
 	for range 3 {
 		w.now = w.now.Add(10 * testDay)
 		w.tip.State, w.tip.Time = w.id(), w.now
-		w.image(Backup, moment{})
+		w.image(Backup, pointInTime{})
 	}
 	for i, keep := range []time.Duration{0, 15 * testDay, time.Second} {
 		_, err := w.open().Prune(t.Context(), Pruning{Now: w.now, AtOnce: true, Policy: Policy{Keep: keep}})
@@ -326,10 +326,10 @@ func TestTwoWriters(t *testing.T) {
 	a.log(3 * time.Hour)
 	b.rng.Int()
 	b.log(6 * time.Hour)
-	must(t, restore(t, a.open(), timeline.Moment{Time: a.moments[1].Time}, a.moments[1].data))
-	must(t, restore(t, a.open(), timeline.Moment{}, b.tip.data))
+	must(t, restore(t, a.open(), timeline.PointInTime{Time: a.pointsInTime[1].Time}, a.pointsInTime[1].data))
+	must(t, restore(t, a.open(), timeline.PointInTime{}, b.tip.data))
 	a.log(6 * time.Hour)
-	for _, m := range []timeline.Moment{{Time: fork.Add(2 * time.Hour)}, {}} {
+	for _, m := range []timeline.PointInTime{{Time: fork.Add(2 * time.Hour)}, {}} {
 		if err := restore(t, a.open(), m, nil); !strings.Contains(fmt.Sprint(err), "--branch "+b.chain) {
 			t.Errorf("%v: %v", m, err)
 		}
@@ -343,12 +343,12 @@ func TestTwoWriters(t *testing.T) {
 func TestAfterMove(t *testing.T) {
 	w := newAuthor(t, 1, 4*blockSize)
 	w.days(1)
-	old, first := w.chain, w.moments[0]
+	old, first := w.chain, w.pointsInTime[0]
 	w.note(Facts{Policy: Policy{Keep: testDay}, Marks: map[string]string{"m": first.At.String()}})
 	w.chain = NewChainName("b", w.key)
 	w.days(5)
 	w.note(Facts{Policy: Policy{Keep: 30 * testDay}, Former: []string{old}, Marks: map[string]string{"m": "log-000000009-a,0"}})
-	if restore(t, w.open(), timeline.Moment{Mark: "m"}, first.data) == nil {
+	if restore(t, w.open(), timeline.PointInTime{Mark: "m"}, first.data) == nil {
 		t.Error("a mark that was set again gives its old moment")
 	}
 	if result, err := w.open().Prune(t.Context(), Pruning{Now: w.now, AtOnce: true}); err != nil || result != (Pruned{}) {
@@ -377,7 +377,7 @@ func TestKeys(t *testing.T) {
 	writer, err := ParseKey([]byte("\ufeff" + strings.ReplaceAll(w.key.WriterText(), "\n", " \r\n")))
 	must(t, err)
 	w.key = writer
-	if faults(t, w.open()) != "" || restore(t, w.open(), timeline.Moment{}, nil) != ErrWriterKey {
+	if faults(t, w.open()) != "" || restore(t, w.open(), timeline.PointInTime{}, nil) != ErrWriterKey {
 		t.Error("the writer key has to check, and must not restore")
 	}
 	text, _, _ := NewKey()
@@ -398,7 +398,7 @@ var writeSample = flag.Bool("write-sample", false, "write testdata/format-N")
 func TestStoredSample(t *testing.T) {
 	w := newAuthor(t, 1, 4*blockSize)
 	w.days(1)
-	w.note(Facts{Marks: map[string]string{"m": w.moments[1].At.String()}})
+	w.note(Facts{Marks: map[string]string{"m": w.pointsInTime[1].At.String()}})
 	w.groupedImage()
 	w.open()
 	if *writeSample {
@@ -407,11 +407,11 @@ func TestStoredSample(t *testing.T) {
 	for version := firstVersion; version <= groupsVersion; version++ {
 		w.root = t.TempDir()
 		must(t, os.CopyFS(w.root, os.DirFS(fmt.Sprint("testdata/format-", version))))
-		for _, m := range w.moments {
-			must(t, restore(t, w.open(), timeline.Moment{Time: m.Time}, m.data))
+		for _, m := range w.pointsInTime {
+			must(t, restore(t, w.open(), timeline.PointInTime{Time: m.Time}, m.data))
 		}
-		must(t, restore(t, w.open(), timeline.Moment{Mark: "m"}, w.moments[1].data))
-		must(t, restore(t, w.open(), timeline.Moment{}, w.tip.data))
+		must(t, restore(t, w.open(), timeline.PointInTime{Mark: "m"}, w.pointsInTime[1].data))
+		must(t, restore(t, w.open(), timeline.PointInTime{}, w.tip.data))
 	}
 }
 

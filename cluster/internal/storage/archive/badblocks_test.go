@@ -43,7 +43,7 @@ func TestStoredSampleWithLoss(t *testing.T) {
 	stored := t.TempDir()
 	must(t, os.CopyFS(stored, os.DirFS(sample)))
 	for _, w.root = range []string{w.root, stored} {
-		if err := restore(t, w.open(), timeline.Moment{}, nil); !errors.Is(err, errSectorsLost) {
+		if err := restore(t, w.open(), timeline.PointInTime{}, nil); !errors.Is(err, errSectorsLost) {
 			t.Fatalf("a plain restore gives %v", err)
 		}
 		p, err := w.open().Search(t.Context(), Query{WithLoss: true})
@@ -74,17 +74,17 @@ func TestLogOverwritesLoss(t *testing.T) {
 	b := NewBuilder(w.key)
 	b.AddWrite(lostBlock, w.tip.data[lostBlock.Off:lostBlock.End()], w.now, w.tip.At.Offset)
 	w.put(b, w.tip.Name, Header{})
-	must(t, restore(t, w.open(), timeline.Moment{}, w.tip.data))
+	must(t, restore(t, w.open(), timeline.PointInTime{}, w.tip.data))
 }
 
 func TestEarlierImageHasLostBlock(t *testing.T) {
 	w := newAuthor(t, 1, 4*blockSize)
-	w.image(Day, moment{})
+	w.image(Day, pointInTime{})
 	for range 2 {
 		w.log(time.Hour)
 		w.baseWithLoss(Day)
 	}
-	must(t, restore(t, w.open(), timeline.Moment{}, w.tip.data))
+	must(t, restore(t, w.open(), timeline.PointInTime{}, w.tip.data))
 }
 
 func TestPruneSparesLostBlock(t *testing.T) {
@@ -97,15 +97,15 @@ func TestPruneSparesLostBlock(t *testing.T) {
 			t.Fatalf("%q are left, want %d: %v", left, backups, err)
 		}
 	}
-	whole := w.image(Backup, moment{})
+	whole := w.image(Backup, pointInTime{})
 	for range 2 {
 		w.nextDay()
 		w.baseWithLoss(Backup)
 	}
 	pruneTo(2)
-	must(t, restore(t, w.open(), timeline.Moment{At: whole.At}, whole.data))
+	must(t, restore(t, w.open(), timeline.PointInTime{At: whole.At}, whole.data))
 	w.nextDay()
-	w.image(Backup, moment{})
+	w.image(Backup, pointInTime{})
 	pruneTo(1)
 }
 

@@ -15,7 +15,7 @@ import (
 // Each object has a bad upload below the right one, and the server falters.
 func TestRestoreFromLaterVersions(t *testing.T) {
 	w, server := newAuthor(t, 1, 8*blockSize), storetest.NewServer(t)
-	w.image(Day, moment{})
+	w.image(Day, pointInTime{})
 	w.log(time.Hour)
 	w.note(Facts{})
 	server.Set(func(b *storetest.Behaviour) { b.Versions, b.FailEvery = true, 11 })
@@ -31,5 +31,5 @@ func TestRestoreFromLaterVersions(t *testing.T) {
 	}
 	a, err := Open(t.Context(), s, testDir, w.key, time.Time{})
 	must(t, err)
-	must(t, restore(t, a, timeline.Moment{}, w.tip.data))
+	must(t, restore(t, a, timeline.PointInTime{}, w.tip.data))
 }

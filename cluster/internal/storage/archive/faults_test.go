@@ -37,7 +37,7 @@ func withEachFault(t *testing.T, files []string, test func(file, fault string)) 
 func TestSalvage(t *testing.T) {
 	for _, logs := range []int{0, 2} {
 		w := newAuthor(t, testutil.Seed(t), 4*frameSize)
-		w.image(Backup, moment{})
+		w.image(Backup, pointInTime{})
 		for range logs {
 			w.log(time.Hour)
 		}
@@ -70,8 +70,8 @@ func TestRestoreTakesSoundSource(t *testing.T) {
 	a, b := newAuthor(t, 1, 8*blockSize), newAuthor(t, 1, 8*blockSize)
 	a.days(1)
 	restoresAll := func(file, fault string) {
-		for _, m := range []timeline.Moment{{At: a.moments[4].At}, {Time: a.moments[4].Time}} {
-			if err := restore(t, a.open(), m, a.moments[4].data); err != nil {
+		for _, m := range []timeline.PointInTime{{At: a.pointsInTime[4].At}, {Time: a.pointsInTime[4].Time}} {
+			if err := restore(t, a.open(), m, a.pointsInTime[4].data); err != nil {
 				t.Errorf("%s is %s: %v", file, fault, err)
 			}
 		}
@@ -84,7 +84,7 @@ func TestRestoreTakesSoundSource(t *testing.T) {
 	a.note(Facts{Resource: 1})
 	for want, facts := range map[string]Facts{"a": {Differed: b.now, Resource: 1}, "b": {Differed: b.now, Resource: 2}} {
 		b.note(facts)
-		if p, err := a.open().Find(t.Context(), timeline.Moment{}, ""); err != nil || p.Chain.Host != want {
+		if p, err := a.open().Find(t.Context(), timeline.PointInTime{}, ""); err != nil || p.Chain.Host != want {
 			t.Errorf("with %+v on b, the source is not %s: %v", facts, want, err)
 		}
 	}
@@ -111,9 +111,9 @@ func TestCheckIsRemembered(t *testing.T) {
 	withEachFault(t, w.files("*"), func(file, fault string) {
 		check(true)
 		spans, a := check(false), w.open()
-		for _, m := range w.moments {
+		for _, m := range w.pointsInTime {
 			if slices.ContainsFunc(spans, func(s Span) bool { return !m.Time.Before(s.From.Time) && !m.Time.After(s.To.Time) }) {
-				if err := restore(t, a, timeline.Moment{Time: m.Time}, m.data); err != nil {
+				if err := restore(t, a, timeline.PointInTime{Time: m.Time}, m.data); err != nil {
 					t.Errorf("%s is %s: %v", file, fault, err)
 				}
 			}
@@ -128,11 +128,11 @@ func TestWarningsAboutTime(t *testing.T) {
 	w := newAuthor(t, 1, 4*blockSize)
 	w.note(Facts{})
 	w.tip.State = w.id()
-	first := w.image(Backup, moment{})
+	first := w.image(Backup, pointInTime{})
 	later := func(kind Kind) {
 		w.now = w.now.Add(2 * time.Hour)
 		w.tip.State, w.tip.Time, w.tip.At.Offset = w.id(), w.now, w.tip.At.Offset+100
-		w.image(kind, moment{})
+		w.image(kind, pointInTime{})
 	}
 	later(Day)
 	later(Day)
@@ -140,7 +140,7 @@ func TestWarningsAboutTime(t *testing.T) {
 	want := func(after time.Duration, text string) {
 		t.Helper()
 		said := ""
-		q := Query{Moment: timeline.Moment{Time: first.Time.Add(after)}, Earlier: true, Warn: func(s string) { said += s }}
+		q := Query{PointInTime: timeline.PointInTime{Time: first.Time.Add(after)}, Earlier: true, Warn: func(s string) { said += s }}
 		if _, err := w.open().Search(t.Context(), q); err != nil {
 			said = err.Error()
 		}

@@ -49,18 +49,18 @@ func (p *Place) recordsOf(o *object) []Record {
 
 // Query describes the moment that Search looks for.
 type Query struct {
-	timeline.Moment              // zero: the newest one
-	Branch          string       // a chain, or the host that has written it; "": all
-	First           string       // the chain that decides what the moment means; "": all of the branch
-	Earlier         bool         // a time after a backup, or after the end of the archive, means the last moment before it
-	Damaged         bool         // a moment with lost objects counts, if it has no sound source
-	WithLoss        bool         // a moment with lost sectors counts likewise, because only their reads fail
-	Warn            func(string) // gets what the user of the moment has to know, also during its restore; can be nil
+	timeline.PointInTime              // zero: the newest one
+	Branch               string       // a chain, or the host that has written it; "": all
+	First                string       // the chain that decides what the moment means; "": all of the branch
+	Earlier              bool         // a time after a backup, or after the end of the archive, means the last moment before it
+	Damaged              bool         // a moment with lost objects counts, if it has no sound source
+	WithLoss             bool         // a moment with lost sectors counts likewise, because only their reads fail
+	Warn                 func(string) // gets what the user of the moment has to know, also during its restore; can be nil
 }
 
 // Find is Search for an exact and complete moment.
-func (a *Archive) Find(ctx context.Context, m timeline.Moment, branch string) (*Place, error) {
-	return a.Search(ctx, Query{Moment: m, Branch: branch})
+func (a *Archive) Find(ctx context.Context, m timeline.PointInTime, branch string) (*Place, error) {
+	return a.Search(ctx, Query{PointInTime: m, Branch: branch})
 }
 
 // Search returns the place of a moment. An error names the nearest moments.
@@ -94,7 +94,7 @@ func (a *Archive) Search(ctx context.Context, q Query) (*Place, error) {
 
 // locate finds the places that the moment means.
 func (s *search) locate(ctx context.Context, a *Archive) (err error) {
-	m := s.Moment
+	m := s.PointInTime
 	chains := lists.Filter(s.chains, func(c *Chain) bool { return onBranch(c.Name, s.First) })
 	if len(chains) == 0 {
 		return s.locateParts(a)
@@ -234,7 +234,7 @@ type unreadLog struct {
 }
 
 // find returns the places that a moment can mean in the chain.
-func (c *Chain) find(ctx context.Context, m timeline.Moment) (found []*Place, unread []unreadLog, _ error) {
+func (c *Chain) find(ctx context.Context, m timeline.PointInTime) (found []*Place, unread []unreadLog, _ error) {
 	if m.IsZero() {
 		return []*Place{c.placeOf(c.order[len(c.order)-1])}, nil, nil
 	}
@@ -337,7 +337,7 @@ func newest(ends []*Place) []*Place {
 const clockTolerance = time.Minute
 
 // checkUnique returns an error if the places can have different content. It sorts them by their time.
-func checkUnique(found []*Place, m timeline.Moment) error {
+func checkUnique(found []*Place, m timeline.PointInTime) error {
 	// The beginning of a log is another name for the end of the one before.
 	adjacent := func(end, begin *Place) bool {
 		return begin.At.Offset == 0 && begin.At.Log.Seq > end.At.Log.Seq && begin.At.Log.Host == end.At.Log.Host

@@ -18,7 +18,7 @@ func TestPruneKeepsMarkWithoutNote(t *testing.T) {
 	_, err := w.open().Prune(t.Context(), Pruning{Now: w.now, AtOnce: true, Marks: marks})
 	must(t, err)
 	w.note(Facts{Marks: marks})
-	must(t, restore(t, w.open(), timeline.Moment{Mark: "m"}, marked.data))
+	must(t, restore(t, w.open(), timeline.PointInTime{Mark: "m"}, marked.data))
 }
 
 // Tools like rsync --backup leave such copies.
@@ -30,5 +30,5 @@ func TestCopyDoesNotReplaceObject(t *testing.T) {
 	must(t, os.Link(file, file+"~"))
 	_, err := w.open().Prune(t.Context(), Pruning{Now: w.now, AtOnce: true})
 	must(t, err)
-	must(t, restore(t, w.open(), timeline.Moment{}, w.tip.data))
+	must(t, restore(t, w.open(), timeline.PointInTime{}, w.tip.data))
 }

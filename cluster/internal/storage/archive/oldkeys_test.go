@@ -35,12 +35,12 @@ func TestOldKeyExpires(t *testing.T) {
 			}
 			w.note(facts)
 			if c.name != "no moment" {
-				w.image(Day, moment{})
+				w.image(Day, pointInTime{})
 			}
 			_, err := w.open().Prune(t.Context(), o)
 			must(t, err)
 			if c.stays {
-				must(t, restore(t, old.open(), timeline.Moment{}, old.tip.data))
+				must(t, restore(t, old.open(), timeline.PointInTime{}, old.tip.data))
 			} else if left := w.open().OtherKeys; left != nil {
 				t.Errorf("%q has not expired", left)
 			}
@@ -53,7 +53,7 @@ func TestOldKeyPrunesNoNewerBranch(t *testing.T) {
 	w := newAuthor(t, 1, 8*blockSize)
 	w.key, w.chain = Key{}, NewChainName("a", Key{})
 	w.note(Facts{})
-	w.image(Backup, moment{})
+	w.image(Backup, pointInTime{})
 	old := *w
 	w.key, w.chain = sampleKey(t), NewChainName("a", sampleKey(t))
 	w.note(Facts{})
@@ -62,5 +62,5 @@ func TestOldKeyPrunesNoNewerBranch(t *testing.T) {
 	if _, err := old.open().Prune(t.Context(), Pruning{Now: old.now, Chains: []string{w.chain}, Policy: Policy{Keep: testDay}}); err == nil {
 		t.Error("the call is not refused")
 	}
-	must(t, restore(t, w.open(), timeline.Moment{}, w.tip.data))
+	must(t, restore(t, w.open(), timeline.PointInTime{}, w.tip.data))
 }

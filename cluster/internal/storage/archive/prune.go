@@ -160,7 +160,7 @@ func (p *pruner) choose(facts Facts, hasNewest bool) {
 		at, _ := logfile.ParsePosition(text) // the zero position keeps nothing
 		marks = append(marks, at)
 	}
-	p.keepMoments(policy, marks)
+	p.keepPointsInTime(policy, marks)
 	// The writer of a chain with a recent note can continue its last state, however short the span of this call is.
 	note := p.note()
 	recentNote := note != nil && facts.Policy.Keep > 0 && !p.older(note, 2*NoteInterval(facts.Policy))
@@ -179,8 +179,8 @@ func (p *pruner) young(e *entry, policy Policy) bool {
 	return e != nil && (policy.Keep == 0 || !p.older(e, max(policy.Keep, policy.Lock)))
 }
 
-// keepMoments keeps the logs and images that a policy or a mark needs.
-func (p *pruner) keepMoments(policy Policy, marks []logfile.Position) {
+// keepPointsInTime keeps the logs and images that a policy or a mark needs.
+func (p *pruner) keepPointsInTime(policy Policy, marks []logfile.Position) {
 	dailySpan := time.Duration(policy.Daily) * 24 * time.Hour
 	days := make(map[string]bool) // those that have their daily image
 	for _, s := range p.order {

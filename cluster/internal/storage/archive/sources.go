@@ -36,7 +36,7 @@ func (s *search) warn(format string, args ...any) {
 func (s *search) sources(ctx context.Context) ([]*Place, error) {
 	all, first := slices.Clone(s.found), s.found[0]
 	for _, c := range s.chains {
-		places, _, err := c.find(ctx, timeline.Moment{At: first.At})
+		places, _, err := c.find(ctx, timeline.PointInTime{At: first.At})
 		if err == nil {
 			all = append(all, places...)
 		}

@@ -113,7 +113,7 @@ func (c *controller) record(ctx context.Context, id string, req *csi.CreateVolum
 	if err := c.checkVoters(ctx, params); err != nil {
 		return v, err
 	}
-	if from.At, err = c.moment(ctx, req); err != nil {
+	if from.At, err = c.pointInTime(ctx, req); err != nil {
 		return v, err
 	}
 	least, err := c.sourceSize(ctx, from)
@@ -150,21 +150,21 @@ func (c *controller) claimOf(ctx context.Context, req *csi.CreateVolumeRequest) 
 	return c.Platform.Claim(ctx, req.Parameters[sidecarPrefix+"pvc/namespace"], name)
 }
 
-// moment returns the moment of the past that the claim of a request asks for; "" for none.
-func (c *controller) moment(ctx context.Context, req *csi.CreateVolumeRequest) (string, error) {
+// pointInTime returns the moment of the past that the claim of a request asks for; "" for none.
+func (c *controller) pointInTime(ctx context.Context, req *csi.CreateVolumeRequest) (string, error) {
 	claim, err := c.claimOf(ctx, req)
-	at := claim.Metadata.Annotations[MomentKey]
+	at := claim.Metadata.Annotations[PointInTimeKey]
 	switch {
 	case at != "" && req.VolumeContentSource.GetVolume() == nil:
-		return "", invalid("the annotation %s needs another claim as the dataSource", MomentKey)
-	case len(at) > maxMoment:
-		return "", invalid("the annotation %s has more than %d bytes", MomentKey, maxMoment)
+		return "", invalid("the annotation %s needs another claim as the dataSource", PointInTimeKey)
+	case len(at) > maxPointInTime:
+		return "", invalid("the annotation %s has more than %d bytes", PointInTimeKey, maxPointInTime)
 	}
 	return at, err
 }
 
-// maxMoment keeps the records with a moment within the size of an annotation.
-const maxMoment = 100
+// maxPointInTime keeps the records with a moment within the size of an annotation.
+const maxPointInTime = 100
 
 func (c *controller) sourceSize(ctx context.Context, from source) (int64, error) {
 	switch {

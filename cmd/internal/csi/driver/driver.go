@@ -28,8 +28,8 @@ const (
 	Name = "csi.mars"
 	// TopologyKey is the label of a node that has its name in the MARS cluster.
 	TopologyKey = Name + "/node"
-	// MomentKey is the annotation by which a claim asks for a past moment of its source.
-	MomentKey = Name + "/at"
+	// PointInTimeKey is the annotation by which a claim asks for a past moment of its source.
+	PointInTimeKey = Name + "/at"
 )
 
 // Platform answers the questions for which CSI has no call. kube.Client implements it.

@@ -28,18 +28,18 @@ type Listing struct {
 
 // SpanReport is a span in which each write can be restored, or a single moment.
 type SpanReport struct {
-	Branch    string         `json:"branch"`
-	Kind      archive.Kind   `json:"kind"` // of its first image
-	From      MomentReport   `json:"from"`
-	To        MomentReport   `json:"to"`
-	Gap       string         `json:"gap_before"`
-	Discarded float64        `json:"discarded_after_seconds,omitempty"`
-	Volumes   []VolumeReport `json:"volumes"`              // at its end
-	LostBytes int64          `json:"lost_bytes,omitempty"` // that its first image lacks
+	Branch    string            `json:"branch"`
+	Kind      archive.Kind      `json:"kind"` // of its first image
+	From      PointInTimeReport `json:"from"`
+	To        PointInTimeReport `json:"to"`
+	Gap       string            `json:"gap_before"`
+	Discarded float64           `json:"discarded_after_seconds,omitempty"`
+	Volumes   []VolumeReport    `json:"volumes"`              // at its end
+	LostBytes int64             `json:"lost_bytes,omitempty"` // that its first image lacks
 }
 
-// MomentReport is one moment.
-type MomentReport struct {
+// PointInTimeReport is one moment.
+type PointInTimeReport struct {
 	Position string  `json:"position"`
 	Time     float64 `json:"time_seconds"`
 }
@@ -102,7 +102,7 @@ func reportSpan(ctx context.Context, span archive.Span, facts archive.Facts) (Sp
 	first, last, err := span.Headers(ctx)
 	layout, _ := volume.Parse(last.Layout) // it is checked, or missing after an error
 	r := SpanReport{Branch: span.Chain.Name, Kind: span.From.Kind, Gap: first.Gap, LostBytes: first.Lost.Bytes(),
-		From: MomentReport{span.From.At.String(), seconds(span.From.Time)}, To: MomentReport{span.To.At.String(), seconds(span.To.Time)},
+		From: PointInTimeReport{span.From.At.String(), seconds(span.From.Time)}, To: PointInTimeReport{span.To.At.String(), seconds(span.To.Time)},
 		Volumes: lists.Map(layout.Volumes(), func(v volume.Volume) VolumeReport { return VolumeReport{v.Name, v.Size, last.BlockSizes[v.Name]} })}
 	for _, d := range facts.Discarded {
 		if span.To.Time.After(d[0]) && !span.From.Time.After(d[1]) {

@@ -31,7 +31,7 @@ func (src Source) Order(s *control.Session, at, chain string) schema.CloneOrder 
 // Origin returns the origin of a resource that gets a moment of the source.
 func (src Source) Origin(p *archive.Place) *schema.ContentOrigin {
 	dir, last := p.Origin()
-	return &schema.ContentOrigin{Dir: dir, Last: symlinktree.Stamp(last.UnixNano()), Rehearsal: src.Rehearsal}
+	return &schema.ContentOrigin{Dir: dir, Last: symlinktree.Stamp(last.UnixNano()), Rehearsal: src.Drill}
 }
 
 // LastingName returns how a later command can name the target: by its name, which brings its secrets, or by its address.
@@ -61,7 +61,7 @@ func LastingPath(path string) string {
 // got newer moments since.
 func (src Source) Continuing(s *control.Session, o schema.CloneOrder) Source {
 	r := o.Restore
-	ordered := Source{Target: src.Target, Rehearsal: src.Rehearsal, Resource: r.Resource, Branch: r.Branch, At: o.Moment, StoredBefore: r.StoredBefore}
+	ordered := Source{Target: src.Target, Drill: src.Drill, Resource: r.Resource, Branch: r.Branch, At: o.Moment, StoredBefore: r.StoredBefore}
 	if src.address(s) == o.Source && src == ordered {
 		src.At, src.chain = r.At, r.Chain
 	}

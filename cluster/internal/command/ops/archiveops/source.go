@@ -22,7 +22,7 @@ type Source struct {
 	At, StoredBefore string
 	Salvage          bool // a moment with lost objects counts, too
 	WithLoss         bool // a moment with lost sectors counts, too
-	Rehearsal        bool // a resource that is made of it is only a test
+	Drill            bool // a resource that is made of it is only a test
 
 	chain string // in which an interrupted restore has found its moment
 }
@@ -46,7 +46,7 @@ func (src Source) walk(ctx context.Context, s *control.Session, single bool, vis
 		return err
 	}
 	name, credentials := n.Address, n.Credentials
-	before, err := parseMoment(s, src.StoredBefore)
+	before, err := parsePointInTime(s, src.StoredBefore)
 	if err != nil || (before.Time.IsZero() && !before.IsZero()) {
 		return refusal.Usage("--stored-before takes a time, like '2026-12-24 10:42'")
 	}
@@ -78,9 +78,9 @@ func (src Source) walk(ctx context.Context, s *control.Session, single bool, vis
 	}))
 }
 
-func parseMoment(s *control.Session, text string) (m timeline.Moment, err error) {
+func parsePointInTime(s *control.Session, text string) (m timeline.PointInTime, err error) {
 	if text != "" {
-		if m, err = timeline.ParseMoment(text, s.Env.Now()); err != nil {
+		if m, err = timeline.ParsePointInTime(text, s.Env.Now()); err != nil {
 			return m, refusal.Usage("%v", err)
 		}
 	}
@@ -89,12 +89,12 @@ func parseMoment(s *control.Session, text string) (m timeline.Moment, err error)
 
 // WithPlace finds the moment, and calls use while the target is open.
 func (src Source) WithPlace(ctx context.Context, s *control.Session, use func(*archive.Place) error) error {
-	m, err := parseMoment(s, src.At)
+	m, err := parsePointInTime(s, src.At)
 	if err != nil {
 		return err
 	}
 	return src.each(ctx, s, true, func(a *archive.Archive) error {
-		p, err := a.Search(ctx, archive.Query{Moment: m, Branch: src.Branch, First: src.chain, Earlier: true, Damaged: src.Salvage,
+		p, err := a.Search(ctx, archive.Query{PointInTime: m, Branch: src.Branch, First: src.chain, Earlier: true, Damaged: src.Salvage,
 			WithLoss: src.WithLoss, Warn: func(text string) { s.Warn("%s", text) }})
 		if _, faulty := errors.AsType[*archive.ObjectError](err); faulty && !src.Salvage {
 			return refusal.NotFound.New("--salvage gives what is left of the moment; marsadm archive list shows the other ones", "%v", err)

@@ -56,7 +56,7 @@ func Wait(ctx context.Context, s *control.Session) error {
 func firstWriterBeside(s *control.Session, host string) string {
 	res := rules.ReadPolicies(s.Status())
 	second := *res.Member(host)
-	if second.HasMoment {
+	if second.HasPointInTime {
 		return ""
 	}
 	for _, first := range res.Relief(s.Tree, second).FirstWriters {

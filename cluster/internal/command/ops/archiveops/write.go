@@ -151,8 +151,8 @@ func Set(ctx context.Context, s *control.Session, t Target, p archive.Policy, in
 	if was.Target != name || was.Keep != policy.Seconds(p.Keep) || was.Daily != p.Daily || was.Lock != policy.Seconds(p.Lock) || was.Interval != policy.Seconds(interval) {
 		s.Summarize("let %s archive %s in %s: %s", s.Node, s.Res, name, policyText(p))
 	}
-	needsPast := setting.Retention.InForce(s.Tree, s.Res, s.Node).Keep == 0
-	if needsPast {
+	needsRecoveryWindow := setting.Retention.InForce(s.Tree, s.Res, s.Node).Keep == 0
+	if needsRecoveryWindow {
 		s.Summarize("set retention of %s on %s to %s, which the archive needs", s.Res, s.Node, input.FormatSpan(policy.Queue.Keep))
 		if err := pitrops.SetRetention(ctx, s, policy.Queue); err != nil {
 			return err
@@ -160,7 +160,7 @@ func Set(ctx context.Context, s *control.Session, t Target, p archive.Policy, in
 	}
 	order.Policy, order.Interval = p, interval
 	_, err = ask(ctx, s, "marsd writes to "+name, order, access)
-	if _, refused := errors.AsType[*refusal.Error](err); refused && needsPast {
+	if _, refused := errors.AsType[*refusal.Error](err); refused && needsRecoveryWindow {
 		undo := s.Undoing()
 		undo.Force = true
 		_ = pitrops.SetRetention(ctx, undo, schema.RetentionPolicy{}) // the refusal is the error to report

@@ -68,13 +68,13 @@ func (w worker) chooseIn(f family, named bool) (c archiveops.Stored, due bool) {
 // confirmHeir tells which directories are passed over, and asks a person where the choice is not proven.
 func (w worker) confirmHeir(f family, chosen heir) error {
 	for _, c := range f {
-		if isRehearsal(c) && c.Dir != chosen.Dir {
+		if isDrill(c) && c.Dir != chosen.Dir {
 			w.Warn("%s is passed over, because it is a rehearsal; --resource %[1]s restores it", c.Dir)
 		}
 	}
 	question := "Restore " + chosen.Dir + "?"
 	switch {
-	case isRehearsal(chosen.Stored):
+	case isDrill(chosen.Stored):
 		return w.command.Caution(question, "%s is a rehearsal, and can have test data", chosen.Dir)
 	case chosen.forked:
 		return w.command.Caution(question, "%s is later than %s, but does not continue that data, and can lack some of it; --resource chooses a directory",

@@ -24,15 +24,15 @@ type heir struct {
 
 func byNewest(a, b archiveops.Stored) int { return a.Newest.Compare(b.Newest) }
 
-func isRehearsal(c archiveops.Stored) bool { return c.Origin != nil && c.Origin.Rehearsal }
+func isDrill(c archiveops.Stored) bool { return c.Origin != nil && c.Origin.Rehearsal }
 
 // hasEnded reports whether the resource of a directory was deleted, or its archive was ended.
 func hasEnded(c archiveops.Stored) bool { return c.Err == nil && (c.Deleted || c.Off) }
 
 func lacksData(c archiveops.Stored) bool { return c.Err == nil && (c.Empty || c.Newest.IsZero()) }
 
-// canHaveMomentAfter reports whether a directory is not known to end by some time. That needs no key.
-func canHaveMomentAfter(c archiveops.Stored, t time.Time) bool {
+// canHavePointInTimeAfter reports whether a directory is not known to end by some time. That needs no key.
+func canHavePointInTimeAfter(c archiveops.Stored, t time.Time) bool {
 	if c.OtherKey {
 		return c.LastListed.After(t)
 	}
@@ -64,7 +64,7 @@ func (f family) avoiding(match func(archiveops.Stored) bool) family {
 
 // hasOnlyTestData reports whether a directory is the rehearsal of a resource that was never written.
 func (f family) hasOnlyTestData(c archiveops.Stored) bool {
-	if !isRehearsal(c) {
+	if !isDrill(c) {
 		return false
 	}
 	original, _ := f.find(c.Origin.Dir)
@@ -77,7 +77,7 @@ func (f family) lineOf(c archiveops.Stored) family {
 	line := family{c}
 	for c.Origin != nil && !slices.Contains(line.dirs(), c.Origin.Dir) {
 		parent, found := f.find(c.Origin.Dir)
-		if !found || canHaveMomentAfter(parent, c.Origin.Last.Time()) {
+		if !found || canHavePointInTimeAfter(parent, c.Origin.Last.Time()) {
 			break
 		}
 		line = append(line, parent)
@@ -104,7 +104,7 @@ func (f family) haveForked(branches family) bool {
 
 // heir chooses by descent. It passes over rehearsals, and over directories without data.
 func (f family) heir() heir {
-	candidates := f.avoiding(f.hasOnlyTestData).avoiding(lacksData).avoiding(isRehearsal)
+	candidates := f.avoiding(f.hasOnlyTestData).avoiding(lacksData).avoiding(isDrill)
 	var continued []string
 	for _, c := range candidates {
 		continued = append(continued, f.lineOf(c)[1:].dirs()...)
@@ -132,7 +132,7 @@ func refuseChoice(newest archiveops.Stored, others family) error {
 	for _, c := range others {
 		switch {
 		case !c.OtherKey:
-		case canHaveMomentAfter(c, newest.Newest):
+		case canHavePointInTimeAfter(c, newest.Newest):
 			reason += fmt.Sprintf("; the key does not fit %s, which has later moments", c.Dir)
 			hint = "for the later data, give --key with the restore.key of that cluster; for the older data, add --resource " + newest.Dir
 		default:

@@ -9,9 +9,9 @@ import (
 	"mars/symlinktree"
 )
 
-// endRehearsals handles the resources of a target that a real restore finds as rehearsals. They can have test data, so
+// endDrills handles the resources of a target that a real restore finds as rehearsals. They can have test data, so
 // they become production only with force.
-func (w worker) endRehearsals(all []archiveops.Stored) error {
+func (w worker) endDrills(all []archiveops.Stored) error {
 	for _, r := range symlinktree.Resources(w.Tree) {
 		origin := schema.OriginOf(w.Tree, r)
 		isStored := slices.ContainsFunc(all, func(c archiveops.Stored) bool { return c.Resource == string(r) })

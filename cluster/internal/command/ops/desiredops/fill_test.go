@@ -91,11 +91,11 @@ func TestFillAsksBeforeSettingsEnd(t *testing.T) {
 	}
 }
 
-func TestRehearsalEndsOnlyWithForce(t *testing.T) {
+func TestDrillEndsOnlyWithForce(t *testing.T) {
 	w, said := withPlaceholder(t, "defaults/origin", `{"creator":"aaaaaaaa","dir":"r.1","rehearsal":true}`)
 	for _, force := range []bool{false, true} {
 		w.command.Force = force
-		if err := w.endRehearsals([]archiveops.Stored{{Resource: "r"}}); err != nil {
+		if err := w.endDrills([]archiveops.Stored{{Resource: "r"}}); err != nil {
 			t.Fatal(err)
 		}
 		stored, err := desired.ParseDocument(desired.Document(w.Tree, w.Res))

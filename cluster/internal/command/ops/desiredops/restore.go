@@ -39,8 +39,8 @@ func RestoreAll(ctx context.Context, s *control.Session, src archiveops.Source, 
 	if err != nil {
 		return nil, err
 	}
-	if !src.Rehearsal {
-		if err := w.endRehearsals(all); err != nil {
+	if !src.Drill {
+		if err := w.endDrills(all); err != nil {
 			return nil, err
 		}
 	}
@@ -62,7 +62,7 @@ func RestoreAll(ctx context.Context, s *control.Session, src archiveops.Source, 
 // restoreCluster takes defaults and voters from the resource with the newest moment.
 func (w worker) restoreCluster(ctx context.Context, all []archiveops.Stored) (o Outcome) {
 	var stored desired.Stored
-	for _, c := range slices.SortedFunc(slices.Values(family(all).avoiding(isRehearsal)), byNewest) {
+	for _, c := range slices.SortedFunc(slices.Values(family(all).avoiding(isDrill)), byNewest) {
 		if d, err := desired.ParseDocument(c.Settings); err == nil && !c.Deleted && !c.Off && !w.isOwn(c) {
 			stored = d
 		}

@@ -115,7 +115,7 @@ func TestLaterClusterIsRestored(t *testing.T) {
 	}
 }
 
-func TestRehearsalOfEmptyResourceIsPassedOver(t *testing.T) {
+func TestDrillOfEmptyResourceIsPassedOver(t *testing.T) {
 	f := family{
 		{Dir: "real", Newest: time.Unix(1, 0), Empty: true},
 		{Dir: "test", Newest: time.Unix(2, 0), Origin: &schema.ContentOrigin{Dir: "real", Last: 1e9, Rehearsal: true}},

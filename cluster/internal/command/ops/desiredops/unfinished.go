@@ -74,7 +74,7 @@ func (w worker) clusterWants(plan desiredrules.Plan) map[string]string {
 // recordRestore is record for restore --all. due is a part of all directories of the source.
 func (w worker) recordRestore(ctx context.Context, src archiveops.Source, all, due []archiveops.Stored) (end func([]Outcome)) {
 	args := append([]string{src.LastingName(w.Session)}, finding.RestoreOptions(src.Order(w.Session, "", ""))...)
-	if src.Rehearsal {
+	if src.Drill {
 		args = append(args, "--rehearsal")
 	}
 	if w.startServices {

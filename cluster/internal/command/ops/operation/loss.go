@@ -33,7 +33,7 @@ func LossOn(s *control.Session, kinds loss.Kind, hosts ...string) loss.Account {
 func DeletionLoss(s *control.Session) loss.Account {
 	hosts := slices.DeleteFunc(symlinktree.Members(s.Tree, s.Res), func(m string) bool { return schema.Protected.Of(s.Res, m).Get(s.Tree) })
 	pooled := slices.DeleteFunc(slices.Clone(hosts), func(m string) bool { return !pool.IsMember(s.Tree, s.Res, m) })
-	return append(LossOn(s, loss.Content, pooled...), LossOn(s, loss.Snapshots|loss.Past, hosts...)...)
+	return append(LossOn(s, loss.Content, pooled...), LossOn(s, loss.Snapshots|loss.RecoveryWindow, hosts...)...)
 }
 
 // WarnLoss states a loss that the command is meant to cause, or that was accepted.

@@ -131,10 +131,10 @@ func noRetention(s *control.Session) error {
 		"no member keeps the past of %s", s.Res)
 }
 
-// parseMoment reads a moment that a user has typed. It adds the position of a mark if the tree has that.
-func parseMoment(s *control.Session, text string) (timeline.Moment, error) {
+// parsePointInTime reads a moment that a user has typed. It adds the position of a mark if the tree has that.
+func parsePointInTime(s *control.Session, text string) (timeline.PointInTime, error) {
 	now := s.Env.Now()
-	m, err := timeline.ParseMoment(text, now)
+	m, err := timeline.ParsePointInTime(text, now)
 	switch {
 	case err != nil:
 		return m, refusal.Usage("%v", err)
@@ -147,20 +147,20 @@ func parseMoment(s *control.Session, text string) (timeline.Moment, error) {
 	return m, nil
 }
 
-// readMoment is parseMoment, but takes the age 6M from a script, with a warning.
-func readMoment(s *control.Session, text string) (timeline.Moment, error) {
-	if m, warning, _ := timeline.ParseScriptMoment(text, s.Env.Now()); warning != "" && s.Consent == nil {
+// readPointInTime is parsePointInTime, but takes the age 6M from a script, with a warning.
+func readPointInTime(s *control.Session, text string) (timeline.PointInTime, error) {
+	if m, warning, _ := timeline.ParseScriptPointInTime(text, s.Env.Now()); warning != "" && s.Consent == nil {
 		s.Warn("%s", warning)
 		return m, nil
 	}
-	return parseMoment(s, text)
+	return parsePointInTime(s, text)
 }
 
 // lagTolerance is by how much a time may lie after what a member has replayed.
 const lagTolerance = 5 * time.Second
 
-// LocalMoment reads a moment of the timeline of this node. A snapshot stands for its position.
-func LocalMoment(s *control.Session, text string) (timeline.Moment, error) {
+// LocalPointInTime reads a moment of the timeline of this node. A snapshot stands for its position.
+func LocalPointInTime(s *control.Session, text string) (timeline.PointInTime, error) {
 	list, err := namedSnapshots(s, text)
 	if len(list) > 0 {
 		var x status.SnapshotReport
@@ -168,14 +168,14 @@ func LocalMoment(s *control.Session, text string) (timeline.Moment, error) {
 		text = x.Position
 	}
 	if err != nil {
-		return timeline.Moment{}, err
+		return timeline.PointInTime{}, err
 	}
-	return keptMoment(s, text)
+	return keptPointInTime(s, text)
 }
 
-// keptMoment is LocalMoment for a moment that is no snapshot.
-func keptMoment(s *control.Session, text string) (timeline.Moment, error) {
-	m, err := readMoment(s, text)
+// keptPointInTime is LocalPointInTime for a moment that is no snapshot.
+func keptPointInTime(s *control.Session, text string) (timeline.PointInTime, error) {
+	m, err := readPointInTime(s, text)
 	if err == nil {
 		err = NeedRetention(s)
 	}

@@ -16,17 +16,17 @@ import (
 	"mars/symlinktree"
 )
 
-// Rehearse calls test with a temporary writable snapshot, and records its exit code. If rolerules.CheckRehearsal
+// Rehearse calls test with a temporary writable snapshot, and records its exit code. If rolerules.CheckDrill
 // refuses, it records that as a failure. It records nothing if test has no result, or if the snapshot has ended meanwhile.
 func Rehearse(ctx context.Context, s *control.Session, test func(status.SnapshotReport) (code int, valid bool)) error {
 	if err := checkSnapshotHost(ctx, s); err != nil {
 		return err
 	}
-	if err := rolerules.CheckRehearsal(s.Tree.Snapshot(), s.Res, s.Host); err != nil {
-		return FailRehearsal(s, err)
+	if err := rolerules.CheckDrill(s.Tree.Snapshot(), s.Res, s.Host); err != nil {
+		return FailDrill(s, err)
 	}
 	if err := rules.CheckDiskHasPosition(s.Tree, s.Res, s.Host); err != nil { // a snapshot could lack a volume
-		return FailRehearsal(s, err)
+		return FailDrill(s, err)
 	}
 	if err := rules.CheckMayServe(s.Tree, s.Res, s.Host); err != nil {
 		s.Warn("this rehearsal tests only the data: %v", err)
@@ -40,7 +40,7 @@ func Rehearse(ctx context.Context, s *control.Session, test func(status.Snapshot
 		result.Took, position = s.Env.Clock().Sub(begin), snap.Position
 	})
 	if err != nil && position == "" && !errors.Is(ctx.Err(), context.Canceled) {
-		return FailRehearsal(s, err)
+		return FailDrill(s, err)
 	}
 	if err != nil || !valid {
 		return err
@@ -48,7 +48,7 @@ func Rehearse(ctx context.Context, s *control.Session, test func(status.Snapshot
 	if result.At, err = logfile.ParsePosition(position); err != nil {
 		return err
 	}
-	if err := recordRehearsal(s, result); err != nil {
+	if err := recordDrill(s, result); err != nil {
 		return err
 	}
 	verdict := "passed"
@@ -59,20 +59,20 @@ func Rehearse(ctx context.Context, s *control.Session, test func(status.Snapshot
 	return nil
 }
 
-// FailRehearsal records with exit code 1 that a rehearsal could not run its command, and returns the cause.
-func FailRehearsal(s *control.Session, cause error) error {
+// FailDrill records with exit code 1 that a rehearsal could not run its command, and returns the cause.
+func FailDrill(s *control.Session, cause error) error {
 	at, known := schema.Replay.Of(s.Res, s.Host).Lookup(s.Tree)
 	if !known || s.DryRun || s.Host != s.Node {
 		return cause
 	}
 	position := position.Start(at)
-	if err := recordRehearsal(s, schema.Rehearsal{Code: 1, At: position}); err != nil {
+	if err := recordDrill(s, schema.Rehearsal{Code: 1, At: position}); err != nil {
 		s.Warn("%v", err)
 	}
 	return cause
 }
 
-func recordRehearsal(s *control.Session, result schema.Rehearsal) error {
+func recordDrill(s *control.Session, result schema.Rehearsal) error {
 	result.Time = symlinktree.Stamp(s.Env.Now().UnixNano())
 	if err := s.Apply([]change.Op{change.Set(schema.Rehearsed.Of(s.Res, s.Host).To(result))}); err != nil {
 		return fmt.Errorf("record the result: %w", err)

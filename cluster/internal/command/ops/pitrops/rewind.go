@@ -26,14 +26,14 @@ import (
 
 // Rewind makes a moment of the past, or that of a snapshot, the present. It tells the amount first; a dry run ends there.
 func Rewind(ctx context.Context, s *control.Session, to string) (result schema.RewindResult, err error) {
-	moment, err := anyMoment(ctx, s, to)
+	pointInTime, err := anyPointInTime(ctx, s, to)
 	if err != nil {
 		return result, err
 	}
 	if err := checkRewind(ctx, s); err != nil {
 		return result, err
 	}
-	if result, err = measureRewind(ctx, s, moment); err != nil {
+	if result, err = measureRewind(ctx, s, pointInTime); err != nil {
 		return result, err
 	}
 	s.Inform("%s has %s at %s, with the writes up to %s",
@@ -58,8 +58,8 @@ func Rewind(ctx context.Context, s *control.Session, to string) (result schema.R
 		return result, nil
 	}
 	args := job.RewindArgs{Moment: result.At, Force: s.Force}
-	if _, ofSnapshot := schema.ParseSnapshotMoment(moment); ofSnapshot {
-		args.Moment = moment
+	if _, ofSnapshot := schema.ParseSnapshotPointInTime(pointInTime); ofSnapshot {
+		args.Moment = pointInTime
 	}
 	if err := s.Observer.Confirm([]string{fmt.Sprintf("rewind %s to %s", s.Res, result.At)}); err != nil {
 		return result, err
@@ -74,7 +74,7 @@ func Rewind(ctx context.Context, s *control.Session, to string) (result schema.R
 	}
 	if result.Source != planned {
 		s.Warn("the moment came from %s instead of %s, whose past differs from the majority or was not available", result.Source, planned)
-		warnWrongPast(s, result.Source, at)
+		warnWrongRecoveryWindow(s, result.Source, at)
 	}
 	if result.Lacking > 0 {
 		s.Warn("the rewind has left out %s that %s lacks of that moment; the log of marsd there lists the ranges",
@@ -91,7 +91,7 @@ func Rewind(ctx context.Context, s *control.Session, to string) (result schema.R
 }
 
 // measureRewind asks marsd for the amount of a rewind. That changes nothing, so a dry run asks, too.
-func measureRewind(ctx context.Context, s *control.Session, moment string) (schema.RewindResult, error) {
+func measureRewind(ctx context.Context, s *control.Session, pointInTime string) (schema.RewindResult, error) {
 	if s.DryRun {
 		asker := s.For(string(s.Res))
 		asker.DryRun = false
@@ -100,7 +100,7 @@ func measureRewind(ctx context.Context, s *control.Session, moment string) (sche
 		}
 		s = asker
 	}
-	return control.RunJob(ctx, s, "the amount is known", job.Rewind, job.RewindArgs{Moment: moment, Measure: true}, jobAdvice(s))
+	return control.RunJob(ctx, s, "the amount is known", job.Rewind, job.RewindArgs{Moment: pointInTime, Measure: true}, jobAdvice(s))
 }
 
 // checkRewindHost refuses unless this node is the primary, and its marsd can rewind.
@@ -151,7 +151,7 @@ func checkRewind(ctx context.Context, s *control.Session) error {
 
 // checkRewindSource refuses, unless forced, to take a moment from a member whose copy has differed.
 func checkRewindSource(s *control.Session, source string, at logfile.Position) error {
-	err := verifystate.CheckPast(s.Tree.Snapshot(), s.Res, source, at)
+	err := verifystate.CheckRecoveryWindow(s.Tree.Snapshot(), s.Res, source, at)
 	if err == nil {
 		return nil
 	}
@@ -160,7 +160,7 @@ func checkRewindSource(s *control.Session, source string, at logfile.Position) e
 		return nil
 	}
 	hint := fmt.Sprintf("check the moment on %s: marsadm snapshot %s check --writable --at %v; --force accepts it", source, s.Res, at)
-	sound := slices.DeleteFunc(keepers(s), func(m string) bool { return verifystate.CheckPast(s.Tree.Snapshot(), s.Res, m, at) != nil })
+	sound := slices.DeleteFunc(keepers(s), func(m string) bool { return verifystate.CheckRecoveryWindow(s.Tree.Snapshot(), s.Res, m, at) != nil })
 	if len(sound) > 0 {
 		hint = fmt.Sprintf("%s cannot supply the moment now: see marsadm timeline and marsadm why there. Or %s", rules.Words(sound), hint)
 	}

@@ -35,7 +35,7 @@ type SnapshotOptions struct {
 // TakeSnapshot takes a named snapshot on this node, and waits until it can be used. In a dry run the report is zero.
 func TakeSnapshot(ctx context.Context, s *control.Session, name string, o SnapshotOptions) (status.SnapshotReport, error) {
 	s.Journal.NoteChange()
-	r, taken, err := takeSnapshot(ctx, s, schema.SnapshotRequest{Order: schema.OrderTake, Name: name, Writable: o.Writable, Moment: o.At})
+	r, taken, err := takeSnapshot(ctx, s, schema.SnapshotRequest{Order: schema.OrderTake, Name: name, Writable: o.Writable, PointInTime: o.At})
 	if r == nil {
 		return taken, err
 	}
@@ -50,9 +50,9 @@ func TakeSnapshot(ctx context.Context, s *control.Session, name string, o Snapsh
 	return taken, nil
 }
 
-// momentHint tells where to look for a moment that this node lacks. An archive can have moments of former writers,
+// pointInTimeHint tells where to look for a moment that this node lacks. An archive can have moments of former writers,
 // which no member reports.
-func momentHint(s *control.Session) string {
+func pointInTimeHint(s *control.Session) string {
 	hint := fmt.Sprintf("marsadm timeline %s shows the moments and marks", s.Res)
 	if others := otherKeepers(s); len(others) > 0 {
 		hint += "; other members with a past: " + rules.Words(others)
@@ -76,15 +76,15 @@ func takeSnapshot(
 	if err := checkSnapshotHost(ctx, s); err != nil {
 		return nil, taken, err
 	}
-	if err := rules.CheckSnapshot(s.Tree, s.Res, s.Host, order.Name, order.Moment != ""); err != nil {
+	if err := rules.CheckSnapshot(s.Tree, s.Res, s.Host, order.Name, order.PointInTime != ""); err != nil {
 		return nil, taken, err
 	}
 	hint := fmt.Sprintf("marsadm why %s", s.Res)
-	if order.Moment != "" {
-		if order.Moment, err = ownMoment(s, order.Moment); err != nil {
+	if order.PointInTime != "" {
+		if order.PointInTime, err = ownPointInTime(s, order.PointInTime); err != nil {
 			return nil, taken, err
 		}
-		hint = momentHint(s)
+		hint = pointInTimeHint(s)
 	}
 	what := "take snapshot " + order.Name
 	if order.Order == schema.OrderBorrow {
@@ -107,9 +107,9 @@ func takeSnapshot(
 		err = refusal.New(hint, "the snapshot has ended at once")
 	default:
 		if at, err := logfile.ParsePosition(list[i].Position); err == nil {
-			warnWrongPast(s, s.Host, at)
+			warnWrongRecoveryWindow(s, s.Host, at)
 		}
-		if order.Moment == "" {
+		if order.PointInTime == "" {
 			warnMissingVolumes(s, list[i], lacked)
 		}
 		return r, list[i], nil
@@ -136,7 +136,7 @@ const releaseTimeout = time.Minute
 // snapshot has ended meanwhile, the error says so, and the result of use is worthless. A dry run does not call use.
 func WithSnapshot(ctx context.Context, s *control.Session, o SnapshotOptions, use func(status.SnapshotReport)) error {
 	name := "tmp-" + strings.ToLower(rand.Text()[:8])
-	r, taken, err := takeSnapshot(ctx, s, schema.SnapshotRequest{Order: schema.OrderBorrow, Name: name, Writable: o.Writable, Moment: o.At})
+	r, taken, err := takeSnapshot(ctx, s, schema.SnapshotRequest{Order: schema.OrderBorrow, Name: name, Writable: o.Writable, PointInTime: o.At})
 	if r == nil {
 		return err
 	}
@@ -302,9 +302,9 @@ func TellSnapshots(s *control.Session, tell func(string, ...any), fate string) {
 	}
 }
 
-// warnWrongPast warns if a moment can have wrong content on a host.
-func warnWrongPast(s *control.Session, host string, at logfile.Position) {
-	if err := verifystate.CheckPast(s.Tree.Snapshot(), s.Res, host, at); err != nil {
+// warnWrongRecoveryWindow warns if a moment can have wrong content on a host.
+func warnWrongRecoveryWindow(s *control.Session, host string, at logfile.Position) {
+	if err := verifystate.CheckRecoveryWindow(s.Tree.Snapshot(), s.Res, host, at); err != nil {
 		s.Warn("%v", err)
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"mars/symlinktree"
 )
 
-func TestMomentHintNamesArchive(t *testing.T) {
+func TestPointInTimeHintNamesArchive(t *testing.T) {
 	log := slog.New(slog.DiscardHandler)
 	tree, err := symlinktree.Open(t.TempDir(), symlinktree.Options{Node: "a", Log: log})
 	if err != nil {
@@ -28,7 +28,7 @@ func TestMomentHintNamesArchive(t *testing.T) {
 		if err := tree.Set(schema.Archived.Of("r", "b").To(archive)); err != nil {
 			t.Fatal(err)
 		}
-		if hint := momentHint(s); !strings.HasSuffix(hint, end) {
+		if hint := pointInTimeHint(s); !strings.HasSuffix(hint, end) {
 			t.Errorf("the hint %q does not end with %q", hint, end)
 		}
 	}

@@ -29,7 +29,7 @@ func namedSnapshots(s *control.Session, text string) ([]status.SnapshotReport, e
 	if explicit || len(list) == 0 || len(keepers(s)) == 0 { // without retention no other kind of moment exists
 		return list, nil
 	}
-	switch m, err := parseMoment(s, text); {
+	switch m, err := parsePointInTime(s, text); {
 	case err != nil:
 	case !m.Time.IsZero():
 		return nil, refusal.Usage("%q is a snapshot and a time: write %s@%s or '%s'", text, s.Res, rest, m.Text())
@@ -65,8 +65,8 @@ func oneSnapshot(s *control.Session, list []status.SnapshotReport) (status.Snaps
 	return best, nil
 }
 
-// momentOf returns the moment of a snapshot for a request.
-func momentOf(s *control.Session, x status.SnapshotReport) (string, error) {
+// pointInTimeOf returns the moment of a snapshot for a request.
+func pointInTimeOf(s *control.Session, x status.SnapshotReport) (string, error) {
 	if x.EndCause != "" {
 		return "", refusal.NotFound.New(fmt.Sprintf("marsadm list snapshots %s", s.Res), "the snapshot %s on %s has ended: %s", x.Name, x.Host, x.Problem)
 	}
@@ -76,28 +76,28 @@ func momentOf(s *control.Session, x status.SnapshotReport) (string, error) {
 	if x.Writable {
 		s.Warn("%s means the moment at which it was taken, without later writes to that snapshot", x.Name)
 	}
-	return schema.SnapshotMoment{Name: x.Name, Host: x.Host, At: x.Position}.String(), nil
+	return schema.SnapshotPointInTime{Name: x.Name, Host: x.Host, At: x.Position}.String(), nil
 }
 
-// ownMoment returns a typed moment that this node has, for a request.
-func ownMoment(s *control.Session, text string) (string, error) {
+// ownPointInTime returns a typed moment that this node has, for a request.
+func ownPointInTime(s *control.Session, text string) (string, error) {
 	list, err := namedSnapshots(s, text)
 	switch own := slices.IndexFunc(list, func(x status.SnapshotReport) bool { return x.Host == s.Node }); {
 	case err != nil:
 		return "", err
 	case own >= 0:
-		return momentOf(s, list[own])
+		return pointInTimeOf(s, list[own])
 	case len(list) > 0:
 		hosts := lists.Map(list, func(x status.SnapshotReport) string { return x.Host })
 		return "", refusal.NotFound.New("run it on "+rules.Words(hosts), "the snapshot %s is not on %s", list[0].Name, s.Node)
 	}
-	m, err := keptMoment(s, text)
+	m, err := keptPointInTime(s, text)
 	return m.String(), err
 }
 
-// anyMoment returns a typed moment that any member can have, for a request.
-func anyMoment(ctx context.Context, s *control.Session, text string) (string, error) {
-	m, unreadable := parseMoment(s, text)
+// anyPointInTime returns a typed moment that any member can have, for a request.
+func anyPointInTime(ctx context.Context, s *control.Session, text string) (string, error) {
+	m, unreadable := parsePointInTime(s, text)
 	mayBeSnapshot := unreadable != nil || (m.Mark != "" && !isMark(s, m.Mark))
 	if mayBeSnapshot && !s.DryRun && s.DaemonRuns() {
 		s.AskRunning(ctx) // another member can just have taken or replaced the snapshot
@@ -113,18 +113,18 @@ func anyMoment(ctx context.Context, s *control.Session, text string) (string, er
 		if err != nil {
 			return "", err
 		}
-		return momentOf(s, x)
+		return pointInTimeOf(s, x)
 	case unreadable != nil:
-		m, unreadable = readMoment(s, text)
+		m, unreadable = readPointInTime(s, text)
 	}
 	if unreadable == nil && len(keepers(s)) == 0 {
-		return "", noMoment(s, m)
+		return "", noPointInTime(s, m)
 	}
 	return m.String(), unreadable
 }
 
-// noMoment returns the refusal of a moment that is no snapshot, while no member has a retention.
-func noMoment(s *control.Session, m timeline.Moment) error {
+// noPointInTime returns the refusal of a moment that is no snapshot, while no member has a retention.
+func noPointInTime(s *control.Session, m timeline.PointInTime) error {
 	if m.Mark == "" || isMark(s, m.Mark) {
 		return noRetention(s)
 	}

@@ -130,7 +130,7 @@ func cloneExists(target *control.Session) error {
 
 // repeatable returns a typed moment in a form that means the same later.
 func repeatable(s *control.Session, at string, snap status.SnapshotReport) string {
-	m, _, err := timeline.ParseScriptMoment(at, s.Env.Now())
+	m, _, err := timeline.ParseScriptPointInTime(at, s.Env.Now())
 	if err == nil && !m.Time.IsZero() && !schema.Snapshot.Of(s.Res, s.Node, at).Exists(s.Tree) {
 		return snap.Position
 	}

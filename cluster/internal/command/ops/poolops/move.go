@@ -189,7 +189,7 @@ func finishMove(ctx context.Context, s *control.Session, m poolrules.Move, keepe
 	if err := compareMoved(ctx, s, m); err != nil {
 		return err
 	}
-	if err := transferPast(ctx, s, m); err != nil {
+	if err := transferRecoveryWindow(ctx, s, m); err != nil {
 		return err
 	}
 	if to, moving := schema.Placed.Of(s.Res).Get(s.Tree).Replacing(m.From); moving {
@@ -286,7 +286,7 @@ func prepareRemoval(ctx context.Context, s *control.Session, m poolrules.Move, s
 		_, err = askMovable(ctx, from, m.From) // it has published the end of its log now
 	}
 	if err == nil {
-		err = transferPast(ctx, s, m) // the snapshots cannot change any more
+		err = transferRecoveryWindow(ctx, s, m) // the snapshots cannot change any more
 	}
 	if err != nil {
 		if undoErr := s.Undoing().Apply(poolrules.PlanReopen(s.Tree, s.Res)); undoErr != nil {

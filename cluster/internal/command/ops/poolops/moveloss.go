@@ -62,7 +62,7 @@ func presentStatus(s *control.Session) *status.Context {
 func checkMoveLoss(s *control.Session, to schema.PlacedReplica) error {
 	kinds, obstacle := loss.Blocks, transferObstacle(s, to)
 	if obstacle != nil {
-		kinds |= loss.Snapshots | loss.Past
+		kinds |= loss.Snapshots | loss.RecoveryWindow
 	}
 	lost := operation.LossOn(s, kinds, to.Replaces)
 	if err := operation.RefuseLoss(s, lost, obstacle); err != nil {
@@ -71,7 +71,7 @@ func checkMoveLoss(s *control.Session, to schema.PlacedReplica) error {
 	if s.DryRun || s.NoWait { // else the end of the membership states it
 		operation.WarnLoss(s, operation.LossOn(s, kinds|loss.KeptSectors|loss.OutnumberedBlocks, to.Replaces))
 	}
-	if s.DryRun && obstacle == nil && hasPast(s, to.Replaces) {
+	if s.DryRun && obstacle == nil && hasRecoveryWindow(s, to.Replaces) {
 		s.Plan("would copy the snapshots and the past of %s to %s", to.Replaces, to.Host)
 	}
 	return nil
@@ -85,22 +85,22 @@ func transferObstacle(s *control.Session, to schema.PlacedReplica) error {
 	return loss.CheckTransfer(s.Tree, s.Res, to)
 }
 
-// hasPast reports whether a member has snapshots or a retention.
-func hasPast(s *control.Session, host string) bool {
+// hasRecoveryWindow reports whether a member has snapshots or a retention.
+func hasRecoveryWindow(s *control.Session, host string) bool {
 	for range schema.Snapshot.Row.In(s.Tree.List(schema.StatusDir.Of(s.Res, host).Path)) {
 		return true
 	}
 	return schema.Retained.Of(s.Res, host).Exists(s.Tree)
 }
 
-// transferPast lets the new replica copy the snapshots and the past of the old one. It refuses if the end of the move
+// transferRecoveryWindow lets the new replica copy the snapshots and the past of the old one. It refuses if the end of the move
 // would lose data nevertheless.
-func transferPast(ctx context.Context, s *control.Session, m poolrules.Move) error {
+func transferRecoveryWindow(ctx context.Context, s *control.Session, m poolrules.Move) error {
 	to, moving := schema.Placed.Of(s.Res).Get(s.Tree).Replacing(m.From)
 	if !moving || !schema.Disk.Of(s.Res, m.From).Exists(s.Tree) {
 		return nil
 	}
-	if err := operation.RefuseLoss(s, operation.LossOn(s, loss.Blocks, m.From), nil); err != nil || !hasPast(s, m.From) {
+	if err := operation.RefuseLoss(s, operation.LossOn(s, loss.Blocks, m.From), nil); err != nil || !hasRecoveryWindow(s, m.From) {
 		return err
 	}
 	obstacle := transferObstacle(s, to)
@@ -108,14 +108,14 @@ func transferPast(ctx context.Context, s *control.Session, m poolrules.Move) err
 		earlier := to.Transfer != "" && !schema.TransferTo(s.Tree, s.Res, to).Ended()
 		report, err := awaitTransfer(ctx, s, to)
 		if err == nil && report.Phase == schema.TransferDone && earlier && len(operation.LossOn(s, loss.Snapshots, m.From)) > 0 {
-			return transferPast(ctx, s, m) // the transfer of an earlier command lacks the snapshots that were taken since
+			return transferRecoveryWindow(ctx, s, m) // the transfer of an earlier command lacks the snapshots that were taken since
 		}
 		if err != nil || report.Phase == schema.TransferDone {
 			return err
 		}
 		obstacle = errors.New(report.Text)
 	}
-	return operation.RefuseLoss(s, operation.LossOn(s, loss.Snapshots|loss.Past, m.From), obstacle)
+	return operation.RefuseLoss(s, operation.LossOn(s, loss.Snapshots|loss.RecoveryWindow, m.From), obstacle)
 }
 
 // awaitTransfer orders a transfer unless one runs, and waits for its end. It waits for an old replica that holds its
@@ -130,7 +130,7 @@ func awaitTransfer(ctx context.Context, s *control.Session, to schema.PlacedRepl
 	from := to.Replaces
 	held := !schema.Connect.Of(s.Res, from).Get(s.Tree) || !schema.AllowReplay.Of(s.Res, from).Get(s.Tree) ||
 		schema.ReplayDelay.Of(s.Res, from).Get(s.Tree) > 0
-	skipsWait := held && (s.Force || len(operation.LossOn(s, loss.Snapshots|loss.Past, from)) == 0)
+	skipsWait := held && (s.Force || len(operation.LossOn(s, loss.Snapshots|loss.RecoveryWindow, from)) == 0)
 	what := fmt.Sprintf("%s has the snapshots and the past of %s", to.Host, from)
 	err = awaitReplicas(ctx, s.Measuring(control.InWords), what, []schema.PlacedReplica{to}, func(schema.PlacedReplica) string {
 		now, _ := schema.Placed.Of(s.Res).Get(s.Tree).On(to.Host) // another command can have ordered a transfer, or ended the move

@@ -41,7 +41,7 @@ func keepState(ctx context.Context, s *control.Session, needed func() bool) erro
 	case able && state.Phase == schema.StateLost:
 		s.Warn(unusable, s.Host, state.Why)
 	}
-	tellFateOfPast(s, kept, own.Reads(next))
+	tellFateOfRecoveryWindow(s, kept, own.Reads(next))
 	return nil
 }
 
@@ -60,8 +60,8 @@ func orderKeep(ctx context.Context, s *control.Session) error {
 	return errors.Join(err, scanErr, s.Undoing().Apply(rules.DeleteAll(s.Tree, order.Path)))
 }
 
-// tellFateOfPast says whether the snapshots and the past of the replica outlast its full sync.
-func tellFateOfPast(s *control.Session, kept, sameVolumes bool) {
+// tellFateOfRecoveryWindow says whether the snapshots and the past of the replica outlast its full sync.
+func tellFateOfRecoveryWindow(s *control.Session, kept, sameVolumes bool) {
 	switch retains := schema.Retained.Of(s.Res, s.Host).Exists(s.Tree); {
 	case !retains && kept && sameVolumes:
 		pitrops.TellSnapshots(s, s.Inform, "stay")
@@ -69,7 +69,7 @@ func tellFateOfPast(s *control.Session, kept, sameVolumes bool) {
 		pitrops.TellSnapshots(s, s.WarnOfLoss, "end with the replica")
 	case !sameVolumes:
 		s.Warn("the sync ends the past and the snapshots on %s, because the primary has other volumes", s.Host)
-		operation.WarnLoss(s, operation.LossOn(s, loss.Snapshots|loss.Past, s.Host))
+		operation.WarnLoss(s, operation.LossOn(s, loss.Snapshots|loss.RecoveryWindow, s.Host))
 	default:
 		s.Inform("%s keeps its past and its snapshots, unless its disk was exchanged or changed; "+
 			"marsadm timeline %s shows the present content before a gap", s.Host, s.Res)

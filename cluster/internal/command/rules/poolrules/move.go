@@ -139,8 +139,8 @@ func PlanMove(t status.Tree, r symlinktree.Resource, offers []pool.Offer, m Move
 // retentionOf returns the retention of the first of the hosts that has one.
 func retentionOf(t status.Tree, r symlinktree.Resource, hosts ...string) string {
 	for _, host := range hosts {
-		if past, keeps := schema.Retained.Of(r, host).Lookup(t); keeps {
-			return past.Policy().String()
+		if window, keeps := schema.Retained.Of(r, host).Lookup(t); keeps {
+			return window.Policy().String()
 		}
 	}
 	return ""

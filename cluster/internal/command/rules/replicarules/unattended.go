@@ -30,7 +30,7 @@ func CheckUnattended(c *status.Context, copies status.Tree) error {
 	// Only after its sync can this member supply the sectors that the others have lost.
 	step := loss.Step{Hosts: []string{c.Node}, Destroys: loss.Content &^ loss.LostSectors}
 	if !growth.Layout(t, r, c.Node).Reads(schema.Layout.Of(r).Get(t)) {
-		step.Destroys |= loss.Snapshots | loss.Past
+		step.Destroys |= loss.Snapshots | loss.RecoveryWindow
 	}
 	tooSmall := func(v volume.Volume) bool {
 		size := volumerules.DiskSizeOf(t, r, c.Node, v.Name)

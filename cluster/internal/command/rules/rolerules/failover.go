@@ -188,9 +188,9 @@ func stillPrimary(r symlinktree.Resource, m string) error {
 		"%s answers and is still primary", m)
 }
 
-// CheckRehearsal refuses if a failover to host would be refused, or would serve content that is known to differ. On a
+// CheckDrill refuses if a failover to host would be refused, or would serve content that is known to differ. On a
 // backup node or a protected member it checks only the data.
-func CheckRehearsal(t status.Tree, r symlinktree.Resource, host string) error {
+func CheckDrill(t status.Tree, r symlinktree.Resource, host string) error {
 	if err := CheckContent(t, r, host); err != nil {
 		return err
 	}

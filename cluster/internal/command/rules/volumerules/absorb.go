@@ -58,7 +58,7 @@ func CheckAbsorb(t status.Tree, in LayoutInput, other symlinktree.Resource) erro
 		if err := checkReady(t, other, in.Host, m); err != nil {
 			return err
 		}
-		if err := checkNoPast(t, other, m, in.Force); err != nil {
+		if err := checkNoRecoveryWindow(t, other, m, in.Force); err != nil {
 			return err
 		}
 	}
@@ -91,9 +91,9 @@ func checkReady(t status.Tree, r symlinktree.Resource, primary, member string) e
 	return nil
 }
 
-// checkNoPast refuses to delete snapshots or the past with their resource, unless forced. It always refuses while a
+// checkNoRecoveryWindow refuses to delete snapshots or the past with their resource, unless forced. It always refuses while a
 // snapshot is in use.
-func checkNoPast(t status.Tree, r symlinktree.Resource, host string, force bool) error {
+func checkNoRecoveryWindow(t status.Tree, r symlinktree.Resource, host string, force bool) error {
 	switch names, used := rules.LiveSnapshots(t, r, host); {
 	case used != "":
 		return refusal.InUse.New("close it", "%s: %s", r, used)

@@ -34,8 +34,8 @@ type Config struct {
 	Block export.BlockDevices // nil: none
 	Fuse  export.FuseMaker    // nil: none; used if Block is nil
 
-	// OpenPast takes the snapshot of a past moment.
-	OpenPast func(ctx context.Context, spec snapshot.Spec, moment string) (*snapshot.Snapshot, error)
+	// OpenRecoveryWindow takes the snapshot of a past moment.
+	OpenRecoveryWindow func(ctx context.Context, spec snapshot.Spec, pointInTime string) (*snapshot.Snapshot, error)
 
 	Leftovers map[schema.SnapshotPart]Leftover // the Keeper owns them
 	Down      time.Time                        // last heartbeat of the marsd that has left them
@@ -277,8 +277,8 @@ func (k *Keeper) beginTake(a take, eng *device.Engine) {
 	k.wg.Go(func() {
 		defer k.Wake()
 		defer cancel()
-		if a.Moment != "" {
-			_, err := k.cfg.OpenPast(ctx, a.Spec, a.Moment)
+		if a.PointInTime != "" {
+			_, err := k.cfg.OpenRecoveryWindow(ctx, a.Spec, a.PointInTime)
 			t.result <- err
 			return
 		}

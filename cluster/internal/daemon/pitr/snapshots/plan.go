@@ -52,7 +52,7 @@ type (
 	// take begins to take a snapshot.
 	take struct {
 		snapshot.Spec
-		Moment string // "": the present
+		PointInTime string // "": the present
 	}
 	// cancelTake ends the attempt to take one.
 	cancelTake struct{}
@@ -142,11 +142,11 @@ func (d *decision) checkTemporary(s kept) {
 
 func (d *decision) take(r request) {
 	say := func(v schema.SnapshotVerdict, text string) { d.emit(answer{r.Token, v, text}) }
-	refused := d.Refusal != "" && (r.Moment == "" || d.Closed != "") // the past is exact, whatever the disk has now
+	refused := d.Refusal != "" && (r.PointInTime == "" || d.Closed != "") // the past is exact, whatever the disk has now
 	switch s, badName := d.snapshot(r.Name), snapshot.CheckName(r.Name); {
 	case d.Taking == r.Token && d.Indexed != "":
 		say(schema.SnapshotWaits, "reading the log: "+d.Indexed)
-	case d.Taking == r.Token && r.Moment != "":
+	case d.Taking == r.Token && r.PointInTime != "":
 		say(schema.SnapshotWaits, "marsd reads the kept log")
 	case d.Taking == r.Token:
 		say(schema.SnapshotWaits, "marsd brings the disk to a log position")
@@ -171,7 +171,7 @@ func (d *decision) take(r request) {
 	case d.Taking != "":
 		say(schema.SnapshotWaits, "marsd takes another snapshot first")
 	default:
-		d.emit(take{snapshot.Spec{Name: r.Name, Token: r.Token, Writable: r.Writable, Temporary: r.Order == schema.OrderBorrow}, r.Moment})
+		d.emit(take{snapshot.Spec{Name: r.Name, Token: r.Token, Writable: r.Writable, Temporary: r.Order == schema.OrderBorrow}, r.PointInTime})
 	}
 }
 

@@ -82,10 +82,10 @@ func (st *Storage) EndForeign(ctx context.Context, s *symlinktree.Snapshot, in p
 	case adopted:
 		return st.EndAll(snapshot.ByOtherDisk, "primary --force has adopted another disk")
 	case schema.SyncStatus.Of(st.r.Res, st.r.Node).Is(s, 0): // a missing or broken link is no order
-		past := snapshot.PastOf(st.Store)
-		return errors.Join(past.ExpectSync(in.DiskPosition(), changed), past.Discard(ctx, branch.Of(s, st.r.Res, in.DiskPosition().Log)))
+		window := snapshot.RecoveryWindowOf(st.Store)
+		return errors.Join(window.ExpectSync(in.DiskPosition(), changed), window.Discard(ctx, branch.Of(s, st.r.Res, in.DiskPosition().Log)))
 	case faked.V.All && replaced && has && !oldest.After(faked.Stamp.Time()):
-		return snapshot.PastOf(st.Store).ExpectFakeSync()
+		return snapshot.RecoveryWindowOf(st.Store).ExpectFakeSync()
 	}
 	return nil
 }
