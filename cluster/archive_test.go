@@ -176,7 +176,7 @@ func TestArchiveAfterLongOutage(t *testing.T) {
 				marks[block] = a.logEnd()
 				a.put(schema.Mark.Of("r0", name).To(schema.MarkedPosition{Time: a.node.tree.Clock().Now(), At: marks[block]}))
 				a.await("keeps the mark", func() bool {
-					_, kept := snapshot.RecoveryWindowOf(a.node.worker("r0").snapshots.Store).Timeline().Mark(name)
+					_, kept := snapshot.RecoveryWindowOf(a.node.worker("r0").snapshots.Store).Timeline().RestorePoint(name)
 					return kept
 				})
 			}

@@ -123,7 +123,7 @@ func (w *worker) attach(ctx context.Context) (func(), error) {
 		FullSync:       w.cfg.SyncSizes,
 		DiskDeadline:   w.cfg.DiskDeadline,
 		Replicas:       replicaread.For(w.replicas),
-		AtMark:         w.atMark,
+		AtMark:         w.atBarrier,
 		Events:         w.onEngineEvent,
 	}, from, end.Offset)
 	if err != nil {

@@ -99,9 +99,9 @@ func (w *worker) listenFeed() (net.Listener, error) {
 	return l, nil
 }
 
-// atMark is device.EngineConfig.AtMark.
-func (w *worker) atMark(token string) (snapshot.Spec, bool) {
-	if snapshot.IsRewindMark(token) {
+// atBarrier is device.EngineConfig.AtMark.
+func (w *worker) atBarrier(token string) (snapshot.Spec, bool) {
+	if snapshot.IsRewindBarrier(token) {
 		in := w.Intent()
 		in.Attach = true // a detach also writes back
 		return snapshot.Spec{}, snapshots.Refusal(in) == ""
@@ -109,7 +109,7 @@ func (w *worker) atMark(token string) (snapshot.Spec, bool) {
 	if len(growth.LacksAtPosition(w.Links(), w.Res, w.Node)) > 0 {
 		return snapshot.Spec{}, false // old data of a volume without a disk cannot be saved, which would end all snapshots
 	}
-	return w.verify.AtMark(token)
+	return w.verify.AtBarrier(token)
 }
 
 // disownSnapshots makes all snapshots end if an older release has run here. That can have written a disk without

@@ -11,23 +11,23 @@ import (
 )
 
 // The marks of a year outlast the span. A mark that cannot be kept is reported until it is deleted.
-func TestMarksAreKeptOrReported(t *testing.T) {
+func TestRestorePointsAreKeptOrReported(t *testing.T) {
 	fakeTime(t, func(t *testing.T) {
 		const days = 365
 		v := newVerified(t, nil, "a")
 		a := v.nodes[0]
 		state := func() schema.TimelineState { return schema.Retained.Of("r0", "a").Get(a.node.tree) }
-		mark := func(name string, at logfile.Position) {
+		restorePoint := func(name string, at logfile.Position) {
 			a.put(schema.Mark.Of("r0", name).To(schema.MarkedPosition{Time: a.node.tree.Clock().Now(), At: at}))
 		}
 		a.retain()
 		for day := range days - 1 {
-			mark(fmt.Sprint("day", day), a.logEnd())
+			restorePoint(fmt.Sprint("day", day), a.logEnd())
 		}
 		at, sum := a.fillWithNoise(1)
-		mark("last", at)
+		restorePoint("last", at)
 		inside := logfile.Position{Log: at.Log, Offset: at.Offset - 1}
-		mark("inside", inside)
+		restorePoint("inside", inside)
 		a.await("keeps all marks but one", func() bool { return state().Marks == days && state().Unkept.Name == "inside" })
 
 		a.put(schema.Retention.Of("r0", "a").To(schema.RetentionPolicy{Keep: time.Second}))

@@ -20,7 +20,7 @@ import (
 	"mars/logfile"
 )
 
-const markSize = 64 << 10
+const barrierSize = 64 << 10
 
 // markWorld is a world whose engine takes a snapshot at each mark, with the token as its name.
 type markWorld struct {
@@ -28,18 +28,18 @@ type markWorld struct {
 	store *snapshot.Store
 }
 
-// newMarkWorld returns a world with a disk of zeroes. tune may be nil.
-func newMarkWorld(t *testing.T, seed uint64, tune func(*EngineConfig)) markWorld {
-	w := newWorld(t, seed, markSize, nil, nil)
+// newBarrierWorld returns a world with a disk of zeroes. tune may be nil.
+func newBarrierWorld(t *testing.T, seed uint64, tune func(*EngineConfig)) markWorld {
+	w := newWorld(t, seed, barrierSize, nil, nil)
 	w.close()
-	return openMarkWorld(t, w.fs, w.jour, tune)
+	return openBarrierWorld(t, w.fs, w.jour, tune)
 }
 
-// openMarkWorld returns a world on existing files.
-func openMarkWorld(t *testing.T, fs *crashfs.FS, jour *memJournal, tune func(*EngineConfig)) markWorld {
+// openBarrierWorld returns a world on existing files.
+func openBarrierWorld(t *testing.T, fs *crashfs.FS, jour *memJournal, tune func(*EngineConfig)) markWorld {
 	store := snapshot.Open(snapshot.Config{FS: fs, StateDir: logDir + "/local-a", Log: slog.New(slog.DiscardHandler)})
 	t.Cleanup(func() { store.Close() })
-	w := &world{t: t, fs: fs, jour: jour, size: markSize, host: "a", tune: func(c *EngineConfig) {
+	w := &world{t: t, fs: fs, jour: jour, size: barrierSize, host: "a", tune: func(c *EngineConfig) {
 		c.Snapshots = store
 		c.AtMark = func(token string) (snapshot.Spec, bool) { return snapshot.Spec{Name: token}, token != "unwanted" }
 		if tune != nil {
@@ -50,11 +50,11 @@ func openMarkWorld(t *testing.T, fs *crashfs.FS, jour *memJournal, tune func(*En
 	return markWorld{w, store}
 }
 
-// marks has the position of each token.
-type marks map[string]logfile.Position
+// barriers has the position of each token.
+type barriers map[string]logfile.Position
 
-// mark appends a mark and notes its position.
-func (w markWorld) mark(all marks) (token string) {
+// barrier appends a mark and notes its position.
+func (w markWorld) barrier(all barriers) (token string) {
 	w.t.Helper()
 	token = fmt.Sprint("m", len(all))
 	at, err := w.e.Mark(context.Background(), token)
@@ -63,29 +63,29 @@ func (w markWorld) mark(all marks) (token string) {
 	return token
 }
 
-// checkMarks compares the snapshot of each mark with the logs.
-func (w markWorld) checkMarks(when string, all marks) {
+// checkBarriers compares the snapshot of each mark with the logs.
+func (w markWorld) checkBarriers(when string, all barriers) {
 	w.t.Helper()
 	for token, at := range all {
 		snap := w.store.Get(token)
 		if snap == nil || snap.Info().At != at {
 			w.t.Fatalf("%s: no snapshot of mark %s at %v: %+v", when, token, at, w.store.List())
 		}
-		got := make([]byte, markSize)
+		got := make([]byte, barrierSize)
 		must(w.t, snap.ReadAt(got, 0))
-		if err := diff(got, logOracle(w.t, w.fs, make([]byte, markSize), logfile.Position{Log: name(1, "a")}, at)); err != nil {
+		if err := diff(got, logOracle(w.t, w.fs, make([]byte, barrierSize), logfile.Position{Log: name(1, "a")}, at)); err != nil {
 			w.t.Fatalf("%s: the snapshot of mark %s is not the log up to %v: %v", when, token, at, err)
 		}
 	}
 }
 
-// marksInLogs returns the marks that the logs have.
-func (w markWorld) marksInLogs() marks {
-	all := marks{}
+// barriersInLogs returns the marks that the logs have.
+func (w markWorld) barriersInLogs() barriers {
+	all := barriers{}
 	for _, log := range list(w.t, w.world) {
 		size, err := w.chain.Size(log)
 		must(w.t, err)
-		must(w.t, w.e.reader.Logs.Scan(context.Background(), log, 0, size, markSize, func(rec *logfile.Record) error {
+		must(w.t, w.e.reader.Logs.Scan(context.Background(), log, 0, size, barrierSize, func(rec *logfile.Record) error {
 			if rec.Code == logfile.CodeMark {
 				all[strings.TrimSpace(strings.TrimPrefix(string(rec.Data), "v1 token="))] = logfile.Position{Log: log, Offset: rec.End()}
 			}
@@ -97,7 +97,7 @@ func (w markWorld) marksInLogs() marks {
 
 func (w markWorld) writeSome(r *rand.Rand, n int) {
 	for range n {
-		must(w.t, w.e.Submit([]nbd.Op{randomOp(r, markSize, 8<<10, 512)}))
+		must(w.t, w.e.Submit([]nbd.Op{randomOp(r, barrierSize, 8<<10, 512)}))
 	}
 }
 
@@ -105,11 +105,11 @@ func lazyWriteback(c *EngineConfig) { c.WritebackAge = time.Hour }
 
 // The primary takes each snapshot exactly at its mark while clients write and logs rotate. So does a secondary that gets
 // all logs at once, also if each record waits for its delay.
-func TestMarkOnAllMembers(t *testing.T) {
+func TestBarrierOnAllMembers(t *testing.T) {
 	seed := testutil.Seed(t)
-	w, all := newMarkWorld(t, seed, nil), marks{}
+	w, all := newBarrierWorld(t, seed, nil), barriers{}
 	w.primary()
-	w.mark(all) // in an empty log
+	w.barrier(all) // in an empty log
 	var clients sync.WaitGroup
 	for i := range uint64(2) {
 		clients.Go(func() { w.writeSome(rand.New(rand.NewPCG(seed, i)), 150) })
@@ -117,18 +117,18 @@ func TestMarkOnAllMembers(t *testing.T) {
 	r := rand.New(rand.NewPCG(seed, 9))
 	for i := range 8 {
 		w.writeSome(r, r.IntN(3))
-		w.mark(all)
+		w.barrier(all)
 		if i%3 == 0 {
 			w.rotate()
 		}
 	}
 	clients.Wait()
 	must(t, w.e.StopLogging(t.Context()))
-	w.checkMarks("primary", all)
+	w.checkBarriers("primary", all)
 
 	for _, delayed := range []bool{false, true} {
 		asked := map[logfile.Position]bool{}
-		b := newMarkWorld(t, seed, func(c *EngineConfig) {
+		b := newBarrierWorld(t, seed, func(c *EngineConfig) {
 			c.Host, c.WritebackAge = "b", time.Hour
 			c.RecordAge = func(at logfile.Position, _ time.Time) (age time.Duration) { // old enough when it is asked again
 				if asked[at] {
@@ -142,7 +142,7 @@ func TestMarkOnAllMembers(t *testing.T) {
 			b.e.SetReplayDelay(time.Nanosecond)
 		}
 		b.replayLogsOf(w.world)
-		b.checkMarks(fmt.Sprint("secondary, delayed: ", delayed), all)
+		b.checkBarriers(fmt.Sprint("secondary, delayed: ", delayed), all)
 	}
 }
 
@@ -160,25 +160,25 @@ func (w markWorld) replayLogsOf(primary *world) {
 }
 
 // A mark is durable, and starts writeback however young the data is.
-func TestMarkHurriesWriteback(t *testing.T) {
-	w, all := newMarkWorld(t, 1, func(c *EngineConfig) { c.WritebackAge, c.SyncInterval = time.Hour, time.Hour }), marks{}
+func TestBarrierHurriesWriteback(t *testing.T) {
+	w, all := newBarrierWorld(t, 1, func(c *EngineConfig) { c.WritebackAge, c.SyncInterval = time.Hour, time.Hour }), barriers{}
 	w.primary()
 	w.e.diskWriter.Turn.Lock() // writeback would sync the log, too
 	w.writeSome(rand.New(rand.NewPCG(1, 1)), 10)
-	at := all[w.mark(all)]
+	at := all[w.barrier(all)]
 	if s := w.e.Status(); s.LogDurable < at.Offset {
 		t.Errorf("the log is durable up to %d, the mark is at %v", s.LogDurable, at)
 	}
 	w.e.diskWriter.Turn.Unlock()
 	w.until("writeback up to the mark", func(s Status) bool { return s.Applied == at })
-	w.checkMarks("after writeback", all)
+	w.checkBarriers("after writeback", all)
 }
 
 // After a kill or a power cut before any file operation, recovery ends with the right snapshot of each mark in the log.
-func TestMarkCrash(t *testing.T) {
+func TestBarrierCrash(t *testing.T) {
 	seed := testutil.Seed(t)
 	r, cuts := rand.New(rand.NewPCG(seed, 1)), rand.New(rand.NewPCG(seed, 2))
-	w := newMarkWorld(t, seed, lazyWriteback)
+	w := newBarrierWorld(t, seed, lazyWriteback)
 	w.primary()
 	type crash struct {
 		when string
@@ -193,22 +193,22 @@ func TestMarkCrash(t *testing.T) {
 		when, p := fmt.Sprintf("before %v of %s", c.Op.Kind, c.Op.Path), crashfs.Policies[cuts.IntN(len(crashfs.Policies))]
 		crashes = append(crashes, crash{"kill " + when, c.KillState(), w.jour.clone()}, crash{fmt.Sprint(p, " ", when), c.Crash(p, cuts), w.jour.clone()})
 	})
-	all := marks{}
+	all := barriers{}
 	for range 2 {
 		w.writeSome(r, 4)
-		w.mark(all)
+		w.barrier(all)
 	}
 	w.writeSome(r, 4)
 	must(t, w.e.WriteBack(t.Context()))
 	w.fs.OnOp(nil)
 	found := 0
 	for _, c := range crashes {
-		n := openMarkWorld(t, c.fs, c.jour, lazyWriteback)
+		n := openBarrierWorld(t, c.fs, c.jour, lazyWriteback)
 		_, _, err := n.e.RecoverKnown(t.Context(), []logfile.Position{{Log: name(1, "a")}}, false)
 		must(t, err)
 		must(t, n.e.WriteBack(t.Context()))
-		inLogs := n.marksInLogs()
-		n.checkMarks(c.when, inLogs)
+		inLogs := n.barriersInLogs()
+		n.checkBarriers(c.when, inLogs)
 		found += len(inLogs)
 		n.e.abandon()
 	}
@@ -218,13 +218,13 @@ func TestMarkCrash(t *testing.T) {
 }
 
 // When the log fails, the restart keeps a durable mark that waits for writeback, and logs another one again.
-func TestMarkLogRestart(t *testing.T) {
+func TestBarrierLogRestart(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 1))
-	w, all := newMarkWorld(t, 1, func(c *EngineConfig) { c.WritebackAge, c.SyncInterval = time.Hour, time.Hour }), marks{}
+	w, all := newBarrierWorld(t, 1, func(c *EngineConfig) { c.WritebackAge, c.SyncInterval = time.Hour, time.Hour }), barriers{}
 	w.primary()
 	repair := w.fs.Inject(crashfs.Fault{Ops: crashfs.OpWrite, Path: diskPath, Err: syscall.EIO})
 	must(t, w.e.Submit([]nbd.Op{write(0, 1, 4096)}))
-	w.mark(all)
+	w.barrier(all)
 	w.writeSome(r, 5)
 	must(t, w.flush())
 	w.writeSome(r, 5)
@@ -237,14 +237,14 @@ func TestMarkLogRestart(t *testing.T) {
 	w.writeSome(r, 5)
 	repair()
 	must(t, w.e.StopLogging(t.Context()))
-	if all = w.marksInLogs(); len(all) != 2 || all["unsynced"].Log.Seq != 2 {
+	if all = w.barriersInLogs(); len(all) != 2 || all["unsynced"].Log.Seq != 2 {
 		t.Fatalf("the logs have the marks %v, want one in each", all)
 	}
-	w.checkMarks("after the restart", all)
+	w.checkBarriers("after the restart", all)
 }
 
 // Where the disk never is exactly at a mark, or the snapshot cannot be taken, there is none, and writeback goes on.
-func TestMarkWithoutSnapshot(t *testing.T) {
+func TestBarrierWithoutSnapshot(t *testing.T) {
 	// Each case gets a primary, and returns the world that has passed the mark.
 	for name, pass := range map[string]func(t *testing.T, w markWorld) markWorld{
 		"unwanted": func(t *testing.T, w markWorld) markWorld {
@@ -254,28 +254,28 @@ func TestMarkWithoutSnapshot(t *testing.T) {
 		},
 		"file error": func(t *testing.T, w markWorld) markWorld {
 			w.fs.Inject(crashfs.Fault{Ops: crashfs.OpCreate, Path: "snapshot-*", Err: syscall.EIO})
-			w.mark(marks{})
+			w.barrier(barriers{})
 			return w
 		},
 		"full sync": func(t *testing.T, w markWorld) markWorld {
 			must(t, w.e.diskWriter.BeginSync(0))
-			w.mark(marks{})
+			w.barrier(barriers{})
 			return w
 		},
 		"dirty zone": func(t *testing.T, w markWorld) markWorld {
 			w.e.cfg.AtMark = nil // as a released version, whose cycles do not end at marks
-			w.mark(marks{})
+			w.barrier(barriers{})
 			must(t, w.e.Submit([]nbd.Op{write(0, 2, 4096)}))
 			w.close()
 			end, _ := w.jour.get()
-			n := openMarkWorld(t, w.fs, &memJournal{pos: logfile.Position{Log: end.Log}, end: end.Offset}, nil)
+			n := openBarrierWorld(t, w.fs, &memJournal{pos: logfile.Position{Log: end.Log}, end: end.Offset}, nil)
 			n.recover()
 			return n
 		},
 		"full disk": func(t *testing.T, w markWorld) markWorld {
 			makeRoom := w.fs.Inject(crashfs.Fault{Ops: crashfs.OpWrite, Path: diskPath, Err: syscall.ENOSPC})
-			all := marks{}
-			w.mark(all)
+			all := barriers{}
+			w.barrier(all)
 			testutil.WaitFor(t, testutil.Timeout, "the disk is full", w.e.wb.DiskFull)
 			must(t, w.e.Submit([]nbd.Op{{Kind: nbd.OpTrim, Len: 512}}))
 			end := w.e.Status().IngestEnd
@@ -285,7 +285,7 @@ func TestMarkWithoutSnapshot(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := newMarkWorld(t, 1, lazyWriteback)
+			w := newBarrierWorld(t, 1, lazyWriteback)
 			w.primary()
 			must(t, w.e.Submit([]nbd.Op{write(0, 1, 4096)}))
 			w = pass(t, w)
@@ -298,8 +298,8 @@ func TestMarkWithoutSnapshot(t *testing.T) {
 	}
 }
 
-func TestMarkRefused(t *testing.T) {
-	w := newWorld(t, 1, markSize, nil, nil)
+func TestBarrierRefused(t *testing.T) {
+	w := newWorld(t, 1, barrierSize, nil, nil)
 	_, err := w.e.Mark(t.Context(), "secondary")
 	wantErr(t, err, ErrState, "writes no log")
 	w.primary()
@@ -313,10 +313,10 @@ func TestMarkRefused(t *testing.T) {
 }
 
 // The dump of a log shows a mark with its token.
-func TestMarkInDump(t *testing.T) {
-	w := newMarkWorld(t, 1, nil)
+func TestBarrierInDump(t *testing.T) {
+	w := newBarrierWorld(t, 1, nil)
 	w.primary()
-	w.mark(marks{})
+	w.barrier(barriers{})
 	data, err := w.fs.ReadFile(logDir + "/" + name(1, "a").String())
 	must(t, err)
 	for json, want := range map[bool][]string{false: {`# mark: "v1 token=m0"`, " 0 0 mark crc32c none sealed"}, true: {`"code":"mark"`, `"mark":"v1 token=m0"`}} {
@@ -333,16 +333,16 @@ func TestVerifyMutants(t *testing.T) {
 	testutil.Long(t)
 	const extent, logging = "internal/storage/extent/", "device/internal/logging/"
 	for name, m := range map[string]overlay.Patch{
-		"snapshot one record late": {File: extent + "barrier.go", Old: "\tif token == \"\" {\n\t\treturn false\n\t}\n\tl := x.newest()\n\tl.Mark = token\n",
-			New: "\tl := x.newest()\n\tif token != \"\" || l.Mark == \"\" {\n\t\tl.Mark = token\n\t\treturn false\n\t}\n"},
+		"snapshot one record late": {File: extent + "barrier.go", Old: "\tif token == \"\" {\n\t\treturn false\n\t}\n\tl := x.newest()\n\tl.Barrier = token\n",
+			New: "\tl := x.newest()\n\tif token != \"\" || l.Barrier == \"\" {\n\t\tl.Barrier = token\n\t\treturn false\n\t}\n"},
 		"snapshot in a dirty zone":    {File: "device/internal/writeback/cycle.go", Old: "l.EndPos(), l.End == w.announced)", New: "l.EndPos(), true)"},
-		"joined layers keep the mark": {File: extent + "index.go", Old: "l.Mark = y.Mark", New: ""},
-		"restart forgets marks":       {File: "device/internal/logio/read.go", Old: "extent.MarkOf(rec)", New: `""`},
-		"delay forgets marks":         {File: "device/internal/replay/loop.go", Old: "y.x, y.mark)", New: `y.x, "")`},
+		"joined layers keep the mark": {File: extent + "index.go", Old: "l.Barrier = y.Barrier", New: ""},
+		"restart forgets marks":       {File: "device/internal/logio/read.go", Old: "extent.BarrierOf(rec)", New: `""`},
+		"delay forgets marks":         {File: "device/internal/replay/loop.go", Old: "y.x, y.barrier)", New: `y.x, "")`},
 		"rewrite ignores clients":     {File: logging + "append.go", Old: "l.watches.note(placed)", New: ""},
 		"rewrite is not atomic":       {File: logging + "rewrite.go", Old: "r.mu.Lock()\n\tdefer r.mu.Unlock()", New: "r.mu.RLock()\n\tdefer r.mu.RUnlock()"},
 		"rewrite spans an emergency":  {File: logging + "rewrite.go", Old: "r.starts != r.Log.starts", New: "false"},
 	} {
-		t.Run(name, func(t *testing.T) { testutil.Detects(t, m, "-run=^Test(Mark|Rewrite)", "-failfast") })
+		t.Run(name, func(t *testing.T) { testutil.Detects(t, m, "-run=^Test(Barrier|Rewrite)", "-failfast") })
 	}
 }

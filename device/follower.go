@@ -66,7 +66,7 @@ func (f follower) AtPosition(at logfile.Position) {
 	}
 }
 
-func (f follower) Needs(token string) bool { return snapshot.IsRewindMark(token) }
+func (f follower) Needs(token string) bool { return snapshot.IsRewindBarrier(token) }
 
 // unusable returns why the disk does not have the content of its position; nil if the engine knows no reason.
 func (f follower) unusable(exact bool) error {
@@ -79,19 +79,19 @@ func (f follower) unusable(exact bool) error {
 	return disk.Truncated(f.e.disk)
 }
 
-// AtMark takes the snapshot of a mark. For verify it only logs a failure, because writeback must go on: the caller of
+// AtBarrier takes the snapshot of a mark. For verify it only logs a failure, because writeback must go on: the caller of
 // Engine.Mark finds that the disk has passed the mark without a snapshot.
-func (f follower) AtMark(token string, at logfile.Position, exact bool) error {
+func (f follower) AtBarrier(token string, at logfile.Position, exact bool) error {
 	e := f.e
 	if f.window() == nil || e.cfg.AtMark == nil {
 		return nil
 	}
-	if snapshot.IsRewindMark(token) {
+	if snapshot.IsRewindBarrier(token) {
 		err := f.unusable(exact)
 		if _, consistent := e.cfg.AtMark(token); !consistent {
 			err = errors.New("the disk was not consistent")
 		}
-		return f.window().AtRewindMark(token, at, e.Size(), err)
+		return f.window().AtRewindBarrier(token, at, e.Size(), err)
 	}
 	if !exact || e.diskWriter.Syncing() {
 		return nil
@@ -101,7 +101,7 @@ func (f follower) AtMark(token string, at logfile.Position, exact bool) error {
 		return nil
 	}
 	if ledger := e.ledger(); ledger != nil {
-		ledger.Mark(token, e.onBranch(at.Log, at.Offset), e.Size())
+		ledger.Barrier(token, e.onBranch(at.Log, at.Offset), e.Size())
 	}
 	err := disk.Truncated(e.disk)
 	if err == nil {

@@ -87,7 +87,7 @@ func ReadForMember(ctx context.Context, e *Engine, off, length int64, since stri
 	if since == "" {
 		return ReadForPrimary(e, off, length)
 	}
-	wanted, err := lineage.ParseMark(since)
+	wanted, err := lineage.ParseLogPoint(since)
 	if err != nil {
 		return nil, fmt.Errorf("read resource %s: %w", e.cfg.Resource, err)
 	}
@@ -140,7 +140,7 @@ func (e *Engine) answer(off, length int64, modes ...Mode) (a replicaread.Answer,
 }
 
 // contentAt is lineage.ContentAt for a position that moves. The Tracker forgets a log that the disk has left.
-func (e *Engine) contentAt(position func() logfile.Position) lineage.Mark {
+func (e *Engine) contentAt(position func() logfile.Position) lineage.LogPoint {
 	for {
 		at := position()
 		if rec, known := e.cfg.Lineage.Record(at.Log); known || position().Log == at.Log {

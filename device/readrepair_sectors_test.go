@@ -280,7 +280,7 @@ func TestHealedAcrossRestart(t *testing.T) {
 		_, err := p.a.disk.WriteAt([]byte("rot"), 1000)
 		must(t, err)
 		wrong := extent.Ranges{{Len: 64 << 10}}
-		p.defects.Store(&replicaread.Defects{Key: replicaread.Key{Mark: 1}, Suspect: wrong, Wrong: wrong})
+		p.defects.Store(&replicaread.Defects{Key: replicaread.Key{LogPoint: 1}, Suspect: wrong, Wrong: wrong})
 		p.settle(write(0, 1, 4096))
 		want := p.b.content()[:8192]
 		p.wantRead(want)
@@ -291,7 +291,7 @@ func TestHealedAcrossRestart(t *testing.T) {
 		p.wantRead(p.b.content()[:8192+512])
 		_, err = p.read(8192, 4096)
 		wantErr(t, err, syscall.EIO, "verify has found")
-		p.defects.Store(&replicaread.Defects{Key: replicaread.Key{Mark: 2}, Suspect: wrong, Wrong: wrong})
+		p.defects.Store(&replicaread.Defects{Key: replicaread.Key{LogPoint: 2}, Suspect: wrong, Wrong: wrong})
 		_, err = p.read(0, 4096)
 		wantErr(t, err, syscall.EIO, "verify has found")
 	})

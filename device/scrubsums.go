@@ -19,8 +19,8 @@ import (
 func (e *Engine) ledger() *scrubsums.Ledger { return scrubsums.LedgerOf(e.cfg.Agreed) }
 
 // onBranch returns a position with the identity of its log. An empty log has none yet.
-func (e *Engine) onBranch(log logfile.Name, offset int64) lineage.Mark {
-	at := lineage.Mark{Position: logfile.Position{Log: log, Offset: offset}}
+func (e *Engine) onBranch(log logfile.Name, offset int64) lineage.LogPoint {
+	at := lineage.LogPoint{Position: logfile.Position{Log: log, Offset: offset}}
 	if offset > 0 {
 		record, _ := e.cfg.Lineage.Record(log)
 		at.ID = record.ID

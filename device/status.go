@@ -99,7 +99,7 @@ func (e *Engine) Status() Status {
 	s.Growth.ReplayWaits = e.replay.WaitsForGrowth()
 	s.Growth.Record = e.replay.AwaitedLayout()
 	s.Throttled = e.throttled()
-	s.RewindMark = e.idx.HasMark(snapshot.IsRewindMark)
+	s.RewindMark = e.idx.HasBarrier(snapshot.IsRewindBarrier)
 	s.LogFull, s.LogErr = e.logging.Failure()
 	w := e.logging.Writer()
 	x := e.idx.Stats()

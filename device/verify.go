@@ -15,7 +15,7 @@ import (
 // Mark returns ErrState unless the engine logs, and ErrDirect in emergency mode. After an error the mark can be in the
 // log nevertheless, so the next call needs another token.
 func (e *Engine) Mark(ctx context.Context, token string) (logfile.Position, error) {
-	return e.logging.Mark(ctx, token)
+	return e.logging.Barrier(ctx, token)
 }
 
 // Rewrite logs a range of a primary again, so that writeback and replay overwrite it on all members. Clients go on

@@ -115,15 +115,15 @@ func ReplaceSecrets(path string, list ...Secret) error {
 
 // Mark returns an ID of the secret that does not reveal it.
 func (s Secret) Mark() string {
-	key, err := hkdf.Key(sha256.New, s, nil, infoMark, 8)
+	key, err := hkdf.Key(sha256.New, s, nil, infoMarker, 8)
 	if err != nil {
 		return ""
 	}
 	return hex.EncodeToString(key)
 }
 
-// infoMark is the label of the ID that Mark derives.
-const infoMark = "mars secret mark v1"
+// infoMarker is the label of the ID that Mark derives.
+const infoMarker = "mars secret mark v1"
 
 // WriteSecret creates a secret file with mode 0600. It never replaces a file, because the secret of a cluster must not
 // be lost by accident.

@@ -11,17 +11,17 @@ import (
 // markForUdev creates or removes the file beside the socket by which the rules of udev leave the volume groups and RAIDs
 // on a block device alone. It has to precede the block device.
 func (d *frontend) markForUdev(socket string) {
-	d.udevMark = filepath.Join(filepath.Dir(socket), "."+d.name+".guest")
+	d.udevMarker = filepath.Join(filepath.Dir(socket), "."+d.name+".guest")
 	if !schema.Activation.Of(d.res).Is(d.tree, false) {
 		d.unmarkForUdev()
-	} else if err := os.WriteFile(d.udevMark, nil, 0o600); err != nil {
+	} else if err := os.WriteFile(d.udevMarker, nil, 0o600); err != nil {
 		d.log.Warn("udev may activate the volume groups of a guest", logkey.Err, err)
 	}
 }
 
 func (d *frontend) unmarkForUdev() {
-	if d.udevMark != "" {
-		_ = os.Remove(d.udevMark) // the next block device of this name decides again
-		d.udevMark = ""
+	if d.udevMarker != "" {
+		_ = os.Remove(d.udevMarker) // the next block device of this name decides again
+		d.udevMarker = ""
 	}
 }

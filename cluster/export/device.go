@@ -71,7 +71,7 @@ type frontend struct {
 	dead       DeadDevices // of cfg.Fuse, or nil
 	leftover   leftover
 	leftToNext bool   // the block device was left to the next marsd
-	udevMark   string // the file of markForUdev; "": there is none
+	udevMarker string // the file of markForUdev; "": there is none
 	reserved   string // see Reserve
 	retry      local.Backoff
 

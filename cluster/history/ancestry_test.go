@@ -20,7 +20,7 @@ type repaired map[string]string
 
 func newRepaired() repaired {
 	l := repaired{"data-a": "/d", "data-b": "/d", "data-c": "/d", "primary": "a", "actual-a/is-primary": "1"}
-	l.record(logName(1, "a"), 1, lineage.Mark{})
+	l.record(logName(1, "a"), 1, lineage.LogPoint{})
 	l.record(logName(2, "c"), 2, mark(1, "a", 60, 1))
 	l.record(logName(2, "a"), 3, mark(1, "a", 100, 1))
 	for _, host := range []string{"a", "b", "c"} {
@@ -29,11 +29,11 @@ func newRepaired() repaired {
 	return l
 }
 
-func mark(seq int, host string, offset int64, id lineage.ID) lineage.Mark {
-	return lineage.Mark{Position: logfile.Position{Log: logName(seq, host), Offset: offset}, ID: id}
+func mark(seq int, host string, offset int64, id lineage.ID) lineage.LogPoint {
+	return lineage.LogPoint{Position: logfile.Position{Log: logName(seq, host), Offset: offset}, ID: id}
 }
 
-func (l repaired) record(log logfile.Name, id lineage.ID, prev lineage.Mark) {
+func (l repaired) record(log logfile.Name, id lineage.ID, prev lineage.LogPoint) {
 	link := lineage.Link{Record: lineage.Record{ID: id, Prev: prev}}
 	if !prev.Log.IsZero() {
 		link.Version = l.version(prev.Log, prev.Offset)
@@ -121,7 +121,7 @@ func TestDiscarded(t *testing.T) {
 		{"no member is designated", func(l repaired) { l["primary"], l["userspace/last-primary"] = symlinktree.NoHost, "a" }, nil},
 		{"the designated member is not primary yet", func(l repaired) { l["primary"] = "b" }, nil},
 		{"older logs", func(l repaired) {
-			l.record(logName(5, "a"), 7, lineage.Mark{})
+			l.record(logName(5, "a"), 7, lineage.LogPoint{})
 			for _, host := range []string{"a", "b", "c"} {
 				l.stands(host, logName(5, "a"), 0)
 			}

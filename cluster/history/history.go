@@ -94,10 +94,10 @@ func (h *History) uniqueName(host string, log logfile.Name) logfile.Name {
 	return log
 }
 
-// aliasMark separates the writer in the name of a log from what makes the name unique.
-const aliasMark = "_of_"
+// aliasMarker separates the writer in the name of a log from what makes the name unique.
+const aliasMarker = "_of_"
 
-func aliasSuffix(host string) string { return aliasMark + host }
+func aliasSuffix(host string) string { return aliasMarker + host }
 
 // renameLogs applies uniqueName to the logs that a version link names.
 func (h *History) renameLogs(l link) link {

@@ -11,7 +11,7 @@ import (
 
 // lineageLink returns the link of a log that continues log 1 of a at an offset.
 func lineageLink(offset int64) string {
-	prev := lineage.Mark{Position: logfile.Position{Log: log(1, "a"), Offset: offset}}
+	prev := lineage.LogPoint{Position: logfile.Position{Log: log(1, "a"), Offset: offset}}
 	return lineage.Link{Record: lineage.Record{ID: 7, Prev: prev}, Version: version(1, "a", offset, "")}.String()
 }
 
@@ -115,7 +115,7 @@ func TestDiscardOwn(t *testing.T) {
 // since, it begins a new log, so that c does not seem to be merely ahead.
 func TestIdlePrimaryShowsFork(t *testing.T) {
 	one := version(1, "b", 100, "")
-	link := lineage.Link{Record: lineage.Record{ID: 7, Prev: lineage.Mark{Position: logfile.Position{Log: log(1, "b"), Offset: 100}}}, Version: one}
+	link := lineage.Link{Record: lineage.Record{ID: 7, Prev: lineage.LogPoint{Position: logfile.Position{Log: log(1, "b"), Offset: 100}}}, Version: one}
 	for _, c := range []struct {
 		name       string
 		designated symlinktree.Stamp // the lineage link has the stamp 20

@@ -153,9 +153,9 @@ func TestDisconnectedWhileOpen(t *testing.T) {
 func TestHeldOmitsRemovedDevice(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
-	for index, mark := range []string{"a/removed", "a/disconnected", "a/reserved"} {
-		w.kernel.stale(index, mark, 8192, true)
-		w.kernel.devices[index].unbound = mark != "a/reserved"
+	for index, marker := range []string{"a/removed", "a/disconnected", "a/reserved"} {
+		w.kernel.stale(index, marker, 8192, true)
+		w.kernel.devices[index].unbound = marker != "a/reserved"
 	}
 	if err := w.k.link("disconnected", 1); err != nil {
 		t.Fatal(err)

@@ -105,20 +105,20 @@ func (k *Kernel) openUblk(load bool) (*ublk.Driver, error) {
 	return found, err
 }
 
-// marks returns the marks of the devices of both drivers, by index.
-func (k *Kernel) marks() (marks map[int]string, err error) {
-	marks = make(map[int]string)
+// markers returns the marks of the devices of both drivers, by index.
+func (k *Kernel) markers() (markers map[int]string, err error) {
+	markers = make(map[int]string)
 	if k.cfg.Netlink != nil {
-		marks, err = k.cfg.Files.Backends()
+		markers, err = k.cfg.Files.Backends()
 	}
 	if err != nil || k.ublk == nil {
-		return marks, err
+		return markers, err
 	}
-	more, err := k.ublk.Marks()
-	for id, mark := range more {
-		marks[firstUblk+id] = mark
+	more, err := k.ublk.Markers()
+	for id, marker := range more {
+		markers[firstUblk+id] = marker
 	}
-	return marks, err
+	return markers, err
 }
 
 // remove removes a device. Its users get EIO.

@@ -235,12 +235,12 @@ func (k *Kernel) Held(remembered map[string]SavedIndex) (map[string]int, error) 
 		}
 		return held, nil
 	}
-	marks, err := k.marks()
+	markers, err := k.markers()
 	if err != nil {
 		return nil, err
 	}
-	for index, mark := range marks {
-		resource, ok := strings.CutPrefix(mark, k.cfg.Node+"/")
+	for index, marker := range markers {
+		resource, ok := strings.CutPrefix(marker, k.cfg.Node+"/")
 		if !ok || k.wasRemoved(resource, index) {
 			continue
 		}
@@ -290,9 +290,9 @@ func (k *Kernel) Sweep(held map[string]int) {
 			k.log.Warn("cannot remove an unfinished block device", keyErr, err)
 		}
 	}
-	var marks map[int]string
+	var markers map[int]string
 	if k.cfg.Files.Marks() {
-		marks, _ = k.marks() // without marks a link of another node may be removed; marsd reports the error when it looks for its devices
+		markers, _ = k.markers() // without marks a link of another node may be removed; marsd reports the error when it looks for its devices
 	}
 	entries, err := os.ReadDir(k.cfg.Dir)
 	if err != nil {
@@ -309,7 +309,7 @@ func (k *Kernel) Sweep(held map[string]int) {
 		if !ok || isCurrent {
 			continue
 		}
-		if mark := marks[index]; mark != "" && !strings.HasPrefix(mark, k.cfg.Node+"/") {
+		if marker := markers[index]; marker != "" && !strings.HasPrefix(marker, k.cfg.Node+"/") {
 			continue
 		}
 		if err := os.Remove(filepath.Join(k.cfg.Dir, e.Name())); err != nil {

@@ -26,11 +26,11 @@ func (d nbdDriver) isOurs(index int) (bool, error) {
 	if err != nil || !connected || !d.k.cfg.Files.Marks() {
 		return connected, err // without marks the saved index is the only evidence
 	}
-	marks, err := d.k.cfg.Files.Backends()
+	markers, err := d.k.cfg.Files.Backends()
 	if err != nil {
 		return false, err
 	}
-	return marks[index] == d.k.backend(d.spec.Resource), nil
+	return markers[index] == d.k.backend(d.spec.Resource), nil
 }
 
 // socketPairs makes n socket pairs, serves one end of each, and returns the other ends for the kernel.

@@ -59,7 +59,7 @@ func (f *files) diskOfResource(resource string, disks []disk) *disk {
 // origin returns the mark of a device, or its file of nbdfuse. Both end with the name of the resource.
 func (f *files) origin(name string) string {
 	if index, ok := deviceIndex(name); ok && index >= firstUblk {
-		return ublk.Mark(index - firstUblk)
+		return ublk.Marker(index - firstUblk)
 	}
 	if file := f.Get(name, "loop/backing_file"); isExportFile(file) {
 		return file

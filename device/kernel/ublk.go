@@ -132,11 +132,11 @@ func DropUnserved(path string) error {
 		return err
 	}
 	id := index - firstUblk
-	marks, marksErr := found.Marks()
+	markers, markersErr := found.Markers()
 	switch served, err := found.Served(id); {
-	case marksErr != nil || err != nil:
-		return errors.Join(marksErr, err)
-	case marks[id] == "":
+	case markersErr != nil || err != nil:
+		return errors.Join(markersErr, err)
+	case markers[id] == "":
 		return fmt.Errorf("%s is no device of marsd", path)
 	case served:
 		return fmt.Errorf("marsd serves %s; use marsadm secondary", path)

@@ -129,7 +129,7 @@ func must(t testing.TB, err error) {
 
 func (y *year) span() string { return fmt.Sprint(y.days, "d") }
 
-func markOf(day int) string { return fmt.Sprint("day", day) }
+func restorePointOf(day int) string { return fmt.Sprint("day", day) }
 
 // run plays the months, and compares the last one with the third.
 func (y *year) run(months int) {
@@ -162,13 +162,13 @@ func (y *year) playDay(date int) {
 		rig.Tool(y.t, "fstrim", y.mount.Dir)
 	}
 	y.frozen(func() {
-		y.primary.Adm("mark", "r0", markOf(y.day))
+		y.primary.Adm("mark", "r0", restorePointOf(y.day))
 		y.settle()
 		y.b.Adm("backup", "r0", y.b.Path(backupDir))
 		if y.day == 1 {
-			y.first = y.takeSample("first", markOf(y.day))
+			y.first = y.takeSample("first", restorePointOf(y.day))
 		} else if date == y.days/2+1 {
-			y.marked = y.takeSample("marked", markOf(y.day))
+			y.marked = y.takeSample("marked", restorePointOf(y.day))
 		}
 	})
 	y.cleanUp()
@@ -187,7 +187,7 @@ func (y *year) playDay(date int) {
 func (y *year) cleanUp() {
 	for _, n := range y.nodes {
 		if expired := y.day - y.days; expired > 1 {
-			n.Adm("mark", "r0", markOf(expired), "--delete")
+			n.Adm("mark", "r0", restorePointOf(expired), "--delete")
 		}
 		n.Adm("cron")
 	}

@@ -251,7 +251,7 @@ func (c *Cluster) record(m *member, start *write, prev string) {
 	c.ids[start.log] = lineage.ID(len(c.ids) + 1)
 	link := lineage.Link{Record: lineage.Record{ID: c.ids[start.log], Gap: start.gap}, Version: prev}
 	if b := start.before; b != nil {
-		link.Prev = lineage.Mark{Position: logfile.Position{Log: b.log, Offset: b.end}, ID: c.ids[b.log]}
+		link.Prev = lineage.LogPoint{Position: logfile.Position{Log: b.log, Offset: b.end}, ID: c.ids[b.log]}
 	}
 	c.Tree.set(lineageLink(start.log), link.String())
 }

@@ -98,7 +98,7 @@ func FindTimelines(x *Finder, timelines []TimelineReport) {
 			"wanted", input.FormatSpan(time.Duration(t.Keep)*time.Second), "range", "it has "+t.reach())
 	}
 	for _, host := range x.Members {
-		findUnkeptMarks(x, host)
+		findUnkeptRestorePoints(x, host)
 		link := schema.Rewinding.Of(x.Res, host)
 		switch s := link.Get(x.Tree); {
 		case s.Phase == "" || x.Silent(host):
@@ -112,7 +112,7 @@ func FindTimelines(x *Finder, timelines []TimelineReport) {
 	}
 }
 
-func findUnkeptMarks(x *Finder, host string) {
+func findUnkeptRestorePoints(x *Finder, host string) {
 	link := schema.Retained.Of(x.Res, host)
 	u, others := link.Get(x.Tree).Unkept, ""
 	if u.Count > 1 {

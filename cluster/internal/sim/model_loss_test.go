@@ -43,7 +43,7 @@ func (h holdings) assets() map[asset]time.Time {
 	for _, name := range h.snapshots {
 		all[asset{snapshot: name}] = time.Time{}
 	}
-	for _, mark := range h.line.Marks {
+	for _, mark := range h.line.RestorePoints {
 		all[asset{at: mark.At}] = mark.Time
 	}
 	for _, p := range h.line.Points {
@@ -61,7 +61,7 @@ func (h holdings) has(a asset) bool {
 		return slices.Contains(h.snapshots, a.snapshot)
 	}
 	_, kept := h.line.Cut(a.at)
-	return kept || slices.ContainsFunc(h.line.Marks, func(m timeline.Mark) bool { return m.At == a.at })
+	return kept || slices.ContainsFunc(h.line.RestorePoints, func(m timeline.RestorePoint) bool { return m.At == a.at })
 }
 
 // lagsBefore reports whether replay is going to add a moment to the timeline.
@@ -98,7 +98,7 @@ func (m *model) takeInventory() {
 				m.assets[a] = &assetState{written: written, seen: m.w.now()}
 			}
 		}
-		for _, mark := range x.holdings.line.Marks {
+		for _, mark := range x.holdings.line.RestorePoints {
 			m.assets[asset{at: mark.At}].mark = mark.Name
 		}
 	}

@@ -61,7 +61,7 @@ func (m *model) lists(n *node, pointInTime string) bool {
 	if snap := store.Get(pointInTime); snap != nil {
 		return snap.Info().Ended == "" && !snapshot.InsideRewind(snap)
 	}
-	_, kept := snapshot.RecoveryWindowOf(store).Timeline().Mark(pointInTime)
+	_, kept := snapshot.RecoveryWindowOf(store).Timeline().RestorePoint(pointInTime)
 	return kept
 }
 

@@ -2,7 +2,7 @@ package main
 
 // commandsPage returns docs/reference/COMMANDS.md, with the given help of marsadm.
 func commandsPage(reference string) string {
-	return generatedMark + ` from the help of marsadm -->
+	return generatedMarker + ` from the help of marsadm -->
 # All commands of marsadm
 
 ` + "`marsadm help COMMAND`" + ` prints the same texts. [Options](#options) can stand before or after the command.

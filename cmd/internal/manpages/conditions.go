@@ -13,7 +13,7 @@ func conditions() string {
 	var b strings.Builder
 	b.WriteString(`# Conditions
 
-` + generatedMark + ` from status.Conditions -->
+` + generatedMarker + ` from status.Conditions -->
 
 ` + "`marsadm why RES`" + ` and ` + "`marsadm check`" + ` can report these conditions. They print the most urgent one first.
 Words in capitals stand for names and numbers. JSON output has the name in ` + "`condition`" + `.

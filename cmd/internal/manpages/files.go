@@ -15,8 +15,8 @@ import (
 	"mars/internal/format/roff"
 )
 
-// generatedMark begins a comment in each page that is generated as a whole.
-const generatedMark = "<!-- made by make man"
+// generatedMarker begins a comment in each page that is generated as a whole.
+const generatedMarker = "<!-- made by make man"
 
 // write brings all generated files below root up to date.
 func write(root string) error {
@@ -117,7 +117,7 @@ var units = map[string]string{"size": "bytes, K, M, G, T", "duration": "ms, s, m
 // settingsPage returns docs/reference/SETTINGS.md.
 func settingsPage(flags *pflag.FlagSet) string {
 	var b strings.Builder
-	b.WriteString(generatedMark + ` from cmd/internal/settings -->
+	b.WriteString(generatedMarker + ` from cmd/internal/settings -->
 # All settings of marsd
 
 A setting is a line ` + "`SETTING = VALUE` in `/etc/mars/marsd.conf`, followed by `systemctl reload marsd`, or a flag\n`--SETTING VALUE`" + `. Sizes count in units of 1024.

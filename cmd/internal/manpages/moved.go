@@ -17,7 +17,7 @@ func redirects() map[string]string {
 	files := map[string]string{}
 	for _, page := range movedPages {
 		files["docs/"+path.Base(page)] = fmt.Sprintf("%s, because released programs name this path -->\n"+
-			"This page has moved to [%s](%[2]s).\n", generatedMark, page)
+			"This page has moved to [%s](%[2]s).\n", generatedMarker, page)
 	}
 	return files
 }

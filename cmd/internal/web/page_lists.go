@@ -22,7 +22,7 @@ func nodeCell(sum *status.Summary, host string) cell {
 	if host == "" || answers(sum, host) {
 		return plain(host)
 	}
-	return cell{Text: host, Note: "does not answer", Mark: unknown}
+	return cell{Text: host, Note: "does not answer", Badge: unknown}
 }
 
 func operationTable(sum *status.Summary) *table {
@@ -30,7 +30,7 @@ func operationTable(sum *status.Summary) *table {
 	for _, r := range sum.Resources {
 		for _, op := range r.Operations {
 			node := nodeCell(sum, op.Host)
-			t.add(rowOf(r.Resource, worst(busy, node.Mark)), cell{Text: op.Kind, Note: op.Volume, Hint: op.Text}, node,
+			t.add(rowOf(r.Resource, worst(busy, node.Badge)), cell{Text: op.Kind, Note: op.Volume, Hint: op.Text}, node,
 				plain(cmp.Or(op.Progress, op.Text)))
 		}
 	}
@@ -43,9 +43,9 @@ func poolTable(sum *status.Summary) *table {
 		space := plain(status.SizeText(p.FreeBytes) + " of " + status.SizeText(p.LimitBytes) + " free")
 		switch {
 		case !answers(sum, p.Host):
-			space = cell{Text: "unknown", Mark: unknown}
+			space = cell{Text: "unknown", Badge: unknown}
 		case p.Problem != "":
-			space = cell{Text: "broken", Note: p.Problem, Mark: critical}
+			space = cell{Text: "broken", Note: p.Problem, Badge: critical}
 		case p.BackingBytes < p.FreeBytes:
 			space.Note = "its storage has only " + status.SizeText(p.BackingBytes)
 		}
@@ -55,7 +55,7 @@ func poolTable(sum *status.Summary) *table {
 }
 
 // backupTable has a row for each resource that a backup node may store.
-func backupTable(sum *status.Summary, m marks) *table {
+func backupTable(sum *status.Summary, m badges) *table {
 	t := newTable("Backup nodes", "Resource", "Node", "Replica", "Retention")
 	for _, host := range slices.Sorted(maps.Keys(sum.BackupNodes)) {
 		listed := make(map[string]bool)
@@ -69,7 +69,7 @@ func backupTable(sum *status.Summary, m marks) *table {
 			if !listed[r.Resource] {
 				continue
 			}
-			rep, retention := replica{State: "not joined", Mark: absent}, cell{Text: "none", Mark: absent}
+			rep, retention := replica{State: "not joined", Badge: absent}, cell{Text: "none", Badge: absent}
 			if i := slices.IndexFunc(r.Members, func(x status.MemberSummary) bool { return x.Host == host }); i >= 0 {
 				rep = newReplica(r, r.Members[i], m)
 			}
@@ -79,10 +79,10 @@ func backupTable(sum *status.Summary, m marks) *table {
 					retention.Note = "not protected"
 				}
 			}
-			t.add(rowOf(r.Resource, rep.Mark), plain(host), cell{Text: rep.State, Mark: rep.Mark}, retention)
+			t.add(rowOf(r.Resource, rep.Badge), plain(host), cell{Text: rep.State, Badge: rep.Badge}, retention)
 		}
 	}
-	slices.SortStableFunc(t.Rows, func(a, b row) int { return slices.Index(ranks, b.Mark) - slices.Index(ranks, a.Mark) })
+	slices.SortStableFunc(t.Rows, func(a, b row) int { return slices.Index(ranks, b.Badge) - slices.Index(ranks, a.Badge) })
 	return t
 }
 
@@ -99,7 +99,7 @@ func deviceTable(sum *status.Summary) *table {
 // maxSnapshots limits the snapshots on a page of several resources.
 const maxSnapshots = 100
 
-var snapshotMarks = map[string]mark{"ended": warning, "unknown": unknown}
+var snapshotRestorePoints = map[string]badge{"ended": warning, "unknown": unknown}
 
 // snapshotTable lists the snapshots, the newest first.
 func snapshotTable(sum *status.Summary) *table {
@@ -123,7 +123,7 @@ func snapshotTable(sum *status.Summary) *table {
 		}
 		t.add(rowOf(s.Resource, ""), cell{Text: s.Name, Note: strings.Join(kinds, ", ")}, plain(s.Host),
 			plain(s.Exact.Local().Format("2006-01-02 15:04")), plain(status.SizeText(s.UsedBytes)),
-			cell{Text: s.State, Note: s.Problem, Mark: snapshotMarks[s.State]})
+			cell{Text: s.State, Note: s.Problem, Badge: snapshotRestorePoints[s.State]})
 	}
 	return t
 }

@@ -19,7 +19,7 @@ type box struct {
 	Host    string
 	Primary bool
 	Role    string
-	Mark    mark
+	Badge   badge
 	Away    bool   // unreachable, or not in the cluster
 	State   string // empty: there is nothing to say
 	Space   string
@@ -37,7 +37,7 @@ type link struct {
 type arrow struct {
 	Peer    string // the node at the other end; empty: the node at the beginning of the flow
 	Back    bool   // to the other end
-	Mark    mark
+	Badge   badge
 	Broken  bool // nothing flows
 	Moving  bool
 	Text    string
@@ -57,7 +57,7 @@ type streams struct {
 }
 
 // picture arranges the nodes in flows, each node once. alone are the nodes that exchange no logs.
-func picture(sum *status.Summary, m marks, all bool) (flows []flow, alone []box) {
+func picture(sum *status.Summary, m badges, all bool) (flows []flow, alone []box) {
 	edges := make(map[edge]*streams)
 	roles := make(map[string]*role)
 	for _, r := range sum.Resources {
@@ -84,7 +84,7 @@ func picture(sum *status.Summary, m marks, all bool) (flows []flow, alone []box)
 	for _, host := range slices.Sorted(maps.Keys(roles)) { // a member can have left the cluster
 		if _, ok := boxes[host]; !ok {
 			boxes[host] = box{Host: status.Printable(host), Role: roles[host].text(false), State: "not in the cluster",
-				Away: true, Mark: warning}
+				Away: true, Badge: warning}
 			order = append(order, host)
 		}
 	}
@@ -161,7 +161,7 @@ var noFlow = []string{"BehindHole", "NotStarted", "Orphan", "PausedFetch", "Prim
 
 // addEdges adds the edges from the primary of a resource to its other members. Without a primary the edges begin at the designated one,
 // or else at the first member, and are broken.
-func addEdges(edges map[edge]*streams, r status.ResourceSummary, m marks) {
+func addEdges(edges map[edge]*streams, r status.ResourceSummary, m badges) {
 	if len(r.Members) == 0 {
 		return
 	}
@@ -206,15 +206,15 @@ func addEdges(edges map[edge]*streams, r status.ResourceSummary, m marks) {
 // arrow shows the worst state of the replicas, and how many of them have it.
 func (s *streams) arrow(back bool) arrow {
 	broken := s.broken == len(s.replicas)
-	a := arrow{Back: back, Broken: broken, Moving: s.rate > 0 && !broken, Detail: rateText(s.rate), Percent: -1, Mark: fine}
+	a := arrow{Back: back, Broken: broken, Moving: s.rate > 0 && !broken, Detail: rateText(s.rate), Percent: -1, Badge: fine}
 	alike := 0
 	for _, r := range s.replicas {
 		switch {
-		case a.Text == "" || worst(a.Mark, r.Mark) != a.Mark:
-			a.Mark = r.Mark
+		case a.Text == "" || worst(a.Badge, r.Badge) != a.Badge:
+			a.Badge = r.Badge
 			a.Text = r.State
 			alike = 1
-		case r.Mark == a.Mark:
+		case r.Badge == a.Badge:
 			alike++
 			if a.Text == upToDate {
 				a.Text = r.State
@@ -222,7 +222,7 @@ func (s *streams) arrow(back bool) arrow {
 		}
 	}
 	if broken {
-		a.Mark = worst(a.Mark, warning)
+		a.Badge = worst(a.Badge, warning)
 	}
 	if s.syncOf > 0 {
 		a.Percent = int(100 * s.synced / s.syncOf)
@@ -275,23 +275,23 @@ func (r *role) text(alive bool) string {
 	return "primary of " + plural(r.primary, "resource")
 }
 
-func newBox(n status.NodeSummary, r *role, m marks) box {
+func newBox(n status.NodeSummary, r *role, m badges) box {
 	alive := n.State == "alive"
-	b := box{Host: status.Printable(n.Host), Role: r.text(alive), Primary: r != nil && r.primary > 0, Mark: m.of("", n.Host)}
+	b := box{Host: status.Printable(n.Host), Role: r.text(alive), Primary: r != nil && r.primary > 0, Badge: m.of("", n.Host)}
 	if !alive {
 		b.State = n.State
 		b.Away = true
-		b.Mark = worst(b.Mark, warning)
+		b.Badge = worst(b.Badge, warning)
 		if n.NewsAge != nil {
 			b.State += " for " + status.AgeText(*n.NewsAge)
 		}
 		if n.Drained && !b.Primary {
-			b.State, b.Mark = "drained, "+b.State, absent
+			b.State, b.Badge = "drained, "+b.State, absent
 		}
 		return b
 	}
 	if r != nil && r.emergency {
-		b.State, b.Mark = "emergency mode", critical
+		b.State, b.Badge = "emergency mode", critical
 	}
 	switch {
 	case n.SpaceBound() != "":

@@ -59,7 +59,7 @@ func newPITR(resource string, line timeline.Timeline, now time.Time) *pitr {
 				c.timestamp = open(text(at)+", "+perSecond(b.Written), text(at))
 			}
 		}
-		for _, m := range line.Marks {
+		for _, m := range line.RestorePoints {
 			if !m.Time.Before(b.From) && m.Time.Before(b.To) {
 				c.Marked = true
 			}
@@ -73,7 +73,7 @@ func newPITR(resource string, line timeline.Timeline, now time.Time) *pitr {
 			p.Gaps = append(p.Gaps, status.Printable(fmt.Sprintf("after %s: %v", text(r.To.Time), r.Hole)))
 		}
 	}
-	for _, m := range line.Marks {
+	for _, m := range line.RestorePoints {
 		p.Marks = append(p.Marks, open(m.Name+", "+text(m.Time), m.Name))
 	}
 	return p

@@ -7,7 +7,7 @@ func policyTable(sum *status.Summary) *table {
 	for _, w := range sum.UnmetWishes {
 		first := rowOf(w.Resource, warning)
 		if w.State == "on its way" {
-			first.Mark = busy
+			first.Badge = busy
 		}
 		if w.Resource == "" {
 			first.Name = "the cluster"

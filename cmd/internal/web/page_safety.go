@@ -12,31 +12,31 @@ import (
 	"mars/internal/sys/lists"
 )
 
-var factMarks = map[string]mark{status.FactGood: fine, status.FactNone: absent, status.FactUnknown: unknown, status.FactRisk: warning}
+var factBadges = map[string]badge{status.FactGood: fine, status.FactNone: absent, status.FactUnknown: unknown, status.FactRisk: warning}
 
-// resourceMark is fine only if the resource has no problem, no risk and no unknown fact.
-func resourceMark(r status.ResourceSummary) mark {
-	return worst(markOf(r.Level), factMarks[r.Safety.State()])
+// resourceBadge is fine only if the resource has no problem, no risk and no unknown fact.
+func resourceBadge(r status.ResourceSummary) badge {
+	return worst(badgeOf(r.Level), factBadges[r.Safety.State()])
 }
 
 // resourceTable has a row for each resource: those with problems first, then those with risks.
-func resourceTable(sum *status.Summary, m marks) *table {
+func resourceTable(sum *status.Summary, m badges) *table {
 	list := slices.Clone(sum.Resources)
 	slices.SortStableFunc(list, func(a, b status.ResourceSummary) int {
-		return cmp.Or(cmp.Compare(b.Severity(), a.Severity()), slices.Index(ranks, resourceMark(b))-slices.Index(ranks, resourceMark(a)))
+		return cmp.Or(cmp.Compare(b.Severity(), a.Severity()), slices.Index(ranks, resourceBadge(b))-slices.Index(ranks, resourceBadge(a)))
 	})
 	t := newTable("Resources", slices.Concat([]string{"Resource"}, status.FactHeadings(), []string{"Size"})...)
 	for i, r := range list {
-		cells := lists.Map(r.Safety.Facts(), func(f status.Fact) cell { return cell{Text: f.Text, Hint: f.Detail, Mark: factMarks[f.State]} })
+		cells := lists.Map(r.Safety.Facts(), func(f status.Fact) cell { return cell{Text: f.Text, Hint: f.Detail, Badge: factBadges[f.State]} })
 		cells[0].Note = replicaNote(sum, r, m)
-		t.add(rowOf(r.Resource, resourceMark(r)), append(cells, sizeCell(r))...)
+		t.add(rowOf(r.Resource, resourceBadge(r)), append(cells, sizeCell(r))...)
 		t.Rows[i].ID = rowID + strconv.Itoa(i)
 	}
 	return t
 }
 
 // replicaNote names the members to which the log flows, with their unusual states.
-func replicaNote(sum *status.Summary, r status.ResourceSummary, m marks) string {
+func replicaNote(sum *status.Summary, r status.ResourceSummary, m badges) string {
 	var hosts []string
 	for _, member := range r.Members {
 		_, backup := sum.BackupNodes[member.Host]
@@ -44,7 +44,7 @@ func replicaNote(sum *status.Summary, r status.ResourceSummary, m marks) string 
 		case member.Primary:
 		case member.Silent:
 			hosts = append(hosts, member.Host+" (silent)")
-		case rep.Mark != fine && rep.State != upToDate:
+		case rep.Badge != fine && rep.State != upToDate:
 			hosts = append(hosts, member.Host+" ("+rep.State+")")
 		case backup:
 			hosts = append(hosts, member.Host+" (backup)")
@@ -73,9 +73,9 @@ func sizeCell(r status.ResourceSummary) cell {
 
 // verdict counts the resources by their safety.
 func verdict(list []status.ResourceSummary) string {
-	count := make(map[mark]int)
+	count := make(map[badge]int)
 	for _, r := range list {
-		count[resourceMark(r)]++
+		count[resourceBadge(r)]++
 	}
 	var parts []string
 	for _, x := range []struct {
@@ -93,7 +93,7 @@ func verdict(list []status.ResourceSummary) string {
 func factTable(s status.Safety) *table {
 	t := newTable("Is the data safe?", "Question", "Answer", "Why")
 	for i, f := range s.Facts() {
-		t.add(row{Name: status.FactHeadings()[i], Mark: factMarks[f.State]}, cell{Text: f.Text, Mark: factMarks[f.State]}, plain(f.Detail))
+		t.add(row{Name: status.FactHeadings()[i], Badge: factBadges[f.State]}, cell{Text: f.Text, Badge: factBadges[f.State]}, plain(f.Detail))
 	}
 	return t
 }
@@ -103,7 +103,7 @@ func lastCopyTable(sum *status.Summary) *table {
 	t := newTable("Last copies of deleted resources", "Resource", "Kept on", "To see its moments there")
 	for _, host := range slices.Sorted(maps.Keys(sum.LastCopies)) {
 		for _, res := range sum.LastCopies[host] {
-			t.add(row{Name: res, Mark: warning}, nodeCell(sum, host), plain("marsadm timeline "+res))
+			t.add(row{Name: res, Badge: warning}, nodeCell(sum, host), plain("marsadm timeline "+res))
 		}
 	}
 	return t
@@ -138,7 +138,7 @@ func voterTable(v *status.VotersReport) *table {
 		} else if !v.Quorum {
 			m, state = critical, "has no quorum"
 		}
-		t.add(row{Name: node, Mark: m}, plain(state))
+		t.add(row{Name: node, Badge: m}, plain(state))
 	}
 	return t
 }

@@ -98,7 +98,7 @@ func TestSafetyOfTrees(t *testing.T) {
 		sum := summaryOn("hostd", healthyLinks(t, "r0")+outsider+c.links)
 		r := resourceTable(sum, nil).Rows[0]
 		texts := lists.Map(r.Cells[:len(status.FactHeadings())], func(c cell) string { return c.Text })
-		if got := string(r.Mark) + ": " + strings.Join(texts, " | "); got != c.want {
+		if got := string(r.Badge) + ": " + strings.Join(texts, " | "); got != c.want {
 			t.Errorf("%s:\n got %s\nwant %s\n%+v", c.name, got, c.want, sum.Problems)
 		}
 	}

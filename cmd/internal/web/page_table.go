@@ -15,7 +15,7 @@ type row struct {
 	ID    string // only of a row that is updated by itself
 	Name  string
 	Link  string // the resource to which the name leads, not changed to be printable; empty: none
-	Mark  mark   // empty: no sign
+	Badge badge  // empty: no sign
 	Cells []cell
 }
 
@@ -25,7 +25,7 @@ type cell struct {
 	Text  string
 	Note  string // follows the text in small letters
 	Hint  string // shown while the pointer rests on the cell
-	Mark  mark
+	Badge badge
 }
 
 func newTable(title string, head ...string) *table { return &table{Title: title, Head: head} }
@@ -34,7 +34,7 @@ func newTable(title string, head ...string) *table { return &table{Title: title,
 func (t *table) add(r row, cells ...cell) {
 	r.Name = status.Printable(r.Name)
 	for i, c := range cells {
-		r.Cells = append(r.Cells, cell{t.Head[i+1], status.Printable(c.Text), status.Printable(c.Note), status.Printable(c.Hint), c.Mark})
+		r.Cells = append(r.Cells, cell{t.Head[i+1], status.Printable(c.Text), status.Printable(c.Note), status.Printable(c.Hint), c.Badge})
 	}
 	t.Rows = append(t.Rows, r)
 }
@@ -46,6 +46,6 @@ const openRows = 12
 func (t *table) Long() bool { return len(t.Rows) > openRows }
 
 // rowOf begins a row that leads to the page of a resource.
-func rowOf(resource string, m mark) row { return row{Name: resource, Link: resource, Mark: m} }
+func rowOf(resource string, m badge) row { return row{Name: resource, Link: resource, Badge: m} }
 
 func plain(text string) cell { return cell{Text: text} }

@@ -159,13 +159,13 @@ func TestPageWhileStarting(t *testing.T) {
 // drawn returns the picture as text.
 func drawn(sum *status.Summary) string {
 	var b strings.Builder
-	flows, alone := picture(sum, newMarks(sum.Problems), true)
+	flows, alone := picture(sum, newBadges(sum.Problems), true)
 	for _, f := range flows {
 		fmt.Fprintf(&b, "%s (%s)", f.From.Host, f.From.Role)
 		for _, l := range f.Links {
 			for _, a := range l.Arrows {
 				shaft := map[bool]string{true: "-x-", false: "---"}[a.Broken]
-				fmt.Fprintf(&b, " %s%s%s%s[%s %s %s]", a.Peer, map[bool]string{true: "<"}[a.Back], shaft, map[bool]string{false: ">"}[a.Back], a.Mark, a.Text, a.Detail)
+				fmt.Fprintf(&b, " %s%s%s%s[%s %s %s]", a.Peer, map[bool]string{true: "<"}[a.Back], shaft, map[bool]string{false: ">"}[a.Back], a.Badge, a.Text, a.Detail)
 			}
 			fmt.Fprintf(&b, " %s (%s%s);", l.To.Host, l.To.Role, l.To.State)
 		}
@@ -311,7 +311,7 @@ func TestPageEvents(t *testing.T) {
 	list = append(list, trend.Event{Time: now, Kind: trend.ProblemGone, Text: "solved: full"})
 	got := ""
 	for _, e := range newEvents(list, now) {
-		got += fmt.Sprintln(e.Mark, e.Time, e.Resources, e.Text)
+		got += fmt.Sprintln(e.Badge, e.Time, e.Resources, e.Text)
 	}
 	if want := "fine 15:00:00  solved: full\nwarning 14:59:00 r2, r9, r10 no contact with b\nbusy May 3, 15:00 r10 a is primary\n"; got != want {
 		t.Errorf("%swant\n%s", got, want)
@@ -448,7 +448,7 @@ func TestPITROnPage(t *testing.T) {
 		return timeline.Point{Time: at, Hole: gap, Log: []timeline.Segment{{End: 60 << 20, Last: at.Add(30 * time.Second)}}}
 	}
 	line := timeline.Timeline{Points: []timeline.Point{point(0, timeline.HoleFullSync), point(30, "")},
-		Marks: []timeline.Mark{{Name: "<m>", Place: timeline.Place{Time: begin.Add(40 * time.Minute)}}}}
+		RestorePoints: []timeline.RestorePoint{{Name: "<m>", Place: timeline.Place{Time: begin.Add(40 * time.Minute)}}}}
 	var b strings.Builder
 	if err := pageTemplates.ExecuteTemplate(&b, "past", &view{Past: newPITR("r0", line, begin.Add(time.Hour))}); err != nil {
 		t.Fatal(err)

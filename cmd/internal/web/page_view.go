@@ -15,26 +15,26 @@ import (
 	"mars/internal/sys/lists"
 )
 
-// mark is a state, shown as a colour and a sign.
-type mark string
+// badge is a state, shown as a colour and a sign.
+type badge string
 
 const (
-	fine     mark = "fine"
-	busy     mark = "busy"   // a full sync
-	absent   mark = "absent" // not set up; it has no rank
-	unknown  mark = "unknown"
-	warning  mark = "warning"
-	critical mark = "critical"
+	fine     badge = "fine"
+	busy     badge = "busy"   // a full sync
+	absent   badge = "absent" // not set up; it has no rank
+	unknown  badge = "unknown"
+	warning  badge = "warning"
+	critical badge = "critical"
 )
 
 // ranks are the marks, the worst last.
-var ranks = []mark{fine, busy, unknown, warning, critical}
+var ranks = []badge{fine, busy, unknown, warning, critical}
 
 // worst returns the worse of two marks. No mark counts as fine.
-func worst(a, b mark) mark { return ranks[max(0, slices.Index(ranks, a), slices.Index(ranks, b))] }
+func worst(a, b badge) badge { return ranks[max(0, slices.Index(ranks, a), slices.Index(ranks, b))] }
 
-// markOf translates the level of a summary.
-func markOf(level string) mark {
+// badgeOf translates the level of a summary.
+func badgeOf(level string) badge {
 	switch level {
 	case status.Info.String():
 		return fine
@@ -52,7 +52,7 @@ type view struct {
 	Node     string // on which marsd runs
 	Resource string // the only one that is shown; empty: the cluster
 	Live     string // address of the updates
-	Mark     mark
+	Badge    badge
 	Headline string
 	Subtitle string
 	Clock    string
@@ -79,7 +79,7 @@ type view struct {
 
 // problem is a problem with its effect and the action that ends it.
 type problem struct {
-	Mark                            mark
+	Badge                           badge
 	Resources                       string
 	Text, Effect, Action, On, Since string
 	All                             []resourceLink // its resources, if Resources does not name all
@@ -95,7 +95,7 @@ type resourceLink struct{ Name, Link string }
 type replica struct {
 	Host    string
 	Primary bool
-	Mark    mark
+	Badge   badge
 	State   string
 	Percent int // of a full sync; -1: there is none
 	Rates   string
@@ -110,11 +110,11 @@ const maxOpenProblems = 6
 func newView(node, resource string, sum *status.Summary, t *trend.Trend, now time.Time) *view {
 	t.Date(sum.Problems, now)
 	v := &view{Node: status.Printable(node), Resource: status.Printable(resource), Live: "live",
-		Mark: markOf(sum.Level), Clock: now.Format("15:04:05")}
+		Badge: badgeOf(sum.Level), Clock: now.Format("15:04:05")}
 	if resource != "" {
 		v.Live += "?resource=" + url.QueryEscape(resource)
 	}
-	m := newMarks(sum.Problems)
+	m := newBadges(sum.Problems)
 	for _, p := range sum.Fold() {
 		shown := newProblem(p.Problem, p.Parts...)
 		if p.Incident != nil {
@@ -166,14 +166,14 @@ func withoutFormerMembers(sum *status.Summary, node string) *status.Summary {
 }
 
 func (v *view) headline(sum *status.Summary) {
-	problems := lists.Filter(slices.Concat(v.Problems, v.More), func(p problem) bool { return p.Mark != fine })
+	problems := lists.Filter(slices.Concat(v.Problems, v.More), func(p problem) bool { return p.Badge != fine })
 	switch n := len(problems); {
 	case len(sum.Nodes) == 0:
-		v.Headline, v.Mark = "No cluster yet", warning
+		v.Headline, v.Badge = "No cluster yet", warning
 	case n == 0:
 		v.Headline = "No problems"
 		if slices.ContainsFunc(sum.Nodes, func(n status.NodeSummary) bool { return n.State != "alive" && !n.Drained }) {
-			v.Headline, v.Mark = "No known problems", unknown
+			v.Headline, v.Badge = "No known problems", unknown
 		}
 	default:
 		v.Headline = plural(n, "problem")
@@ -191,11 +191,11 @@ func plural(n int, what string) string {
 	return fmt.Sprintf("%d %ss", n, what)
 }
 
-// marks has the worst mark of each member, by resource and host. Problems of a whole node have no resource.
-type marks map[trend.Series]mark
+// badges has the worst mark of each member, by resource and host. Problems of a whole node have no resource.
+type badges map[trend.Series]badge
 
-func newMarks(problems []status.Problem) marks {
-	m := make(marks)
+func newBadges(problems []status.Problem) badges {
+	m := make(badges)
 	for _, p := range problems {
 		about := p.Resources
 		if len(about) == 0 {
@@ -203,13 +203,13 @@ func newMarks(problems []status.Problem) marks {
 		}
 		for _, res := range about {
 			s := trend.Series{Resource: res, Host: p.Host}
-			m[s] = worst(m[s], markOf(p.Level))
+			m[s] = worst(m[s], badgeOf(p.Level))
 		}
 	}
 	return m
 }
 
-func (m marks) of(resource, host string) mark {
+func (m badges) of(resource, host string) badge {
 	return cmp.Or(m[trend.Series{Resource: resource, Host: host}], fine)
 }
 
@@ -226,7 +226,7 @@ func names(list []string) string {
 }
 
 func newProblem(p status.Problem, parts ...status.Problem) problem {
-	out := problem{Mark: markOf(p.Level), Resources: names(p.Resources), Text: status.Printable(p.Text),
+	out := problem{Badge: badgeOf(p.Level), Resources: names(p.Resources), Text: status.Printable(p.Text),
 		Effect: status.Printable(p.Effect), On: status.Printable(p.On)}
 	out.Action = status.Printable(p.Command)
 	if len(p.Resources) > 1 && hasWord(p.Text, p.Resources[0]) && len(parts) == 0 {
@@ -260,15 +260,15 @@ func rateText(n int64) string {
 }
 
 // newReplica describes a member in a few words.
-func newReplica(r status.ResourceSummary, member status.MemberSummary, m marks) replica {
-	out := replica{Host: status.Printable(member.Host), Primary: member.Primary, Mark: m.of(r.Resource, member.Host), Percent: -1}
+func newReplica(r status.ResourceSummary, member status.MemberSummary, m badges) replica {
+	out := replica{Host: status.Printable(member.Host), Primary: member.Primary, Badge: m.of(r.Resource, member.Host), Percent: -1}
 	st := member.State
 	switch {
 	case member.NewsAge == nil:
-		out.State, out.Mark = "never heard", worst(out.Mark, warning)
+		out.State, out.Badge = "never heard", worst(out.Badge, warning)
 		return out
 	case member.Silent || st == nil:
-		out.State, out.Mark = "silent for "+status.AgeText(*member.NewsAge), worst(out.Mark, warning)
+		out.State, out.Badge = "silent for "+status.AgeText(*member.NewsAge), worst(out.Badge, warning)
 		return out
 	}
 	var rates []string
@@ -284,9 +284,9 @@ func newReplica(r status.ResourceSummary, member status.MemberSummary, m marks) 
 	out.State = stateText(member)
 	switch {
 	case slices.Contains(r.Split, member.Host):
-		out.State, out.Mark = splitBrain, critical
+		out.State, out.Badge = splitBrain, critical
 	case st.Syncs():
-		out.Percent, out.Mark = int(100*st.Sync.Progress()), worst(out.Mark, busy)
+		out.Percent, out.Badge = int(100*st.Sync.Progress()), worst(out.Badge, busy)
 	}
 	return out
 }
@@ -359,7 +359,7 @@ func plainState(word string) string {
 
 // event is an event of one or several resources.
 type event struct {
-	Mark      mark
+	Badge     badge
 	Time      string
 	Stamp     string // for programs
 	Resources string
@@ -407,13 +407,13 @@ func newEvents(list []trend.Event, now time.Time) []event {
 		if now.Sub(g.Time) > 12*time.Hour {
 			form = "Jan 2, 15:04"
 		}
-		out = append(out, event{Mark: eventMarks[g.Kind], Time: g.Time.Local().Format(form), Stamp: g.Time.UTC().Format(time.RFC3339),
+		out = append(out, event{Badge: eventBadges[g.Kind], Time: g.Time.Local().Format(form), Stamp: g.Time.UTC().Format(time.RFC3339),
 			Resources: names(g.resources), Text: status.Printable(g.Text)})
 	}
 	return out
 }
 
-var eventMarks = map[trend.Kind]mark{
+var eventBadges = map[trend.Kind]badge{
 	trend.RoleChanged: busy, trend.SyncBegun: busy, trend.SyncEnded: fine, trend.CaughtUp: fine,
 	trend.PeerReturned: fine, trend.EmergencyEnded: fine, trend.ProblemGone: fine,
 	trend.FellBehind: warning, trend.PeerLost: warning, trend.ProblemFound: warning, trend.EmergencyBegun: critical,
@@ -423,10 +423,10 @@ var eventMarks = map[trend.Kind]mark{
 // volumeRow is a volume of the only resource on one member.
 type volumeRow struct {
 	Name, Size, Host, Disk, State string
-	Mark                          mark
+	Badge                         badge
 }
 
-var volumeMarks = map[string]mark{
+var volumeBadges = map[string]badge{
 	status.VolumeConsistent: fine, status.VolumeCopying: busy, status.VolumeWaiting: warning, status.VolumeNoDisk: warning,
 	status.VolumeUnusableDisk: critical, status.VolumeDiffers: critical,
 }
@@ -435,7 +435,7 @@ func newVolumeRows(list []status.VolumeReport) (rows []volumeRow) {
 	for _, v := range list {
 		rows = append(rows, volumeRow{Name: status.Printable(v.DeviceName), Size: status.SizeText(v.SizeBytes),
 			Host: status.Printable(v.Host),
-			Disk: status.Printable(v.Disk), State: status.Printable(v.StateText()), Mark: volumeMarks[v.State]})
+			Disk: status.Printable(v.Disk), State: status.Printable(v.StateText()), Badge: volumeBadges[v.State]})
 	}
 	return rows
 }

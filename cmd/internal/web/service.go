@@ -36,12 +36,12 @@ func serviceTable(sum *status.Summary) *table {
 		}
 		parts := strings.Join(slices.Concat(s.Mounts, s.Units), ", ")
 		unfit := strings.Join(slices.Sorted(maps.Keys(s.Unfit)), ", ")
-		t.add(rowOf(r.Resource, serviceMark(s)), cell{Text: s.State, Note: s.Cause}, node, plain(s.Address), plain(parts), plain(unfit))
+		t.add(rowOf(r.Resource, serviceBadge(s)), cell{Text: s.State, Note: s.Cause}, node, plain(s.Address), plain(parts), plain(unfit))
 	}
 	return t
 }
 
-func serviceMark(s *status.ServiceReport) mark {
+func serviceBadge(s *status.ServiceReport) badge {
 	switch {
 	case s.State == "failed", s.State == "stuck":
 		return critical

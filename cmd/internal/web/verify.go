@@ -45,7 +45,7 @@ type verified struct {
 // proof is what verify has shown about one copy.
 type proof struct {
 	Host         string
-	Mark         mark
+	Badge        badge
 	Outcome, Age string
 }
 
@@ -56,15 +56,15 @@ func newVerified(r *verifyreport.Report) *verified {
 	}
 	v := &verified{Progress: status.Printable(r.Progress)}
 	for _, c := range r.Copies {
-		p := proof{Host: status.Printable(c.Host), Mark: fine, Outcome: status.Printable(c.Text), Age: "never proven equal"}
+		p := proof{Host: status.Printable(c.Host), Badge: fine, Outcome: status.Printable(c.Text), Age: "never proven equal"}
 		if c.EqualAge != nil {
 			p.Age = "proven equal " + verifyreport.Days(*c.EqualAge, status.SpanText) + " ago"
 		}
 		switch {
 		case c.Defect != nil:
-			p.Mark = critical
+			p.Badge = critical
 		case c.Overdue || (c.Outcome != schema.CopyEqual && c.Outcome != schema.CopyRepaired):
-			p.Mark = warning
+			p.Badge = warning
 		}
 		v.Copies = append(v.Copies, p)
 	}

@@ -64,7 +64,7 @@ type RegionTracker struct {
 // writtenTable is the content of the file.
 type writtenTable struct {
 	writtenHead
-	marks []mark // of each region
+	entries []dirtyEntry // of each region
 }
 
 type writtenHead struct {
@@ -82,9 +82,9 @@ type writtenHead struct {
 	SectorsSaved bool `json:"saved,omitempty"` // see changetracker_sectors.go
 }
 
-// mark has two log numbers of a region: that of the last log with a record for it, and that of the log after the last
+// dirtyEntry has two log numbers of a region: that of the last log with a record for it, and that of the log after the last
 // gap in which it was written. 0: none.
-type mark [2]uint32
+type dirtyEntry [2]uint32
 
 // WriteKind tells how a range was written. It is an index of a mark.
 type WriteKind int
@@ -100,9 +100,9 @@ const (
 
 	maxWhy = 160 // bytes of a reason, so that the head fits into a sector
 
-	sectorSize  = 512
-	sectorBody  = sectorSize - 8 // the rest is the number of the sector and its checksum
-	sectorMarks = sectorBody / 8 // marks in a sector
+	sectorSize    = 512
+	sectorBody    = sectorSize - 8 // the rest is the number of the sector and its checksum
+	sectorEntries = sectorBody / 8 // marks in a sector
 )
 
 // ReadRegionTracker reads the file of a device of size bytes that is not attached. Its position is in log at. If the
@@ -149,7 +149,7 @@ func OpenRegionTracker(fsys vfs.FS, path string, size, region int64, end logfile
 		return w
 	}
 	region = granule.Region(size, region)
-	t := &writtenTable{marks: make([]mark, (size+region-1)/region), writtenHead: writtenHead{
+	t := &writtenTable{entries: make([]dirtyEntry, (size+region-1)/region), writtenHead: writtenHead{
 		Version: writtenVersion, Size: size, Region: region, Logs: [2]string{end.Log.String(), end.Log.String()}, From: end.Log.Seq,
 	}}
 	t.Why = w.invalidReason.Error()
@@ -195,10 +195,10 @@ func (w *RegionTracker) growTable(size int64) error {
 		return w.fs.SyncDir(filepath.Dir(w.path))
 	}
 	t.Size, t.Region = size, granule.Region(size, t.Region)
-	t.marks = make([]mark, (size+t.Region-1)/t.Region)
-	for r, m := range old.marks {
-		k := &t.marks[int64(r)*old.Region/t.Region]
-		*k = mark{max(k[InLog], m[InLog]), max(k[InGap], m[InGap])}
+	t.entries = make([]dirtyEntry, (size+t.Region-1)/t.Region)
+	for r, m := range old.entries {
+		k := &t.entries[int64(r)*old.Region/t.Region]
+		*k = dirtyEntry{max(k[InLog], m[InLog]), max(k[InGap], m[InGap])}
 	}
 	var file []byte
 	for _, n := range t.allSectors() {
@@ -222,11 +222,11 @@ func (w *RegionTracker) mark(kind WriteKind, seq int, ranges iter.Seq2[int64, in
 	return w.update(func(t *writtenTable) (sectors []int) {
 		for off, length := range ranges {
 			for r := off / t.Region; r*t.Region < off+length; r++ {
-				if t.marks[r][kind] >= uint32(seq) {
+				if t.entries[r][kind] >= uint32(seq) {
 					continue
 				}
-				t.marks[r][kind] = uint32(seq)
-				if n := 1 + int(r)/sectorMarks; len(sectors) == 0 || sectors[len(sectors)-1] != n {
+				t.entries[r][kind] = uint32(seq)
+				if n := 1 + int(r)/sectorEntries; len(sectors) == 0 || sectors[len(sectors)-1] != n {
 					sectors = append(sectors, n)
 				}
 			}
@@ -342,7 +342,7 @@ func AddSince(w *RegionTracker, kind WriteKind, seq int, m *DirtyBitmap) error {
 		return nil
 	}
 	var regions extent.Ranges
-	for r, k := range t.marks {
+	for r, k := range t.entries {
 		if k[kind] >= uint32(seq) {
 			regions.Add(extent.Range{Off: int64(r) * t.Region, Len: t.Region})
 		}
@@ -366,14 +366,14 @@ func (w *Writer) UnwrittenFrom(r extent.Range) int {
 	}
 	seq := t.From
 	for i := r.Off / t.Region; i*t.Region < r.End(); i++ {
-		seq = max(seq, int(t.marks[i][InLog])+1)
+		seq = max(seq, int(t.entries[i][InLog])+1)
 	}
 	return seq
 }
 
 // allSectors are the numbers of all sectors of the file.
 func (t *writtenTable) allSectors() (sectors []int) {
-	for n := range 1 + (len(t.marks)+sectorMarks-1)/sectorMarks {
+	for n := range 1 + (len(t.entries)+sectorEntries-1)/sectorEntries {
 		sectors = append(sectors, n)
 	}
 	return sectors
@@ -392,7 +392,7 @@ func (t *writtenTable) sector(n int) ([]byte, error) {
 			b = append(b, ' ')
 		}
 	} else {
-		for _, m := range t.marks[(n-1)*sectorMarks : min(n*sectorMarks, len(t.marks))] {
+		for _, m := range t.entries[(n-1)*sectorEntries : min(n*sectorEntries, len(t.entries))] {
 			b = binary.LittleEndian.AppendUint32(b, m[InLog])
 			b = binary.LittleEndian.AppendUint32(b, m[InGap])
 		}
@@ -452,7 +452,7 @@ func (w *RegionTracker) tryWrite(flag int, sectors []int) error {
 }
 
 func readWritten(fsys vfs.FS, path string) (*writtenTable, error) {
-	const limit = (granule.MaxRegions/sectorMarks + 2) * sectorSize
+	const limit = (granule.MaxRegions/sectorEntries + 2) * sectorSize
 	b, err := vfs.ReadFile(fsys, path, limit+1)
 	if err != nil {
 		return nil, err
@@ -476,14 +476,14 @@ func readWritten(fsys vfs.FS, path string) (*writtenTable, error) {
 			}
 			continue
 		}
-		for i := range sectorMarks {
-			t.marks = append(t.marks, mark{binary.LittleEndian.Uint32(s[8*i:]), binary.LittleEndian.Uint32(s[8*i+4:])})
+		for i := range sectorEntries {
+			t.entries = append(t.entries, dirtyEntry{binary.LittleEndian.Uint32(s[8*i:]), binary.LittleEndian.Uint32(s[8*i+4:])})
 		}
 	}
 	n := (t.Size + t.Region - 1) / t.Region
-	if n > int64(len(t.marks)) {
-		return nil, fmt.Errorf("%s has marks of %d regions, not %d", path, len(t.marks), n)
+	if n > int64(len(t.entries)) {
+		return nil, fmt.Errorf("%s has marks of %d regions, not %d", path, len(t.entries), n)
 	}
-	t.marks = t.marks[:n]
+	t.entries = t.entries[:n]
 	return t, nil
 }

@@ -51,7 +51,7 @@ func (w *RegionTracker) beginBitmap(seq int) {
 	w.bitmapsBegun++
 	w.sectors = sectorset.New()
 	lastGap := t.UnmarkedGap
-	for _, m := range t.marks {
+	for _, m := range t.entries {
 		lastGap = max(lastGap, int(m[InGap]))
 	}
 	t.BitmapGaps, t.BitmapLogs = lastGap+1, seq

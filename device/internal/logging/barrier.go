@@ -10,10 +10,10 @@ import (
 	"mars/logfile"
 )
 
-// Mark appends a mark to the log and makes it durable; see device.Engine.Mark.
-func (l *Log) Mark(ctx context.Context, token string) (logfile.Position, error) {
+// Barrier appends a mark to the log and makes it durable; see device.Engine.Mark.
+func (l *Log) Barrier(ctx context.Context, token string) (logfile.Position, error) {
 	const op = "mark the log"
-	entry, err := extent.MarkEntry(token)
+	entry, err := extent.BarrierEntry(token)
 	if err == nil {
 		err = l.awaitLayers(ctx) // the mark ends a layer
 	}

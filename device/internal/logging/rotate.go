@@ -8,7 +8,7 @@ import (
 	"mars/logfile"
 )
 
-// maxLayers is the number of layers at which Rotate and Mark wait for writeback: each one makes every read slower.
+// maxLayers is the number of layers at which Rotate and Barrier wait for writeback: each one makes every read slower.
 const maxLayers = 64
 
 // Rotate continues in log name; see device.Engine.Rotate. Errors begin with op.

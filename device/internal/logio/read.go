@@ -180,7 +180,7 @@ func (s Logs) Fill(ctx context.Context, x *extent.Index, end logfile.Position, s
 				err = ext.CheckWithin(size, rec, cur.Log)
 			}
 			if err == nil {
-				x.Add(ext, extent.MarkOf(rec), rec.End())
+				x.Add(ext, extent.BarrierOf(rec), rec.End())
 			}
 			return err
 		})

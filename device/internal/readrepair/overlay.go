@@ -20,9 +20,9 @@ func (r *Reader) overlay(p []byte, off int64, a replicaread.Answer) error {
 	if r.cfg.Unlogged() {
 		return report.ErrDirect
 	}
-	path, err := r.pathFrom(a.From, lineage.Mark{Position: end})
+	path, err := r.pathFrom(a.From, lineage.LogPoint{Position: end})
 	if err == nil && a.To != a.From {
-		_, err = r.pathFrom(a.To, lineage.Mark{Position: end})
+		_, err = r.pathFrom(a.To, lineage.LogPoint{Position: end})
 	}
 	if err != nil {
 		return err
@@ -80,13 +80,13 @@ func (r *Reader) lineageOf(log logfile.Name) lineage.Record {
 	return lineage.ReadFirst(r.logs.Chain, log).Record
 }
 
-func (r *Reader) contentAt(at logfile.Position) lineage.Mark {
+func (r *Reader) contentAt(at logfile.Position) lineage.LogPoint {
 	return lineage.ContentAt(r.lineageOf(at.Log), at)
 }
 
 // pathFrom returns the records between two positions, oldest first. It follows the lineage of the logs of this node
 // back, so it fails for a replica on another branch or before a gap.
-func (r *Reader) pathFrom(from, to lineage.Mark) (path []extent.Section, err error) {
+func (r *Reader) pathFrom(from, to lineage.LogPoint) (path []extent.Section, err error) {
 	for at := to; ; {
 		rec := r.lineageOf(at.Log)
 		if rec.ID.Differs(at.ID) {

@@ -61,7 +61,7 @@ func (r *Reader) scan(ctx context.Context, s extent.Section, span extent.Range, 
 }
 
 // writesBetween returns the last writes to a range between two positions, older ones first.
-func (r *Reader) writesBetween(ctx context.Context, from, to lineage.Mark, span extent.Range) ([]extent.Piece, error) {
+func (r *Reader) writesBetween(ctx context.Context, from, to lineage.LogPoint, span extent.Range) ([]extent.Piece, error) {
 	path, err := r.pathFrom(from, to)
 	if err != nil {
 		return nil, err
@@ -71,7 +71,7 @@ func (r *Reader) writesBetween(ctx context.Context, from, to lineage.Mark, span 
 
 // Written returns the parts of a range that were written between two positions. It fails unless the logs of this node
 // lead from the first one to the second.
-func (r *Reader) Written(ctx context.Context, from, to lineage.Mark, span extent.Range) (extent.Ranges, error) {
+func (r *Reader) Written(ctx context.Context, from, to lineage.LogPoint, span extent.Range) (extent.Ranges, error) {
 	if r == nil {
 		return nil, errNoReplicas
 	}

@@ -166,7 +166,7 @@ func (r *Reader) Fetch(ctx context.Context, p []byte, off int64, parts extent.Ra
 }
 
 // fetchSectors is Fetch with one request for each sector of a block. They share a round trip.
-func (r *Reader) fetchSectors(ctx context.Context, p []byte, off int64, parts extent.Ranges, since lineage.Mark) (missing extent.Ranges) {
+func (r *Reader) fetchSectors(ctx context.Context, p []byte, off int64, parts extent.Ranges, since lineage.LogPoint) (missing extent.Ranges) {
 	var requests sync.WaitGroup
 	var mu sync.Mutex
 	for sector := range parts.Pieces(badblocks.Sector) {
@@ -182,7 +182,7 @@ func (r *Reader) fetchSectors(ctx context.Context, p []byte, off int64, parts ex
 }
 
 // fetchTogether is Fetch with one request for all parts.
-func (r *Reader) fetchTogether(ctx context.Context, p []byte, off int64, parts extent.Ranges, since lineage.Mark) (missing extent.Ranges, why error) {
+func (r *Reader) fetchTogether(ctx context.Context, p []byte, off int64, parts extent.Ranges, since lineage.LogPoint) (missing extent.Ranges, why error) {
 	missing = parts
 	q := replicaread.Request{Range: extent.Between(parts[0].Off, parts[len(parts)-1].End()), Since: since}
 	why = r.ask(ctx, q, func(a replicaread.Answer) error {

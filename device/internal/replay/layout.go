@@ -39,12 +39,12 @@ func (r *Replayer) changesLayout(token string) bool {
 	return !next.Same(own) && (next.Size() > r.postponed.Load() || !next.Reads(own))
 }
 
-// heldMark returns the token of the record that waits; "" if there is none.
-func (r *Replayer) heldMark() string {
+// heldBarrier returns the token of the record that waits; "" if there is none.
+func (r *Replayer) heldBarrier() string {
 	r.Turn.Lock()
 	defer r.Turn.Unlock()
 	if r.held == nil {
 		return ""
 	}
-	return r.held.mark
+	return r.held.barrier
 }

@@ -126,7 +126,7 @@ func (r *Replayer) UpTo(waitCtx context.Context, limit, durable int64, sealed bo
 			r.growthAwaited.Store(false)
 			return 0
 		case errors.Is(err, errAwaitsLayout):
-			record := r.heldMark()
+			record := r.heldBarrier()
 			r.layoutAwaited.Store(&record)
 			r.clearError()
 			<-waitCtx.Done() // a change of the layout wakes replay
@@ -178,11 +178,11 @@ func (r *Replayer) ingest(ctx context.Context, limit int64, opt logfile.ReaderOp
 	r.idx.NoteAdd()
 	wake := false
 	if y := r.held; y != nil {
-		if err := r.holdBack(&y.rec, y.mark); err != nil {
+		if err := r.holdBack(&y.rec, y.barrier); err != nil {
 			return err
 		}
 		r.held = nil
-		wake = r.indexRecord(&y.rec, y.x, y.mark)
+		wake = r.indexRecord(&y.rec, y.x, y.barrier)
 	}
 	records := logtail.Of(r.chain).Cursor(pos.Log, r.reader)
 	defer records.Close()
@@ -194,12 +194,12 @@ func (r *Replayer) ingest(ctx context.Context, limit int64, opt logfile.ReaderOp
 		if err == nil {
 			var x extent.Extent
 			if x, err = r.recordExtent(rec, pos.Log); err == nil {
-				mark := extent.MarkOf(rec)
-				if err = r.holdBack(rec, mark); err == nil {
-					wake = r.indexRecord(rec, x, mark) || wake
+				barrier := extent.BarrierOf(rec)
+				if err = r.holdBack(rec, barrier); err == nil {
+					wake = r.indexRecord(rec, x, barrier) || wake
 					continue
 				}
-				r.held = &heldRecord{*rec, x, mark}
+				r.held = &heldRecord{*rec, x, barrier}
 				r.held.rec.Data = nil
 			}
 		}
@@ -216,11 +216,11 @@ func (r *Replayer) ingest(ctx context.Context, limit int64, opt logfile.ReaderOp
 }
 
 // holdBack returns why a record of the reader has to wait; nil if it need not. Turn is held.
-func (r *Replayer) holdBack(rec *logfile.Record, mark string) error {
+func (r *Replayer) holdBack(rec *logfile.Record, barrier string) error {
 	switch {
 	case r.delayLeft(rec) > 0:
 		return errReplayDelay
-	case mark != "" && r.changesLayout(mark):
+	case barrier != "" && r.changesLayout(barrier):
 		return errAwaitsLayout
 	}
 	return nil
@@ -240,13 +240,13 @@ func (r *Replayer) nextDelayLeft() time.Duration {
 }
 
 // indexRecord adds a record to the index, and reports whether to wake writeback.
-func (r *Replayer) indexRecord(rec *logfile.Record, x extent.Extent, mark string) (wake bool) {
+func (r *Replayer) indexRecord(rec *logfile.Record, x extent.Extent, barrier string) (wake bool) {
 	r.adding.Lock()
 	defer r.adding.Unlock()
 	if x.Len > 0 {
 		r.cfg.Writer.Touch(x.Off, x.Len)
 	}
-	wake = r.idx.Add(x, mark, rec.End())
+	wake = r.idx.Add(x, barrier, rec.End())
 	r.rep.Counters.ReplayOps.Add(1)
 	if x.HasData() {
 		r.rep.Counters.ReplayBytes.Add(x.Len)

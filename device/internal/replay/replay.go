@@ -88,9 +88,9 @@ func New(ctx context.Context, cfg Config) *Replayer {
 
 // heldRecord is a record that was read, and waits for its delay or for a layout.
 type heldRecord struct {
-	rec  logfile.Record // without its data
-	x    extent.Extent
-	mark string // its token, if it is a mark
+	rec     logfile.Record // without its data
+	x       extent.Extent
+	barrier string // its token, if it is a mark
 }
 
 // errReplayDelay: the delay of the next record is not over.

@@ -93,7 +93,7 @@ func (d *Driver) Create(spec Spec, dev *request.Device) (id int, s *Server, err 
 		return 0, nil, err
 	}
 	id = int(info.id)
-	err = errors.Join(d.writeMark(id, spec.Name), control("set the size", cmdSetParams, id, 0, spec.params()))
+	err = errors.Join(d.writeMarker(id, spec.Name), control("set the size", cmdSetParams, id, 0, spec.params()))
 	if err == nil {
 		s, err = d.serve(info, dev, cmdStart)
 	}
@@ -152,6 +152,6 @@ func (d *Driver) Remove(id int) error {
 	if err := order("stop", cmdStop, id, 0); err != nil {
 		return err
 	}
-	os.Remove(markPath(id))
+	os.Remove(markerPath(id))
 	return order("remove", cmdDeleteAsync, id, 0)
 }

@@ -15,34 +15,34 @@ import (
 // The mark NODE/NAME is in a file beside the device, where udev can read it and where it lasts until the next boot.
 
 const (
-	charPrefix  = "/dev/ublkc"
-	blockPrefix = "/dev/ublkb"
-	markPrefix  = "/dev/.mars-ublkb"
+	charPrefix   = "/dev/ublkc"
+	blockPrefix  = "/dev/ublkb"
+	markerPrefix = "/dev/.mars-ublkb"
 )
 
-func markPath(id int) string { return markPrefix + strconv.Itoa(id) }
+func markerPath(id int) string { return markerPrefix + strconv.Itoa(id) }
 
-// Mark returns the mark of a device without asking the driver; "" if there is none.
-func Mark(id int) string {
-	mark, _ := os.ReadFile(markPath(id))
-	return string(mark)
+// Marker returns the mark of a device without asking the driver; "" if there is none.
+func Marker(id int) string {
+	marker, _ := os.ReadFile(markerPath(id))
+	return string(marker)
 }
 
 // Names returns the names of the block devices of a node, by their marks alone.
 func Names(node string) (names []string) {
-	paths, _ := filepath.Glob(markPrefix + "*") // the pattern is valid
+	paths, _ := filepath.Glob(markerPrefix + "*") // the pattern is valid
 	for _, path := range paths {
-		mark, _ := os.ReadFile(path)
-		name, ours := strings.CutPrefix(string(mark), node+"/")
-		if _, err := os.Stat(blockPrefix + strings.TrimPrefix(path, markPrefix)); ours && err == nil {
+		marker, _ := os.ReadFile(path)
+		name, ours := strings.CutPrefix(string(marker), node+"/")
+		if _, err := os.Stat(blockPrefix + strings.TrimPrefix(path, markerPrefix)); ours && err == nil {
 			names = append(names, name)
 		}
 	}
 	return names
 }
 
-func (d *Driver) writeMark(id int, name string) error {
-	return os.WriteFile(markPath(id), []byte(d.node+"/"+name), 0o644)
+func (d *Driver) writeMarker(id int, name string) error {
+	return os.WriteFile(markerPath(id), []byte(d.node+"/"+name), 0o644)
 }
 
 func (d *Driver) label(name string) uint64 {
@@ -58,14 +58,14 @@ func (d *Driver) Has(id int, name string) (bool, error) {
 	return info.state != stateDead && info.label == d.label(name), err
 }
 
-// Marks returns the marks of the block devices of all nodes on this machine, by ID.
-func (d *Driver) Marks() (map[int]string, error) {
-	marks := make(map[int]string)
-	return marks, eachDevice(func(info deviceInfo) error {
-		mark, err := os.ReadFile(markPath(int(info.id)))
-		node, name, _ := strings.Cut(string(mark), "/")
+// Markers returns the marks of the block devices of all nodes on this machine, by ID.
+func (d *Driver) Markers() (map[int]string, error) {
+	markers := make(map[int]string)
+	return markers, eachDevice(func(info deviceInfo) error {
+		marker, err := os.ReadFile(markerPath(int(info.id)))
+		node, name, _ := strings.Cut(string(marker), "/")
 		if owner := (Driver{node: node}); err == nil && info.state != stateDead && info.label == owner.label(name) {
-			marks[int(info.id)] = string(mark)
+			markers[int(info.id)] = string(marker)
 		}
 		return nil
 	})

@@ -141,8 +141,8 @@ func (w *Writeback) writeLayer(l *extent.Layer, full bool) (journal bool, err er
 		w.idx.FreeOldest(l)
 	}
 	// After an error only the rest is repeated: the layer is empty.
-	if l.Mark != "" {
-		if err := w.cfg.Snapshots.AtMark(l.Mark, l.EndPos(), l.End == w.announced); err != nil {
+	if l.Barrier != "" {
+		if err := w.cfg.Snapshots.AtBarrier(l.Barrier, l.EndPos(), l.End == w.announced); err != nil {
 			return true, err
 		}
 	}

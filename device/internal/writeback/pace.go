@@ -25,7 +25,7 @@ const paceFraction = 3.0 / 4
 
 func (w *Writeback) newPacer(l *extent.Layer) *pacer {
 	p := &pacer{w: w, start: time.Now(), total: l.Extents.Count}
-	if l.Mark != "" {
+	if l.Barrier != "" {
 		return p // verify waits for this layer
 	}
 	filled := l.FrozenAt.Sub(l.DirtySince)

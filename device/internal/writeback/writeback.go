@@ -59,10 +59,10 @@ type Config struct {
 type Snapshots interface {
 	// BeforeLayer is called when the records of a layer are durable, before the disk is changed.
 	BeforeLayer(l *extent.Layer) error
-	// AtMark is called when the disk is flushed at a mark, before that position is published. Unless exact, a crash has
+	// AtBarrier is called when the disk is flushed at a mark, before that position is published. Unless exact, a crash has
 	// left later writes on the disk.
-	AtMark(token string, at logfile.Position, exact bool) error
-	// Needs reports whether AtMark has to be called for a mark even if the disk is full.
+	AtBarrier(token string, at logfile.Position, exact bool) error
+	// Needs reports whether AtBarrier has to be called for a mark even if the disk is full.
 	Needs(token string) bool
 	// AtPosition is called when a position without a dirty zone has been published.
 	AtPosition(at logfile.Position)

@@ -28,18 +28,18 @@ func parseID(s string) (ID, error) {
 	return ID(n), nil
 }
 
-// Mark is a position in a log with an identity.
-type Mark struct {
+// LogPoint is a position in a log with an identity.
+type LogPoint struct {
 	logrecord.Position
 	ID ID
 }
 
-func (m Mark) String() string { return m.Position.String() + "," + m.ID.String() }
+func (m LogPoint) String() string { return m.Position.String() + "," + m.ID.String() }
 
-func (m Mark) known() bool { return !m.Log.IsZero() }
+func (m LogPoint) known() bool { return !m.Log.IsZero() }
 
-// ParseMark is the inverse of Mark.String.
-func ParseMark(s string) (m Mark, err error) {
+// ParseLogPoint is the inverse of LogPoint.String.
+func ParseLogPoint(s string) (m LogPoint, err error) {
 	i := strings.LastIndexByte(s, ',')
 	if m.Position, err = logrecord.ParsePosition(s[:max(i, 0)]); err == nil {
 		m.ID, err = parseID(s[i+1:])
@@ -51,11 +51,11 @@ func ParseMark(s string) (m Mark, err error) {
 type Record struct {
 	ID ID
 	// Prev is where the writer left the previous log. Zero: this is the first log of the resource.
-	Prev Mark
+	Prev LogPoint
 	// Gap tells that the disk got writes after Prev that are in no log.
 	Gap bool
 	// Data is set if the previous log is empty, and so has no record: it is what that log continues. Zero: unknown.
-	Data Mark
+	Data LogPoint
 	// writer is the opening of the device that may write to this log. Zero: the device of the primary.
 	writer ID
 }
@@ -65,10 +65,10 @@ func WriterOf(r Record) ID { return r.writer }
 
 // base returns what a disk must have before it gets the log with this record; zero if that is unknown. No log leads to
 // the first log or across a gap, so the base of such a log is its own start.
-func (r Record) base(log logrecord.Name) Mark {
+func (r Record) base(log logrecord.Name) LogPoint {
 	switch {
 	case r.Gap || !r.Prev.known():
-		return Mark{Position: logrecord.Position{Log: log}}
+		return LogPoint{Position: logrecord.Position{Log: log}}
 	case r.Prev.Offset == 0:
 		return r.Data
 	}
@@ -77,9 +77,9 @@ func (r Record) base(log logrecord.Name) Mark {
 
 // ContentAt names the content of a disk at a position in the log with the record r. At the start of a log that is what
 // the log continues, so empty logs do not change the name.
-func ContentAt(r Record, at logrecord.Position) Mark {
+func ContentAt(r Record, at logrecord.Position) LogPoint {
 	if at.Offset > 0 {
-		return Mark{at, r.ID}
+		return LogPoint{at, r.ID}
 	}
 	if base := r.base(at.Log); base.known() {
 		return base
@@ -119,9 +119,9 @@ func parseRecord(log logrecord.Name, s string) (r Record, err error) {
 		case "id":
 			r.ID, err = parseID(value)
 		case "prev":
-			r.Prev, err = ParseMark(value)
+			r.Prev, err = ParseLogPoint(value)
 		case "data":
-			r.Data, err = ParseMark(value)
+			r.Data, err = ParseLogPoint(value)
 		case "writer":
 			r.writer, err = parseID(value)
 		case "gap":

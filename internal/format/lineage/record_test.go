@@ -18,10 +18,10 @@ func at(seq int, host string, offset int64) logrecord.Position {
 var stored = map[string]Link{
 	"v1 id=00000000000000ab version=": {Record: Record{ID: 0xab}},
 	"v1 id=9f86d081884c7d65 prev=log-000000004-a-b,8192,1b4f0e9851971998 version=d,log-000000004-a-b,8192:": {
-		Record: Record{ID: 0x9f86d081884c7d65, Prev: Mark{at(4, "a-b", 8192), 0x1b4f0e9851971998}}, Version: "d,log-000000004-a-b,8192:"},
-	"v1 id=0000000000000001 prev=log-000000002-a,100,0000000000000000 gap version=": {Record: Record{ID: 1, Prev: Mark{at(2, "a", 100), 0}, Gap: true}},
+		Record: Record{ID: 0x9f86d081884c7d65, Prev: LogPoint{at(4, "a-b", 8192), 0x1b4f0e9851971998}}, Version: "d,log-000000004-a-b,8192:"},
+	"v1 id=0000000000000001 prev=log-000000002-a,100,0000000000000000 gap version=": {Record: Record{ID: 1, Prev: LogPoint{at(2, "a", 100), 0}, Gap: true}},
 	"v1 id=0000000000000001 prev=log-000000004-b,0,0000000000000000 data=log-000000003-a,7,0000000000000002 version=": {
-		Record: Record{ID: 1, Prev: Mark{at(4, "b", 0), 0}, Data: Mark{at(3, "a", 7), 2}}},
+		Record: Record{ID: 1, Prev: LogPoint{at(4, "b", 0), 0}, Data: LogPoint{at(3, "a", 7), 2}}},
 }
 
 func TestLinkText(t *testing.T) {
@@ -69,7 +69,7 @@ func FuzzParseLink(f *testing.F) {
 }
 
 func TestLongestRecordFits(t *testing.T) {
-	longest := Mark{at(logrecord.MaxSeq, strings.Repeat("h", 63), 1<<63-1), 1}
+	longest := LogPoint{at(logrecord.MaxSeq, strings.Repeat("h", 63), 1<<63-1), 1}
 	if n := len(Record{ID: 1, Prev: longest, Gap: true, Data: longest}.String()) + 7 + logrecord.Overhead; n > MaxEncoded {
 		t.Errorf("a record can have %d bytes, MaxEncoded is %d", n, MaxEncoded)
 	}

@@ -145,7 +145,7 @@ func (t *Tracker) Enter(from logrecord.Position, next logrecord.Name) {
 
 // following returns the lineage, without an identity, of a log that continues from.
 func (t *Tracker) following(from logrecord.Position, next logrecord.Name) Record {
-	r := Record{Prev: Mark{Position: from}, Gap: t.afterGap == next && !from.Log.IsZero()}
+	r := Record{Prev: LogPoint{Position: from}, Gap: t.afterGap == next && !from.Log.IsZero()}
 	prev, known := t.record(from.Log)
 	r.writer = prev.writer
 	switch {

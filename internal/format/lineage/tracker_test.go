@@ -60,30 +60,30 @@ func wantRefusal(t *testing.T, err error, cause string) {
 
 // The disk has log 1 of a, with the identity 1, up to 100. It may have entered the empty log 2 of b since.
 func TestContinue(t *testing.T) {
-	end, empty := Mark{at(1, "a", 100), 1}, Mark{at(2, "b", 0), 0}
+	end, empty := LogPoint{at(1, "a", 100), 1}, LogPoint{at(2, "b", 0), 0}
 	for _, c := range []struct {
 		name    string
-		from    Mark
+		from    LogPoint
 		next    Record
 		refusal string
 	}{
 		{"exactly", end, Record{ID: 9, Prev: end}, ""},
 		{"no record", end, Record{}, ""},
-		{"the writer does not know the identity", end, Record{ID: 9, Prev: Mark{end.Position, 0}}, ""},
-		{"an earlier offset", end, Record{ID: 9, Prev: Mark{at(1, "a", 60), 1}}, "continues log-000000001-a at 60, but the disk has log-000000001-a up to 100"},
-		{"a later offset", end, Record{ID: 9, Prev: Mark{at(1, "a", 160), 1}}, "at 160"},
-		{"another writer", end, Record{ID: 9, Prev: Mark{at(1, "c", 100), 1}}, "continues log-000000001-c"},
-		{"another log of the name", end, Record{ID: 9, Prev: Mark{end.Position, 2}}, "another log of that name"},
+		{"the writer does not know the identity", end, Record{ID: 9, Prev: LogPoint{end.Position, 0}}, ""},
+		{"an earlier offset", end, Record{ID: 9, Prev: LogPoint{at(1, "a", 60), 1}}, "continues log-000000001-a at 60, but the disk has log-000000001-a up to 100"},
+		{"a later offset", end, Record{ID: 9, Prev: LogPoint{at(1, "a", 160), 1}}, "at 160"},
+		{"another writer", end, Record{ID: 9, Prev: LogPoint{at(1, "c", 100), 1}}, "continues log-000000001-c"},
+		{"another log of the name", end, Record{ID: 9, Prev: LogPoint{end.Position, 2}}, "another log of that name"},
 		{"a gap", end, Record{ID: 9, Prev: end, Gap: true}, "continues no log"},
 		{"the first log of another resource", end, Record{ID: 9}, "continues no log"},
 
 		{"through an empty log", empty, Record{ID: 9, Prev: empty, Data: end}, ""},
 		{"... whose predecessor the writer does not know", empty, Record{ID: 9, Prev: empty}, ""},
-		{"... or through another empty log", empty, Record{ID: 9, Prev: Mark{at(2, "c", 0), 0}, Data: end}, ""},
-		{"... which is unknown, too", empty, Record{ID: 9, Prev: Mark{at(2, "c", 0), 0}}, "continues log-000000002-c"},
-		{"the empty log forked earlier", empty, Record{ID: 9, Prev: empty, Data: Mark{at(1, "a", 60), 1}}, "at 60"},
+		{"... or through another empty log", empty, Record{ID: 9, Prev: LogPoint{at(2, "c", 0), 0}, Data: end}, ""},
+		{"... which is unknown, too", empty, Record{ID: 9, Prev: LogPoint{at(2, "c", 0), 0}}, "continues log-000000002-c"},
+		{"the empty log forked earlier", empty, Record{ID: 9, Prev: empty, Data: LogPoint{at(1, "a", 60), 1}}, "at 60"},
 		{"the empty log follows a gap", empty, Record{ID: 9, Prev: empty, Data: empty}, "continues log-000000002-b at 0"},
-		{"the log was not empty", empty, Record{ID: 9, Prev: Mark{at(2, "b", 50), 5}}, "at 50"},
+		{"the log was not empty", empty, Record{ID: 9, Prev: LogPoint{at(2, "b", 50), 5}}, "at 50"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			r := newReplica(t)
@@ -110,7 +110,7 @@ func TestRestart(t *testing.T) {
 		r.must(tracker.Continue(at(1, "a", 100), two))
 		r.must(tracker.Save(one))
 		r.put(one, Record{ID: 7})
-		r.put(two, Record{ID: 8, Prev: Mark{at(1, "a", 100), 7}})
+		r.put(two, Record{ID: 8, Prev: LogPoint{at(1, "a", 100), 7}})
 		return r
 	}
 	r := saved()
@@ -191,7 +191,7 @@ func TestWriter(t *testing.T) {
 
 // A replica takes the writer from each log. One of an older release has none.
 func TestWriterOfReplayedLog(t *testing.T) {
-	end, two := Mark{at(1, "a", 100), 1}, name(2, "b")
+	end, two := LogPoint{at(1, "a", 100), 1}, name(2, "b")
 	for _, next := range []Record{{ID: 2, Prev: end, writer: 7}, {ID: 2, Prev: end}, {}} {
 		r := newReplica(t)
 		r.put(end.Log, Record{ID: 1, writer: 5})

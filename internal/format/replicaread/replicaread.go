@@ -31,7 +31,7 @@ const maxChanged = 64
 type Request struct {
 	extent.Range
 	// Since is the position whose content is wanted, as a result of lineage.ContentAt. Zero: a primary wants the present.
-	Since lineage.Mark
+	Since lineage.LogPoint
 }
 
 // WantsPresent reports whether Since is zero.
@@ -40,7 +40,7 @@ func (q Request) WantsPresent() bool { return q.Since.Log.IsZero() }
 // Answer is a range of a replica. Each byte is that of the device at some position between From and To. Both are results
 // of lineage.ContentAt.
 type Answer struct {
-	From, To lineage.Mark
+	From, To lineage.LogPoint
 	Data     []byte
 	// Ahead says that the logs of the replica lead from Request.Since to To. Changed has at least the bytes that they write.
 	Ahead   bool
@@ -77,8 +77,8 @@ func Decode(p []byte, length int64) (Answer, error) {
 	}
 	var h header
 	err := json.Unmarshal(line, &h)
-	from, fromErr := lineage.ParseMark(h.From)
-	to, toErr := lineage.ParseMark(h.To)
+	from, fromErr := lineage.ParseLogPoint(h.From)
+	to, toErr := lineage.ParseLogPoint(h.To)
 	a := Answer{From: from, To: to, Data: data, Ahead: h.Ahead}
 	for i, pair := range h.Changed {
 		r := extent.Range{Off: pair[0], Len: pair[1]}
@@ -98,8 +98,8 @@ type LogCopy struct {
 
 // Key identifies findings across restarts.
 type Key struct {
-	Mark int64 // the token of the comparison
-	Era  int64 // changes when an older release has run on this node
+	LogPoint int64 // the token of the comparison
+	Era      int64 // changes when an older release has run on this node
 }
 
 // Defects has the ranges in which the disk of the primary can be read, but must not be trusted. It does not change.

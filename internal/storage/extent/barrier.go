@@ -13,8 +13,8 @@ import (
 // maxToken is the length of the longest token of a mark, in bytes. A layout record can be longer.
 const maxToken = 128
 
-// MarkEntry returns the log entry of a mark. The token has printable ASCII characters and no blank.
-func MarkEntry(token string) (logrecord.Entry, error) {
+// BarrierEntry returns the log entry of a mark. The token has printable ASCII characters and no blank.
+func BarrierEntry(token string) (logrecord.Entry, error) {
 	tooLong := len(token) > maxToken && volume.ParseRecord(token) == nil
 	unprintable := strings.ContainsFunc(token, func(r rune) bool { return r <= ' ' || r > '~' })
 	if token == "" || tooLong || unprintable {
@@ -25,15 +25,15 @@ func MarkEntry(token string) (logrecord.Entry, error) {
 	return logrecord.Entry{Code: logrecord.CodeMark, Data: []byte(text + strings.Repeat(" ", -len(text)&7))}, nil
 }
 
-// MarkOf returns the token of a mark. It is empty for other records, and for a mark of an unknown version.
-func MarkOf(rec *logrecord.Record) string {
+// BarrierOf returns the token of a mark. It is empty for other records, and for a mark of an unknown version.
+func BarrierOf(rec *logrecord.Record) string {
 	if rec.Code != logrecord.CodeMark {
 		return ""
 	}
-	return parseMark(string(rec.Data))
+	return parseBarrier(string(rec.Data))
 }
 
-func parseMark(text string) (token string) {
+func parseBarrier(text string) (token string) {
 	words := strings.Fields(text)
 	for _, word := range words {
 		if token, ok := strings.CutPrefix(word, "token="); ok && words[0] == "v1" {
@@ -43,21 +43,21 @@ func parseMark(text string) (token string) {
 	return ""
 }
 
-// endAtMark ends the newest layer if its last record is a mark, and reports that. An empty token stands for another
+// endAtBarrier ends the newest layer if its last record is a mark, and reports that. An empty token stands for another
 // record. mu is held.
-func (x *Index) endAtMark(token string) bool {
+func (x *Index) endAtBarrier(token string) bool {
 	if token == "" {
 		return false
 	}
 	l := x.newest()
-	l.Mark = token
+	l.Barrier = token
 	x.freeze(l.Log, l.End)
 	return true
 }
 
-// HasMark reports whether a layer ends at a mark that match accepts.
-func (x *Index) HasMark(match func(token string) bool) bool {
+// HasBarrier reports whether a layer ends at a mark that match accepts.
+func (x *Index) HasBarrier(match func(token string) bool) bool {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
-	return slices.ContainsFunc(x.list, func(l *Layer) bool { return match(l.Mark) })
+	return slices.ContainsFunc(x.list, func(l *Layer) bool { return match(l.Barrier) })
 }

@@ -26,7 +26,7 @@ type Layer struct {
 	Start, End int64
 	DirtySince time.Time // when it got its first record
 	FrozenAt   time.Time // when it was frozen
-	Mark       string    // token of the mark that is its last record; "": there is none
+	Barrier    string    // token of the mark that is its last record; "": there is none
 	Extents    Map
 }
 
@@ -178,7 +178,7 @@ func (x *Index) Replace(other *Index) {
 // JoinTrims joins newer layers to the oldest one, l, up to the last one that has discarded ranges. Layers of a later
 // log stay, because a dirty zone lies in one log. Marks inside the joined layer are dropped: the disk never is at their
 // positions. So the joined layer ends at the first mark that must stay.
-func (x *Index) JoinTrims(l *Layer, stays func(mark string) bool) {
+func (x *Index) JoinTrims(l *Layer, stays func(barrier string) bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	n := 1 // length of the joined part of the list
@@ -186,7 +186,7 @@ func (x *Index) JoinTrims(l *Layer, stays func(mark string) bool) {
 		if i > 0 && y.Log == l.Log && y.Extents.hasDiscard() {
 			n = i + 1
 		}
-		if stays(y.Mark) {
+		if stays(y.Barrier) {
 			break
 		}
 	}
@@ -204,7 +204,7 @@ func (x *Index) JoinTrims(l *Layer, stays func(mark string) bool) {
 		x.count.Add(int64(l.Extents.Count - before))
 		l.End = y.End
 		l.FrozenAt = y.FrozenAt
-		l.Mark = y.Mark
+		l.Barrier = y.Barrier
 		y.Extents.reset()
 	}
 	x.list = append([]*Layer{l}, x.list[n:]...)
@@ -223,12 +223,12 @@ func (x *Index) LogAfter(name logrecord.Name) logrecord.Name {
 }
 
 // Add puts the extent of a record that ends at log offset end into the newest layer, and reports whether to wake
-// writeback. mark is MarkOf the record: a mark ends the layer.
-func (x *Index) Add(e Extent, mark string, end int64) (wake bool) {
+// writeback. mark is BarrierOf the record: a mark ends the layer.
+func (x *Index) Add(e Extent, barrier string, end int64) (wake bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	wake = x.add(e, end)
-	return x.endAtMark(mark) || x.endIfLong() || wake
+	return x.endAtBarrier(barrier) || x.endIfLong() || wake
 }
 
 // LimitLayers makes a layer end when it has so many bytes of log; 0: it does not. The disk is at a log position only
@@ -256,7 +256,7 @@ func (x *Index) AddPlaced(placed []logrecord.Placed) (logged int64, wake bool) {
 	for i := range placed {
 		wake = x.add(placedExtent(&placed[i]), placed[i].End) || wake
 		if placed[i].Code == logrecord.CodeMark {
-			wake = x.endAtMark(parseMark(placed[i].Mark)) || wake
+			wake = x.endAtBarrier(parseBarrier(placed[i].Mark)) || wake
 		}
 	}
 	to := x.newest().End

@@ -38,9 +38,9 @@ func (l *Ledger) replaceTable() error {
 // digest is the remembered sum of a chunk at a mark.
 type digest struct {
 	extent.Range
-	mark   string
-	sum    Sum
-	hasher Hasher
+	barrier string
+	sum     Sum
+	hasher  Hasher
 }
 
 func (d digest) matches(chunk []byte) bool { return d.hasher.SumOf(chunk, d.Off) == d.sum }
@@ -61,7 +61,7 @@ func (l *Ledger) nextDigest(r extent.Range, onlyData bool) (digest, bool) {
 		f := c.table.frameOf(i)
 		sum := f.at(i)
 		if sum != Unknown && (sum != 0 || !onlyData) {
-			return digest{c.table.rangeOf(i), c.table.mark, sum, c.table.hasher}, true
+			return digest{c.table.rangeOf(i), c.table.barrier, sum, c.table.hasher}, true
 		}
 		if len(f.sums) == 1 {
 			i = f.end - 1
@@ -81,7 +81,7 @@ func (l *Ledger) holds(d digest) bool {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	periods := l.record.since(d.mark)
+	periods := l.record.since(d.barrier)
 	return periods != nil && !slices.ContainsFunc(periods, func(p *period) bool { return p.written.overlaps(d.Range) })
 }
 

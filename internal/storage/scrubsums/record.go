@@ -45,14 +45,14 @@ type label struct {
 
 // period has the writes from a mark up to the next one.
 type period struct {
-	mark    string
+	barrier string
 	at      string // the position of the mark, with the identity of its log
 	written chunkSet
 	unsaved chunkSet // the part of written that the file lacks
 }
 
-func newPeriod(mark, at string, size int64) *period {
-	return &period{mark, at, newChunkSet(size), newChunkSet(size)}
+func newPeriod(barrier, at string, size int64) *period {
+	return &period{barrier, at, newChunkSet(size), newChunkSet(size)}
 }
 
 func (p *period) add(r extent.Range) {
@@ -79,8 +79,8 @@ type storedPeriod struct {
 }
 
 // since returns the periods from a mark on; nil if the record does not reach back to it.
-func (r *record) since(mark string) []*period {
-	first := slices.IndexFunc(r.periods, func(p *period) bool { return p.mark == mark })
+func (r *record) since(barrier string) []*period {
+	first := slices.IndexFunc(r.periods, func(p *period) bool { return p.barrier == barrier })
 	if first < 0 {
 		return nil
 	}
@@ -88,8 +88,8 @@ func (r *record) since(mark string) []*period {
 }
 
 // dropBefore drops the periods before a mark, and reports whether the record has that mark.
-func (r *record) dropBefore(mark string) bool {
-	needed := r.since(mark)
+func (r *record) dropBefore(barrier string) bool {
+	needed := r.since(barrier)
 	if needed != nil {
 		r.periods = slices.Clone(needed)
 	}
@@ -121,7 +121,7 @@ func (r *record) takeLine(all bool) []byte {
 		if all {
 			chunks = p.written
 		}
-		l.Periods = append(l.Periods, storedPeriod{p.mark, p.at, chunks.size, chunks.encode()})
+		l.Periods = append(l.Periods, storedPeriod{p.barrier, p.at, chunks.size, chunks.encode()})
 		clear(p.unsaved.pages)
 	}
 	text, _ := json.Marshal(l) // it has only texts, numbers and bytes

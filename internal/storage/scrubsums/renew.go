@@ -14,14 +14,14 @@ import (
 // A verify calls Scan, Review and Adopt on each member, in this order. Each call can be repeated.
 
 // Scan returns the Writer for the sums that this member reads at a mark. It continues an interrupted scan.
-func (l *Ledger) Scan(mark string, key Key, size int64) *Writer {
-	return openWriter(l.cfg.FS, l.cfg.Scanned, 0, header{gridOf(size), mark, key})
+func (l *Ledger) Scan(barrier string, key Key, size int64) *Writer {
+	return openWriter(l.cfg.FS, l.cfg.Scanned, 0, header{gridOf(size), barrier, key})
 }
 
 // Review moves the remembered digests to the mark of a scan. It drops those of the chunks that were written before the
-// mark, or that touch removed volumes. It calls changed for each chunk in which the scan contradicts its digest.
-func (l *Ledger) Review(mark string, removed extent.Ranges, changed func(extent.Range)) error {
-	return l.renew(mark, func(chunk extent.Range, remembered, scanned Sum) Sum {
+// barrier, or that touch removed volumes. It calls changed for each chunk in which the scan contradicts its digest.
+func (l *Ledger) Review(barrier string, removed extent.Ranges, changed func(extent.Range)) error {
+	return l.renew(barrier, func(chunk extent.Range, remembered, scanned Sum) Sum {
 		if removed.Overlaps(chunk) {
 			return Unknown
 		}
@@ -34,11 +34,11 @@ func (l *Ledger) Review(mark string, removed extent.Ranges, changed func(extent.
 
 // Adopt remembers the sums of the scan at a mark, because all copies have agreed outside of the disputed ranges. A digest
 // that the scan contradicts is replaced only with accept.
-func (l *Ledger) Adopt(mark string, disputed extent.Ranges, accept bool) error {
+func (l *Ledger) Adopt(barrier string, disputed extent.Ranges, accept bool) error {
 	if len(disputed) == 0 {
-		l.clearEdited(mark)
+		l.clearEdited(barrier)
 	}
-	return l.renew(mark, func(chunk extent.Range, remembered, scanned Sum) Sum {
+	return l.renew(barrier, func(chunk extent.Range, remembered, scanned Sum) Sum {
 		isAgreed := scanned != Unknown && !disputed.Overlaps(chunk)
 		if isAgreed && (accept || remembered == Unknown) {
 			return scanned
@@ -54,22 +54,22 @@ func (l *Ledger) Edited() bool {
 	return l.record.Edited
 }
 
-func (l *Ledger) clearEdited(mark string) {
+func (l *Ledger) clearEdited(barrier string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.record.since(mark) != nil { // else the edit has come after the mark
+	if l.record.since(barrier) != nil { // else the edit has come after the mark
 		l.record.Edited = false
 	}
 }
 
 // renew replaces the remembered digests by a table for a mark, with the sums that choose returns. It does nothing without
 // the scan at that mark, or if the record of writes has had a gap since.
-func (l *Ledger) renew(mark string, choose func(chunk extent.Range, remembered, scanned Sum) Sum) error {
+func (l *Ledger) renew(barrier string, choose func(chunk extent.Range, remembered, scanned Sum) Sum) error {
 	l.renewing.Lock()
 	defer l.renewing.Unlock()
 	scanned, closeScanned := openTable(l.cfg.FS, l.cfg.Scanned)
 	defer closeScanned()
-	if scanned == nil || scanned.mark != mark || !l.reachesBackTo(mark) {
+	if scanned == nil || scanned.barrier != barrier || !l.reachesBackTo(barrier) {
 		return nil
 	}
 	old, closeOld := openTable(l.cfg.FS, l.cfg.Remembered)
@@ -87,13 +87,13 @@ func (l *Ledger) renew(mark string, choose func(chunk extent.Range, remembered, 
 	if err := next.Close(); err != nil {
 		return errors.Join(err, l.cfg.FS.Remove(l.cfg.Temporary))
 	}
-	return l.install(mark)
+	return l.install(barrier)
 }
 
-func (l *Ledger) reachesBackTo(mark string) bool {
+func (l *Ledger) reachesBackTo(barrier string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.record.since(mark) != nil
+	return l.record.since(barrier) != nil
 }
 
 // writtenBetween returns the chunks that were written between the marks of two tables, and whether that is recorded.
@@ -104,8 +104,8 @@ func (l *Ledger) writtenBetween(old *Reader, next header) (written chunkSet, rec
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	written = newChunkSet(next.size)
-	for _, p := range l.record.since(old.mark) {
-		if p.mark == next.mark {
+	for _, p := range l.record.since(old.barrier) {
+		if p.barrier == next.barrier {
 			return written, true
 		}
 		written.addSet(p.written)
@@ -114,7 +114,7 @@ func (l *Ledger) writtenBetween(old *Reader, next header) (written chunkSet, rec
 }
 
 // install makes the temporary table the remembered one, and then drops the writes before its mark.
-func (l *Ledger) install(mark string) error {
+func (l *Ledger) install(barrier string) error {
 	if err := l.replaceTable(); err != nil {
 		return err
 	}
@@ -123,7 +123,7 @@ func (l *Ledger) install(mark string) error {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.record.dropBefore(mark) {
+	if l.record.dropBefore(barrier) {
 		l.store(l.record.replaceFile)
 	}
 	return nil
@@ -140,8 +140,8 @@ const (
 
 // ReadTable fills p from the file of a table, and returns the length of the file. The error is fs.ErrNotExist unless the
 // table belongs to the mark.
-func (l *Ledger) ReadTable(table Table, mark string, p []byte, off int64) (length int64, err error) {
-	missing := fmt.Errorf("table %q at the mark %s: %w", table, mark, fs.ErrNotExist)
+func (l *Ledger) ReadTable(table Table, barrier string, p []byte, off int64) (length int64, err error) {
+	missing := fmt.Errorf("table %q at the mark %s: %w", table, barrier, fs.ErrNotExist)
 	path, known := map[Table]string{Remembered: l.cfg.Remembered, Scanned: l.cfg.Scanned}[table]
 	if !known {
 		return 0, missing
@@ -151,7 +151,7 @@ func (l *Ledger) ReadTable(table Table, mark string, p []byte, off int64) (lengt
 		return 0, err
 	}
 	defer file.Close()
-	if h, ok := readHeader(io.NewSectionReader(file, 0, headerSize)); !ok || h.mark != mark {
+	if h, ok := readHeader(io.NewSectionReader(file, 0, headerSize)); !ok || h.barrier != barrier {
 		return 0, missing
 	}
 	n, _ := file.ReadAt(p, off) // a bad sector must not stop the verify, so the Reader gets it as a damaged frame

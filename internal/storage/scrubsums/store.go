@@ -86,7 +86,7 @@ var (
 )
 
 // Attach reads the record of a disk whose dirty zone has an end. unlogged: the disk can have changed at that position.
-func (l *Ledger) Attach(disk Disk, end lineage.Mark, unlogged bool) {
+func (l *Ledger) Attach(disk Disk, end lineage.LogPoint, unlogged bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.disk = disk
@@ -99,7 +99,7 @@ func (l *Ledger) Attach(disk Disk, end lineage.Mark, unlogged bool) {
 	table, closeTable := openTable(l.cfg.FS, l.cfg.Remembered)
 	closeTable()
 	if table != nil {
-		l.record.dropBefore(table.mark) // a crash can have interrupted install
+		l.record.dropBefore(table.barrier) // a crash can have interrupted install
 	}
 	now, _ := disk.Seal() // the zero Seal proves nothing
 	why := l.findGap(end, now, unlogged)
@@ -118,7 +118,7 @@ func (l *Ledger) Attach(disk Disk, end lineage.Mark, unlogged bool) {
 
 // findGap returns why the stored record can lack writes. An edit counts beside any other gap of the same disk, because
 // it also outdates the digests of other members. mu is held.
-func (l *Ledger) findGap(end lineage.Mark, now emptymap.Seal, unlogged bool) error {
+func (l *Ledger) findGap(end lineage.LogPoint, now emptymap.Seal, unlogged bool) error {
 	stored := l.record.label
 	switch {
 	case stored.Identity != l.disk.Identity():
@@ -137,7 +137,7 @@ func (l *Ledger) findGap(end lineage.Mark, now emptymap.Seal, unlogged bool) err
 
 // expectWrites notes the last two ends of the dirty zone. It drops the times of the images, which writeback is going to
 // change. mu is held.
-func (l *Ledger) expectWrites(previous string, end lineage.Mark) {
+func (l *Ledger) expectWrites(previous string, end lineage.LogPoint) {
 	l.record.Ends = [2]string{previous, end.String()}
 	l.record.Images = new(imageSeal)
 }
@@ -176,16 +176,16 @@ func (l *Ledger) Detach(seal bool) {
 	l.record = record{}
 }
 
-// Mark is called when the disk of a device of size bytes is exactly at a mark of verify.
-func (l *Ledger) Mark(mark string, at lineage.Mark, size int64) {
+// Barrier is called when the disk of a device of size bytes is exactly at a mark of verify.
+func (l *Ledger) Barrier(barrier string, at lineage.LogPoint, size int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.record.since(mark) != nil { // a crash has come before the checkpoint
+	if l.record.since(barrier) != nil { // a crash has come before the checkpoint
 		return
 	}
 	now, _ := l.disk.Seal() // the zero Seal proves nothing
 	l.noteHeads(now)
-	l.record.begin(newPeriod(mark, at.String(), size))
+	l.record.begin(newPeriod(barrier, at.String(), size))
 	l.expectWrites(at.String(), at)
 	l.store(l.record.replaceFile)
 }
@@ -209,7 +209,7 @@ func (l *Ledger) Writing(ranges iter.Seq2[int64, int64]) {
 }
 
 // Move is called before an end of the dirty zone is published.
-func (l *Ledger) Move(end lineage.Mark) {
+func (l *Ledger) Move(end lineage.LogPoint) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.record.newest() == nil || l.record.Ends[1] == end.String() {

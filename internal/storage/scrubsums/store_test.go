@@ -22,9 +22,9 @@ func TestWritesVoidTheirChunks(t *testing.T) {
 	}
 	w.start()
 	w.wantKnown("5")
-	mark := w.scan()
+	barrier := w.scan()
 	w.write(testSize - 1)
-	if changed := w.conclude(mark, nil, false); changed != "" {
+	if changed := w.conclude(barrier, nil, false); changed != "" {
 		t.Errorf("the writes to %s count as corruption", changed)
 	}
 	w.wantKnown("01234")

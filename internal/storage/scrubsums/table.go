@@ -15,9 +15,9 @@ const (
 	tableMagic   = "MARSsums"
 	tableVersion = 1
 
-	markSize        = 32
+	barrierSize     = 32
 	crcSize         = 4
-	headerSize      = 8 + 4 + 8 + 8 + markSize + crcSize
+	headerSize      = 8 + 4 + 8 + 8 + barrierSize + crcSize
 	frameHeaderSize = 8 + 4
 	sumSize         = 8
 	frameSums       = 512 // the most in one frame
@@ -33,17 +33,17 @@ var (
 // header tells what a table has the sums of.
 type header struct {
 	grid
-	mark string
-	key  Key
+	barrier string
+	key     Key
 }
 
 func (h header) encode() []byte {
-	var mark [markSize]byte
-	copy(mark[:], h.mark)
+	var barrier [barrierSize]byte
+	copy(barrier[:], h.barrier)
 	b := le.AppendUint32([]byte(tableMagic), tableVersion)
 	b = le.AppendUint64(b, uint64(h.size))
 	b = le.AppendUint64(b, uint64(h.key))
-	return appendChecksum(append(b, mark[:]...), 0)
+	return appendChecksum(append(b, barrier[:]...), 0)
 }
 
 func readHeader(r io.Reader) (h header, ok bool) {
@@ -53,7 +53,7 @@ func readHeader(r io.Reader) (h header, ok bool) {
 	}
 	h.grid = gridOf(int64(le.Uint64(b[12:])))
 	h.key = Key(le.Uint64(b[20:]))
-	h.mark = string(bytes.TrimRight(b[28:][:markSize], "\x00"))
+	h.barrier = string(bytes.TrimRight(b[28:][:barrierSize], "\x00"))
 	return h, h.size > 0 && h.size <= maxSize && bytes.Equal(b, h.encode())
 }
 

@@ -90,7 +90,7 @@ func TestSizeOfTenTiB(t *testing.T) {
 	h := header{gridOf(10 << 40), "7", 5}
 	path := filepath.Join(t.TempDir(), "table")
 	w := openWriter(vfs.OS, path, 0, h)
-	p := newPeriod(h.mark, "", h.size)
+	p := newPeriod(h.barrier, "", h.size)
 	for i := range h.count() {
 		w.Add(h.rangeOf(i), Sum(i))
 		if i%2 == 0 {

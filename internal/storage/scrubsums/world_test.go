@@ -37,7 +37,7 @@ type world struct {
 	ledger *Ledger
 
 	own, other []byte
-	at         lineage.Mark // as published
+	at         lineage.LogPoint // as published
 	logged     extent.Ranges
 	key        Key
 	identity   string
@@ -120,18 +120,18 @@ func (w *world) write(off int64) {
 }
 
 // scan reads the disk at a new mark. After a power cut it has no effect.
-func (w *world) scan() (mark string) {
+func (w *world) scan() (barrier string) {
 	w.publish()
-	mark = fmt.Sprint(w.at.Offset)
+	barrier = fmt.Sprint(w.at.Offset)
 	g := gridOf(int64(len(w.own)))
-	w.ledger.Mark(mark, w.at, g.size)
-	sums := w.ledger.Scan(mark, w.key, g.size)
+	w.ledger.Barrier(barrier, w.at, g.size)
+	sums := w.ledger.Scan(barrier, w.key, g.size)
 	for i := range g.count() {
 		r := g.rangeOf(i)
 		sums.Add(r, NewHasher(w.key).SumOf(w.own[r.Off:r.End()], r.Off))
 	}
 	w.check(sums.Close())
-	return mark
+	return barrier
 }
 
 func (w *world) check(err error) {
@@ -142,9 +142,9 @@ func (w *world) check(err error) {
 }
 
 // conclude reviews and adopts a scan, and returns the numbers of the changed chunks as digits.
-func (w *world) conclude(mark string, disputed extent.Ranges, accept bool) (changed string) {
-	w.check(w.ledger.Review(mark, nil, func(r extent.Range) { changed += fmt.Sprint(r.Off / MinChunk) }))
-	w.check(w.ledger.Adopt(mark, disputed, accept))
+func (w *world) conclude(barrier string, disputed extent.Ranges, accept bool) (changed string) {
+	w.check(w.ledger.Review(barrier, nil, func(r extent.Range) { changed += fmt.Sprint(r.Off / MinChunk) }))
+	w.check(w.ledger.Adopt(barrier, disputed, accept))
 	return changed
 }
 

@@ -30,9 +30,9 @@ const (
 
 var blockFileName = input.Pattern(`^snapshot-[0-9]+\.(old|new|sum|log)$`)
 
-// maxCatalog is the most bytes that are read of a catalog: twice as much as maxPoints and MaxMarks need with maxSegments
+// maxCatalog is the most bytes that are read of a catalog: twice as much as maxPoints and MaxRestorePoints need with maxSegments
 // each.
-const maxCatalog = 2 * (maxPoints + MaxMarks) * maxSegments * 512
+const maxCatalog = 2 * (maxPoints + MaxRestorePoints) * maxSegments * 512
 
 // The versions of a catalog. It gets the lowest one that fits.
 const (

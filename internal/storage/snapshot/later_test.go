@@ -35,7 +35,7 @@ func TestStoreOfLaterRelease(t *testing.T) {
 		before := w.files()
 		w.replaceInCatalog(today, later)
 		must(t, w.window.SetPolicy(timeline.Policy{Keep: time.Hour}))
-		must(t, w.window.AtRewindMark(BeginRewind, w.at, w.size(), nil))
+		must(t, w.window.AtRewindBarrier(BeginRewind, w.at, w.size(), nil))
 		w.reopen()
 		if _, err := w.Take(Spec{Name: "b"}, w.at, w.size()); !errors.Is(err, errVersion) || w.window.Rewinding() == nil || w.window.Timeline().Loss.Cause == "" {
 			t.Fatalf("a new snapshot gives %v, or the rewind or the notice is missing", err)
@@ -70,7 +70,7 @@ func TestRewindAcrossReleases(t *testing.T) {
 		w := newWorld(t, testutil.Seed(t))
 		w.take(Spec{Name: "a"})
 		for i, change := range [][2]string{{today, later}, {later, today}} {
-			must(t, w.window.AtRewindMark(marks[i], w.at, w.size(), nil))
+			must(t, w.window.AtRewindBarrier(marks[i], w.at, w.size(), nil))
 			w.replaceInCatalog(change[0], change[1])
 			w.reopen()
 			if (w.window.Rewinding() != nil) != (marks[i] == BeginRewind) {

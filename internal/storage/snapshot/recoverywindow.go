@@ -44,8 +44,8 @@ type windowFields struct {
 
 // Prefixes of the names of the snapshots that retention keeps.
 const (
-	pointPrefix = ".point-"
-	markPrefix  = ".mark-" // then NAME@POSITION
+	pointPrefix        = ".point-"
+	restorePointPrefix = ".mark-" // then NAME@POSITION
 )
 
 // RecoveryWindowOf returns the past of a Store.
@@ -56,9 +56,11 @@ func (p *RecoveryWindow) init(s *Store) {
 	p.publish()
 }
 
-func (snap *Snapshot) isPoint() bool  { return strings.HasPrefix(snap.info.Load().Name, pointPrefix) }
-func (snap *Snapshot) isMark() bool   { return strings.HasPrefix(snap.info.Load().Name, markPrefix) }
-func (snap *Snapshot) retained() bool { return snap.isPoint() || snap.isMark() }
+func (snap *Snapshot) isPoint() bool { return strings.HasPrefix(snap.info.Load().Name, pointPrefix) }
+func (snap *Snapshot) isRestorePoint() bool {
+	return strings.HasPrefix(snap.info.Load().Name, restorePointPrefix)
+}
+func (snap *Snapshot) retained() bool { return snap.isPoint() || snap.isRestorePoint() }
 func (snap *Snapshot) overlaid() bool { return snap.overlay != nil }
 
 // points returns the points, oldest first. change is held.
@@ -116,9 +118,9 @@ func addToTimeline(t *timeline.Timeline, period uint64, info Info, f windowField
 	if strings.HasPrefix(info.Name, pointPrefix) {
 		t.Points = append(t.Points, timeline.Point{ID: period, At: info.At, Time: info.Time, Taken: f.Taken,
 			Size: info.Size, Log: f.Log, Hole: f.Gap, Discarded: f.Discarded})
-	} else if rest, ok := strings.CutPrefix(info.Name, markPrefix); ok {
+	} else if rest, ok := strings.CutPrefix(info.Name, restorePointPrefix); ok {
 		name, _, _ := strings.Cut(rest, "@")
-		t.Marks = append(t.Marks, timeline.Mark{Name: name,
+		t.RestorePoints = append(t.RestorePoints, timeline.RestorePoint{Name: name,
 			Place: timeline.Place{Point: period, Log: f.Log, At: info.At, Time: info.Time, Size: info.Size}})
 	}
 }

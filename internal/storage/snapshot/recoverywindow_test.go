@@ -216,7 +216,7 @@ func (w *windowWorld) checkTimeline(others int) error {
 			list = append(list, w.order[from+w.rng.IntN(to-from)])
 		}
 	}
-	for _, m := range line.Marks {
+	for _, m := range line.RestorePoints {
 		list = append(list, m.At)
 	}
 	for _, at := range list {
@@ -291,11 +291,11 @@ func (w *windowWorld) step(n int) {
 		w.open()
 	case k == 7:
 		at := w.order[len(w.order)-1-w.rng.IntN(min(5, len(w.order)))]
-		if err := w.window.Pin(context.Background(), timeline.Mark{Name: fmt.Sprint("m", n), Place: timeline.Place{At: at, Time: w.now()}}); !errors.Is(err, timeline.ErrOutside) {
+		if err := w.window.Pin(context.Background(), timeline.RestorePoint{Name: fmt.Sprint("m", n), Place: timeline.Place{At: at, Time: w.now()}}); !errors.Is(err, timeline.ErrOutside) {
 			must(w.t, err)
 		}
-	case k == 8 && len(w.window.Timeline().Marks) > 0:
-		must(w.t, w.window.Unpin(w.window.Timeline().Marks[0].Name))
+	case k == 8 && len(w.window.Timeline().RestorePoints) > 0:
+		must(w.t, w.window.Unpin(w.window.Timeline().RestorePoints[0].Name))
 	case k == 9:
 		more := 512 * (1 + w.rng.Int64N(20))
 		w.disk.set(append(bytes.Clone(w.disk.content()), make([]byte, more)...))
@@ -325,9 +325,9 @@ func TestDailyPointsAndMarks(t *testing.T) {
 	w := newWindowWorld(t, 1, timeline.Policy{Keep: 12 * time.Hour, Daily: 3})
 	w.writeSome(3)
 	marked := w.order[2]
-	must(t, w.window.Pin(context.Background(), timeline.Mark{Name: "m", Place: timeline.Place{At: marked, Time: w.now()}}))
+	must(t, w.window.Pin(context.Background(), timeline.RestorePoint{Name: "m", Place: timeline.Place{At: marked, Time: w.now()}}))
 	inside := logrecord.Position{Log: marked.Log, Offset: marked.Offset - 8}
-	if err := w.window.Pin(t.Context(), timeline.Mark{Name: "wrong", Place: timeline.Place{At: inside}}); err == nil {
+	if err := w.window.Pin(t.Context(), timeline.RestorePoint{Name: "wrong", Place: timeline.Place{At: inside}}); err == nil {
 		t.Error("a mark inside a record is kept")
 	}
 	for range 6 * 4 {
@@ -517,7 +517,7 @@ func TestPITRAndLostLog(t *testing.T) {
 // The snapshot of a rewind lasts from its first mark to its last one. Writes without a mark in their log forbid the undo.
 func TestRewindMarks(t *testing.T) {
 	w := newWindowWorld(t, 1, timeline.Policy{Keep: time.Hour})
-	mark := func(token string) { must(t, w.window.AtRewindMark(token, w.at, recoveryWindowSize, nil)) }
+	mark := func(token string) { must(t, w.window.AtRewindBarrier(token, w.at, recoveryWindowSize, nil)) }
 	w.writeSome(3)
 	before := w.at
 	mark(BeginRewind + "1")
@@ -561,7 +561,7 @@ func TestLogLimit(t *testing.T) {
 func TestInsideRewindIsStored(t *testing.T) {
 	w := newWindowWorld(t, 1, timeline.Policy{Keep: time.Hour})
 	for _, name := range []string{BeginRewind, EndRewind} {
-		must(t, w.window.AtRewindMark(name, w.at, recoveryWindowSize, nil))
+		must(t, w.window.AtRewindBarrier(name, w.at, recoveryWindowSize, nil))
 		_, err := w.Take(Spec{Name: name}, w.at, recoveryWindowSize)
 		must(t, err)
 	}

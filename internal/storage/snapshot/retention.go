@@ -12,8 +12,8 @@ import (
 	"mars/internal/storage/timeline"
 )
 
-// MaxMarks is how many marks a timeline keeps: one a day for eleven years.
-const MaxMarks = 4096
+// MaxRestorePoints is how many marks a timeline keeps: one a day for eleven years.
+const MaxRestorePoints = 4096
 
 // Limits of the past.
 const (
@@ -102,7 +102,7 @@ func expiry(policy timeline.Policy, points []timeline.Point, i int, now time.Tim
 func Deletes(policy timeline.Policy, t timeline.Timeline, bytes int64, now time.Time) string {
 	written := slices.ContainsFunc(t.Points, func(p timeline.Point) bool { return p.Length() > 0 })
 	switch {
-	case policy.Keep == 0 && (written || len(t.Points)+len(t.Marks) > 1):
+	case policy.Keep == 0 && (written || len(t.Points)+len(t.RestorePoints) > 1):
 		return "the whole past, with its marks"
 	case policy.MaxSize > 0 && bytes > policy.MaxSize && policy.MaxSize != t.Policy.MaxSize:
 		return "the oldest part of the past, which is larger than --max-size"
@@ -185,7 +185,7 @@ func (p *RecoveryWindow) applyLimits(changed bool, expired []*Snapshot) (err err
 			return nil
 		}
 		tooLarge := p.policy.MaxSize > 0 && t.Bytes > p.policy.MaxSize
-		onlyEmptyPoint := len(t.Points) == 1 && len(t.Marks) == 0 && t.Points[0].Length() <= 0
+		onlyEmptyPoint := len(t.Points) == 1 && len(t.RestorePoints) == 0 && t.Points[0].Length() <= 0
 		switch {
 		case len(t.Points) > maxPoints:
 			err = s.end(p.points()[:1], ByLimit, fmt.Sprintf("a timeline has at most %d points", maxPoints))
@@ -224,7 +224,7 @@ func (p *RecoveryWindow) noteLoss(snaps []*Snapshot, why Cause, detail string) {
 		if i := slices.IndexFunc(t.Points, func(x timeline.Point) bool { return x.ID == snap.id }); i >= 0 {
 			wanted, _ := expiry(p.policy, t.Points, i, now)
 			until = timeline.Later(until, wanted)
-		} else if snap.isMark() {
+		} else if snap.isRestorePoint() {
 			until = timeline.Later(until, now.Add(p.policy.Keep))
 		}
 	}
@@ -243,9 +243,9 @@ func (p *RecoveryWindow) lose(why Cause, detail string, until time.Time) {
 
 // Pin keeps a position of the timeline under the name of a mark, also after its point has expired. It does nothing if
 // the timeline keeps the mark already.
-func (p *RecoveryWindow) Pin(ctx context.Context, mark timeline.Mark) error {
-	if len(p.Timeline().Marks) >= MaxMarks {
-		return fmt.Errorf("a timeline keeps at most %d marks", MaxMarks)
+func (p *RecoveryWindow) Pin(ctx context.Context, mark timeline.RestorePoint) error {
+	if len(p.Timeline().RestorePoints) >= MaxRestorePoints {
+		return fmt.Errorf("a timeline keeps at most %d marks", MaxRestorePoints)
 	}
 	// Any node can write a mark. A position inside a record would later look like a damage of the kept log.
 	place, err := p.find(ctx, timeline.PointInTime{At: mark.At})
@@ -255,7 +255,7 @@ func (p *RecoveryWindow) Pin(ctx context.Context, mark timeline.Mark) error {
 	place.Time = mark.Time
 	p.s.change.Lock()
 	defer p.s.change.Unlock()
-	if _, err := p.insert(Spec{Name: fmt.Sprintf("%s%s@%v", markPrefix, mark.Name, mark.At)}, place); !errors.Is(err, ErrExists) {
+	if _, err := p.insert(Spec{Name: fmt.Sprintf("%s%s@%v", restorePointPrefix, mark.Name, mark.At)}, place); !errors.Is(err, ErrExists) {
 		return err
 	}
 	return nil
@@ -267,6 +267,6 @@ func (p *RecoveryWindow) Unpin(name string) error {
 	s.change.Lock()
 	defer s.change.Unlock()
 	return s.remove(slices.DeleteFunc(s.live(), func(snap *Snapshot) bool {
-		return !strings.HasPrefix(snap.info.Load().Name, markPrefix+name+"@")
+		return !strings.HasPrefix(snap.info.Load().Name, restorePointPrefix+name+"@")
 	})...)
 }

@@ -23,8 +23,8 @@ const (
 // its position is in the log of that mark.
 const rewindName = ".rewind"
 
-// IsRewindMark reports whether a mark begins, continues or ends a rewind.
-func IsRewindMark(token string) bool {
+// IsRewindBarrier reports whether a mark begins, continues or ends a rewind.
+func IsRewindBarrier(token string) bool {
 	return strings.HasPrefix(token, BeginRewind) || strings.HasPrefix(token, ContinueRewind) || strings.HasPrefix(token, EndRewind)
 }
 
@@ -35,10 +35,10 @@ func (p *RecoveryWindow) Rewinding() *Snapshot { return p.s.Get(rewindName) }
 // InsideRewind reports whether Store.Take has returned a mixture of two states.
 func InsideRewind(snap *Snapshot) bool { return snap.insideRewind }
 
-// AtRewindMark is called by the engine when the disk has reached a mark of a rewind, also again after a crash. unusable
+// AtRewindBarrier is called by the engine when the disk has reached a mark of a rewind, also again after a crash. unusable
 // is why the disk does not have exactly the content at that position; nil if it has. After an error the disk must not
 // advance.
-func (p *RecoveryWindow) AtRewindMark(token string, at logrecord.Position, size int64, unusable error) error {
+func (p *RecoveryWindow) AtRewindBarrier(token string, at logrecord.Position, size int64, unusable error) error {
 	s := p.s
 	defer s.hurry()()
 	s.change.Lock()

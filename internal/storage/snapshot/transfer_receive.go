@@ -161,7 +161,7 @@ func (t *transfer) commit(periods []*period, list []*Snapshot) error {
 		case snap.isPoint():
 			lastPoint = snap
 		case own == nil:
-		case own.isMark() || own.period == nil:
+		case own.isRestorePoint() || own.period == nil:
 			replaced = append(replaced, own)
 		default:
 			return errChanged

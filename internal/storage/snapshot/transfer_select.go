@@ -37,7 +37,7 @@ func lacking(o, own offer, now time.Time) (list []record, err error) {
 				r.Log, r.Gap = points[k].Log, points[k].Hole
 				list = append(list, r)
 			}
-		case strings.HasPrefix(r.Name, markPrefix):
+		case strings.HasPrefix(r.Name, restorePointPrefix):
 			if i < 0 && own.Retention.Keep > 0 && !isFull(own.Loss, now) {
 				list = append(list, r)
 			}

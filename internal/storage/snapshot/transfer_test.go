@@ -33,7 +33,7 @@ func newMoved(t *testing.T) *moved {
 	take := func(spec Spec) { _, m.snapshots[spec.Name] = m.from.take(spec) }
 	m.write()
 	take(Spec{Name: "old"})
-	must(t, m.from.window.Pin(t.Context(), timeline.Mark{Name: "m", Place: timeline.Place{At: m.from.order[2]}}))
+	must(t, m.from.window.Pin(t.Context(), timeline.RestorePoint{Name: "m", Place: timeline.Place{At: m.from.order[2]}}))
 	m.write()
 	m.from.point()
 	m.write()
@@ -77,8 +77,8 @@ func (m *moved) hasAll(w *windowWorld) (err error) {
 		err = errors.Join(err, hasContent(w.Get(name), want))
 	}
 	line := w.window.Timeline()
-	if len(line.Ranges()) != 1 || len(line.Marks) != 1 {
-		return fmt.Errorf("the timeline has %d ranges and %d marks", len(line.Ranges()), len(line.Marks))
+	if len(line.Ranges()) != 1 || len(line.RestorePoints) != 1 {
+		return fmt.Errorf("the timeline has %d ranges and %d marks", len(line.Ranges()), len(line.RestorePoints))
 	}
 	for i, at := range w.order { // one write a second
 		place, _ := line.Find(context.Background(), timeline.PointInTime{Time: line.Points[0].Time.Add(time.Duration(i) * time.Second)})

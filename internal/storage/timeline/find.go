@@ -18,8 +18,8 @@ var ErrOutside = errors.New("is outside the timeline")
 // Find returns the place of a moment. A time gives the place after the last write up to then; if the timeline still
 // grows, that also holds for a time after its end.
 func (t Timeline) Find(ctx context.Context, m PointInTime) (Place, error) {
-	if i := slices.IndexFunc(t.Marks, func(mark Mark) bool { return mark.At == m.At }); i >= 0 {
-		return t.Marks[i].Place, nil
+	if i := slices.IndexFunc(t.RestorePoints, func(restorePoint RestorePoint) bool { return restorePoint.At == m.At }); i >= 0 {
+		return t.RestorePoints[i].Place, nil
 	}
 	switch {
 	case !m.At.Log.IsZero():
@@ -27,10 +27,10 @@ func (t Timeline) Find(ctx context.Context, m PointInTime) (Place, error) {
 	case !m.Time.IsZero():
 		return t.findTime(ctx, m)
 	}
-	if mark, ok := t.Mark(m.Mark); ok {
-		return mark.Place, nil
+	if restorePoint, ok := t.RestorePoint(m.RestorePoint); ok {
+		return restorePoint.Place, nil
 	}
-	return Place{}, fmt.Errorf("%s %w: no mark has this name", m.Mark, ErrOutside)
+	return Place{}, fmt.Errorf("%s %w: no mark has this name", m.RestorePoint, ErrOutside)
 }
 
 func (t Timeline) findPosition(ctx context.Context, m PointInTime) (Place, error) {

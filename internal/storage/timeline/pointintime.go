@@ -12,13 +12,15 @@ import (
 
 // PointInTime names a state of the device. One of its fields is set, except that a mark can come with its position.
 type PointInTime struct {
-	Time time.Time
-	At   logrecord.Position
-	Mark string
+	Time         time.Time
+	At           logrecord.Position
+	RestorePoint string
 }
 
 // IsZero reports whether the moment names nothing.
-func (m PointInTime) IsZero() bool { return m.Time.IsZero() && m.At.Log.IsZero() && m.Mark == "" }
+func (m PointInTime) IsZero() bool {
+	return m.Time.IsZero() && m.At.Log.IsZero() && m.RestorePoint == ""
+}
 
 // String returns a text that ParsePointInTime reads as the same moment in every time zone.
 func (m PointInTime) String() string {
@@ -28,7 +30,7 @@ func (m PointInTime) String() string {
 	case !m.Time.IsZero():
 		return m.Time.Format(time.RFC3339Nano)
 	}
-	return m.Mark
+	return m.RestorePoint
 }
 
 // Text returns the moment for people.
@@ -45,11 +47,11 @@ func TimeText(t time.Time) string { return t.Format("2006-01-02 15:04:05 -0700")
 // ExactText is TimeText with microseconds.
 func ExactText(t time.Time) string { return t.Format("2006-01-02 15:04:05.000000 -0700") }
 
-var markName = input.Pattern(`^[A-Za-z][A-Za-z0-9._-]{0,39}$`)
+var restorePointName = input.Pattern(`^[A-Za-z][A-Za-z0-9._-]{0,39}$`)
 
-// CheckMarkName returns an error unless a mark may have this name. It must not look like another kind of moment.
-func CheckMarkName(name string) error {
-	if m, err := ParsePointInTime(name, time.Time{}); err != nil || m.Mark != name || name == "" {
+// CheckRestorePointName returns an error unless a mark may have this name. It must not look like another kind of moment.
+func CheckRestorePointName(name string) error {
+	if m, err := ParsePointInTime(name, time.Time{}); err != nil || m.RestorePoint != name || name == "" {
 		return fmt.Errorf("mark name %q: use 1 to 40 letters, digits, '.', '_' or '-', begin with a letter, "+
 			"and avoid now, today and yesterday", name)
 	}
@@ -70,8 +72,8 @@ func ParsePointInTime(text string, now time.Time) (PointInTime, error) {
 		return PointInTime{Time: now}, nil
 	case lower == "today", lower == "yesterday":
 		return PointInTime{}, noPointInTime(text)
-	case markName().MatchString(plain):
-		return PointInTime{Mark: plain}, nil
+	case restorePointName().MatchString(plain):
+		return PointInTime{RestorePoint: plain}, nil
 	case strings.HasSuffix(lower, " ago") && !strings.Contains(plain, ";"):
 		return parseAge(text, plain[:len(plain)-len(" ago")], now)
 	case !isNumber && !strings.ContainsAny(plain, ":@"):

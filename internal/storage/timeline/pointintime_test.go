@@ -81,15 +81,15 @@ func FuzzPointInTimeSurvivesRequest(f *testing.F) {
 		if err != nil || m.IsZero() {
 			return
 		}
-		if again, err := ParsePointInTime(m.String(), now.UTC().Add(time.Hour)); err != nil || !again.Time.Equal(m.Time) || again.At != m.At || again.Mark != m.Mark {
+		if again, err := ParsePointInTime(m.String(), now.UTC().Add(time.Hour)); err != nil || !again.Time.Equal(m.Time) || again.At != m.At || again.RestorePoint != m.RestorePoint {
 			t.Errorf("%q is %v, which is read as %v, %v", typed, m, again, err)
 		}
 	})
 }
 
-func TestCheckMarkName(t *testing.T) {
+func TestCheckRestorePointName(t *testing.T) {
 	for name, valid := range map[string]bool{"before-upgrade": true, "v1.2": true, "now": false, "Today": false, "15m": false, "a b": false, "a/b": false, "": false, "a@b": false} {
-		if err := CheckMarkName(name); (err == nil) != valid {
+		if err := CheckRestorePointName(name); (err == nil) != valid {
 			t.Errorf("%q: %v", name, err)
 		}
 	}

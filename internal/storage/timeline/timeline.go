@@ -25,12 +25,12 @@ import (
 
 // Timeline is the past of a resource on one member at one moment. It is not changed after it was made.
 type Timeline struct {
-	Files  Files
-	Policy Policy
-	Points []Point // oldest first
-	Marks  []Mark  // those that this member keeps, oldest first
-	Bytes  int64   // space of all of it; 0 in a Timeline that was read from the files
-	Loss   Loss
+	Files         Files
+	Policy        Policy
+	Points        []Point        // oldest first
+	RestorePoints []RestorePoint // those that this member keeps, oldest first
+	Bytes         int64          // space of all of it; 0 in a Timeline that was read from the files
+	Loss          Loss
 }
 
 // Files says where the kept logs are.
@@ -135,8 +135,8 @@ type Place struct {
 	Size  int64
 }
 
-// Mark is a place with a name.
-type Mark struct {
+// RestorePoint is a place with a name.
+type RestorePoint struct {
 	Name string
 	Place
 }
@@ -190,14 +190,14 @@ func (t Timeline) HasWriteAfter(at time.Time) bool {
 	})
 }
 
-// Mark returns the newest kept mark with a name.
-func (t Timeline) Mark(name string) (Mark, bool) {
-	for _, m := range slices.Backward(t.Marks) {
+// RestorePoint returns the newest kept mark with a name.
+func (t Timeline) RestorePoint(name string) (RestorePoint, bool) {
+	for _, m := range slices.Backward(t.RestorePoints) {
 		if m.Name == name {
 			return m, true
 		}
 	}
-	return Mark{}, false
+	return RestorePoint{}, false
 }
 
 // Cut returns the place of a position without reading a log, so its time is that of its point, and it may lie inside a

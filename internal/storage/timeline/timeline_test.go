@@ -120,7 +120,7 @@ func TestFind(t *testing.T) {
 		"which reaches from 2026-12-24": {Time: begin.Add(-time.Minute)},
 		"which reaches from log-":       {At: logrecord.Position{Log: logrecord.Name{Seq: 2, Host: "b"}}},
 		"lies inside a write":           {At: inside},
-		"no mark has this name":         {Mark: "x"},
+		"no mark has this name":         {RestorePoint: "x"},
 	} {
 		if _, err := s.Find(t.Context(), m); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v: %v, want %q", m, err, want)

@@ -15,8 +15,8 @@ import (
 	"mars/internal/sys/lists"
 )
 
-// generatedMark begins the lines by which this package recognises its files.
-const generatedMark = "### GENERATED "
+// generatedMarker begins the lines by which this package recognises its files.
+const generatedMarker = "### GENERATED "
 
 // dependencies are the directives whose values are names of units.
 var dependencies = []string{
@@ -254,8 +254,8 @@ func (e *Engine) write(u expanded, vars Vars) (changed bool, err error) {
 	path, mode := e.place(unit)
 	var head strings.Builder
 	fmt.Fprintf(&head, "%sFROM %s\n%sNAME %s\n%sTO %s\n%sROOT %s\n%sRESOURCE %s\n### TEMPLATE MTIME %s\n",
-		generatedMark, t.Path, generatedMark, unit, generatedMark, path,
-		generatedMark, vars["mars"], generatedMark, vars["res"], t.ModTime.UTC().Format("2006-01-02T15:04:05.000000000Z"))
+		generatedMarker, t.Path, generatedMarker, unit, generatedMarker, path,
+		generatedMarker, vars["mars"], generatedMarker, vars["res"], t.ModTime.UTC().Format("2006-01-02T15:04:05.000000000Z"))
 	for _, r := range u.refs {
 		fmt.Fprintf(&head, "###   REF: %s\n", r)
 	}
@@ -312,14 +312,14 @@ func (e *Engine) IsGenerated(unit string) bool {
 }
 
 func isGenerated(text string) bool {
-	return strings.HasPrefix(text, generatedMark) || (strings.HasPrefix(text, "#!") && strings.Contains(text, "\n"+generatedMark))
+	return strings.HasPrefix(text, generatedMarker) || (strings.HasPrefix(text, "#!") && strings.Contains(text, "\n"+generatedMarker))
 }
 
 // existing is a generated file.
 type existing struct{ name, path, text string }
 
 func (x existing) header(key string) string {
-	_, rest, _ := strings.Cut(x.text, "\n"+generatedMark+key+" ")
+	_, rest, _ := strings.Cut(x.text, "\n"+generatedMarker+key+" ")
 	value, _, _ := strings.Cut(rest, "\n")
 	return value
 }

@@ -252,7 +252,7 @@ func TestRemoveSome(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	r.file("units/notes.conf", generatedMark+"FROM x\n"+generatedMark+"ROOT /mars\n"+generatedMark+"RESOURCE r0\n")
+	r.file("units/notes.conf", generatedMarker+"FROM x\n"+generatedMarker+"ROOT /mars\n"+generatedMarker+"RESOURCE r0\n")
 	r.calls()
 	if got := e.Resources("/mars"); !slices.Equal(got, []string{"r0", "r1"}) {
 		t.Errorf("resources of /mars: %q, want r0 and r1", got)

@@ -25,7 +25,7 @@ const dropInName = "mars.conf"
 
 // header has other keys than that of a template's unit, so Remove leaves the file alone.
 func (o Owner) header() string {
-	return fmt.Sprintf("%[1]sBY marsd\n%[1]sTREE %[2]s\n%[1]sSERVICE %[3]s\n", generatedMark, o.Root, o.Resource)
+	return fmt.Sprintf("%[1]sBY marsd\n%[1]sTREE %[2]s\n%[1]sSERVICE %[3]s\n", generatedMarker, o.Root, o.Resource)
 }
 
 // Literal returns a path as the value of a setting that is no command.

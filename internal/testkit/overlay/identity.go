@@ -11,7 +11,7 @@ func identityPatches() []Patch {
 	add := func(old, code string) Patch { return Patch{File: dir + "blankcheck.go", Old: old, New: old + code} }
 	return []Patch{
 		{File: dir + "mutant.go", New: `package blankcheck; import "os"; var mutant = os.Getenv("MARS_MUTANT")`},
-		add(`extent.MarkOf(record) == ""`, ` && mutant != "writes-count-as-marks"`),
+		add(`extent.BarrierOf(record) == ""`, ` && mutant != "writes-count-as-marks"`),
 		add("if !isAhead", ` || mutant == "proof-outlives-log"`),
 	}
 }

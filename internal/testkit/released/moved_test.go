@@ -78,6 +78,7 @@ var joined = strings.NewReplacer(
 	"/volumestatus.", "/finding.",
 	"/agreed.", "/scrubsums.",
 	"/lost.", "/badblocks.",
+	"/lineage.Mark", "/lineage.LogPoint",
 )
 
 // withoutPlace removes the directories of internal packages from a text. No program can name them, so they may move.

@@ -24,12 +24,12 @@ type Reader struct {
 	work     sync.WaitGroup
 	unread   []byte // of the current segment
 
-	mu       sync.Mutex
-	arrived  *sync.Cond // a segment has arrived, or a lane has ended
-	lanes    []*inbox
-	gapTimer *time.Timer // runs while next waits before a later segment
-	position uint64      // of the next segment
-	err      error       // of the first lane that has failed
+	mu         sync.Mutex
+	arrived    *sync.Cond // a segment has arrived, or a lane has ended
+	lanes      []*inbox
+	stallTimer *time.Timer // runs while next waits before a later segment
+	position   uint64      // of the next segment
+	err        error       // of the first lane that has failed
 }
 
 // inbox has the segments that have arrived on one lane, in ascending order.
@@ -141,7 +141,7 @@ func (r *Reader) Read(p []byte) (n int, err error) {
 func (r *Reader) next() ([]byte, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	defer r.endGap()
+	defer r.endStall()
 	for {
 		r.lanes = slices.DeleteFunc(r.lanes, func(in *inbox) bool { return in.ended && len(in.segments) == 0 })
 		mayArrive := false
@@ -166,21 +166,21 @@ func (r *Reader) next() ([]byte, error) {
 		if !mayArrive {
 			return nil, io.ErrUnexpectedEOF
 		}
-		if hasGap && r.gapTimer == nil {
-			r.watchGap()
+		if hasGap && r.stallTimer == nil {
+			r.watchStall()
 		}
 		r.arrived.Wait()
 	}
 }
 
-// watchGap ends the stream if it stays at its position while the lanes that could continue it are silent. Those have no
+// watchStall ends the stream if it stays at its position while the lanes that could continue it are silent. Those have no
 // heartbeats. The caller holds the lock.
-func (r *Reader) watchGap() {
+func (r *Reader) watchStall() {
 	for _, in := range r.lanes {
 		in.moved.Store(false)
 	}
 	gap := r.position
-	r.gapTimer = time.AfterFunc(r.silence, func() {
+	r.stallTimer = time.AfterFunc(r.silence, func() {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		mayContinue := func(in *inbox) bool {
@@ -189,7 +189,7 @@ func (r *Reader) watchGap() {
 		switch {
 		case r.position != gap || r.err != nil:
 		case slices.ContainsFunc(r.lanes, mayContinue):
-			r.watchGap()
+			r.watchStall()
 		default:
 			r.err = fmt.Errorf("one connection of the stream is silent: %w", os.ErrDeadlineExceeded)
 			r.arrived.Signal()
@@ -197,10 +197,10 @@ func (r *Reader) watchGap() {
 	})
 }
 
-func (r *Reader) endGap() {
-	if r.gapTimer != nil {
-		r.gapTimer.Stop()
-		r.gapTimer = nil
+func (r *Reader) endStall() {
+	if r.stallTimer != nil {
+		r.stallTimer.Stop()
+		r.stallTimer = nil
 	}
 }
 

@@ -54,7 +54,7 @@ func TestReader(t *testing.T) {
 }
 
 // A lane that has the next segment may be slow, but not silent.
-func TestGapWaitsWhileBytesMove(t *testing.T) {
+func TestStallWaitsWhileBytesMove(t *testing.T) {
 	for pause, want := range map[time.Duration]error{2 * time.Second: nil, 4 * time.Second: os.ErrDeadlineExceeded} {
 		synctest.Test(t, func(t *testing.T) {
 			slow, feed := io.Pipe()

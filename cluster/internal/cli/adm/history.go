@@ -27,8 +27,8 @@ func historyVerbs() []verb {
 
 // Curves of `history` have a mark for every 4 minutes of an hour, and one for every hour of a day.
 const (
-	hourMarks, hourStep = 15, 4 * time.Minute
-	dayMarks, dayStep   = 24, time.Hour
+	hourTicks, hourStep = 15, 4 * time.Minute
+	dayTicks, dayStep   = 24, time.Hour
 	fewEvents           = 20
 )
 
@@ -96,7 +96,7 @@ func historyOf(t *trend.Trend, res string, now time.Time) resourceHistory {
 	for _, host := range t.Hosts(res) {
 		s := trend.Series{Resource: res, Host: host}
 		h.Members = append(h.Members, memberHistory{host, t.Usual(s, time.Time{}), t.Curve(s, now, time.Minute, 60),
-			t.Curve(s, now, dayStep, dayMarks)})
+			t.Curve(s, now, dayStep, dayTicks)})
 	}
 	return h
 }
@@ -140,8 +140,8 @@ func (p *page) history(t *trend.Trend, res string, sum *status.Summary, now time
 	tab := table{page: p, head: []string{"HOST", "", "LAST HOUR", "LAST DAY", ">USUAL", ">MOST"}}
 	for _, host := range t.Hosts(res) {
 		s := trend.Series{Resource: res, Host: host}
-		hour := t.Curve(s, now, hourStep, hourMarks)
-		day := t.Curve(s, now, dayStep, dayMarks)
+		hour := t.Curve(s, now, hourStep, hourTicks)
+		day := t.Curve(s, now, dayStep, dayTicks)
 		u := t.Usual(s, time.Time{})
 		row := func(what, usual, most string, value func(trend.Sample) float64) {
 			top := highest(value, hour, day)
@@ -202,15 +202,15 @@ func highest(value func(trend.Sample) float64, curves ...[]trend.Sample) (top fl
 
 // Marks of curves, from nothing to the highest value.
 var (
-	blockMarks = []rune("▁▂▃▄▅▆▇█")
-	asciiMarks = []rune("_.-=+*#%")
+	blockSymbols = []rune("▁▂▃▄▅▆▇█")
+	asciiSymbols = []rune("_.-=+*#%")
 )
 
 // curve draws one mark for each sample, and a blank where the value is unknown.
 func (p *page) curve(list []trend.Sample, value func(trend.Sample) float64, top float64) string {
-	marks := blockMarks
+	marks := blockSymbols
 	if p.ascii {
-		marks = asciiMarks
+		marks = asciiSymbols
 	}
 	var b strings.Builder
 	for _, s := range list {

@@ -20,7 +20,7 @@ func answerJob(tree *symlinktree.Tree, e symlinktree.Entry) (isJob, acted bool) 
 	switch code, fails := strings.CutPrefix(call.Request.Args, `{"name":"fail-`); {
 	case fails:
 		a = schema.JobAnswer{State: schema.JobFailed, Code: strings.TrimSuffix(code, `"}`), Text: "no luck"}
-	case call.Request.Kind == string(jobs.Mark):
+	case call.Request.Kind == string(jobs.RestorePoint):
 		a.Text = `{"at":"log-000000001-hosta,4096"}`
 	case call.Request.Kind == string(jobs.WriteBack):
 		a.Text = `"log-000000001-hosta,4096"`

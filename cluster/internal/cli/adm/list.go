@@ -32,7 +32,7 @@ var listKinds = []listKind{
 	{"pools", (*lister).listPools, "the setting pools of marsd offers one"},
 	{"volumes", (*lister).listVolumes, "marsadm create-resource RES --size SIZE"},
 	{name: "snapshots"},
-	{"marks", (*lister).listMarks, "marsadm mark RES NAME"},
+	{"marks", (*lister).listRestorePoints, "marsadm mark RES NAME"},
 	{"settings", (*lister).listSettings, "the defaults apply"},
 }
 
@@ -68,7 +68,7 @@ type listDocument struct {
 	Nodes     []status.NodeSummary `json:"nodes,omitzero"`
 	Pools     []status.PoolReport  `json:"pools,omitzero"`
 	Volumes   []listedVolume       `json:"volumes,omitzero"`
-	Marks     []listedMark         `json:"marks,omitzero"`
+	Marks     []listedRestorePoint `json:"marks,omitzero"`
 	Settings  []listedSetting      `json:"settings,omitzero"`
 }
 
@@ -88,9 +88,9 @@ type listedVolume struct {
 	SizeBytes int64  `json:"size_bytes"`
 }
 
-type listedMark struct {
+type listedRestorePoint struct {
 	Resource string `json:"resource"`
-	markReport
+	restorePointReport
 }
 
 // lister is one run of list.
@@ -212,18 +212,18 @@ func (l *lister) listVolumes() error {
 	return nil
 }
 
-func (l *lister) listMarks() error {
-	l.doc.Marks, l.table.head = []listedMark{}, []string{"RESOURCE", "MARK", "TIME", "POSITION", "HERE"}
+func (l *lister) listRestorePoints() error {
+	l.doc.Marks, l.table.head = []listedRestorePoint{}, []string{"RESOURCE", "MARK", "TIME", "POSITION", "HERE"}
 	for _, res := range l.resources {
 		j := l.s.job(res, nil)
 		line, err := pitrops.ReadTimeline(j.Session)
 		if err != nil {
 			return err
 		}
-		for _, m := range j.marks(line) {
-			here := j.markState(line, m)
-			kept := here == markKept
-			l.doc.Marks = append(l.doc.Marks, listedMark{res, markReport{m.Name, placeReport{m.At.String(), unixSeconds(m.Time)}, kept}})
+		for _, m := range j.restorePoints(line) {
+			here := j.restorePointState(line, m)
+			kept := here == restorePointKept
+			l.doc.Marks = append(l.doc.Marks, listedRestorePoint{res, restorePointReport{m.Name, placeReport{m.At.String(), unixSeconds(m.Time)}, kept}})
 			l.row(res, m.Name, timeline.TimeText(j.local(m.Time)), m.At.String(), here.text)
 		}
 	}

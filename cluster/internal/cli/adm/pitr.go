@@ -51,7 +51,7 @@ func pitrVerbs() []verb {
 		undo:    "mark --delete",
 		forms:   []form{{word: "--delete", suggestFor: "unmark"}},
 		options: uses(optDelete),
-		res:     oneRes, min: 1, max: 1, openers: true, each: mark,
+		res:     oneRes, min: 1, max: 1, openers: true, each: restorePoint,
 	}, bisectVerb(), {
 		name: "rewind", args: "RES --to MOMENT",
 		suggestFor: "rollback roll-back revert undo snapshot-rollback snapshot-revert snapshot-restore lvconvert",
@@ -96,7 +96,7 @@ func setRetention(ctx context.Context, j *job, p schema.RetentionPolicy) error {
 	return errorOf(j.client().SetRetention(ctx, string(j.Res), r, j.options()))
 }
 
-func mark(ctx context.Context, j *job) error {
+func restorePoint(ctx context.Context, j *job) error {
 	if optDelete.of(j) {
 		return errorOf(j.client().DeleteMark(ctx, string(j.Res), j.args[0], j.options()))
 	}

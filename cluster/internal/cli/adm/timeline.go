@@ -33,7 +33,7 @@ type timelineDocument struct {
 	Members  []status.TimelineReport `json:"members"`
 	Ranges   []rangeReport           `json:"ranges"`
 	Rate     []rateReport            `json:"rate"`
-	Marks    []markReport            `json:"marks"`
+	Marks    []restorePointReport    `json:"marks"`
 	Archives []status.ArchiveReport  `json:"archives,omitempty"`
 }
 
@@ -58,7 +58,7 @@ type rateReport struct {
 	Kept    bool    `json:"kept"`
 }
 
-type markReport struct {
+type restorePointReport struct {
 	Name string `json:"name"`
 	placeReport
 	Kept bool `json:"kept"` // this node can open it
@@ -73,10 +73,10 @@ func showTimeline(ctx context.Context, j *job) error {
 		return err
 	}
 	line = branch.Current(ctx, line, j.Tree.Snapshot(), j.Res, j.Node)
-	members, marks := j.Status().Timelines(status.Members(j.Tree, string(j.Res))...), j.marks(line)
+	members, restorePoints := j.Status().Timelines(status.Members(j.Tree, string(j.Res))...), j.restorePoints(line)
 	buckets := line.Buckets(rateBuckets, j.env.Now())
 	if j.opt.json {
-		return j.printJSON(j.out.write, j.timelineDocument(line, members, marks, buckets))
+		return j.printJSON(j.out.write, j.timelineDocument(line, members, restorePoints, buckets))
 	}
 	p := j.newPage(true)
 	for _, m := range members {
@@ -98,7 +98,7 @@ func showTimeline(ctx context.Context, j *job) error {
 	case line.Policy.Keep == 0:
 		fmt.Fprintf(&p.b, "%s keeps none of it: run marsadm timeline %s on %s\n", j.Node, j.Res, printable(members[0].Host))
 	}
-	j.markTable(p, marks, line)
+	j.restorePointTable(p, restorePoints, line)
 	j.out.writeColoured(p.b.String())
 	return nil
 }
@@ -107,46 +107,48 @@ func (j *job) archives() []status.ArchiveReport {
 	return j.Status().Archives(status.Members(j.Tree, string(j.Res))...)
 }
 
-// marks returns the marks of the tree, and those that only this node still keeps, oldest first.
-func (j *job) marks(line timeline.Timeline) []timeline.Mark {
-	list := slices.Clone(line.Marks)
+// restorePoints returns the marks of the tree, and those that only this node still keeps, oldest first.
+func (j *job) restorePoints(line timeline.Timeline) []timeline.RestorePoint {
+	list := slices.Clone(line.RestorePoints)
 	for at := range schema.Mark.Row.In(j.Tree.List(j.Res.Dir())) {
 		m, ok := schema.Mark.Of(j.Res, at.Key).Lookup(j.Tree)
-		if ok && !slices.ContainsFunc(list, func(k timeline.Mark) bool { return k.Name == at.Key && k.At == m.At }) {
-			list = append(list, timeline.Mark{Name: at.Key, Place: timeline.Place{At: m.At, Time: m.Time.Time()}})
+		if ok && !slices.ContainsFunc(list, func(k timeline.RestorePoint) bool { return k.Name == at.Key && k.At == m.At }) {
+			list = append(list, timeline.RestorePoint{Name: at.Key, Place: timeline.Place{At: m.At, Time: m.Time.Time()}})
 		}
 	}
-	slices.SortStableFunc(list, func(a, b timeline.Mark) int { return cmp.Or(a.Time.Compare(b.Time), cmp.Compare(a.Name, b.Name)) })
+	slices.SortStableFunc(list, func(a, b timeline.RestorePoint) int {
+		return cmp.Or(a.Time.Compare(b.Time), cmp.Compare(a.Name, b.Name))
+	})
 	return list
 }
 
 // The states of a mark on this node.
 var (
-	markKept    = cell{"kept", green}
-	markExpires = cell{"expires", yellow} // it can be opened only within the retention
-	markMissing = cell{"no", ""}
+	restorePointKept    = cell{"kept", green}
+	restorePointExpires = cell{"expires", yellow} // it can be opened only within the retention
+	restorePointMissing = cell{"no", ""}
 )
 
-// markState returns the state of a mark. A new one counts as kept, because marsd pins it before anything expires, unless
+// restorePointState returns the state of a mark. A new one counts as kept, because marsd pins it before anything expires, unless
 // marsd has failed with a mark.
-func (j *job) markState(line timeline.Timeline, m timeline.Mark) cell {
+func (j *job) restorePointState(line timeline.Timeline, m timeline.RestorePoint) cell {
 	if m.Point != 0 {
-		return markKept
+		return restorePointKept
 	}
 	if _, reachable := line.Cut(m.At); !reachable {
-		return markMissing
+		return restorePointMissing
 	}
 	if schema.Retained.Of(j.Res, j.Node).Get(j.Tree).Unkept.Count > 0 {
-		return markExpires
+		return restorePointExpires
 	}
-	return markKept
+	return restorePointKept
 }
 
 func (j *job) timelineDocument(
-	line timeline.Timeline, members []status.TimelineReport, marks []timeline.Mark, buckets []timeline.Bucket,
+	line timeline.Timeline, members []status.TimelineReport, restorePoints []timeline.RestorePoint, buckets []timeline.Bucket,
 ) timelineDocument {
 	d := timelineDocument{j.jsonHead(), string(j.Res), append([]status.TimelineReport{}, members...), []rangeReport{},
-		[]rateReport{}, []markReport{}, j.archives()}
+		[]rateReport{}, []restorePointReport{}, j.archives()}
 	for _, r := range line.Ranges() {
 		one := rangeReport{From: placeJSON(r.From), To: placeJSON(r.To), Written: r.Written, Gap: string(r.Hole)}
 		if !r.Discarded.IsZero() {
@@ -157,8 +159,8 @@ func (j *job) timelineDocument(
 	for _, b := range buckets {
 		d.Rate = append(d.Rate, rateReport{unixSeconds(b.From), unixSeconds(b.To), b.Written, b.Kept})
 	}
-	for _, m := range marks {
-		d.Marks = append(d.Marks, markReport{m.Name, placeJSON(m.Place), j.markState(line, m) == markKept})
+	for _, m := range restorePoints {
+		d.Marks = append(d.Marks, restorePointReport{m.Name, placeJSON(m.Place), j.restorePointState(line, m) == restorePointKept})
 	}
 	return d
 }
@@ -232,13 +234,13 @@ func (j *job) rateChart(p *page, buckets []timeline.Bucket) {
 		size(int64(float64(most)/first.To.Sub(first.From).Seconds())), &bars, from, len(buckets)-len(from), "now")
 }
 
-func (j *job) markTable(p *page, marks []timeline.Mark, line timeline.Timeline) {
-	if len(marks) == 0 {
+func (j *job) restorePointTable(p *page, restorePoints []timeline.RestorePoint, line timeline.Timeline) {
+	if len(restorePoints) == 0 {
 		return
 	}
 	t := table{page: p, head: []string{"MARK", "TIME", "POSITION", "HERE"}}
-	for _, m := range marks {
-		t.add(cell{m.Name, ""}, cell{timeline.TimeText(j.local(m.Time)), ""}, cell{m.At.String(), ""}, j.markState(line, m))
+	for _, m := range restorePoints {
+		t.add(cell{m.Name, ""}, cell{timeline.TimeText(j.local(m.Time)), ""}, cell{m.At.String(), ""}, j.restorePointState(line, m))
 	}
 	p.b.WriteString("\n")
 	t.write()

@@ -155,7 +155,7 @@ func (r *replica) create(disk rules.Disk, p schema.Placement) error {
 // shared links, and with them the role, have to stay those of the other resource. They get a stamp that lies as long
 // before the last contact as the creation lies after it: of two nodes that are both cut off, the first creator wins.
 func (r *replica) yieldingToOriginal() *control.Session {
-	gap := r.s.Gap()
+	gap := r.s.Unreachable()
 	if !gap.CutOff {
 		return r.s
 	}

@@ -16,8 +16,8 @@ import (
 // The newer of two links wins. So a node that lacks the news of others would overrule, with each link that it writes, a
 // resource that these have created meanwhile under the same name. This file lets such links lose instead.
 
-// Gap describes the nodes whose changes this one can lack. The zero value means that there are none.
-type Gap struct {
+// Unreachable describes the nodes whose changes this one can lack. The zero value means that there are none.
+type Unreachable struct {
 	Hosts []string
 	Since symlinktree.Stamp // each unknown link of these hosts is newer
 	// NoMajority is set if the hosts are at least half of the cluster.
@@ -27,22 +27,22 @@ type Gap struct {
 	CutOff bool
 }
 
-// Gap returns what this node can have missed.
-func (s *Session) Gap() Gap {
+// Unreachable returns what this node can have missed.
+func (s *Session) Unreachable() Unreachable {
 	peers := s.orderingPeers()
 	silent := lists.Filter(peers, func(peer string) bool { return !s.Follows([]string{peer}) })
-	return gapOf(s.Tree, peers, silent, s.Unheard(silent))
+	return unreachableOf(s.Tree, peers, silent, s.Unheard(silent))
 }
 
-// gapOf returns the gap of a node whose marsd has not heard some of its silent peers since its start.
-func gapOf(t status.Tree, peers, silent, unheard []string) Gap {
+// unreachableOf returns the gap of a node whose marsd has not heard some of its silent peers since its start.
+func unreachableOf(t status.Tree, peers, silent, unheard []string) Unreachable {
 	if len(silent) == 0 {
-		return Gap{}
+		return Unreachable{}
 	}
 	lastBeat := func(host string) symlinktree.Stamp { return schema.Time.Of(host).Get(t) }
 	canHaveRunAlone := func(host string) bool { return !schema.Drained.Of(host).Get(t) }
 	heard := 1 + len(peers) - len(silent)
-	gap := Gap{Hosts: silent, Since: slices.Min(lists.Map(silent, lastBeat)), NoMajority: heard <= len(silent)}
+	gap := Unreachable{Hosts: silent, Since: slices.Min(lists.Map(silent, lastBeat)), NoMajority: heard <= len(silent)}
 	gap.CutOff = gap.NoMajority || slices.ContainsFunc(unheard, canHaveRunAlone)
 	return gap
 }

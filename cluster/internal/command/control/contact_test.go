@@ -19,7 +19,7 @@ func TestCutOff(t *testing.T) {
 		"c was drained earlier": {"b c", "c", "1", false, false},
 	} {
 		tree := memtree.Tree{schema.Drained.Of("c").Path: tt.drained}
-		gap := gapOf(tree, strings.Fields(tt.peers), []string{"c"}, strings.Fields(tt.unheard))
+		gap := unreachableOf(tree, strings.Fields(tt.peers), []string{"c"}, strings.Fields(tt.unheard))
 		if gap.NoMajority != tt.noMajority || gap.CutOff != tt.cutOff {
 			t.Errorf("%s: %+v", name, gap)
 		}

@@ -10,8 +10,8 @@ import (
 	"mars/internal/testkit/memtree"
 )
 
-func TestRoomForMark(t *testing.T) {
-	const most = snapshot.MaxMarks
+func TestRoomForRestorePoint(t *testing.T) {
+	const most = snapshot.MaxRestorePoints
 	for name, c := range map[string]struct {
 		named, kept, limit int
 		want               string
@@ -28,7 +28,7 @@ func TestRoomForMark(t *testing.T) {
 		for i := range c.named {
 			tree[schema.Mark.Of("r", fmt.Sprint("day", i)).Path] = "1.000000000,log-000000001-a,0"
 		}
-		if got := fmt.Sprint(CheckRoomForMark(tree, "r")); !strings.Contains(got, c.want) {
+		if got := fmt.Sprint(CheckRoomForRestorePoint(tree, "r")); !strings.Contains(got, c.want) {
 			t.Errorf("%s: got %s, want %q", name, got, c.want)
 		}
 	}

@@ -112,7 +112,7 @@ func (c *collector) add(rec *logfile.Record, s timeline.Segment) bool {
 		written.Off = rec.Pos
 	}
 	layout := c.state.Layout
-	if announced := volume.ParseRecord(extent.MarkOf(rec)); announced != nil {
+	if announced := volume.ParseRecord(extent.BarrierOf(rec)); announced != nil {
 		layout = volume.AfterRecord(layout, announced)
 	} else if c.plain && s.Size > layout.Size() { // a primary of an older release writes no layout records
 		layout = volume.Plain(s.Size)

@@ -15,7 +15,7 @@ import (
 // both have expired. So the queue has such a point again while the mark lies after the cursor.
 func (w *writer) queue(ctx context.Context) timeline.Timeline {
 	line := w.timeline()
-	for _, m := range line.Marks {
+	for _, m := range line.RestorePoints {
 		if !w.Cursor.precedes(m.Place) {
 			continue
 		}

@@ -54,7 +54,7 @@ func (f *follower) maintain(ctx context.Context, failure error) error {
 			chains = append(chains, a.Abandoned(ctx, f.facts.Resource)...)
 		}
 		_, f.pruneErr = a.Prune(ctx, archive.Pruning{Now: f.cfg.Now(), Chains: chains, Live: f.Chain, AtOnce: full,
-			Marks: f.presentFacts(ctx).Marks})
+			RestorePoints: f.presentFacts(ctx).Marks})
 		f.Pruned = f.cfg.Now()
 		f.listed = false
 	}
@@ -73,11 +73,11 @@ func (w *writer) presentFacts(ctx context.Context) archive.Facts {
 	maps.Copy(facts.Marks, w.facts.Marks)
 	maps.DeleteFunc(facts.Marks, func(name, _ string) bool { return w.r.Member() && !schema.Mark.Of(r, name).Exists(t) })
 	for at := range schema.Mark.Row.In(t.List(r.Dir())) {
-		if m, ok := schema.Mark.Of(r, at.Key).Lookup(t); ok && timeline.CheckMarkName(at.Key) == nil {
+		if m, ok := schema.Mark.Of(r, at.Key).Lookup(t); ok && timeline.CheckRestorePointName(at.Key) == nil {
 			facts.Marks[at.Key] = m.At.String()
 		}
 	}
-	for _, m := range line.Marks {
+	for _, m := range line.RestorePoints {
 		facts.Marks[m.Name] = m.At.String()
 	}
 	for _, part := range line.Ranges() {

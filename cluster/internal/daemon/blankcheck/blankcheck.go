@@ -94,7 +94,7 @@ func (p *Part) scan(end logfile.Position) error {
 			return nil
 		case err != nil:
 			return err
-		case record.Code != logfile.CodeLineage && extent.MarkOf(record) == "":
+		case record.Code != logfile.CodeLineage && extent.BarrierOf(record) == "":
 			return errWritten
 		}
 	}

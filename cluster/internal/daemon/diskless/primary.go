@@ -38,7 +38,7 @@ func point(at logfile.Position, id lineage.ID) forward.Point {
 // History follows the lineage backwards: that of the engine, and before that the links.
 func (p primary) History() (ends []forward.Point, epoch int64) {
 	s := p.r.Links()
-	for at := (lineage.Mark{Position: device.LogEnd(p.engine)}); !at.Log.IsZero() && len(ends) < forward.MaxHistory; {
+	for at := (lineage.LogPoint{Position: device.LogEnd(p.engine)}); !at.Log.IsZero() && len(ends) < forward.MaxHistory; {
 		record := RecordOf(s, p.r.Res, p.tracker, at.Log)
 		ends = append(ends, point(at.Position, cmp.Or(at.ID, record.ID)))
 		if record.Gap || record.ID.Differs(at.ID) {

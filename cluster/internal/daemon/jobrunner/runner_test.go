@@ -27,7 +27,7 @@ type rig struct {
 }
 
 func (r *rig) start() {
-	handler := job.Unmark.Handler(func(ctx context.Context, _ job.MarkArgs, _ job.Run) (_ job.None, err error) {
+	handler := job.Unmark.Handler(func(ctx context.Context, _ job.RestorePointArgs, _ job.Run) (_ job.None, err error) {
 		r.starts.Add(1)
 		r.running.Add(1)
 		defer r.running.Add(-1)

@@ -193,7 +193,7 @@ func (p *Controller) open(ctx context.Context, spec snapshot.Spec, m timeline.Po
 		return nil, err
 	}
 	// Records reach the timeline together with the disk.
-	if t := p.store.Timeline(); t.Growing() && m.Mark == "" {
+	if t := p.store.Timeline(); t.Growing() && m.RestorePoint == "" {
 		_, known := t.Cut(m.At)
 		if !known && (m.Time.IsZero() || m.Time.After(t.Points[len(t.Points)-1].End().Time)) {
 			if err := p.drain(ctx, eng); err != nil {
@@ -213,9 +213,9 @@ func (p *Controller) open(ctx context.Context, spec snapshot.Spec, m timeline.Po
 // Jobs returns the handlers of the jobs about the past.
 func (p *Controller) Jobs() job.Handlers {
 	return job.Handlers{
-		job.Mark.Handler(p.mark),
+		job.RestorePoint.Handler(p.setRestorePoint),
 		job.Rewind.Handler(p.rewinder.run),
-		job.Unmark.Handler(func(_ context.Context, args job.MarkArgs, _ job.Run) (job.None, error) {
+		job.Unmark.Handler(func(_ context.Context, args job.RestorePointArgs, _ job.Run) (job.None, error) {
 			return job.None{}, p.store.Unpin(args.Name)
 		}),
 		job.EndRewind.Handler(func(ctx context.Context, args job.EndRewindArgs, r job.Run) (job.None, error) {

@@ -51,7 +51,7 @@ func (p *Controller) logging() *device.Engine {
 // present returns the end of the log of this primary. With a name it writes that mark first.
 func (p *Controller) present(ctx context.Context, eng *device.Engine, name string) (logfile.Position, error) {
 	if name != "" {
-		return p.markLog(ctx, eng, name)
+		return p.restorePointLog(ctx, eng, name)
 	}
 	if st := eng.Status(); st.Mode == device.Logging {
 		return st.IngestEnd, nil
@@ -60,12 +60,12 @@ func (p *Controller) present(ctx context.Context, eng *device.Engine, name strin
 }
 
 // servePresent answers AskPrimary.
-func (p *Controller) servePresent(ctx context.Context, name string, mayMark bool, w io.Writer) error {
+func (p *Controller) servePresent(ctx context.Context, name string, mayRestorePoint bool, w io.Writer) error {
 	eng := p.logging()
 	switch {
 	case eng == nil:
 		return fmt.Errorf("%s is not the primary", p.r.Node)
-	case name != "" && (!mayMark || timeline.CheckMarkName(name) != nil):
+	case name != "" && (!mayRestorePoint || timeline.CheckRestorePointName(name) != nil):
 		return errors.New("the primary does not take this mark")
 	}
 	at, err := p.present(ctx, eng, name)

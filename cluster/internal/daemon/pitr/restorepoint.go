@@ -11,31 +11,31 @@ import (
 	"mars/logfile"
 )
 
-// markPrefix begins the token of the record for marsadm mark. The name follows.
-const markPrefix = "mark-"
+// restorePointPrefix begins the token of the record for marsadm mark. The name follows.
+const restorePointPrefix = "mark-"
 
-// mark carries out job.Mark.
-func (p *Controller) mark(ctx context.Context, args job.MarkArgs, _ job.Run) (job.MarkResult, error) {
+// setRestorePoint carries out job.RestorePoint.
+func (p *Controller) setRestorePoint(ctx context.Context, args job.RestorePointArgs, _ job.Run) (job.RestorePointResult, error) {
 	at, err := p.AskPrimary(ctx, args.Name)
 	if err == nil {
-		err = p.confirmMark(ctx, at)
+		err = p.confirmRestorePoint(ctx, at)
 	}
 	if eng := p.logging(); err == nil && eng != nil && p.store.On() {
 		err = p.drain(ctx, eng) // the timeline has the mark when the command ends
 	}
 	if !errors.Is(err, errNoPrimary) {
-		return job.MarkResult{At: job.Position{Position: at}}, err
+		return job.RestorePointResult{At: job.Position{Position: at}}, err
 	}
 	p.r.Log.Info("the mark gets the position of this node", logkey.Err, err)
 	if at, err = p.awaitPosition(ctx); err != nil {
-		return job.MarkResult{}, fmt.Errorf("no primary answers, and this node has no position: %w", err)
+		return job.RestorePointResult{}, fmt.Errorf("no primary answers, and this node has no position: %w", err)
 	}
-	return job.MarkResult{At: job.Position{Position: at}, Local: true, Until: p.CompleteUntil(at)}, nil
+	return job.RestorePointResult{At: job.Position{Position: at}, Local: true, Until: p.CompleteUntil(at)}, nil
 }
 
-// markLog writes the record of a mark into the log of this primary, and returns the position after it. That position has
+// restorePointLog writes the record of a mark into the log of this primary, and returns the position after it. That position has
 // the present layout, also if no client has written since the layout has changed.
-func (p *Controller) markLog(ctx context.Context, eng *device.Engine, name string) (logfile.Position, error) {
+func (p *Controller) restorePointLog(ctx context.Context, eng *device.Engine, name string) (logfile.Position, error) {
 	rewinds := func() bool { return p.WantsClosed() || eng.Status().RewindMark || p.Unfinished() }
 	if rewinds() {
 		return logfile.Position{}, p.errUnfinished()
@@ -43,7 +43,7 @@ func (p *Controller) markLog(ctx context.Context, eng *device.Engine, name strin
 	if p.cfg.Fenced() {
 		return logfile.Position{}, job.Busy.Errorf("%s is fenced, so another member can have taken %s over", p.r.Node, p.r.Res)
 	}
-	at, err := eng.Mark(ctx, markPrefix+name)
+	at, err := eng.Mark(ctx, restorePointPrefix+name)
 	if err == nil && rewinds() {
 		err = p.errUnfinished()
 	}

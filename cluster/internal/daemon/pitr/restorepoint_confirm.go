@@ -24,8 +24,8 @@ const (
 	confirmWait  = time.Second
 )
 
-// confirmMark waits until no automatic takeover can lose the mark at a position, if the sync mode promises that.
-func (p *Controller) confirmMark(ctx context.Context, at logfile.Position) error {
+// confirmRestorePoint waits until no automatic takeover can lose the mark at a position, if the sync mode promises that.
+func (p *Controller) confirmRestorePoint(ctx context.Context, at logfile.Position) error {
 	if !auto.Enabled(p.r.Tree, p.r.Res) || auto.Limits(p.r.Tree, p.r.Res).Sync == 0 {
 		return nil
 	}

@@ -31,7 +31,7 @@ type retainer struct {
 	tried     time.Time
 	published time.Time
 	faked     symlinktree.Stamp // of the last fake-sync that this marsd knows
-	refused   map[markKey]refusedMark
+	refused   map[restorePointKey]refusedRestorePoint
 }
 
 func (t *retainer) link() *schema.Link[schema.RetentionPolicy] {
@@ -83,7 +83,7 @@ func (t *retainer) run() {
 
 // step does what is due, and returns the time until the next step if nothing wakes the retainer.
 func (t *retainer) step() time.Duration {
-	err := errors.Join(t.applyPolicy(), t.skipCopy(), t.pinMarks())
+	err := errors.Join(t.applyPolicy(), t.skipCopy(), t.pinRestorePoints())
 	if faked := schema.Faked.Of(t.r.Res, t.r.Node).Read(t.r.Tree); faked.V.All && faked.Stamp != t.faked {
 		t.faked = faked.Stamp
 		t.store.KeepSamples()
@@ -195,14 +195,14 @@ func stateOf(line timeline.Timeline, problem error, now time.Time) (s schema.Tim
 	}
 	stamp := func(t time.Time) symlinktree.Stamp { return symlinktree.Stamp(t.UnixNano()) }
 	s = schema.TimelineState{Keep: int64(line.Policy.Keep / time.Second), Daily: line.Policy.Daily,
-		MaxSize: line.Policy.MaxSize, Growing: line.Growing(), Bytes: line.Bytes, Marks: len(line.Marks), MaxMarks: snapshot.MaxMarks}
+		MaxSize: line.Policy.MaxSize, Growing: line.Growing(), Bytes: line.Bytes, Marks: len(line.RestorePoints), MaxMarks: snapshot.MaxRestorePoints}
 	s.Discarded = slices.ContainsFunc(line.Points, func(p timeline.Point) bool { return !p.Discarded.IsZero() })
 	if ranges := line.Ranges(); len(ranges) > 0 {
 		last := ranges[len(ranges)-1]
 		s.Oldest = stamp(ranges[0].From.Time)
 		s.From = stamp(last.From.Time)
 		s.To = stamp(last.To.Time)
-		for _, m := range line.Marks {
+		for _, m := range line.RestorePoints {
 			s.Oldest = min(s.Oldest, stamp(m.Time))
 		}
 	}

@@ -11,38 +11,38 @@ import (
 	"mars/logfile"
 )
 
-// markKey identifies a mark. The name of a deleted mark can be used again.
-type markKey struct {
+// restorePointKey identifies a mark. The name of a deleted mark can be used again.
+type restorePointKey struct {
 	name string
 	at   logfile.Position
 }
 
-// refusedMark is a failure to keep a mark.
-type refusedMark struct {
+// refusedRestorePoint is a failure to keep a mark.
+type refusedRestorePoint struct {
 	why   string
 	tried time.Time // each attempt reads a log, so the next one waits
 }
 
-// pinMarks keeps the positions of the marks that the timeline has. A mark that fails counts as refused until it is kept
+// pinRestorePoints keeps the positions of the marks that the timeline has. A mark that fails counts as refused until it is kept
 // or deleted, also after its position has expired.
-func (t *retainer) pinMarks() (err error) {
+func (t *retainer) pinRestorePoints() (err error) {
 	line := t.store.Timeline()
 	before := t.refused
-	t.refused = make(map[markKey]refusedMark)
+	t.refused = make(map[restorePointKey]refusedRestorePoint)
 	if line.Policy.Keep == 0 {
 		return nil
 	}
-	if u := t.stateLink().Get(t.r.Tree).Unkept; before == nil && timeline.CheckMarkName(u.Name) == nil { // marsd has restarted
-		before = map[markKey]refusedMark{{u.Name, schema.Mark.Of(t.r.Res, u.Name).Get(t.r.Tree).At}: {why: u.Why}}
+	if u := t.stateLink().Get(t.r.Tree).Unkept; before == nil && timeline.CheckRestorePointName(u.Name) == nil { // marsd has restarted
+		before = map[restorePointKey]refusedRestorePoint{{u.Name, schema.Mark.Of(t.r.Res, u.Name).Get(t.r.Tree).At}: {why: u.Why}}
 	}
-	kept := make(map[markKey]bool, len(line.Marks))
-	for _, m := range line.Marks {
-		kept[markKey{m.Name, m.At}] = true
+	kept := make(map[restorePointKey]bool, len(line.RestorePoints))
+	for _, m := range line.RestorePoints {
+		kept[restorePointKey{m.Name, m.At}] = true
 	}
 	for at := range schema.Mark.Row.In(t.r.Tree.List(t.r.Res.Dir())) {
 		m, ok := schema.Mark.Of(t.r.Res, at.Key).Lookup(t.r.Tree)
-		key := markKey{at.Key, m.At}
-		if !ok || kept[key] || timeline.CheckMarkName(key.name) != nil {
+		key := restorePointKey{at.Key, m.At}
+		if !ok || kept[key] || timeline.CheckRestorePointName(key.name) != nil {
 			continue
 		}
 		last, failed := before[key]
@@ -57,12 +57,12 @@ func (t *retainer) pinMarks() (err error) {
 }
 
 // pin keeps a mark that was set at a time, or notes the failure.
-func (t *retainer) pin(key markKey, set time.Time) error {
-	switch err := t.store.Pin(t.ctx, timeline.Mark{Name: key.name, Place: timeline.Place{At: key.at, Time: set}}); {
+func (t *retainer) pin(key restorePointKey, set time.Time) error {
+	switch err := t.store.Pin(t.ctx, timeline.RestorePoint{Name: key.name, Place: timeline.Place{At: key.at, Time: set}}); {
 	case err == nil:
 		delete(t.refused, key)
 	case t.ctx.Err() == nil && !errors.Is(err, snapshot.ErrDetached):
-		t.refused[key] = refusedMark{err.Error(), time.Now()}
+		t.refused[key] = refusedRestorePoint{err.Error(), time.Now()}
 		return fmt.Errorf("keep mark %s: %w", key.name, err)
 	}
 	return nil

@@ -159,8 +159,8 @@ func (w *rewinder) begin(ctx context.Context, progress func(string)) (*device.En
 	return eng, err
 }
 
-// logMark appends a mark of a rewind, and waits until the disk has it.
-func (w *rewinder) logMark(ctx context.Context, eng *device.Engine, prefix string) (token string, at logfile.Position, err error) {
+// logBarrier appends a mark of a rewind, and waits until the disk has it.
+func (w *rewinder) logBarrier(ctx context.Context, eng *device.Engine, prefix string) (token string, at logfile.Position, err error) {
 	token = prefix + rand.Text()
 	if at, err = eng.Mark(ctx, token); err == nil {
 		err = w.drain(ctx, eng)
@@ -242,7 +242,7 @@ func (w *rewinder) rewind(
 	if err := w.overwrite(ctx, eng, args.Moment, &result, progress); err != nil {
 		return result, errors.Join(err, w.dropPresent(taken))
 	}
-	if _, _, err := w.logMark(w.ctx, eng, snapshot.EndRewind); err != nil {
+	if _, _, err := w.logBarrier(w.ctx, eng, snapshot.EndRewind); err != nil {
 		return result, job.Unconfirmed.Errorf("the end of the rewind is not confirmed, so it may be undone: %w", err)
 	}
 	w.r.Log.Warn("rewind is complete", "to", result.At, "bytes", result.Written)
@@ -258,12 +258,12 @@ func (w *rewinder) overwrite(ctx context.Context, eng *device.Engine, pointInTim
 	if wasOpen {
 		result.Before, prefix = "", snapshot.ContinueRewind // the present content is a mixture
 	}
-	token, at, err := w.logMark(ctx, eng, prefix)
+	token, at, err := w.logBarrier(ctx, eng, prefix)
 	if err != nil {
 		return err
 	}
 	if open := w.store.Rewinding(); open != nil && open.Info().Ended != "" && !wasOpen {
-		_, _, err := w.logMark(w.ctx, eng, snapshot.EndRewind)
+		_, _, err := w.logBarrier(w.ctx, eng, snapshot.EndRewind)
 		return errors.Join(fmt.Errorf("nothing was changed, because the rewind could not be undone: %s", open.Info().Detail), err)
 	}
 	w.r.Log.Warn("rewind begins", "to", result.At, "source", result.Source, logkey.Pos, at.String())

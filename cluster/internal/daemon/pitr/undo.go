@@ -114,7 +114,7 @@ func (w *rewinder) writeUndo() error {
 		return wrong // this log has its mark
 	}
 	// Each log gets a mark, also without an undo: a member that joins learns of the rewind from the log that it starts in.
-	if _, _, err := w.logMark(w.ctx, eng, snapshot.ContinueRewind); err != nil {
+	if _, _, err := w.logBarrier(w.ctx, eng, snapshot.ContinueRewind); err != nil {
 		return err
 	}
 	before := w.store.Rewinding()
@@ -138,7 +138,7 @@ func (w *rewinder) writeUndo() error {
 	if err := a.apply(ctx, send); err != nil {
 		return err
 	}
-	_, _, err = w.logMark(w.ctx, eng, snapshot.EndRewind)
+	_, _, err = w.logBarrier(w.ctx, eng, snapshot.EndRewind)
 	return err
 }
 
@@ -167,6 +167,6 @@ func (w *rewinder) keepContent(ctx context.Context, force bool, progress func(st
 	if !force && w.Unfinished() {
 		return job.NeedsForce.Errorf("the device is a mixture of two moments; --force keeps that")
 	}
-	_, _, err = w.logMark(ctx, eng, snapshot.EndRewind)
+	_, _, err = w.logBarrier(ctx, eng, snapshot.EndRewind)
 	return err
 }

@@ -172,7 +172,7 @@ func (x *Replicas) askOlder(ctx context.Context, peer *transport.Peer, m string,
 	if err != nil {
 		return a, err
 	}
-	content := func(at logfile.Position) lineage.Mark {
+	content := func(at logfile.Position) lineage.LogPoint {
 		link, _ := h.Lineage(at.Log)
 		return lineage.ContentAt(link.Record, at)
 	}

@@ -141,7 +141,7 @@ func defects(s *symlinktree.Snapshot, res symlinktree.Resource, node string, own
 	if !verifystate.HasWrongContent(own) || own.Defect.Kind == schema.DefectTie || len(spans) == 0 {
 		return nil
 	}
-	d := replicaread.Defects{Key: replicaread.Key{Mark: int64(own.Defect.Found), Era: buildtag.Era(s, node)}}
+	d := replicaread.Defects{Key: replicaread.Key{LogPoint: int64(own.Defect.Found), Era: buildtag.Era(s, node)}}
 	h := history.Read(s, res)
 	for m, v := range verifystate.Verdicts(s, res, symlinktree.Members(s, res)) {
 		compared := v.Equal != 0 || v.Outcome == schema.CopyDifferent

@@ -123,7 +123,7 @@ func keepOdd(now, before schema.Defect, c census) schema.Defect {
 }
 
 // defectOf sums up where the copy of m is wrong. compared is false if a part of it was compared with no other copy.
-func defectOf(m string, participants []string, diffs verify.Differences, mark schema.VerifyToken) (_ schema.Defect, compared bool) {
+func defectOf(m string, participants []string, diffs verify.Differences, barrier schema.VerifyToken) (_ schema.Defect, compared bool) {
 	compared = len(participants) > 1
 	var d defectBuilder
 	for diff := range diffs {
@@ -144,7 +144,7 @@ func defectOf(m string, participants []string, diffs verify.Differences, mark sc
 		case diff.ByDigest:
 			kind = schema.DefectChanged
 		}
-		d.add(kind, mark, diff.Range)
+		d.add(kind, barrier, diff.Range)
 	}
 	return d.Defect, compared
 }

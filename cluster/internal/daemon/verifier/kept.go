@@ -61,7 +61,7 @@ func (e *env) keptFile(order string) string {
 // returns the amounts in words. It can be called from any goroutine.
 func (v *Verifier) RestoreKept(ctx context.Context, order, member string) (string, error) {
 	eng := v.r.Engine()
-	if _, valid := markOf(snapshotPrefix + order); !valid {
+	if _, valid := barrierOf(snapshotPrefix + order); !valid {
 		return "", fmt.Errorf("%q is not the number of a repair", order)
 	} else if eng == nil {
 		return "", errDetached

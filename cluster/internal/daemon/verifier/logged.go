@@ -51,7 +51,7 @@ func (r *repairer) lastWrites(ctx context.Context, members []string, ranges []ex
 		if !schema.Retained.Of(r.r.Res, m).Exists(r.r.Tree) {
 			continue
 		}
-		if m != r.r.Node && r.checkSource(m, r.mark) != nil {
+		if m != r.r.Node && r.checkSource(m, r.barrier) != nil {
 			continue
 		}
 		kept, err := r.cfg.KeptWrites(ctx, m, ranges, r.eng.Status().IngestEnd)

@@ -63,8 +63,8 @@ func (v survey) rival() string {
 }
 
 // scan returns what a member has published about a mark; zero if nothing.
-func (v survey) scan(m string, mark schema.VerifyToken) schema.VerifyScan {
-	if scan := schema.VerifyScanning.Of(v.res, m).Get(v.links); scan.Mark == mark {
+func (v survey) scan(m string, barrier schema.VerifyToken) schema.VerifyScan {
+	if scan := schema.VerifyScanning.Of(v.res, m).Get(v.links); scan.Mark == barrier {
 		return scan
 	}
 	return schema.VerifyScan{}
@@ -78,12 +78,12 @@ type progress struct {
 }
 
 func (v survey) progress(m string, run schema.VerifyRun) progress {
-	upToMark := func(p logfile.Position) logfile.Position {
+	upToBarrier := func(p logfile.Position) logfile.Position {
 		if reached(p, run.At) {
 			return run.At
 		}
 		return p
 	}
 	in, scan := plan.ReadIntent(v.links, v.res, m), v.scan(m, run.Mark)
-	return progress{upToMark(schema.Fetched.Of(v.res, m).Get(v.links)), upToMark(in.DiskPosition()), scan.State, scan.Read}
+	return progress{upToBarrier(schema.Fetched.Of(v.res, m).Get(v.links)), upToBarrier(in.DiskPosition()), scan.State, scan.Read}
 }

@@ -45,7 +45,7 @@ type step int
 const (
 	stepWait     step = iota
 	stepOrder         // write an order, because the interval has passed
-	stepMark          // append a mark, and publish run
+	stepBarrier       // append a mark, and publish run
 	stepConclude      // compare the participants, publish the verdicts, and repair if run asks for it
 	stepAbort         // end run without a comparison
 )
@@ -88,7 +88,7 @@ func planLead(f leadFacts) leadPlan {
 	case f.Pending() && f.excluded:
 		return leadPlan{}
 	case f.Pending():
-		return f.markOrAbort(schema.VerifyRun{Order: f.Order, Phase: schema.PhaseCompare})
+		return f.barrierOrAbort(schema.VerifyRun{Order: f.Order, Phase: schema.PhaseCompare})
 	case !f.Running() && f.due:
 		return leadPlan{step: stepOrder}
 	case !f.Running():
@@ -96,9 +96,9 @@ func planLead(f leadFacts) leadPlan {
 	case run.Tries < maxTries && slices.ContainsFunc(f.members, func(m member) bool {
 		return m.name == f.node && m.scan.Reason == schema.ReasonMissedMark
 	}):
-		return f.markAgain(run) // the mark was lost in a failover
+		return f.repeatBarrier(run) // the mark was lost in a failover
 	case run.KeyOnly && slices.ContainsFunc(f.members, func(m member) bool { return m.lacksKey }):
-		return f.markAgain(run) // a member went back to an earlier version, and computes other digests
+		return f.repeatBarrier(run) // a member went back to an earlier version, and computes other digests
 	case f.failure != "" && f.failing >= f.timeout:
 		return f.abort(run)
 	}
@@ -107,24 +107,24 @@ func planLead(f leadFacts) leadPlan {
 		return leadPlan{}
 	}
 	if run.Tries < maxTries && slices.ContainsFunc(f.members, f.readOtherVolumes) {
-		return f.markAgain(run)
+		return f.repeatBarrier(run)
 	}
 	return leadPlan{stepConclude, run, c}
 }
 
-// markAgain lets the members read at another mark.
-func (f leadFacts) markAgain(run schema.VerifyRun) leadPlan {
+// repeatBarrier lets the members read at another mark.
+func (f leadFacts) repeatBarrier(run schema.VerifyRun) leadPlan {
 	if run.Phase == schema.PhaseRepair {
 		run.Phase = schema.PhaseCompare
 	}
-	return f.markOrAbort(run)
+	return f.barrierOrAbort(run)
 }
 
-func (f leadFacts) markOrAbort(run schema.VerifyRun) leadPlan {
+func (f leadFacts) barrierOrAbort(run schema.VerifyRun) leadPlan {
 	if f.failure != "" && f.failing >= f.grace {
 		return f.abort(run)
 	}
-	return leadPlan{step: stepMark, run: run}
+	return leadPlan{step: stepBarrier, run: run}
 }
 
 func (f leadFacts) abort(run schema.VerifyRun) leadPlan {

@@ -11,12 +11,12 @@ import (
 // limits are the times after which a run stops waiting. See Config.
 type limits struct{ grace, timeout time.Duration }
 
-// markSnapshot is a snapshot that this node has taken at a mark.
-type markSnapshot struct {
-	mark  schema.VerifyToken
-	at    logfile.Position
-	ended string        // why it has ended; "": it is alive
-	known time.Duration // for how long this marsd has seen it
+// barrierSnapshot is a snapshot that this node has taken at a mark.
+type barrierSnapshot struct {
+	barrier schema.VerifyToken
+	at      logfile.Position
+	ended   string        // why it has ended; "": it is alive
+	known   time.Duration // for how long this marsd has seen it
 }
 
 // scanFacts is what a member knows when it decides about its part of a run.
@@ -24,7 +24,7 @@ type scanFacts struct {
 	verifystate.State
 	limits
 	own       schema.VerifyScan // as published
-	snapshots []markSnapshot
+	snapshots []barrierSnapshot
 	attached  bool
 	complete  bool          // the full sync has ended before the mark, so the disk at the mark is a state of the device
 	passed    time.Duration // for how long the disk has been at or after the mark
@@ -40,15 +40,15 @@ type scanPlan struct {
 
 // planScan decides about the part of one member.
 func planScan(f scanFacts) (p scanPlan) {
-	var current *markSnapshot
+	var current *barrierSnapshot
 	for i, s := range f.snapshots {
 		switch {
-		case s.mark < f.OldestNeeded():
-			p.remove = append(p.remove, s.mark)
-		case s.mark == f.Run.Mark:
+		case s.barrier < f.OldestNeeded():
+			p.remove = append(p.remove, s.barrier)
+		case s.barrier == f.Run.Mark:
 			current = &f.snapshots[i]
 		case s.known >= f.timeout: // its primary has died before it could publish the mark
-			p.remove = append(p.remove, s.mark)
+			p.remove = append(p.remove, s.barrier)
 		}
 	}
 	if !f.Running() {
@@ -60,13 +60,13 @@ func planScan(f scanFacts) (p scanPlan) {
 	}
 	p.read = next.State == schema.ScanReads && f.attached
 	if current != nil && p.publish.Mark == 0 && (next.State == schema.ScanDone || next.State == schema.ScanFailed) {
-		p.remove = append(p.remove, current.mark) // only after the result is published
+		p.remove = append(p.remove, current.barrier) // only after the result is published
 	}
 	return p
 }
 
 // nextScan returns the state of this member at the mark of the run. current is its snapshot there, or nil.
-func nextScan(f scanFacts, current *markSnapshot) schema.VerifyScan {
+func nextScan(f scanFacts, current *barrierSnapshot) schema.VerifyScan {
 	failed := func(reason schema.VerifyReason, detail string) schema.VerifyScan {
 		return schema.VerifyScan{Mark: f.Run.Mark, State: schema.ScanFailed, Reason: reason, Detail: detail}
 	}
@@ -96,9 +96,9 @@ func nextScan(f scanFacts, current *markSnapshot) schema.VerifyScan {
 }
 
 // reached reports whether a disk at the position now has the mark, or will never get it.
-func reached(now, mark logfile.Position) bool {
-	if now.Log == mark.Log {
-		return now.Offset >= mark.Offset
+func reached(now, barrier logfile.Position) bool {
+	if now.Log == barrier.Log {
+		return now.Offset >= barrier.Offset
 	}
-	return now.Log.Seq >= mark.Log.Seq
+	return now.Log.Seq >= barrier.Log.Seq
 }

@@ -56,7 +56,7 @@ func TestPlanScan(t *testing.T) {
 		"links never come":       {func(f facts) { f.State, f.snapshots[0].known = verifystate.State{}, time.Hour }, "false [20]"},
 		"a long scan":            {func(f facts) { f.snapshots[0].known = time.Hour }, "read true []"},
 	} {
-		f := scanFacts{State: running(), limits: testLimits, snapshots: []markSnapshot{{mark: 20, at: markAt}}, attached: true, complete: true}
+		f := scanFacts{State: running(), limits: testLimits, snapshots: []barrierSnapshot{{barrier: 20, at: markAt}}, attached: true, complete: true}
 		c.change(&f)
 		p := planScan(f)
 		if got := compact(p.publish.State, p.publish.Reason, p.read, p.remove); got != c.want {
@@ -67,7 +67,7 @@ func TestPlanScan(t *testing.T) {
 
 func describe(p leadPlan) string {
 	words := []any{[]string{"wait", "order", "mark", "conclude", "abort"}[p.step]}
-	if p.step == stepMark {
+	if p.step == stepBarrier {
 		words = append(words, p.run.Order.Token, p.run.Phase)
 	}
 	for _, m := range p.participants {

@@ -105,24 +105,24 @@ func (e *env) adopt() {
 	e.adopted.Store(int64(a.Mark))
 }
 
-func (e *env) hasAdopted(mark schema.VerifyToken) bool { return e.adopted.Load() == int64(mark) }
+func (e *env) hasAdopted(barrier schema.VerifyToken) bool { return e.adopted.Load() == int64(barrier) }
 
 // followAgreement adopts a new agreement in the background, and removes the sums of a finished run afterwards.
 func (c *scanner) followAgreement(s *symlinktree.Snapshot, state verifystate.State) {
 	if c.adoption != nil && !c.adoption.ended() {
 		return
 	}
-	mark := schema.VerifyAgreed.Of(c.r.Res).Get(s).Mark
-	isFinished := !state.Running() && mark == state.Run.Mark && c.reading == nil
+	barrier := schema.VerifyAgreed.Of(c.r.Res).Get(s).Mark
+	isFinished := !state.Running() && barrier == state.Run.Mark && c.reading == nil
 	switch {
-	case mark == 0 || c.r.Engine() == nil:
-	case !c.hasAdopted(mark):
+	case barrier == 0 || c.r.Engine() == nil:
+	case !c.hasAdopted(barrier):
 		c.adoption = c.start(func(context.Context) error {
 			c.adopt()
 			return nil
 		})
-	case isFinished && c.sumsRemoved != mark:
-		c.sumsRemoved = mark
+	case isFinished && c.sumsRemoved != barrier:
+		c.sumsRemoved = barrier
 		_ = c.r.Remove(localFile(c.r, schema.ScannedFile)) // the next scan replaces it
 	}
 }
@@ -138,12 +138,12 @@ func (e *env) digestsDecide(own schema.VerifyVerdict) bool {
 }
 
 // fetchTable returns a table of a participant; nil if that has none. It notes an error in failed, also a later one.
-func (e *env) fetchTable(ctx context.Context, p participant, mark schema.VerifyToken, table scrubsums.Table, failed *error) *scrubsums.Reader {
+func (e *env) fetchTable(ctx context.Context, p participant, barrier schema.VerifyToken, table scrubsums.Table, failed *error) *scrubsums.Reader {
 	isTrusted := p.name == e.r.Node || trust.MaySupply(e.r.Tree, e.r.Res, p.name)
 	if p.silent || !isTrusted || !buildtag.Has(e.r.Tree, p.name, buildtag.Level06) {
 		return nil
 	}
-	file, err := e.fetchDigests(ctx, p.name, mark.String()+tableSeparator+string(table))
+	file, err := e.fetchDigests(ctx, p.name, barrier.String()+tableSeparator+string(table))
 	if err == nil {
 		return scrubsums.NewReader(digestStream{file, p.name, failed})
 	}

@@ -88,10 +88,10 @@ func contested(pieces iter.Seq[piece]) iter.Seq[[]extent.Range] {
 // repairer is one call of repair.
 type repairer struct {
 	*env
-	eng   *device.Engine
-	mark  schema.VerifyToken
-	kept  *keeper
-	first error // of the first job without a source
+	eng     *device.Engine
+	barrier schema.VerifyToken
+	kept    *keeper
+	first   error // of the first job without a source
 
 	overruled atomic.Bool // see repair
 
@@ -103,7 +103,7 @@ type repairer struct {
 // repair logs the right content of the ranges that differ, many at a time. It goes on after a range without a source, and
 // returns the first error. overruled: the log has decided a sector against most copies.
 func (e *env) repair(ctx context.Context, run schema.VerifyRun, c census, diffs verify.Differences) (overruled bool, err error) {
-	r := repairer{env: e, eng: e.r.Engine(), mark: run.Mark, failed: make(map[string]error), waiting: make(map[string]int)}
+	r := repairer{env: e, eng: e.r.Engine(), barrier: run.Mark, failed: make(map[string]error), waiting: make(map[string]int)}
 	if r.eng == nil {
 		return false, errDetached
 	}

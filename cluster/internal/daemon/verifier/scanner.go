@@ -31,7 +31,7 @@ type scanner struct {
 	link owned.Link[schema.VerifyScan]
 	busy bool
 
-	mark     schema.VerifyToken // that passed, failures and failure are about
+	barrier  schema.VerifyToken // that passed, failures and failure are about
 	passed   stopwatch
 	failures int // in a row
 	failure  string
@@ -49,7 +49,7 @@ type scanner struct {
 // reading is a running scan.
 type reading struct {
 	*job
-	mark      schema.VerifyToken
+	barrier   schema.VerifyToken
 	total     int64
 	read      atomic.Int64
 	published time.Time
@@ -60,8 +60,8 @@ type reading struct {
 const maxFailures = 3
 
 func (c *scanner) round(s *symlinktree.Snapshot, state verifystate.State) {
-	if c.mark != state.Run.Mark {
-		c.mark = state.Run.Mark
+	if c.barrier != state.Run.Mark {
+		c.barrier = state.Run.Mark
 		c.passed = stopwatch{}
 		c.failures = 0
 		c.failure = ""
@@ -73,11 +73,11 @@ func (c *scanner) round(s *symlinktree.Snapshot, state verifystate.State) {
 		c.link.Put(p.publish)
 	}
 	switch r := c.reading; {
-	case r != nil && (!p.read || r.mark != c.mark):
+	case r != nil && (!p.read || r.barrier != c.barrier):
 		r.cancel()
 	case r != nil && time.Since(r.published) >= c.cfg.Publish:
 		r.published = time.Now()
-		c.link.Put(schema.VerifyScan{Mark: r.mark, State: schema.ScanReads, Read: r.read.Load(), Total: r.total})
+		c.link.Put(schema.VerifyScan{Mark: r.barrier, State: schema.ScanReads, Read: r.read.Load(), Total: r.total})
 	case r == nil && p.read && c.retry.Reason() == "":
 		c.startReading(state.Run, f.own)
 	}
@@ -87,7 +87,7 @@ func (c *scanner) round(s *symlinktree.Snapshot, state verifystate.State) {
 		c.removeDigests()
 	}
 	own := c.link.Read().V
-	finished := own.Mark == c.mark && (own.State == schema.ScanDone || own.State == schema.ScanFailed)
+	finished := own.Mark == c.barrier && (own.State == schema.ScanDone || own.State == schema.ScanFailed)
 	c.busy = c.reading != nil || len(f.snapshots) > 0 || (state.Running() && !finished)
 }
 
@@ -99,10 +99,10 @@ func (c *scanner) leave() {
 			c.reading = nil
 		}
 	}
-	marks := lists.Map(c.snapshots(), func(s markSnapshot) schema.VerifyToken { return s.mark })
-	c.removeSnapshots(marks)
+	barriers := lists.Map(c.snapshots(), func(s barrierSnapshot) schema.VerifyToken { return s.barrier })
+	c.removeSnapshots(barriers)
 	c.removeDigests()
-	c.busy = c.reading != nil || len(marks) > 0
+	c.busy = c.reading != nil || len(barriers) > 0
 }
 
 func (c *scanner) facts(s *symlinktree.Snapshot, state verifystate.State) scanFacts {
@@ -126,18 +126,18 @@ func (c *scanner) facts(s *symlinktree.Snapshot, state verifystate.State) scanFa
 }
 
 // snapshots lists those that were taken at marks.
-func (c *scanner) snapshots() (list []markSnapshot) {
+func (c *scanner) snapshots() (list []barrierSnapshot) {
 	var seen map[schema.VerifyToken]time.Time
 	for _, info := range c.cfg.Snapshots.List() {
-		mark, ok := markOf(info.Name)
+		barrier, ok := barrierOf(info.Name)
 		if !ok {
 			continue
 		}
 		if seen == nil {
 			seen = make(map[schema.VerifyToken]time.Time)
 		}
-		seen[mark] = cmp.Or(c.seen[mark], time.Now())
-		s := markSnapshot{mark: mark, at: info.At, known: time.Since(seen[mark])}
+		seen[barrier] = cmp.Or(c.seen[barrier], time.Now())
+		s := barrierSnapshot{barrier: barrier, at: info.At, known: time.Since(seen[barrier])}
 		if info.Ended != "" {
 			s.ended = cmp.Or(info.Detail, string(info.Ended))
 		}
@@ -153,7 +153,7 @@ func (c *scanner) startReading(run schema.VerifyRun, own schema.VerifyScan) {
 		return
 	}
 	l := knownLayout(device.LayoutOf(eng), schema.Layout.Of(c.r.Res).Get(c.r.Tree)).Cut(snap.Size())
-	r := &reading{mark: run.Mark, total: amountBefore(l, run.Only, snap.Size())}
+	r := &reading{barrier: run.Mark, total: amountBefore(l, run.Only, snap.Size())}
 	if own.Mark == run.Mark {
 		r.read.Store(own.Read)
 	}
@@ -184,11 +184,11 @@ func (c *scanner) collect() {
 	}
 	c.reading = nil
 	err := r.err
-	if own := c.link.Read().V; r.mark != c.mark || own.Mark != c.mark || own.State != schema.ScanReads {
+	if own := c.link.Read().V; r.barrier != c.barrier || own.Mark != c.barrier || own.State != schema.ScanReads {
 		return
 	}
 	if sum := r.result; sum != nil {
-		err = c.link.Set(schema.VerifyScan{Mark: r.mark, State: schema.ScanDone, Read: r.total, Total: r.total,
+		err = c.link.Set(schema.VerifyScan{Mark: r.barrier, State: schema.ScanDone, Read: r.total, Total: r.total,
 			Size: sum.Size, Unreadable: sum.Unreadable, Digest: sum.Digest})
 		if err == nil {
 			c.retry.OK()
@@ -212,10 +212,10 @@ func (c *scanner) collect() {
 }
 
 // removeSnapshots deletes snapshots in the background, because the store waits while writeback saves old data.
-func (c *scanner) removeSnapshots(marks []schema.VerifyToken) {
+func (c *scanner) removeSnapshots(barriers []schema.VerifyToken) {
 	// A reading is cancelled, and wakes the resource when it has ended.
-	marks = slices.DeleteFunc(marks, func(mark schema.VerifyToken) bool { return c.reading != nil && c.reading.mark == mark })
-	if len(marks) == 0 || (c.removing != nil && !c.removing.ended()) {
+	barriers = slices.DeleteFunc(barriers, func(barrier schema.VerifyToken) bool { return c.reading != nil && c.reading.barrier == barrier })
+	if len(barriers) == 0 || (c.removing != nil && !c.removing.ended()) {
 		return
 	}
 	c.removing = c.start(func(ctx context.Context) error {
@@ -223,8 +223,8 @@ func (c *scanner) removeSnapshots(marks []schema.VerifyToken) {
 		if errors.Is(err, fs.ErrNotExist) {
 			err = nil
 		}
-		for i := 0; i < len(marks) && err == nil; i++ {
-			err = c.cfg.Snapshots.Delete(snapshotName(marks[i]))
+		for i := 0; i < len(barriers) && err == nil; i++ {
+			err = c.cfg.Snapshots.Delete(snapshotName(barriers[i]))
 		}
 		if err != nil {
 			c.r.Log.Error("verify: cannot delete a snapshot", logkey.Err, err)

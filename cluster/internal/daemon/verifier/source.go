@@ -59,10 +59,12 @@ func (r *repairer) failure(m string) error {
 // readMember reads from a member that has replayed the log up to since. It tries for Timeout, because the member can lag
 // and the network can fail. It tries for Grace if the member has another obstacle, or if a spare one has none.
 func (r *repairer) readMember(ctx context.Context, m string, spare []string, p []byte, off int64, since logfile.Position) error {
-	usable := func(m string) bool { return m == r.r.Node || (r.failure(m) == nil && r.checkSource(m, r.mark) == nil) }
+	usable := func(m string) bool {
+		return m == r.r.Node || (r.failure(m) == nil && r.checkSource(m, r.barrier) == nil)
+	}
 	var blocked stopwatch
 	for begin, first := time.Now(), true; ; first = false {
-		err := r.checkSource(m, r.mark)
+		err := r.checkSource(m, r.barrier)
 		outage := !r.cfg.Alive()[m] && schema.Alive.Of(m).Get(r.r.Tree)
 		stop := blocked.while(err != nil && (!outage || slices.ContainsFunc(spare, usable))) >= r.cfg.Grace
 		if err == nil {
@@ -103,7 +105,7 @@ func (e *env) publishWaiting(members string) {
 }
 
 // checkSource returns an error unless a member still has the copy that was compared, and follows this node.
-func (e *env) checkSource(m string, mark schema.VerifyToken) error {
+func (e *env) checkSource(m string, barrier schema.VerifyToken) error {
 	view := e.survey(e.r.Links())
 	if reason := view.obstacle(m); reason != "" {
 		return fmt.Errorf("it is not available: %s", reason)
@@ -111,7 +113,7 @@ func (e *env) checkSource(m string, mark schema.VerifyToken) error {
 	if !trust.MaySupply(view.links, e.r.Res, m) {
 		return errors.New("it is a backup node, and no member has it among its preferred sources")
 	}
-	if view.scan(m, mark).State != schema.ScanDone {
+	if view.scan(m, barrier).State != schema.ScanDone {
 		return errors.New("its copy was replaced after the comparison")
 	}
 	if history.Read(view.links, e.r.Res).Relate(m, e.r.Node).Kind == history.Unknown {

@@ -29,8 +29,8 @@ var (
 
 // execute carries out a plan.
 func (e *env) execute(ctx context.Context, p leadPlan) error {
-	if p.step == stepMark {
-		run, err := e.mark(ctx, p.run)
+	if p.step == stepBarrier {
+		run, err := e.barrier(ctx, p.run)
 		if err != nil {
 			return err
 		}
@@ -78,15 +78,15 @@ func (e *env) execute(ctx context.Context, p leadPlan) error {
 	run.Phase = schema.PhaseRecheck
 	run.Tries = 0
 	run.Only = cover(diffs)
-	if run, err = e.mark(ctx, run); err != nil {
+	if run, err = e.barrier(ctx, run); err != nil {
 		return err
 	}
 	return e.publish(ctx, run, found)
 }
 
-// mark appends a mark with a new token to the log, and returns run with it. A token is never used twice: members would
+// barrier appends a mark with a new token to the log, and returns run with it. A token is never used twice: members would
 // take their snapshots at different positions.
-func (e *env) mark(ctx context.Context, run schema.VerifyRun) (_ schema.VerifyRun, err error) {
+func (e *env) barrier(ctx context.Context, run schema.VerifyRun) (_ schema.VerifyRun, err error) {
 	eng := e.r.Engine()
 	if eng == nil {
 		return run, errDetached
@@ -103,23 +103,23 @@ func (e *env) mark(ctx context.Context, run schema.VerifyRun) (_ schema.VerifyRu
 	if run.At, err = eng.Mark(ctx, run.Mark.String()); err != nil {
 		return run, fmt.Errorf("write a mark to the log: %w", err)
 	}
-	e.noteOnlyMarks(ctx, run.At)
+	e.noteOnlyBarriers(ctx, run.At)
 	return run, nil
 }
 
 // maxIdleLogs is how many logs the link VerifyOnly names.
 const maxIdleLogs = 32
 
-// noteOnlyMarks publishes that the log has only marks of verify up to a position, if that is so and a split brain is
+// noteOnlyBarriers publishes that the log has only marks of verify up to a position, if that is so and a split brain is
 // possible. marsadm why can then still recommend to discard this branch, which has no data.
-func (e *env) noteOnlyMarks(ctx context.Context, end logfile.Position) {
+func (e *env) noteOnlyBarriers(ctx context.Context, end logfile.Position) {
 	chain, _ := e.r.Storage()
 	if chain == nil || e.survey(e.r.Links()).rival() == "" {
 		return
 	}
 	errWrite := errors.New("the log has a write")
 	err := scanLog(ctx, chain, end, func(rec *logfile.Record) error {
-		if _, own := markOf(snapshotPrefix + extent.MarkOf(rec)); !own && rec.Code != logfile.CodeLineage {
+		if _, own := barrierOf(snapshotPrefix + extent.BarrierOf(rec)); !own && rec.Code != logfile.CodeLineage {
 			return errWrite
 		}
 		return nil
@@ -216,7 +216,7 @@ func (s digestStream) Read(p []byte) (int, error) {
 }
 
 // compare returns where the participants differ. It fetches the digests of chunks only if the published ones differ.
-func (e *env) compare(ctx context.Context, mark schema.VerifyToken, c census) (verify.Differences, error) {
+func (e *env) compare(ctx context.Context, barrier schema.VerifyToken, c census) (verify.Differences, error) {
 	if c.agreed() {
 		return verify.None, nil
 	}
@@ -224,15 +224,15 @@ func (e *env) compare(ctx context.Context, mark schema.VerifyToken, c census) (v
 	var failed error
 	before, placement := e.verdicts(), schema.Placed.Of(e.r.Res).Get(e.r.Tree)
 	for _, p := range c.participants {
-		digests, err := e.fetchDigests(ctx, p.source, mark.String())
+		digests, err := e.fetchDigests(ctx, p.source, barrier.String())
 		if err != nil {
 			return nil, &fetchError{p.source, err}
 		}
 		m := verify.Member{Name: p.name, Digests: digestStream{digests, p.source, &failed},
 			Vote: voteOf(before[p.name], copiedByMove(placement, p.name, e.r.Node)), Origin: e.origin(p.name, before[p.name])}
 		if e.digestsDecide(before[e.r.Node]) {
-			m.Remembered = e.fetchTable(ctx, p, mark, scrubsums.Remembered, &failed)
-			m.Scanned = e.fetchTable(ctx, p, mark, scrubsums.Scanned, &failed)
+			m.Remembered = e.fetchTable(ctx, p, barrier, scrubsums.Remembered, &failed)
+			m.Scanned = e.fetchTable(ctx, p, barrier, scrubsums.Scanned, &failed)
 		}
 		members = append(members, m)
 	}

@@ -129,20 +129,20 @@ func (v *Verifier) Close() {
 // snapshotPrefix begins the names of the snapshots at marks. The token follows.
 const snapshotPrefix = ".verify-"
 
-func snapshotName(mark schema.VerifyToken) string { return snapshotPrefix + mark.String() }
+func snapshotName(barrier schema.VerifyToken) string { return snapshotPrefix + barrier.String() }
 
-// markOf is the inverse of snapshotName.
-func markOf(name string) (mark schema.VerifyToken, ok bool) {
+// barrierOf is the inverse of snapshotName.
+func barrierOf(name string) (barrier schema.VerifyToken, ok bool) {
 	token, ok := strings.CutPrefix(name, snapshotPrefix)
 	n, err := strconv.ParseUint(token, 10, 63)
 	return schema.VerifyToken(n), ok && err == nil && schema.VerifyToken(n).String() == token
 }
 
-// AtMark returns the snapshot that the engine takes at a mark; false if the run of the mark has ended. It can be called
+// AtBarrier returns the snapshot that the engine takes at a mark; false if the run of the mark has ended. It can be called
 // from any goroutine, and does not block.
-func (v *Verifier) AtMark(token string) (snapshot.Spec, bool) {
-	mark, ok := markOf(snapshotPrefix + token)
-	return snapshot.Spec{Name: snapshotName(mark), Token: token}, ok && int64(mark) >= v.oldestNeeded.Load()
+func (v *Verifier) AtBarrier(token string) (snapshot.Spec, bool) {
+	barrier, ok := barrierOf(snapshotPrefix + token)
+	return snapshot.Spec{Name: snapshotName(barrier), Token: token}, ok && int64(barrier) >= v.oldestNeeded.Load()
 }
 
 // ReadDigests fills p from the complete digest file of a mark, and returns the length of the file. It can be called from
@@ -153,8 +153,8 @@ func (v *Verifier) ReadDigests(token string, p []byte, off int64) (length int64,
 
 // readDigests reads a table of the ledger instead of the digest file if its name follows the mark in the token.
 func (e *env) readDigests(token string, p []byte, off int64) (length int64, err error) {
-	if mark, table, found := strings.Cut(token, tableSeparator); found {
-		return e.cfg.Ledger.ReadTable(scrubsums.Table(table), mark, p, off)
+	if barrier, table, found := strings.Cut(token, tableSeparator); found {
+		return e.cfg.Ledger.ReadTable(scrubsums.Table(table), barrier, p, off)
 	}
 	return verify.ReadAt(e.r.FS, e.digestFile(), token, p, off)
 }

@@ -139,7 +139,7 @@ func TestOtherBranch(t *testing.T) {
 // After a restart the wall clock changes no age. After a reboot it changes only the greatest age.
 func TestRestart(t *testing.T) {
 	then := instant{[36]byte{1}, time.Hour, time.Unix(1e9, 0)}
-	data := timeline{{mark{1, 1}, then.uptime - 11*time.Second, then.uptime - 10*time.Second}}.encode(then)
+	data := timeline{{progress{1, 1}, then.uptime - 11*time.Second, then.uptime - 10*time.Second}}.encode(then)
 	for _, c := range []struct {
 		boot                      byte
 		uptime, wall, least, most time.Duration

@@ -83,7 +83,7 @@ func decode(data []byte, now instant) (t timeline, downtime time.Duration) {
 		written, downtime = 0, min(Unknown, max(now.uptime, now.wall.Sub(time.Unix(0, h.Wall)))-now.uptime)
 	}
 	for _, s := range stored {
-		t = append(t, span{mark{s.Major, s.Minor}, written - min(Unknown, s.Most+downtime), written - s.Least})
+		t = append(t, span{progress{s.Major, s.Minor}, written - min(Unknown, s.Most+downtime), written - s.Least})
 	}
 	return t, downtime
 }

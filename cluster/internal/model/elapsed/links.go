@@ -32,9 +32,9 @@ func (l *Links) Note(stamp symlinktree.Stamp) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := uptime.Now()
-	m := mark{minor: int64(stamp)}
+	m := progress{minor: int64(stamp)}
 	from := now - Unknown
-	l.spans = l.spans.cut(mark{minor: m.minor - 1})
+	l.spans = l.spans.cut(progress{minor: m.minor - 1})
 	if len(l.spans) > 0 {
 		from = l.spans.last().to
 	}
@@ -47,7 +47,7 @@ func (l *Links) Note(stamp symlinktree.Stamp) error {
 }
 
 // keptPace reports whether the Lamport clock ran like real time. While it does, one span is enough.
-func keptPace(start mark, s span) bool {
+func keptPace(start progress, s span) bool {
 	return (time.Duration(s.end.minor-start.minor) - (s.to - s.from)).Abs() < resolution
 }
 
@@ -63,7 +63,7 @@ func (l *Links) AgeAt(stamp, now symlinktree.Stamp, reading time.Duration) time.
 	if len(l.spans) == 0 {
 		return time.Duration(now - stamp)
 	}
-	i := l.spans.find(mark{minor: int64(stamp)})
+	i := l.spans.find(progress{minor: int64(stamp)})
 	if i == len(l.spans) {
 		most, _ := l.spans.last().ages(reading)
 		return min(time.Duration(now-stamp), most)

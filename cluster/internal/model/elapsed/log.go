@@ -27,7 +27,7 @@ func OpenLog(f File) *Log {
 	return &Log{file: f, spans: spans}
 }
 
-func markOf(p logfile.Position) mark { return mark{int64(p.Log.Seq), p.Offset} }
+func progressOf(p logfile.Position) progress { return progress{int64(p.Log.Seq), p.Offset} }
 
 // Follow names the logs that are still to be replayed, oldest first. A new one does not inherit the ages of a log of
 // another branch that has its number.
@@ -36,14 +36,14 @@ func (l *Log) Follow(logs []logfile.Name) {
 	defer l.mu.Unlock()
 	if l.logs != nil && !slices.Equal(logs, l.logs) {
 		if i := slices.IndexFunc(logs, func(n logfile.Name) bool { return !slices.Contains(l.logs, n) }); i >= 0 {
-			l.cut(markOf(logfile.Position{Log: logs[i]}))
+			l.cut(progressOf(logfile.Position{Log: logs[i]}))
 		}
 	}
 	l.logs = logs
 }
 
 // cut drops the notes about the records after m. mu is held.
-func (l *Log) cut(m mark) {
+func (l *Log) cut(m progress) {
 	if len(l.spans) > 0 && m.compare(l.spans.last().end) < 0 {
 		l.spans = l.spans.cut(m)
 		l.cutBack = true
@@ -55,7 +55,7 @@ func (l *Log) cut(m mark) {
 func (l *Log) Note(end logfile.Position, newest time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	now, m := uptime.Now(), markOf(end)
+	now, m := uptime.Now(), progressOf(end)
 	l.cut(m)
 	from := now - Unknown
 	if len(l.spans) > 0 {
@@ -74,7 +74,7 @@ func (l *Log) Note(end logfile.Position, newest time.Duration) {
 func (l *Log) Forget(before logfile.Position) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if i := l.spans.find(markOf(before)); i > 2 {
+	if i := l.spans.find(progressOf(before)); i > 2 {
 		l.spans = l.spans[i-2:] // Note needs the beginning of the last span
 		l.spans[0].from = uptime.Now() - Unknown
 	}
@@ -102,7 +102,7 @@ func (l *Log) Age(at logfile.Position) (least, most time.Duration, ok bool) {
 	if len(l.spans) == 0 {
 		return 0, 0, false
 	}
-	i := l.spans.find(markOf(at))
+	i := l.spans.find(progressOf(at))
 	if i == len(l.spans) {
 		most, _ = l.spans.last().ages(uptime.Now())
 		return 0, most, true

@@ -15,16 +15,16 @@ const (
 	precision  = 64
 )
 
-// mark is a value that grows with time: the number of a log and an offset, or 0 and a stamp.
-type mark struct{ major, minor int64 }
+// progress is a value that grows with time: the number of a log and an offset, or 0 and a stamp.
+type progress struct{ major, minor int64 }
 
-func (m mark) compare(o mark) int {
+func (m progress) compare(o progress) int {
 	return cmp.Or(cmp.Compare(m.major, o.major), cmp.Compare(m.minor, o.minor))
 }
 
 // span says that the values from the end of the previous span up to end were reached between two uptimes.
 type span struct {
-	end      mark
+	end      progress
 	from, to time.Duration
 }
 
@@ -37,8 +37,8 @@ func (s span) ages(now time.Duration) (least, most time.Duration) {
 type timeline []span
 
 // find returns the index of the first span that ends after m; len(t) if there is none.
-func (t timeline) find(m mark) int {
-	i, found := slices.BinarySearchFunc(t, m, func(s span, m mark) int { return s.end.compare(m) })
+func (t timeline) find(m progress) int {
+	i, found := slices.BinarySearchFunc(t, m, func(s span, m progress) int { return s.end.compare(m) })
 	if found {
 		i++
 	}
@@ -49,7 +49,7 @@ func (t timeline) find(m mark) int {
 func (t timeline) last() span { return t[len(t)-1] }
 
 // cut removes the values after m.
-func (t timeline) cut(m mark) timeline {
+func (t timeline) cut(m progress) timeline {
 	i := t.find(m)
 	if i == len(t) || (i > 0 && t[i-1].end == m) {
 		return t[:i]
@@ -60,7 +60,7 @@ func (t timeline) cut(m mark) timeline {
 
 // thin joins neighbours that are short for their age. It also joins those for which exact, if not nil, reports that
 // nothing is lost; start is the end of the span before them.
-func (t timeline) thin(now time.Duration, exact func(start mark, s span) bool) timeline {
+func (t timeline) thin(now time.Duration, exact func(start progress, s span) bool) timeline {
 	kept := t[:1]
 	for _, s := range t[1:] {
 		n := len(kept) - 1

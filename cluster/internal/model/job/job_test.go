@@ -21,7 +21,7 @@ var (
 
 // A handler gets only arguments that it knows completely, and the code of its error reaches the caller.
 func TestAnswer(t *testing.T) {
-	handlers := Handlers{Unmark.Handler(func(_ context.Context, args MarkArgs, _ Run) (None, error) {
+	handlers := Handlers{Unmark.Handler(func(_ context.Context, args RestorePointArgs, _ Run) (None, error) {
 		if args.Name == "plain" {
 			return None{}, io.EOF
 		}

@@ -11,10 +11,10 @@ import (
 const (
 	// WriteBack brings the disk of this member to a log position.
 	WriteBack Kind[None, Position] = "write-back"
-	// Mark lets the primary log a mark.
-	Mark Kind[MarkArgs, MarkResult] = "mark"
+	// RestorePoint lets the primary log a mark.
+	RestorePoint Kind[RestorePointArgs, RestorePointResult] = "mark"
 	// Unmark deletes what this member keeps for a mark.
-	Unmark Kind[MarkArgs, None] = "unmark"
+	Unmark Kind[RestorePointArgs, None] = "unmark"
 	// Rewind makes a moment the present.
 	Rewind Kind[RewindArgs, schema.RewindResult] = "rewind"
 	// EndRewind ends the unfinished rewind of other members as it is.
@@ -28,13 +28,13 @@ const (
 // None stands for no arguments, or no result.
 type None struct{}
 
-// MarkArgs are the arguments of Mark and Unmark.
-type MarkArgs struct {
+// RestorePointArgs are the arguments of RestorePoint and Unmark.
+type RestorePointArgs struct {
 	Name string `json:"name"`
 }
 
-// MarkResult is the position of a new mark.
-type MarkResult struct {
+// RestorePointResult is the position of a new mark.
+type RestorePointResult struct {
 	At    Position  `json:"at"`
 	Local bool      `json:"local,omitempty"` // no primary has answered, so it is the position of the member
 	Until time.Time `json:"until,omitzero"`  // ... which has every write up to this time; zero: that is unknown

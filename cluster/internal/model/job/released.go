@@ -29,9 +29,9 @@ var orders = map[schema.SnapshotOrder]func(name, pointInTime string) schema.JobR
 		if pointInTime != atPrimary {
 			return WriteBack.Request(None{})
 		}
-		return Mark.Request(MarkArgs{Name: name})
+		return RestorePoint.Request(RestorePointArgs{Name: name})
 	},
-	"unmark":       func(name, _ string) schema.JobRequest { return Unmark.Request(MarkArgs{Name: name}) },
+	"unmark":       func(name, _ string) schema.JobRequest { return Unmark.Request(RestorePointArgs{Name: name}) },
 	"measure":      func(_, m string) schema.JobRequest { return Rewind.Request(RewindArgs{Moment: m, Measure: true}) },
 	"rewind":       func(_, m string) schema.JobRequest { return Rewind.Request(RewindArgs{Moment: m}) },
 	"force-rewind": func(_, m string) schema.JobRequest { return Rewind.Request(RewindArgs{Moment: m, Force: true}) },
@@ -58,7 +58,7 @@ func orderOf(r schema.JobRequest) (o schema.SnapshotRequest, ok bool) {
 	o.Name = cmp.Or(args.Name, args.Order, args.Member, noName)
 	o.PointInTime = cmp.Or(args.Moment, args.Repair)
 	switch {
-	case r.Kind == string(Mark):
+	case r.Kind == string(RestorePoint):
 		o.PointInTime = atPrimary
 	case r.Kind == archiveKind && decode(r.Args, new(archiveArgs)) == nil:
 		o.PointInTime = r.Args
@@ -141,9 +141,9 @@ func (r releasedReply) parseResult(text string) (any, error) {
 		return json.RawMessage(text), nil
 	case string(Unmark), string(EndRewind):
 		return None{}, nil
-	case string(Mark): // version 0.3 answers with the position of the member alone
+	case string(RestorePoint): // version 0.3 answers with the position of the member alone
 		at, rest, _ := strings.Cut(text, " ")
-		m := MarkResult{Local: rest != atPrimary}
+		m := RestorePointResult{Local: rest != atPrimary}
 		m.Until, _ = time.Parse(time.RFC3339Nano, rest) // zero for other texts
 		err := m.At.UnmarshalText([]byte(at))
 		return m, err
@@ -155,8 +155,8 @@ func (r releasedReply) formatResult(a schema.JobAnswer) (text string) {
 	switch r.kind {
 	case string(Rewind), archiveKind:
 		return a.Text
-	case string(Mark):
-		m, _ := Mark.Result(a) // this marsd has encoded it
+	case string(RestorePoint):
+		m, _ := RestorePoint.Result(a) // this marsd has encoded it
 		if m.Local {
 			return m.At.String() + " " + m.Until.Format(time.RFC3339Nano)
 		}

@@ -114,7 +114,7 @@ func Of(t readonly.Tree, r symlinktree.Resource, step Step, now time.Time) Accou
 			x.add(KeptSectors, "the sectors that %s keeps of the repair %s", m, token)
 		}
 	}
-	x.marks()
+	x.restorePoints()
 	if len(x.rest) > 0 && x.onlyGone(x.retains) {
 		x.add(Retention, "the only retention")
 	}
@@ -256,9 +256,9 @@ func (x *counter) window(m string) {
 	}
 }
 
-// marks counts the marks that no remaining member is known to keep. A member publishes only their number. If that is too
+// restorePoints counts the marks that no remaining member is known to keep. A member publishes only their number. If that is too
 // low, each mark between its oldest moment and its newest range can have been in a gap.
-func (x *counter) marks() {
+func (x *counter) restorePoints() {
 	times := make(map[string]symlinktree.Stamp)
 	for at := range schema.Mark.Row.In(x.t.List(x.r.Dir())) {
 		times[at.Key] = schema.Mark.Of(x.r, at.Key).Get(x.t).Time

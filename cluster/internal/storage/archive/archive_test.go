@@ -208,7 +208,7 @@ func TestEachPointInTime(t *testing.T) {
 	}
 	must(t, restore(t, a, timeline.PointInTime{}, w.tip.data))
 	for m, want := range map[timeline.PointInTime]string{
-		{Time: w.now.Add(time.Second)}: "the nearest moment is", {Mark: "none"}: "has no mark none",
+		{Time: w.now.Add(time.Second)}: "the nearest moment is", {RestorePoint: "none"}: "has no mark none",
 		{At: logfile.Position{Log: w.tip.At.Log, Offset: 150}}: "inside a write",
 	} {
 		if err := restore(t, a, m, nil); !strings.Contains(fmt.Sprint(err), want) {
@@ -296,7 +296,7 @@ func TestPrune(t *testing.T) {
 	w.now = w.now.AddDate(1, 0, 0)
 	prune(Pruning{Now: w.now, AtOnce: true})
 	must(t, restore(t, w.open(), timeline.PointInTime{}, w.tip.data))
-	must(t, restore(t, w.open(), timeline.PointInTime{Mark: "m"}, marked.data))
+	must(t, restore(t, w.open(), timeline.PointInTime{RestorePoint: "m"}, marked.data))
 }
 
 func TestBackupsExpireOnlyByOrder(t *testing.T) {
@@ -348,7 +348,7 @@ func TestAfterMove(t *testing.T) {
 	w.chain = NewChainName("b", w.key)
 	w.days(5)
 	w.note(Facts{Policy: Policy{Keep: 30 * testDay}, Former: []string{old}, Marks: map[string]string{"m": "log-000000009-a,0"}})
-	if restore(t, w.open(), timeline.PointInTime{Mark: "m"}, first.data) == nil {
+	if restore(t, w.open(), timeline.PointInTime{RestorePoint: "m"}, first.data) == nil {
 		t.Error("a mark that was set again gives its old moment")
 	}
 	if result, err := w.open().Prune(t.Context(), Pruning{Now: w.now, AtOnce: true}); err != nil || result != (Pruned{}) {
@@ -410,7 +410,7 @@ func TestStoredSample(t *testing.T) {
 		for _, m := range w.pointsInTime {
 			must(t, restore(t, w.open(), timeline.PointInTime{Time: m.Time}, m.data))
 		}
-		must(t, restore(t, w.open(), timeline.PointInTime{Mark: "m"}, w.pointsInTime[1].data))
+		must(t, restore(t, w.open(), timeline.PointInTime{RestorePoint: "m"}, w.pointsInTime[1].data))
 		must(t, restore(t, w.open(), timeline.PointInTime{}, w.tip.data))
 	}
 }

@@ -59,8 +59,8 @@ func (a *Archive) allFacts(ctx context.Context) []noted {
 	return list
 }
 
-// findMark returns the position that the newest note gives a mark, and those of some chains that agree with it.
-func (a *Archive) findMark(ctx context.Context, name string, chains []*Chain) (at logfile.Position, agreeing []*Chain, err error) {
+// findRestorePoint returns the position that the newest note gives a mark, and those of some chains that agree with it.
+func (a *Archive) findRestorePoint(ctx context.Context, name string, chains []*Chain) (at logfile.Position, agreeing []*Chain, err error) {
 	for _, n := range a.allFacts(ctx) {
 		own, _ := logfile.ParsePosition(n.facts.Marks[name]) // the zero position is none
 		switch {
@@ -77,9 +77,9 @@ func (a *Archive) findMark(ctx context.Context, name string, chains []*Chain) (a
 	return at, agreeing, err
 }
 
-// MissingMarks returns the marks of continuous archives that no chain leads through. It leaves out those from before the
+// MissingRestorePoints returns the marks of continuous archives that no chain leads through. It leaves out those from before the
 // first moment of their archive, and after its last one.
-func (a *Archive) MissingMarks(ctx context.Context) (names []string) {
+func (a *Archive) MissingRestorePoints(ctx context.Context) (names []string) {
 	for _, n := range a.allFacts(ctx) {
 		if n.facts.Policy.Keep <= 0 || len(n.order) == 0 {
 			continue

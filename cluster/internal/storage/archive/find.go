@@ -99,8 +99,8 @@ func (s *search) locate(ctx context.Context, a *Archive) (err error) {
 	if len(chains) == 0 {
 		return s.locateParts(a)
 	}
-	if m.Mark != "" {
-		if m.At, chains, err = a.findMark(ctx, m.Mark, chains); err != nil {
+	if m.RestorePoint != "" {
+		if m.At, chains, err = a.findRestorePoint(ctx, m.RestorePoint, chains); err != nil {
 			return err
 		}
 	}

@@ -7,18 +7,18 @@ import (
 	"mars/internal/storage/timeline"
 )
 
-func TestPruneKeepsMarkWithoutNote(t *testing.T) {
+func TestPruneKeepsRestorePointWithoutNote(t *testing.T) {
 	w := newAuthor(t, 1, 8*blockSize)
 	w.note(Facts{Policy: Policy{Keep: testDay}})
 	w.days(1)
 	marked := w.tip
 	w.log(testDay)
 	w.days(3)
-	marks := map[string]string{"m": marked.At.String()}
-	_, err := w.open().Prune(t.Context(), Pruning{Now: w.now, AtOnce: true, Marks: marks})
+	restorePoints := map[string]string{"m": marked.At.String()}
+	_, err := w.open().Prune(t.Context(), Pruning{Now: w.now, AtOnce: true, RestorePoints: restorePoints})
 	must(t, err)
-	w.note(Facts{Marks: marks})
-	must(t, restore(t, w.open(), timeline.PointInTime{Mark: "m"}, marked.data))
+	w.note(Facts{Marks: restorePoints})
+	must(t, restore(t, w.open(), timeline.PointInTime{RestorePoint: "m"}, marked.data))
 }
 
 // Tools like rsync --backup leave such copies.

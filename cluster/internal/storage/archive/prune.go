@@ -33,7 +33,7 @@ type Pruning struct {
 	AtOnce bool     // delete without a notice
 	DryRun bool
 
-	Marks map[string]string // are kept beside those of the notes, because a full target takes no new note
+	RestorePoints map[string]string // are kept beside those of the notes, because a full target takes no new note
 }
 
 // Amount counts objects.
@@ -155,12 +155,12 @@ func (p *pruner) choose(facts Facts, hasNewest bool) {
 	if p.Policy.Keep > 0 {
 		policy.Keep, policy.Daily = p.Policy.Keep, p.Policy.Daily
 	}
-	var marks []logfile.Position
-	for _, text := range slices.AppendSeq(slices.Collect(maps.Values(facts.Marks)), maps.Values(p.Marks)) {
+	var restorePoints []logfile.Position
+	for _, text := range slices.AppendSeq(slices.Collect(maps.Values(facts.Marks)), maps.Values(p.RestorePoints)) {
 		at, _ := logfile.ParsePosition(text) // the zero position keeps nothing
-		marks = append(marks, at)
+		restorePoints = append(restorePoints, at)
 	}
-	p.keepPointsInTime(policy, marks)
+	p.keepPointsInTime(policy, restorePoints)
 	// The writer of a chain with a recent note can continue its last state, however short the span of this call is.
 	note := p.note()
 	recentNote := note != nil && facts.Policy.Keep > 0 && !p.older(note, 2*NoteInterval(facts.Policy))
@@ -180,14 +180,14 @@ func (p *pruner) young(e *entry, policy Policy) bool {
 }
 
 // keepPointsInTime keeps the logs and images that a policy or a mark needs.
-func (p *pruner) keepPointsInTime(policy Policy, marks []logfile.Position) {
+func (p *pruner) keepPointsInTime(policy Policy, restorePoints []logfile.Position) {
 	dailySpan := time.Duration(policy.Daily) * 24 * time.Hour
 	days := make(map[string]bool) // those that have their daily image
 	for _, s := range p.order {
-		if p.young(s.log, policy) || slices.ContainsFunc(marks, s.passes) {
+		if p.young(s.log, policy) || slices.ContainsFunc(restorePoints, s.passes) {
 			p.keep(s.log)
 		}
-		if slices.Contains(marks, s.entry().At) {
+		if slices.Contains(restorePoints, s.entry().At) {
 			p.keep(s.entry())
 		}
 		e := s.image

@@ -36,8 +36,8 @@ func Check(ctx context.Context, s *control.Session, src Source, read bool) error
 				faults = append(faults, refusal.New("", "%s", lost))
 			}
 		}
-		if marks := a.MissingMarks(ctx); marks != nil {
-			s.Warn("the archive does not have these marks: %s", strings.Join(marks, ", "))
+		if restorePoints := a.MissingRestorePoints(ctx); restorePoints != nil {
+			s.Warn("the archive does not have these marks: %s", strings.Join(restorePoints, ", "))
 		}
 		lostBytes := a.LostInNewest(ctx).Bytes()
 		switch doubt := a.Doubt(ctx); {

@@ -19,11 +19,11 @@ import (
 
 // Listing has the moments of one resource.
 type Listing struct {
-	Resource  string       `json:"resource"`
-	Directory string       `json:"directory"`
-	Bytes     int64        `json:"stored_bytes"`
-	Spans     []SpanReport `json:"spans"`
-	Marks     []MarkReport `json:"marks"`
+	Resource  string               `json:"resource"`
+	Directory string               `json:"directory"`
+	Bytes     int64                `json:"stored_bytes"`
+	Spans     []SpanReport         `json:"spans"`
+	Marks     []RestorePointReport `json:"marks"`
 }
 
 // SpanReport is a span in which each write can be restored, or a single moment.
@@ -44,8 +44,8 @@ type PointInTimeReport struct {
 	Time     float64 `json:"time_seconds"`
 }
 
-// MarkReport is a mark that can be restored.
-type MarkReport struct {
+// RestorePointReport is a mark that can be restored.
+type RestorePointReport struct {
 	Name     string `json:"name"`
 	Position string `json:"position"`
 }
@@ -63,7 +63,7 @@ func seconds(t time.Time) float64 { return float64(t.UnixMicro()) / 1e6 }
 func List(ctx context.Context, s *control.Session, src Source) ([]Listing, error) {
 	all := []Listing{}
 	err := src.each(ctx, s, false, func(a *archive.Archive) (failed error) {
-		l := Listing{a.Resource(), a.Dir, a.Bytes, []SpanReport{}, []MarkReport{}}
+		l := Listing{a.Resource(), a.Dir, a.Bytes, []SpanReport{}, []RestorePointReport{}}
 		facts := make(map[*archive.Chain]archive.Facts)
 		for _, c := range a.Chains {
 			f, err := c.Facts(ctx)
@@ -73,7 +73,7 @@ func List(ctx context.Context, s *control.Session, src Source) ([]Listing, error
 				failed = cmp.Or(failed, err)
 			}
 			for _, name := range slices.Sorted(maps.Keys(f.Marks)) {
-				if m := (MarkReport{name, f.Marks[name]}); c.Has(m.Position) && !slices.Contains(l.Marks, m) {
+				if m := (RestorePointReport{name, f.Marks[name]}); c.Has(m.Position) && !slices.Contains(l.Marks, m) {
 					l.Marks = append(l.Marks, m)
 				}
 			}

@@ -74,7 +74,7 @@ func (w worker) guardAgainstTwins(goals []*desiredrules.Goal) {
 	if len(goals) == 0 || len(w.silent) == 0 {
 		return
 	}
-	gap := w.Gap()
+	gap := w.Unreachable()
 	if !gap.CutOff {
 		return
 	}

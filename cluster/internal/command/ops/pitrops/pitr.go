@@ -141,8 +141,8 @@ func parsePointInTime(s *control.Session, text string) (timeline.PointInTime, er
 	case m.Time.After(now):
 		return m, refusal.NotFound.New(fmt.Sprintf("marsadm timeline %s", s.Res), "%s is in the future: it is %s now",
 			m.Text(), timeline.TimeText(now))
-	case m.Mark != "":
-		m.At = schema.Mark.Of(s.Res, m.Mark).Get(s.Tree).At
+	case m.RestorePoint != "":
+		m.At = schema.Mark.Of(s.Res, m.RestorePoint).Get(s.Tree).At
 	}
 	return m, nil
 }
@@ -195,9 +195,9 @@ func jobAdvice(s *control.Session) control.Advice {
 	return control.Advice{job.Failed: why, job.Untold: fmt.Sprintf("marsadm timeline %s; %s", s.Res, why)}
 }
 
-// Mark gives the present position of the primary a name. If no primary answers, it takes that of this node.
-func Mark(ctx context.Context, s *control.Session, name string) error {
-	if err := timeline.CheckMarkName(name); err != nil {
+// SetRestorePoint gives the present position of the primary a name. If no primary answers, it takes that of this node.
+func SetRestorePoint(ctx context.Context, s *control.Session, name string) error {
+	if err := timeline.CheckRestorePointName(name); err != nil {
 		return refusal.Usage("%v", err)
 	}
 	link := schema.Mark.Of(s.Res, name)
@@ -207,7 +207,7 @@ func Mark(ctx context.Context, s *control.Session, name string) error {
 	if err := checkSnapshotHost(ctx, s); err != nil {
 		return err
 	}
-	if err := rules.CheckRoomForMark(s.Tree, s.Res); err != nil {
+	if err := rules.CheckRoomForRestorePoint(s.Tree, s.Res); err != nil {
 		return err
 	}
 	primary := schema.Primary.Of(s.Res).Get(s.Tree)
@@ -228,11 +228,11 @@ func Mark(ctx context.Context, s *control.Session, name string) error {
 		s.Plan("would give the present position of %s on %s the name %s", s.Res, primary, name)
 		return nil
 	}
-	m, err := control.RunJob(ctx, s, "the log has the mark", job.Mark, job.MarkArgs{Name: name}, jobAdvice(s))
+	m, err := control.RunJob(ctx, s, "the log has the mark", job.RestorePoint, job.RestorePointArgs{Name: name}, jobAdvice(s))
 	if err != nil {
 		return err
 	}
-	at := markTime(s, m)
+	at := restorePointTime(s, m)
 	if err := s.Apply([]change.Op{change.Set(link.To(schema.MarkedPosition{Time: symlinktree.Stamp(at.UnixNano()), At: m.At.Position}))}); err != nil {
 		return err
 	}
@@ -241,8 +241,8 @@ func Mark(ctx context.Context, s *control.Session, name string) error {
 	return nil
 }
 
-// markTime returns the time whose content a new mark has. It warns if that is not the present.
-func markTime(s *control.Session, m job.MarkResult) time.Time {
+// restorePointTime returns the time whose content a new mark has. It warns if that is not the present.
+func restorePointTime(s *control.Session, m job.RestorePointResult) time.Time {
 	now := s.Env.Now()
 	const local = "no primary has given its position, so the mark has the position of %s, "
 	switch {
@@ -256,13 +256,13 @@ func markTime(s *control.Session, m job.MarkResult) time.Time {
 	return now
 }
 
-// DeleteMark deletes the name of a mark on all members, and its content on this node.
-func DeleteMark(ctx context.Context, s *control.Session, name string) error {
-	if err := timeline.CheckMarkName(name); err != nil {
+// DeleteRestorePoint deletes the name of a mark on all members, and its content on this node.
+func DeleteRestorePoint(ctx context.Context, s *control.Session, name string) error {
+	if err := timeline.CheckRestorePointName(name); err != nil {
 		return refusal.Usage("%v", err)
 	}
 	line, _ := ReadTimeline(s) // a timeline that cannot be read has no marks
-	_, keeps := line.Mark(name)
+	_, keeps := line.RestorePoint(name)
 	if !keeps && !schema.Mark.Of(s.Res, name).Exists(s.Tree) {
 		s.Done("%s has no mark %s on %s", s.Res, name, s.Host)
 		return nil
@@ -277,7 +277,7 @@ func DeleteMark(ctx context.Context, s *control.Session, name string) error {
 		return err
 	}
 	if keeps && !s.DryRun {
-		if _, err := control.RunJob(ctx, s, "the mark is deleted", job.Unmark, job.MarkArgs{Name: name}, jobAdvice(s)); err != nil {
+		if _, err := control.RunJob(ctx, s, "the mark is deleted", job.Unmark, job.RestorePointArgs{Name: name}, jobAdvice(s)); err != nil {
 			return err
 		}
 	}

@@ -33,7 +33,7 @@ func namedSnapshots(s *control.Session, text string) ([]status.SnapshotReport, e
 	case err != nil:
 	case !m.Time.IsZero():
 		return nil, refusal.Usage("%q is a snapshot and a time: write %s@%s or '%s'", text, s.Res, rest, m.Text())
-	case isMark(s, m.Mark):
+	case isRestorePoint(s, m.RestorePoint):
 		if slices.ContainsFunc(list, func(x status.SnapshotReport) bool { return x.Position != m.At.String() }) {
 			s.Warn("%s means the mark; the snapshot of that name is %s@%[1]s", rest, s.Res)
 		}
@@ -42,10 +42,10 @@ func namedSnapshots(s *control.Session, text string) ([]status.SnapshotReport, e
 	return list, nil
 }
 
-// isMark reports whether the tree or the past of this node has a mark.
-func isMark(s *control.Session, name string) bool {
+// isRestorePoint reports whether the tree or the past of this node has a mark.
+func isRestorePoint(s *control.Session, name string) bool {
 	line, _ := ReadTimeline(s) // a timeline that cannot be read has no marks
-	_, kept := line.Mark(name)
+	_, kept := line.RestorePoint(name)
 	return kept || schema.Mark.Of(s.Res, name).Exists(s.Tree)
 }
 
@@ -98,7 +98,7 @@ func ownPointInTime(s *control.Session, text string) (string, error) {
 // anyPointInTime returns a typed moment that any member can have, for a request.
 func anyPointInTime(ctx context.Context, s *control.Session, text string) (string, error) {
 	m, unreadable := parsePointInTime(s, text)
-	mayBeSnapshot := unreadable != nil || (m.Mark != "" && !isMark(s, m.Mark))
+	mayBeSnapshot := unreadable != nil || (m.RestorePoint != "" && !isRestorePoint(s, m.RestorePoint))
 	if mayBeSnapshot && !s.DryRun && s.DaemonRuns() {
 		s.AskRunning(ctx) // another member can just have taken or replaced the snapshot
 		if _, err := s.Tree.Rescan(rules.ResourceDirs(s.Tree, s.Res)...); err != nil {
@@ -125,8 +125,8 @@ func anyPointInTime(ctx context.Context, s *control.Session, text string) (strin
 
 // noPointInTime returns the refusal of a moment that is no snapshot, while no member has a retention.
 func noPointInTime(s *control.Session, m timeline.PointInTime) error {
-	if m.Mark == "" || isMark(s, m.Mark) {
+	if m.RestorePoint == "" || isRestorePoint(s, m.RestorePoint) {
 		return noRetention(s)
 	}
-	return refusal.NotFound.New(fmt.Sprintf("marsadm list snapshots %s", s.Res), "no snapshot and no mark has the name %s", m.Mark)
+	return refusal.NotFound.New(fmt.Sprintf("marsadm list snapshots %s", s.Res), "no snapshot and no mark has the name %s", m.RestorePoint)
 }

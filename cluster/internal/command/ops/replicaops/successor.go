@@ -14,7 +14,7 @@ import (
 // and have created another one of its name. So the tombstones of shared links, and of links of these nodes, get the time
 // of the last contact. The ID in the link deleted ends the resource there, if it still is the same one.
 func SparingSuccessor(s *control.Session) *control.Session {
-	gap := s.Gap()
+	gap := s.Unreachable()
 	id := max(schema.ResourceID.Of(s.Res).Get(s.Tree), schema.Deleted.Of(s.Res).Get(s.Tree))
 	if len(gap.Hosts) == 0 || id <= schema.DeletedWithoutID {
 		return s

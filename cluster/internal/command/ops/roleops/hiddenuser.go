@@ -13,8 +13,8 @@ import (
 // hiddenTimeout is how long a hidden user may take to end by itself, as a file system after umount -l usually does.
 const hiddenTimeout = 10 * time.Second
 
-// reportGap is how long the reports of marsd can lack a hidden user that stays: each attempt to demote has to meet it again.
-const reportGap = 10 * time.Second
+// reportUnreachable is how long the reports of marsd can lack a hidden user that stays: each attempt to demote has to meet it again.
+const reportUnreachable = 10 * time.Second
 
 // hiddenUserWatch follows a demotion. marsd meets a user that the kernel does not list only when it tries to remove the
 // device, so after the command has checked the users and removed the designation.
@@ -56,6 +56,6 @@ func (w *hiddenUserWatch) check() error {
 
 // keepsRole reports whether a hidden user still prevents the demotion. A slow demotion goes on after the command.
 func (w *hiddenUserWatch) keepsRole() bool {
-	isBlocked := !w.seen.IsZero() && w.s.Env.Clock().Sub(w.seen) < reportGap
+	isBlocked := !w.seen.IsZero() && w.s.Env.Clock().Sub(w.seen) < reportUnreachable
 	return isBlocked && schema.IsPrimary.Of(w.s.Res, w.old).Get(w.s.Tree)
 }

@@ -36,7 +36,7 @@ func (g *group) peer(node string) *peer {
 // steady reports whether all needed peers send and answer beacons, and have reported no recent change. mu is held.
 func (g *group) steady(now time.Time) bool {
 	for _, p := range g.peers {
-		if p.cancel != nil && (max(now.Sub(p.heard), now.Sub(p.answered)) > maxTickGap || now.Sub(p.reported) < idleAfter) {
+		if p.cancel != nil && (max(now.Sub(p.heard), now.Sub(p.answered)) > maxTickInterval || now.Sub(p.reported) < idleAfter) {
 			return false
 		}
 	}

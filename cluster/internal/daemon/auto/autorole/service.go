@@ -26,8 +26,8 @@ var ClockOf = func(Config) func() time.Time { return time.Now }
 const (
 	// tick is how often the service checks whether time alone has changed a decision.
 	tick = 200 * time.Millisecond
-	// maxTickGap is the delay of a tick from which on this node has stood still, so that it cannot judge its peers.
-	maxTickGap = time.Second
+	// maxTickInterval is the delay of a tick from which on this node has stood still, so that it cannot judge its peers.
+	maxTickInterval = time.Second
 	// idleTick replaces tick for a resource that has had no round for idleAfter, as long as the peers are steady.
 	idleTick, idleAfter = 2 * time.Second, 5 * time.Second
 )
@@ -173,7 +173,7 @@ func (s *Service) watch(g *group) {
 		silence := g.arbiter.MajoritySilence()
 		s.mu.Lock()
 		now := s.now()
-		if now.Sub(last) > maxTickGap {
+		if now.Sub(last) > maxTickInterval {
 			g.awake = now
 		}
 		votersChanged := (silence > auto.VoterSilence) != (g.majoritySilence > auto.VoterSilence)
