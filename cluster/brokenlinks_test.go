@@ -116,11 +116,11 @@ func testBrokenLinks(t *testing.T) {
 	b.await("in sync", func() bool { return settled(a, b, "r0") })
 }
 
-// TestBrokenStatusIsMended: a node restores broken links that only it writes with their last value, so that a restart
+// TestBrokenStatusIsRepaired: a node restores broken links that only it writes with their last value, so that a restart
 // finds them.
-func TestBrokenStatusIsMended(t *testing.T) { fakeTime(t, testBrokenStatusIsMended) }
+func TestBrokenStatusIsRepaired(t *testing.T) { fakeTime(t, testBrokenStatusIsRepaired) }
 
-func testBrokenStatusIsMended(t *testing.T) {
+func testBrokenStatusIsRepaired(t *testing.T) {
 	a, b := newPair(t, nil)
 	a.create("r0")
 	c := a.device("r0")
@@ -130,10 +130,10 @@ func testBrokenStatusIsMended(t *testing.T) {
 	b.await("in sync", func() bool { return settled(a, b, "r0") })
 	const res = "resource-r0/"
 	for _, path := range []string{res + "replay-b", res + "version-000000001-b", res + "syncstatus-b", res + "actual-b/is-attached"} {
-		mended := func(n *testNode) bool { v := n.get(path); return v != "" && symlinktree.CheckValue(path, v) == nil }
+		repaired := func(n *testNode) bool { v := n.get(path); return v != "" && symlinktree.CheckValue(path, v) == nil }
 		b.ln("junk", path, time.Now())
-		b.await(path+" is mended", func() bool { return mended(b) })
-		a.await(path+" is mended, at the peer", func() bool { return mended(a) && a.get(path) == b.get(path) })
+		b.await(path+" is mended", func() bool { return repaired(b) })
+		a.await(path+" is mended, at the peer", func() bool { return repaired(a) && a.get(path) == b.get(path) })
 	}
 	b.stop()
 	b.start()

@@ -487,9 +487,9 @@ func mustGlob(t *testing.T, pattern string) []string {
 }
 
 // A secondary with a damaged copy of a log stops before the damage, fetches that part again and continues.
-func TestDamagedCopyHeals(t *testing.T) { fakeTime(t, testDamagedCopyHeals) }
+func TestDamagedCopyIsRepaired(t *testing.T) { fakeTime(t, testDamagedCopyIsRepaired) }
 
-func testDamagedCopyHeals(t *testing.T) {
+func testDamagedCopyIsRepaired(t *testing.T) {
 	a, b := newPair(t, nil)
 	a.create("r0")
 	c := a.device("r0")

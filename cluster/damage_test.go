@@ -173,9 +173,9 @@ func stoppedBeforeWriteback(t *testing.T) (a, b *testNode, at logfile.Position, 
 }
 
 // A primary takes a damaged record of its own log from the replica, and serves without a command.
-func TestDamagedOwnLogMended(t *testing.T) { fakeTime(t, testDamagedOwnLogMended) }
+func TestDamagedOwnLogRepaired(t *testing.T) { fakeTime(t, testDamagedOwnLogRepaired) }
 
-func testDamagedOwnLogMended(t *testing.T) {
+func testDamagedOwnLogRepaired(t *testing.T) {
 	a, b, at, want := stoppedBeforeWriteback(t)
 	flip(t, filepath.Join(a.cfg.Root, "resource-r0", at.Log.String()), at.Offset+200)
 	a.start()

@@ -79,7 +79,7 @@ func (w *worker) attach(ctx context.Context) (func(), error) {
 		w.snapshots.EndForeign(ctx, s, in, adopted, changed, w.disk.contentReplaced(s, in)), w.doubtProof(s, adopted)); err != nil {
 		return nil, errors.Join(err, chain.Close(), disk.Close())
 	}
-	if err := w.disk.trackLost(disk); err != nil {
+	if err := w.disk.trackBadBlocks(disk); err != nil {
 		return nil, errors.Join(err, chain.Close(), disk.Close())
 	}
 	size := layout.Size()

@@ -134,9 +134,9 @@ func (d *checkedDisk) emptyMapConfig(s *symlinktree.Snapshot, in plan.Intent, ad
 	return emptymap.For(o)
 }
 
-// trackLost gives a disk its record of lost ranges. The disk has passed its check, because the record would take the
+// trackBadBlocks gives a disk its record of lost ranges. The disk has passed its check, because the record would take the
 // sectors of another disk for written.
-func (d *checkedDisk) trackLost(disk *device.Disk) error {
+func (d *checkedDisk) trackBadBlocks(disk *device.Disk) error {
 	cfg := badblocks.Config{FS: d.FS, Path: d.Path(schema.LostFile), SetIncomplete: d.setIncomplete, Changed: d.Wake}
 	return device.TrackLost(disk, badblocks.For(cfg))
 }

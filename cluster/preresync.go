@@ -35,7 +35,7 @@ func (d *checkedDisk) openWithoutEngine(s *symlinktree.Snapshot, in plan.Intent,
 	case !replaced && device.OpenEvidence(d.FS, d.Path(schema.SamplesFile), in.DiskPosition(), in.Pos.End()).Check(disk).Differ > 0:
 		err = fmt.Errorf("%s: %w", in.Disk, errOtherDisk)
 	default:
-		err = d.trackLost(disk)
+		err = d.trackBadBlocks(disk)
 	}
 	if err != nil {
 		return nil, false, errors.Join(err, disk.Close())

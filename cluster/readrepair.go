@@ -12,8 +12,8 @@ import (
 func (w *worker) newReplicas() *readrepair.Replicas {
 	return readrepair.New(w.Replica, readrepair.Config{
 		Peer: w.n.peers.Client, Alive: w.n.peers.Alive, Retry: w.cfg.RetryMin,
-		GivenUp:    func() bool { return w.own.lastDiscarded() > 0 },
-		HealedFile: w.Path(schema.HealedFile),
+		GivenUp:      func() bool { return w.own.lastDiscarded() > 0 },
+		RepairedFile: w.Path(schema.HealedFile),
 	})
 }
 

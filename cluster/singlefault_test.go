@@ -83,14 +83,14 @@ func newSingleFaults(t *testing.T) *singleFaults {
 }
 
 // A snapshot gets a damaged block from a snapshot of the other member, or from its past.
-func TestSnapshotIsHealed(t *testing.T) {
+func TestSnapshotIsRepaired(t *testing.T) {
 	fakeTime(t, func(t *testing.T) {
 		x := newSingleFaults(t)
 		a, b := x.nodes[0], x.nodes[1]
 		x.inSnapshotOfBoth(b)
 		b.retain()
 		x.unreadable = true
-		x.wantHealedSnapshot(a, func() {})
+		x.wantRepairedSnapshot(a, func() {})
 	})
 }
 
@@ -256,7 +256,7 @@ func (x *singleFaults) inSnapshot(n *testNode) {
 // inSnapshotOfBoth damages a saved block that a snapshot of the other member has, too.
 func (x *singleFaults) inSnapshotOfBoth(n *testNode) {
 	other := x.other(n)
-	x.wantHealedSnapshot(n, func() {
+	x.wantRepairedSnapshot(n, func() {
 		_, err := other.node.worker("r0").Engine().TakeSnapshot(x.t.Context(), snapshot.Spec{Name: "s"})
 		x.must(err)
 	})
@@ -264,8 +264,8 @@ func (x *singleFaults) inSnapshotOfBoth(n *testNode) {
 	x.repair()
 }
 
-// wantHealedSnapshot damages a saved block, and demands its content. It calls keep when the other member has that.
-func (x *singleFaults) wantHealedSnapshot(n *testNode, keep func()) {
+// wantRepairedSnapshot damages a saved block, and demands its content. It calls keep when the other member has that.
+func (x *singleFaults) wantRepairedSnapshot(n *testNode, keep func()) {
 	off := x.someBlock()
 	want := x.writeNoise(off, x.other(n))
 	n.awaitLink(d0+"replay-"+n.name, x.nodes[0].logEnd().String()+",0")

@@ -49,7 +49,7 @@ func (w *worker) listParts() []replica.Part {
 		fetchPart{fetcher: w.fetch},
 		w.damagedEnd,
 		syncPart{syncer: w.sync, limit: w.n.syncLimit},
-		rescuePart{replicas: w.replicas},
+		readRepairPart{replicas: w.replicas},
 		badblockrepair.New(w.ctx, w.Local, w.cfg.RetryMax),
 		w.recorder,
 		blankcheck.New(w.ctx, w.Local),
@@ -249,10 +249,10 @@ func (p syncPart) Execute(_ *symlinktree.Snapshot, a plan.Action) (replica.Trans
 
 func (p syncPart) Busy() bool { return p.syncer.Running() }
 
-// rescuePart reads which ranges of the disk are defective, before an action can export them.
-type rescuePart struct {
+// readRepairPart reads which ranges of the disk are defective, before an action can export them.
+type readRepairPart struct {
 	replica.NopPart
 	replicas *readrepair.Replicas
 }
 
-func (p rescuePart) Prepare(s *symlinktree.Snapshot) { p.replicas.Round(s) }
+func (p readRepairPart) Prepare(s *symlinktree.Snapshot) { p.replicas.Round(s) }

@@ -10,7 +10,7 @@ import (
 )
 
 // A disk needs seconds for each failed read. Most disks lose the eight sectors of a block together.
-func TestCostOfLostBlock(t *testing.T) {
+func TestCostOfBadBlock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPairOf(t, agedSize)
 		w := p.a
@@ -32,16 +32,16 @@ func TestCostOfLostBlock(t *testing.T) {
 		target := agedWorld(t, 0, nil)
 		must(t, target.syncAroundLoss(w))
 		costs("the sync that finds the block", 13, 100)
-		target.wantLostOf(block, want)
+		target.wantBadBlocksOf(block, want)
 
 		wantErr(t, w.e.Backend().ReadAt(make([]byte, pairSize), 0), syscall.EIO, "no replica has the data")
 		costs("a read of a client", 1, 5)
-		must(t, backend{w.e}.HealLost(t.Context()))
+		must(t, backend{w.e}.RepairBadBlocks(t.Context()))
 		costs("an attempt to heal", 2, 10)
 
 		w.medium.recoverAll()
 		p.wantRead(want[:pairSize])
-		must(t, backend{w.e}.HealLost(t.Context()))
-		w.wantHealed(want)
+		must(t, backend{w.e}.RepairBadBlocks(t.Context()))
+		w.wantRepaired(want)
 	})
 }

@@ -94,14 +94,14 @@ func (x *absence) wantLossAfterReturn(still extent.Ranges) {
 	x.a.medium.spoil(diskPath, unchangedSector.Off)
 	x.a.medium.spoil(diskPath, changedSector.Off)
 	x.returnBySync()
-	must(x.t, backend{x.a.e}.HealLost(x.t.Context()))
+	must(x.t, backend{x.a.e}.RepairBadBlocks(x.t.Context()))
 	x.apart.Store(true)
-	x.b.wantLostOf(still, want)
-	x.a.wantLostOf(still, want)
+	x.b.wantBadBlocksOf(still, want)
+	x.a.wantBadBlocksOf(still, want)
 }
 
 // A member that returns by a sync supplies a lost sector beside the writes that it has missed, but not an outdated one.
-func TestReturnBySyncHealsLoss(t *testing.T) {
+func TestReturnBySyncRepairsLoss(t *testing.T) {
 	type steps []func(*absence)
 	var (
 		inLog     = (*absence).changeInLog

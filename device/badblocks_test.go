@@ -41,7 +41,7 @@ type lossSource struct{ *lineSource }
 func (s lossSource) Ask(ctx context.Context, q syncquery.Query, dst []byte) ([]byte, logfile.Position, error) {
 	answer, end, err := s.lineSource.Ask(ctx, q, dst)
 	if errors.Is(err, syscall.EIO) {
-		if end, err := syncquery.CheckLost(ctx, s.lineSource.Ask, q.Ranges); badblocks.IsLoss(err) {
+		if end, err := syncquery.CheckBadBlocks(ctx, s.lineSource.Ask, q.Ranges); badblocks.IsLoss(err) {
 			return dst, end, err
 		}
 	}
@@ -54,16 +54,16 @@ func (w *world) syncAroundLoss(from *world) error {
 	return err
 }
 
-// wantLost checks that exactly some ranges are listed and fail, and that all other sectors are filled with a byte.
-func (w *world) wantLost(want extent.Ranges, value byte) {
+// wantBadBlocks checks that exactly some ranges are listed and fail, and that all other sectors are filled with a byte.
+func (w *world) wantBadBlocks(want extent.Ranges, value byte) {
 	w.t.Helper()
-	w.wantLostOf(want, bytes.Repeat([]byte{value}, agedSize))
+	w.wantBadBlocksOf(want, bytes.Repeat([]byte{value}, agedSize))
 }
 
-// wantLostOf is wantLost for any content.
-func (w *world) wantLostOf(want extent.Ranges, content []byte) {
+// wantBadBlocksOf is wantBadBlocks for any content.
+func (w *world) wantBadBlocksOf(want extent.Ranges, content []byte) {
 	w.t.Helper()
-	if got := (backend{w.e}).Lost(); !slices.Equal(got, want) {
+	if got := (backend{w.e}).BadBlocks(); !slices.Equal(got, want) {
 		w.t.Fatalf("%v are lost, want %v", got, want)
 	}
 	got := make([]byte, badblocks.Sector)
@@ -88,9 +88,9 @@ func TestSyncPassesLossOn(t *testing.T) {
 		source.primary()
 		target := agedWorld(t, 9, nil)
 		must(t, target.syncAroundLoss(source))
-		source.wantLost(agedSectors, 7)
+		source.wantBadBlocks(agedSectors, 7)
 		target = target.at(target.fs.Crash(crashfs.LoseAll, rand.New(rand.NewPCG(1, 1))), target.jour.clone())
-		target.wantLost(agedSectors, 7)
+		target.wantBadBlocks(agedSectors, 7)
 		if raw, _ := target.fs.ReadFile(diskPath); raw[0] != 9 {
 			t.Error("the loss has overwritten readable data of the target")
 		}
@@ -98,12 +98,12 @@ func TestSyncPassesLossOn(t *testing.T) {
 		target.primary()
 		third := agedWorld(t, 0, nil)
 		must(t, third.syncAroundLoss(target))
-		third.wantLost(agedSectors, 7)
+		third.wantBadBlocks(agedSectors, 7)
 
 		sound := agedWorld(t, 7, nil)
 		sound.primary()
 		must(t, third.syncAroundLoss(sound))
-		third.wantLost(nil, 7)
+		third.wantBadBlocks(nil, 7)
 	})
 }
 
@@ -122,22 +122,22 @@ func TestWriteEndsLoss(t *testing.T) {
 					must(t, w.e.StartBypass(t.Context(), name(4, "a"), func() error { return nil }))
 				}
 				must(t, w.e.Submit(ops(op)))
-				w.wantLost(agedSectors[1:], 0)
+				w.wantBadBlocks(agedSectors[1:], 0)
 				w.close()
 				w.open()
-				w.wantLost(agedSectors[1:], 0)
+				w.wantBadBlocks(agedSectors[1:], 0)
 			})
 		}
 	}
 }
 
-func TestSyncHealsItsTarget(t *testing.T) {
+func TestSyncRepairsItsTarget(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		source := agedWorld(t, 7, nil)
 		source.primary()
 		target := agedWorld(t, 7, agedSectors)
 		must(t, target.syncAroundLoss(source))
-		target.wantLost(nil, 7)
+		target.wantBadBlocks(nil, 7)
 	})
 }
 
@@ -147,7 +147,7 @@ func TestFailedDiskLosesNothing(t *testing.T) {
 		source.primary()
 		target := agedWorld(t, 9, nil)
 		wantErr(t, target.syncAroundLoss(source), syscall.EIO, "")
-		target.wantLost(nil, 9)
+		target.wantBadBlocks(nil, 9)
 	})
 }
 
@@ -158,40 +158,40 @@ func TestSyncOntoSameBadSectors(t *testing.T) {
 		source.primary()
 		target := agedWorld(t, 9, agedSectors)
 		must(t, target.syncAroundLoss(source))
-		target.wantLost(agedSectors, 7)
+		target.wantBadBlocks(agedSectors, 7)
 	})
 }
 
-func TestReturnHealsLoss(t *testing.T) {
+func TestReturnRepairsLoss(t *testing.T) {
 	onEachMember(t, func(t *testing.T, p *pair, w *world) {
 		p.settle(write(wornBlock, 1, 4096))
 		want := p.a.content()
 		p.apart.Store(true)
-		must(t, disk.MarkLost(w.disk, agedSectors))
+		must(t, disk.MarkBadBlocks(w.disk, agedSectors))
 		w.medium.spoil(diskPath, wornSector)
 		wantErr(t, w.e.ReadAt(make([]byte, 4096), wornBlock), syscall.EIO, "")
 		p.restart(w)
 		controls := backend{w.e}
-		must(t, controls.HealLost(t.Context()))
-		if got := controls.Lost(); !slices.Equal(got, agedSectors.Union(extent.Ranges{{Off: wornSector, Len: 512}})) {
+		must(t, controls.RepairBadBlocks(t.Context()))
+		if got := controls.BadBlocks(); !slices.Equal(got, agedSectors.Union(extent.Ranges{{Off: wornSector, Len: 512}})) {
 			t.Fatalf("%v are lost while the other member is absent", got)
 		}
 		p.apart.Store(false)
-		must(t, controls.HealLost(t.Context()))
-		w.wantHealed(want)
+		must(t, controls.RepairBadBlocks(t.Context()))
+		w.wantRepaired(want)
 	})
 }
 
 // An incremental sync keeps the map of empty ranges. A range that it has lost must not count as zeroes after its healing.
-func TestHealedRangeIsNotEmpty(t *testing.T) {
+func TestRepairedRangeIsNotEmpty(t *testing.T) {
 	w := trimmedWorld(t)
 	block := extent.Range{Off: wornBlock, Len: disk.BlockSize}
 	chunk := w.e.diskWriter.BeginChunk(extent.Ranges{block})
-	must(t, chunk.MarkLost(extent.Ranges{block}, nil))
+	must(t, chunk.MarkBadBlocks(extent.Ranges{block}, nil))
 	chunk.End()
-	mending := w.e.diskWriter.BeginMending(block)
-	must(t, mending.Write(bytes.Repeat([]byte{1}, disk.BlockSize), nil))
-	mending.End()
+	blockRepair := w.e.diskWriter.BeginBlockRepair(block)
+	must(t, blockRepair.Write(bytes.Repeat([]byte{1}, disk.BlockSize), nil))
+	blockRepair.End()
 	w.wantEmpty(trimmedSize - block.Len)
 }
 
@@ -225,6 +225,6 @@ func testPartialOutage(t *testing.T, size int64, away extent.Ranges) {
 		time.Sleep(time.Minute) // fake time
 		w.medium.recoverAll()
 		testutil.WaitFor(t, time.Minute, "writeback", func() bool { return w.e.WriteBack(t.Context()) == nil })
-		w.wantHealed(want)
+		w.wantRepaired(want)
 	})
 }

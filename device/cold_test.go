@@ -58,7 +58,7 @@ func TestColdReads(t *testing.T) {
 	testutil.Cached(t, s.path) // skips the test where no read is cold
 	place, _ := s.Locate(0, block)
 	lose := sync.OnceFunc(func() {
-		if err := disk.MarkLost(s.disk, extent.Ranges{{Off: lostBlock * block, Len: block}}); err != nil {
+		if err := disk.MarkBadBlocks(s.disk, extent.Ranges{{Off: lostBlock * block, Len: block}}); err != nil {
 			t.Error(err)
 		}
 	})

@@ -81,7 +81,7 @@ const (
 	EventReplayError = report.EventReplayError // replay stopped at a torn or damaged record
 	EventCheckpoint  = report.EventCheckpoint  // the replay position has moved
 	EventTornTail    = report.EventTornTail    // recovery has cut a torn tail off the log
-	EventHealed      = report.EventHealed      // bad blocks were rewritten with the data of a replica
+	EventHealed      = report.EventRepaired    // bad blocks were rewritten with the data of a replica
 )
 
 // EngineConfig has the parts and settings of an Engine. The caller closes Disk and Chain, after Engine.Close.

@@ -39,27 +39,27 @@ type Engine struct {
 	wg     sync.WaitGroup
 
 	// The parts, from the clients down to the disk.
-	throttle    throttler
-	writes      *logging.Router
-	logging     *logging.Log
-	bypass      *logging.Bypass
-	confirm     *confirm.Waiter
-	replay      *replay.Replayer
-	rescue      *readrepair.Reader // nil: there are no replicas
-	syncer      *syncer.Syncer
-	rescuer     rescuer
-	logs        logio.Logs   // never waits for another member
-	reader      logio.Reader // gets bad sectors from replicas
-	ownReader   logio.Reader // reads the disk as it is
-	syncReader  logio.Reader // for a full sync, whose reads must not keep its writes in the page cache
-	warmBytes   int64        // how much of the end of the current log is assumed to be in the page cache
-	idx         *extent.Index
-	wb          *writeback.Writeback
-	grow        grower
-	prober      prober
-	gracePeriod *report.GracePeriod
-	diskWriter  *disk.Writer
-	rep         *report.Reporter
+	throttle     throttler
+	writes       *logging.Router
+	logging      *logging.Log
+	bypass       *logging.Bypass
+	confirm      *confirm.Waiter
+	replay       *replay.Replayer
+	readRepair   *readrepair.Reader // nil: there are no replicas
+	syncer       *syncer.Syncer
+	readRepairer readRepairer
+	logs         logio.Logs   // never waits for another member
+	reader       logio.Reader // gets bad sectors from replicas
+	ownReader    logio.Reader // reads the disk as it is
+	syncReader   logio.Reader // for a full sync, whose reads must not keep its writes in the page cache
+	warmBytes    int64        // how much of the end of the current log is assumed to be in the page cache
+	idx          *extent.Index
+	wb           *writeback.Writeback
+	grow         grower
+	prober       prober
+	gracePeriod  *report.GracePeriod
+	diskWriter   *disk.Writer
+	rep          *report.Reporter
 
 	ctl     wait.Mutex // one control operation at a time
 	damaged error      // this node's logs could not be recovered; guarded by ctl
@@ -110,8 +110,8 @@ func openEngine(ctx context.Context, cfg EngineConfig, from logfile.Position, di
 	for _, loop := range []func(){e.writes.Run, e.replay.Run, e.wb.Run, e.prober.run} {
 		e.wg.Go(loop)
 	}
-	if e.rescue != nil {
-		e.wg.Go(e.rescue.Run)
+	if e.readRepair != nil {
+		e.wg.Go(e.readRepair.Run)
 	}
 	return e, nil
 }

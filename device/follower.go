@@ -30,7 +30,7 @@ func (f follower) limitLayers() {
 }
 
 func (f follower) BeforeLayer(l *extent.Layer) error {
-	f.e.rescue.BeforeLayer(l)
+	f.e.readRepair.BeforeLayer(l)
 	if ledger := f.e.ledger(); ledger != nil {
 		ledger.Writing(l.Extents.Ranges())
 	}
@@ -38,7 +38,7 @@ func (f follower) BeforeLayer(l *extent.Layer) error {
 		return nil
 	}
 	f.limitLayers()
-	if f.window().On() && f.e.rescue != nil {
+	if f.window().On() && f.e.readRepair != nil {
 		// The scan mends damaged records before the past copies them. Writeback and the past notice those that remain.
 		_ = f.e.reader.Logs.Scan(f.e.ctx, l.Log.Name, l.Start, l.End, f.e.Size(), func(*logfile.Record) error { return nil })
 	}

@@ -136,7 +136,7 @@ func TestInPlaceOnlyWithoutLoggedBlocks(t *testing.T) {
 // The page cache would try a recorded bad sector again, also for the other sectors of its block.
 func TestInPlaceAvoidsBadBlocks(t *testing.T) {
 	s := newServedFile(t, nil)
-	disk.NoteLost(s.disk, extent.Range{Off: 512, Len: 512})
+	disk.NoteBadBlocks(s.disk, extent.Range{Off: 512, Len: 512})
 	for off, want := range map[int64]bool{0: false, 512: false, 4096: true} {
 		if _, got := s.Locate(off, 512); got != want {
 			t.Errorf("the sector at %d has a place: %v", off, got)
@@ -148,7 +148,7 @@ func TestInPlaceAvoidsBadBlocks(t *testing.T) {
 func TestInPlaceErrorsPrecedeReply(t *testing.T) {
 	last := extent.Ranges{{Off: largeRead - 4096, Len: 4096}}
 	for name, damage := range map[string]func(*servedFile) error{
-		"lost":      func(s *servedFile) error { return disk.MarkLost(s.disk, last) },
+		"lost":      func(s *servedFile) error { return disk.MarkBadBlocks(s.disk, last) },
 		"truncated": func(s *servedFile) error { return os.Truncate(s.path, last[0].Off) },
 		"truncated and grown": func(s *servedFile) error {
 			if err := os.Truncate(s.path, last[0].Off); err != nil {

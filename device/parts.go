@@ -27,14 +27,14 @@ func (e *Engine) assemble(from logfile.Position, dirtyEnd int64, beforeOverwrite
 	cfg := &e.cfg
 	logs := logio.Logs{Chain: cfg.Chain, Mode: cfg.ReaderMode}
 	e.logs = logs
-	mendedLogs := logs
-	mendedLogs.Spare = e.rescuer.soundRecord
+	repairedLogs := logs
+	repairedLogs.Spare = e.readRepairer.soundRecord
 	e.idx = extent.NewIndex(from, cfg.indexLimits())
 	e.rep = report.New(cfg.Resource, cfg.Log.With("resource", cfg.Resource), cfg.Events, e.ctx.Done())
 	e.gracePeriod = report.NewGracePeriod(e.ctx)
-	e.ownReader = logio.Reader{Index: e.idx, Logs: mendedLogs, Base: disk.ForClients(cfg.Disk)}
-	e.reader = logio.Reader{Index: e.idx, Logs: mendedLogs, Base: rescuedDisk{e.ownReader.Base, &e.rescuer}}
-	e.syncReader = logio.Reader{Index: e.idx, Logs: mendedLogs, Base: cfg.Disk}
+	e.ownReader = logio.Reader{Index: e.idx, Logs: repairedLogs, Base: disk.ForClients(cfg.Disk)}
+	e.reader = logio.Reader{Index: e.idx, Logs: repairedLogs, Base: repairedDisk{e.ownReader.Base, &e.readRepairer}}
+	e.syncReader = logio.Reader{Index: e.idx, Logs: repairedLogs, Base: cfg.Disk}
 	e.warmBytes = min(cmp.Or(pagecache.Window(cfg.PageCache), maxWarmBytes), maxWarmBytes)
 	e.diskWriter = disk.NewWriter(disk.WriterConfig{
 		Disk: cfg.Disk, Regions: cfg.Written, Evidence: cfg.Evidence, BeforeOverwrite: beforeOverwrite,
@@ -45,7 +45,7 @@ func (e *Engine) assemble(from logfile.Position, dirtyEnd int64, beforeOverwrite
 	})
 	e.diskWriter.TrackEmpty(emptymap.OwnerOf(cfg.Empty), from, dirtyEnd, e.rep.Log)
 	e.wb = writeback.New(e.ctx, writeback.Config{
-		Report: e.rep, Index: e.idx, Logs: mendedLogs, Disk: cfg.Disk, Writer: e.diskWriter, Journal: cfg.Journal, Lineage: cfg.Lineage,
+		Report: e.rep, Index: e.idx, Logs: repairedLogs, Disk: cfg.Disk, Writer: e.diskWriter, Journal: cfg.Journal, Lineage: cfg.Lineage,
 		Age: cfg.WritebackAge, Jobs: cfg.WritebackJobs, Window: pagecache.Window(cfg.PageCache), RetryMin: cfg.RetryMin,
 		RetryMax:    cfg.RetryMax,
 		HoldTimeout: cfg.HoldPatience, FullTimeout: cfg.FullPatience, FailureTimeout: cfg.failureTimeout(),
@@ -53,11 +53,11 @@ func (e *Engine) assemble(from logfile.Position, dirtyEnd int64, beforeOverwrite
 		LogFull:   func() bool { full, _ := e.logging.Failure(); return full },
 		Primary:   func() bool { return !e.inMode(Idle, Replaying) },
 		Yield:     func(ctx context.Context) { e.logging.YieldToClientSync(ctx) },
-		Fetch:     e.rescuer.fetch,
+		Fetch:     e.readRepairer.fetch,
 		Snapshots: follower{e},
 	}, from, dirtyEnd)
 	e.replay = replay.New(e.ctx, replay.Config{
-		Report: e.rep, Index: e.idx, Logs: mendedLogs, Writeback: e.wb, Writer: e.diskWriter, Lineage: cfg.Lineage,
+		Report: e.rep, Index: e.idx, Logs: repairedLogs, Writeback: e.wb, Writer: e.diskWriter, Lineage: cfg.Lineage,
 		Host: cfg.Host, Now: cfg.Now, RecordAge: cfg.RecordAge, IndexLimit: cfg.IndexLimit, RepairInterval: cfg.RepairInterval,
 		Size:       e.Size,
 		Layout:     func() volume.Layout { return LayoutOf(e) },
@@ -98,12 +98,12 @@ func (e *Engine) assemble(from logfile.Position, dirtyEnd int64, beforeOverwrite
 func (e *Engine) prepareForFailure(logs logio.Logs) {
 	cfg := &e.cfg
 	if replicas := replicaread.SourceOf(cfg.Replicas); replicas != nil {
-		e.rescue = readrepair.New(e.ctx, readrepair.Config{
+		e.readRepair = readrepair.New(e.ctx, readrepair.Config{
 			Report: e.rep, Index: e.idx, Logs: logs, Disk: cfg.Disk, Lineage: cfg.Lineage, Replicas: replicas,
 			IndexLimit: cfg.IndexLimit, DiskDeadline: cfg.DiskDeadline, Unlogged: e.bypass.On, ReadOwn: e.readOwn, Rewrite: e.Rewrite,
 			Layout:     func() volume.Layout { return LayoutOf(e) },
 			Writer:     e.diskWriter,
-			Read:       e.readRescued,
+			Read:       e.readRepaired,
 			Unreadable: func() bool { return e.prober.failed.Load() && disk.Hang(e.disk) == nil },
 		})
 	}
@@ -112,5 +112,5 @@ func (e *Engine) prepareForFailure(logs logio.Logs) {
 	if disk.Hang(cfg.Disk) != nil {
 		e.prober.hangChanged()
 	}
-	e.rescuer.reader.Store(e.rescue)
+	e.readRepairer.reader.Store(e.readRepair)
 }

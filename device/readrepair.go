@@ -13,37 +13,37 @@ import (
 	"mars/logfile"
 )
 
-// rescuer leads to the readrepair.Reader from the parts that exist before it. Snapshots can be read at that time already.
-type rescuer struct {
+// readRepairer leads to the readrepair.Reader from the parts that exist before it. Snapshots can be read at that time already.
+type readRepairer struct {
 	reader atomic.Pointer[readrepair.Reader]
 }
 
-func (r *rescuer) ReadDisk(p []byte, off int64, failure error) error {
+func (r *readRepairer) ReadDisk(p []byte, off int64, failure error) error {
 	return r.reader.Load().ReadDisk(p, off, failure)
 }
 
-func (r *rescuer) HealDisk(span extent.Range, failure error) bool {
-	return r.reader.Load().HealDisk(span, failure)
+func (r *readRepairer) RepairDisk(span extent.Range, failure error) bool {
+	return r.reader.Load().RepairDisk(span, failure)
 }
 
-func (r *rescuer) fetch(ctx context.Context, p []byte, off int64, parts extent.Ranges, at logfile.Position) (extent.Ranges, error) {
+func (r *readRepairer) fetch(ctx context.Context, p []byte, off int64, parts extent.Ranges, at logfile.Position) (extent.Ranges, error) {
 	return r.reader.Load().Fetch(ctx, p, off, parts, at)
 }
 
-func (r *rescuer) soundRecord(ctx context.Context, at logfile.Position) ([]byte, error) {
+func (r *readRepairer) soundRecord(ctx context.Context, at logfile.Position) ([]byte, error) {
 	return r.reader.Load().SoundRecord(ctx, at)
 }
 
-// rescuedDisk is a disk whose bad sectors come from replicas.
-type rescuedDisk struct {
-	own     io.ReaderAt
-	rescuer *rescuer
+// repairedDisk is a disk whose bad sectors come from replicas.
+type repairedDisk struct {
+	own          io.ReaderAt
+	readRepairer *readRepairer
 }
 
-func (d rescuedDisk) ReadAt(p []byte, off int64) (int, error) {
+func (d repairedDisk) ReadAt(p []byte, off int64) (int, error) {
 	_, err := d.own.ReadAt(p, off)
 	if err != nil {
-		err = d.rescuer.ReadDisk(p, off, err)
+		err = d.readRepairer.ReadDisk(p, off, err)
 	}
 	if err != nil {
 		return 0, err
@@ -57,16 +57,16 @@ func (b backend) ReadAt(p []byte, off int64) error { return b.readWith(b.readFor
 
 func (e *Engine) readForClient(p []byte, off int64) error {
 	return e.gracePeriod.RetryWhileHanging(func() error {
-		if e.rescue == nil {
+		if e.readRepair == nil {
 			return e.readOwn(p, off)
 		}
-		return e.rescue.ReadAt(p, off)
+		return e.readRepair.ReadAt(p, off)
 	})
 }
 
 // doubts reports whether verify has found that the disk can be wrong in a piece.
 func (e *Engine) doubts(pc *extent.Piece) bool {
-	suspect, _ := e.rescue.Doubts(extent.Range{Off: pc.Off, Len: pc.Len})
+	suspect, _ := e.readRepair.Doubts(extent.Range{Off: pc.Off, Len: pc.Len})
 	return suspect
 }
 
@@ -103,7 +103,7 @@ func ReadForMember(ctx context.Context, e *Engine, off, length int64, since stri
 	if err != nil {
 		return nil, err
 	}
-	a.Changed, err = e.rescue.Written(ctx, wanted, a.To, extent.Range{Off: off, Len: length})
+	a.Changed, err = e.readRepair.Written(ctx, wanted, a.To, extent.Range{Off: off, Len: length})
 	a.Ahead = err == nil // otherwise the member uses its own logs
 	return a.Encode(), nil
 }

@@ -56,7 +56,7 @@ func TestDamagedRecord(t *testing.T) {
 					t.Error("a read that must not wait has used the damaged record")
 				}
 				must(t, errors.Join(err, diff(got, want), w.e.WriteBack(t.Context())))
-				w.wantHealed(want)
+				w.wantRepaired(want)
 				must(t, diff(w.logBytes(name(1, "a")), log))
 			})
 		})
@@ -86,7 +86,7 @@ func TestDamagedRecordWithoutCopy(t *testing.T) {
 				p.a.wantMissing(extent.Range{Len: 16384})
 				p.apart.Store(false)
 				must(t, diff(p.a.content(), want))
-				p.a.wantHealed(want)
+				p.a.wantRepaired(want)
 			})
 		})
 	}
@@ -104,7 +104,7 @@ func TestBadSectorInOnlyLog(t *testing.T) {
 		}
 		resume()
 		time.Sleep(time.Minute) // fake time
-		if lost := disk.Lost(p.a.disk).All(); len(lost) > 0 {
+		if lost := disk.BadBlocks(p.a.disk).All(); len(lost) > 0 {
 			t.Errorf("the outage has cost %v", lost)
 		}
 		p.a.medium.recoverAll()
@@ -148,7 +148,7 @@ func TestDamagedRecordInScan(t *testing.T) {
 		p.a.medium.spoil(firstLogPath, 200_000)
 		end := LogEnd(p.a.e)
 		must(t, p.a.e.reader.Logs.Scan(t.Context(), end.Log, 0, end.Offset, pairSize, func(*logfile.Record) error { return nil }))
-		p.a.wantHealed(p.b.content())
+		p.a.wantRepaired(p.b.content())
 	})
 }
 
@@ -166,7 +166,7 @@ func TestBadSectorBeforeReplay(t *testing.T) {
 		p.b.medium.spoil(firstLogPath, inFirstRecord)
 		must(t, p.b.e.SetReplay(t.Context(), true))
 		time.Sleep(time.Minute) // fake time
-		p.b.wantHealed(p.a.content())
+		p.b.wantRepaired(p.a.content())
 	})
 }
 
@@ -189,7 +189,7 @@ func crashBeforeWriteback(t *testing.T) (p *pair, want []byte, known []logfile.P
 }
 
 // Recovery refuses a damaged log while the other member is absent, and then mends it.
-func TestRecoveryMendsLog(t *testing.T) {
+func TestRecoveryRepairsLog(t *testing.T) {
 	for what, damage := range map[string]func(*world){
 		"two flipped bits": func(w *world) {
 			w.flipInLog(inFirstRecord)
@@ -219,7 +219,7 @@ func TestRecoveryMendsLog(t *testing.T) {
 				must(t, err)
 				must(t, diff(p.a.logBytes(name(1, "a")), p.b.logBytes(name(1, "a"))))
 				must(t, p.a.e.WriteBack(t.Context()))
-				p.a.wantHealed(want)
+				p.a.wantRepaired(want)
 			})
 		})
 	}

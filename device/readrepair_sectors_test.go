@@ -72,9 +72,9 @@ func (p *pair) keepSnapshots(w *world) *snapshot.Store {
 	return store
 }
 
-func (w *world) wantHealed(want []byte) {
+func (w *world) wantRepaired(want []byte) {
 	w.t.Helper()
-	if n, lost := w.medium.badCount(), disk.Lost(w.disk).All(); n > 0 || len(lost) > 0 {
+	if n, lost := w.medium.badCount(), disk.BadBlocks(w.disk).All(); n > 0 || len(lost) > 0 {
 		w.t.Fatalf("%d sectors are still bad, and %v are lost", n, lost)
 	}
 	must(w.t, diff(w.diskContent(), want))
@@ -99,7 +99,7 @@ func TestBadSectorForEachReader(t *testing.T) {
 			must(t, read(got, 0))
 			must(t, diff(got, want))
 			synctest.Wait()
-			w.wantHealed(want)
+			w.wantRepaired(want)
 		}
 		if LogEnd(p.a.e) != end {
 			t.Errorf("the log has grown from %v to %v", end, LogEnd(p.a.e))
@@ -125,19 +125,19 @@ func TestBadSectorAtOwnPosition(t *testing.T) {
 
 		p.a.medium.spoil(diskPath, wornSector)
 		must(t, diff(p.a.content(), present))
-		p.a.wantHealed(present)
+		p.a.wantRepaired(present)
 
 		p.b.medium.spoil(diskPath, wornBlock)
 		p.inconsistent.Store(true)
 		wantErr(t, p.b.e.ReadAt(make([]byte, 512), wornBlock), syscall.EIO, "not at a position")
 		p.inconsistent.Store(false)
 		must(t, diff(p.b.content(), old))
-		p.b.wantHealed(old)
+		p.b.wantRepaired(old)
 
 		p.b.medium.spoil(diskPath, wornSector)
 		wantErr(t, p.b.e.ReadAt(make([]byte, 512), wornSector), syscall.EIO, "has overwritten")
 		p.settle(write(0, 3, 512))
-		p.b.wantHealed(p.a.content())
+		p.b.wantRepaired(p.a.content())
 	})
 }
 
@@ -184,7 +184,7 @@ func TestBadSectorOverwrittenMeanwhile(t *testing.T) {
 			}
 			p.a.medium.spoil(diskPath, wornSector)
 			p.a.content()
-			p.a.wantHealed(want)
+			p.a.wantRepaired(want)
 		})
 	}
 }
@@ -201,7 +201,7 @@ func TestBadSectorBesideWrites(t *testing.T) {
 				apply(want, &op)
 			}
 			p.settle(list...)
-			w.wantHealed(want)
+			w.wantRepaired(want)
 		}
 		if n := w.e.Counters().FailedCycles; n > 0 {
 			t.Errorf("%d cycles have failed", n)
@@ -220,13 +220,13 @@ func TestBadSectorWithoutReplica(t *testing.T) {
 		w.wantMissing(extent.Range{Off: wornSector, Len: 512})
 		p.apart.Store(false)
 		must(t, diff(w.content(), want))
-		w.wantHealed(want)
+		w.wantRepaired(want)
 	})
 }
 
 func (w *world) wantMissing(r extent.Range) {
 	w.t.Helper()
-	if got := disk.Lost(w.disk).All(); !slices.Equal(got, extent.Ranges{r}) {
+	if got := disk.BadBlocks(w.disk).All(); !slices.Equal(got, extent.Ranges{r}) {
 		w.t.Fatalf("lost: %v, want %v", got, r)
 	}
 	wantErr(w.t, w.e.ReadAt(make([]byte, r.Len), r.Off), syscall.EIO, "no replica has the data")
@@ -274,7 +274,7 @@ func TestKnownLossIsNoDiskError(t *testing.T) {
 }
 
 // A wrong range that was overwritten or found right needs no replica after a restart, until verify finds it wrong again.
-func TestHealedAcrossRestart(t *testing.T) {
+func TestRepairedAcrossRestart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPair(t)
 		_, err := p.a.disk.WriteAt([]byte("rot"), 1000)
@@ -330,21 +330,21 @@ func TestLagIsNotScanned(t *testing.T) {
 }
 
 // Negative controls of the tests of bad sectors and damaged records.
-func TestRescueMutants(t *testing.T) {
+func TestReadRepairMutants(t *testing.T) {
 	testutil.Long(t)
 	const dir = "device/internal/"
 	for test, mistake := range map[string]overlay.Patch{
 		"TestBadSectorAtOwnPosition":        {File: dir + "readrepair/overlay.go", Old: "unknown = a.Changed", New: "unknown = nil"},
 		"TestBadSectorOverwrittenMeanwhile": {File: dir + "disk/repair.go", Old: "untouched.Bytes() < int64(len(p))", New: "untouched.Bytes() < 0"},
 		"TestBadSectorBesideWrites":         {File: dir + "writeback/repair.go", Old: "bad.Subtract(logged)", New: "logged[:0]"},
-		"TestHealedAcrossRestart":           {File: dir + "readrepair/sound.go", Old: "decodeSound(b))", New: "decodeSound(b[:0]))"},
-		"TestHealedRangeIsNotEmpty":         {File: dir + "disk/badblocks.go", Old: "forget(added...)", New: "forget()"},
+		"TestRepairedAcrossRestart":         {File: dir + "readrepair/sound.go", Old: "decodeSound(b))", New: "decodeSound(b[:0]))"},
+		"TestRepairedRangeIsNotEmpty":       {File: dir + "disk/badblocks.go", Old: "forget(added...)", New: "forget()"},
 		"TestPartialOutageLosesNothing":     {File: dir + "disk/badblocks.go", Old: "d.checkConfined(block)", New: "checkAlive(d)"},
 		"TestReadSparesBlockForRepair":      {File: dir + "readrepair/repair.go", Old: "list.Subtract(spared)", New: "list"},
 		"TestStripeOutageLosesNothing":      {File: dir + "disk/confined.go", Old: "d.errorsRepeat(block.Off)", New: "false"},
-		"TestReturnBySyncHealsLoss":         {File: dir + "syncer/badblocks.go", Old: "r.only", New: "nil"},
+		"TestReturnBySyncRepairsLoss":       {File: dir + "syncer/badblocks.go", Old: "r.only", New: "nil"},
 		"TestReturnBySyncAfterCrash":        {File: dir + "disk/writer.go", Old: "cfg.Regions.dropSavedSectors()", New: ""},
-		"TestRecoveryMendsLog":              {File: "logfile/fill.go", Old: "(f, size, block)", New: "(f, size, fillStep)"},
+		"TestRecoveryRepairsLog":            {File: "logfile/fill.go", Old: "(f, size, block)", New: "(f, size, fillStep)"},
 		"TestRecoveryRefusesNamesake":       {File: dir + "readrepair/records.go", Old: "HasPrefix(records, header)", New: "HasPrefix(records, nil)"},
 		"TestBadSectorInOnlyLog":            {File: dir + "logio/sector.go", Old: "if !confined {", New: "if !confined && size < 0 {"},
 		"TestLagIsNotScanned":               {File: dir + "readrepair/readrepair.go", Old: "cfg.Index.KeepOutline()", New: ""},

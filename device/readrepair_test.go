@@ -80,7 +80,7 @@ func (p partner) Defects() *replicaread.Defects { return p.defects.Load() }
 
 func (p partner) Consistent() bool { return !p.inconsistent.Load() }
 
-func (p partner) HealedFile() replicaread.File {
+func (p partner) RepairedFile() replicaread.File {
 	return replicaread.File{FS: p.state, Path: "/state/local/healed"}
 }
 
@@ -171,8 +171,8 @@ func TestReadFromReplica(t *testing.T) {
 			}
 			p.wantRead(want)
 		}
-		if n, healed := p.requests.Load(), p.a.e.Counters().HealedBytes; n != 600 || healed != 0 {
-			t.Errorf("%d requests for 600 reads, and %d bytes rewritten on a failed disk", n, healed)
+		if n, repaired := p.requests.Load(), p.a.e.Counters().HealedBytes; n != 600 || repaired != 0 {
+			t.Errorf("%d requests for 600 reads, and %d bytes rewritten on a failed disk", n, repaired)
 		}
 	})
 }

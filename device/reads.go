@@ -21,12 +21,12 @@ const maxWarmBytes = 256 << 20
 
 // ReadAt fills p with the newest content of the device, from the logs and the disk of this node. Bad sectors and
 // damaged records come from EngineConfig.Replicas, and are healed.
-func (e *Engine) ReadAt(p []byte, off int64) error { return e.readWith(e.readRescued, p, off) }
+func (e *Engine) ReadAt(p []byte, off int64) error { return e.readWith(e.readRepaired, p, off) }
 
 // ReadOwn is Engine.ReadAt that fails at a bad sector. It is for callers that compare the copies of members.
 func ReadOwn(e *Engine, p []byte, off int64) error { return e.readWith(e.readOwn, p, off) }
 
-func (e *Engine) readRescued(p []byte, off int64) error { return e.readFrom(&e.reader, p, off) }
+func (e *Engine) readRepaired(p []byte, off int64) error { return e.readFrom(&e.reader, p, off) }
 
 func (e *Engine) readOwn(p []byte, off int64) error { return e.readFrom(&e.ownReader, p, off) }
 
@@ -46,7 +46,7 @@ func (e *Engine) readWith(read func([]byte, int64) error, p []byte, off int64) e
 	if err := e.checkRange(off, int64(len(p))); err != nil {
 		return err
 	}
-	lostBefore := disk.Lost(e.disk)
+	lostBefore := disk.BadBlocks(e.disk)
 	if err := read(p, off); err != nil {
 		e.reportFailedRead(extent.Range{Off: off, Len: int64(len(p))}, lostBefore, err)
 		if errors.Is(err, ErrDiskFailed) {
@@ -93,7 +93,7 @@ func (e *Engine) TryReadAt(p []byte, off int64) (done bool, err error) {
 		b := p[pc.Off-off : pc.End()-off]
 		switch {
 		case pc.Log == nil:
-			if pc.End() > disk.LostFrom(e.disk) || e.doubts(&pc) || !e.disk.TryReadAt(b, pc.Off) {
+			if pc.End() > disk.TruncatedFrom(e.disk) || e.doubts(&pc) || !e.disk.TryReadAt(b, pc.Off) {
 				return false, nil
 			}
 		case !pc.HasData():
@@ -174,15 +174,15 @@ func (e *Engine) ReadReplica(ctx context.Context, p []byte, off int64, since log
 
 // LostFrom is the start of the part that was lost when the disk was truncated; math.MaxInt64: nothing was lost. It is
 // reset when a full sync has copied that part.
-func (e *Engine) LostFrom() int64 { return disk.LostFrom(e.disk) }
+func (e *Engine) LostFrom() int64 { return disk.TruncatedFrom(e.disk) }
 
 // checkLost fails if a read of the range would need a lost part of the disk.
 func (e *Engine) checkLost(off, length int64) error {
-	if off+length <= disk.LostFrom(e.disk) {
+	if off+length <= disk.TruncatedFrom(e.disk) {
 		return nil
 	}
 	for _, p := range e.idx.Lookup(nil, off, off+length) {
-		if p.Log == nil && p.End() > disk.LostFrom(e.disk) {
+		if p.Log == nil && p.End() > disk.TruncatedFrom(e.disk) {
 			return disk.Truncated(e.disk)
 		}
 	}

@@ -124,8 +124,8 @@ func (c presentContent) Extent(off, end int64) (length int64, zero bool, err err
 func (e *Engine) syncSource(ctx context.Context) syncer.Content {
 	checked := e.ledger().CheckDevice(ctx, presentContent{e})
 	return syncer.Content{
-		ReadAt:   checked.ReadAt,
-		FindLost: e.findLost,
+		ReadAt:        checked.ReadAt,
+		FindBadBlocks: e.findBadBlocks,
 		Extent: func(off, end int64) (int64, bool) {
 			length, zero, _ := checked.Extent(off, end) // presentContent returns no error
 			return length, zero

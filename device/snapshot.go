@@ -43,7 +43,7 @@ func (e *Engine) attachSnapshots(at snapshot.Zone, next disk.Hook) (disk.Hook, e
 	if store == nil {
 		return next, nil
 	}
-	if err := store.Attach(disk.ForSnapshots(e.disk, &e.rescuer), at); err != nil {
+	if err := store.Attach(disk.ForSnapshots(e.disk, &e.readRepairer), at); err != nil {
 		return nil, err
 	}
 	e.cfg.Journal = snapshotJournal{e.cfg.Journal, store}

@@ -25,7 +25,7 @@ func (e *Engine) Extents(dst []request.Extent, off, end int64, limit int) ([]req
 		case p.Log == nil:
 			x.Len, x.State = disk.State(e.disk, off, p.End())
 			p.Len = x.Len
-			if p.End() > disk.LostFrom(e.disk) || e.doubts(&p) {
+			if p.End() > disk.TruncatedFrom(e.disk) || e.doubts(&p) {
 				x.State = 0 // a hole can be the damage
 			}
 		case p.Kind == extent.Discard:

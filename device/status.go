@@ -149,7 +149,7 @@ func readCounters(c *report.Counters) Counters {
 		WritebackOps: c.WritebackOps.Load(), WritebackBytes: c.WritebackBytes.Load(),
 		Cycles: c.Cycles.Load(), FailedCycles: c.FailedCycles.Load(),
 		SyncSame: c.SyncSame.Load(), SyncDifferent: c.SyncDifferent.Load(), SyncRepeated: c.SyncRepeated.Load(),
-		DirectBytes: c.DirectBytes.Load(), ReplicaReads: c.ReplicaReads.Load(), HealedBytes: c.HealedBytes.Load(),
+		DirectBytes: c.DirectBytes.Load(), ReplicaReads: c.ReplicaReads.Load(), HealedBytes: c.RepairedBytes.Load(),
 		WriterWaits: c.WriterWaits.Load(), WriterWaited: time.Duration(c.WriterWaited.Load()),
 	}
 }

@@ -10,15 +10,15 @@ import (
 	"mars/internal/format/replicaread"
 )
 
-// rescuer is a Handler that also answers reads for another member. Without it such requests fail with errors.ErrUnsupported.
-type rescuer interface {
+// readRepairer is a Handler that also answers reads for another member. Without it such requests fail with errors.ErrUnsupported.
+type readRepairer interface {
 	// ReadForMember returns an encoded replicaread.Answer.
 	ReadForMember(ctx context.Context, peer, resource string, off, length int64, since string) ([]byte, error)
 }
 
-// rescue is a request of the class tree, because an application waits for it. It takes no slot of that class: a disk that
+// readRepair is a request of the class tree, because an application waits for it. It takes no slot of that class: a disk that
 // hangs must not stop the exchange of links.
-func (c *call) rescue() error {
+func (c *call) readRepair() error {
 	resource, off, length, err := c.rangeParams()
 	if err != nil {
 		return err
@@ -26,7 +26,7 @@ func (c *call) rescue() error {
 	if length > replicaread.MaxRead {
 		return fmt.Errorf("%w: range of %d bytes, at most %d", ErrRefused, length, replicaread.MaxRead)
 	}
-	h, ok := c.s.h.(rescuer)
+	h, ok := c.s.h.(readRepairer)
 	if !ok {
 		return fmt.Errorf("this node does not read for a primary: %w", errors.ErrUnsupported)
 	}

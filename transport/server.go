@@ -231,7 +231,7 @@ func (s *Server) routes() http.Handler {
 	handle("POST /v1/query/{resource}", ClassSync, true, (*call).query)
 	handle("GET /v1/range/{resource}", ClassSync, true, (*call).readRange)
 	handle("GET /v1/replica/{resource}", ClassSync, true, (*call).readReplica)
-	handle("GET /v1/rescue/{resource}", ClassTree, false, (*call).rescue)
+	handle("GET /v1/rescue/{resource}", ClassTree, false, (*call).readRepair)
 	handle("GET /v1/digests/{resource}", ClassSync, true, (*call).digests)
 	handle("GET /v1/zeros/{resource}", ClassSync, true, (*call).zeros)
 	handle("GET /v1/changes/{resource}", ClassSync, true, (*call).changes)

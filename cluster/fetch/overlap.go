@@ -71,7 +71,7 @@ func (j *overlap) skipKnown(off int64, data []byte) (int64, []byte, error) {
 		return off, nil, fmt.Errorf("%w: %s differs between %d and %d", errOtherLog, j.log, off, off+int64(len(known)))
 	}
 	if j.worn != nil && off+int64(len(known)) == j.have {
-		if err := j.worn.mend(); err != nil {
+		if err := j.worn.repair(); err != nil {
 			return off, nil, fmt.Errorf("compare the end of %s with its source: %w", j.log, err)
 		}
 	}

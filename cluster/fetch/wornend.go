@@ -44,8 +44,8 @@ func (w *wornEnd) read(mine, theirs []byte, off int64) error {
 	return nil
 }
 
-// mend rewrites the blocks with bad sectors, after the rest was found equal. It fails if that rest proves nothing.
-func (w *wornEnd) mend() error {
+// repair rewrites the blocks with bad sectors, after the rest was found equal. It fails if that rest proves nothing.
+func (w *wornEnd) repair() error {
 	compared := extent.Range{Off: w.start, Len: int64(len(w.content))}
 	if len(w.bad) > 0 && !w.identifiesLog(compared) {
 		return w.failure

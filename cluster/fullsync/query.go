@@ -39,7 +39,7 @@ func (s querySource) Ask(ctx context.Context, q syncquery.Query, dst []byte) ([]
 			return answer, end, err
 		}
 		// An older release refuses this question, and a disk that has failed as a whole cannot answer it.
-		if end, err := syncquery.CheckLost(ctx, s.askPrimary, q.Ranges); badblocks.IsLoss(err) {
+		if end, err := syncquery.CheckBadBlocks(ctx, s.askPrimary, q.Ranges); badblocks.IsLoss(err) {
 			return dst, end, err
 		}
 	}

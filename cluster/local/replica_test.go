@@ -15,7 +15,7 @@ import (
 )
 
 // Mend restores the links of the replica that marsd of this node writes, and no others.
-func TestMend(t *testing.T) {
+func TestRepair(t *testing.T) {
 	tree, err := symlinktree.Open(t.TempDir(), symlinktree.Options{Node: "a"})
 	if err != nil {
 		t.Fatal(err)
@@ -23,7 +23,7 @@ func TestMend(t *testing.T) {
 	r := (&Replica{Node: "a", Res: "r0", Tree: tree, Log: slog.New(slog.DiscardHandler)}).Init()
 	links := []struct {
 		name, value string
-		mended      bool
+		repaired    bool
 	}{
 		{"replay-a", "log-000000001-a,0,0", true},
 		{"syncpos-a", "log-000000001-a,0,0", true},
@@ -48,7 +48,7 @@ func TestMend(t *testing.T) {
 	reason := r.BrokenLinks().Reason
 	for _, l := range links {
 		path := "resource-r0/" + l.name
-		if got, _ := tree.Get(path); (got == l.value) != l.mended {
+		if got, _ := tree.Get(path); (got == l.value) != l.repaired {
 			t.Errorf("%s is %q after Mend", l.name, got)
 		}
 		if got := reason.Arg(path); got != l.value {
@@ -58,7 +58,7 @@ func TestMend(t *testing.T) {
 }
 
 // A link that has been replaced by a file, and then removed, is restored, too.
-func TestMendVanished(t *testing.T) {
+func TestRepairVanished(t *testing.T) {
 	root := t.TempDir()
 	tree, err := symlinktree.Open(root, symlinktree.Options{Node: "a"})
 	if err != nil {

@@ -55,7 +55,7 @@ func TestAssembledCommandsQuoteTheirValues(t *testing.T) {
 	}
 	_, showSpace, _ := c.spaceUse("b")
 	x := &finder{Finder: &finding.Finder{View: c.view(), Host: "a"}}
-	mendLink, _ := x.repairCommand("link", oddValue)
+	repairLink, _ := x.repairCommand("link", oddValue)
 	for got, want := range map[string]string{
 		closeDevice(DeviceReport{MountPoint: oddValue}):  "umount " + oddQuoted,
 		closeDevice(DeviceReport{Path: "/a b"}):          "umount '/a b'",
@@ -63,7 +63,7 @@ func TestAssembledCommandsQuoteTheirValues(t *testing.T) {
 		treeAdvice(message.TreeFull):                     "du -xahd1 " + oddQuoted + " | sort -h | tail",
 		treeAdvice(message.NoInodes):                     "du --inodes -xd1 " + oddQuoted + " | sort -n | tail",
 		showSpace:                                        "df -h " + oddQuoted,
-		mendLink:                                         "ln -sfn " + oddQuoted + ` '/it'\''s; $(two) {res}/link'`,
+		repairLink:                                       "ln -sfn " + oddQuoted + ` '/it'\''s; $(two) {res}/link'`,
 		c.joinWords("a"):                                 oddQuoted,
 		c.checkConnection("a", "b").command:              "ping 'fe80::1%x;two'",
 	} {

@@ -19,7 +19,7 @@ var Conditions, byName = joinTables(
 	finding.TargetConditions,
 	finding.UnfinishedConditions,
 	finding.DrainConditions,
-	finding.LostConditions,
+	finding.BadBlockConditions,
 	finding.VerifyConditions,
 	finding.PoolConditions,
 	finding.AbsenceConditions,

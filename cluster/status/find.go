@@ -79,7 +79,7 @@ func (x *finder) find() {
 	finding.FindTimelines(x.Finder, r.Timelines)
 	finding.FindArchives(x.Finder, r.Archives)
 	finding.FindPolicies(x.Finder)
-	finding.FindLost(x.Finder, r.Lost)
+	finding.FindBadBlocks(x.Finder, r.Lost)
 	finding.FindVerify(x.Finder, r.Verify)
 	finding.FindCopies(x.Finder, r.Copies)
 	finding.FindOtherPools(x.Finder, r.Copies)

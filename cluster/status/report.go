@@ -225,7 +225,7 @@ func (c *Context) Report(host string) *Report {
 	}
 	r.addSplit(c)
 	r.Forecasts = finding.Forecasts(c.view(), r.Members)
-	r.Lost = finding.Lost(c.view(), r.Members)
+	r.Lost = finding.BadBlocks(c.view(), r.Members)
 	r.AutoFailover = finding.AutoFailover(c.view(), r.Members)
 	r.Service = finding.Service(c.view(), r.Members)
 	r.KeptStates = finding.KeptStates(c.view(), r.Members)

@@ -261,7 +261,7 @@ func (c *checker) catchUp(fsys *crashfs.FS, n *node) error {
 		if err != nil && !errors.Is(err, errNotThere) {
 			return err
 		}
-		if err := c.mend(n, seq, have); err != nil {
+		if err := c.repair(n, seq, have); err != nil {
 			return err
 		}
 		if have, err = n.chain.Durable(logName(seq)); err != nil && !errors.Is(err, errNotThere) {
@@ -299,9 +299,9 @@ func (c *checker) catchUp(fsys *crashfs.FS, n *node) error {
 	return nil
 }
 
-// mend truncates a fetched log before the unsynced part that the crash has damaged, as fetch does when replay stops
+// repair truncates a fetched log before the unsynced part that the crash has damaged, as fetch does when replay stops
 // there.
-func (c *checker) mend(n *node, seq int, have int64) error {
+func (c *checker) repair(n *node, seq int, have int64) error {
 	p := make([]byte, have)
 	if have == 0 {
 		return nil

@@ -27,9 +27,9 @@ type trouble struct {
 	finds []string  // conditions, one of which must be the first problem
 }
 
-// mend causes each fault on r0 and follows the advice of why until no node has a problem. While a condition lasts,
+// repair causes each fault on r0 and follows the advice of why until no node has a problem. While a condition lasts,
 // status, its JSON, the metrics and the page must show it and its alert must fire. marsd must run with ServeWeb.
-func mend(t *testing.T, c *rig.Cluster, troubles []trouble) {
+func repair(t *testing.T, c *rig.Cluster, troubles []trouble) {
 	var alerts []alerttest.Case
 	for _, tt := range troubles {
 		ok := t.Run(tt.name, func(t *testing.T) {

@@ -24,7 +24,7 @@ func TestAdviceArchive(t *testing.T) {
 	}
 	set()
 	b.Adm("archive", "wait", "r0")
-	mend(t, c, []trouble{
+	repair(t, c, []trouble{
 		{"target away", func() {
 			takeAway()
 			overwriteWithNoise(a, rig.MiB)

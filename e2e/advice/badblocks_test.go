@@ -11,7 +11,7 @@ import (
 
 // The only copy has a bad sector. A new member and a backup get the rest, version 0.5 uses neither, and a write ends the
 // loss.
-func TestAdviceLostSectors(t *testing.T) {
+func TestAdviceBadBlocks(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
 	const (

@@ -22,7 +22,7 @@ func TestAdviceClients(t *testing.T) {
 	}
 	connect().Quit()
 	a.Adm("rewind", "r0", "--to", "m")
-	mend(t, c, []trouble{{"rewind under a remote client", func() {
+	repair(t, c, []trouble{{"rewind under a remote client", func() {
 		vm := connect()
 		a.RestartWithDevice()
 		connect().Quit() // another program at that address

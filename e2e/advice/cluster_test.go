@@ -13,7 +13,7 @@ import (
 // settings, emergency mode, failover and split brain.
 func TestAdvice(t *testing.T) {
 	c, a, b := advisedPair(t, 16*rig.MiB, "--emergency-hold", "500ms")
-	mend(t, c, []trouble{
+	repair(t, c, []trouble{
 		{"own marsd killed", func() { b.Kill() }, b, []string{"daemon-stopped"}},
 		{"marsd of the secondary killed", func() { b.Kill() }, a, []string{"replica-silent"}},
 		{"marsd of the secondary stopped", func() { b.Stop() }, a, []string{"replica-stopped"}},

@@ -20,7 +20,7 @@ func TestAdviceCopies(t *testing.T) {
 	data := a.FillDevice("r0", rig.MiB, 'A')
 	a.Adm("evacuate", "hostb")
 	a.Adm("evacuate", "hostc")
-	mend(t, cl, []trouble{
+	repair(t, cl, []trouble{
 		{"missing copy", func() {
 			rig.WantSaid(a, 1, "is evacuated", "set-copies", "r0", "2")
 			rig.WantSaid(a, 0, "still lacks", "set-copies", "r0", "2", "--force")

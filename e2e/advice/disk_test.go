@@ -66,7 +66,7 @@ func TestAdviceSecondaryDisk(t *testing.T) {
 	c, a, b := p.Cluster, p.A, p.B
 	c.ServeWeb()
 	a.Adm("wait-resource", "r0", "is-device")
-	mend(t, c, []trouble{
+	repair(t, c, []trouble{
 		{"pulled while it is in use", func() { c.Cure = pull(b, p.Disk[b]) }, b, []string{"disk-missing"}},
 		{"away", func() { startWithout(p, b); showsProblem(b, "disk-missing") }, a, []string{"replica-unusable"}},
 		{"empty", func() {
@@ -127,7 +127,7 @@ func TestAdvicePrimaryDisk(t *testing.T) {
 			t.Errorf("the primary serves an exchanged disk: stat of its socket returns %v, want that it does not exist", err)
 		}
 	}
-	mend(t, c, []trouble{
+	repair(t, c, []trouble{
 		{"pulled while it is in use", func() {
 			rig.WriteAt(t, a, 0, 'P')
 			pull(a, p.Disk[a])
@@ -218,7 +218,7 @@ func TestAdviceFailingDisk(t *testing.T) {
 		rig.Alive(b, "1") // else hostb still takes the primary for stopped
 	}
 	back := func(want string) func() { return func() { b.Serves(want); a.Serves(want) } }
-	mend(t, c, []trouble{
+	repair(t, c, []trouble{
 		{"secondary, for a moment", func() {
 			fails(b, writes...)
 			rig.WriteAt(t, a, 0, 'b')
@@ -267,8 +267,8 @@ func TestAdviceFailingDisk(t *testing.T) {
 			b.Adm("detach", "r0")
 			rig.RandomFile(t, sick[b].Backing, size, 2)
 			fails(a, "pread")
-			heal := c.Cure
-			c.Cure = func() { heal(); third.Adm("set-traffic-limit", "sync", "0") }
+			repair := c.Cure
+			c.Cure = func() { repair(); third.Adm("set-traffic-limit", "sync", "0") }
 			b.Adm("invalidate", "r0", "--full", "--no-wait")
 			showsProblem(a, "disk-failed-primary")
 			c.Verify = back("d")
@@ -286,7 +286,7 @@ func TestAdviceFailedDevice(t *testing.T) {
 	c.ServeWeb()
 	rig.Replicate(a, b, 16*rig.MiB)
 	f := &rig.Fill{N: a}
-	mend(t, c, []trouble{{"no space for its log", func() {
+	repair(t, c, []trouble{{"no space for its log", func() {
 		f.Set(64 * rig.MiB)
 		stop, ended := make(chan struct{}), make(chan struct{})
 		client := a.Client()

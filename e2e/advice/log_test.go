@@ -123,7 +123,7 @@ func TestAdviceLogs(t *testing.T) {
 		}
 		holds(blocks)
 	}
-	mend(t, c, []trouble{
+	repair(t, c, []trouble{
 		{"after an emergency", emergency, b, []string{"before-gap"}},
 		{"after an emergency, seen by the primary", emergency, a, []string{"replica-before-gap"}},
 		{"log deleted that a member needs", func() {

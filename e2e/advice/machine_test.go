@@ -64,7 +64,7 @@ func TestAdviceMachines(t *testing.T) {
 		rig.Settle(a, b)
 		return restore
 	}
-	mend(t, c, []trouble{
+	repair(t, c, []trouble{
 		{"secondary installed again", func() {
 			c.Verify = has("A")
 			b.Kill()
@@ -161,7 +161,7 @@ func TestAdviceMembers(t *testing.T) {
 		operator.Do(c, b, operator.Reasons(b)[0].Next)
 		b.WaitView("is-consistent", "1")
 	}
-	mend(t, c, []trouble{{"taken out of the cluster", func() {
+	repair(t, c, []trouble{{"taken out of the cluster", func() {
 		b.Kill()
 		a.Adm("--host=hostb", "--force", "--window=2", "leave-cluster")
 		b.Start()
@@ -185,7 +185,7 @@ func TestAdviceFirstStart(t *testing.T) {
 	a.Args = append(slices.Clone(a.Args), "--http", a.Addr+rig.WebPort)
 	a.Adm("create-cluster", "--ip="+a.Addr)
 	a.Adm("create-resource", "r0", a.Disk("disk", 4*rig.MiB))
-	mend(t, c, []trouble{{"marsd not started yet", func() {}, a, []string{"daemon-never"}}})
+	repair(t, c, []trouble{{"marsd not started yet", func() {}, a, []string{"daemon-never"}}})
 }
 
 // TestAdviceCreatedTwice: two hosts create the same resource, each from a disk with data, before their trees are
@@ -202,7 +202,7 @@ func TestAdviceCreatedTwice(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	mend(t, c, []trouble{{"created twice", func() {
+	repair(t, c, []trouble{{"created twice", func() {
 		b.Stop()
 		a.CreateResource(disks[a])
 		b.Adm("create-resource", "r0", disks[b])
@@ -244,7 +244,7 @@ func TestAdviceClock(t *testing.T) {
 			})
 		}
 	}
-	mend(t, c, []trouble{
+	repair(t, c, []trouble{
 		{"clock 8 hours behind", off(-8 * time.Hour), a, []string{"clock-off"}},
 		{"clock 8 hours ahead", off(8 * time.Hour), b, []string{"clock-off"}},
 		{"killed after that", func() { b.Kill() }, a, []string{"replica-silent"}},
@@ -269,7 +269,7 @@ func TestAdviceRoles(t *testing.T) {
 		client := a.Client()
 		c.Cure = func() { client.Close() }
 	}
-	mend(t, c, []trouble{
+	repair(t, c, []trouble{
 		{"taken over while the device is in use", func() { inUse(); force(); showsProblem(a, "several-primaries") }, b, []string{"several-primaries"}},
 		{"new primary restarted while the old one is in use", func() {
 			inUse()
@@ -347,7 +347,7 @@ func copySlowly(a, b *rig.Node, size int64) (goOn func()) {
 func TestAdviceDesignated(t *testing.T) {
 	c, a, b := advisedPair(t, 4*rig.MiB)
 	designate := func() { a.SpoilLink("resource-r0/primary", "hostb") }
-	mend(t, c, []trouble{
+	repair(t, c, []trouble{
 		{"designated by hand with log on its way", func() {
 			rig.Settle(a, b)
 			a.Adm("set-traffic-limit", "log", "1")
@@ -378,7 +378,7 @@ func TestAdviceDeadPrimary(t *testing.T) {
 			n.Start()
 		}
 	}
-	mend(t, c, []trouble{
+	repair(t, c, []trouble{
 		{"secondary never heard", neverHeard(a, b), a, []string{"replica-unheard"}},
 		{"primary never heard", neverHeard(b, a), b, []string{"primary-unheard"}},
 		{"version and lineage links removed", func() {

@@ -55,7 +55,7 @@ func TestAdvicePITR(t *testing.T) {
 			}
 		}
 	}
-	mend(t, c, []trouble{
+	repair(t, c, []trouble{
 		{"too small", func() {
 			b.Adm("set-retention", "r0", "1h", "--max-size=1M")
 			overwriteWithNoise(a, 4*rig.MiB)

@@ -25,7 +25,7 @@ func TestAdvicePolicies(t *testing.T) {
 		n.Adm("set-archive-wish", "r0", "off", "--force")
 		n.Adm("wait-cluster")
 	}
-	mend(t, c, []trouble{
+	repair(t, c, []trouble{
 		{"retention ended", func() {
 			b.Adm("set-retention", "r0", "2h")
 			rejoin()

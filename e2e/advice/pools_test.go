@@ -26,7 +26,7 @@ func TestAdvicePools(t *testing.T) {
 	a.Adm("create-resource", "r0", "--size=1M", "--on=hosta,hostb")
 	a.WaitFor("has the metrics of its pool",
 		func() bool { return strings.Contains(scrapeMetrics(a), `mars_pool_disks{pool="fast"} 1`) })
-	mend(t, cl, []trouble{
+	repair(t, cl, []trouble{
 		{"missing directory", func() {
 			rig.Tool(t, "mv", b.Path("pool"), b.Path("away"))
 			operator.Finds(b, "pool-broken", nil)

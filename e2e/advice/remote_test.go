@@ -24,7 +24,7 @@ func TestAdviceOpening(t *testing.T) {
 		opener.Adm("open-device", "r0")
 		rig.WriteAt(t, opener, 0, 'A')
 	}
-	mend(t, c, []trouble{
+	repair(t, c, []trouble{
 		{"opener stopped", opener.Stop, a, []string{"opener-silent"}},
 		{"primary stopped", func() { a.Stop(); c.Verify = writes }, opener, []string{"device-waits"}},
 		{"user on the primary", func() { a.Adm("wait-resource", "r0", "is-device"); use(a) }, a, []string{"device-read-only"}},

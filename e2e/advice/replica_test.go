@@ -47,7 +47,7 @@ func TestAdviceReplicas(t *testing.T) {
 		writeRandom(t, a, 4*rig.MiB)
 		operator.Tells(b, "replay-running")
 	}
-	mend(t, c, []trouble{
+	repair(t, c, []trouble{
 		{"slow network", func() { a.Adm("set-check-limits", "r0", "lag=2:3600"); slow(); operator.Tells(b, "fetch-running") }, b, []string{"behind"}},
 		{"slow network, seen by the primary", slow, a, []string{"replica-behind"}},
 		{"long copy of the disk", func() { held("lag=2:3600") }, b, []string{"not-replayed"}},

@@ -10,7 +10,7 @@ import (
 // TestAdviceSnapshots follows the advice for snapshots that have ended or lack their socket, and for a failed rehearsal.
 func TestAdviceSnapshots(t *testing.T) {
 	c, a, b := advisedPair(t, 4*rig.MiB)
-	mend(t, c, []trouble{
+	repair(t, c, []trouble{
 		{"file removed", func() {
 			b.Adm("snapshot", "r0", "lost")
 			b.Stop()

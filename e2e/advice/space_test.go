@@ -37,7 +37,7 @@ func TestAdviceSpace(t *testing.T) {
 	if list = operator.Problems(a, limits); len(list) > 0 {
 		t.Errorf("after following the advice why finds %+v, want no problem", list)
 	}
-	mend(t, c, []trouble{
+	repair(t, c, []trouble{
 		{"another program fills /mars", func() { fills(a, 15*rig.MiB) }, a, []string{"space-used"}},
 		{"/mars nearly full", func() { fills(a, 5*rig.MiB) }, a, []string{"emergency-level"}},
 		{"/mars of the secondary full", func() { fills(b, 3*rig.MiB) }, a, []string{"replica-full"}},

@@ -40,7 +40,7 @@ exec "$0" "$@"' %s/marsd "$@"
 	if err != nil {
 		t.Fatal(err)
 	}
-	mend(t, c, []trouble{{"swap", func() {
+	repair(t, c, []trouble{{"swap", func() {
 		swaps(device + " partition 1020 0 -2\n")
 		c.Cure = func() { swaps("") }
 	}, a, []string{"swap-on-device"}}})

@@ -40,7 +40,7 @@ func TestAdviceSyncMode(t *testing.T) {
 		}
 	}
 	waits := []string{"flush-waits"}
-	mend(t, c, []trouble{
+	repair(t, c, []trouble{
 		{"paused", func() {
 			b.PauseFetch()
 			stall("fetching is paused on hostb", a, b)

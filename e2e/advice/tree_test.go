@@ -44,7 +44,7 @@ func TestAdviceTree(t *testing.T) {
 		limitInodes(n, percent)
 		c.Cure = func() { limitInodes(n, 0) }
 	}
-	mend(t, c, []trouble{
+	repair(t, c, []trouble{
 		{"few inodes", func() { use(a, 78) }, a, []string{"inodes-used"}},
 		{"no inodes on the primary", func() {
 			use(a, 100)
@@ -86,7 +86,7 @@ func TestAdviceOldSecret(t *testing.T) {
 	}
 	unmount := func() { _ = syscall.Unmount(b.Secret, syscall.MNT_DETACH) }
 	t.Cleanup(unmount)
-	mend(t, c, []trouble{{"the file is a mount point", func() {
+	repair(t, c, []trouble{{"the file is a mount point", func() {
 		a.Adm("rotate-secret")
 		b.CopySecret(a)
 		for _, n := range c.Nodes {

@@ -12,7 +12,7 @@ import (
 // TestAdviceTrust follows the advice for keys, refused links, too many links and a protected past.
 func TestAdviceTrust(t *testing.T) {
 	c, a, b := advisedPair(t, rig.MiB, "--max-links=2000")
-	mend(t, c, []trouble{
+	repair(t, c, []trouble{
 		{"lost key", func() {
 			b.Stop()
 			b.Hand("rm %s", b.KeyFile())

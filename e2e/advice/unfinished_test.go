@@ -75,7 +75,7 @@ func TestAdviceUnfinished(t *testing.T) {
 			b.WaitFor("has the data", func() bool { return slices.Equal(rig.ReadFile(t, disks[b]), image) })
 		}
 	}
-	mend(t, c, []trouble{
+	repair(t, c, []trouble{
 		{"killed join-resource", func() {
 			killWhen(b, hasLink(b, "resource-r0/data-hostb"), "join-resource", "r0", disks[b])
 			c.Verify = replicates(0)

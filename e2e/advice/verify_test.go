@@ -30,7 +30,7 @@ func TestAdviceVerify(t *testing.T) {
 			t.Errorf("verify has the exit code %d:\n%s%s", code, out, errs)
 		}
 	}
-	mend(t, c, []trouble{
+	repair(t, c, []trouble{
 		{"odd primary", func() { rig.FlipBit(t, disks[a], 77); compare() }, b, []string{"copy-differs"}},
 		{"bad sector", func() {
 			spoil()

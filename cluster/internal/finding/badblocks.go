@@ -10,8 +10,8 @@ import (
 	"mars/internal/format/volume"
 )
 
-// LostConditions is the part of status.Conditions about ranges that no member could supply.
-var LostConditions = []Row{
+// BadBlockConditions is the part of status.Conditions about ranges that no member could supply.
+var BadBlockConditions = []Row{
 	{"sectors-lost", Critical, "", "{amount} of {res} are lost, because no reachable member can read them: {ranges}",
 		"reads fail there until a client writes them, or an absent member returns with them. The manual page SECTORS shows " +
 			"how to find their files. The action searches for further bad sectors",
@@ -35,8 +35,8 @@ type LostRange struct {
 	Length int64  `json:"length_bytes"`
 }
 
-// Lost returns a report for each member whose copy has lost ranges.
-func Lost(c *View, members []string) (list []LostReport) {
+// BadBlocks returns a report for each member whose copy has lost ranges.
+func BadBlocks(c *View, members []string) (list []LostReport) {
 	for _, m := range members {
 		published := badblockstate.Of(c.Tree, c.Res, m)
 		if published.Bytes <= 0 {
@@ -70,8 +70,8 @@ func (r LostReport) rangesText() string {
 	return strings.Join(texts, ", ")
 }
 
-// FindLost reports the lost ranges of the primary, and the copies that lack further ones.
-func FindLost(x *Finder, reports []LostReport) {
+// FindBadBlocks reports the lost ranges of the primary, and the copies that lack further ones.
+func FindBadBlocks(x *Finder, reports []LostReport) {
 	for _, r := range reports {
 		primary := schema.DesignatedOrLast(x.Tree, x.Res)
 		link := schema.Lost.Of(x.Res, r.Host).Path

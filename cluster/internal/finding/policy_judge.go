@@ -124,7 +124,7 @@ func (j Judge) suffice(holds func([]pool.Copy) bool, lack string) setting.Judgme
 	drained := lists.Filter(census.In(pool.Silent), func(c pool.Copy) bool { return j.MayBeOff(c.Host) })
 	switch {
 	case !holds(slices.Concat(sound, arriving, drained)):
-		for _, c := range census.In(pool.Impaired, pool.Silent, pool.Lost) {
+		for _, c := range census.In(pool.Impaired, pool.Silent, pool.Failed) {
 			lack += fmt.Sprintf("; %s is %s", c.Host, c.State)
 		}
 		return setting.Failing(lack)

@@ -99,19 +99,19 @@ func copyState(c *View, host string, replica schema.PlacedReplica) (pool.CopySta
 	case !member && pool.WasUsed(t, r, replica):
 		return pool.Left, c.Age(schema.Disk.Of(r, host).Read(t).Stamp)
 	case pool.Stalled(t, r, replica):
-		return pool.Lost, pool.GracePeriod(t, r) + max(0, c.Age(schema.Overdue.Of(r, host).Read(t).Stamp))
+		return pool.Failed, pool.GracePeriod(t, r) + max(0, c.Age(schema.Overdue.Of(r, host).Read(t).Stamp))
 	case c.Silent(host):
 		return pool.Silent, c.Silence(host)
 	case treefault.IsBroken(tree.Reason):
-		return pool.Lost, c.Age(tree.Lamport)
+		return pool.Failed, c.Age(tree.Lamport)
 	case c.Unconfirmed(host):
-		return pool.Lost, c.Age(schema.Unconfirmed.Of(r, host).Read(t).Stamp)
+		return pool.Failed, c.Age(schema.Unconfirmed.Of(r, host).Read(t).Stamp)
 	case report.Lost || diskUnusable:
-		return pool.Lost, c.Age(schema.PoolReport.Of(r, host).Read(t).Stamp)
+		return pool.Failed, c.Age(schema.PoolReport.Of(r, host).Read(t).Stamp)
 	case replica.ID != "" && diskstate.Fails(t, r, host):
-		return pool.Lost, c.Age(diskstate.Of(t, r, host).Since)
+		return pool.Failed, c.Age(diskstate.Of(t, r, host).Since)
 	case copyStopped(c, host):
-		return pool.Lost, c.Age(schema.CopyStopped.Of(r, host).Read(t).Stamp)
+		return pool.Failed, c.Age(schema.CopyStopped.Of(r, host).Read(t).Stamp)
 	case !member, neverOpened, c.Is(schema.Attach, host) && !c.Synced(host):
 		return pool.Arriving, 0
 	case !attached || !c.Synced(host) || c.Faulty(host) || c.Lacking(host) != nil || pool.Outdated(t, r, host),

@@ -74,7 +74,7 @@ func beingCreated(x *Finder) bool {
 // howToAdd returns the values that tell what restores the copies.
 func howToAdd(x *Finder, census pool.Census) []string {
 	t := x.Tree
-	states := lists.Map(census.In(pool.Arriving, pool.Impaired, pool.Silent, pool.Lost), func(c pool.Copy) string {
+	states := lists.Map(census.In(pool.Arriving, pool.Impaired, pool.Silent, pool.Failed), func(c pool.Copy) string {
 		return fmt.Sprintf("; %s is %s", c.Host, c.State)
 	})
 	offers := slices.DeleteFunc(pool.Offers(t), func(o pool.Offer) bool { return x.Silent(o.Host) })

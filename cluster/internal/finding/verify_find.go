@@ -29,7 +29,7 @@ func FindVerify(x *Finder, r *verifyreport.Report) {
 		case c.Defect == nil:
 		case c.Defect.Kind == schema.DefectTie:
 			tied = append(tied, c)
-		case badblockstate.BeyondRepair(x.Tree, x.Res, c.Host): // FindLost reports it
+		case badblockstate.BeyondRepair(x.Tree, x.Res, c.Host): // FindBadBlocks reports it
 		case c.Defect.Kind == schema.DefectUnreadable:
 			x.Add("copy-unreadable", link, "member", c.Host, "defect", defectText(c.Defect))
 		case c.Defect.Kind == schema.DefectChanged:

@@ -10,16 +10,16 @@ import (
 // PartFacts are the facts that only marsd can collect. They are no exported members of Facts, because those are public.
 // With the zero value their planners add no action.
 type PartFacts struct {
-	Step     StepFacts
-	Kept     *KeptFacts     // nil: there is neither an order nor a restored state, or no step can run
-	Failover *FailoverFacts // nil: the resource needs no role record
-	Remote   *RemoteFacts   // nil: unknown
-	Absence  *AbsenceFacts  // nil: the disk is closed
-	Lost     *LostFacts     // nil: the disk is closed, or has no lost range
-	Site     *SiteFacts     // nil: unknown
-	Service  *ServiceFacts  // nil: the resource has no service, and this node has nothing of a former one
-	Rewind   RewindFacts
-	LogLimit *LimitLog // the one in force; nil: there is no engine
+	Step      StepFacts
+	Kept      *KeptFacts     // nil: there is neither an order nor a restored state, or no step can run
+	Failover  *FailoverFacts // nil: the resource needs no role record
+	Remote    *RemoteFacts   // nil: unknown
+	Absence   *AbsenceFacts  // nil: the disk is closed
+	BadBlocks *BadBlockFacts // nil: the disk is closed, or has no lost range
+	Site      *SiteFacts     // nil: unknown
+	Service   *ServiceFacts  // nil: the resource has no service, and this node has nothing of a former one
+	Rewind    RewindFacts
+	LogLimit  *LimitLog // the one in force; nil: there is no engine
 
 	KeptReview *KeptReviewFacts // nil: there is no state, no step can run, or this round has acted on these facts
 	Route      *RouteFacts      // nil: unknown. Otherwise Remote is set, too

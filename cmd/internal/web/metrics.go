@@ -127,14 +127,14 @@ var (
 	clients     = gauge("device_users", "Users of the device: mounts, processes and connections.", "resource")
 	inFlight    = gauge("device_requests_in_flight", "Requests to the device without an answer.", "resource")
 
-	readBytes    = counter("device_read_bytes", "Bytes that clients have read.", "resource")
-	writtenBytes = counter("device_written_bytes", "Bytes that clients have written, TRIM and WRITE_ZEROES included.", "resource")
-	replicaReads = counter("replica_reads", "Reads of clients that a replica has answered in place of the disk.", "resource")
-	healedBytes  = counter("healed_bytes", "Bad blocks of the disk that were rewritten with the data of a replica.", "resource")
-	fetchedBytes = counter("fetched_bytes", "Log copied from other nodes.", "resource")
-	replayed     = counter("replayed_bytes", "Data taken from logs by replay.", "resource")
-	diskBytes    = counter("disk_written_bytes", "Bytes written from the log to the disk.", "resource")
-	syncedBytes  = counter("sync_compared_bytes", "Bytes that full syncs have compared.", "resource")
+	readBytes     = counter("device_read_bytes", "Bytes that clients have read.", "resource")
+	writtenBytes  = counter("device_written_bytes", "Bytes that clients have written, TRIM and WRITE_ZEROES included.", "resource")
+	replicaReads  = counter("replica_reads", "Reads of clients that a replica has answered in place of the disk.", "resource")
+	repairedBytes = counter("healed_bytes", "Bad blocks of the disk that were rewritten with the data of a replica.", "resource")
+	fetchedBytes  = counter("fetched_bytes", "Log copied from other nodes.", "resource")
+	replayed      = counter("replayed_bytes", "Data taken from logs by replay.", "resource")
+	diskBytes     = counter("disk_written_bytes", "Bytes written from the log to the disk.", "resource")
+	syncedBytes   = counter("sync_compared_bytes", "Bytes that full syncs have compared.", "resource")
 
 	writeTime = prometheus.NewDesc("mars_write_duration_seconds", "Time to answer a write, TRIM or WRITE_ZEROES.",
 		[]string{"resource"}, nil)
@@ -234,7 +234,7 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 		if r.Kind == "member" {
 			o.resource(r.Report)
 			o.forecasts(r.Report)
-			o.lost(r.Report)
+			o.badBlocks(r.Report)
 			o.service(r.Resource, r.Service)
 			o.copies(r.Report)
 			o.autoFailover(r.Resource, r.AutoFailover)
@@ -304,7 +304,7 @@ func (o out) load(res string, counts Counts) {
 	}{
 		{readBytes, l.ReadBytes}, {writtenBytes, l.WriteBytes}, {fetchedBytes, l.FetchedBytes}, {replayed, l.ReplayBytes},
 		{diskBytes, l.WritebackBytes}, {syncedBytes, l.SyncSame + l.SyncDifferent},
-		{replicaReads, l.ReplicaReads}, {healedBytes, l.HealedBytes},
+		{replicaReads, l.ReplicaReads}, {repairedBytes, l.HealedBytes},
 	} {
 		o.put(c.m, float64(c.n), res)
 	}

@@ -52,8 +52,8 @@ type backing struct {
 	uuid  string // of a block device; "": it has none
 	size  atomic.Int64
 
-	deviceSize atomic.Int64 // size of the volume, in bytes
-	lostFrom   atomic.Int64 // start of the part that was lost by truncation; math.MaxInt64: none
+	deviceSize    atomic.Int64 // size of the volume, in bytes
+	truncatedFrom atomic.Int64 // start of the part that was lost by truncation; math.MaxInt64: none
 
 	noWait      atomic.Bool // the kernel does not support RWF_NOWAIT here
 	noSyncRange bool        // nor sync_file_range; openBacking finds out
@@ -119,7 +119,7 @@ func openBacking(fsys vfs.FS, path string, deadline time.Duration) (_ *backing, 
 	d := &backing{name: name, path: path, label: label, file: f, fd: -1, block: block, inMemory: vfs.InMemory(f),
 		failedFlushes: new(atomic.Uint64), key: keyOf(fsys, name)}
 	d.watchCalls(deadline)
-	d.lostFrom.Store(math.MaxInt64)
+	d.truncatedFrom.Store(math.MaxInt64)
 	if h, ok := f.(vfs.Fd); ok {
 		d.fd = int(h.Fd())
 		d.remote = !block && isRemote(d.fd)

@@ -13,19 +13,19 @@ import (
 
 // A range whose content no member could supply behaves like a bad sector: reads fail until it is written.
 
-// TrackLost gives d its record of lost ranges. It is called after d has got its volumes, and before d is used.
-func TrackLost(d *Disk, cfg badblocks.Config) (err error) {
-	d.lost, err = badblocks.Open(cfg, d.readIgnoringLoss)
+// TrackBadBlocks gives d its record of lost ranges. It is called after d has got its volumes, and before d is used.
+func TrackBadBlocks(d *Disk, cfg badblocks.Config) (err error) {
+	d.badBlocks, err = badblocks.Open(cfg, d.readIgnoringLoss)
 	return err
 }
 
-// Lost returns the lost ranges of d. It does not block.
-func Lost(d *Disk) badblocks.State { return d.lost.State() }
+// BadBlocks returns the lost ranges of d. It does not block.
+func BadBlocks(d *Disk) badblocks.State { return d.badBlocks.State() }
 
 // touchesBadBlock reports whether the page cache would need a recorded bad sector for a range. It would try that several
 // times, also for the sound sectors of its block.
 func (d *Disk) touchesBadBlock(span extent.Range) bool {
-	bad := Lost(d).Unreadable
+	bad := BadBlocks(d).Unreadable
 	return len(bad) > 0 && bad.Overlaps(badblocks.Blocks(span))
 }
 
@@ -41,13 +41,13 @@ func (d *Disk) readIgnoringLoss(p []byte, off int64) error {
 // replace calls write, which gives a range new content, and ends the loss there.
 func (d *Disk) replace(off, length int64, write func() error) error {
 	span := extent.Range{Off: off, Len: length}
-	if err := d.lost.BeforeWrite(span); err != nil {
+	if err := d.badBlocks.BeforeWrite(span); err != nil {
 		return err
 	}
 	if err := write(); err != nil {
 		return err
 	}
-	d.lost.Written(span)
+	d.badBlocks.Written(span)
 	return nil
 }
 
@@ -56,11 +56,11 @@ func (d *Disk) replaceOnEachDisk(off, length int64, write func(*backing, volume.
 	return d.replace(off, length, func() error { return d.eachDisk(off, length, write) })
 }
 
-// forgetLostInHoles ends the loss in removed volumes, for a device of size bytes.
-func (d *Disk) forgetLostInHoles(size int64) {
+// forgetBadBlocksInHoles ends the loss in removed volumes, for a device of size bytes.
+func (d *Disk) forgetBadBlocksInHoles(size int64) {
 	for p := range Layout(d, size).Pieces(0, size) {
 		if p.Hole {
-			d.lost.Written(extent.Range{Off: p.Addr, Len: p.Len})
+			d.badBlocks.Written(extent.Range{Off: p.Addr, Len: p.Len})
 		}
 	}
 }
@@ -80,8 +80,8 @@ func BadSectors(ctx context.Context, d *Disk, ranges extent.Ranges) (extent.Rang
 	}
 	buf := Buffers.Get().(*[MaxRun]byte)
 	defer Buffers.Put(buf)
-	missing := ranges.Intersect(Lost(d).Missing)
-	bad, err := badblocks.Find(ctx, ranges.Subtract(missing), d.lost.State, func(r extent.Range) (bool, error) {
+	missing := ranges.Intersect(BadBlocks(d).Missing)
+	bad, err := badblocks.Find(ctx, ranges.Subtract(missing), d.badBlocks.State, func(r extent.Range) (bool, error) {
 		_, err := d.ReadAt(buf[:r.Len], r.Off)
 		if report.IsMediumError(err) {
 			return false, nil
@@ -94,32 +94,32 @@ func BadSectors(ctx context.Context, d *Disk, ranges extent.Ranges) (extent.Rang
 	if err != nil {
 		return nil, err
 	}
-	d.lost.FoundReadable(ranges.Subtract(bad))
+	d.badBlocks.FoundReadable(ranges.Subtract(bad))
 	return bad.Union(missing), nil
 }
 
-// NoteLost records that neither d nor a replica could supply a range, unless the disk has failed as a whole. Reads still
+// NoteBadBlocks records that neither d nor a replica could supply a range, unless the disk has failed as a whole. Reads still
 // try the disk there.
-func NoteLost(d *Disk, r extent.Range) {
-	state := Lost(d)
+func NoteBadBlocks(d *Disk, r extent.Range) {
+	state := BadBlocks(d)
 	known := state.Unreadable.Subtract(state.Missing).Overlaps(r) // a known bad sector explains the failure of its whole block
-	if d.lost == nil || (known && r.Len <= badblocks.Block) {
+	if d.badBlocks == nil || (known && r.Len <= badblocks.Block) {
 		return
 	}
 	if checkAlive(d) == nil {
-		d.lost.AddUnreadable(extent.Ranges{r})
+		d.badBlocks.AddUnreadable(extent.Ranges{r})
 	}
 }
 
-// MarkLost makes reads of ranges fail until they are written. The disk keeps its bytes there. The Hook has been called
+// MarkBadBlocks makes reads of ranges fail until they are written. The disk keeps its bytes there. The Hook has been called
 // for the ranges, and nothing writes to them meanwhile.
-func MarkLost(d *Disk, ranges extent.Ranges) error {
-	return d.lost.AddMissing(ranges, d.readIgnoringLoss)
+func MarkBadBlocks(d *Disk, ranges extent.Ranges) error {
+	return d.badBlocks.AddMissing(ranges, d.readIgnoringLoss)
 }
 
-// FillLost rewrites a block with bad sectors that no member can supply, so that the kernel accepts writes to a part of
+// FillBadBlocks rewrites a block with bad sectors that no member can supply, so that the kernel accepts writes to a part of
 // it. The bad sectors become lost, and the others keep their content. Nothing writes to the block meanwhile.
-func FillLost(d *Disk, block extent.Range) error {
+func FillBadBlocks(d *Disk, block extent.Range) error {
 	content := make([]byte, block.Len)
 	var bad extent.Ranges
 	for sector := range badblocks.Aligned(block, badblocks.Sector) {
@@ -139,17 +139,17 @@ func FillLost(d *Disk, block extent.Range) error {
 		clear(p)
 		return nil
 	}
-	if err := d.lost.AddMissing(bad, readZeroes); err != nil {
+	if err := d.badBlocks.AddMissing(bad, readZeroes); err != nil {
 		return err
 	}
 	_, err := d.writeVolumes(content, block.Off, (*backing).WriteAt)
 	return err
 }
 
-// MarkLost makes ranges of the chunk lost, because the source has lost them. Like Write, it leaves out the bytes that
+// MarkBadBlocks makes ranges of the chunk lost, because the source has lost them. Like Write, it leaves out the bytes that
 // replay or writeback has touched. It also leaves out the sectors that cannot differ by the map of an incremental sync,
 // because this disk has their last copy. differing is that map, or nil.
-func (c *Chunk) MarkLost(ranges extent.Ranges, differing *DirtyBitmap) error {
+func (c *Chunk) MarkBadBlocks(ranges extent.Ranges, differing *DirtyBitmap) error {
 	untouched, err := c.beginWrite(ranges)
 	defer c.endWrite()
 	if err != nil {
@@ -161,19 +161,19 @@ func (c *Chunk) MarkLost(ranges extent.Ranges, differing *DirtyBitmap) error {
 	return c.w.fillCutBlocks(untouched)
 }
 
-// Lose is MarkLost for ranges that no cycle has announced.
+// Lose is MarkBadBlocks for ranges that no cycle has announced.
 func (w *Writer) Lose(why Cause, ranges extent.Ranges) error {
-	added := ranges.Subtract(Lost(w.dev).Missing)
+	added := ranges.Subtract(BadBlocks(w.dev).Missing)
 	if err := w.announceAll(why, added); err != nil {
 		return err
 	}
 	if err := w.dev.emptyTracker().forget(added...); err != nil { // their healing does not tell the map
 		return err
 	}
-	return MarkLost(w.dev, added)
+	return MarkBadBlocks(w.dev, added)
 }
 
-// fillCutBlocks calls FillLost for the unreadable blocks in which ranges begin or end, so that a chunk can write their
+// fillCutBlocks calls FillBadBlocks for the unreadable blocks in which ranges begin or end, so that a chunk can write their
 // rest. Until then the kernel takes only writes of such a whole block, and those wait for the chunk.
 func (w *Writer) fillCutBlocks(ranges extent.Ranges) error {
 	var cut extent.Ranges
@@ -184,7 +184,7 @@ func (w *Writer) fillCutBlocks(ranges extent.Ranges) error {
 	for block := range cut.Pieces(BlockSize) {
 		err := w.dev.readIgnoringLoss(make([]byte, block.Len), block.Off)
 		if report.IsMediumError(err) {
-			err = FillLost(w.dev, block)
+			err = FillBadBlocks(w.dev, block)
 		}
 		if err != nil {
 			return err

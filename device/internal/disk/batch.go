@@ -37,14 +37,14 @@ func (c Cycle) WriteBatch(runs []Run) {
 	defer func() {
 		for _, r := range runs {
 			if r.Written {
-				d.lost.Written(r.Range())
+				d.badBlocks.Written(r.Range())
 			}
 			c.w.guard.endWriteback(r.Off, int64(len(r.Data)))
 		}
 	}()
 	for i, r := range runs {
 		d.emptyTracker().writing(r.Off, int64(len(r.Data)))
-		if err := d.lost.BeforeWrite(r.Range()); err != nil {
+		if err := d.badBlocks.BeforeWrite(r.Range()); err != nil {
 			runs[i].Err = err
 			return
 		}

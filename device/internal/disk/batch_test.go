@@ -192,7 +192,7 @@ func TestBatchDoesNotHideTruncationBetweenRuns(t *testing.T) {
 	runs := scatteredRuns(0, 1)
 	cycle.WriteBatch(runs)
 	wantErr(t, runs[batchRuns/2].Err, syscall.EIO, "was truncated")
-	if got := d.first.lostFrom.Load(); got != batchSpan/2 {
+	if got := d.first.truncatedFrom.Load(); got != batchSpan/2 {
 		t.Errorf("the disk counts as lost from %d on, want %d", got, batchSpan/2)
 	}
 }

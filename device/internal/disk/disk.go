@@ -26,11 +26,11 @@ import (
 // for each further volume. Its offsets are addresses of the resource. It is safe for concurrent use, but writes in
 // flight must not overlap.
 type Disk struct {
-	first  *backing
-	table  atomic.Pointer[table]
-	budget *pagecache.Budget // may be nil
-	empty  atomic.Pointer[emptyTracker]
-	lost   *badblocks.Record // may be nil
+	first     *backing
+	table     atomic.Pointer[table]
+	budget    *pagecache.Budget // may be nil
+	empty     atomic.Pointer[emptyTracker]
+	badBlocks *badblocks.Record // may be nil
 
 	refreshing atomic.Bool // TryRefresh has started a call
 }
@@ -70,11 +70,11 @@ func (d *Disk) ReadAt(p []byte, off int64) (int, error) {
 // read is readVolumes that fails in lost ranges. A range can be written or become lost meanwhile, so it checks twice.
 func (d *Disk) read(p []byte, off int64, readAt func(*backing, []byte, int64) (int, error)) (int, error) {
 	span := extent.Range{Off: off, Len: int64(len(p))}
-	if err := d.lost.Check(span); err != nil {
+	if err := d.badBlocks.Check(span); err != nil {
 		return 0, err
 	}
 	n, err := d.readVolumes(p, off, readAt)
-	if err := d.lost.Check(span); err != nil {
+	if err := d.badBlocks.Check(span); err != nil {
 		return 0, err
 	}
 	return n, err
@@ -102,7 +102,7 @@ func (d *Disk) readVolumes(p []byte, off int64, readAt func(*backing, []byte, in
 // TryReadAt fills p if all of it is in the page cache. Otherwise it returns false without waiting for the disk.
 func (d *Disk) TryReadAt(p []byte, off int64) bool {
 	span := extent.Range{Off: off, Len: int64(len(p))}
-	if d.lost.Check(span) != nil {
+	if d.badBlocks.Check(span) != nil {
 		return false
 	}
 	err := d.each(off, span.Len, func(b *backing, pc volume.Piece) error {
@@ -111,7 +111,7 @@ func (d *Disk) TryReadAt(p []byte, off int64) bool {
 		}
 		return nil
 	})
-	return err == nil && d.lost.Check(span) == nil
+	return err == nil && d.badBlocks.Check(span) == nil
 }
 
 // WriteAt writes all of p or fails.
@@ -154,7 +154,7 @@ func (d *Disk) Flush() error { return d.FlushSince(d.Epoch()) }
 // page. So FlushSince also fails if a flush by another caller has failed since epoch. After an error the caller must
 // repeat all its writes since epoch.
 func (d *Disk) FlushSince(epoch uint64) error {
-	return d.lost.Flush(func() error { return d.flushSince(epoch) })
+	return d.badBlocks.Flush(func() error { return d.flushSince(epoch) })
 }
 
 func (d *Disk) flushSince(epoch uint64) error {

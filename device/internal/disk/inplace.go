@@ -11,7 +11,7 @@ import (
 
 // Locate returns the place of a range that lies on one disk, and of which nothing is lost. The place has no Counter.
 func Locate(d *Disk, span extent.Range) (place inplace.Place, ok bool) {
-	if d.lost.Check(span) != nil || d.touchesBadBlock(span) || span.End() > LostFrom(d) {
+	if d.badBlocks.Check(span) != nil || d.touchesBadBlock(span) || span.End() > TruncatedFrom(d) {
 		return place, false
 	}
 	_ = d.eachDisk(span.Off, span.Len, func(b *backing, p volume.Piece) error { // a wrong range has no place

@@ -29,7 +29,7 @@ type Chunk struct {
 	ranges  extent.Ranges
 	touched extent.Ranges
 	writing extent.Ranges
-	mends   bool // it belongs to a Mending, and not to a full sync
+	repairs bool // it belongs to a BlockRepair, and not to a full sync
 }
 
 // BeginChunk registers a chunk. That comes before the source reads anything of it. End follows.
@@ -84,8 +84,8 @@ func (g *rangeGuard) beginWriteback(off, length int64) {
 	g.touch(r)
 }
 
-// beginMend is beginWriteback that marks nothing.
-func (g *rangeGuard) beginMend(r extent.Range) {
+// beginRepair is beginWriteback that marks nothing.
+func (g *rangeGuard) beginRepair(r extent.Range) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.reserve(r)
@@ -99,17 +99,17 @@ func (g *rangeGuard) reserve(r extent.Range) {
 	g.writebacks = append(g.writebacks, r)
 }
 
-// CancelMendings returns when no Mending that has begun can write any more. It is called before writes that mark no chunk.
+// CancelMendings returns when no BlockRepair that has begun can write any more. It is called before writes that mark no chunk.
 func (w *Writer) CancelMendings() {
 	g := &w.guard
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for _, c := range g.chunks {
-		if c.mends {
+		if c.repairs {
 			c.touched = slices.Clone(c.ranges)
 		}
 	}
-	for slices.ContainsFunc(g.chunks, func(c *Chunk) bool { return c.mends && c.writing != nil }) {
+	for slices.ContainsFunc(g.chunks, func(c *Chunk) bool { return c.repairs && c.writing != nil }) {
 		g.writeEnded.Wait()
 	}
 }
@@ -122,13 +122,13 @@ func (g *rangeGuard) endWriteback(off, length int64) {
 	g.writeEnded.Broadcast()
 }
 
-// beginWrite waits until neither writeback nor a Mending writes to some ranges of the chunk, and returns their parts that
+// beginWrite waits until neither writeback nor a BlockRepair writes to some ranges of the chunk, and returns their parts that
 // are not marked. It fails if that write hangs. endWrite follows.
 func (c *Chunk) beginWrite(ranges extent.Ranges) (extent.Ranges, error) {
 	g := &c.w.guard
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	isMending := func(other *Chunk) bool { return other.mends && slices.ContainsFunc(other.writing, ranges.Overlaps) }
+	isMending := func(other *Chunk) bool { return other.repairs && slices.ContainsFunc(other.writing, ranges.Overlaps) }
 	for slices.ContainsFunc(g.writebacks, ranges.Overlaps) || slices.ContainsFunc(g.chunks, isMending) {
 		if err := Hang(c.w.dev); err != nil {
 			return nil, err

@@ -40,7 +40,7 @@ func ReadSectors(d *Disk, p []byte, off int64) (bad extent.Ranges, cause error) 
 
 // ReadAroundLoss is ReadSectors that does not try the sectors that are recorded as lost. It follows a read that has failed.
 func ReadAroundLoss(d *Disk, p []byte, off int64) (bad extent.Ranges, cause error) {
-	known := Lost(d).All().Intersect(extent.Ranges{{Off: off, Len: int64(len(p))}})
+	known := BadBlocks(d).All().Intersect(extent.Ranges{{Off: off, Len: int64(len(p))}})
 	if len(known) == 0 {
 		return ReadSectors(d, p, off)
 	}
@@ -87,27 +87,27 @@ func (d *backing) readSectorBlocking(p []byte, off int64) (int, error) {
 	return n, nil
 }
 
-// Mending gives a block the content that it should have had all along, beside writeback. It changes no snapshot, sample or
+// BlockRepair gives a block the content that it should have had all along, beside writeback. It changes no snapshot, sample or
 // region mark, and so needs neither the hook nor Turn.
-type Mending struct{ chunk *Chunk }
+type BlockRepair struct{ chunk *Chunk }
 
-// BeginMending is called before the content of a block is determined. End follows.
-func (w *Writer) BeginMending(block extent.Range) Mending {
-	m := Mending{w.register(&Chunk{w: w, ranges: extent.Ranges{block}, mends: true})}
+// BeginBlockRepair is called before the content of a block is determined. End follows.
+func (w *Writer) BeginBlockRepair(block extent.Range) BlockRepair {
+	m := BlockRepair{w.register(&Chunk{w: w, ranges: extent.Ranges{block}, repairs: true})}
 	if w.cfg.Unlogged() || w.Syncing() {
 		w.CancelMendings()
 	}
 	return m
 }
 
-// End ends the Mending.
-func (m Mending) End() { m.chunk.End() }
+// End ends the BlockRepair.
+func (m BlockRepair) End() { m.chunk.End() }
 
 // ErrOvertaken: a block was not mended, because it may have got newer content.
 var ErrOvertaken = errors.New("the block is being overwritten")
 
 // Write writes the block durably, except for its missing ranges. It reads a complete block back.
-func (m Mending) Write(p []byte, missing extent.Ranges) error {
+func (m BlockRepair) Write(p []byte, missing extent.Ranges) error {
 	d := m.chunk.w.dev
 	epoch := d.Epoch()
 	if err := m.writeUntouched(p, missing); err != nil {
@@ -120,7 +120,7 @@ func (m Mending) Write(p []byte, missing extent.Ranges) error {
 	return err
 }
 
-func (m Mending) writeUntouched(p []byte, missing extent.Ranges) error {
+func (m BlockRepair) writeUntouched(p []byte, missing extent.Ranges) error {
 	c := m.chunk
 	untouched, err := c.beginWrite(c.ranges)
 	defer c.endWrite()
@@ -131,7 +131,7 @@ func (m Mending) writeUntouched(p []byte, missing extent.Ranges) error {
 		return ErrOvertaken
 	}
 	// The kernel writes the other sectors only after the bad ones were overwritten, which one failed read does not justify.
-	if Lost(c.w.dev).Covers(missing) {
+	if BadBlocks(c.w.dev).Covers(missing) {
 		if err := c.w.fillCutBlocks(missing); err != nil {
 			return err
 		}
@@ -139,17 +139,17 @@ func (m Mending) writeUntouched(p []byte, missing extent.Ranges) error {
 	return c.w.dev.writeAround(p, c.ranges[0].Off, missing)
 }
 
-// Mend writes a whole block of which the cycle changes a part. content returns its bytes, and those of them that are
+// Repair writes a whole block of which the cycle changes a part. content returns its bytes, and those of them that are
 // lost. A full sync does not write to the block meanwhile, and still copies its other parts afterwards.
-func (c Cycle) Mend(block extent.Range, content func() (p []byte, lost extent.Ranges, err error)) error {
-	c.w.guard.beginMend(block)
+func (c Cycle) Repair(block extent.Range, content func() (p []byte, lost extent.Ranges, err error)) error {
+	c.w.guard.beginRepair(block)
 	defer c.w.guard.endWriteback(block.Off, block.Len)
 	p, lost, err := content()
 	if err != nil {
 		return err
 	}
 	if len(lost) > 0 {
-		if err := FillLost(c.w.dev, block); err != nil {
+		if err := FillBadBlocks(c.w.dev, block); err != nil {
 			return err
 		}
 	}

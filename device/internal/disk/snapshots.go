@@ -11,28 +11,28 @@ import (
 )
 
 // ForSnapshots returns d as the disk of a store of snapshots. rescue may be nil.
-func ForSnapshots(d *Disk, rescue Rescuer) snapshot.Disk { return snapshotDisk{d, rescue} }
+func ForSnapshots(d *Disk, readRepair ReadRepairer) snapshot.Disk { return snapshotDisk{d, readRepair} }
 
-// Rescuer gets bad sectors from other members after a read has failed. Its methods block; readrepair.Reader describes them.
-type Rescuer interface {
+// ReadRepairer gets bad sectors from other members after a read has failed. Its methods block; readrepair.Reader describes them.
+type ReadRepairer interface {
 	ReadDisk(p []byte, off int64, failure error) error
-	HealDisk(span extent.Range, failure error) bool
+	RepairDisk(span extent.Range, failure error) bool
 }
 
 type snapshotDisk struct {
-	d      *Disk
-	rescue Rescuer
+	d          *Disk
+	readRepair ReadRepairer
 }
 
 func (s snapshotDisk) ReadAt(p []byte, off int64) error {
 	_, err := s.d.ReadAt(p, off)
-	if err != nil && s.rescue != nil {
-		err = s.rescue.ReadDisk(p, off, err)
+	if err != nil && s.readRepair != nil {
+		err = s.readRepair.ReadDisk(p, off, err)
 	}
 	if err != nil && s.isAway(err) {
 		return fmt.Errorf("%w: %w", snapshot.ErrDiskAway, err)
 	}
-	return errors.Join(err, s.checkLost(off+int64(len(p))))
+	return errors.Join(err, s.checkTruncated(off+int64(len(p))))
 }
 
 // isAway reports whether a read has failed because of the whole disk, and not because of bad sectors or a truncation.
@@ -43,10 +43,10 @@ func (s snapshotDisk) isAway(readErr error) bool {
 	return Truncated(s.d) == nil && Probe(s.d) != nil
 }
 
-// checkLost fails if the disk has lost data before end by truncation. Such a part reads as zeroes once the file has grown
+// checkTruncated fails if the disk has lost data before end by truncation. Such a part reads as zeroes once the file has grown
 // again.
-func (s snapshotDisk) checkLost(end int64) error {
-	if end > LostFrom(s.d) {
+func (s snapshotDisk) checkTruncated(end int64) error {
+	if end > TruncatedFrom(s.d) {
 		return Truncated(s.d)
 	}
 	return nil
@@ -55,7 +55,7 @@ func (s snapshotDisk) checkLost(end int64) error {
 func (s snapshotDisk) Extent(off, end int64) (length int64, hole bool) {
 	length, state := State(s.d, off, end)
 	hole = state&request.StateZero != 0
-	if hole && (Refresh(s.d) != nil || s.checkLost(off+length) != nil) {
+	if hole && (Refresh(s.d) != nil || s.checkTruncated(off+length) != nil) {
 		return length, false // the lost part of a truncated disk looks empty, too
 	}
 	return length, hole
@@ -70,7 +70,7 @@ func (s snapshotDisk) Prefetch(off, length int64) { Prefetch(s.d, off, length) }
 // only what the disk has, so a bad sector has to be healed first.
 func (s snapshotDisk) ReadDirect(p []byte, off int64) error {
 	err := s.readDirect(p, off)
-	if err != nil && s.rescue != nil && s.rescue.HealDisk(extent.Range{Off: off, Len: int64(len(p))}, err) {
+	if err != nil && s.readRepair != nil && s.readRepair.RepairDisk(extent.Range{Off: off, Len: int64(len(p))}, err) {
 		return s.readDirect(p, off)
 	}
 	return err
@@ -84,5 +84,5 @@ func (s snapshotDisk) readDirect(p []byte, off int64) error {
 	if report.IsHang(err) {
 		return fmt.Errorf("%w: %w", snapshot.ErrDiskAway, err)
 	}
-	return errors.Join(err, s.checkLost(off+int64(len(p))))
+	return errors.Join(err, s.checkTruncated(off+int64(len(p))))
 }

@@ -24,7 +24,7 @@ func ShownState(d *Disk, off, end int64) (length int64, state request.State) {
 
 func (d *Disk) state(t *emptyTracker, off, end int64) (length int64, state request.State) {
 	length = end - off
-	for first, missing := range Lost(d).Missing.Split(extent.Between(off, end)) {
+	for first, missing := range BadBlocks(d).Missing.Split(extent.Between(off, end)) {
 		if missing {
 			return first.Len, 0
 		}

@@ -17,8 +17,8 @@ func (d *backing) noteSize(n int64) {
 	if n >= d.deviceSize.Load() {
 		return
 	}
-	for at := d.lostFrom.Load(); n < at && !d.lostFrom.CompareAndSwap(at, n); {
-		at = d.lostFrom.Load()
+	for at := d.truncatedFrom.Load(); n < at && !d.truncatedFrom.CompareAndSwap(at, n); {
+		at = d.truncatedFrom.Load()
 	}
 }
 
@@ -37,7 +37,7 @@ func Truncated(d *Disk) error {
 }
 
 func (d *backing) truncated() error {
-	at := d.lostFrom.Load()
+	at := d.truncatedFrom.Load()
 	if at == math.MaxInt64 {
 		return nil
 	}
@@ -45,18 +45,18 @@ func (d *backing) truncated() error {
 		syscall.EIO, d.label, at, d.deviceSize.Load())
 }
 
-// LostFrom is the first address of d that was lost by truncation; math.MaxInt64: none.
-func LostFrom(d *Disk) int64 {
+// TruncatedFrom is the first address of d that was lost by truncation; math.MaxInt64: none.
+func TruncatedFrom(d *Disk) int64 {
 	t, first := d.table.Load(), int64(math.MaxInt64)
 	for _, b := range t.disks {
-		first = min(first, t.lostFrom(b))
+		first = min(first, t.truncatedFrom(b))
 	}
 	return first
 }
 
-// lostFrom is LostFrom for one disk.
-func (t *table) lostFrom(b *backing) int64 {
-	off := b.lostFrom.Load()
+// truncatedFrom is TruncatedFrom for one disk.
+func (t *table) truncatedFrom(b *backing) int64 {
+	off := b.truncatedFrom.Load()
 	if off != math.MaxInt64 {
 		for p := range t.layout.PiecesOf(b.volume, off, 1) {
 			return p.Addr
@@ -69,8 +69,8 @@ func (t *table) lostFrom(b *backing) int64 {
 func (d *Disk) forgetLoss(from, to int64) error {
 	t := d.table.Load()
 	for _, b := range t.disks {
-		if from <= t.lostFrom(b) && b.deviceSize.Load() <= t.sizeOf(b, to) {
-			b.lostFrom.Store(math.MaxInt64) // noteSize detects a new truncation
+		if from <= t.truncatedFrom(b) && b.deviceSize.Load() <= t.sizeOf(b, to) {
+			b.truncatedFrom.Store(math.MaxInt64) // noteSize detects a new truncation
 		}
 	}
 	return Refresh(d)

@@ -63,7 +63,7 @@ type Writer struct {
 // NewWriter returns the Writer of a disk.
 func NewWriter(cfg WriterConfig) *Writer {
 	cfg.Disk.setDeviceSize(cfg.Size())
-	cfg.Disk.forgetLostInHoles(cfg.Size())
+	cfg.Disk.forgetBadBlocksInHoles(cfg.Size())
 	cfg.Regions.dropSavedSectors()
 	w := &Writer{cfg: cfg, dev: cfg.Disk}
 	w.guard.writeEnded.L = &w.guard.mu
@@ -109,7 +109,7 @@ func offsetsAndLengths(ranges []extent.Range) iter.Seq2[int64, int64] {
 // of the disk was lost by truncation.
 func (w *Writer) stableEnd() int64 {
 	switch {
-	case w.cfg.Unlogged(), LostFrom(w.dev) < w.cfg.Size():
+	case w.cfg.Unlogged(), TruncatedFrom(w.dev) < w.cfg.Size():
 		return 0
 	case w.Syncing():
 		return w.syncCursor.Load()
@@ -160,7 +160,7 @@ func (w *Writer) Resize(size, zeroed int64, change func()) {
 		w.bypassed.resize(size)
 	}
 	w.dev.emptyTracker().grown(extent.Between(w.cfg.Size(), min(size, zeroed)), w.zeroedWith.Swap(nil))
-	w.dev.forgetLostInHoles(size)
+	w.dev.forgetBadBlocksInHoles(size)
 	change()
 	w.cfg.Evidence.allowWide()
 	w.dev.setDeviceSize(size)

@@ -115,8 +115,8 @@ func (s Logs) replace(ctx context.Context, at logfile.Position, failure error) (
 	return record, nil
 }
 
-// Mend lets Spare mend a record whose read has failed. It reports whether another read is worthwhile.
-func (s Logs) Mend(ctx context.Context, at logfile.Position, failure error) bool {
+// Repair lets Spare mend a record whose read has failed. It reports whether another read is worthwhile.
+func (s Logs) Repair(ctx context.Context, at logfile.Position, failure error) bool {
 	_, err := s.replace(ctx, at, failure)
 	return err == nil
 }

@@ -52,20 +52,20 @@ type Reader struct {
 	lag   lagIndex
 	sound soundRanges
 
-	rescued    chan struct{} // wakes Run
+	repaired   chan struct{} // wakes Run
 	readingLog chan struct{} // holds the one request for a log, which a second one would supersede
 
 	mu       sync.Mutex
-	toHeal   extent.Ranges
+	toRepair extent.Ranges
 	reported time.Time // when an error of the disk was reported last
 }
 
 // New returns a Reader that works until ctx ends. The caller starts Run.
 func New(ctx context.Context, cfg Config) *Reader {
-	r := &Reader{cfg: cfg, ctx: ctx, rep: cfg.Report, logs: cfg.Logs, rescued: make(chan struct{}, 1), readingLog: make(chan struct{}, 1)}
+	r := &Reader{cfg: cfg, ctx: ctx, rep: cfg.Report, logs: cfg.Logs, repaired: make(chan struct{}, 1), readingLog: make(chan struct{}, 1)}
 	r.logs.Spare = r.SoundRecord
 	r.lag = lagIndex{logs: r.logs, limit: cfg.IndexLimit}
-	r.sound.load(cfg.Replicas.HealedFile())
+	r.sound.load(cfg.Replicas.RepairedFile())
 	cfg.Index.KeepOutline()
 	return r
 }
@@ -84,7 +84,7 @@ func (r *Reader) read(p []byte, off int64, begin time.Time) error {
 	span := extent.Range{Off: off, Len: int64(len(p))}
 	suspect, wrong := r.Doubts(span)
 	// A read of a lost sector probably fails, so its only attempt is the one that also gets single sectors from replicas.
-	lastAttempt := !suspect && r.needsLost(span)
+	lastAttempt := !suspect && r.needsBadBlocks(span)
 	readHere := r.cfg.ReadOwn
 	if lastAttempt {
 		readHere = r.cfg.Read
@@ -101,7 +101,7 @@ func (r *Reader) read(p []byte, off int64, begin time.Time) error {
 	err := r.readReplicas(ctx, p, off)
 	switch {
 	case err == nil:
-		r.noteRescue(span, own)
+		r.noteReadRepair(span, own)
 		return nil
 	case wrong:
 		own = errWrong
@@ -128,9 +128,9 @@ func (r *Reader) read(p []byte, off int64, begin time.Time) error {
 	return fmt.Errorf("%w; no replica has the data: %v", own, err)
 }
 
-// needsLost reports whether a range has a sector that is lost because this disk cannot read it, and is not in the index.
-func (r *Reader) needsLost(span extent.Range) bool {
-	bad := disk.Lost(r.cfg.Disk).Unreadable
+// needsBadBlocks reports whether a range has a sector that is lost because this disk cannot read it, and is not in the index.
+func (r *Reader) needsBadBlocks(span extent.Range) bool {
+	bad := disk.BadBlocks(r.cfg.Disk).Unreadable
 	if !bad.Overlaps(span) {
 		return false
 	}

@@ -39,7 +39,7 @@ func (r *Reader) SoundRecord(ctx context.Context, at logfile.Position) (record [
 			return err
 		}
 		record = rest[:rec.Total]
-		if err := r.mendLog(at.Log, extent.Between(at.Offset, rec.End()), c.Data, blocks.Off); err != nil {
+		if err := r.repairLog(at.Log, extent.Between(at.Offset, rec.End()), c.Data, blocks.Off); err != nil {
 			r.rep.Log.Warn("cannot rewrite a damaged record; its next read tries it again", "position", at.String(), "error", err)
 		}
 		return nil
@@ -72,9 +72,9 @@ func (r *Reader) isSameLog(id lineage.ID, at logfile.Position, records []byte) b
 	}
 }
 
-// mendLog overwrites a record with sound, which begins at the block at off. It replaces all of each block that cannot
+// repairLog overwrites a record with sound, which begins at the block at off. It replaces all of each block that cannot
 // be read; the other records in it have their own checksums.
-func (r *Reader) mendLog(log logfile.Name, record extent.Range, sound []byte, off int64) error {
+func (r *Reader) repairLog(log logfile.Name, record extent.Range, sound []byte, off int64) error {
 	chain := r.logs.Chain
 	size, err := chain.Size(log)
 	if err != nil {
@@ -91,7 +91,7 @@ func (r *Reader) mendLog(log logfile.Name, record extent.Range, sound []byte, of
 		}
 	}
 	if err == nil {
-		r.rep.Counters.HealedBytes.Add(record.Len)
+		r.rep.Counters.RepairedBytes.Add(record.Len)
 	}
 	return err
 }

@@ -15,24 +15,24 @@ import (
 )
 
 const (
-	maxRanges      = 1 << 14 // in toHeal and in sound; a range that is left out comes again with its next read
+	maxRanges      = 1 << 14 // in toRepair and in sound; a range that is left out comes again with its next read
 	reportInterval = 10 * time.Second
 	lagLifetime    = 10 * time.Minute // of the lagIndex after its last use
 )
 
-// noteRescue counts a read that a replica has answered, and orders the healing of its blocks. own is the error of the
+// noteReadRepair counts a read that a replica has answered, and orders the healing of its blocks. own is the error of the
 // disk; nil if that was not asked.
-func (r *Reader) noteRescue(span extent.Range, own error) {
+func (r *Reader) noteReadRepair(span extent.Range, own error) {
 	r.rep.Counters.ReplicaReads.Add(1)
-	defer wait.TrySend(r.rescued)
+	defer wait.TrySend(r.repaired)
 	if r.rep.Failure() != nil {
 		return
 	}
 	r.noteFault(own)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if len(r.toHeal) < maxRanges {
-		r.toHeal.Add(r.cfg.Writer.Blocks(span))
+	if len(r.toRepair) < maxRanges {
+		r.toRepair.Add(r.cfg.Writer.Blocks(span))
 	}
 }
 
@@ -58,33 +58,33 @@ func (r *Reader) Run() {
 			return
 		case <-unused:
 			r.lag.free()
-		case <-r.rescued:
-			r.healAll()
+		case <-r.repaired:
+			r.repairAll()
 			unused = time.After(lagLifetime)
 		}
 	}
 }
 
-func (r *Reader) healAll() {
+func (r *Reader) repairAll() {
 	r.mu.Lock()
-	list := r.toHeal
-	r.toHeal = nil
+	list := r.toRepair
+	r.toRepair = nil
 	r.mu.Unlock()
 	for span := range list.Pieces(replicaread.MaxRead) {
 		// A disk that has failed as a whole would turn each read into a write, and fill the log.
 		if r.ctx.Err() != nil || r.rep.Failure() != nil || disk.Truncated(r.cfg.Disk) != nil || disk.Probe(r.cfg.Disk) != nil {
 			return
 		}
-		if err := r.heal(span); err != nil && r.ctx.Err() == nil {
+		if err := r.repair(span); err != nil && r.ctx.Err() == nil {
 			r.rep.Log.Warn("cannot rewrite bad blocks; their next read tries it again", "offset", span.Off, "error", err)
 		}
 	}
 }
 
-// heal rewrites those blocks of a range that this node cannot read. It leaves the blocks that verify has found wrong to
+// repair rewrites those blocks of a range that this node cannot read. It leaves the blocks that verify has found wrong to
 // a repair, because only that can be undone.
-func (r *Reader) heal(span extent.Range) error {
-	r.healBlocks(span)
+func (r *Reader) repair(span extent.Range) error {
+	r.repairBlocks(span)
 	read := func(ctx context.Context, p []byte, off int64, _ logfile.Position) error {
 		ctx, cancel := context.WithTimeout(ctx, r.cfg.DiskDeadline)
 		defer cancel()
@@ -110,7 +110,7 @@ func (r *Reader) heal(span extent.Range) error {
 		if err := r.cfg.Rewrite(r.ctx, bad.Off, bad.Len, read); err != nil {
 			return err
 		}
-		r.rep.Healed(bad.Off, bad.Len, r.cfg.Index.End())
+		r.rep.Repaired(bad.Off, bad.Len, r.cfg.Index.End())
 	}
 	if right != nil && found != nil {
 		// Other logged parts say nothing about the disk, and a crash can lose their records.

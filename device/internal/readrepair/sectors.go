@@ -36,12 +36,12 @@ func (r *Reader) ReadDisk(p []byte, off int64, failure error) error {
 	return nil
 }
 
-// HealDisk is ReadDisk for a caller that reads the disk again. It reports whether that is worthwhile.
-func (r *Reader) HealDisk(span extent.Range, failure error) bool {
+// RepairDisk is ReadDisk for a caller that reads the disk again. It reports whether that is worthwhile.
+func (r *Reader) RepairDisk(span extent.Range, failure error) bool {
 	if !r.canHelp(failure) {
 		return false
 	}
-	r.healBlocks(span)
+	r.repairBlocks(span)
 	return true
 }
 
@@ -52,7 +52,7 @@ func (r *Reader) canHelp(failure error) bool {
 // blocksOf returns the blocks of a range. Those with lost sectors come first, so that a read which needs one fails without
 // reading the others.
 func (r *Reader) blocksOf(span extent.Range) []extent.Range {
-	known := disk.Lost(r.cfg.Disk).All()
+	known := disk.BadBlocks(r.cfg.Disk).All()
 	var withLoss, others []extent.Range
 	for block := range badblocks.Aligned(r.cfg.Writer.Blocks(span), disk.BlockSize) {
 		if known.Overlaps(block) {
@@ -64,8 +64,8 @@ func (r *Reader) blocksOf(span extent.Range) []extent.Range {
 	return append(withLoss, others...)
 }
 
-// healBlocks heals the bad sectors of a range as far as possible.
-func (r *Reader) healBlocks(span extent.Range) {
+// repairBlocks heals the bad sectors of a range as far as possible.
+func (r *Reader) repairBlocks(span extent.Range) {
 	for _, block := range r.blocksOf(span) {
 		if r.ctx.Err() != nil {
 			return
@@ -87,8 +87,8 @@ var errInconsistent = errors.New("this disk is not at a position of the log")
 // readBlock reads a block from the disk, and its bad sectors from replicas. It heals the block unless writeback is going
 // to write to it, and so to heal it.
 func (r *Reader) readBlock(block extent.Range) (got blockContent) {
-	mending := r.cfg.Writer.BeginMending(block)
-	defer mending.End()
+	blockRepair := r.cfg.Writer.BeginBlockRepair(block)
+	defer blockRepair.End()
 	pieces, at, _ := r.cfg.Index.LookupWithBounds(block.Off, block.End())
 	logged := slices.ContainsFunc(pieces, func(pc extent.Piece) bool { return pc.Log != nil })
 	got.data = make([]byte, block.Len)
@@ -106,19 +106,19 @@ func (r *Reader) readBlock(block extent.Range) (got blockContent) {
 	complete := len(got.missing) == 0
 	improved := complete || got.missing.Bytes() < bad.Bytes()
 	if improved && !logged && r.ctx.Err() == nil {
-		r.mend(mending, block, got)
+		r.repairRecord(blockRepair, block, got)
 	}
-	if !complete && !disk.Lost(r.cfg.Disk).Covers(got.missing) { // a write would have ended their loss
+	if !complete && !disk.BadBlocks(r.cfg.Disk).Covers(got.missing) { // a write would have ended their loss
 		return r.readAgain(block, got)
 	}
 	return got
 }
 
-func (r *Reader) mend(mending disk.Mending, block extent.Range, got blockContent) {
-	err := mending.Write(got.data, got.missing)
+func (r *Reader) repairRecord(blockRepair disk.BlockRepair, block extent.Range, got blockContent) {
+	err := blockRepair.Write(got.data, got.missing)
 	if err == nil {
 		r.noteFault(got.cause)
-		r.rep.Healed(block.Off, block.Len-got.missing.Bytes(), r.cfg.Index.End())
+		r.rep.Repaired(block.Off, block.Len-got.missing.Bytes(), r.cfg.Index.End())
 	} else if !errors.Is(err, disk.ErrOvertaken) {
 		r.rep.Log.Warn("cannot rewrite a bad block; its next read tries it again", "offset", block.Off, "error", err)
 	}
@@ -132,7 +132,7 @@ func (r *Reader) readAgain(block extent.Range, got blockContent) blockContent {
 	}
 	if r.ctx.Err() == nil && !errors.Is(got.why, errOverwritten) {
 		for _, part := range r.cfg.Index.Unlogged(got.missing) {
-			disk.NoteLost(r.cfg.Disk, part)
+			disk.NoteBadBlocks(r.cfg.Disk, part)
 		}
 	}
 	return got

@@ -89,7 +89,7 @@ func (r *Replayer) presentLimit() (limit int64, want bool) {
 // UpTo replays records up to limit, or until waitCtx ends. It returns the durable length if that ends inside a
 // record.
 func (r *Replayer) UpTo(waitCtx context.Context, limit, durable int64, sealed bool) (torn int64) {
-	var mended logfile.Position
+	var repaired logfile.Position
 	for waitCtx.Err() == nil {
 		n := r.PortionSize()
 		if err := r.idx.Reserve(waitCtx, n, r.wb.HurryAlways); err != nil {
@@ -102,7 +102,7 @@ func (r *Replayer) UpTo(waitCtx context.Context, limit, durable int64, sealed bo
 		}
 		r.Turn.Unlock()
 		r.idx.Release(n)
-		if report.IsMediumError(err) && r.mendOnce(waitCtx, &mended, err) { // fetching the log again repairs only what can be read
+		if report.IsMediumError(err) && r.repairOnce(waitCtx, &repaired, err) { // fetching the log again repairs only what can be read
 			continue
 		}
 		var cut *logfile.TornError

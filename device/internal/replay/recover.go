@@ -55,7 +55,7 @@ type recovery struct {
 	known []logfile.Position
 	force bool
 
-	mended logfile.Position // of the last record that another member has supplied
+	repaired logfile.Position // of the last record that another member has supplied
 }
 
 // confirmedLength is the known length of a log, -1 if there is none.
@@ -250,7 +250,7 @@ func (r *recovery) readLog(ctx context.Context) (cut int64, ended bool, err erro
 		if err = r.idx.Reserve(ctx, n, r.wb.HurryOrFail); err != nil {
 			return 0, false, err
 		}
-		err = r.ingestMending(ctx, size, opt)
+		err = r.ingestWithRepair(ctx, size, opt)
 		r.idx.Release(n)
 	}
 	pos := r.idx.End()

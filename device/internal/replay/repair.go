@@ -11,14 +11,14 @@ import (
 
 // Recovery takes a damaged record from another member. It does not ask for a torn tail, which many crashes leave.
 
-// ingestMending is ingest for a log of size bytes. It returns nil if it has mended the record at which that has failed.
-func (r *recovery) ingestMending(ctx context.Context, size int64, opt logfile.ReaderOptions) error {
+// ingestWithRepair is ingest for a log of size bytes. It returns nil if it has mended the record at which that has failed.
+func (r *recovery) ingestWithRepair(ctx context.Context, size int64, opt logfile.ReaderOptions) error {
 	failure := r.ingest(ctx, size, opt)
 	shortened := size < r.confirmedLength(r.idx.End().Log)
 	if failure == nil || shortened {
 		return failure
 	}
-	if !r.mendOnce(ctx, &r.mended, failure) {
+	if !r.repairOnce(ctx, &r.repaired, failure) {
 		if ctx.Err() != nil { // force must not discard what a member was about to supply
 			return context.Cause(ctx)
 		}
@@ -28,11 +28,11 @@ func (r *recovery) ingestMending(ctx context.Context, size int64, opt logfile.Re
 	return nil
 }
 
-// mendOnce mends the next record after its read has failed, and reports whether another read is worthwhile. last keeps the
+// repairOnce mends the next record after its read has failed, and reports whether another read is worthwhile. last keeps the
 // position of that record, so that one which fails again is not mended for ever.
-func (r *Replayer) mendOnce(ctx context.Context, last *logfile.Position, failure error) bool {
+func (r *Replayer) repairOnce(ctx context.Context, last *logfile.Position, failure error) bool {
 	at := r.idx.End()
-	if at == *last || !r.cfg.Logs.Mend(ctx, at, failure) {
+	if at == *last || !r.cfg.Logs.Repair(ctx, at, failure) {
 		return false
 	}
 	*last = at

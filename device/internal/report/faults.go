@@ -19,11 +19,11 @@ func (r *Reporter) NoteFault(err error) {
 	}
 }
 
-// Healed reports that a range of the disk has its right content again.
-func (r *Reporter) Healed(off, length int64, pos logfile.Position) {
-	r.Counters.HealedBytes.Add(length)
+// Repaired reports that a range of the disk has its right content again.
+func (r *Reporter) Repaired(off, length int64, pos logfile.Position) {
+	r.Counters.RepairedBytes.Add(length)
 	r.Log.Warn("bad blocks were rewritten with data from a replica or the log", "offset", off, "bytes", length)
-	r.Event(EventHealed, pos, nil)
+	r.Event(EventRepaired, pos, nil)
 }
 
 // readFailure is an error that a client or a full sync got. It is kept until the same operation works again or

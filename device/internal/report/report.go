@@ -79,7 +79,7 @@ type Counters struct {
 	WritebackOps, WritebackBytes, Cycles, FailedCycles atomic.Int64
 	SyncSame, SyncDifferent, SyncRepeated              atomic.Int64
 	WriterWaits, WriterWaited                          atomic.Int64
-	DirectBytes, ReplicaReads, HealedBytes             atomic.Int64
+	DirectBytes, ReplicaReads, RepairedBytes           atomic.Int64
 }
 
 // EventKind classifies an Event.
@@ -93,7 +93,7 @@ const (
 	EventReplayError                  // replay stopped at a torn or damaged record
 	EventCheckpoint                   // the replay position has moved
 	EventTornTail                     // recovery has cut a torn tail off the log
-	EventHealed                       // bad blocks were rewritten with the data of a replica
+	EventRepaired                     // bad blocks were rewritten with the data of a replica
 )
 
 func (k EventKind) String() string {

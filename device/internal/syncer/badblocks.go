@@ -9,9 +9,9 @@ import (
 	"mars/internal/storage/extent"
 )
 
-// skipLost handles an error of the source about the ranges of a chunk. If the source has lost some of them, skipLost passes
-// these to Chunk.MarkLost, and returns the others. Otherwise it returns the error.
-func (r *run) skipLost(chunk *disk.Chunk, ranges extent.Ranges, err error) (rest extent.Ranges, _ error) {
+// skipBadBlocks handles an error of the source about the ranges of a chunk. If the source has lost some of them, skipBadBlocks passes
+// these to Chunk.MarkBadBlocks, and returns the others. Otherwise it returns the error.
+func (r *run) skipBadBlocks(chunk *disk.Chunk, ranges extent.Ranges, err error) (rest extent.Ranges, _ error) {
 	var gone extent.Ranges
 	if loss, ok := errors.AsType[*badblocks.Error](err); ok {
 		gone = ranges.Intersect(loss.Ranges)
@@ -19,7 +19,7 @@ func (r *run) skipLost(chunk *disk.Chunk, ranges extent.Ranges, err error) (rest
 	if gone == nil {
 		return nil, err
 	}
-	if err := chunk.MarkLost(gone, r.only); err != nil {
+	if err := chunk.MarkBadBlocks(gone, r.only); err != nil {
 		return nil, r.noteDiskError(err)
 	}
 	r.count(0, gone.Bytes())

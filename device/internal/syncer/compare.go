@@ -72,7 +72,7 @@ func (r *run) comparePieces(ctx context.Context, ranges extent.Ranges, piece int
 	q := syncquery.Query{Kind: syncquery.Digests, Ranges: ranges, Piece: piece, Key: r.key}
 	remote, err := r.ask(ctx, q, nil)
 	if err != nil {
-		rest, err := r.skipLost(chunk, ranges, err)
+		rest, err := r.skipBadBlocks(chunk, ranges, err)
 		if err != nil {
 			return nil, err
 		}
@@ -100,7 +100,7 @@ func (r *run) comparePieces(ctx context.Context, ranges extent.Ranges, piece int
 	var zeros, bothZero extent.Ranges
 	var same int64
 	for x := range q.Ranges.Pieces(piece) {
-		lost := r.lost.Len > 0 && r.lost.Overlaps(x.Off, x.Len)
+		lost := r.badBlocks.Len > 0 && r.badBlocks.Overlaps(x.Off, x.Len)
 		if lost {
 			r.Report.Counters.SyncRepeated.Add(1)
 		}

@@ -15,8 +15,8 @@ type Content struct {
 	ReadAt func(p []byte, off int64) error
 	// Extent returns the first part of [off, end) that is either known to be zero or not.
 	Extent func(off, end int64) (length int64, zero bool)
-	// FindLost returns the parts of ranges that no member can supply. Only a source has it.
-	FindLost func(context.Context, extent.Ranges) (extent.Ranges, error)
+	// FindBadBlocks returns the parts of ranges that no member can supply. Only a source has it.
+	FindBadBlocks func(context.Context, extent.Ranges) (extent.Ranges, error)
 }
 
 // FirstExtent is Content.Extent for a disk with the logged writes of an index. stateOf is disk.State for a source, and
@@ -42,8 +42,8 @@ func (c Content) Answer(ctx context.Context, q syncquery.Query, dst []byte) ([]b
 		return c.digests(ctx, q, dst)
 	case syncquery.Extents:
 		return c.extents(ctx, q.Ranges[0], dst)
-	case syncquery.Lost:
-		return c.lostRanges(ctx, q.Ranges, dst)
+	case syncquery.BadBlocks:
+		return c.badBlocks(ctx, q.Ranges, dst)
 	}
 	dst = slices.Grow(dst, int(q.Ranges.Bytes()))
 	for _, r := range q.Ranges {
@@ -83,8 +83,8 @@ func (c Content) digests(ctx context.Context, q syncquery.Query, dst []byte) (_ 
 	return dst, nil
 }
 
-func (c Content) lostRanges(ctx context.Context, ranges extent.Ranges, dst []byte) ([]byte, error) {
-	found, err := c.FindLost(ctx, ranges)
+func (c Content) badBlocks(ctx context.Context, ranges extent.Ranges, dst []byte) ([]byte, error) {
+	found, err := c.FindBadBlocks(ctx, ranges)
 	for _, r := range found {
 		dst = syncquery.AppendExtent(dst, r)
 	}

@@ -44,7 +44,7 @@ func (r *run) copyRanges(ctx context.Context, ranges extent.Ranges) error {
 	defer chunk.End()
 	data, err := r.ask(ctx, syncquery.Query{Kind: syncquery.Read, Ranges: ranges}, buf[:0])
 	if badblocks.IsLoss(err) {
-		rest, err := r.skipLost(chunk, ranges, err)
+		rest, err := r.skipBadBlocks(chunk, ranges, err)
 		if rest == nil {
 			return err
 		}

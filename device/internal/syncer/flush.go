@@ -33,15 +33,15 @@ func (s *Syncer) settleUnflushed(from int64) int64 {
 	if u := s.unflushed; u.Len <= 0 {
 		s.epoch = s.Disk.Epoch()
 	} else if s.Disk.FlushSince(s.epoch) != nil {
-		if s.lost.Len > 0 {
-			u = extent.Between(min(u.Off, s.lost.Off), max(u.End(), s.lost.End()))
+		if s.badBlocks.Len > 0 {
+			u = extent.Between(min(u.Off, s.badBlocks.Off), max(u.End(), s.badBlocks.End()))
 		}
-		s.lost = u
+		s.badBlocks = u
 		s.epoch = s.Disk.Epoch()
 	}
 	s.unflushed = extent.Range{}
-	if s.lost.Len > 0 {
-		return min(from, s.lost.Off)
+	if s.badBlocks.Len > 0 {
+		return min(from, s.badBlocks.Off)
 	}
 	return from
 }

@@ -42,7 +42,7 @@ func (p *pipeline) addExtents(ctx context.Context, b *batcher, r extent.Range) e
 		if err != nil {
 			return err
 		}
-		data.Add(p.lost)
+		data.Add(p.badBlocks)
 		for part, hasData := range data.Split(extent.Between(r.Off, end)) {
 			if hasData {
 				err = b.add(part)

@@ -48,7 +48,7 @@ type Syncer struct {
 	begun     bool
 	epoch     uint64       // of the disk, before unflushed was written
 	unflushed extent.Range // can have writes that no flush has covered
-	lost      extent.Range // the page cache can show data there that the disk has lost, so all of it counts as different
+	badBlocks extent.Range // the page cache can show data there that the disk has lost, so all of it counts as different
 }
 
 // run is one call of Syncer.Run.
@@ -132,7 +132,7 @@ func (r *run) pass(ctx context.Context, from int64) (flushed int64, err error) {
 	flushing.Wait()
 	err = f.finish(ctx, err)
 	r.unflushed = extent.Between(f.flushed, p.planned)
-	r.lost = extent.Between(max(r.lost.Off, f.flushed), r.lost.End())
+	r.badBlocks = extent.Between(max(r.badBlocks.Off, f.flushed), r.badBlocks.End())
 	return f.flushed, err
 }
 

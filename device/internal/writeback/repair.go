@@ -18,9 +18,9 @@ import (
 // errSoundBlock: a block has no bad sector.
 var errSoundBlock = errors.New("the block can be read")
 
-// mendEdges is called after the write of a run has failed. It rewrites the blocks with bad sectors that the run covers
+// repairEdges is called after the write of a run has failed. It rewrites the blocks with bad sectors that the run covers
 // partly, and returns nil if the write is worth another attempt.
-func (w *Writeback) mendEdges(ctx context.Context, out disk.Cycle, r run, failure error) error {
+func (w *Writeback) repairEdges(ctx context.Context, out disk.Cycle, r run, failure error) error {
 	var edges []extent.Range
 	for _, border := range []int64{r.off, r.off + r.len} {
 		if border%disk.BlockSize != 0 {
@@ -31,11 +31,11 @@ func (w *Writeback) mendEdges(ctx context.Context, out disk.Cycle, r run, failur
 		return failure
 	}
 	w.rep.NoteFault(failure)
-	w.mending.Lock()
-	defer w.mending.Unlock()
+	w.blockRepair.Lock()
+	defer w.blockRepair.Unlock()
 	for _, block := range slices.Compact(edges) {
 		var lost extent.Ranges
-		err := out.Mend(block, func() (p []byte, _ extent.Ranges, err error) {
+		err := out.Repair(block, func() (p []byte, _ extent.Ranges, err error) {
 			p, lost, err = w.wholeBlock(ctx, block)
 			return p, lost, err
 		})
@@ -44,7 +44,7 @@ func (w *Writeback) mendEdges(ctx context.Context, out disk.Cycle, r run, failur
 		case err != nil:
 			return fmt.Errorf("%w; %w", failure, err)
 		case len(lost) == 0:
-			w.rep.Healed(block.Off, block.Len, w.idx.End())
+			w.rep.Repaired(block.Off, block.Len, w.idx.End())
 		}
 	}
 	return nil

@@ -241,7 +241,7 @@ func (w *Writeback) writeRun(ctx context.Context, out disk.Cycle, r run, buf []b
 
 // repeatRun writes a run again if bad sectors have caused its failure.
 func (w *Writeback) repeatRun(ctx context.Context, out disk.Cycle, r run, buf []byte, lost extent.Ranges, failure error) error {
-	if err := w.mendEdges(ctx, out, r, failure); err != nil {
+	if err := w.repairEdges(ctx, out, r, failure); err != nil {
 		return err
 	}
 	return w.tryRun(out, r, buf, lost)

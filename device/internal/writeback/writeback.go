@@ -76,11 +76,11 @@ type Writeback struct {
 	rep *report.Reporter
 	idx *extent.Index
 
-	kick    chan struct{}
-	forced  atomic.Int32 // callers that wait until the disk has everything
-	hurried atomic.Bool  // the next cycle is wanted at once
-	mending wait.Mutex   // held while a job mends blocks
-	sizer   unitSizer
+	kick        chan struct{}
+	forced      atomic.Int32 // callers that wait until the disk has everything
+	hurried     atomic.Bool  // the next cycle is wanted at once
+	blockRepair wait.Mutex   // held while a job mends blocks
+	sizer       unitSizer
 
 	// used only by the holder of Writer.Turn.
 	announced    int64         // end of the dirty zone that was published, in the log of applied

@@ -119,8 +119,8 @@ type Source interface {
 	ReadLog(ctx context.Context, log logrecord.Name, r extent.Range, use func(LogCopy) error) error
 	// Consistent reports whether the disk of this node has the content of its position. It does not block.
 	Consistent() bool
-	// HealedFile returns where the engine keeps the parts of Defects that are right again.
-	HealedFile() File
+	// RepairedFile returns where the engine keeps the parts of Defects that are right again.
+	RepairedFile() File
 	// Defects returns the same pointer as long as the findings are the same; nil if there are none. It does not block.
 	Defects() *Defects
 }

@@ -12,9 +12,9 @@ import (
 // AskFunc is Source.Ask.
 type AskFunc func(ctx context.Context, q Query, dst []byte) ([]byte, logrecord.Position, error)
 
-// CheckLost returns a *badblocks.Error with the parts of ranges that neither the source nor one of its replicas can supply.
-func CheckLost(ctx context.Context, ask AskFunc, ranges extent.Ranges) (end logrecord.Position, err error) {
-	answer, end, err := ask(ctx, Query{Kind: Lost, Ranges: ranges}, nil)
+// CheckBadBlocks returns a *badblocks.Error with the parts of ranges that neither the source nor one of its replicas can supply.
+func CheckBadBlocks(ctx context.Context, ask AskFunc, ranges extent.Ranges) (end logrecord.Position, err error) {
+	answer, end, err := ask(ctx, Query{Kind: BadBlocks, Ranges: ranges}, nil)
 	if err != nil || len(answer) == 0 {
 		return end, err
 	}

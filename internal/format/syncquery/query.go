@@ -14,10 +14,10 @@ type Kind string
 
 // The kinds of queries.
 const (
-	Read    Kind = "read"    // the content of the ranges
-	Digests Kind = "digests" // a Sum for each piece of the ranges
-	Extents Kind = "extents" // the parts of one range that are not known to be zero; see DecodeExtents
-	Lost    Kind = "lost"    // the parts of the ranges that no member can supply; see CheckLost. Since version 0.6
+	Read      Kind = "read"    // the content of the ranges
+	Digests   Kind = "digests" // a Sum for each piece of the ranges
+	Extents   Kind = "extents" // the parts of one range that are not known to be zero; see DecodeExtents
+	BadBlocks Kind = "lost"    // the parts of the ranges that no member can supply; see CheckBadBlocks. Since version 0.6
 )
 
 // Limits of a Query. No answer has more than MaxAnswer bytes.
@@ -55,7 +55,7 @@ func (q Query) validate() error {
 		end = r.End()
 	}
 	switch n := len(q.Ranges); {
-	case q.Kind != Read && q.Kind != Digests && q.Kind != Extents && q.Kind != Lost:
+	case q.Kind != Read && q.Kind != Digests && q.Kind != Extents && q.Kind != BadBlocks:
 		return fmt.Errorf("unknown kind of query %.40q", q.Kind)
 	case n < 1 || n > MaxRanges || (q.Kind == Extents && n > 1):
 		return fmt.Errorf("query of the kind %s with %d ranges", q.Kind, n)

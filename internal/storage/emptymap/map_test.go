@@ -172,11 +172,11 @@ func TestFailedUpdateRemovesFile(t *testing.T) {
 	for _, op := range []crashfs.OpKind{crashfs.OpWrite, crashfs.OpDatasync} {
 		fsys, m := newMap(t)
 		must(t, m.Update(labelOf(1), slices.Values([]Change{{0, size, true}})))
-		heal := fsys.Inject(crashfs.Fault{Ops: op | crashfs.OpRemove, Err: syscall.EIO})
+		repair := fsys.Inject(crashfs.Fault{Ops: op | crashfs.OpRemove, Err: syscall.EIO})
 		if first, again := m.Update(labelOf(1), write), m.Update(labelOf(1), write); first == nil || again == nil {
 			t.Errorf("Update allows a write although %v and the removal fail", op)
 		}
-		heal()
+		repair()
 		must(t, m.Update(labelOf(1), write))
 		if _, _, found := Open(fsys.Crash(crashfs.LoseAll, rand.New(rand.NewPCG(1, 1))), path, quiet); found || emptyRanges(m) != nil {
 			t.Errorf("the map has survived a failed %v", op)

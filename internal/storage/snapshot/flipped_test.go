@@ -147,10 +147,10 @@ func TestFlippedMutants(t *testing.T) {
 	testutil.Long(t)
 	const dir = "internal/storage/"
 	for test, mistake := range map[string]overlay.Patch{
-		"TestFlippedOwnWrite":      {File: dir + "snapshot/sumfile.go", Old: "want != noSum &&", New: "want == noSum &&"},
-		"TestDamagedBlockIsHealed": {File: dir + "snapshot/repair.go", Old: "version) == at.sum", New: "version) != 0"},
-		"TestFlippedCatalog":       {File: dir + "snapshot/catalog.go", Old: "\t\treturn errChecksum", New: "\t\treturn nil"},
-		"TestFlippedKeptLog":       {File: "internal/format/logrecord/single.go", Old: "sum == h.seal", New: "sum != 0"},
+		"TestFlippedOwnWrite":        {File: dir + "snapshot/sumfile.go", Old: "want != noSum &&", New: "want == noSum &&"},
+		"TestDamagedBlockIsRepaired": {File: dir + "snapshot/repair.go", Old: "version) == at.sum", New: "version) != 0"},
+		"TestFlippedCatalog":         {File: dir + "snapshot/catalog.go", Old: "\t\treturn errChecksum", New: "\t\treturn nil"},
+		"TestFlippedKeptLog":         {File: "internal/format/logrecord/single.go", Old: "sum == h.seal", New: "sum != 0"},
 	} {
 		t.Run(test, func(t *testing.T) { testutil.Detects(t, mistake, "-run", "^"+test+"$") })
 	}

@@ -367,7 +367,7 @@ func TestPITRYieldsSpace(t *testing.T) {
 		w := newWindowWorld(t, 1, timeline.Policy{Keep: time.Hour})
 		limit(w)
 		w.writeSome(3)
-		rescue, err := w.window.Open(t.Context(), Spec{Name: "rescue"}, timeline.PointInTime{At: w.order[2]})
+		readRepair, err := w.window.Open(t.Context(), Spec{Name: "rescue"}, timeline.PointInTime{At: w.order[2]})
 		must(t, err)
 		for range 40 {
 			w.writeSome(8)
@@ -382,7 +382,7 @@ func TestPITRYieldsSpace(t *testing.T) {
 		if cause == BySpace {
 			w.wantEnded("rescue", BySpace)
 		} else {
-			must(t, w.isAt(rescue, w.order[2]))
+			must(t, w.isAt(readRepair, w.order[2]))
 		}
 	}
 }

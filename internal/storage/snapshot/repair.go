@@ -30,27 +30,27 @@ type slotError struct {
 
 func (e slotError) Unwrap() error { return e.error }
 
-// readHealing is lockAndRead that heals the damaged blocks in its range.
-func (snap *Snapshot) readHealing(p []byte, off int64, read diskReader) error {
-	healed := int64(-1)
+// readRepairing is lockAndRead that heals the damaged blocks in its range.
+func (snap *Snapshot) readRepairing(p []byte, off int64, read diskReader) error {
+	repaired := int64(-1)
 	for {
 		err := snap.lockAndRead(p, off, read)
 		damage, damaged := errors.AsType[slotError](err)
 		if !damaged {
 			return err
 		}
-		if damage.block <= healed || !snap.heal(damage.block, damage.at) {
+		if damage.block <= repaired || !snap.repair(damage.block, damage.at) {
 			snap.store.unhealed.add(damage.block)
 			snap.store.window.noteDamage(err)
 			return err
 		}
-		healed = damage.block
+		repaired = damage.block
 	}
 }
 
-// heal rewrites the slot of a block, and reports whether it could. It needs no lock, because a slot of a period never gets
+// repair rewrites the slot of a block, and reports whether it could. It needs no lock, because a slot of a period never gets
 // other content. It does not sync, because that could take the report of a failed write away from a save.
-func (snap *Snapshot) heal(block int64, at place) bool {
+func (snap *Snapshot) repair(block int64, at place) bool {
 	cfg := &snap.store.cfg
 	if cfg.Spare == nil || at.file.inPlace {
 		return false

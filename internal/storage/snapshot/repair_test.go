@@ -13,7 +13,7 @@ import (
 )
 
 // A damaged block is lacking until a member offers the content that has its checksum. Then it stays healed.
-func TestDamagedBlockIsHealed(t *testing.T) {
+func TestDamagedBlockIsRepaired(t *testing.T) {
 	w := newWorld(t, testutil.Seed(t))
 	w.overwrite(0, 2)
 	snap, want := w.take(Spec{Name: "a"})

@@ -77,12 +77,14 @@ func AlignedBuffer(n int) []byte {
 }
 
 // ReadAt fills p from off.
-func (snap *Snapshot) ReadAt(p []byte, off int64) error { return snap.readHealing(p, off, Disk.ReadAt) }
+func (snap *Snapshot) ReadAt(p []byte, off int64) error {
+	return snap.readRepairing(p, off, Disk.ReadAt)
+}
 
 // ReadDirect is ReadAt that reads the disk past the page cache. p comes from AlignedBuffer, and off is a multiple of 4096.
 // An error of the disk wraps ErrUnreadable.
 func (snap *Snapshot) ReadDirect(p []byte, off int64) error {
-	return snap.readHealing(p, off, Disk.ReadDirect)
+	return snap.readRepairing(p, off, Disk.ReadDirect)
 }
 
 // diskReader is a method of Disk that reads.

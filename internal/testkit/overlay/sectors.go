@@ -41,10 +41,10 @@ func sectorPatches() []Patch {
 	patches := []Patch{
 		{File: device + "readrepair/search.go", Old: "append(older, ", New: `append(mistaken("older-block-served", nil, older), `},
 		{File: device + "writeback/repair.go", Old: "bad.Subtract(logged)", New: `mistaken("block-not-completed", nil, bad.Subtract(logged))`},
-		{File: device + "disk/snapshots.go", Old: "if err != nil && s.rescue != nil {",
-			New: `if mistaken("snapshot-not-rescued", false, err != nil && s.rescue != nil) {`},
-		{File: device + "syncer/badblocks.go", Old: "chunk.MarkLost(gone, r.only)",
-			New: `chunk.MarkLost(mistaken("sync-forgets-loss", nil, gone), mistaken("return-drops-last-copy", nil, r.only))`},
+		{File: device + "disk/snapshots.go", Old: "if err != nil && s.readRepair != nil {",
+			New: `if mistaken("snapshot-not-rescued", false, err != nil && s.readRepair != nil) {`},
+		{File: device + "syncer/badblocks.go", Old: "chunk.MarkBadBlocks(gone, r.only)",
+			New: `chunk.MarkBadBlocks(mistaken("sync-forgets-loss", nil, gone), mistaken("return-drops-last-copy", nil, r.only))`},
 		{File: device + "disk/badblocks.go", Old: "differing.changedSectors(untouched)",
 			New: `differing.changedSectors(func() extent.Ranges {
 	if differing == nil { return untouched }

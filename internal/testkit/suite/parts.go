@@ -49,7 +49,7 @@ var (
 		"transport:TestGossip*", "internal/storage/snapshot:TestReadersDuringSavesAndMerges",
 		"cluster:TestSplitBrainByLinks", "cluster:TestResizeByLinks", "cluster:TestBlockDeviceHandover", "cluster:TestSlowStart",
 		"cluster:TestEmergencyByFullLog", "cluster:TestRewind", "cluster:TestVerifyVolumes",
-		"cluster:TestVolumeIsAddedInUse", "cluster:TestMergeByLinks", "cluster:TestDamagedCopyHeals",
+		"cluster:TestVolumeIsAddedInUse", "cluster:TestMergeByLinks", "cluster:TestDamagedCopyIsRepaired",
 		"cluster:TestArchiveAtStop", "cluster:TestArchiveOfWrongCopy", "cluster:TestFillClone", "cluster:TestRepairByLog",
 		"cluster/fetch", "cluster/fullsync", "cluster/export", "device/kernel",
 		"cluster/internal/model/pool", "cluster/internal/command/agent",

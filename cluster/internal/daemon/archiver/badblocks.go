@@ -12,8 +12,8 @@ import (
 	"mars/internal/storage/snapshot"
 )
 
-// maxLostRanges is how many ranges one image can leave out. The file of the targets has to hold them.
-const maxLostRanges = 512
+// maxBadBlocks is how many ranges one image can leave out. The file of the targets has to hold them.
+const maxBadBlocks = 512
 
 // addReadable adds those blocks of a range that some member can read, and notes the others in the pending image.
 func (w *writer) addReadable(ctx context.Context, b *archive.Builder, src content, span extent.Range) error {
@@ -31,22 +31,22 @@ func (w *writer) addReadable(ctx context.Context, b *archive.Builder, src conten
 			return err
 		}
 	}
-	if len(w.Pending.Lost) > maxLostRanges || w.Pending.Lost.Bytes() > badblocks.MaxBytes {
+	if len(w.Pending.Lost) > maxBadBlocks || w.Pending.Lost.Bytes() > badblocks.MaxBytes {
 		return fmt.Errorf("%w: no member can read %d ranges with %d bytes", errUnusable, len(w.Pending.Lost), w.Pending.Lost.Bytes())
 	}
 	return nil
 }
 
-// saveLost saves the target before a part is stored that leaves out blocks. After a restart that part is not read again.
-func (w *writer) saveLost(part extent.Range) error {
+// saveBadBlocks saves the target before a part is stored that leaves out blocks. After a restart that part is not read again.
+func (w *writer) saveBadBlocks(part extent.Range) error {
 	if !w.Pending.Lost.Overlaps(part) {
 		return nil
 	}
 	return w.save()
 }
 
-// lostBelow returns the ranges that the pending image has to read again, because the image below it lacks them.
-func (t *target) lostBelow() extent.Ranges {
+// badBlocksBelow returns the ranges that the pending image has to read again, because the image below it lacks them.
+func (t *target) badBlocksBelow() extent.Ranges {
 	switch t.Pending.Below {
 	case "":
 		return nil

@@ -23,7 +23,7 @@ func (c *withBadBlock) ReadAt(p []byte, off int64) error {
 	return c.sparse.ReadAt(p, off)
 }
 
-func TestImageLeavesOutLostBlock(t *testing.T) {
+func TestImageLeavesOutBadBlock(t *testing.T) {
 	const size = 1 << 20
 	w := &writer{}
 	w.Pending.Layout = volume.Plain(size)

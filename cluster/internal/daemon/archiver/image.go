@@ -203,7 +203,7 @@ func (w *writer) loadUnchanged(ctx context.Context) error {
 	if w.unchanged != nil {
 		return nil
 	}
-	ranges := archive.NewUnion(w.Again.Union(w.lostBelow()))
+	ranges := archive.NewUnion(w.Again.Union(w.badBlocksBelow()))
 	if img := w.Pending; img.Onto != "" {
 		if err := w.store.Check(ctx); err != nil {
 			return err

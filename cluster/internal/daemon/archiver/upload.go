@@ -25,7 +25,7 @@ func (w *writer) storePart(ctx context.Context) error {
 	err := w.storeRound(ctx, func(b *archive.Builder, start int64) (int64, error) {
 		end, err := w.readPart(ctx, b, start)
 		if err == nil {
-			err = w.saveLost(extent.Between(start, end))
+			err = w.saveBadBlocks(extent.Between(start, end))
 		}
 		if err == nil {
 			err = w.digestUpTo(ctx, end)

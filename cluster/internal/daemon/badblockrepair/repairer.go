@@ -23,8 +23,8 @@ import (
 // longestPause lies between two attempts while nothing changes. Each read of a bad sector holds up a disk for seconds.
 const longestPause = time.Hour
 
-// Healer is a replica.Part.
-type Healer struct {
+// Repairer is a replica.Part.
+type Repairer struct {
 	replica.NopPart
 	r          *replica.Local
 	ctx        context.Context
@@ -34,12 +34,12 @@ type Healer struct {
 	last     *attempt      // nil: there was none since the last range was lost
 	logged   extent.Ranges // the lost ranges as the log of marsd has them
 
-	inherited atomic.Value // see planning.LostFacts
+	inherited atomic.Value // see planning.BadBlockFacts
 }
 
 // attempt is one execution of an action of package badblockplan, and the pause after it.
 type attempt struct {
-	suppliers []string // of a Heal
+	suppliers []string // of a Repair
 	order     string   // the token of an Inherit
 	pause     time.Duration
 	cancel    context.CancelFunc
@@ -47,49 +47,49 @@ type attempt struct {
 	paused    atomic.Bool // the pause has ended, too
 }
 
-// New returns the Healer of a resource. Its pauses begin with firstPause, and double.
-func New(ctx context.Context, r *replica.Local, firstPause time.Duration) *Healer {
-	return &Healer{r: r, ctx: ctx, firstPause: firstPause}
+// New returns the Repairer of a resource. Its pauses begin with firstPause, and double.
+func New(ctx context.Context, r *replica.Local, firstPause time.Duration) *Repairer {
+	return &Repairer{r: r, ctx: ctx, firstPause: firstPause}
 }
 
 // Collect adds the facts for package badblockplan while the open disk has lost ranges, or is going to inherit some.
-func (h *Healer) Collect(s *symlinktree.Snapshot, f *planning.Facts) {
+func (h *Repairer) Collect(s *symlinktree.Snapshot, f *planning.Facts) {
 	eng := h.r.Engine()
 	if eng == nil {
 		return
 	}
 	order, inherits := badblockstate.Inherited(s, h.r.Res)
-	if !inherits && len(replica.ControlsOf(eng).Lost()) == 0 {
+	if !inherits && len(replica.ControlsOf(eng).BadBlocks()) == 0 {
 		return
 	}
-	facts := &planning.LostFacts{}
+	facts := &planning.BadBlockFacts{}
 	if h.last != nil {
 		isNewOrder := inherits && order.Token != h.last.order
-		facts.Healing = !h.last.ended.Load()
+		facts.Repairing = !h.last.ended.Load()
 		facts.Pausing = !h.last.paused.Load() && !isNewOrder
 		facts.Asked = h.last.suppliers
 	}
 	facts.Inherited = h.inheritedToken()
-	planning.PartsOf(f).Lost = facts
+	planning.PartsOf(f).BadBlocks = facts
 }
 
-func (h *Healer) inheritedToken() string {
+func (h *Repairer) inheritedToken() string {
 	token, _ := h.inherited.Load().(string)
 	return token
 }
 
 // Execute begins an attempt.
-func (h *Healer) Execute(_ *symlinktree.Snapshot, a planning.Action) (background replica.Transition, handled bool) {
+func (h *Repairer) Execute(_ *symlinktree.Snapshot, a planning.Action) (background replica.Transition, handled bool) {
 	switch a := a.(type) {
-	case badblockplan.Heal:
+	case badblockplan.Repair:
 		next := &attempt{suppliers: a.Suppliers, pause: h.firstPause}
 		if h.last != nil && !a.Changed {
 			next.pause = min(2*h.last.pause, longestPause)
 		}
-		h.begin(next, func(ctx context.Context, eng replica.Controls) error { return eng.HealLost(ctx) })
+		h.begin(next, func(ctx context.Context, eng replica.Controls) error { return eng.RepairBadBlocks(ctx) })
 	case badblockplan.Inherit:
 		h.begin(&attempt{order: a.Order.Token, pause: h.firstPause}, func(ctx context.Context, eng replica.Controls) error {
-			err := eng.InheritLost(ctx, a.Order.Ranges)
+			err := eng.InheritBadBlocks(ctx, a.Order.Ranges)
 			if err == nil {
 				h.inherited.Store(a.Order.Token)
 			}
@@ -102,7 +102,7 @@ func (h *Healer) Execute(_ *symlinktree.Snapshot, a planning.Action) (background
 }
 
 // begin starts an attempt, unless the disk is closed.
-func (h *Healer) begin(next *attempt, work func(context.Context, replica.Controls) error) {
+func (h *Repairer) begin(next *attempt, work func(context.Context, replica.Controls) error) {
 	eng := h.r.Engine()
 	if eng == nil {
 		return
@@ -119,7 +119,7 @@ func (h *Healer) begin(next *attempt, work func(context.Context, replica.Control
 	})
 }
 
-func (h *Healer) pauseAfter(ctx context.Context, a *attempt) {
+func (h *Repairer) pauseAfter(ctx context.Context, a *attempt) {
 	a.ended.Store(true)
 	h.r.Wake()
 	if wait.Sleep(ctx, a.pause) == nil {
@@ -128,7 +128,7 @@ func (h *Healer) pauseAfter(ctx context.Context, a *attempt) {
 	}
 }
 
-func (h *Healer) forgetAttempt() {
+func (h *Repairer) forgetAttempt() {
 	if h.last != nil {
 		h.last.cancel()
 		h.last = nil
@@ -136,13 +136,13 @@ func (h *Healer) forgetAttempt() {
 }
 
 // Finish publishes the lost ranges. The link of a closed disk stays as it is.
-func (h *Healer) Finish(s *symlinktree.Snapshot, _ *planning.Facts, _ message.Set) {
+func (h *Repairer) Finish(s *symlinktree.Snapshot, _ *planning.Facts, _ message.Set) {
 	eng := h.r.Engine()
 	if eng == nil || !h.r.Member() {
 		h.forgetAttempt()
 		return
 	}
-	lost := replica.ControlsOf(eng).Lost()
+	lost := replica.ControlsOf(eng).BadBlocks()
 	h.logChanges(lost)
 	link := schema.Lost.Of(h.r.Res, h.r.Node)
 	if len(lost) > 0 {
@@ -160,7 +160,7 @@ func (h *Healer) Finish(s *symlinktree.Snapshot, _ *planning.Facts, _ message.Se
 }
 
 // logChanges names each range, because the link has only the first ones.
-func (h *Healer) logChanges(lost extent.Ranges) {
+func (h *Repairer) logChanges(lost extent.Ranges) {
 	for _, r := range lost.Subtract(h.logged) {
 		h.r.Log.Error("a range is lost, because no reachable member can read it; see marsadm why", "offset", r.Off, "bytes", r.Len)
 	}
@@ -171,7 +171,7 @@ func (h *Healer) logChanges(lost extent.Ranges) {
 }
 
 // Close ends the running attempt.
-func (h *Healer) Close() {
+func (h *Repairer) Close() {
 	h.forgetAttempt()
 	h.attempts.Wait()
 }

@@ -100,8 +100,8 @@ func (f *filler) readAroundLoss(data []byte, from, to int64) error {
 		err := f.read(part, block.Off)
 		if snapshot.IsBlockError(err) {
 			clear(part)
-			f.lost.Add(extent.Range{Off: to + block.Off - from, Len: block.Len})
-			err = badblockstate.CheckInheritable(f.lost)
+			f.badBlocks.Add(extent.Range{Off: to + block.Off - from, Len: block.Len})
+			err = badblockstate.CheckInheritable(f.badBlocks)
 		}
 		if err != nil {
 			return err

@@ -41,7 +41,7 @@ func (p *Controller) fill(ctx context.Context, token string, report func(string)
 	}
 	f.to = newApplier(eng, func(int64) {})
 	if err = f.copyVolumes(ctx); err == nil {
-		result.Lost = f.lost
+		result.BadBlocks = f.badBlocks
 		result.End, err = p.awaitWriteBack(ctx, eng)
 	}
 	p.rewinder.finish()
@@ -62,12 +62,12 @@ func (p *Controller) skipCopy() error {
 // filler is one run of fill.
 type filler struct {
 	*Controller
-	token  string
-	report func(string)
-	from   scrubsums.Content
-	read   readFunc // of from
-	to     *applier
-	lost   extent.Ranges // of the clone
+	token     string
+	report    func(string)
+	from      scrubsums.Content
+	read      readFunc // of from
+	to        *applier
+	badBlocks extent.Ranges // of the clone
 
 	meter       progress.Meter
 	done, total int64 // bytes

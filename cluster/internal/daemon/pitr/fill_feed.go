@@ -116,7 +116,7 @@ func (t feedTarget) each(name string, off, length int64, visit func(volume.Piece
 func (t feedTarget) Read(name string, p []byte, off int64) error {
 	return t.each(name, off, int64(len(p)), func(x volume.Piece) error {
 		part := p[x.Off-off:][:x.Len]
-		if replica.ControlsOf(t.to.eng).Lost().Overlaps(extent.Range{Off: x.Addr, Len: x.Len}) {
+		if replica.ControlsOf(t.to.eng).BadBlocks().Overlaps(extent.Range{Off: x.Addr, Len: x.Len}) {
 			clear(part)
 			return nil
 		}

@@ -29,7 +29,7 @@ type Config struct {
 	GivenUp func() bool   // this disk can have writes that its log has lost
 	Retry   time.Duration // pause before an unreachable member is asked again
 
-	HealedFile string // path
+	RepairedFile string // path
 }
 
 const (

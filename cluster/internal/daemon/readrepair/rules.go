@@ -118,9 +118,9 @@ func (x *Replicas) Consistent() bool {
 	return in.Usable() && in.Consistent() && !in.OtherDisk
 }
 
-// HealedFile is that of replicaread.Source.
-func (x *Replicas) HealedFile() replicaread.File {
-	return replicaread.File{FS: x.r.FS, Path: x.cfg.HealedFile}
+// RepairedFile is that of replicaread.Source.
+func (x *Replicas) RepairedFile() replicaread.File {
+	return replicaread.File{FS: x.r.FS, Path: x.cfg.RepairedFile}
 }
 
 // Defects is that of replicaread.Source.

@@ -23,9 +23,9 @@ type Controls interface {
 	Recorded() (regions, granules int)
 	RecordedBytes(first int) (int64, error)
 
-	Lost() extent.Ranges
-	HealLost(ctx context.Context) error
-	InheritLost(ctx context.Context, ranges extent.Ranges) error
+	BadBlocks() extent.Ranges
+	RepairBadBlocks(ctx context.Context) error
+	InheritBadBlocks(ctx context.Context, ranges extent.Ranges) error
 }
 
 // ControlsOf returns the controls of an engine. TestEngineHasControls checks the conversion.

@@ -12,16 +12,16 @@ import (
 // Filled is the result of Fill. In JSON it is a text: the lost ranges as OFFSET+LENGTH, and then the position. A marsadm
 // of an older release expects only the position, and so leaves a clone with lost ranges incomplete.
 type Filled struct {
-	End  logrecord.Position // after the copy
-	Lost extent.Ranges      // of the clone; no member could read them in the source
+	End       logrecord.Position // after the copy
+	BadBlocks extent.Ranges      // of the clone; no member could read them in the source
 }
 
 // MarshalText implements encoding.TextMarshaler.
 func (f Filled) MarshalText() ([]byte, error) {
-	if len(f.Lost) == 0 {
+	if len(f.BadBlocks) == 0 {
 		return []byte(f.End.String()), nil
 	}
-	return fmt.Appendf(nil, "%v %v", schema.Spans(f.Lost), f.End), nil
+	return fmt.Appendf(nil, "%v %v", schema.Spans(f.BadBlocks), f.End), nil
 }
 
 // UnmarshalText implements encoding.TextUnmarshaler.
@@ -33,7 +33,7 @@ func (f *Filled) UnmarshalText(text []byte) (err error) {
 		if _, err := fmt.Sscanf(word, "%d+%d", &r.Off, &r.Len); err != nil {
 			return fmt.Errorf("lost range %q: %w", word, err)
 		}
-		f.Lost.Add(r)
+		f.BadBlocks.Add(r)
 	}
 	f.End, err = logrecord.ParsePosition(words[last])
 	return err

@@ -6,7 +6,7 @@ import "testing"
 func TestFilled(t *testing.T) {
 	for text, lostBytes := range map[string]int64{"log-000000001-a,7": 0, "0+4096 8192+512 log-000000001-a,7": 4608} {
 		var f Filled
-		if err := f.UnmarshalText([]byte(text)); err != nil || f.Lost.Bytes() != lostBytes {
+		if err := f.UnmarshalText([]byte(text)); err != nil || f.BadBlocks.Bytes() != lostBytes {
 			t.Errorf("%q gives %v, %v", text, f, err)
 		}
 		if again, _ := f.MarshalText(); string(again) != text {

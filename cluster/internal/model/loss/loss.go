@@ -36,12 +36,12 @@ const (
 	RecoveryWindow // moments and marks
 	Retention      // no member keeps or archives future moments
 	KeptSectors    // that a repair without a majority has overwritten
-	LostSectors    // that all remaining copies have lost
+	BadBlocks      // that all remaining copies have lost
 
 	// OutnumberedBlocks can be right, although most copies differ. They only cause a warning, so Everything lacks them.
 	OutnumberedBlocks
 
-	Blocks     = RightBlocks | TiedBlocks | LostSectors
+	Blocks     = RightBlocks | TiedBlocks | BadBlocks
 	Content    = Volumes | Blocks
 	Everything = Content | Snapshots | RecoveryWindow | Retention | KeptSectors
 )
@@ -107,7 +107,7 @@ func Of(t readonly.Tree, r symlinktree.Resource, step Step, now time.Time) Accou
 	for _, m := range x.gone {
 		x.blocks(m)
 		x.outnumbered(m)
-		x.lostSectors(m)
+		x.badBlocks(m)
 		x.snapshots(m)
 		x.window(m)
 		if token, kept := schema.RepairKept.Of(r, m).Lookup(t); kept {
@@ -165,7 +165,7 @@ func (x *counter) blocks(m string) {
 			sound := func(m string) bool { return x.hasCopied(m, span.Off) && !verifystate.Touches(verdicts[m].Defect, span) }
 			onlyLost := !verifystate.HasWrongContent(verdicts[other]) && badblockstate.Of(x.t, x.r, other).First.Overlaps(span)
 			switch {
-			case onlyLost: // lostSectors counts it
+			case onlyLost: // badBlocks counts it
 			case slices.ContainsFunc(x.rest, sound) || !schema.Layout.Of(x.r).Get(x.t).HasVolumeIn(span.Off, span.Len):
 			case sound(m):
 				kind := RightBlocks
@@ -189,14 +189,14 @@ func (x *counter) outnumbered(m string) {
 	}
 }
 
-// lostSectors looks for ranges that each remaining copy has lost, and m has not.
-func (x *counter) lostSectors(m string) {
+// badBlocks looks for ranges that each remaining copy has lost, and m has not.
+func (x *counter) badBlocks(m string) {
 	copies := lists.Filter(x.rest, func(other string) bool { return x.hasCopied(other, 0) })
 	defect := schema.Verified.Of(x.r, m).Get(x.t).Defect
 	ranges := badblockstate.OnlyOn(x.t, x.r, m, copies)
 	ranges = slices.DeleteFunc(ranges, func(r extent.Range) bool { return verifystate.Touches(defect, r) })
 	if len(ranges) > 0 && x.hasCopied(m, ranges[0].Off) {
-		x.add(LostSectors, "the last right copy, on %s, of %d bytes that the other members have lost", m, ranges.Bytes())
+		x.add(BadBlocks, "the last right copy, on %s, of %d bytes that the other members have lost", m, ranges.Bytes())
 	}
 }
 

@@ -54,7 +54,7 @@ func TestOf(t *testing.T) {
 		"b is wrong":                   {[]string{"verified-b", odd}, 0},
 		"no majority":                  {[]string{"verified-a", tie, "verified-b", tie, "verified-c", tie}, TiedBlocks},
 		"b is outnumbered":             {[]string{"verified-b", defect(schema.DefectOutnumbered, 0)}, OutnumberedBlocks},
-		"both have lost a sector":      {[]string{"actual-a/lost", sector, "actual-c/lost", sector}, LostSectors},
+		"both have lost a sector":      {[]string{"actual-a/lost", sector, "actual-c/lost", sector}, BadBlocks},
 		"one has lost it":              {[]string{"actual-a/lost", sector}, 0},
 		"all have lost it":             {[]string{"actual-a/lost", sector, "actual-b/lost", sector, "actual-c/lost", sector}, 0},
 		"kept sectors":                 {[]string{"actual-b/repair-kept", "7"}, KeptSectors},

@@ -20,7 +20,7 @@ const (
 	Arriving CopyState = "arriving" // it is ordered, or its full sync has not ended
 	Impaired CopyState = "impaired" // it needs a command, but no new disk
 	Silent   CopyState = "silent"   // its node does not answer
-	Lost     CopyState = "lost"     // its disk is gone, or cannot be made or filled
+	Failed   CopyState = "lost"     // its disk is gone, or cannot be made or filled
 	Left     CopyState = "left"     // its node has left the resource, and can still join again
 )
 
@@ -28,14 +28,14 @@ const (
 type Copy struct {
 	Host  string
 	State CopyState
-	For   time.Duration // how long it has been Silent, Lost or Left
+	For   time.Duration // how long it has been Silent, Failed or Left
 	Label string        // its value of the label of the spread; "" if there is none
 
 	Drained bool // its node is expected back, so its silence causes no replacement
 }
 
 // Away reports whether the state is one in which the copy is replaced.
-func (x Copy) Away() bool { return x.State == Silent || x.State == Lost || x.State == Left }
+func (x Copy) Away() bool { return x.State == Silent || x.State == Failed || x.State == Left }
 
 // GracePeriod returns the time after which marsd replaces a copy; 0 if it replaces none.
 func GracePeriod(t schema.Getter, r symlinktree.Resource) time.Duration {

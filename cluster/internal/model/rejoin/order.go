@@ -14,7 +14,7 @@ const OrderLife = 15 * time.Second
 
 // Bytes returns the length of the lost log.
 func (f Fork) Bytes() (n int64) {
-	for _, part := range f.Lost {
+	for _, part := range f.Divergent {
 		n += part.To - part.From
 	}
 	return n
@@ -28,9 +28,9 @@ func Needed(t readonly.Tree, r symlinktree.Resource, node string) (Fork, bool) {
 		return fork, rel.Kind == history.BeforeGap
 	}
 	if !rel.Common.Log.IsZero() {
-		fork.Lost = logsSince(h, node, rel.Common)
+		fork.Divergent = logsSince(h, node, rel.Common)
 	}
-	fork.Unlogged = len(fork.Lost) == 0 || history.HasGap(fork.Lost) || h.HasUnlogged(node, fork.Holder)
+	fork.Unlogged = len(fork.Divergent) == 0 || history.HasGap(fork.Divergent) || h.HasUnlogged(node, fork.Holder)
 	return fork, true
 }
 

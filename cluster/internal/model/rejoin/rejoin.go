@@ -16,9 +16,9 @@ import (
 
 // Fork is the branch on which a takeover has left a member.
 type Fork struct {
-	Term   uint64            // that an automatic takeover has begun; else 0
-	Holder string            // serves the surviving branch
-	Lost   []history.Stretch // oldest first; each has its end
+	Term      uint64            // that an automatic takeover has begun; else 0
+	Holder    string            // serves the surviving branch
+	Divergent []history.Stretch // oldest first; each has its end
 
 	Unlogged bool                 // Lost does not have all lost writes
 	Order    schema.OrderedRejoin // of a failback
@@ -85,7 +85,7 @@ func forkOf(t readonly.Tree, r symlinktree.Resource, record schema.RoleRecord, n
 	}
 	for i, event := range slices.Backward(record.Takeovers) {
 		if surviving[1].Log.Host == event.To && endsInOldTerm(h, node, rel.Common, event, onlyTakeoversSince(record, i)) {
-			return Fork{Term: event.Term, Holder: holder, Lost: logsSince(h, node, rel.Common)}, true
+			return Fork{Term: event.Term, Holder: holder, Divergent: logsSince(h, node, rel.Common)}, true
 		}
 	}
 	return Fork{}, false

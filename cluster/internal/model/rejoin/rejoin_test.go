@@ -92,7 +92,7 @@ func TestDue(t *testing.T) {
 		got := ""
 		if fork, due := Due(tree, "r0", c.node); due {
 			got = fmt.Sprint(fork.Term)
-			for _, s := range fork.Lost {
+			for _, s := range fork.Divergent {
 				got += fmt.Sprintf(" %d%s:%d-%d", s.Log.Seq, s.Log.Host, s.From, s.To)
 			}
 		}

@@ -11,13 +11,13 @@ import (
 	"mars/symlinktree"
 )
 
-// Heal reads the lost ranges again, from this disk and from the other members.
-type Heal struct {
+// Repair reads the lost ranges again, from this disk and from the other members.
+type Repair struct {
 	Suppliers []string // the members that can supply data now
 	Changed   bool     // the last attempt had others, so the pauses begin again with the shortest one
 }
 
-func (Heal) String() string { return "heal lost ranges" }
+func (Repair) String() string { return "heal lost ranges" }
 
 // Inherit records the ranges that the source of a clone lacks as lost.
 type Inherit struct{ Order schema.LossOrder }
@@ -27,8 +27,8 @@ func (Inherit) String() string { return "record the lost ranges of the source" }
 // Plan orders an attempt after each pause, and at once if a member has come or gone. An incomplete clone
 // first gets the lost ranges of its source.
 func Plan(d *planning.Decision) {
-	facts := d.Parts.Lost
-	if facts == nil || facts.Healing || d.Facts.Closing || !d.Intent.Usable() {
+	facts := d.Parts.BadBlocks
+	if facts == nil || facts.Repairing || d.Facts.Closing || !d.Intent.Usable() {
 		return
 	}
 	if order, inherits := badblockstate.Inherited(d.Tree, d.Res); inherits {
@@ -40,7 +40,7 @@ func Plan(d *planning.Decision) {
 	present := suppliers(d)
 	changed := !slices.Equal(present, facts.Asked)
 	if changed || !facts.Pausing {
-		d.Emit(Heal{Suppliers: present, Changed: changed})
+		d.Emit(Repair{Suppliers: present, Changed: changed})
 	}
 }
 

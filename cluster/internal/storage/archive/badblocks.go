@@ -12,8 +12,8 @@ import (
 // An image leaves out the blocks that no member could read, and names them in Header.Lost. The next image reads them
 // again, so the newest image of a moment names all that the moment can lack.
 
-// errSectorsLost is wrapped by the fault of a moment that needs such blocks. Its objects are sound.
-var errSectorsLost = errors.New("no member could read them")
+// errBadBlocks is wrapped by the fault of a moment that needs such blocks. Its objects are sound.
+var errBadBlocks = errors.New("no member could read them")
 
 // lacks returns the fault for ranges that an image has left out.
 func (o *object) lacks(ranges extent.Ranges) error {
@@ -24,33 +24,33 @@ func (o *object) lacks(ranges extent.Ranges) error {
 type lackError struct{ ranges extent.Ranges }
 
 func (e *lackError) Error() string {
-	return fmt.Sprintf("lacks %d bytes, the first at %d: %v", e.ranges.Bytes(), e.ranges[0].Off, errSectorsLost)
+	return fmt.Sprintf("lacks %d bytes, the first at %d: %v", e.ranges.Bytes(), e.ranges[0].Off, errBadBlocks)
 }
 
-func (e *lackError) Unwrap() error { return errSectorsLost }
+func (e *lackError) Unwrap() error { return errBadBlocks }
 
-// Lost returns the ranges of the moment that no member could read.
-func (p *Place) Lost() extent.Ranges {
+// BadBlocks returns the ranges of the moment that no member could read.
+func (p *Place) BadBlocks() extent.Ranges {
 	if lack, ok := errors.AsType[*lackError](p.fault); ok {
 		return lack.ranges
 	}
 	return nil
 }
 
-// RestoreExceptLost is Restore that leaves arbitrary bytes in the ranges of Lost.
-func (p *Place) RestoreExceptLost(ctx context.Context, disks map[string]Disk, resumed bool, progress Progress) error {
-	if p.Lost() == nil {
+// RestoreExceptBadBlocks is Restore that leaves arbitrary bytes in the ranges of Lost.
+func (p *Place) RestoreExceptBadBlocks(ctx context.Context, disks map[string]Disk, resumed bool, progress Progress) error {
+	if p.BadBlocks() == nil {
 		return p.Restore(ctx, disks, resumed, progress)
 	}
 	missing, err := p.Salvage(ctx, disks, resumed, progress)
-	if more := missing.Subtract(p.Lost()); len(more) > 0 {
+	if more := missing.Subtract(p.BadBlocks()); len(more) > 0 {
 		return fmt.Errorf("faulty objects have cost %d more bytes of the moment, the first at %d", more.Bytes(), more[0].Off)
 	}
 	return err
 }
 
-// validLost reports whether ranges ascend within a device of size bytes.
-func validLost(ranges extent.Ranges, size int64) bool {
+// validBadBlocks reports whether ranges ascend within a device of size bytes.
+func validBadBlocks(ranges extent.Ranges, size int64) bool {
 	var end int64
 	for _, r := range ranges {
 		if r.Off < end || r.Len < 1 || r.Len > size-r.Off {
@@ -64,8 +64,8 @@ func validLost(ranges extent.Ranges, size int64) bool {
 // newestImage returns the image on which the logs lie.
 func (r *recipe) newestImage() *object { return r.images[len(r.images)-1] }
 
-// checkNothingLost fails if the newest image of a loaded place lacks ranges that its logs do not overwrite.
-func (p *Place) checkNothingLost(ctx context.Context) error {
+// checkNoBadBlocks fails if the newest image of a loaded place lacks ranges that its logs do not overwrite.
+func (p *Place) checkNoBadBlocks(ctx context.Context) error {
 	lost := p.withinVolumes(p.newestImage().Lost)
 	if lost == nil {
 		return nil
@@ -94,14 +94,14 @@ func (p *Place) withinVolumes(ranges extent.Ranges) (parts extent.Ranges) {
 	return parts
 }
 
-// hasLost reports whether an image is known to leave out blocks.
-func (e *entry) hasLost(ctx context.Context) bool {
+// hasBadBlocks reports whether an image is known to leave out blocks.
+func (e *entry) hasBadBlocks(ctx context.Context) bool {
 	o, err := e.open(ctx)
 	return err == nil && len(o.Lost) > 0
 }
 
-// LostInNewest returns the ranges that the newest image of the archive lacks.
-func (a *Archive) LostInNewest(ctx context.Context) (lost extent.Ranges) {
+// BadBlocksInNewest returns the ranges that the newest image of the archive lacks.
+func (a *Archive) BadBlocksInNewest(ctx context.Context) (lost extent.Ranges) {
 	for _, end := range a.newestEnds() {
 		path, _ := end.Chain.path(end.state.entry().State) // Check reports the errors
 		images := slices.DeleteFunc(path, func(e *entry) bool { return e.Kind == Log })
@@ -115,8 +115,8 @@ func (a *Archive) LostInNewest(ctx context.Context) (lost extent.Ranges) {
 	return lost
 }
 
-// keepLostRanges keeps the moments that have a part of the ranges which the newest image lacks.
-func (p *pruner) keepLostRanges(ctx context.Context) error {
+// keepBadBlocks keeps the moments that have a part of the ranges which the newest image lacks.
+func (p *pruner) keepBadBlocks(ctx context.Context) error {
 	if len(p.lost) == 0 {
 		return nil
 	}

@@ -13,14 +13,14 @@ import (
 	"mars/internal/storage/timeline"
 )
 
-var lostBlock = extent.Range{Off: blockSize, Len: blockSize}
+var badBlock = extent.Range{Off: blockSize, Len: blockSize}
 
-// baseWithLoss stores the tip as a base without lostBlock.
+// baseWithLoss stores the tip as a base without badBlock.
 func (w *author) baseWithLoss(kind Kind) {
 	b := NewBuilder(w.key)
-	b.AddBlocks(0, w.tip.data[:lostBlock.Off])
-	b.AddBlocks(lostBlock.End(), w.tip.data[lostBlock.End():])
-	w.put(b, Name{State: w.tip.State, Kind: kind, Time: w.tip.Time, At: w.tip.At}, Header{Lost: extent.Ranges{lostBlock}})
+	b.AddBlocks(0, w.tip.data[:badBlock.Off])
+	b.AddBlocks(badBlock.End(), w.tip.data[badBlock.End():])
+	w.put(b, Name{State: w.tip.State, Kind: kind, Time: w.tip.Time, At: w.tip.At}, Header{Lost: extent.Ranges{badBlock}})
 }
 
 // nextDay makes the tip a later state with the same content.
@@ -43,12 +43,12 @@ func TestStoredSampleWithLoss(t *testing.T) {
 	stored := t.TempDir()
 	must(t, os.CopyFS(stored, os.DirFS(sample)))
 	for _, w.root = range []string{w.root, stored} {
-		if err := restore(t, w.open(), timeline.PointInTime{}, nil); !errors.Is(err, errSectorsLost) {
+		if err := restore(t, w.open(), timeline.PointInTime{}, nil); !errors.Is(err, errBadBlocks) {
 			t.Fatalf("a plain restore gives %v", err)
 		}
 		p, err := w.open().Search(t.Context(), Query{WithLoss: true})
 		must(t, err)
-		if version := p.newestImage().Version; version != lostVersion {
+		if version := p.newestImage().Version; version != badBlocksVersion {
 			t.Errorf("older releases accept the format %d", version)
 		}
 		view, err := p.View(t.Context())
@@ -60,8 +60,8 @@ func TestStoredSampleWithLoss(t *testing.T) {
 		disk := memoryDisk(bytes.Repeat([]byte{1}, len(w.tip.data)))
 		missing, err := p.Salvage(t.Context(), map[string]Disk{"": disk}, false, noProgress)
 		want := slices.Clone(w.tip.data)
-		clear(want[lostBlock.Off:lostBlock.End()])
-		if err != nil || !slices.Equal(missing, extent.Ranges{lostBlock}) || !bytes.Equal(disk, want) {
+		clear(want[badBlock.Off:badBlock.End()])
+		if err != nil || !slices.Equal(missing, extent.Ranges{badBlock}) || !bytes.Equal(disk, want) {
 			t.Errorf("the salvage names %v, or has wrong content: %v", missing, err)
 		}
 	}
@@ -72,12 +72,12 @@ func TestLogOverwritesLoss(t *testing.T) {
 	w.baseWithLoss(Day)
 	w.nextDay()
 	b := NewBuilder(w.key)
-	b.AddWrite(lostBlock, w.tip.data[lostBlock.Off:lostBlock.End()], w.now, w.tip.At.Offset)
+	b.AddWrite(badBlock, w.tip.data[badBlock.Off:badBlock.End()], w.now, w.tip.At.Offset)
 	w.put(b, w.tip.Name, Header{})
 	must(t, restore(t, w.open(), timeline.PointInTime{}, w.tip.data))
 }
 
-func TestEarlierImageHasLostBlock(t *testing.T) {
+func TestEarlierImageHasBadBlock(t *testing.T) {
 	w := newAuthor(t, 1, 4*blockSize)
 	w.image(Day, pointInTime{})
 	for range 2 {
@@ -87,7 +87,7 @@ func TestEarlierImageHasLostBlock(t *testing.T) {
 	must(t, restore(t, w.open(), timeline.PointInTime{}, w.tip.data))
 }
 
-func TestPruneSparesLostBlock(t *testing.T) {
+func TestPruneSparesBadBlock(t *testing.T) {
 	w := newAuthor(t, 1, 4*blockSize)
 	w.note(Facts{})
 	pruneTo := func(backups int) {

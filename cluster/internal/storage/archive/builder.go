@@ -199,7 +199,7 @@ func (b *Builder) Finish(dir string, n *Name, h Header) (_ []byte, err error) {
 		h.Version = groupsVersion
 	}
 	if len(h.Lost) > 0 {
-		h.Version = lostVersion
+		h.Version = badBlocksVersion
 	}
 	for i, p := range blobs {
 		b.sealers.Go(func() error {

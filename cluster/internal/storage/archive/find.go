@@ -74,7 +74,7 @@ func (a *Archive) Search(ctx context.Context, q Query) (*Place, error) {
 		return nil, err
 	}
 	p, err := s.choose(ctx)
-	viewable := q.WithLoss && errors.Is(err, errSectorsLost)
+	viewable := q.WithLoss && errors.Is(err, errBadBlocks)
 	if viewable {
 		s.warn("%v", err)
 	}
@@ -83,7 +83,7 @@ func (a *Archive) Search(ctx context.Context, q Query) (*Place, error) {
 			p = s.adopt(ctx, s.found[0])
 		}
 	}
-	if errors.Is(err, errSectorsLost) { // the nearest moment without a faulty object is this one
+	if errors.Is(err, errBadBlocks) { // the nearest moment without a faulty object is this one
 		return nil, err
 	}
 	if err != nil {

@@ -12,10 +12,10 @@ import (
 
 // An object has the lowest version whose readers can restore it.
 const (
-	firstVersion  = 1
-	groupsVersion = 2 // an index, and an image with indexes or covers
-	lostVersion   = 3 // an image with lost ranges
-	formatVersion = lostVersion
+	firstVersion     = 1
+	groupsVersion    = 2 // an index, and an image with indexes or covers
+	badBlocksVersion = 3 // an image with lost ranges
+	formatVersion    = badBlocksVersion
 )
 
 // Limits of an object.
@@ -127,7 +127,7 @@ func (h *Header) validate(kind Kind, bytes int64, anySize bool) (volume.Layout, 
 	if len(h.Blobs) == 0 || len(h.Blobs) > 1+maxFrames {
 		return nil, errMalformed
 	}
-	if !ascend(h.Parts, 0, layout.Size()) || !validLost(h.Lost, layout.Size()) {
+	if !ascend(h.Parts, 0, layout.Size()) || !validBadBlocks(h.Lost, layout.Size()) {
 		return nil, errMalformed
 	}
 	return layout, nil

@@ -268,7 +268,7 @@ func (p *pruner) run(ctx context.Context, facts Facts, hasNewest bool) error {
 		return err
 	}
 	p.choose(facts, hasNewest)
-	if err := p.keepLostRanges(ctx); err != nil {
+	if err := p.keepBadBlocks(ctx); err != nil {
 		return err
 	}
 	var announce []string

@@ -112,19 +112,19 @@ func (p *Place) load(ctx context.Context, avoid faultSet) error {
 		}
 		failed = cmp.Or(failed, broken[s])
 		usable := s.whole && broken[s] == nil
-		if usable && errors.Is(failed, errSectorsLost) { // an image from before the loss gives the moment with its logs
-			usable = !s.image.hasLost(ctx)
+		if usable && errors.Is(failed, errBadBlocks) { // an image from before the loss gives the moment with its logs
+			usable = !s.image.hasBadBlocks(ctx)
 		}
 		if usable {
 			if p.recipe, err = c.recipe(ctx, s.image.State); err == nil {
 				err = p.loadLogs(ctx, logs)
-				if !errors.Is(err, errSectorsLost) {
+				if !errors.Is(err, errBadBlocks) {
 					avoid.add(err)
 					return err
 				}
 			}
 			failed = cmp.Or(failed, err)
-			if errors.Is(err, errSectorsLost) {
+			if errors.Is(err, errBadBlocks) {
 				err = nil
 			} else if avoid.add(err) {
 				broken, err = c.brokenImages(ctx, avoid)
@@ -148,7 +148,7 @@ func (p *Place) loadLogs(ctx context.Context, logs []*entry) (err error) {
 		}
 	}
 	p.Layout, p.BlockSizes = last.layout, last.BlockSizes
-	return p.checkNothingLost(ctx)
+	return p.checkNoBadBlocks(ctx)
 }
 
 // withNearest adds the nearest moments without a known fault to an error.

@@ -39,7 +39,7 @@ func Check(ctx context.Context, s *control.Session, src Source, read bool) error
 		if restorePoints := a.MissingRestorePoints(ctx); restorePoints != nil {
 			s.Warn("the archive does not have these marks: %s", strings.Join(restorePoints, ", "))
 		}
-		lostBytes := a.LostInNewest(ctx).Bytes()
+		lostBytes := a.BadBlocksInNewest(ctx).Bytes()
 		switch doubt := a.Doubt(ctx); {
 		case err != nil || faults != nil:
 			const hint = "the next backup, or the running archive, stores the affected blocks again. " +

@@ -72,7 +72,7 @@ func (src Source) Continuing(s *control.Session, o schema.CloneOrder) Source {
 func (src Source) ForResource(ctx context.Context, s *control.Session, use func(*archive.Place) error) error {
 	src.WithLoss = true
 	return src.WithPlace(ctx, s, func(p *archive.Place) error {
-		if err := badblockstate.CheckInheritable(p.Lost()); err != nil {
+		if err := badblockstate.CheckInheritable(p.BadBlocks()); err != nil {
 			return refusal.New("restore it to a disk with --salvage, or choose another moment", "%v", err)
 		}
 		return use(p)
@@ -87,7 +87,7 @@ func Content(p *archive.Place, resumed bool) pitrops.Content {
 		for _, v := range p.Layout.Volumes() {
 			disks[v.Name] = c.Volume(v.Name)
 		}
-		return p.RestoreExceptLost(ctx, disks, resumed, c.Progress)
+		return p.RestoreExceptBadBlocks(ctx, disks, resumed, c.Progress)
 	}
 }
 

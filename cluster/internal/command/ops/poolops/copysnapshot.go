@@ -96,7 +96,7 @@ func (c *copying) run(ctx context.Context, order schema.CloneOrder, overwrite bo
 	filled, err := control.RunJob(ctx, c.Session, fmt.Sprintf("%s has the data", c.Res), job.Fill, job.FillArgs{Order: c.token},
 		control.Advice{job.Failed: why, job.Untold: why, job.NotPrimary: why})
 	c.end = filled.End
-	c.lost = filled.Lost
+	c.lost = filled.BadBlocks
 	return err
 }
 

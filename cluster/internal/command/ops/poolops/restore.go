@@ -71,7 +71,7 @@ func restorePlace(ctx context.Context, s *control.Session, p *archive.Place, q p
 			if err := c.run(ctx, q.Clone, false); err != nil {
 				return err
 			}
-			c.lost = translated(p.Lost(), p.Layout, schema.Layout.Of(s.Res).Get(s.Tree))
+			c.lost = translated(p.BadBlocks(), p.Layout, schema.Layout.Of(s.Res).Get(s.Tree))
 			c.Timeout = s.Timeout
 			return c.finish(ctx)
 		})

@@ -92,7 +92,7 @@ func invalidate(ctx context.Context, s *control.Session, asked scope, u Unattend
 	}
 	discarded := loss.RightBlocks
 	if asked.full { // an outdated member needs the other kind of sync to bring lost sectors back
-		discarded |= loss.LostSectors
+		discarded |= loss.BadBlocks
 	}
 	if err := operation.RefuseLoss(s, operation.LossOn(s, discarded, s.Host), nil); err != nil {
 		return err

@@ -120,7 +120,7 @@ func (x *resyncer) saveLost(ctx context.Context, s *control.Session) error {
 	}
 	state := schema.RejoinState{Term: fork.Term}
 	var first time.Time
-	for _, part := range fork.Lost {
+	for _, part := range fork.Divergent {
 		var log logfile.Info
 		if i := slices.IndexFunc(logs, func(l logfile.Info) bool { return l.Name == part.Log }); i >= 0 {
 			log = logs[i]

@@ -75,7 +75,7 @@ func PlanCopies(c status.Context, timeout time.Duration, limit int, newID func()
 		}
 		// The new replica gets the retention of the one that it replaces, or else that of the primary.
 		old := unreplaced(p, census, timeout)
-		models := slices.Concat([]string{old}, pool.Hosts(census.In(pool.Silent, pool.Lost)), []string{c.Designated()})
+		models := slices.Concat([]string{old}, pool.Hosts(census.In(pool.Silent, pool.Failed)), []string{c.Designated()})
 		replica := schema.PlacedReplica{Queued: true, Inherits: old, Retention: retentionOf(base, r, models...)}
 		offers := Offers(&c)
 		q := pool.FurtherReplica(c.Tree, r, offers, pool.Labels(census.Counted(timeout)))

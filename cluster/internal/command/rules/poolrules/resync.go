@@ -63,7 +63,7 @@ func CheckResync(c *status.Context) error {
 func withoutAway(c *status.Context, census pool.Census) status.Tree {
 	t := c.Tree
 	r := c.Resource()
-	lost := pool.Hosts(census.In(pool.Lost))
+	lost := pool.Hosts(census.In(pool.Failed))
 	var gone []change.Op
 	for _, m := range symlinktree.Members(t, r) {
 		if m == c.Node || m == c.Designated() {

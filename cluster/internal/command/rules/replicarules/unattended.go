@@ -28,7 +28,7 @@ func CheckUnattended(c *status.Context, copies status.Tree) error {
 		return err
 	}
 	// Only after its sync can this member supply the sectors that the others have lost.
-	step := loss.Step{Hosts: []string{c.Node}, Destroys: loss.Content &^ loss.LostSectors}
+	step := loss.Step{Hosts: []string{c.Node}, Destroys: loss.Content &^ loss.BadBlocks}
 	if !growth.Layout(t, r, c.Node).Reads(schema.Layout.Of(r).Get(t)) {
 		step.Destroys |= loss.Snapshots | loss.RecoveryWindow
 	}

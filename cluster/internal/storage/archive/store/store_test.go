@@ -26,13 +26,13 @@ func TestParseTarget(t *testing.T) {
 // A mount that hangs delays neither the end of marsd nor the report of the problem.
 func TestHangingDirectory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		fsys, mended := crashfs.New(1), make(chan struct{})
-		defer close(mended)
+		fsys, repaired := crashfs.New(1), make(chan struct{})
+		defer close(repaired)
 		s, _ := Open("/a/b", Credentials{}, fsys, time.Now)
 		if err := s.Put(t.Context(), "r/c/o", nil, time.Time{}); !errors.Is(err, ErrNoArchive) || s.Create(t.Context()) != nil {
 			t.Fatalf("without the marker: %v", err)
 		}
-		fsys.Inject(crashfs.Fault{Ops: crashfs.OpOpen, Delay: func(crashfs.Op) { <-mended }})
+		fsys.Inject(crashfs.Fault{Ops: crashfs.OpOpen, Delay: func(crashfs.Op) { <-repaired }})
 		for _, limit := range []time.Duration{time.Second, time.Hour} {
 			ctx, cancel := context.WithTimeout(t.Context(), limit)
 			began := time.Now()
