@@ -122,7 +122,7 @@ func (c *smallCluster) measureReturn(ctx context.Context, name, goal string, dif
 	c.line.Reset()
 	began := time.Now()
 	var samples, withState int
-	if err := inOrder(ctx, c.far.daemon, c.sampleKeptState(&samples, &withState), c.far.reaches(c.a)); err != nil {
+	if err := inOrder(ctx, c.far.daemon, c.samplePreResyncSnapshot(&samples, &withState), c.far.reaches(c.a)); err != nil {
 		return err
 	}
 	sent := c.line.Carried(packetpath.East, packetpath.West).Bytes
@@ -131,8 +131,8 @@ func (c *smallCluster) measureReturn(ctx context.Context, name, goal string, dif
 	return realnode.CompareDisks(c.a.disk, c.far.disk)
 }
 
-// sampleKeptState waits for a sync of the returning member, and counts how often that offers its kept state meanwhile.
-func (c *smallCluster) sampleKeptState(samples, withState *int) step {
+// samplePreResyncSnapshot waits for a sync of the returning member, and counts how often that offers its kept state meanwhile.
+func (c *smallCluster) samplePreResyncSnapshot(samples, withState *int) step {
 	n := c.far
 	incomplete := func() bool { return n.Link("resource-r0/syncstatus-"+n.Name) != n.Link("resource-r0/size") }
 	return func(context.Context) error {

@@ -19,7 +19,7 @@ func autoTables(ctx context.Context, o options, bin string, rep *report) (err er
 		name    string
 		measure func(context.Context, options, string) (*table, error)
 	}{
-		{"auto-takeover-1", takeoverTable(1, "6.5")}, {"auto-takeover-many", takeoverTable(o.autoResources, "15")},
+		{"auto-takeover-1", autoFailoverTable(1, "6.5")}, {"auto-takeover-many", autoFailoverTable(o.autoResources, "15")},
 		{"auto-pause", pauseTable}, {"auto-requests", guardTable}, {"auto-idle", autoIdleTable},
 	} {
 		if !o.rows.MatchString(row.name) {
@@ -140,8 +140,8 @@ func (c *trio) flushAll(ctx context.Context) error {
 	return together(ctx, steps...)
 }
 
-// takeoverTable kills the primary in each round, and lets it rejoin for the next one.
-func takeoverTable(resources int, goal string) func(context.Context, options, string) (*table, error) {
+// autoFailoverTable kills the primary in each round, and lets it rejoin for the next one.
+func autoFailoverTable(resources int, goal string) func(context.Context, options, string) (*table, error) {
 	return func(ctx context.Context, o options, bin string) (*table, error) {
 		c, err := startTrio(ctx, o, bin, resources, true)
 		if err != nil {

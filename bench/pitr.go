@@ -36,7 +36,7 @@ func pitrTable(ctx context.Context, o options, bin string, rep *report) (err err
 	defer a.stop()
 	t := &table{Title: fmt.Sprintf("The past: 4 KiB random writes on %d MiB, retention on the secondary", o.size>>20),
 		Head: []string{"what", "with retention", "without", "ratio", "goal"}}
-	for _, measure := range []func(context.Context, options, *marsNode, *marsNode) ([][]string, error){retentionRows, openingRows} {
+	for _, measure := range []func(context.Context, options, *marsNode, *marsNode) ([][]string, error){retentionRows, attachmentRows} {
 		rows, err := measure(ctx, o, a, b)
 		if err != nil {
 			return fmt.Errorf("the past: %w", err)
@@ -118,8 +118,8 @@ func replayRate(ctx context.Context, o options, a, b *marsNode) (float64, error)
 	return float64(o.size) / 1e6 / time.Since(begin).Seconds(), errors.Join(err, a.deleteLogs(ctx))
 }
 
-// openingRows measures the slowest moment, the space and the memory after o.recoveryWindowSize of writes, and after ten times as many.
-func openingRows(ctx context.Context, o options, a, b *marsNode) (rows [][]string, err error) {
+// attachmentRows measures the slowest moment, the space and the memory after o.recoveryWindowSize of writes, and after ten times as many.
+func attachmentRows(ctx context.Context, o options, a, b *marsNode) (rows [][]string, err error) {
 	for _, span := range []string{"0", "24h"} {
 		if _, err := b.adm(ctx, "set-retention", "r0", span, "--force"); err != nil {
 			return nil, err

@@ -28,7 +28,7 @@ func remoteTables(ctx context.Context, o options, bin string, rep *report) (err 
 		return nil
 	}
 	o.size = remoteSize
-	for _, measure := range []func(context.Context, options, string, *report) error{openingTable, liveTable} {
+	for _, measure := range []func(context.Context, options, string, *report) error{attachmentTable, liveTable} {
 		own := o
 		if own.dir, err = tempIn(o, "remote"); err != nil {
 			return err
@@ -47,8 +47,8 @@ type access struct {
 	reads, writes []float64
 }
 
-// openingTable compares an opening on the primary with none, and one on a node without a replica with nbd-tcp.
-func openingTable(ctx context.Context, o options, bin string, rep *report) error {
+// attachmentTable compares an opening on the primary with none, and one on a node without a replica with nbd-tcp.
+func attachmentTable(ctx context.Context, o options, bin string, rep *report) error {
 	address, err := freeAddress("127.0.0.63")
 	if err != nil {
 		return err

@@ -90,7 +90,7 @@ func (n *Node) savedDevices() map[string]kernel.SavedIndex {
 
 // servedVolumes returns the volumes of which an earlier marsd can have left devices.
 func (n *Node) servedVolumes(r symlinktree.Resource) []volume.Volume {
-	if remote.IsOpener(n.tree, r, n.cfg.Node) {
+	if remote.IsDisklessClient(n.tree, r, n.cfg.Node) {
 		return schema.Layout.Of(r).Get(n.tree).Volumes()
 	}
 	return growth.Layout(n.tree, r, n.cfg.Node).Volumes()

@@ -25,7 +25,7 @@ func TestDocumentedBounds(t *testing.T) {
 	known := testutil.Durations(c)
 	delete(known, "TreePoll") // only the simulation sets it
 	maps.Copy(known, map[string]time.Duration{
-		"takeoverLinksDelay": takeoverLinksDelay,
+		"failoverLinksDelay": failoverLinksDelay,
 		"nudgeTimeout":       peers.NudgeTimeout, "lastReportTimeout": fetch.LastReportTimeout, "mergeProbeTimeout": peers.ProbeTimeout,
 		"offerDeadline": fullsync.OfferDeadline, "maxHoldoff": maxHoldoff,
 		"feedDrainTimeout": peers.DrainTimeout, "gossipLeaveTimeout": peers.LeaveTimeout, "leavePatience": export.LeavePatience, "exportPatience": export.Patience,

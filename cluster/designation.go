@@ -13,14 +13,14 @@ type designation struct {
 	since time.Time
 }
 
-// takeoverLinksDelay is how long after a designation the other links of a takeover are expected.
-const takeoverLinksDelay = 2 * time.Second
+// failoverLinksDelay is how long after a designation the other links of a takeover are expected.
+const failoverLinksDelay = 2 * time.Second
 
 // designationAge tells how long this node has known the present designation. It is recent while the other links of a
 // takeover can follow it, and settled after FirstContact. The worker is woken when either changes.
 func (w *worker) designationAge(s *symlinktree.Snapshot) (recent, settled bool) {
 	settlesAfter := w.cfg.FirstContact
-	recentFor := min(takeoverLinksDelay, settlesAfter)
+	recentFor := min(failoverLinksDelay, settlesAfter)
 	if e := schema.Primary.Of(w.Res).Read(s); e.Stamp != w.designation.stamp {
 		w.designation = designation{e.Stamp, time.Now()}
 		time.AfterFunc(recentFor, w.Wake)

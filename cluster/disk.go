@@ -69,7 +69,7 @@ func (w *worker) attach(ctx context.Context) (func(), error) {
 	if schema.SyncStatus.Of(w.Res, w.Node).Is(s, 0) {
 		w.keepDiscardedEnds(ctx, chain, branch.Of(s, w.Res, in.DiskPosition().Log))
 	}
-	w.kept.Vouch(in, disk)
+	w.preResync.Vouch(in, disk)
 	changed := w.disk.changedBeforeSync(in, disk, snapshot.RecoveryWindowOf(w.snapshots.Store)) // before check discards the evidence
 	evidence, other, adopted, err := w.disk.check(s, in, disk)
 	if err != nil {
@@ -200,7 +200,7 @@ func (w *worker) detach(ctx context.Context) (func(), error) {
 		w.writeBackLast(ctx, eng)
 	}
 	w.remote.Gate.Close()
-	deviceStays := w.remote.IsOpener()
+	deviceStays := w.remote.IsDisklessClient()
 	if !deviceStays {
 		used, closeErr := w.device.Close()
 		err = errors.Join(err, closeErr)

@@ -182,7 +182,7 @@ func (n *Node) wakeAll() {
 
 // stopPeers closes the connections to the peers. Openings and leases need them until the last requests are answered.
 func (n *Node) stopPeers() {
-	if slices.ContainsFunc(n.allWorkers(), func(w *worker) bool { return w.auto.Active() || remote.IsOpener(n.tree, w.Res, w.Node) }) {
+	if slices.ContainsFunc(n.allWorkers(), func(w *worker) bool { return w.auto.Active() || remote.IsDisklessClient(n.tree, w.Res, w.Node) }) {
 		<-n.workersEnded
 	}
 	n.peers.Stop()

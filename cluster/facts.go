@@ -46,7 +46,7 @@ func (w *worker) facts(s *symlinktree.Snapshot) plan.Facts {
 	if schema.Primary.Of(w.Res).Get(s) == f.Node && f.Mode != plan.ModeLogging {
 		asked := f.Alive
 		if _, ok := failover.Accepted(s, w.Res, f.Node, f.Current); ok {
-			silence := min(n.cfg.AliveWindow, takeoverBeats*n.cfg.Heartbeat)
+			silence := min(n.cfg.AliveWindow, failoverBeats*n.cfg.Heartbeat)
 			asked = n.peers.HeardWithin(silence)
 			if n.peers.OutOfContact(f.Current.Host, silence) { // the rest of its changes may never arrive
 				f.Unheard = n.peers.PendingMember(members, "")
@@ -104,9 +104,9 @@ func (w *worker) engineFacts(f *plan.Facts, chain *logfile.Chain, st device.Stat
 	}
 }
 
-// takeoverBeats is after how many heartbeats without contact a takeover does not wait for a member. marsadm failover has
+// failoverBeats is after how many heartbeats without contact a takeover does not wait for a member. marsadm failover has
 // waited as long.
-const takeoverBeats = 10
+const failoverBeats = 10
 
 // refusedLog returns why the engine refuses the log that it has to replay; nil if it does not.
 func (w *worker) refusedLog(st device.Status) (refused *lineage.RefusedError) {

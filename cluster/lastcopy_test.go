@@ -129,7 +129,7 @@ func TestUndoKeepsWrongContentBack(t *testing.T) {
 }
 
 // After a takeover, verify works and counts as no write.
-func TestVerifyAfterTakeover(t *testing.T) {
+func TestVerifyAfterFailover(t *testing.T) {
 	fakeTime(t, func(t *testing.T) {
 		v := newVerified(t, nil, "a", "b", "c")
 		a, b := v.nodes[0], v.nodes[1]

@@ -36,7 +36,7 @@ func (w *worker) followMembership() {
 	case held.Phase == schema.HeldActive:
 	case !schema.Disk.Of(w.Res, w.Node).Exists(w.Tree):
 		return
-	case held.Phase == "", w.hasSuccessor() && w.remote.IsOpener():
+	case held.Phase == "", w.hasSuccessor() && w.remote.IsDisklessClient():
 		w.takeMembership()
 	default:
 		return

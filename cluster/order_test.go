@@ -135,10 +135,10 @@ func testDesignationAfterStop(t *testing.T) {
 }
 
 // The links of a takeover arrive one by one. The new primary waits for the accepted loss, and so begins a new epoch.
-func TestSlowTakeoverOrder(t *testing.T) { fakeTime(t, testSlowTakeoverOrder) }
+func TestSlowFailoverOrder(t *testing.T) { fakeTime(t, testSlowFailoverOrder) }
 
-func testSlowTakeoverOrder(t *testing.T) {
-	a, b := pairWithoutPrimary(t, func(_, b *testNode) { b.cfg.FirstContact = takeoverLinksDelay })
+func testSlowFailoverOrder(t *testing.T) {
+	a, b := pairWithoutPrimary(t, func(_, b *testNode) { b.cfg.FirstContact = failoverLinksDelay })
 	a.stop()
 	b.awaitLink("actual-a/alive", "0")
 	b.put("resource-r0/primary", "b")

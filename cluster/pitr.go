@@ -48,7 +48,7 @@ func (p pitrPart) Collect(_ *symlinktree.Snapshot, f *plan.Facts) {
 	var now plan.Facts // counted again, because no client can connect any more
 	p.devices.Facts(&now)
 	facts.AwaitsClose = true
-	facts.InUse = now.OpenCount > 0 || len(remote.Openings(p.Links(), p.Res)) > 0
+	facts.InUse = now.OpenCount > 0 || len(remote.Attachments(p.Links(), p.Res)) > 0
 }
 
 func (p pitrPart) Execute(_ *symlinktree.Snapshot, a plan.Action) (replica.Transition, bool) {
@@ -130,7 +130,7 @@ var _ transport.PastSender = (*handler)(nil)
 
 func (h *handler) SendPast(ctx context.Context, peer, resource string, query url.Values, out io.Writer) error {
 	if w, err := h.resource(resource); err == nil && pitr.AsksPresent(query) {
-		if _, opens := remote.OpeningOn(h.n.tree, w.Res, peer); opens { // it can set a mark without being a member
+		if _, opens := remote.AttachmentOn(h.n.tree, w.Res, peer); opens { // it can set a mark without being a member
 			return w.pitr.Serve(ctx, peer, query, out)
 		}
 	}

@@ -37,7 +37,7 @@ func (w *worker) publishUnconfirmed(s *symlinktree.Snapshot, unconfirmed bool) {
 func (w *worker) publish(s *symlinktree.Snapshot, f plan.Facts, msgs message.Set) {
 	r, node := w.Res, w.Node
 	if !schema.Disk.Of(r, node).Exists(s) {
-		if w.remote.IsOpener() {
+		if w.remote.IsDisklessClient() {
 			w.clients.Report(w.device.Exported())
 			w.device.Report(msgs)
 		} else {
@@ -54,7 +54,7 @@ func (w *worker) publish(s *symlinktree.Snapshot, f plan.Facts, msgs message.Set
 	exported := w.roleHasDevice(s, f)
 	w.publishStanding(s, f)
 	show(w, schema.LogRecovered, w.own.endKnown(s) || w.own.allPublished(s, f))
-	show(w, schema.IsAttached, eng != nil || w.kept.UsesDisk())
+	show(w, schema.IsAttached, eng != nil || w.preResync.UsesDisk())
 	w.publishActivity(s, f, st, exported)
 	w.publishDevice(s, msgs, st, exported)
 	if exported && eng != nil && w.device.Exported() {

@@ -178,9 +178,9 @@ func (n *testNode) awaitRejoinProblem(text string) {
 }
 
 // A deposed primary rejoins under its clients, but only when it has saved its lost writes.
-func TestRejoinAfterTakeover(t *testing.T) { fakeTime(t, testRejoinAfterTakeover) }
+func TestRejoinAfterFailover(t *testing.T) { fakeTime(t, testRejoinAfterFailover) }
 
-func testRejoinAfterTakeover(t *testing.T) {
+func testRejoinAfterFailover(t *testing.T) {
 	x := newVotingTrio(t, nil)
 	x.a.order("take,s,ro", "taken,")
 	a, client := x.a, x.loseWrites()
@@ -227,12 +227,12 @@ func TestRejoinAcrossKill(t *testing.T) {
 	}
 }
 
-func TestRejoinAfterTwoTakeovers(t *testing.T) {
+func TestRejoinAfterTwoFailovers(t *testing.T) {
 	testutil.Long(t)
-	fakeTime(t, testRejoinAfterTwoTakeovers)
+	fakeTime(t, testRejoinAfterTwoFailovers)
 }
 
-func testRejoinAfterTwoTakeovers(t *testing.T) {
+func testRejoinAfterTwoFailovers(t *testing.T) {
 	x := newVotingTrio(t, nil)
 	a, b, c := x.a, x.b, x.c
 	x.loseWrites()

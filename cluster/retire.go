@@ -53,7 +53,7 @@ func (w *worker) closed() bool {
 	}
 	diskClosed := w.disk.open == nil && w.Engine() == nil
 	copies := w.fetch.Running() || w.sync.Running()
-	hasDevice := w.device.Exists() && !w.remote.IsOpener()
+	hasDevice := w.device.Exists() && !w.remote.IsDisklessClient()
 	return diskClosed && !copies && !hasDevice
 }
 
@@ -162,7 +162,7 @@ func (w *worker) endRecoveryWindow(s *symlinktree.Snapshot, resourceEnded bool) 
 // removable reports whether the worker is not needed any more: the next membership needs a new one, or this node has no
 // link, disk, device, snapshot or log of the resource. Logs stay until no member needs them, and are served until then.
 func (w *worker) removable() bool {
-	if !w.closed() || w.remote.IsOpener() {
+	if !w.closed() || w.remote.IsDisklessClient() {
 		return false
 	}
 	if w.hasSuccessor() {

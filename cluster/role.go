@@ -16,7 +16,7 @@ import (
 )
 
 func (w *worker) openExport() {
-	if w.remote.IsOpener() {
+	if w.remote.IsDisklessClient() {
 		return // the opening does that when it is connected
 	}
 	if err := w.device.Open(); err != nil {
@@ -35,7 +35,7 @@ func (w *worker) demote(ctx context.Context) (apply func(), err error) {
 	if writebackErr != nil {
 		w.Log.Warn("removing the device although the disk does not have everything yet", logkey.Err, writebackErr)
 	}
-	if w.device.Exported() && !w.remote.IsOpener() {
+	if w.device.Exported() && !w.remote.IsDisklessClient() {
 		used, err := w.closeDevice(eng)
 		if used && w.Closing.Load() {
 			return w.detachKeepingDevice(ctx) // it is open without a known user, like a file system after umount -l

@@ -94,9 +94,9 @@ func membersWithWAL(t *testing.T) (a, b *testNode) {
 	return a, b
 }
 
-// startAfterTakeover starts a former primary, which waits for the links of its successor however busy the machine is.
+// startAfterFailover starts a former primary, which waits for the links of its successor however busy the machine is.
 // With the usual short wait it can become primary again, and the history splits.
-func (n *testNode) startAfterTakeover() {
+func (n *testNode) startAfterFailover() {
 	n.t.Helper()
 	n.cfg.FirstContact, n.cfg.AliveWindow = deadline/2, 2*deadline
 	n.start()
@@ -191,7 +191,7 @@ func TestVolumeGrows(t *testing.T) {
 	}
 }
 
-func TestTakeoverWithoutVolume(t *testing.T) {
+func TestFailoverWithoutVolume(t *testing.T) {
 	t.Parallel()
 	a, b := members(t, "r0")
 	a.addVolume("wal")
@@ -211,7 +211,7 @@ func TestTakeoverWithoutVolume(t *testing.T) {
 	without := volume.Plain(size).Pad(size + walSize)
 	b.await("has removed wal", func() bool { return b.layout().Same(without) })
 
-	a.startAfterTakeover()
+	a.startAfterFailover()
 	write(t, data, 0, filled('3', 4096))
 	a.awaitOnDisk("", 0, filled('3', 4096))
 	a.awaitComplete(without)
@@ -237,7 +237,7 @@ func TestPrimaryOverrulesUnknownVolume(t *testing.T) {
 	a, b := takeOverUnaware(t)
 	data := b.device("r0")
 	defer data.Close()
-	a.startAfterTakeover()
+	a.startAfterFailover()
 	b.awaitComplete(volume.Plain(size).Pad(size + walSize))
 	a.await("knows that wal is gone", func() bool { return a.layout().SizeOf("wal") == 0 })
 	write(t, data, 0, filled('1', 4096))
@@ -281,7 +281,7 @@ func TestVolumeIsAddedOnTwoPrimaries(t *testing.T) {
 	b.edit(func(tr *symlinktree.Tree) error { return tr.Delete(schema.VolumeDisk.Of("r0", "a", "wal").Path) })
 	b.giveDisk("wal", size, 'V', true)
 	b.orderLayout(b.layout().Grow("wal", walSize))
-	a.startAfterTakeover()
+	a.startAfterFailover()
 	a.awaitLink(d0+"syncstatus-a", fmt.Sprint(size))
 	a.awaitLink(schema.Volume.Of("r0", "a", "wal").Path, "{}")
 	a.awaitSplitBrain()

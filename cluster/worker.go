@@ -75,7 +75,7 @@ type worker struct {
 	disk             *checkedDisk
 	switcher         *switcher
 	sync             *fullsync.Syncer
-	kept             *preresync.Keeper
+	preResync        *preresync.Keeper
 	resizer          *resizer.Resizer
 	verify           *verifier.Verifier
 	ledger           *scrubsums.Ledger

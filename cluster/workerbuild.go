@@ -91,7 +91,7 @@ func (w *worker) buildDisk() {
 		}, Next: n.wakeQueuedSyncs,
 		CheckDisk: w.disk.checkClosed, GivenUp: func() bool { return w.own.lastDiscarded() > 0 }, ForgetDoubts: w.forgetOldContent,
 	})
-	w.kept = preresync.New(w.Local, preresync.Config{
+	w.preResync = preresync.New(w.Local, preresync.Config{
 		Storage: w.snapshots, Open: w.disk.openWithoutEngine, ErrOtherDisk: errOtherDisk,
 		Tainted: w.own.hasDiscardedTail, ForgetMap: w.sync.ForgetMap,
 	})
@@ -102,7 +102,7 @@ func (w *worker) buildDisk() {
 func (w *worker) newSyncMode() *syncmode.Part {
 	return syncmode.New(syncmode.Config{
 		Local: w.Local, Scan: w.cfg.Scan, Messages: w.messages(), SendReports: w.fetch.Report, EndKnown: w.own.endKnown,
-		HasOwnDevice:  func() bool { return w.device.Exists() && !w.remote.IsOpener() },
+		HasOwnDevice:  func() bool { return w.device.Exists() && !w.remote.IsDisklessClient() },
 		LeasedMembers: w.clients.LeasedMembers,
 	})
 }

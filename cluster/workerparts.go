@@ -31,7 +31,7 @@ func (w *worker) listParts() []replica.Part {
 	return []replica.Part{
 		w.resizer,
 		delayPart{resource: w.resource},
-		w.kept,
+		w.preResync,
 		w.service, // it closes before w.auto, whose lease its address needs
 		w.auto,
 		requestPart{resource: w.resource, devices: w.device, liftFence: w.liftFence},

@@ -18,14 +18,14 @@ const (
 func TestFreshDevice(t *testing.T) {
 	n := NewPrimary(t, 8*mib)
 	n.checkFreshSettings()
-	n.checkReadOnlyOpening()
+	n.checkReadOnlyAttachment()
 }
 
 // TestFreshFuseDevice is TestFreshDevice for attach-fuse.
 func TestFreshFuseDevice(t *testing.T) {
 	n := newFusePrimary(t)
 	n.checkFreshSettings()
-	n.checkReadOnlyOpening()
+	n.checkReadOnlyAttachment()
 }
 
 // newFusePrimary is NewPrimary with a device of attach-fuse, for a test of the tier soak.
@@ -52,8 +52,8 @@ func (n *Node) checkFreshSettings() {
 	}
 }
 
-// checkReadOnlyOpening does not wait for the device after a command, because a script does not either.
-func (n *Node) checkReadOnlyOpening() {
+// checkReadOnlyAttachment does not wait for the device after a command, because a script does not either.
+func (n *Node) checkReadOnlyAttachment() {
 	const write = "dd if=/dev/zero of=$dev bs=4096 count=1 oflag=direct conv=fsync"
 	const isReadOnly = "test $(blockdev --getro $dev) = 1; dd if=$dev of=/dev/null bs=4096 count=1 iflag=direct"
 	n.waitUsers(noUsers)

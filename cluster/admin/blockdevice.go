@@ -18,7 +18,7 @@ import (
 // on, as after marsadm attach-fuse.
 func (c *Client) BlockDevice(ctx context.Context, res string) (path string, err error) {
 	_, err = c.onResource(ctx, "attach-fuse", res, rules.Access{AnyResource: true}, Options{}, func(ctx context.Context, s *control.Session) error {
-		if schema.Primary.Of(s.Res).Get(s.Tree) != s.Node && !remote.IsOpener(s.Tree, s.Res, s.Node) {
+		if schema.Primary.Of(s.Res).Get(s.Tree) != s.Node && !remote.IsDisklessClient(s.Tree, s.Res, s.Node) {
 			return refusal.New("marsadm primary "+res, "only the primary has a block device")
 		}
 		if err := s.Apply([]change.Op{change.Set(schema.AttachFuse.Of(s.Res, s.Node).To(true))}); err != nil {

@@ -36,14 +36,14 @@ func (c *Client) SetProtection(ctx context.Context, res string, on bool, o Optio
 
 // Mark gives the present position of this node a name that all members know. It always waits for marsd.
 func (c *Client) Mark(ctx context.Context, res, name string, o Options) (Result, error) {
-	return c.onResource(ctx, "mark", res, rules.Access{Openers: true}, o, func(ctx context.Context, s *control.Session) error {
+	return c.onResource(ctx, "mark", res, rules.Access{DisklessClients: true}, o, func(ctx context.Context, s *control.Session) error {
 		return pitrops.SetRestorePoint(ctx, s, name)
 	})
 }
 
 // DeleteMark deletes the name of a mark on all members, and its content on this node.
 func (c *Client) DeleteMark(ctx context.Context, res, name string, o Options) (Result, error) {
-	return c.onResource(ctx, "mark", res, rules.Access{Openers: true}, o, func(ctx context.Context, s *control.Session) error {
+	return c.onResource(ctx, "mark", res, rules.Access{DisklessClients: true}, o, func(ctx context.Context, s *control.Session) error {
 		return pitrops.DeleteRestorePoint(ctx, s, name)
 	})
 }

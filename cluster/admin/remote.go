@@ -27,7 +27,7 @@ func (c *Client) OpenDevice(ctx context.Context, res string, o OpenDeviceOptions
 		if err := rules.CheckComplete(s.Tree, s.Res); err != nil {
 			return err
 		}
-		return remoteops.Open(ctx, s, schema.Opening{Migrate: o.Migrate, Owner: o.Owner, ReadOnly: o.ReadOnly})
+		return remoteops.Open(ctx, s, schema.Attachment{Migrate: o.Migrate, Owner: o.Owner, ReadOnly: o.ReadOnly})
 	})
 }
 

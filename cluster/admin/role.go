@@ -135,8 +135,8 @@ func (c *Client) Failover(ctx context.Context, resources []string, o FailoverOpt
 				x.LostTime = -1
 			}
 			var age time.Duration
-			if x.Kept != nil {
-				age = x.Kept.Age
+			if x.PreResync != nil {
+				age = x.PreResync.Age
 			}
 			result.Resources = append(result.Resources, FailoverReport{
 				Resource: string(x.Res), OldPrimary: x.Old, Method: Method(x.Method), Done: x.Done, FlushBlocks: x.FlushBlocks,

@@ -12,7 +12,7 @@ import (
 // and "is-consistent" when the disk is a version of the data. The others have the form
 // [is-]{attach|fetch|replay|sync|primary|secondary}[-on|-off]: with "is-" they are about the state, else about the switch.
 func (c *Client) Wait(ctx context.Context, res, condition string, o Options) error {
-	_, err := c.onResource(ctx, "wait-resource", res, rules.Access{Openers: true}, o, func(ctx context.Context, s *control.Session) error {
+	_, err := c.onResource(ctx, "wait-resource", res, rules.Access{DisklessClients: true}, o, func(ctx context.Context, s *control.Session) error {
 		return roleops.WaitResource(ctx, s, condition)
 	})
 	return err

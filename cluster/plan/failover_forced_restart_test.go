@@ -3,7 +3,7 @@ package plan
 import "testing"
 
 // marsd has crashed in a takeover, after it has begun its log and before its position has named that log.
-func TestInterruptedTakeoverRows(t *testing.T) {
+func TestInterruptedFailoverRows(t *testing.T) {
 	begun := func(accepted string) map[string]string {
 		return map[string]string{
 			"primary": "b", "actual-a/is-primary": "0", "todo-b/accept-loss": accepted,

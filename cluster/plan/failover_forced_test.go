@@ -7,8 +7,8 @@ import (
 	"mars/logfile"
 )
 
-// TestTakeoverRows: only the link accept-loss lets a designated member discard writes. Paused fetch does not.
-func TestTakeoverRows(t *testing.T) {
+// TestFailoverRows: only the link accept-loss lets a designated member discard writes. Paused fetch does not.
+func TestFailoverRows(t *testing.T) {
 	idle := func(f *Facts) { f.Mode, f.Fetch = ModeIdle, nil }
 	lacks := map[string]string{"primary": "b", "version-000000001-a": version(1, "a", 300, "")}
 	with := func(pairs ...string) map[string]string {

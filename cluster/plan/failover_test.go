@@ -13,7 +13,7 @@ import (
 	"mars/symlinktree"
 )
 
-func TestAutomaticTakeover(t *testing.T) {
+func TestAutomaticFailover(t *testing.T) {
 	type failover = planning.FailoverFacts
 	has := func(facts failover) func(*Facts) {
 		return func(f *Facts) { planning.PartsOf(f).Failover = &facts }
@@ -29,7 +29,7 @@ func TestAutomaticTakeover(t *testing.T) {
 		r.Designation = afterAllLinks
 		return r
 	}
-	permitted := has(failover{Record: claimed, TakeoverWritten: true, MayPromote: true})
+	permitted := has(failover{Record: claimed, FailoverWritten: true, MayPromote: true})
 	diskFails := all(leading, has(failover{Record: held, DiskFailed: true}))
 	unheard := func(f *Facts) {
 		f.Heard = false
@@ -46,9 +46,9 @@ func TestAutomaticTakeover(t *testing.T) {
 	standby := func(silence time.Duration, changes ...func(*recordplan.Facts)) func(*Facts) {
 		end := logfile.Position{Log: logfile.Name{Seq: 1, Host: "a"}, Offset: 100}
 		choice := &recordplan.Facts{Node: "b", Record: heldByA, Confirmed: end, QuorumAge: time.Hour,
-			Intent:  recordplan.Intent{Primary: "a", Settings: schema.FailoverSettings{Switch: schema.FailoverOn}},
-			Replica: recordplan.Replica{Replayed: end},
-			Members: []recordplan.Member{{Standby: schema.Standby{Node: "a"}, Unheard: silence}}}
+			TreeState: recordplan.TreeState{Primary: "a", Settings: schema.FailoverSettings{Switch: schema.FailoverOn}},
+			Replica:   recordplan.Replica{Replayed: end},
+			Members:   []recordplan.Member{{Standby: schema.Standby{Node: "a"}, Unheard: silence}}}
 		choice.Record.Standbys = []schema.Standby{{Node: "b"}}
 		choice.Record.Limits.After = auto.DefaultAfter
 		for _, change := range changes {
@@ -71,8 +71,8 @@ func TestAutomaticTakeover(t *testing.T) {
 		{"claim", nil, standby(auto.DefaultAfter), "update record: claimed by b in term 2, standbys []"},
 		{"the claim is undecided", nil, standby(auto.DefaultAfter, undecided), "update record: stop confirming"},
 		{"claimed", nil, has(failover{Record: overruling(claimed)}), "update record; take over from a pause=false; stop-fetch"},
-		{"replay stops", designated, has(failover{Record: claimed, TakeoverWritten: true}), "update record; stop-fetch; replay false"},
-		{"the old lease runs", designated, all(idle, has(failover{Record: claimed, TakeoverWritten: true})),
+		{"replay stops", designated, has(failover{Record: claimed, FailoverWritten: true}), "update record; stop-fetch; replay false"},
+		{"the old lease runs", designated, all(idle, has(failover{Record: claimed, FailoverWritten: true})),
 			"update record to promote; say:inf-primary"},
 		{"permitted", designated, all(idle, permitted), "update record to promote; start logging log-000000002-b"},
 		{"serving", leadingTree(), all(leading, has(failover{Record: held})), "update record"},

@@ -11,7 +11,7 @@ import (
 
 // ReadIntent reads the intent for node.
 func ReadIntent(s *symlinktree.Snapshot, r symlinktree.Resource, node string) Intent {
-	return planning.ReadIntent(s, r, node)
+	return planning.ReadMemberState(s, r, node)
 }
 
 // HasLeft reports whether host is a former member.
@@ -35,9 +35,9 @@ func Leftovers(s *symlinktree.Snapshot, r symlinktree.Resource, node string) (li
 	if !HasLeft(s, r, node) || schema.Device.Of(r, node).Exists(s) {
 		return nil
 	}
-	opener := remote.IsOpener(s, r, node)
+	disklessClient := remote.IsDisklessClient(s, r, node)
 	for _, e := range s.List(schema.StatusDir.Of(r, node).Path) {
-		if !opener || !remote.IsDeviceLink(e.Path) {
+		if !disklessClient || !remote.IsDeviceLink(e.Path) {
 			list = append(list, e.Path)
 		}
 	}

@@ -46,7 +46,7 @@ func randomMember(rng *rand.Rand) Facts {
 		{Holder: "b", Phase: schema.RoleClaimed, Term: 2, Former: "a", Takeovers: []schema.Takeover{{Term: 2, From: "a", To: "b"}}},
 	}
 	planning.PartsOf(&f).Failover = &planning.FailoverFacts{
-		Record: records[rng.IntN(len(records))], MayPromote: oneIn(2), Alone: oneIn(2), TakeoverWritten: oneIn(2),
+		Record: records[rng.IntN(len(records))], MayPromote: oneIn(2), Alone: oneIn(2), FailoverWritten: oneIn(2),
 	}
 	return f
 }

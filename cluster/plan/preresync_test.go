@@ -8,12 +8,12 @@ import (
 	"mars/symlinktree"
 )
 
-func TestKeptState(t *testing.T) {
-	type kept = planning.KeptFacts
+func TestPreResyncSnapshot(t *testing.T) {
+	type kept = planning.PreResyncFacts
 	has := func(facts kept) func(*Facts) {
 		return func(f *Facts) {
 			facts.DiskOpen = f.Mode != ModeDetached
-			planning.PartsOf(f).Kept = &facts
+			planning.PartsOf(f).PreResync = &facts
 		}
 	}
 	consistent := has(kept{Ordered: true, Superseded: true})
@@ -57,12 +57,12 @@ func TestKeptState(t *testing.T) {
 	})
 }
 
-func TestKeptStateEnds(t *testing.T) {
-	type review = planning.KeptReviewFacts
+func TestPreResyncSnapshotEnds(t *testing.T) {
+	type review = planning.PreResyncReviewFacts
 	has := func(facts review) func(*Facts) {
 		return func(f *Facts) {
 			facts.DiskOpen = f.Mode != ModeDetached
-			planning.PartsOf(f).KeptReview = &facts
+			planning.PartsOf(f).PreResyncReview = &facts
 		}
 	}
 	parse := func(text string) volume.Layout {
@@ -74,7 +74,7 @@ func TestKeptStateEnds(t *testing.T) {
 	}
 	// syncs describes a replica that has only the disk of its first volume.
 	syncs := func(kept, now string) func(*Facts) {
-		return has(review{HasSnapshot: true, Exists: true, Size: parse(kept).Size(), KeptLayout: parse(kept), Layout: parse(now),
+		return has(review{HasSnapshot: true, Exists: true, Size: parse(kept).Size(), PreResyncLayout: parse(kept), Layout: parse(now),
 			Disks: map[string]int64{volume.First: 4096}})
 	}
 	consistent := has(review{HasSnapshot: true, Superseded: true})
@@ -95,7 +95,7 @@ func TestKeptStateEnds(t *testing.T) {
 		{"grown", nil, syncs("2048", "4096"), "end kept state: the device has grown by content that only the primary had"},
 		{"grown by zeroes", map[string]string{"grown-by-zeroes": "2048,4096"}, syncs("2048", "4096"), ""},
 		{"missing disk", nil, syncs(two, two), "end all snapshots: " + noDisk},
-		{"missing disk with retention", nil, all(syncs(two, two), func(f *Facts) { planning.PartsOf(f).KeptReview.RetainsRecoveryWindow = true }),
+		{"missing disk with retention", nil, all(syncs(two, two), func(f *Facts) { planning.PartsOf(f).PreResyncReview.RetainsRecoveryWindow = true }),
 			"end kept state: " + noDisk},
 	})
 }

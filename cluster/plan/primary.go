@@ -150,7 +150,7 @@ func (d *decision) Serve() {
 	if d.writesRewind() {
 		return
 	}
-	if d.Facts.Dirty && d.Device.OpenCount == 0 && !d.servesOpening(d.Facts.Node) {
+	if d.Facts.Dirty && d.Device.OpenCount == 0 && !d.servesAttachment(d.Facts.Node) {
 		d.Emit(StartWriteback{}) // a handover waits for the disk of this node
 	}
 	_, asked := d.Facts.FindLog(next) // marsadm log-rotate creates an empty file

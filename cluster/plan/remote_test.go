@@ -50,10 +50,10 @@ func (r remoteRow) snapshot(t *testing.T) *symlinktree.Snapshot {
 
 func (r remoteRow) run(t *testing.T) {
 	s := r.snapshot(t)
-	facts := &remoteFacts{Openings: remote.Openings(s, "r0")}
+	facts := &remoteFacts{Attachments: remote.Attachments(s, "r0")}
 	facts.Live.Refusal = func(schema.LiveHandover) error { return nil }
-	if order, ok := remote.OpeningOn(s, "r0", "b"); ok {
-		facts.Own = &planning.OwnOpening{ID: order.ID, Primary: "b", Writes: true, Flushed: true, HasDevice: true}
+	if order, ok := remote.AttachmentOn(s, "r0", "b"); ok {
+		facts.Own = &planning.OwnAttachment{ID: order.ID, Primary: "b", Writes: true, Flushed: true, HasDevice: true}
 	}
 	if r.remote != nil {
 		r.remote(facts)
@@ -156,8 +156,8 @@ func TestLiveHandover(t *testing.T) {
 }
 
 // A read-only opening on the primary replaces its block devices, and ends when they are writable again.
-func TestReadOnlyOpening(t *testing.T) {
-	type own = planning.OwnOpening
+func TestReadOnlyAttachment(t *testing.T) {
+	type own = planning.OwnAttachment
 	open := []string{"open-b", `{"id":"5","read_only":true}`}
 	closing := []string{"open-b", `{"id":"5","read_only":true,"closing":true}`}
 	writable := func(o *own) { o.WritableBlock = true }
@@ -191,12 +191,12 @@ func TestReadOnlyOpening(t *testing.T) {
 	}
 }
 
-func TestOpening(t *testing.T) {
+func TestAttachment(t *testing.T) {
 	open := []string{"open-b", `{"id":"5"}`}
 	closing := []string{"open-b", `{"id":"5","closing":true}`}
 	migration := []string{"open-c", `{"id":"6","migrate":true}`}
 	noUsers := func(r *remoteFacts) { r.Unused = true }
-	unusedAnd := func(apply func(*planning.OwnOpening)) func(*remoteFacts) {
+	unusedAnd := func(apply func(*planning.OwnAttachment)) func(*remoteFacts) {
 		return func(r *remoteFacts) {
 			noUsers(r)
 			apply(r.Own)
@@ -208,10 +208,10 @@ func TestOpening(t *testing.T) {
 		{"new layout", open, leading, func(r *remoteFacts) { r.Own.LayoutChanged = true }, "serve opening; close-volumes"},
 		{"closing under a user", closing, leading, nil, "serve opening"},
 		{"closing", closing, leading, noUsers, "end opening"},
-		{"closing with writes", closing, leading, unusedAnd(func(o *planning.OwnOpening) { o.Flushed = false }),
+		{"closing with writes", closing, leading, unusedAnd(func(o *planning.OwnAttachment) { o.Flushed = false }),
 			"flush opening; claim-device"},
-		{"closing without the right", closing, leading, unusedAnd(func(o *planning.OwnOpening) { o.Writes = false }), "claim-device"},
-		{"closing and stale", closing, leading, unusedAnd(func(o *planning.OwnOpening) { o.Stale = true }), "close-device"},
+		{"closing without the right", closing, leading, unusedAnd(func(o *planning.OwnAttachment) { o.Writes = false }), "claim-device"},
+		{"closing and stale", closing, leading, unusedAnd(func(o *planning.OwnAttachment) { o.Stale = true }), "close-device"},
 		{"marsd stops", open, all(leading, func(f *Facts) { f.Closing = true }), nil, "leave"},
 		{"no log for a grant", nil, leading, func(r *remoteFacts) { r.WriterDue = true }, "inherit right"},
 		{"migration from a used device", migration, leading, nil, "count users for 6"},

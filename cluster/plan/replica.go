@@ -106,15 +106,15 @@ func (d *decision) continueReplay() {
 // caughtUpWithUnusedPrimary reports whether no client has the device of the primary open, and replay has reached the
 // end of its log.
 func (d *decision) caughtUpWithUnusedPrimary() bool {
-	if clients, known := schema.OpenCount.Of(d.Res, d.way.Head).Lookup(d.Tree); !known || clients != 0 || d.servesOpening(d.way.Head) {
+	if clients, known := schema.OpenCount.Of(d.Res, d.way.Head).Lookup(d.Tree); !known || clients != 0 || d.servesAttachment(d.way.Head) {
 		return false
 	}
 	end, known := d.History.Stands(d.way.Head)
 	return known && end.Log == d.Facts.Current && end.Offset <= d.Facts.Ingested
 }
 
-// servesOpening reports whether an opening writes to a primary, which does not count its users.
-func (d *decision) servesOpening(primary string) bool {
+// servesAttachment reports whether an opening writes to a primary, which does not count its users.
+func (d *decision) servesAttachment(primary string) bool {
 	return schema.Serving.Of(d.Res, primary).Get(d.Tree).Writer != 0
 }
 

@@ -27,7 +27,7 @@ func TestRequests(t *testing.T) {
 	)
 	serves := all(leading, fencedBy(0))
 	noDevice := func(f *Facts) { planning.PartsOf(f).Requests.HasDevice = false }
-	opener := func(f *Facts) { planning.PartsOf(f).Remote = &remoteFacts{Own: &planning.OwnOpening{}} }
+	disklessClient := func(f *Facts) { planning.PartsOf(f).Remote = &remoteFacts{Own: &planning.OwnAttachment{}} }
 	handsOver := func(f *Facts) {
 		planning.PartsOf(f).Remote = &remoteFacts{Live: planning.LiveFacts{Running: &planning.RunningHandover{}}}
 	}
@@ -35,7 +35,7 @@ func TestRequests(t *testing.T) {
 		{"primary", leadingTree(), serves, waits + "admit clients"},
 		{"another node is designated", leadingTree("primary", "a"), serves, fails + "demote; " + refused},
 		{"a former member is", leadingTree("primary", "a", "data-a", symlinktree.Deleted), serves, fails + "redesignate; admit clients"},
-		{"opener", nil, all(fencedBy(0), opener), fails + "admit clients"},
+		{"opener", nil, all(fencedBy(0), disklessClient), fails + "admit clients"},
 		{"live handover", leadingTree(), all(serves, handsOver), fails + "cancel handover; admit clients"},
 		{"marsd stops", leadingTree(), all(serves, marsdStops, func(f *Facts) { f.Busy = "demote" }), fails + "admit clients"},
 		{"it leaves the device", leadingTree(), all(serves, marsdStops, func(f *Facts) { f.Busy = "leave" }), waits + "admit clients"},
@@ -48,7 +48,7 @@ func TestRequests(t *testing.T) {
 		{"fenced primary", leadingTree("primary", "a"), all(leading, fencedBy(1), noDevice), fails + "demote; " + fenced + refused},
 		{"fenced device", nil, fencedBy(1), fails + fenced + refused},
 		{"ordinary secondary", nil, all(fencedBy(1), noDevice), fails + "lift fence; " + refused},
-		{"fenced opener", nil, all(fencedBy(1), opener), fails + "lift fence; admit clients"},
+		{"fenced opener", nil, all(fencedBy(1), disklessClient), fails + "lift fence; admit clients"},
 	})
 }
 

@@ -4,7 +4,7 @@ import "mars/cluster/internal/planning"
 
 // The inputs of Decide.
 type (
-	Intent      = planning.Intent
+	Intent      = planning.MemberState
 	Facts       = planning.Facts
 	Mode        = planning.Mode
 	LogFact     = planning.LogFact

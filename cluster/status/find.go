@@ -48,7 +48,7 @@ func (x *finder) find() {
 		return
 	}
 	if x.membership() || x.daemon() {
-		if unserved := x.unserved(); x.openings() || unserved {
+		if unserved := x.unserved(); x.attachments() || unserved {
 			finding.Sort(x.Findings)
 		}
 		return
@@ -85,8 +85,8 @@ func (x *finder) find() {
 	finding.FindOtherPools(x.Finder, r.Copies)
 	finding.FindUnconfigured(x.Finder)
 	x.unserved()
-	finding.FindKeptStates(x.Finder, r.KeptStates)
-	x.openings()
+	finding.FindPreResyncSnapshots(x.Finder, r.KeptStates)
+	x.attachments()
 	finding.FindStalledSteps(x.Finder, r.AutoFailover, r.Service)
 	x.advisePrimaryFirst()
 	if notes := lists.Filter(x.Findings, finding.IsLastingNote); len(notes) == len(x.Findings) {
@@ -95,7 +95,7 @@ func (x *finder) find() {
 		x.Findings = append(x.Findings, notes...)
 	}
 	finding.FindForecasts(x.Finder, r.Forecasts)
-	finding.FindTakeovers(x.Finder, r.AutoFailover)
+	finding.FindFailovers(x.Finder, r.AutoFailover)
 	finding.Sort(x.Findings)
 }
 
@@ -110,10 +110,10 @@ func (x *finder) causes() []bool {
 		x.logDamage(), x.emergency(), finding.FindProtection(x.Finder, x.Host) != nil}
 }
 
-// openings reports the conditions of the devices that are open on any node.
-func (x *finder) openings() (found bool) {
+// attachments reports the conditions of the devices that are open on any node.
+func (x *finder) attachments() (found bool) {
 	before := len(x.Findings)
-	finding.FindOpenings(x.Finder, x.r.Openings, x.closeCommand)
+	finding.FindAttachments(x.Finder, x.r.Openings, x.closeCommand)
 	return len(x.Findings) > before
 }
 
@@ -130,7 +130,7 @@ func (x *finder) membership() bool {
 		return true
 	}
 	switch {
-	case r.Kind != "member" && remote.IsOpener(x.Tree, x.Res, x.Host):
+	case r.Kind != "member" && remote.IsDisklessClient(x.Tree, x.Res, x.Host):
 		if !x.daemon() {
 			x.Add("guest", schema.OpenOrder.Of(x.Res, x.Host).Path, "disks", x.c.joinWords(r.Host))
 		}

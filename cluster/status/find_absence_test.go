@@ -39,8 +39,8 @@ func TestLogsOfSilentNodes(t *testing.T) {
 	}
 }
 
-// TestKeptStateAfterCopy: the kept state also counts while replay has yet to pass the end of the sync.
-func TestKeptStateAfterCopy(t *testing.T) {
+// TestPreResyncSnapshotAfterCopy: the kept state also counts while replay has yet to pass the end of the sync.
+func TestPreResyncSnapshotAfterCopy(t *testing.T) {
 	for phase, want := range map[string]string{
 		"kept": "b can take over only with its kept state until then",
 		"lost": "b cannot take over until then",

@@ -105,7 +105,7 @@ func (x *finder) escapeFromFullDisk() string {
 // the option is allowed.
 func (x *finder) liveOption(primary string) string {
 	t, r := x.Tree, x.Res
-	used := schema.OpenCount.Of(r, primary).Get(t) > 0 || len(remote.Openings(t, r)) > 0
+	used := schema.OpenCount.Of(r, primary).Get(t) > 0 || len(remote.Attachments(t, r)) > 0
 	older := slices.ContainsFunc(x.Members, func(m string) bool { return !buildtag.Supports(t, m, schema.Forwards) })
 	hasService := schema.StartUnit.Of(r).Get(t) != "" || service.IsActive(t, r, primary)
 	if !used || older || hasService {

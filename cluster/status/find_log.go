@@ -152,7 +152,7 @@ func (x *finder) copyDamage() {
 		l = x.c.checkConnection(r.Host, at.Origin)
 		l.hint = ", as soon as " + at.Origin + " is back"
 		if p == r.Host {
-			l.hint += ". If it stays away, discard what is after the damage: " + finding.ForcedTakeoverOf(r.Resource)
+			l.hint += ". If it stays away, discard what is after the damage: " + finding.ForcedFailoverOf(r.Resource)
 		}
 	}
 	switch {
@@ -254,7 +254,7 @@ func (x *finder) logRefused(text string) {
 		return
 	}
 	res, hint := x.r.Resource, ""
-	command := finding.ForcedTakeoverOf(res)
+	command := finding.ForcedFailoverOf(res)
 	if x.r.Split == nil && isAhead(x.c.history(), best, x.Host) && schema.ReplayCode.Of(x.Res, x.Host).Get(x.Tree).Code < 0 {
 		command = "marsadm primary " + res // it waits for the position of any other primary
 	}

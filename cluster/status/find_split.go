@@ -186,10 +186,10 @@ func (x *finder) addSplit(name string, r resolution, reachable, silent []string)
 func (x *finder) otherChoice(r resolution) string {
 	for _, s := range r.lose {
 		if m, res := s.writer, x.r.Resource; x.reachable(m) && x.Is(schema.IsPrimary, m) &&
-			schema.OpenCount.Of(x.Res, m).Get(x.Tree) != 0 && !remote.IsOpener(x.Tree, x.Res, m) {
+			schema.OpenCount.Of(x.Res, m).Get(x.Tree) != 0 && !remote.IsDisklessClient(x.Tree, x.Res, m) {
 			return ". The device is still in use on " + m + ", and has to be closed for the action. If " +
 				x.Designated() + " was made primary by mistake, run instead on " + m +
-				": " + finding.ForcedTakeoverOf(res)
+				": " + finding.ForcedFailoverOf(res)
 		}
 	}
 	return ""

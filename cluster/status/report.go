@@ -198,7 +198,7 @@ func (c *Context) Report(host string) *Report {
 	}
 	r.BehindHole = unlessZero(c.BehindHole(host))
 	r.addIO(c, host)
-	r.addOpenings(c)
+	r.addAttachments(c)
 	pos, size := c.SyncAmounts(host)
 	r.SyncMode, r.Verify = c.SyncMode(), c.Verify()
 	r.addOperations(c)
@@ -228,7 +228,7 @@ func (c *Context) Report(host string) *Report {
 	r.Lost = finding.BadBlocks(c.view(), r.Members)
 	r.AutoFailover = finding.AutoFailover(c.view(), r.Members)
 	r.Service = finding.Service(c.view(), r.Members)
-	r.KeptStates = finding.KeptStates(c.view(), r.Members)
+	r.KeptStates = finding.PreResyncSnapshots(c.view(), r.Members)
 	r.Snapshots, r.Rehearsals = c.Snapshots(r.Members...), finding.Drills(c.view(), r.Members)
 	r.Timelines, r.Archives = c.Timelines(r.Members...), c.Archives(r.Members...)
 	r.Messages = c.reportMessages(message.Of(c.Resource(), host))
@@ -307,9 +307,9 @@ func (r *Report) addIO(c *Context, host string) {
 	}
 }
 
-// addOpenings adds the openings. The device of an opener that is not primary is in no other links.
-func (r *Report) addOpenings(c *Context) {
-	r.Openings = finding.Openings(c.view())
+// addAttachments adds the openings. The device of an opener that is not primary is in no other links.
+func (r *Report) addAttachments(c *Context) {
+	r.Openings = finding.Attachments(c.view())
 	s := schema.Opened.Of(c.Resource(), r.Host).Get(c.Tree)
 	if s.Socket == "" || r.Device.Present {
 		return

@@ -285,7 +285,7 @@ func Causes(list []Finding) []Finding {
 // canExplainLag is false for the problems of features that replication does not depend on.
 func canExplainLag(f Finding) bool {
 	aboutSafety := finding.IsAboutVerify(f.Name) || aboutArchive(f) || finding.IsAboutAutoFailover(f.Name)
-	aboutUsers := finding.IsAboutOpening(f.Name) || finding.IsAboutService(f.Name)
+	aboutUsers := finding.IsAboutAttachment(f.Name) || finding.IsAboutService(f.Name)
 	aboutSettings := f.in(finding.CopyConditions) || f.Name == "settings-unfinished"
 	unrelated := aboutSafety || aboutUsers || aboutSettings
 	return !unrelated

@@ -92,7 +92,7 @@ func (o *observer) observe(
 	r *status.Report, members []status.MemberSummary, findings []status.Finding, now time.Time,
 ) (map[Series]Sample, []Event) {
 	current := samples(members, r.Resource, now)
-	events := append(o.takeovers(r), o.role(r, now)...)
+	events := append(o.failovers(r), o.role(r, now)...)
 	for s, c := range current {
 		if !c.Known {
 			continue
@@ -111,8 +111,8 @@ func (o *observer) observe(
 	return current, append(events, o.problems(r.Resource, findings, now)...)
 }
 
-// takeovers returns the automatic takeovers that are not recorded yet, also those during which this node was down.
-func (o *observer) takeovers(r *status.Report) (events []Event) {
+// failovers returns the automatic takeovers that are not recorded yet, also those during which this node was down.
+func (o *observer) failovers(r *status.Report) (events []Event) {
 	if r.AutoFailover == nil {
 		return nil
 	}

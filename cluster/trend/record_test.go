@@ -214,13 +214,13 @@ func TestEventsAreQuick(t *testing.T) {
 }
 
 // A takeover is recorded once, also across a restart.
-func TestTakeoverEvents(t *testing.T) {
+func TestFailoverEvents(t *testing.T) {
 	r := &status.Report{Resource: "r0", AutoFailover: &status.AutoFailoverReport{
 		Takeovers: []status.TakeoverReport{{From: "a", To: "b", Time: start, Cause: "disk", MaxLoss: 5}}}}
 	o := newObserver(&Trend{})
 	_, events := o.observe(r, nil, nil, start)
 	for _, later := range []*observer{o, newObserver(&Trend{events: events})} {
-		events = append(events, later.takeovers(r)...)
+		events = append(events, later.failovers(r)...)
 	}
 	if got := eventText(events); got != "r0 b failed-over: b took over from a, whose disk had failed, and lost the writes of at most 5 s\n" {
 		t.Errorf("events:\n%s", got)

@@ -63,8 +63,8 @@ func TestReturnWithoutCommand(t *testing.T) {
 	c.HasSnapshot("after both syncs", "before", before)
 }
 
-// TestAdviceKeptStateFull: an automatic sync pauses before its kept state would end.
-func TestAdviceKeptStateFull(t *testing.T) {
+// TestAdvicePreResyncSnapshotFull: an automatic sync pauses before its kept state would end.
+func TestAdvicePreResyncSnapshotFull(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
 	// paused returns when the sync of C has paused, with the content that C has kept and the file that takes its space.

@@ -73,8 +73,8 @@ func TestAdviceNoStandby(t *testing.T) {
 	rig.WriteAt(t, a, 0, 'A')
 }
 
-// TestAdviceTakeover: only the users of the old primary need an operator.
-func TestAdviceTakeover(t *testing.T) {
+// TestAdviceFailover: only the users of the old primary need an operator.
+func TestAdviceFailover(t *testing.T) {
 	cl, a, b, _ := advisedStandby(t, "async", "--max-loss=1m")
 	user := a.Client()
 	a.Freeze()

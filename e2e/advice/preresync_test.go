@@ -10,9 +10,9 @@ import (
 	"mars/e2e/internal/rig"
 )
 
-// TestAdviceKeptState follows the advice for a kept state that is the only copy, cannot be restored, is lost, or is
+// TestAdvicePreResyncSnapshot follows the advice for a kept state that is the only copy, cannot be restored, is lost, or is
 // being restored.
-func TestAdviceKeptState(t *testing.T) {
+func TestAdvicePreResyncSnapshot(t *testing.T) {
 	const size = 4 * rig.MiB
 	c, a, b := advisedPair(t, size)
 	disk := b.Path("disk")

@@ -40,11 +40,11 @@ func TestCommandTimeouts(t *testing.T) {
 		}
 	}
 	for _, args := range waiting {
-		before, began, limit := rig.Intent(b), time.Now(), rig.Slack(b)
+		before, began, limit := rig.DesiredLinks(b), time.Now(), rig.Slack(b)
 		if _, errs, code := b.Try(append(args, "--timeout=-1")...); code != 2 || time.Since(began) > limit {
 			t.Errorf("%v --timeout=-1: exit code %d after %v, want 2 at once: %s", args, code, time.Since(began), errs)
 		}
-		if diff := rig.ChangedLinks(before, rig.Intent(b)); len(diff) > 0 {
+		if diff := rig.ChangedLinks(before, rig.DesiredLinks(b)); len(diff) > 0 {
 			t.Errorf("%v --timeout=-1 has changed %v", args, diff)
 		}
 	}
@@ -124,12 +124,12 @@ func TestCommandTwice(t *testing.T) {
 		if args[0] == "create-resource" {
 			k.n.WaitFor("size of "+args[1], func() bool { return k.n.Link("resource-"+args[1]+"/actsize-"+k.n.Name) != "" })
 		}
-		once := rig.Intent(k.n)
+		once := rig.DesiredLinks(k.n)
 		out, errs, code := k.n.Try(args...)
 		if code != 0 {
 			t.Errorf("%s on %s, the second time: exit code %d, want 0: %s%s", k.args, k.n.Name, code, out, errs)
 		}
-		twice := rig.Intent(k.n)
+		twice := rig.DesiredLinks(k.n)
 		diff := rig.ChangedLinks(once, twice)
 		diff = slices.DeleteFunc(diff, func(s string) bool {
 			return strings.Contains(s, "local-") || strings.HasSuffix(s, `".deleted", then ""`) // a tombstone expires at any time

@@ -98,8 +98,8 @@ func TestAnywhere(t *testing.T) {
 	c.repeat(func() error { return c.c.unmount(v) })
 }
 
-// TestAnywhereWithoutOpening: where marsd can open no device, a member stages the volume as it stages a local one.
-func TestAnywhereWithoutOpening(t *testing.T) {
+// TestAnywhereWithoutAttachment: where marsd can open no device, a member stages the volume as it stages a local one.
+func TestAnywhereWithoutAttachment(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
 	c := newCluster(t)

@@ -27,8 +27,8 @@ func pauseFetch(t *testing.T, client *admin.Client, v *volume) {
 	must(t, client.Wait(t.Context(), v.Name, "is-fetch-off", admin.Options{}))
 }
 
-// TestTakeover: a node takes over only from a silent node that is out of service, within the loss that a volume allows.
-func TestTakeover(t *testing.T) {
+// TestFailover: a node takes over only from a silent node that is out of service, within the loss that a volume allows.
+func TestFailover(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
 	c, ctx := newCluster(t), t.Context()

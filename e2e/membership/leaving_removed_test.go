@@ -29,7 +29,7 @@ type survivors struct {
 func watchSurvivors(w *scenario.World, z *rig.Node, nodes ...*rig.Node) *survivors {
 	s := &survivors{w: w, z: z, a: nodes[0], nodes: nodes, was: map[*rig.Node]map[string]string{}}
 	for _, n := range nodes {
-		s.was[n] = rig.Intent(n)
+		s.was[n] = rig.DesiredLinks(n)
 	}
 	return s
 }
@@ -44,7 +44,7 @@ func (s *survivors) unmoved(what string) {
 
 func (s *survivors) moved() (list []string) {
 	for _, n := range s.nodes {
-		for _, c := range rig.ChangedLinks(s.was[n], rig.Intent(n)) {
+		for _, c := range rig.ChangedLinks(s.was[n], rig.DesiredLinks(n)) {
 			if !strings.HasSuffix(c, `".deleted", then ""`) && !strings.Contains(c, "/local-") && !strings.HasPrefix(c, "local-") && !strings.Contains(c, "maxnr") && !strings.Contains(c, "/log-") &&
 				!strings.HasPrefix(c, "defaults-"+s.z.Name+"/") { // cron removes its settings
 				list = append(list, n.Name+": "+c)

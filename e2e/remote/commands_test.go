@@ -6,8 +6,8 @@ import (
 	"mars/e2e/internal/rig"
 )
 
-// TestCommandsOnOpener: the scripts of an application work on a node without a replica.
-func TestCommandsOnOpener(t *testing.T) {
+// TestCommandsOnDisklessClient: the scripts of an application work on a node without a replica.
+func TestCommandsOnDisklessClient(t *testing.T) {
 	a, _, c := threeNodes(t)
 	a.Adm("set-retention", "r0", "1h")
 	rig.WantSaid(c, 1, "not a member", "mark", "r0", "early")

@@ -59,8 +59,8 @@ func TestOpenDevice(t *testing.T) {
 	}
 }
 
-// TestOpenerSurvivesFailover: in mode sync, a writer on a third node loses no answered write when the primary dies.
-func TestOpenerSurvivesFailover(t *testing.T) {
+// TestDisklessClientSurvivesFailover: in mode sync, a writer on a third node loses no answered write when the primary dies.
+func TestDisklessClientSurvivesFailover(t *testing.T) {
 	testutil.Long(t)
 	a, b, c := threeNodes(t)
 	a.Adm("set-sync-mode", "r0", "sync")
@@ -77,8 +77,8 @@ func TestOpenerSurvivesFailover(t *testing.T) {
 	rig.WantDevice(b, "r0", image)
 }
 
-// TestStaleOpener: after a failover that has lost a flushed write, the device gives errors until it is closed.
-func TestStaleOpener(t *testing.T) {
+// TestStaleDisklessClient: after a failover that has lost a flushed write, the device gives errors until it is closed.
+func TestStaleDisklessClient(t *testing.T) {
 	testutil.Long(t)
 	a, b, c := threeNodes(t)
 	c.Adm("open-device", "r0")
@@ -104,8 +104,8 @@ func TestStaleOpener(t *testing.T) {
 	vm.Works(c, "write -f -P 3 0 4k")
 }
 
-// TestOpenerRestarts: a client keeps its connection while the marsd of its node reloads, and reconnects after a kill.
-func TestOpenerRestarts(t *testing.T) {
+// TestDisklessClientRestarts: a client keeps its connection while the marsd of its node reloads, and reconnects after a kill.
+func TestDisklessClientRestarts(t *testing.T) {
 	testutil.Long(t)
 	a, b, c := threeNodes(t)
 	for _, n := range []*rig.Node{b, c} {

@@ -23,7 +23,7 @@ func TestAutoAdmitsIdleClient(t *testing.T) {
 		return promise.At != "" && !strings.HasSuffix(promise.At, ",0")
 	})
 	a.Kill()
-	if !p.awaitTakeover() {
+	if !p.awaitFailover() {
 		t.Fatal("the failed primary has dropped its standby")
 	}
 	b.Adm("wait-resource", "r0", "is-device")

@@ -43,7 +43,7 @@ func TestAutoLeavesFailedRoot(t *testing.T) {
 			writer := startSequence(witness, "r0", 50*time.Millisecond)
 			lap := rig.Stopwatch(t)
 			repair := fault(a, disk)
-			if !p.awaitTakeover() {
+			if !p.awaitFailover() {
 				t.Fatal("the failed primary has dropped its standby")
 			}
 			lap("the role has moved")
@@ -86,7 +86,7 @@ func TestAutoWithoutQuorum(t *testing.T) {
 	}
 	p.awaitStandby()
 	a.Kill()
-	if !p.awaitTakeover() {
+	if !p.awaitFailover() {
 		t.Fatal("the primary has dropped its standby")
 	}
 	writer.finish()

@@ -40,8 +40,8 @@ func TestAutoBoundsLoss(t *testing.T) {
 	p.primary.WaitFor("drops the standby", func() bool { return len(recordOf(p.primary, "r0").Standbys) == 0 })
 	c.Isolate(p.primary)
 	c.Rate(p.standby, "")
-	writer.continues(takeoverTime)
-	if p.awaitTakeover() {
+	writer.continues(failoverTime)
+	if p.awaitFailover() {
 		t.Fatal("a dropped standby has taken over")
 	}
 	p.primary.Kill()
@@ -60,7 +60,7 @@ func (p *autoPair) losesWithinLimit(o outage, rate string, span time.Duration) (
 	p.Rate(p.standby, rate)
 	writer.continues(span)
 	o.begin(old)
-	moved = p.awaitTakeover()
+	moved = p.awaitFailover()
 	p.Rate(p.standby, "")
 	o.end(old)
 	p.awaitStandby()

@@ -43,7 +43,7 @@ func TestAutoPostgreSQL(t *testing.T) {
 	survives := func(o outage, victim *rig.Node) {
 		writer.continues(time.Duration(rnd.Int64N(int64(time.Second))))
 		o.begin(victim)
-		if victim == p.standby || p.awaitTakeover() {
+		if victim == p.standby || p.awaitFailover() {
 			writer.continues(0)
 			db.Commit(5)
 		}
@@ -59,7 +59,7 @@ func TestAutoPostgreSQL(t *testing.T) {
 		survives(outages[order[i%len(order)]], p.primary)
 	}
 	p.standby.WaitFor("knows of the pause", func() bool { return settingsOf(p.standby).Switch == schema.FailoverPause })
-	frozen.lasts(p.primary, takeoverTime)
+	frozen.lasts(p.primary, failoverTime)
 	writer.continues(0)
 	p.wantSameTerm("a failure during the pause")
 	p.switchOn()
@@ -71,7 +71,7 @@ func TestAutoPostgreSQL(t *testing.T) {
 		if o, victim := outages[rnd.IntN(len(outages))], c.Nodes[rnd.IntN(2)]; i%3 != 0 {
 			survives(o, victim)
 		} else {
-			span := time.Duration(rnd.Int64N(int64(takeoverTime))).Round(time.Millisecond)
+			span := time.Duration(rnd.Int64N(int64(failoverTime))).Round(time.Millisecond)
 			o.lasts(victim, span)
 			recovers(fmt.Sprintf("%s of %s for %v", o.name, victim.Name, span))
 		}

@@ -17,7 +17,7 @@ import (
 func TestAutoStaysUnderLoad(t *testing.T) {
 	testutil.Long(t)
 	const size = 64 * rig.MiB
-	fio, span := testutil.Program(t, "fio"), cmp.Or(testutil.SoakTime(t), takeoverTime)
+	fio, span := testutil.Program(t, "fio"), cmp.Or(testutil.SoakTime(t), failoverTime)
 	c := rig.NewCluster(t, 3)
 	a, b := c.Nodes[0], c.Nodes[1]
 	rig.Replicate(a, b, size)
@@ -101,13 +101,13 @@ func TestAutoStaysInRestarts(t *testing.T) {
 			p.wantSameTerm("a reload of " + n.Name)
 		}
 		for _, n := range p.Nodes[:2] {
-			stopped.lasts(n, takeoverTime)
+			stopped.lasts(n, failoverTime)
 			writer.continues(0)
 			p.wantSameTerm("a restart of " + n.Name)
 		}
 		writer.finish()
 		witness.Adm("close-device", "r0")
-		stopped.lasts(witness, takeoverTime)
+		stopped.lasts(witness, failoverTime)
 		p.wantSameTerm("a restart of the witness")
 	}
 }

@@ -10,8 +10,8 @@ import (
 	"mars/internal/testkit/testutil"
 )
 
-// takeoverTime is a silence after which a standby has taken over, with the default of --after.
-const takeoverTime = 8 * time.Second
+// failoverTime is a silence after which a standby has taken over, with the default of --after.
+const failoverTime = 8 * time.Second
 
 // maxAttempts is how often a test repeats a failure whose outcome a busy machine has changed.
 const maxAttempts = 5
@@ -65,9 +65,9 @@ func (p *autoPair) awaitStandby() {
 	})
 }
 
-// awaitTakeover returns true when the standby is primary. It returns false if the primary has dropped the standby before
+// awaitFailover returns true when the standby is primary. It returns false if the primary has dropped the standby before
 // its failure, which a busy machine can cause at any time.
-func (p *autoPair) awaitTakeover() (moved bool) {
+func (p *autoPair) awaitFailover() (moved bool) {
 	p.T.Helper()
 	p.standby.WaitFor("takes over, or knows that it was dropped", func() bool {
 		r := recordOf(p.standby, "r0")

@@ -63,7 +63,7 @@ func TestAutoPostgreSQLOnALongLine(t *testing.T) {
 	committed := db.Commit(1)
 	a.Kill()
 	db.Abort()
-	if !p.awaitTakeover() {
+	if !p.awaitFailover() {
 		t.Fatal("the standby was dropped")
 	}
 	endStalls()

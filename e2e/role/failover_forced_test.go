@@ -99,10 +99,10 @@ func scribble(n *rig.Node, image []byte, count int) {
 	}
 }
 
-// TestTakeoverPair: two nodes with the kernel module of the original lose power, nodea during writeback, nodeb with
+// TestFailoverPair: two nodes with the kernel module of the original lose power, nodea during writeback, nodeb with
 // less of the log. marsd takes over their disks, logs and trees without losing a write. The way back to the kernel
 // works, too.
-func TestTakeoverPair(t *testing.T) {
+func TestFailoverPair(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
 	c, a, b := kernelNodes(t)
@@ -292,9 +292,9 @@ next:
 	return bad
 }
 
-// TestTakeoverSingle: marsd takes over a single node of the original. A second node joins with an empty disk, and
+// TestFailoverSingle: marsd takes over a single node of the original. A second node joins with an empty disk, and
 // handovers work.
-func TestTakeoverSingle(t *testing.T) {
+func TestFailoverSingle(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
 	for name, tt := range map[string]struct {

@@ -272,7 +272,7 @@ var scp = regexp.MustCompile(`^scp -r?p (\S+) (\w+):(\S+)`)
 var reads = regexp.MustCompile(`^marsadm (view|why|check|tree|rotate-secret status)`)
 
 // standIns replaces programs that need a kernel of their own. Volumes are files in /dev/vg, and marsd replaces the
-// kernel module of the original; TestTakeoverPair covers the original's trees.
+// kernel module of the original; TestFailoverPair covers the original's trees.
 const standIns = `
 mkdir -p /usr/local/sbin /dev/vg
 cat >/usr/local/sbin/lvcreate <<"END"

@@ -47,9 +47,9 @@ func TestIdleClient(t *testing.T) {
 	a.Adm("rewind", "r0", "--to", "m")
 }
 
-// TestClientAfterTakeover: the address of the port moves with a takeover. A client is refused, in mode sync because of
+// TestClientAfterFailover: the address of the port moves with a takeover. A client is refused, in mode sync because of
 // its unflushed writes. So is a process on the old primary when the role returns.
-func TestClientAfterTakeover(t *testing.T) {
+func TestClientAfterFailover(t *testing.T) {
 	testutil.Long(t)
 	testutil.Program(t, "qemu-io")
 	t.Parallel()
@@ -131,10 +131,10 @@ func writePlain(t *testing.T, c *nbdclient.Client) {
 	}
 }
 
-// TestFlushedClientAfterTakeover: in mode sync a client that has flushed and is idle continues on the successor. That
+// TestFlushedClientAfterFailover: in mode sync a client that has flushed and is idle continues on the successor. That
 // also holds in an empty log, after an earlier crash of the successor, and with a plain write that waits because the
 // successor does not get it.
-func TestFlushedClientAfterTakeover(t *testing.T) {
+func TestFlushedClientAfterFailover(t *testing.T) {
 	testutil.Long(t)
 	testutil.Program(t, "qemu-io")
 	t.Parallel()

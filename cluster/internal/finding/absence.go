@@ -50,8 +50,8 @@ func findPausedSync(x *Finder, member string) (found bool) {
 		return false
 	}
 	source := message.Of(x.Res, member)
-	cause := source.Get(x.Tree, message.KeyKeptState).Reason.Arg(message.Cause)
-	x.Add("kept-state-full", source.Link(message.KeyKeptState), "member", member, "cause", cause)
+	cause := source.Get(x.Tree, message.KeyPreResyncSnapshot).Reason.Arg(message.Cause)
+	x.Add("kept-state-full", source.Link(message.KeyPreResyncSnapshot), "member", member, "cause", cause)
 	return true
 }
 

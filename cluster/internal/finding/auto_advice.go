@@ -20,15 +20,15 @@ func ReviseFailoverAdvice(x *Finder, r *FailoverReport) {
 	for i := range x.Findings {
 		switch f := &x.Findings[i]; f.Name {
 		case "primary-silent", "primary-silent-partial":
-			f.Effect = takeoverAdvice(x, r)
+			f.Effect = failoverAdvice(x, r)
 			if !r.Ready && x.Silent(r.Holder) {
 				f.Worse(Critical) // the operator relies on a takeover
 			}
 		case "fetch-paused-silent":
-			f.Effect = takeoverAdvice(x, r) + ". If " + x.Designated() + " comes back: marsadm resume-fetch " + string(x.Res)
+			f.Effect = failoverAdvice(x, r) + ". If " + x.Designated() + " comes back: marsadm resume-fetch " + string(x.Res)
 		case "device-waits":
 			if x.Silent(x.Designated()) {
-				f.Effect = "its requests wait, and fail after nbd-dead-timeout; " + takeoverAdvice(x, r)
+				f.Effect = "its requests wait, and fail after nbd-dead-timeout; " + failoverAdvice(x, r)
 			}
 		case "old-primary-silent", "split-brain-silent":
 			if rejoin.Deposed(x.Tree, x.Res, f.About) {
@@ -44,8 +44,8 @@ func ReviseFailoverAdvice(x *Finder, r *FailoverReport) {
 	Sort(x.Findings)
 }
 
-// takeoverAdvice tells how the resource gets a successor for its silent primary.
-func takeoverAdvice(x *Finder, r *FailoverReport) string {
+// failoverAdvice tells how the resource gets a successor for its silent primary.
+func failoverAdvice(x *Finder, r *FailoverReport) string {
 	switch {
 	case !x.Silent(r.Holder):
 		return r.Holder + " holds the role record"
@@ -89,6 +89,6 @@ func RejoinHint(x *Finder) (hint string) {
 // KeepsDesignated reports whether the branch of the designated member has to survive, even if it has no writes yet.
 func KeepsDesignated(x *Finder) bool {
 	record := auto.Record(x.Tree, x.Res, x.Members)
-	last, automatic := auto.TakeoverOf(record)
+	last, automatic := auto.FailoverOf(record)
 	return record.Active() && automatic && last.To == x.Designated()
 }

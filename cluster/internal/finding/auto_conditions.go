@@ -94,8 +94,8 @@ func findUndecidable(x *Finder, r *FailoverReport) {
 	}
 }
 
-// FindTakeovers explains the notable takeovers. r can be nil.
-func FindTakeovers(x *Finder, r *FailoverReport) {
+// FindFailovers explains the notable takeovers. r can be nil.
+func FindFailovers(x *Finder, r *FailoverReport) {
 	if r == nil {
 		return
 	}

@@ -31,7 +31,7 @@ type SavedWrites struct {
 	Files []string `json:"files"` // below the root of the tree
 }
 
-func takeovers(v *View, record schema.RoleRecord, members []string) []TakeoverReport {
+func recentFailovers(v *View, record schema.RoleRecord, members []string) []TakeoverReport {
 	list := []TakeoverReport{}
 	for _, e := range record.Takeovers {
 		t := TakeoverReport{From: e.From, To: e.To, Time: e.At.Time().UTC(), Age: *wording.Seconds(max(0, v.Age(e.At))),

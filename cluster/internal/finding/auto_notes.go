@@ -35,7 +35,7 @@ func AloneText(r *FailoverReport) string {
 
 // lacksFormerUser reports whether the holder has taken over a device that was in use, and serves it to no user.
 func lacksFormerUser(v *View, record schema.RoleRecord) bool {
-	last, automatic := auto.TakeoverOf(record)
+	last, automatic := auto.FailoverOf(record)
 	serves := v.Is(schema.IsPrimary, record.Holder) && !v.Silent(record.Holder)
 	return automatic && last.InUse && serves && !remote.HasUser(v.Tree, v.Res, record.Holder)
 }

@@ -41,7 +41,7 @@ func AutoFailover(v *View, members []string) *FailoverReport {
 	}
 	limits := auto.Limits(v.Tree, v.Res)
 	r := &FailoverReport{Switch: string(cmp.Or(set.Switch, schema.FailoverOff)), Standbys: []string{}, Excluded: map[string]string{},
-		Takeovers: takeovers(v, record, members)}
+		Takeovers: recentFailovers(v, record, members)}
 	if record.HeldBy(record.Holder) {
 		r.Holder, limits = record.Holder, record.Limits
 		r.Fenced = !v.Silent(r.Holder) && schema.FailoverState.Of(v.Res, r.Holder).Get(v.Tree).Fenced
@@ -159,13 +159,13 @@ func lossText(bound float64) string {
 	return fmt.Sprintf("the writes of at most %g s", bound)
 }
 
-// recentTakeover is how long the last takeover is shown without saved writes.
-const recentTakeover = 24 * time.Hour
+// recentFailover is how long the last takeover is shown without saved writes.
+const recentFailover = 24 * time.Hour
 
 // Notable returns the last takeover if it is recent, and each one whose lost writes are still saved.
 func (r *FailoverReport) Notable() (list []TakeoverReport) {
 	for i, t := range r.Takeovers {
-		if len(t.Saved) > 0 || (i == len(r.Takeovers)-1 && t.Age < recentTakeover.Seconds()) {
+		if len(t.Saved) > 0 || (i == len(r.Takeovers)-1 && t.Age < recentFailover.Seconds()) {
 			list = append(list, t)
 		}
 	}

@@ -35,11 +35,11 @@ type Row = struct {
 	On       string // the host to type it on, or several: "b, c"
 }
 
-// ForcedTakeover is the action that makes a member primary without the writes that it lacks.
-const ForcedTakeover = "marsadm pause-fetch {res}; marsadm primary --force {res}; marsadm resume-fetch {res}"
+// ForcedFailover is the action that makes a member primary without the writes that it lacks.
+const ForcedFailover = "marsadm pause-fetch {res}; marsadm primary --force {res}; marsadm resume-fetch {res}"
 
-// ForcedTakeoverOf returns ForcedTakeover for a resource.
-func ForcedTakeoverOf(res string) string { return strings.ReplaceAll(ForcedTakeover, "{res}", res) }
+// ForcedFailoverOf returns ForcedFailover for a resource.
+func ForcedFailoverOf(res string) string { return strings.ReplaceAll(ForcedFailover, "{res}", res) }
 
 // Finding is a filled row. status.Finding describes the fields.
 type Finding struct {

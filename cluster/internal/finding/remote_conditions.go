@@ -9,8 +9,8 @@ import (
 	"mars/internal/format/schema"
 )
 
-// OpeningConditions is the part of status.Conditions about openings.
-var OpeningConditions = []Row{
+// AttachmentConditions is the part of status.Conditions about openings.
+var AttachmentConditions = []Row{
 	{"device-waits", Warning, "", "the device on {member} gets no answer: {cause}",
 		"its requests wait, and fail after nbd-dead-timeout{hint}", "{command}", "{at}"},
 	{"device-stale", Critical, "", "the device on {member} is stale: {cause}",
@@ -23,9 +23,9 @@ var OpeningConditions = []Row{
 		"systemctl start marsd", "{member}"},
 }
 
-// FindOpenings reports the conditions of all openings. stopUsers returns the command that ends the use of a host's device, or
+// FindAttachments reports the conditions of all openings. stopUsers returns the command that ends the use of a host's device, or
 // shows its users.
-func FindOpenings(x *Finder, reports []OpeningReport, stopUsers func(host string) string) {
+func FindAttachments(x *Finder, reports []OpeningReport, stopUsers func(host string) string) {
 	if x.Silent(x.Node) {
 		return // the links are out of date
 	}
@@ -48,7 +48,7 @@ func FindOpenings(x *Finder, reports []OpeningReport, stopUsers func(host string
 			x.Add("device-stale", schema.Opened.Of(x.Res, r.Host).Path, "member", r.Host, "command", command,
 				"cause", r.Problem)
 		case r.Waits || r.Stalled:
-			findWaitingOpening(x, r)
+			findWaitingAttachment(x, r)
 		case r.Refuses && r.OpenCount > 0:
 			x.Add("device-read-only", schema.Opened.Of(x.Res, r.Host).Path, "member", r.Host, "command", stopUsers(r.Host),
 				"cause", "it lacks the right to write")
@@ -57,17 +57,17 @@ func FindOpenings(x *Finder, reports []OpeningReport, stopUsers func(host string
 			f.On = cmp.Or(x.Designated(), f.On) // the command needs a member
 		}
 	}
-	findReadOnlyOpening(x, stopUsers)
+	findReadOnlyAttachment(x, stopUsers)
 }
 
-// usualOpeningWait is how long a device may wait without a finding after it was opened, or the role has moved.
-const usualOpeningWait = 5 * time.Second
+// usualAttachmentWait is how long a device may wait without a finding after it was opened, or the role has moved.
+const usualAttachmentWait = 5 * time.Second
 
-func findWaitingOpening(x *Finder, r OpeningReport) {
+func findWaitingAttachment(x *Finder, r OpeningReport) {
 	link := schema.Opened.Of(x.Res, r.Host).Path
 	primary := x.Designated()
 	res := string(x.Res)
-	old := func(path string) bool { return x.Stamp(path) == 0 || x.Age(x.Stamp(path)) >= usualOpeningWait }
+	old := func(path string) bool { return x.Stamp(path) == 0 || x.Age(x.Stamp(path)) >= usualAttachmentWait }
 	// The text of the problem, and so the age of the link, can change with each attempt.
 	fails := r.Problem != "" && x.Is(schema.IsPrimary, primary) && old(schema.IsPrimary.Of(x.Res, primary).Path)
 	if !old(schema.OpenOrder.Of(x.Res, r.Host).Path) || (!old(link) && !fails && !r.Stalled) {
@@ -111,11 +111,11 @@ func findWaitingOpening(x *Finder, r OpeningReport) {
 	}
 }
 
-// findReadOnlyOpening reports users of the primary's own device while an opening has the right to write.
-func findReadOnlyOpening(x *Finder, stopUsers func(host string) string) {
+// findReadOnlyAttachment reports users of the primary's own device while an opening has the right to write.
+func findReadOnlyAttachment(x *Finder, stopUsers func(host string) string) {
 	primary := x.Designated()
 	if remote.Serving(x.Tree, x.Res).Writer == 0 || schema.OpenCount.Of(x.Res, primary).Get(x.Tree) == 0 ||
-		remote.IsOpener(x.Tree, x.Res, primary) || x.Silent(primary) {
+		remote.IsDisklessClient(x.Tree, x.Res, primary) || x.Silent(primary) {
 		return
 	}
 	cause := "another node has had the right to write meanwhile"
@@ -125,7 +125,7 @@ func findReadOnlyOpening(x *Finder, stopUsers func(host string) string) {
 	x.Add("device-read-only", schema.Serving.Of(x.Res, primary).Path, "member", primary, "cause", cause, "command", stopUsers(primary))
 }
 
-// IsAboutOpening reports whether a condition is about openings.
-func IsAboutOpening(name string) bool {
-	return slices.ContainsFunc(OpeningConditions, func(row Row) bool { return row.Name == name })
+// IsAboutAttachment reports whether a condition is about openings.
+func IsAboutAttachment(name string) bool {
+	return slices.ContainsFunc(AttachmentConditions, func(row Row) bool { return row.Name == name })
 }

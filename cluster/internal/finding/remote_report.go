@@ -27,21 +27,21 @@ type OpeningReport struct {
 	Refuses   bool   `json:"refuses"`
 }
 
-// Openings returns the devices that were closed by force and still have users, and then the openings, the oldest first.
-func Openings(c *View) (list []OpeningReport) {
+// Attachments returns the devices that were closed by force and still have users, and then the openings, the oldest first.
+func Attachments(c *View) (list []OpeningReport) {
 	for at := range schema.Opened.Row.In(c.Tree.List(c.Res.Dir())) {
 		state, revoked := schema.Opened.Of(c.Res, at.Host).Get(c.Tree), !schema.OpenOrder.Of(c.Res, at.Host).Exists(c.Tree)
 		if revoked && state.Stale && !c.Silent(at.Host) && trust.StandingOf(c.Tree, at.Host) == trust.Member {
-			list = append(list, openingReport(c, remote.Opening{Host: at.Host, State: state}))
+			list = append(list, attachmentReport(c, remote.Attachment{Host: at.Host, State: state}))
 		}
 	}
-	for _, o := range remote.Openings(c.Tree, c.Res) {
-		list = append(list, openingReport(c, o))
+	for _, o := range remote.Attachments(c.Tree, c.Res) {
+		list = append(list, attachmentReport(c, o))
 	}
 	return list
 }
 
-func openingReport(c *View, o remote.Opening) OpeningReport {
+func attachmentReport(c *View, o remote.Attachment) OpeningReport {
 	s, serving := o.State, remote.Serving(c.Tree, c.Res)
 	r := OpeningReport{Host: o.Host, Writes: s.Writes, Forwarded: cmp.Or(s.Primary, c.Designated()) != o.Host, Migrate: o.Migrate,
 		Stale: s.Stale, Waits: s.Primary == "" && !s.Stale, Silent: c.Silent(o.Host), OpenCount: s.OpenCount,

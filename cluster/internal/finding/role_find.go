@@ -26,7 +26,7 @@ type RoleFinder struct {
 
 // opens returns the number of users that keep a host primary. Those of an opening do not.
 func (x *RoleFinder) opens(host string) int64 {
-	if remote.IsOpener(x.Tree, x.Res, host) {
+	if remote.IsDisklessClient(x.Tree, x.Res, host) {
 		return 0
 	}
 	return schema.OpenCount.Of(x.Res, host).Get(x.Tree)

@@ -23,11 +23,11 @@ type KeptStateReport struct {
 	Problem   string  `json:"problem"`         // why it is lost, or why its last restore has failed
 }
 
-// KeptStates returns the states of those members that are not consistent now, and were before their sync.
-func KeptStates(c *View, members []string) (list []KeptStateReport) {
+// PreResyncSnapshots returns the states of those members that are not consistent now, and were before their sync.
+func PreResyncSnapshots(c *View, members []string) (list []KeptStateReport) {
 	for _, host := range members {
 		link := schema.KeptState.Of(c.Res, host)
-		v := buildtag.KeptState(c.Tree, c.Res, host)
+		v := buildtag.PreResyncSnapshot(c.Tree, c.Res, host)
 		if v.Phase == "" || v.Phase == schema.StateRestored || c.Synced(host) || c.Unconfirmed(host) {
 			continue
 		}
@@ -75,8 +75,8 @@ func qualifySyncFindings(x *Finder, member, primary string) {
 	}
 }
 
-// FindKeptStates reports the kept states of the members that are not silent. It follows the findings about the primary.
-func FindKeptStates(x *Finder, states []KeptStateReport) {
+// FindPreResyncSnapshots reports the kept states of the members that are not silent. It follows the findings about the primary.
+func FindPreResyncSnapshots(x *Finder, states []KeptStateReport) {
 	if len(states) == 0 {
 		return
 	}
@@ -87,7 +87,7 @@ func FindKeptStates(x *Finder, states []KeptStateReport) {
 		}
 	}
 	primary := cmp.Or(schema.Primary.Of(x.Res).Get(x.Tree), schema.LastPrimary.Of(x.Res).Get(x.Tree))
-	best := BestKept(x.Tree, x.Res, history.Read(x.Tree, x.Res), primary, able)
+	best := BestPreResync(x.Tree, x.Res, history.Read(x.Tree, x.Res), primary, able)
 	for _, s := range states {
 		name := "state-kept"
 		switch {

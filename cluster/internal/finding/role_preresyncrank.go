@@ -28,30 +28,30 @@ func OnBranch(h *history.History, primary string, at logfile.Position) bool {
 	return err == nil
 }
 
-// BestKept returns the member with the best kept state, and the first of equal ones; "" if none can restore its state.
-func BestKept(t schema.Getter, r symlinktree.Resource, h *history.History, primary string, members []string) (host string) {
-	var best keptRank
+// BestPreResync returns the member with the best kept state, and the first of equal ones; "" if none can restore its state.
+func BestPreResync(t schema.Getter, r symlinktree.Resource, h *history.History, primary string, members []string) (host string) {
+	var best preResyncRank
 	for _, m := range members {
-		v := buildtag.KeptState(t, r, m)
+		v := buildtag.PreResyncSnapshot(t, r, m)
 		at, err := logfile.ParsePosition(v.At)
 		if err != nil || !v.Restorable() || !mayServe(t, r, m) {
 			continue
 		}
-		if rank := (keptRank{v, at, OnBranch(h, primary, at)}); host == "" || rank.beats(best) {
+		if rank := (preResyncRank{v, at, OnBranch(h, primary, at)}); host == "" || rank.beats(best) {
 			host, best = m, rank
 		}
 	}
 	return host
 }
 
-// keptRank orders kept states in the same way on all members.
-type keptRank struct {
+// preResyncRank orders kept states in the same way on all members.
+type preResyncRank struct {
 	schema.Kept
 	at       logfile.Position
 	onBranch bool
 }
 
-func (a keptRank) beats(b keptRank) bool {
+func (a preResyncRank) beats(b preResyncRank) bool {
 	switch {
 	case a.onBranch != b.onBranch:
 		return a.onBranch

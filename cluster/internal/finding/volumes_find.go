@@ -17,12 +17,12 @@ func FindVolumeDisks(x *Finder, member string, volumes []VolumeReport) {
 	if x.Unconfirmed(member) || KnowsNoVolumes(x.View, member) || HasOtherVolumes(x.View, member) {
 		return // it can take no disk before that is repaired
 	}
-	takeover := member + " cannot take over"
+	failover := member + " cannot take over"
 	if names := x.Lacking(member); names != nil {
-		takeover = member + " can take over only without " + wording.Volumes(names)
+		failover = member + " can take over only without " + wording.Volumes(names)
 	}
 	for _, v := range volumes {
-		values := []string{"member", member, "volume", v.Name, "takeover", takeover}
+		values := []string{"member", member, "volume", v.Name, "takeover", failover}
 		switch {
 		case v.Disk == "":
 			x.Add("volume-no-disk", schema.VolumeDisk.Of(x.Res, member, v.Name).Path,
@@ -117,7 +117,7 @@ func FindPartialPrimary(x *Finder) bool {
 // choosePrimary returns the advice for a designated member that would change the volumes by becoming primary. how tells
 // the change. The action prefers a member that has all volumes.
 func choosePrimary(x *Finder, member, how string) (values []string) {
-	forced := ForcedTakeoverOf(string(x.Res))
+	forced := ForcedFailoverOf(string(x.Res))
 	best := x.BestCopy(member)
 	if best == "" {
 		return []string{"choice", "No other member has a complete copy. The action goes on " + how, "command", forced, "at", member}
@@ -142,7 +142,7 @@ func OfferPartialCopy(x *Finder, p string, successor func(primary string) string
 		}
 		if taker := successor(p); taker != "" {
 			f.Effect += ". " + taker + " has a consistent copy without " + wording.Volumes(x.Lacking(taker)) +
-				". To go on with that copy instead, run on " + taker + ": " + ForcedTakeoverOf(string(x.Res))
+				". To go on with that copy instead, run on " + taker + ": " + ForcedFailoverOf(string(x.Res))
 		}
 	}
 }

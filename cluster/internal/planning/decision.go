@@ -19,7 +19,7 @@ type Decision struct {
 	Res     symlinktree.Resource
 	Facts   Facts
 	Parts   PartFacts
-	Intent  Intent
+	Intent  MemberState
 	History *history.History
 	details
 
@@ -43,7 +43,7 @@ type Decision struct {
 
 // New reads the inputs of a decision.
 func New(s *symlinktree.Snapshot, r symlinktree.Resource, f Facts) *Decision {
-	in := ReadIntent(s, r, f.Node)
+	in := ReadMemberState(s, r, f.Node)
 	return &Decision{Tree: s, Res: r, Facts: f, Parts: f.parts, Intent: in, details: in.more, History: history.Read(s, r),
 		TornAt: f.TornAt, Damaged: f.Damaged, DamagedAt: f.DamagedAt, Busy: f.Busy != "",
 		Device: RoleDeviceOf(&f), Peers: PeersOf(&f)}
@@ -126,7 +126,7 @@ func (d *Decision) OwnLogAfter(log logfile.Name) (next logfile.Name, ok bool) {
 // CompleteMembers returns the other members with a complete replica.
 func (d *Decision) CompleteMembers() (list []string) {
 	for _, m := range d.Members {
-		if in := ReadIntent(d.Tree, d.Res, m); m != d.Facts.Node && in.Consistent() && !in.OtherDisk {
+		if in := ReadMemberState(d.Tree, d.Res, m); m != d.Facts.Node && in.Consistent() && !in.OtherDisk {
 			list = append(list, m)
 		}
 	}

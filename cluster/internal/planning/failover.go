@@ -18,7 +18,7 @@ type FailoverFacts struct {
 	Alone      bool // no member can take over by itself
 
 	HasRules        bool // the guard has rules of this record, or of an earlier one
-	TakeoverWritten bool // this marsd has written the links of the last takeover in Record
+	FailoverWritten bool // this marsd has written the links of the last takeover in Record
 	DiskFailed      bool // the disk has failed, and no handover was ordered for that yet
 }
 
@@ -41,7 +41,7 @@ func takesOver(f *Facts) bool {
 		return false
 	}
 	r := f.parts.Failover.Record
-	_, automatic := auto.TakeoverOf(r)
+	_, automatic := auto.FailoverOf(r)
 	return automatic && r.Holder == f.Node && r.Phase == schema.RoleClaimed
 }
 

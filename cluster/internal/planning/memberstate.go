@@ -8,8 +8,8 @@ import (
 	"mars/symlinktree"
 )
 
-// Intent is the part of a resource's links that tells one node what to do and what it has.
-type Intent struct {
+// MemberState is the part of a resource's links that tells one node what to do and what it has.
+type MemberState struct {
 	Member    bool
 	Disk      string
 	Size      int64 // of this replica; less than that of the device while the new part is being zeroed
@@ -25,7 +25,7 @@ type Intent struct {
 	more      details
 }
 
-// details is the part of an Intent that only a Decision shows. Package plan makes the other fields public.
+// details is the part of a MemberState that only a Decision shows. Package plan makes the other fields public.
 type details struct {
 	Expelled                  bool // the node was removed from the cluster
 	Sizes                     growth.Sizes
@@ -39,9 +39,9 @@ type details struct {
 	Prefer                    []string // preferred sources of logs, most preferred first
 }
 
-// ReadIntent reads the intent for node.
-func ReadIntent(s *symlinktree.Snapshot, r symlinktree.Resource, node string) Intent {
-	in := Intent{
+// ReadMemberState reads the intent for node.
+func ReadMemberState(s *symlinktree.Snapshot, r symlinktree.Resource, node string) MemberState {
+	in := MemberState{
 		Disk:      schema.Disk.Of(r, node).Get(s),
 		Primary:   schema.Primary.Of(r).Get(s),
 		Attach:    schema.Attach.Of(r, node).Get(s),
@@ -72,24 +72,24 @@ func ReadIntent(s *symlinktree.Snapshot, r symlinktree.Resource, node string) In
 }
 
 // SyncEnd returns the sync end. It is valid if SyncPosOK.
-func SyncEnd(in *Intent) logfile.Position {
+func SyncEnd(in *MemberState) logfile.Position {
 	return position.End(in.SyncPos)
 }
 
 // Consistent reports whether the disk is a state that the device has had: the full sync is complete, and replay has
 // passed the sync end.
-func (in *Intent) Consistent() bool {
+func (in *MemberState) Consistent() bool {
 	return in.Size > 0 && in.Synced >= in.Size && in.PosOK && !AwaitingSyncEnd(in)
 }
 
 // Usable reports whether the member is a consistent replica of the resource, at least of the volumes that it has.
-func (in *Intent) Usable() bool {
+func (in *MemberState) Usable() bool {
 	return !in.more.otherVolumes && (in.Consistent() || in.more.ConsistentSize > 0)
 }
 
 // AwaitingSyncEnd reports whether a full sync was completed and replay has not reached the sync end yet. The device may
 // have grown since.
-func AwaitingSyncEnd(in *Intent) bool {
+func AwaitingSyncEnd(in *MemberState) bool {
 	end := in.SyncPos
 	end.Min, end.Len = end.End(), 0
 	return in.SyncPosOK && symlinktree.CompareReplay(in.Pos, end) < 0
@@ -97,7 +97,7 @@ func AwaitingSyncEnd(in *Intent) bool {
 
 // CopiedUpTo returns the position that the history of a source must contain, so that the data copied so far stays
 // valid. false: any source will do.
-func (in *Intent) CopiedUpTo() (logfile.Position, bool) {
+func (in *MemberState) CopiedUpTo() (logfile.Position, bool) {
 	switch {
 	case in.Synced > 0 && AwaitingSyncEnd(in):
 		return SyncEnd(in), true // complete, then the device has grown
@@ -108,7 +108,7 @@ func (in *Intent) CopiedUpTo() (logfile.Position, bool) {
 }
 
 // DiskPosition returns the position of the disk, from the replay link.
-func (in *Intent) DiskPosition() logfile.Position {
+func (in *MemberState) DiskPosition() logfile.Position {
 	return position.Start(in.Pos)
 }
 
@@ -119,7 +119,7 @@ func HasLeft(s *symlinktree.Snapshot, r symlinktree.Resource, host string) bool 
 }
 
 // SyncObstacle tells why a full sync cannot run; empty if it can.
-func SyncObstacle(s *symlinktree.Snapshot, r symlinktree.Resource, in Intent, node string, alive map[string]bool) string {
+func SyncObstacle(s *symlinktree.Snapshot, r symlinktree.Resource, in MemberState, node string, alive map[string]bool) string {
 	switch {
 	case !in.more.SyncOn:
 		return "paused"

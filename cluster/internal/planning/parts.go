@@ -11,23 +11,23 @@ import (
 // With the zero value their planners add no action.
 type PartFacts struct {
 	Step      StepFacts
-	Kept      *KeptFacts     // nil: there is neither an order nor a restored state, or no step can run
-	Failover  *FailoverFacts // nil: the resource needs no role record
-	Remote    *RemoteFacts   // nil: unknown
-	Absence   *AbsenceFacts  // nil: the disk is closed
-	BadBlocks *BadBlockFacts // nil: the disk is closed, or has no lost range
-	Site      *SiteFacts     // nil: unknown
-	Service   *ServiceFacts  // nil: the resource has no service, and this node has nothing of a former one
+	PreResync *PreResyncFacts // nil: there is neither an order nor a restored state, or no step can run
+	Failover  *FailoverFacts  // nil: the resource needs no role record
+	Remote    *RemoteFacts    // nil: unknown
+	Absence   *AbsenceFacts   // nil: the disk is closed
+	BadBlocks *BadBlockFacts  // nil: the disk is closed, or has no lost range
+	Site      *SiteFacts      // nil: unknown
+	Service   *ServiceFacts   // nil: the resource has no service, and this node has nothing of a former one
 	Rewind    RewindFacts
 	LogLimit  *LimitLog // the one in force; nil: there is no engine
 
-	KeptReview *KeptReviewFacts // nil: there is no state, no step can run, or this round has acted on these facts
-	Route      *RouteFacts      // nil: unknown. Otherwise Remote is set, too
-	Requests   *RequestFacts    // nil: unknown
-	SyncMode   *SyncModeFacts   // nil: unknown
+	PreResyncReview *PreResyncReviewFacts // nil: there is no state, no step can run, or this round has acted on these facts
+	Route           *RouteFacts           // nil: unknown. Otherwise Remote is set, too
+	Requests        *RequestFacts         // nil: unknown
+	SyncMode        *SyncModeFacts        // nil: unknown
 
-	// KeptLacksRoom tells why an automatic sync must not overwrite more of its kept state; empty if it may.
-	KeptLacksRoom string
+	// PreResyncLacksRoom tells why an automatic sync must not overwrite more of its kept state; empty if it may.
+	PreResyncLacksRoom string
 
 	// DamagedEnd is the end of the valid records in a copy that a fetch could not continue; zero: there is none.
 	DamagedEnd logfile.Position
@@ -58,8 +58,8 @@ type RewindFacts struct {
 	InUse       bool // the device still has a client or an opening
 }
 
-// KeptFacts describes the state from before an invalidation.
-type KeptFacts struct {
+// PreResyncFacts describes the state from before an invalidation.
+type PreResyncFacts struct {
 	Ordered bool // the link kept-state has an order that is not carried out yet
 	// Unfinished is set if a restore has written the content, and was not tried since the last up or start of marsd.
 	Unfinished bool
@@ -68,17 +68,17 @@ type KeptFacts struct {
 	DiskOpen   bool
 }
 
-// KeptReviewFacts tells whether the state from before an invalidation is still of use.
-type KeptReviewFacts struct {
+// PreResyncReviewFacts tells whether the state from before an invalidation is still of use.
+type PreResyncReviewFacts struct {
 	HasSnapshot bool // also if that has ended
 	DiskOpen    bool // only then the following fields are valid
 
-	Exists       bool // see KeptFacts
-	Superseded   bool // see KeptFacts
+	Exists       bool // see PreResyncFacts
+	Superseded   bool // see PreResyncFacts
 	JustRestored bool // the replica has neither replayed nor logged anything since its restore
 
 	Size                  int64            // of the state, in bytes
-	KeptLayout            volume.Layout    // of the state
+	PreResyncLayout       volume.Layout    // of the state
 	Layout                volume.Layout    // of the engine
 	Disks                 map[string]int64 // sizes of the open disks, by volume
 	RetainsRecoveryWindow bool

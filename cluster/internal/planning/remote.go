@@ -8,8 +8,8 @@ import (
 
 // RemoteFacts describes the openings and live handovers of a resource.
 type RemoteFacts struct {
-	Openings []remote.Opening
-	Own      *OwnOpening // nil: this marsd serves no opening
+	Attachments []remote.Attachment
+	Own         *OwnAttachment // nil: this marsd serves no opening
 	// Opened is set if the link opened-H exists. Then a device of an earlier marsd belongs to an opening.
 	Opened bool
 	Unused bool // the devices of this node have no known user
@@ -44,8 +44,8 @@ type RouteFacts struct {
 	Hurries bool              // the disk is kept close to the log for a handover to this node
 }
 
-// OwnOpening describes the opening of this node.
-type OwnOpening struct {
+// OwnAttachment describes the opening of this node.
+type OwnAttachment struct {
 	ID       uint64
 	Primary  string // that gets its requests; "": there is no connection
 	Writes   bool   // it has the right to write
@@ -74,7 +74,7 @@ const (
 	Ordered HandoverCause = iota
 	WriterMoved
 	PrimaryStops
-	OpenerStranded // since the last handover
+	DisklessClientStranded // since the last handover
 )
 
 // HandoverGoal is a live handover that should run. Without To there is none.
@@ -87,7 +87,9 @@ type HandoverGoal struct {
 }
 
 // Repeats reports whether the handover is tried again after a failure.
-func (g HandoverGoal) Repeats() bool { return g.Cause == WriterMoved || g.Cause == OpenerStranded }
+func (g HandoverGoal) Repeats() bool {
+	return g.Cause == WriterMoved || g.Cause == DisklessClientStranded
+}
 
 // LiveFacts describes the live handovers of this node.
 type LiveFacts struct {

@@ -114,7 +114,7 @@ func (f *failoverRun) command(args ...string) bool {
 			return
 		}
 		f.ordered = true
-		n.w.stat(func(s *stats) { s.takeovers++ })
+		n.w.stat(func(s *stats) { s.wrongFailovers++ })
 		f.checkPassedOver()
 		n.beginForce()
 	}, append(args, string(res))...)

@@ -523,7 +523,7 @@ func (w *world) count() stats {
 	defer w.mu.Unlock()
 	st.checks, st.crashes, st.commands, st.refused = w.tally.checks, w.tally.crashes, w.tally.commands, w.tally.refused
 	st.shown, st.rounds, st.reversed, st.judged = w.tally.shown, w.tally.rounds, w.tally.reversed, w.tally.judged
-	st.failovers, st.takeovers, st.compared, st.followed = w.tally.failovers, w.tally.takeovers, w.tally.compared, w.tally.followed
+	st.failovers, st.wrongFailovers, st.compared, st.followed = w.tally.failovers, w.tally.wrongFailovers, w.tally.compared, w.tally.followed
 	st.verified, st.repaired, st.added, st.removed = w.tally.verified, w.tally.repaired, w.tally.added, w.tally.removed
 	st.confirmed, st.forced, st.splits, st.grown, st.emergency = w.confirmed, w.tally.forced, w.tally.splits, w.tally.grown, w.tally.emergency
 	return st

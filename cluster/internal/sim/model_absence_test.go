@@ -136,7 +136,7 @@ func (m *model) expectReturn(n *node) {
 
 // hasConsistentState reports whether a member could take over, with its disk or with its kept state.
 func (m *model) hasConsistentState(n *node) bool {
-	return status.Unsynced(n.snapshot(), res, n.name) == nil || m.store(n).Get(snapshot.KeptStateName) != nil
+	return status.Unsynced(n.snapshot(), res, n.name) == nil || m.store(n).Get(snapshot.PreResyncSnapshotName) != nil
 }
 
 // resizesWithContent reports whether a step is resize --keep-content. After it, no secondary can take over until it has

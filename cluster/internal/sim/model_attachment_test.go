@@ -23,34 +23,34 @@ import (
 
 // exposure is what has happened since a node has got its opening or its user.
 type exposure struct {
-	order      schema.Opening
+	order      schema.Attachment
 	rival      bool   // another node can have the right to write
 	taker      bool   // a migration without an owner can take that right
 	rebootedIn uint64 // the opening that the node had at its last power cut
 	restarted  bool   // marsd has lost its copies of unflushed writes
 	powerCut   bool   // a primary can have lost unflushed writes
-	takeover   bool   // a primary can have another history or epoch
+	failover   bool   // a primary can have another history or epoch
 	fragile    bool   // a takeover can end it without the loss of a flushed write: it was on the primary, or has grown
 	excused    bool   // its requests may fail
 }
 
-// openings returns the openings that any running node knows, with repetitions.
-func (m *model) openings() (list []remote.Opening) {
+// attachments returns the openings that any running node knows, with repetitions.
+func (m *model) attachments() (list []remote.Attachment) {
 	for _, n := range m.w.nodes {
 		if t := n.snapshot(); t != nil {
-			list = append(list, remote.Openings(t, res)...)
+			list = append(list, remote.Attachments(t, res)...)
 		}
 	}
 	return list
 }
 
-func (n *node) isOpener() bool {
+func (n *node) isDisklessClient() bool {
 	t := n.snapshot()
-	return t != nil && remote.IsOpener(t, res, n.name)
+	return t != nil && remote.IsDisklessClient(t, res, n.name)
 }
 
 // inUse reports whether commands can be refused because a device is open.
-func (m *model) inUse() bool { return len(m.activeUsers()) > 0 || len(m.openings()) > 0 }
+func (m *model) inUse() bool { return len(m.activeUsers()) > 0 || len(m.attachments()) > 0 }
 
 // follows reports whether the role can leave a node without a command.
 func (m *model) follows(n *node) bool {
@@ -58,18 +58,18 @@ func (m *model) follows(n *node) bool {
 	return t != nil && schema.Follow.Of(res).Get(t) && m.inUse()
 }
 
-// observeOpenings updates the exposures. A live handover disturbs the running commands.
-func (m *model) observeOpenings() {
+// observeAttachments updates the exposures. A live handover disturbs the running commands.
+func (m *model) observeAttachments() {
 	for _, n := range m.w.nodes {
 		x, t := &m.machines[n].exposure, n.snapshot()
 		switch {
 		case t == nil && x.order.ID != 0:
-		case t == nil || (!n.isOpener() && m.user(n) == nil):
+		case t == nil || (!n.isDisklessClient() && m.user(n) == nil):
 			*x = exposure{}
 			continue
 		default:
-			if o, ok := remote.OpeningOn(t, res, n.name); ok {
-				x.order = o.Opening
+			if o, ok := remote.AttachmentOn(t, res, n.name); ok {
+				x.order = o.Attachment
 			}
 			if remote.Serving(t, res).To != "" || !m.seesPrimaryOf(n) {
 				m.disturb()
@@ -84,21 +84,21 @@ func (m *model) expose(n *node, x *exposure) {
 	d, u := m.export(n), m.user(n)
 	x.rival = x.rival || (x.order.ID == 0 && d != nil && d.route.Gate.Writer() != 0) ||
 		(!x.order.Migrate && anyNode(func(o *node) bool { return o != n && m.user(o) != nil })) ||
-		slices.ContainsFunc(m.openings(), func(o remote.Opening) bool { return o.Host != n.name && (o.ID > x.order.ID || !x.order.Migrate) })
+		slices.ContainsFunc(m.attachments(), func(o remote.Attachment) bool { return o.Host != n.name && (o.ID > x.order.ID || !x.order.Migrate) })
 	x.rival = x.rival || x.order.ReadOnly
-	x.taker = x.taker || slices.ContainsFunc(m.openings(), func(o remote.Opening) bool {
+	x.taker = x.taker || slices.ContainsFunc(m.attachments(), func(o remote.Attachment) bool {
 		return o.Host != n.name && o.Migrate && o.Owner == "" && o.ID > x.order.ID
 	})
 	x.fragile = x.fragile || (d != nil && d.route.Size() > scenarioSize) || anyNode(func(o *node) bool { return o.get(res.PrimaryPath()) == n.name })
-	x.takeover = x.takeover || (len(m.heads) > 1 && n.get(res.PrimaryPath()) != m.latest.name) || m.pending(func(c *command) bool {
+	x.failover = x.failover || (len(m.heads) > 1 && n.get(res.PrimaryPath()) != m.latest.name) || m.pending(func(c *command) bool {
 		return c.takesOver || (c.args[0] == "rewind" && n.opened().Primary == "") || c.args[0] == "leave-cluster"
 	}) != nil
-	x.takeover = x.takeover || (m.hasVoters && n != m.latest && m.device(n) != nil) // it is going to be deposed
+	x.failover = x.failover || (m.hasVoters && n != m.latest && m.device(n) != nil) // it is going to be deposed
 	ends := func(c *command) bool {
 		return (c.args[0] == "close-device" && c.has("--force") && c.host() == n.name) || (c.args[0] == "remove-volume" && x.order.ID == 0)
 	}
 	x.excused = x.excused || (x.powerCut && (x.restarted || x.taker)) || m.pending(ends) != nil ||
-		(x.takeover && (x.rival || x.restarted || x.fragile || !m.keepsFlushed(u))) ||
+		(x.failover && (x.rival || x.restarted || x.fragile || !m.keepsFlushed(u))) ||
 		anyNode(func(o *node) bool { return m.device(o) != nil && m.lacksData(o) })
 }
 
@@ -121,8 +121,8 @@ func (m *model) checkError(n *node, err error) {
 		time.Sleep(50 * time.Millisecond)
 		m.observe()
 	}
-	x.excused = x.excused || (x.takeover && !m.seesPrimaryOf(n)) || passedOn.MatchString(err.Error()) || n.hasDeposedItself()
-	if u := m.user(n); u != nil && u.wrote && errors.Is(err, syscall.EPERM) && !x.taker && !x.takeover && !x.excused {
+	x.excused = x.excused || (x.failover && !m.seesPrimaryOf(n)) || passedOn.MatchString(err.Error()) || n.hasDeposedItself()
+	if u := m.user(n); u != nil && u.wrote && errors.Is(err, syscall.EPERM) && !x.taker && !x.failover && !x.excused {
 		m.w.violation("writer", "the user on %s loses the right to write, although it has not ended (%+v)", n.name, *x)
 	}
 	if !x.excused && !(x.rival && errors.Is(err, syscall.EPERM)) {
@@ -197,7 +197,7 @@ func (m *model) closeDevices() {
 	}
 	healthy := m.await(12*time.Second, func() bool { return m.unhealthy() == "" }) && (len(m.members()) > 1 || !m.flushWaits(m.primary()))
 	users := m.activeUsers()
-	slices.SortStableFunc(users, func(a, b *user) int { return cmp.Compare(a.opening, b.opening) }) // a successor can wait for its source
+	slices.SortStableFunc(users, func(a, b *user) int { return cmp.Compare(a.attachment, b.attachment) }) // a successor can wait for its source
 	for _, u := range users {
 		n := u.d.n
 		if healthy && !m.machines[n].removed && m.probe(n) == "waits" {
@@ -207,7 +207,7 @@ func (m *model) closeDevices() {
 	}
 	m.pass(2 * time.Second)
 	for _, n := range m.w.nodes {
-		if !n.isOpener() || m.w.failed() {
+		if !n.isDisklessClient() || m.w.failed() {
 			continue
 		}
 		if c := m.run(n, 0, "close-device", string(res)); c.code != adm.ExitDone && healthy {
@@ -222,7 +222,7 @@ func (m *model) closeDevices() {
 func (m *model) checkClosed() {
 	closed := func() bool {
 		d := m.device(m.primary())
-		return d != nil && d.route.Gate.Writer() == 0 && !slices.ContainsFunc(m.w.nodes, (*node).isOpener)
+		return d != nil && d.route.Gate.Writer() == 0 && !slices.ContainsFunc(m.w.nodes, (*node).isDisklessClient)
 	}
 	if !m.await(answerTime, closed) {
 		m.w.violation("liveness", "the device of the primary cannot write, or an opening stays: %q", m.stage())
@@ -264,8 +264,8 @@ func (d drawer) remote() string {
 // involved returns an opener or the primary.
 func (d drawer) involved() string {
 	p := d.primary().name
-	opener := cmp.Or(d.nodeWith((*node).isOpener), p)
-	return d.pick(opener, opener, p)
+	disklessClient := cmp.Or(d.nodeWith((*node).isDisklessClient), p)
+	return d.pick(disklessClient, disklessClient, p)
 }
 
 // interrupt often adds a fault at one of the stages of a command.
@@ -278,7 +278,7 @@ func (d drawer) interrupt(line string, stages int) string {
 }
 
 func drawOpen(d drawer) string {
-	n, option := d.nodeWith(func(n *node) bool { return !n.isOpener() }), ""
+	n, option := d.nodeWith(func(n *node) bool { return !n.isDisklessClient() }), ""
 	if n == "" {
 		return ""
 	} else if usual := d.rng.IntN(6) > 0; usual == d.inUse() {
@@ -290,7 +290,7 @@ func drawOpen(d drawer) string {
 // drawClose prefers the source of a migration.
 func drawClose(d drawer) string {
 	n := d.involved()
-	if list := d.openings(); len(list) > 0 && d.rng.IntN(4) > 0 {
+	if list := d.attachments(); len(list) > 0 && d.rng.IntN(4) > 0 {
 		n = list[0].Host
 	}
 	if d.faulty(d.w.named(n)) || d.rng.IntN(4) == 0 {

@@ -58,8 +58,8 @@ func (r electionRand) Read(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// autoOpening sets the rates of the clocks, the voters, the sync mode and automatic failover.
-func (d drawer) autoOpening() string {
+// autoAttachment sets the rates of the clocks, the voters, the sync mode and automatic failover.
+func (d drawer) autoAttachment() string {
 	var steps []string
 	allSync := fmt.Sprint("sync ", d.scenario.members-1)
 	for _, n := range d.w.nodes {

@@ -17,7 +17,7 @@ import (
 
 const (
 	enrolTime     = 75 * time.Second       // a standby that has failed often waits for a minute
-	takeoverSlack = 3 * time.Second        // beyond --after
+	failoverSlack = 3 * time.Second        // beyond --after
 	writeInterval = 400 * time.Millisecond // of the step "work"
 	// slackTrips is the number of round trips that connections, an election and a swap may add to a limit.
 	slackTrips = 20
@@ -129,7 +129,7 @@ func (m *model) losePrimary(fault string) {
 		return
 	}
 	old, end := m.primary(), m.loadPrimary()
-	limit := cmp.Or(old.failoverSettings().After, auto.DefaultAfter) + takeoverSlack + slackTrips*m.w.roundTrip
+	limit := cmp.Or(old.failoverSettings().After, auto.DefaultAfter) + failoverSlack + slackTrips*m.w.roundTrip
 	stillRestarts := old.system.state().expiresAt.After(old.leaseClock.now().Add(limit))
 	if fault == "halt" || stillRestarts {
 		limit += auto.RestartGrace
@@ -198,7 +198,7 @@ func (m *model) keepPrimary(fault string) {
 		m.w.violation("pause", "%v after %q there is no device", pause, fault)
 	}
 	end := m.loadPrimary()
-	for until := m.w.now() + after + takeoverSlack; m.w.now() < until && !m.w.failed(); m.pass(time.Second) {
+	for until := m.w.now() + after + failoverSlack; m.w.now() < until && !m.w.failed(); m.pass(time.Second) {
 		if began := m.w.now(); wasFree && set.MinCopies < 2 {
 			if got := m.probe(p); (got != "writes" || m.w.now()-began > pause) && m.latest == p {
 				m.w.violation("pause", "after %q the user on %s %s after %v", fault, p.name, got, m.w.now()-began)
@@ -227,7 +227,7 @@ func (m *model) disturbPrimary(fault string, after time.Duration) (pause time.Du
 		return observeEvery
 	case "restart", "crash":
 		m.breakMachine(fault, p)
-		return after + takeoverSlack
+		return after + failoverSlack
 	case "cut":
 		m.cutLine(p, standby)
 	case "to-standby":

@@ -51,7 +51,7 @@ type autoModel struct {
 	unattended bool              // no command has run since the step "unattended" has found the cluster healthy
 	maxLoss    time.Duration     // the highest limit that was set since then
 	last       symlinktree.Stamp // of the newest takeover
-	takeover   *schema.Takeover  // whose device has not appeared yet
+	failover   *schema.Takeover  // whose device has not appeared yet
 	group      int64             // the voters that have agreed to it
 	tail       tail
 }
@@ -130,8 +130,8 @@ func (m *model) notePublished(n *node, r schema.RoleRecord) {
 	m.published[n] = append(m.published[n], r)
 }
 
-// observeTakeovers notes the takeovers that the role records list.
-func (m *model) observeTakeovers() {
+// observeFailovers notes the takeovers that the role records list.
+func (m *model) observeFailovers() {
 	m.mu.Lock()
 	published := maps.Clone(m.published)
 	clear(m.published)
@@ -148,7 +148,7 @@ func (m *model) observeTakeovers() {
 			for _, event := range r.Takeovers {
 				if event.At > m.auto.last && len(m.machines[n].missed) == 0 {
 					m.auto.group = r.Group
-					m.noteTakeover(event)
+					m.noteFailover(event)
 				}
 			}
 		}
@@ -158,8 +158,8 @@ func (m *model) observeTakeovers() {
 // diskRetryTime is the longest pause after which writeback finds that a disk works again.
 const diskRetryTime = 10 * time.Second
 
-// noteTakeover: a takeover has a cause. For all other rules it counts as marsadm failover.
-func (m *model) noteTakeover(event schema.Takeover) {
+// noteFailover: a takeover has a cause. For all other rules it counts as marsadm failover.
+func (m *model) noteFailover(event schema.Takeover) {
 	m.w.note("TAKEOVER %+v", event)
 	x := m.machines[m.w.named(event.From)]
 	noticed := x.faultAt + reconnectTime
@@ -176,18 +176,18 @@ func (m *model) noteTakeover(event schema.Takeover) {
 		other.alone = other.alone && other.judged
 	}
 	for n, x := range m.machines {
-		x.sound, x.exposure.takeover = x.sound && n == c.on, true
+		x.sound, x.exposure.failover = x.sound && n == c.on, true
 	}
 	m.faults++
 	m.succeeded["takeover"]++
 	m.clients.begin(c)
-	m.commands, m.auto.last, m.auto.takeover = append(m.commands, c), event.At, &event
+	m.commands, m.auto.last, m.auto.failover = append(m.commands, c), event.At, &event
 }
 
 // noteSuccession follows the appearance of a device on n. The device before it was on old, and had the version head.
 func (m *model) noteSuccession(n, old *node, head *version) {
-	event, maxLoss := m.auto.takeover, m.auto.maxLoss
-	m.auto.takeover, m.machines[n].succeeded = nil, nil
+	event, maxLoss := m.auto.failover, m.auto.maxLoss
+	m.auto.failover, m.machines[n].succeeded = nil, nil
 	automatic := event != nil && event.From == old.name && event.To == n.name
 	if n == old || (!m.auto.armed && !automatic) {
 		return

@@ -23,8 +23,8 @@ func TestScenariosOfCluster(t *testing.T) {
 // site returns the label of the pool of a node.
 func (n *node) site() string { return []string{"east", "west", "north"}[n.i%3] }
 
-// clusterOpening creates the second resource, and gives most nodes a named target.
-func (d drawer) clusterOpening() string {
+// clusterAttachment creates the second resource, and gives most nodes a named target.
+func (d drawer) clusterAttachment() string {
 	steps := []string{"must " + d.anyNode() + ": apply - < {resources: {web: {size: 72K, copies: 2}}}"}
 	for _, n := range d.w.nodes {
 		if d.rng.IntN(4) > 0 {

@@ -21,15 +21,15 @@ import (
 // replica have.
 
 const (
-	diskSeeds    = 345_000_000 // up to openingSeeds
+	diskSeeds    = 345_000_000 // up to attachmentSeeds
 	diskDeadline = 10 * time.Second
 )
 
-func (s *scenario) drawsDisks() bool { return s.seed >= diskSeeds && s.seed < openingSeeds }
+func (s *scenario) drawsDisks() bool { return s.seed >= diskSeeds && s.seed < attachmentSeeds }
 
 // TestScenariosOfDisks plays scenarios in which disks often fail. The short tier plays only files.
 func TestScenariosOfDisks(t *testing.T) {
-	nth := func(n uint64) uint64 { return diskSeeds + n%(openingSeeds-diskSeeds) }
+	nth := func(n uint64) uint64 { return diskSeeds + n%(attachmentSeeds-diskSeeds) }
 	family{seed: nth, fixed: 6, faulty: []uint64{345267701, 345708714, 345780458, 346975979, 348280872}, onlyFixed: true}.test(t)
 }
 

@@ -46,7 +46,7 @@ func (n *node) awaitsSource() bool {
 	if t == nil {
 		return false
 	}
-	o, _ := remote.OpeningOn(t, res, n.name)
+	o, _ := remote.AttachmentOn(t, res, n.name)
 	return o.Migrate && !o.State.Writes && !o.State.Superseded && !o.State.Stale
 }
 
@@ -85,7 +85,7 @@ func (m *model) handOverToRot(n *node, block int64) {
 // guest draws the migration of a guest, which need not write, or a step that disturbs the right to write.
 func (d drawer) guest() string {
 	source := d.nodeWith(func(n *node) bool { return d.user(n) != nil })
-	target := d.nodeWith(func(n *node) bool { return !n.isOpener() && d.user(n) == nil })
+	target := d.nodeWith(func(n *node) bool { return !n.isDisklessClient() && d.user(n) == nil })
 	switch x := d.rng.IntN(8); {
 	case source == "" && x == 0:
 		return fmt.Sprint("live-to-rot ", d.secondary(), " ", d.rng.IntN(16))

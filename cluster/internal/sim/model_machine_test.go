@@ -98,7 +98,7 @@ func (m *model) device(n *node) *modelDevice {
 		d.seen = false
 		return nil
 	}
-	if !d.seen && n.isOpener() && len(growlinks.Lacks(n.snapshot(), res, n.name)) > 0 {
+	if !d.seen && n.isDisklessClient() && len(growlinks.Lacks(n.snapshot(), res, n.name)) > 0 {
 		return nil // the takeover has yet to remove these volumes
 	}
 	return d

@@ -197,7 +197,7 @@ func (m *model) expectCondition(n *node, name string) {
 // checkStatesReleased: no member of a healthy cluster keeps a state.
 func (m *model) checkStatesReleased() {
 	for _, n := range m.members() {
-		if !m.await(time.Second, func() bool { return m.store(n) == nil || m.store(n).Get(snapshot.KeptStateName) == nil }) {
+		if !m.await(time.Second, func() bool { return m.store(n) == nil || m.store(n).Get(snapshot.PreResyncSnapshotName) == nil }) {
 			m.w.violation("kept-state", "%s is consistent, and still keeps an older state", n.name)
 		}
 	}

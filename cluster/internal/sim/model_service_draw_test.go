@@ -52,7 +52,7 @@ func TestServiceAdvice(t *testing.T) {
 // serviceOpening declares the service. A mount keeps the device open, so it is left out where other nodes open that.
 func (d drawer) serviceOpening() string {
 	steps := []string{"must a: set-units r app", "must a: set-address r 192.0.2.10/24"}
-	if !d.scenario.drawsOpenings() && d.rng.IntN(3) > 0 {
+	if !d.scenario.drawsAttachments() && d.rng.IntN(3) > 0 {
 		steps = append(steps, "must a: set-mount r /srv/r")
 	}
 	steps = append(steps, "service on a")

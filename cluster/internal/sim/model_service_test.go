@@ -36,7 +36,7 @@ const (
 // serviceModel is what the model knows about the service of the resource.
 type serviceModel struct {
 	faults     map[*node]string // not nil from the first sabotage until the service runs again
-	takeoverAt time.Duration    // when a takeover has last been under way
+	failoverAt time.Duration    // when a takeover has last been under way
 	excusedAt  time.Duration    // when the units have last run on one node at most, or had a reason not to
 	starts     int              // at the step "note-starts"
 }
@@ -56,9 +56,9 @@ func (n *node) hasAddress() bool { return n.system.state().hasAddress(n) }
 func (m *model) checkServiceOnce() {
 	now := m.w.now()
 	if m.pending(func(c *command) bool { return c.takesOver }) != nil || m.renewal != nil {
-		m.app.takeoverAt = now
+		m.app.failoverAt = now
 	}
-	wasPassedOver := func(n *node) bool { return n.system.state().upSince <= m.app.takeoverAt || m.faulty(n) }
+	wasPassedOver := func(n *node) bool { return n.system.state().upSince <= m.app.failoverAt || m.faulty(n) }
 	cannotStop := func(n *node) bool { return m.faulty(n) || m.machines[n].removed || m.app.faults[n] == "stop" }
 	running := lists.Filter(m.w.nodes, (*node).runsUnits)
 	switch {

@@ -202,7 +202,7 @@ func (m *model) write(deviceName string, first, count int64) {
 			continue
 		}
 		d := m.device(n)
-		if d == nil || !d.seen || n.isOpener() || m.heads[n].layout.SizeOf(name) == 0 {
+		if d == nil || !d.seen || n.isDisklessClient() || m.heads[n].layout.SizeOf(name) == 0 {
 			continue
 		}
 		waits, written := m.flushWaits(n), int64(-1)

@@ -23,7 +23,7 @@ func TestScenariosOfStrain(t *testing.T) {
 	family{seed: nth, fixed: 4, faulty: []uint64{275395044, 277471675}, onlyFixed: true}.test(t)
 }
 
-// firstStrains follows autoOpening.
+// firstStrains follows autoAttachment.
 func (d drawer) firstStrains() string {
 	steps := []string{"line " + d.pick("0s", "20ms", "150ms")}
 	for range 2 + d.rng.IntN(3) {

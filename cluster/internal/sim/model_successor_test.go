@@ -26,7 +26,7 @@ func (m *model) notePromises(c *command) {
 // checkSuccessor judges a successful FLUSH of a version. A member that is cut off with the primary can still confirm it.
 func (m *model) checkSuccessor(d *modelDevice, flushed *version) {
 	next := m.latest
-	if m.machines[d.n].promised != d || m.device(d.n) != d || d.n.isOpener() || next == d.n || m.device(next) == nil ||
+	if m.machines[d.n].promised != d || m.device(d.n) != d || d.n.isDisklessClient() || next == d.n || m.device(next) == nil ||
 		next.get(res.PrimaryPath()) != next.name || flushed.leadsTo(m.heads[next]) {
 		return
 	}

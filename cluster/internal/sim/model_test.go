@@ -175,7 +175,7 @@ func (m *model) pass(d time.Duration) { m.await(d, func() bool { return false })
 // observe compares the devices with the model, and judges the commands that have ended.
 func (m *model) observe() {
 	synctest.Wait()
-	m.observeTakeovers()
+	m.observeFailovers()
 	m.observeDesignations()
 	m.checkServiceOnce() // before a new device ends its takeover
 	for _, n := range m.w.nodes {
@@ -184,7 +184,7 @@ func (m *model) observe() {
 		}
 	}
 	m.checkFence()
-	m.observeOpenings()
+	m.observeAttachments()
 	for _, c := range slices.Clone(m.commands) {
 		if c.ended.Load() && !c.judged && !m.w.failed() {
 			m.judge(c)
@@ -218,14 +218,14 @@ func (m *model) observeDevice(d *modelDevice) {
 
 // adopt finds the versions that a new device continues. That is the head of a branch, except after a takeover.
 func (m *model) adopt(n *node, now state) {
-	takeover := m.pending(func(c *command) bool { return c.takesOver })
+	failover := m.pending(func(c *command) bool { return c.takesOver })
 	var parents []*version
 	wrong := "no branch exists"
 	for _, v := range m.versions {
-		if takeover == nil && !m.isHead(v) {
+		if failover == nil && !m.isHead(v) {
 			continue
 		}
-		if w := m.unexplainedAfterRewind(v.state, now, takeover != nil); w == "" {
+		if w := m.unexplainedAfterRewind(v.state, now, failover != nil); w == "" {
 			parents = append(parents, v)
 		} else {
 			wrong = w
@@ -233,27 +233,27 @@ func (m *model) adopt(n *node, now state) {
 	}
 	continued := parents
 	for _, v := range slices.Backward(m.versions) { // waiting requests reach a new primary before the model looks at it
-		if parents != nil || (takeover == nil && !m.isHead(v)) {
+		if parents != nil || (failover == nil && !m.isHead(v)) {
 			continue
 		}
-		if _, with := m.arrivals(v.state, now); m.unexplained(with, now, takeover != nil) == "" {
+		if _, with := m.arrivals(v.state, now); m.unexplained(with, now, failover != nil) == "" {
 			continued, parents = []*version{v}, []*version{m.absorb(v, now)}
 		}
 	}
 	switch {
 	case parents == nil:
 		m.w.violation("present", "the new device on %s continues no version; compared with the last one, %s", n.name, wrong)
-	case takeover != nil && takeover.keeps != nil && !slices.ContainsFunc(parents, takeover.keeps.leadsTo):
-		m.w.violation("sync-mode", "after %q the device lacks %v, which was confirmed in mode sync", takeover, takeover.keeps)
+	case failover != nil && failover.keeps != nil && !slices.ContainsFunc(parents, failover.keeps.leadsTo):
+		m.w.violation("sync-mode", "after %q the device lacks %v, which was confirmed in mode sync", failover, failover.keeps)
 	}
-	if takeover == nil { // the branch moves
+	if failover == nil { // the branch moves
 		for x, head := range m.heads {
 			if slices.ContainsFunc(continued, head.mayBe) && m.device(x) == nil && (x == m.latest || len(parents) == 1) {
 				delete(m.heads, x)
 			}
 		}
-	} else if takeover.on == n || (takeover.failsOverNodes() && !slices.Contains(takeover.nodes, n)) {
-		takeover.takesOver, m.confirmed = false, nil
+	} else if failover.on == n || (failover.failsOverNodes() && !slices.Contains(failover.nodes, n)) {
+		failover.takesOver, m.confirmed = false, nil
 	}
 	if len(parents) == 1 && parents[0].layout.Size() < now.layout.Size() && m.difference(parents[0].state, now) != "" {
 		was := parents[0].layout // a rewind has ended, and then the device has grown
@@ -283,11 +283,11 @@ func (m *model) pending(match func(*command) bool) *command {
 }
 
 // unexplainedAfterRewind is unexplained for a new device, which can be the result of a rewind.
-func (m *model) unexplainedAfterRewind(was, now state, takeover bool) string {
-	wrong := m.unexplained(was, now, takeover)
+func (m *model) unexplainedAfterRewind(was, now state, failover bool) string {
+	wrong := m.unexplained(was, now, failover)
 	for _, c := range m.commands {
 		for _, target := range c.rewindsTo() {
-			if wrong != "" && m.unexplained(was.rewoundTo(target.state), now, takeover) == "" {
+			if wrong != "" && m.unexplained(was.rewoundTo(target.state), now, failover) == "" {
 				return ""
 			}
 		}
@@ -296,23 +296,23 @@ func (m *model) unexplainedAfterRewind(was, now state, takeover bool) string {
 }
 
 // unexplained describes a difference between two states of a device that no command explains; "" if there is none.
-func (m *model) unexplained(was, now state, takeover bool) string {
+func (m *model) unexplained(was, now state, failover bool) string {
 	ordered := func(verb, name string) bool {
 		return m.pending(func(c *command) bool {
 			return (c.args[0] == verb && c.volume() == name) || (verb == "resize" && name == volume.First && c.applies("size"))
 		}) != nil
 	}
 	for _, v := range was.layout.Volumes() {
-		if !now.has(v) && !takeover && !ordered("remove-volume", v.Name) {
+		if !now.has(v) && !failover && !ordered("remove-volume", v.Name) {
 			return fmt.Sprintf("the volume %s has vanished", v.Name)
 		}
 	}
 	for _, v := range now.layout.Volumes() {
 		switch old := was.layout.SizeOf(v.Name); {
-		case !was.has(v) && !ordered("add-volume", v.Name) && !takeover:
+		case !was.has(v) && !ordered("add-volume", v.Name) && !failover:
 			return fmt.Sprintf("the volume %s has appeared", v.Name)
 		case !was.has(v):
-		case v.Size < old || (v.Size > old && !ordered("resize", v.Name) && !takeover):
+		case v.Size < old || (v.Size > old && !ordered("resize", v.Name) && !failover):
 			return fmt.Sprintf("%s has %d bytes instead of %d", volume.DeviceName(res, v.Name), v.Size, old)
 		case !now.zeroFrom(v, old) && m.pending(func(c *command) bool { return c.args[0] == "resize" && c.has("--keep-content") }) == nil:
 			return fmt.Sprintf("the new part of %s is not zeroed", volume.DeviceName(res, v.Name))

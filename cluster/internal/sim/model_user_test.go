@@ -14,13 +14,13 @@ import (
 
 // user keeps the device of a node open, and sends one request at a time. After a failed write it only reads.
 type user struct {
-	d       *modelDevice
-	opening uint64 // 0: it has the device of a primary
-	busy    bool   // it writes by itself
-	budget  int    // of such writes in this step
-	wrote   bool   // it has had the right to write
-	brief   bool   // it ends with its last request
-	ended   bool
+	d          *modelDevice
+	attachment uint64 // 0: it has the device of a primary
+	busy       bool   // it writes by itself
+	budget     int    // of such writes in this step
+	wrote      bool   // it has had the right to write
+	brief      bool   // it ends with its last request
+	ended      bool
 
 	queue             []*request       // only the first one can have been sent
 	loose             []*request       // writes that a primary can still get, or get again
@@ -152,7 +152,7 @@ func (m *model) connect(u *user) bool {
 	d, opened := m.export(n), n.opened()
 	switch {
 	case d == u.d:
-	case u.opening == 0 || (n.snapshot() != nil && opened.ID != u.opening):
+	case u.attachment == 0 || (n.snapshot() != nil && opened.ID != u.attachment):
 		u.ended = true
 		return false
 	case d == nil:
@@ -163,7 +163,7 @@ func (m *model) connect(u *user) bool {
 	case !u.idle():
 		u.queue[0].result = nil
 	}
-	u.d, u.opening = d, opened.ID
+	u.d, u.attachment = d, opened.ID
 	d.users.Store(1)
 	return true
 }
@@ -178,7 +178,7 @@ func (n *node) opened() (state schema.OpenedState) {
 
 func (m *model) send(u *user, r *request) {
 	d, result := u.d, make(chan error, 1)
-	r.doomed = m.hasSuccessor(d.n) && !d.n.isOpener()
+	r.doomed = m.hasSuccessor(d.n) && !d.n.isDisklessClient()
 	r.result = result
 	switch r.kind {
 	case flushRequest:
@@ -274,7 +274,7 @@ func (m *model) seesPrimaryOf(n *node) bool {
 
 // arrivals returns the loose writes that have reached a device between two states, and the first state with them.
 func (m *model) arrivals(was, now state) (list []*request, _ state) {
-	predecessorFirst := func(a, b *user) int { return cmp.Compare(a.opening, b.opening) }
+	predecessorFirst := func(a, b *user) int { return cmp.Compare(a.attachment, b.attachment) }
 	for _, u := range slices.SortedStableFunc(slices.Values(m.users), predecessorFirst) {
 		for _, w := range u.loose {
 			if slices.ContainsFunc(commonBlocks(was, now), func(at int64) bool {

@@ -326,7 +326,7 @@ func TestProductMutant(t *testing.T) {
 	if *productMutant == "" {
 		testutil.RunBy(t, "cluster/internal/sim/exact:TestProductMutants")
 	}
-	if noticeKeptStateMutant(t) {
+	if noticePreResyncSnapshotMutant(t) {
 		return
 	}
 	if strings.HasSuffix(*productMutant, "-by-stamps") {

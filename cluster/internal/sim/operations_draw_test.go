@@ -19,7 +19,7 @@ type drawer struct{ *model }
 func (m *model) draw() []string {
 	d := drawer{m}
 	if len(m.scenario.steps) == 0 {
-		return strings.Split(d.opening(), "\n")
+		return strings.Split(d.attachment(), "\n")
 	}
 	if m.scenario.drawsAbsence() {
 		if text := d.absenceSteps(); text != "" {
@@ -51,7 +51,7 @@ func (m *model) draw() []string {
 			text = d.failingDisk()
 		case m.scenario.drawsLife() && m.rng.IntN(5) == 0:
 			text = d.life()
-		case m.scenario.drawsOpenings() && m.rng.IntN(3) == 0:
+		case m.scenario.drawsAttachments() && m.rng.IntN(3) == 0:
 			text = d.remote()
 		case x < 24:
 			text = d.write() + d.pick("", "\nnote "+d.unique("@t"))
@@ -94,16 +94,16 @@ func (d drawer) life() string {
 	return operations[d.pick("join-resource", "join-resource", "leave-resource", "move", "move", "clone")].draw(d)
 }
 
-// opening lets some members keep the past, and perhaps one an archive. Every fourth scenario has a long line.
-func (d drawer) opening() (text string) {
+// attachment lets some members keep the past, and perhaps one an archive. Every fourth scenario has a long line.
+func (d drawer) attachment() (text string) {
 	if d.scenario.seed%4 == 1 {
 		text = "line 150ms\n"
 	}
 	if d.scenario.drawsCluster() {
-		text += d.clusterOpening()
+		text += d.clusterAttachment()
 	}
 	if d.scenario.drawsAuto() {
-		text += d.autoOpening()
+		text += d.autoAttachment()
 	}
 	if d.scenario.drawsService() {
 		text += d.serviceOpening()

@@ -42,8 +42,8 @@ func init() { // the functions refer to the table
 		"resume-replay": onMember(1, ": resume-replay r"),
 		"pause-replay":  {weight: 3, draw: func(d drawer) string { return d.secondary() + ": pause-replay r" }, done: pausedAtVersion},
 
-		"primary":   {weight: 6, draw: drawPrimary, begin: beginTakeover, done: hasDevice},
-		"failover":  {weight: 4, draw: drawFailover, begin: beginTakeover, done: hasDevice},
+		"primary":   {weight: 6, draw: drawPrimary, begin: beginFailover, done: hasDevice},
+		"failover":  {weight: 4, draw: drawFailover, begin: beginFailover, done: hasDevice},
 		"secondary": {weight: 1, draw: func(d drawer) string { return d.primary().name + ": secondary r" }},
 
 		// drawer.remote draws these, and primary --live.
@@ -152,7 +152,7 @@ func TestAllCommandsAreDrawn(t *testing.T) {
 	}
 }
 
-func beginTakeover(m *model, c *command) {
+func beginFailover(m *model, c *command) {
 	if c.takesOver = c.args[0] == "failover" || c.has("--force"); !c.takesOver {
 		if t := m.primary().snapshot(); t != nil && m.running() == 1 && !m.anyFault() && schema.Rewinding.Of(res, m.primary().name).Exists(t) {
 			if x := m.pending(func(x *command) bool { return x.args[0] == "rewind" && !x.ended.Load() }); x != nil {

@@ -91,7 +91,7 @@ func (w *world) happen(e event) {
 		w.launch(func() { w.changeDisk(n, e) })
 	case oldTree:
 		w.launch(func() { w.returnOldTree(n, to, e) })
-	case takeover:
+	case wrongFailover:
 		w.launch(func() { w.takeOver(n, e) })
 	case laggingHandover:
 		w.launch(func() { w.handOverPITR(n, to, e) })

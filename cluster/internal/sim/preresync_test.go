@@ -18,8 +18,8 @@ const (
 	seesSplit   = "write r 2 1;mend;finds a split-brain;finds b split-brain"
 )
 
-// keptStateStories has scenarios of two members, with steps separated by semicolons.
-var keptStateStories = map[string]string{
+// preResyncSnapshotStories has scenarios of two members, with steps separated by semicolons.
+var preResyncSnapshotStories = map[string]string{
 	"lagging replica": "b: snapshot r s;" + lagsBehind + copiesSome +
 		"refuse b: failover r --force;stop a;refuse b: failover r;finds b kept-state-only;refuse b: failover r --force --max-loss=1s;" +
 		"fall-back b;role b;" + seesSplit,
@@ -45,25 +45,25 @@ var keptStateStories = map[string]string{
 	"sync ends": "b: snapshot r s;" + lagsBehind + copiesSome,
 }
 
-func playKeptState(t *testing.T, steps string, log *record) *result {
+func playPreResyncSnapshot(t *testing.T, steps string, log *record) *result {
 	s := &scenario{seed: 1, nodes: 2, members: 2, steps: strings.Split(strings.TrimSuffix(steps, ";"), ";")}
 	return s.play(t, options{log: log})
 }
 
-// testKeptState plays a story as a subtest.
-func testKeptState(cases *cases, name, steps string) {
+// testPreResyncSnapshot plays a story as a subtest.
+func testPreResyncSnapshot(cases *cases, name, steps string) {
 	cases.run(name, func(t *testing.T) {
 		log := &record{}
-		if r := playKeptState(t, steps, log); len(r.found) > 0 {
+		if r := playPreResyncSnapshot(t, steps, log); len(r.found) > 0 {
 			t.Errorf("%.1200v\nwhat happened: %s", r.found[0], log.save("kept-"+strings.ReplaceAll(name, " ", "-")))
 		}
 	})
 }
 
-func TestKeptState(t *testing.T) {
+func TestPreResyncSnapshot(t *testing.T) {
 	cases := newCases(t, "old primary", "power cut in the sync")
-	for name, steps := range keptStateStories {
-		testKeptState(cases, name, steps)
+	for name, steps := range preResyncSnapshotStories {
+		testPreResyncSnapshot(cases, name, steps)
 	}
 }
 
@@ -87,31 +87,31 @@ func cancelledRestore(op int) string {
 func TestInterruptedRestore(t *testing.T) {
 	const inTheMiddle = "power-cut in the middle"
 	cases := newCases(t, inTheMiddle)
-	testKeptState(cases, inTheMiddle, interruptedRestore(restoreOps/2, "power-cut"))
+	testPreResyncSnapshot(cases, inTheMiddle, interruptedRestore(restoreOps/2, "power-cut"))
 	stride := testutil.ByTier(23, 23, 1)
 	for i, fault := range []string{"power-cut", "crash"} {
 		for op := 1 + (int(testutil.Seed(t)%1000)+70+40*i)%stride; op <= restoreOps; op += stride {
-			testKeptState(cases, fmt.Sprint(fault, " at ", op), interruptedRestore(op, fault))
+			testPreResyncSnapshot(cases, fmt.Sprint(fault, " at ", op), interruptedRestore(op, fault))
 			if fault == "crash" {
-				testKeptState(cases, fmt.Sprint("abandoned at ", op), abandonedRestore(op))
-				testKeptState(cases, fmt.Sprint("cancelled at ", op), cancelledRestore(op))
+				testPreResyncSnapshot(cases, fmt.Sprint("abandoned at ", op), abandonedRestore(op))
+				testPreResyncSnapshot(cases, fmt.Sprint("cancelled at ", op), cancelledRestore(op))
 			}
 		}
 	}
 }
 
-// keptStateMutants has the story that notices each mistake of overlay.Mutants about the kept state.
-var keptStateMutants = map[string]string{
-	"state-not-kept":           keptStateStories["old primary"],
-	"sync-saves-nothing":       keptStateStories["old primary"],
-	"state-ends-with-copy":     keptStateStories["before the sync end"],
-	"state-never-released":     keptStateStories["sync ends"],
-	"overwritten-disk-unknown": keptStateStories["replay alone has overwritten it"],
-	"position-not-restored":    keptStateStories["old primary"],
-	"history-not-restored":     keptStateStories["own logs deleted"],
-	"lineage-not-restored":     keptStateStories["logs deleted"],
-	"lost-state-offered":       keptStateStories["no space"],
-	"kept-links-deleted":       keptStateStories["logs deleted"],
+// preResyncSnapshotMutants has the story that notices each mistake of overlay.Mutants about the kept state.
+var preResyncSnapshotMutants = map[string]string{
+	"state-not-kept":           preResyncSnapshotStories["old primary"],
+	"sync-saves-nothing":       preResyncSnapshotStories["old primary"],
+	"state-ends-with-copy":     preResyncSnapshotStories["before the sync end"],
+	"state-never-released":     preResyncSnapshotStories["sync ends"],
+	"overwritten-disk-unknown": preResyncSnapshotStories["replay alone has overwritten it"],
+	"position-not-restored":    preResyncSnapshotStories["old primary"],
+	"history-not-restored":     preResyncSnapshotStories["own logs deleted"],
+	"lineage-not-restored":     preResyncSnapshotStories["logs deleted"],
+	"lost-state-offered":       preResyncSnapshotStories["no space"],
+	"kept-links-deleted":       preResyncSnapshotStories["logs deleted"],
 }
 
 // interruptionMutants has the story for each mistake that shows only if the restore is interrupted at the right moment.
@@ -121,17 +121,17 @@ var interruptionMutants = map[string]func(op int) string{
 	"restore-not-resumed":  cancelledRestore,
 }
 
-// noticeKeptStateMutant is TestProductMutant for these mistakes. It returns false for others.
-func noticeKeptStateMutant(t *testing.T) bool {
+// noticePreResyncSnapshotMutant is TestProductMutant for these mistakes. It returns false for others.
+func noticePreResyncSnapshotMutant(t *testing.T) bool {
 	var stories []string
-	if steps, ok := keptStateMutants[*productMutant]; ok {
+	if steps, ok := preResyncSnapshotMutants[*productMutant]; ok {
 		stories = append(stories, steps)
 	}
 	for op := 40; op < restoreOps && interruptionMutants[*productMutant] != nil; op += 7 {
 		stories = append(stories, interruptionMutants[*productMutant](op))
 	}
 	for _, steps := range stories {
-		if r := playKeptState(t, steps, &record{}); len(r.found) > 0 {
+		if r := playPreResyncSnapshot(t, steps, &record{}); len(r.found) > 0 {
 			t.Logf("%s: %.300v", *productMutant, r.found[0])
 			return true
 		}

@@ -53,7 +53,7 @@ const (
 	discardedLog     = "a takeover by c is reversed; later c becomes primary by a handover while b lags"
 	reusedName       = "c follows a takeover by b, which is reversed; b joins again, and becomes primary while c has a copy of its discarded log"
 	blockedSuccessor = "a takeover by b with two logs is reversed; later b becomes primary by a handover"
-	idleTakeover     = "c is forced while a has a client, and only a writes"
+	idleFailover     = "c is forced while a has a client, and only a writes"
 	idlePair         = "b is forced while a has a client, and only a writes; there is no third member"
 	bothWrite        = "c is forced while a has a client, and both write"
 )
@@ -68,27 +68,27 @@ func threeMembers(seed uint64) schedule {
 
 var roundStories = []roundStory{
 	{discardedLog, threeMembers(900000000), [][]happens{
-		{{at: 600, lasts: 1000, kind: takeover, node: 2, arg: wrongWrites | primaryPauses}},
+		{{at: 600, lasts: 1000, kind: wrongFailover, node: 2, arg: wrongWrites | primaryPauses}},
 		{{at: 600, lasts: 1000, kind: laggingHandover, node: 2, to: 1, arg: noOptions}},
 	}},
 	{reusedName, threeMembers(900001000), [][]happens{
-		{{at: 600, lasts: 1000, kind: takeover, node: 1, arg: wrongWrites | wrongRotates | primaryPauses | wrongRejoins}},
+		{{at: 600, lasts: 1000, kind: wrongFailover, node: 1, arg: wrongWrites | wrongRotates | primaryPauses | wrongRejoins}},
 		{{at: 600, kind: handover, node: 1}},
 	}},
-	{idleTakeover, threeMembers(900002000), [][]happens{
-		{{at: 600, lasts: 1000, kind: takeover, node: 2, arg: byAdvice}},
+	{idleFailover, threeMembers(900002000), [][]happens{
+		{{at: 600, lasts: 1000, kind: wrongFailover, node: 2, arg: byAdvice}},
 		{{at: 600, kind: handover, node: 2}},
 	}},
 	{bothWrite, threeMembers(900003000), [][]happens{
-		{{at: 600, lasts: 1000, kind: takeover, node: 2, arg: byAdvice | wrongWrites}},
+		{{at: 600, lasts: 1000, kind: wrongFailover, node: 2, arg: byAdvice | wrongWrites}},
 		{{at: 600, lasts: 1000, kind: laggingHandover, node: 0, to: 1}},
 	}},
 	{blockedSuccessor, threeMembers(900004000), [][]happens{
-		{{at: 600, lasts: 1000, kind: takeover, node: 1, arg: wrongWrites | wrongRotates}},
+		{{at: 600, lasts: 1000, kind: wrongFailover, node: 1, arg: wrongWrites | wrongRotates}},
 		{{at: 600, kind: handover, node: 1}},
 	}},
 	{idlePair, schedule{seed: 900005000, nodes: 2, members: 2, disk: size, clocks: make([]time.Duration, 2), length: 4 * time.Second}, [][]happens{
-		{{at: 600, lasts: 1000, kind: takeover, node: 1, arg: byAdvice}},
+		{{at: 600, lasts: 1000, kind: wrongFailover, node: 1, arg: byAdvice}},
 		{{at: 600, kind: handover, node: 1}},
 	}},
 }

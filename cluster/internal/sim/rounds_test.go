@@ -106,12 +106,12 @@ func (d *roundDrawer) drawRoleChange() {
 	e := d.draw()
 	e.at, e.lasts = time.Duration(400+d.r.IntN(800))*time.Millisecond, time.Duration(400+d.r.IntN(1200))*time.Millisecond
 	e.node = (d.primary + 1 + d.r.IntN(d.s.members-1)) % d.s.members
-	choices := []kind{takeover, takeover, takeover, takeover, takeover, failover, laggingHandover}
+	choices := []kind{wrongFailover, wrongFailover, wrongFailover, wrongFailover, wrongFailover, failover, laggingHandover}
 	if len(d.forced) > 0 {
-		choices = []kind{laggingHandover, laggingHandover, laggingHandover, handover, handover, takeover, failover}
+		choices = []kind{laggingHandover, laggingHandover, laggingHandover, handover, handover, wrongFailover, failover}
 	}
 	switch e.kind = choices[d.r.IntN(len(choices))]; e.kind {
-	case takeover:
+	case wrongFailover:
 		if d.r.IntN(2) == 0 {
 			e.arg &^= byAdvice
 		}

@@ -18,9 +18,9 @@ import (
 
 var scenarioFlag = flag.String("sim.scenario", "", "TestScenarioFiles plays only this file, and keeps the logs of its nodes")
 
-// Seeds from scenarioSeeds to volumeSeeds draw a scenario. Those from openingSeeds on also draw openings and users.
+// Seeds from scenarioSeeds to volumeSeeds draw a scenario. Those from attachmentSeeds on also draw openings and users.
 // Those from lifeSeeds on draw renewals, kills and an absent marsd, and only every fourth of them draws openings.
-const scenarioSeeds, openingSeeds, lifeSeeds = 300_000_000, 350_000_000, 375_000_000
+const scenarioSeeds, attachmentSeeds, lifeSeeds = 300_000_000, 350_000_000, 375_000_000
 
 const (
 	scenarioSize   = 72 << 10  // of the device at first; pools refuse a smaller one
@@ -49,8 +49,8 @@ func (s *scenario) drawsLife() bool { return s.seed >= lifeSeeds || (s.mixesAll(
 
 func (w *world) drawsLife() bool { return w.model != nil && w.model.scenario.drawsLife() }
 
-func (s *scenario) drawsOpenings() bool {
-	return (s.seed >= openingSeeds && (!s.drawsLife() || s.seed%8 < 2)) || (s.mixesAll() && s.seed%3 == 0)
+func (s *scenario) drawsAttachments() bool {
+	return (s.seed >= attachmentSeeds && (!s.drawsLife() || s.seed%8 < 2)) || (s.mixesAll() && s.seed%3 == 0)
 }
 
 func newScenario(seed uint64) *scenario {
@@ -137,9 +137,9 @@ func playScenarioSeed(t *testing.T, seed uint64) *result {
 func TestScenarios(t *testing.T) {
 	nth := func(n uint64) uint64 {
 		if n%3 == 0 {
-			return openingSeeds + n/3%(lifeSeeds-openingSeeds)
+			return attachmentSeeds + n/3%(lifeSeeds-attachmentSeeds)
 		}
-		return scenarioSeeds + (n-n/3)%(openingSeeds-scenarioSeeds)
+		return scenarioSeeds + (n-n/3)%(attachmentSeeds-scenarioSeeds)
 	}
 	faulty := []uint64{301389558, 311770703, 327146389, 327146477, 312033368, 345405724, 349532423, 350000135, 350000154}
 	family{seed: nth, fixed: 30, faulty: faulty, onlyFixed: true}.test(t)

@@ -77,7 +77,7 @@ const (
 	overwritten     // another program writes most of the disk while marsd is stopped
 	oldTree         // a node that was down returns a membership that has ended, of a disk that is in other use
 	bootClock       // the machine starts again with a wrong clock
-	takeover        // primary --force on a wrong node while the primary keeps its client, and mostly its reversal
+	wrongFailover   // primary --force on a wrong node while the primary keeps its client, and mostly its reversal
 	laggingHandover // a handover while another member pauses fetch or replay
 	failoverCommand // marsadm failover, whatever state the primary is in
 	outage          // the primary fails for long, and a member runs marsadm failover

@@ -143,7 +143,7 @@ func (s *stats) add(o stats) {
 	s.verified += o.verified
 	s.repaired += o.repaired
 	s.failovers += o.failovers
-	s.takeovers += o.takeovers
+	s.wrongFailovers += o.wrongFailovers
 	s.compared += o.compared
 	s.followed += o.followed
 	s.took += o.took

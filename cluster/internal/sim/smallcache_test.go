@@ -54,7 +54,7 @@ func (w *world) directLog() (bytes int64) {
 
 // TestSmallCacheSeeds plays seeds of all ranges with the recent log in memory.
 func TestSmallCacheSeeds(t *testing.T) {
-	ranges := []uint64{0, roundSeeds, volumeSeeds, scenarioSeeds, openingSeeds, lifeSeeds, diskSeeds,
+	ranges := []uint64{0, roundSeeds, volumeSeeds, scenarioSeeds, attachmentSeeds, lifeSeeds, diskSeeds,
 		autoSeeds, clusterSeeds, strainSeeds, absenceSeeds, serviceSeeds, sectorSeeds}
 	count := uint64(len(ranges))
 	nth := func(n uint64) uint64 { return ranges[n%count] + firstSmallCache + n/count%smallCacheSeeds }

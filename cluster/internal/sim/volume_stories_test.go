@@ -33,7 +33,7 @@ var volumeStories = []struct {
 	{"a secondary loses its power while a volume is removed", 3, powerCutDuring(1, removeIndex)},
 	{"the primary loses its power while a volume grows", 3, powerCutDuring(0, growWAL)},
 	{"a secondary loses its power while a volume grows", 3, powerCutDuring(1, growWAL)},
-	{"b loses its power while it takes over without a volume", 2, powerCutInTakeover},
+	{"b loses its power while it takes over without a volume", 2, powerCutInFailover},
 }
 
 // TestVolumeStories plays each story with several seeds; -sim.seeds is their number.
@@ -233,8 +233,8 @@ func (n *node) volumeLinks() [3]string {
 	return [3]string{n.get(res.SizePath()), n.get(schema.WantedLayout.Of(res, names[0]).Path), n.get(schema.GrowTo.Of(res).Path)}
 }
 
-// powerCutInTakeover: b is designated, and has not removed the volume that it lacks.
-func powerCutInTakeover(w *world) {
+// powerCutInFailover: b is designated, and has not removed the volume that it lacks.
+func powerCutInFailover(w *world) {
 	a, b := w.nodes[0], w.nodes[1]
 	w.addWithoutB("index")
 	w.fail(a, kill, 0)

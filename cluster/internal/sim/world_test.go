@@ -109,7 +109,7 @@ type stats struct {
 	verified, repaired                                       int // by the last check
 	added, removed                                           int // volumes
 	rounds, reversed, judged                                 int
-	failovers, takeovers, compared, followed                 int            // of marsadm failover
+	failovers, wrongFailovers, compared, followed            int            // of marsadm failover
 	succeeded, demanded                                      map[string]int // commands of scenarios, by name; those that had to succeed
 	took                                                     time.Duration  // in fake time
 }

@@ -229,7 +229,7 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 	for _, r := range c.Resources {
 		if r.Kind == "member" || len(r.Openings) > 0 {
 			o.conditions(r.Resource, r.Findings)
-			o.openings(r.Report)
+			o.attachments(r.Report)
 		}
 		if r.Kind == "member" {
 			o.resource(r.Report)

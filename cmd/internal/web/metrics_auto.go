@@ -9,8 +9,8 @@ var (
 	failoverReady    = gauge("failover_ready", "Whether a standby would take over if the primary failed now.", "resource")
 	failoverStandbys = gauge("failover_standbys", "Members that may take over.", "resource")
 	noStandbyShare   = gauge("failover_no_standby_day_ratio", "Share of the last day in which the resource had no standby.", "resource")
-	takeoverAge      = gauge("takeover_age_seconds", "Time since the last automatic takeover.", "resource", "cause")
-	takeoverSaved    = gauge("takeover_saved_bytes", "Log that this takeover has lost, and that a member has saved.", "resource", "replica")
+	failoverAge      = gauge("takeover_age_seconds", "Time since the last automatic takeover.", "resource", "cause")
+	failoverSaved    = gauge("takeover_saved_bytes", "Log that this takeover has lost, and that a member has saved.", "resource", "replica")
 )
 
 func (o out) voters(v *status.VotersReport) {
@@ -29,9 +29,9 @@ func (o out) autoFailover(res string, r *status.AutoFailoverReport) {
 	o.put(noStandbyShare, r.NoStandbyShare, res)
 	if n := len(r.Takeovers); n > 0 {
 		last := r.Takeovers[n-1]
-		o.put(takeoverAge, last.Age, res, last.Cause)
+		o.put(failoverAge, last.Age, res, last.Cause)
 		for _, s := range last.Saved {
-			o.put(takeoverSaved, float64(s.Bytes), res, s.Host)
+			o.put(failoverSaved, float64(s.Bytes), res, s.Host)
 		}
 	}
 }

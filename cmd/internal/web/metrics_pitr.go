@@ -38,9 +38,9 @@ var (
 	snapshotOldest = gauge("snapshot_oldest_age_seconds", "Age of the oldest snapshot on this node that has its content.", "resource")
 	snapshotNewest = gauge("snapshot_newest_age_seconds", "Age of the newest snapshot on this node that has its content.", "resource")
 
-	keptStateUsable = gauge("kept_state_usable", "Whether a member that is copied again still has its former consistent state.", "resource", "replica")
-	keptStateAge    = gauge("kept_state_age_seconds", "Time since the last write of the kept state of a member.", "resource", "replica")
-	keptStateSize   = gauge("kept_state_used_bytes", "Space that the kept state of a member takes.", "resource", "replica")
+	preResyncSnapshotUsable = gauge("kept_state_usable", "Whether a member that is copied again still has its former consistent state.", "resource", "replica")
+	preResyncSnapshotAge    = gauge("kept_state_age_seconds", "Time since the last write of the kept state of a member.", "resource", "replica")
+	preResyncSnapshotSize   = gauge("kept_state_used_bytes", "Space that the kept state of a member takes.", "resource", "replica")
 
 	drillAge    = gauge("rehearsal_age_seconds", "Time since the last rehearsal on a member.", "resource", "replica")
 	drillPassed = gauge("rehearsal_passed", "Whether the last rehearsal on a member has passed.", "resource", "replica")
@@ -70,9 +70,9 @@ func (o out) snapshots(r *status.Report) {
 		o.put(snapshotNewest, ages[len(ages)-1], r.Resource)
 	}
 	for _, k := range r.KeptStates {
-		o.putBool(keptStateUsable, k.State != "lost", r.Resource, k.Host)
-		o.put(keptStateAge, k.Age, r.Resource, k.Host)
-		o.put(keptStateSize, float64(k.UsedBytes), r.Resource, k.Host)
+		o.putBool(preResyncSnapshotUsable, k.State != "lost", r.Resource, k.Host)
+		o.put(preResyncSnapshotAge, k.Age, r.Resource, k.Host)
+		o.put(preResyncSnapshotSize, float64(k.UsedBytes), r.Resource, k.Host)
 	}
 	for _, h := range r.Rehearsals {
 		o.put(drillAge, h.Age, r.Resource, h.Host)

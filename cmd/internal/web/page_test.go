@@ -417,7 +417,7 @@ func TestPageDrill(t *testing.T) {
 	}
 }
 
-func TestPageOpenings(t *testing.T) {
+func TestPageAttachments(t *testing.T) {
 	r := resource("r0", member("hosta", isPrimary))
 	r.Openings = []status.OpeningReport{{Host: "hostc", Writes: true, Forwarded: true, OpenCount: 1}}
 	const want = "Devices Resource State r0 open on hostc, writes, requests cross the network"

@@ -25,7 +25,7 @@ func Slack(n *Node) time.Duration {
 // MustFail runs a command that cannot succeed. It must return an error in time and change no setting.
 func MustFail(n *Node, timeout time.Duration, args ...string) (stderr string) {
 	n.T.Helper()
-	before, limit := Intent(n), timeout+Slack(n)
+	before, limit := DesiredLinks(n), timeout+Slack(n)
 	began := time.Now()
 	out, stderr, code := n.Try(append(args, fmt.Sprintf("--timeout=%g", timeout.Seconds()))...)
 	took := time.Since(began)
@@ -35,7 +35,7 @@ func MustFail(n *Node, timeout time.Duration, args ...string) (stderr string) {
 	if took > limit {
 		n.T.Errorf("%v --timeout=%v on %s took %v, want at most %v", args, timeout, n.Name, took, limit)
 	}
-	if diff := ChangedLinks(before, Intent(n)); len(diff) > 0 {
+	if diff := ChangedLinks(before, DesiredLinks(n)); len(diff) > 0 {
 		n.T.Errorf("%v on %s failed (%s) and has changed %v", args, n.Name, strings.TrimSpace(stderr), diff)
 	}
 	if !strings.Contains(stderr, "ERROR: ") {

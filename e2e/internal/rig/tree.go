@@ -41,8 +41,8 @@ func (n *Node) RawLink(path string) (string, time.Time) {
 	return v, st.ModTime()
 }
 
-// Intent returns all links that n has, except status links: the settings and switches.
-func Intent(n *Node) map[string]string {
+// DesiredLinks returns all links that n has, except status links: the settings and switches.
+func DesiredLinks(n *Node) map[string]string {
 	n.T.Helper()
 	links, _ := readTree(n.Root())
 	out := map[string]string{}

@@ -8,7 +8,7 @@ import (
 
 // The device on any node. An opener need not be a member, and can stop being one, so its links are not in its directories.
 var (
-	OpenOrder = ofMember("resource-R/open-H", jsonType[Opening]("JSON object"), marsdAnd("open-device, close-device"), Ours|Expires,
+	OpenOrder = ofMember("resource-R/open-H", jsonType[Attachment]("JSON object"), marsdAnd("open-device, close-device"), Ours|Expires,
 		"H has the device, whichever node is primary")
 	Opened = ofMember("resource-R/opened-H", jsonType[OpenedState]("JSON object"), marsd, Ours|Expires|Authored,
 		"the state and the users of the device of `open-H`")
@@ -25,8 +25,8 @@ var (
 		"H knows read-only openings and owners, and tests its line to the next primary, while this link equals `buildtag`")
 )
 
-// Opening is the order to have the device on a node.
-type Opening struct {
+// Attachment is the order to have the device on a node.
+type Attachment struct {
 	ID      uint64 `json:"id,string"`         // a successor has a higher one
 	Migrate bool   `json:"migrate,omitempty"` // it succeeds the present user, the source, and gets the right to write when that ends
 	Auto    bool   `json:"auto,omitempty"`    // a live handover has made it for the clients of the primary; it ends with them
@@ -41,7 +41,7 @@ type Opening struct {
 	LooksReadOnly bool `json:"looks_read_only,omitempty"`
 }
 
-// OpenedState is the state of an Opening.
+// OpenedState is the state of an Attachment.
 type OpenedState struct {
 	ID         uint64 `json:"id,string"`
 	Primary    string `json:"primary,omitempty"` // gets the requests; "": they wait, or the device is stale

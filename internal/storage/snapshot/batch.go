@@ -120,7 +120,7 @@ func (b *batch) checkRoom() error {
 	if bytes == 0 {
 		return nil
 	}
-	if b.forSync && s.sparesKeptState() {
+	if b.forSync && s.sparesPreResyncSnapshot() {
 		if s.checkSyncRoom(s.dir(b.to), bytes) == nil {
 			return nil
 		}

@@ -47,10 +47,10 @@ func (s *Store) makeRoomFor(p *period, bytes int64) error {
 		if short == nil {
 			return nil
 		}
-		if s.cfg.Protected() && s.live()[0] != s.keptState() { // protection does not cover the kept state
+		if s.cfg.Protected() && s.live()[0] != s.preResyncSnapshot() { // protection does not cover the kept state
 			return nil
 		}
-		if s.sparesKeptState() && !s.live()[0].retained() {
+		if s.sparesPreResyncSnapshot() && !s.live()[0].retained() {
 			s.noteShortage(p)
 			return nil
 		}

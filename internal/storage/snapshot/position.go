@@ -86,13 +86,13 @@ func (s *Store) Attach(d Disk, at Zone) error {
 	var unknown []*Snapshot
 	detail := fmt.Sprintf("the disk is at %v, and has got there without saving old data", at)
 	if len(s.periods) > 0 {
-		sampledKeptState := s.keptState() != nil && s.window.samples != nil && MissingDir(s) == nil
+		sampledPreResyncSnapshot := s.preResyncSnapshot() != nil && s.window.samples != nil && MissingDir(s) == nil
 		switch stored, err := vfs.ReadFile(s.cfg.FS, s.positionPath(), 2*sha256.Size); {
 		case errors.Is(err, fs.ErrNotExist):
 			unknown, detail = s.live(), "an older release has used the disk, or "+err.Error()
 		case err != nil:
 			unknown, detail = s.live(), err.Error()
-		case (s.window.syncs || sampledKeptState) && !s.window.recognises(d):
+		case (s.window.syncs || sampledPreResyncSnapshot) && !s.window.recognises(d):
 			unknown, detail = s.live(), otherDisk
 		case !s.window.syncs && !bytes.HasPrefix(stored, positionSum(at)) && !bytes.HasSuffix(stored, positionSum(at)):
 			unknown = s.live()

@@ -9,30 +9,30 @@ import (
 	"mars/internal/storage/timeline"
 )
 
-// KeptStateName names the snapshot with the content that a consistent replica had before it was invalidated. While it is
+// PreResyncSnapshotName names the snapshot with the content that a consistent replica had before it was invalidated. While it is
 // on the list, all snapshots outlast a full sync.
-const KeptStateName = ".kept-state"
+const PreResyncSnapshotName = ".kept-state"
 
-// keptState returns the snapshot KeptStateName; nil if it is missing or has ended. change is held.
-func (s *Store) keptState() *Snapshot {
-	if snap := s.Get(KeptStateName); snap != nil && snap.period != nil {
+// preResyncSnapshot returns the snapshot PreResyncSnapshotName; nil if it is missing or has ended. change is held.
+func (s *Store) preResyncSnapshot() *Snapshot {
+	if snap := s.Get(PreResyncSnapshotName); snap != nil && snap.period != nil {
 		return snap
 	}
 	return nil
 }
 
-// EndKeptState ends the snapshot KeptStateName. The other snapshots stay.
-func EndKeptState(s *Store, why Cause, detail string) error {
+// EndPreResyncSnapshot ends the snapshot PreResyncSnapshotName. The other snapshots stay.
+func EndPreResyncSnapshot(s *Store, why Cause, detail string) error {
 	s.change.Lock()
 	defer s.change.Unlock()
-	if snap := s.keptState(); snap != nil {
+	if snap := s.preResyncSnapshot(); snap != nil {
 		return s.end([]*Snapshot{snap}, why, detail)
 	}
 	return nil
 }
 
-// CheckKeptState ends the kept state, which is snap, if it lacks a block. It reads no data.
-func CheckKeptState(ctx context.Context, snap *Snapshot) error {
+// CheckPreResyncSnapshot ends the kept state, which is snap, if it lacks a block. It reads no data.
+func CheckPreResyncSnapshot(ctx context.Context, snap *Snapshot) error {
 	return Changes(ctx, snap, func(off, length int64) error {
 		snap.store.change.Lock()
 		defer snap.store.change.Unlock()
@@ -42,7 +42,7 @@ func CheckKeptState(ctx context.Context, snap *Snapshot) error {
 
 // endUnrestorable ends the kept state if it lacks a block of a range. change is held.
 func (s *Store) endUnrestorable(off, length int64) error {
-	snap := s.keptState()
+	snap := s.preResyncSnapshot()
 	if snap == nil {
 		return nil
 	}

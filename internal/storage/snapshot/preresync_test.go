@@ -48,7 +48,7 @@ func (w *world) attachForSync() {
 func (w *world) keepState() (*Snapshot, []byte) {
 	defer w.attachForSync()
 	defer w.Detach()
-	return w.take(Spec{Name: KeptStateName})
+	return w.take(Spec{Name: PreResyncSnapshotName})
 }
 
 func TestRestore(t *testing.T) {
@@ -69,13 +69,13 @@ func TestRestore(t *testing.T) {
 	}
 	w.at = kept.Info().At
 	w.reopen()
-	must(t, w.Delete(KeptStateName))
+	must(t, w.Delete(PreResyncSnapshotName))
 	w.awaitMerge()
 	must(t, hasContent(w.Get("a"), named))
 }
 
 // After a kill in the middle of a sync, the kept state stays with its own disk only.
-func TestKeptStateRecognisesDisk(t *testing.T) {
+func TestPreResyncSnapshotRecognisesDisk(t *testing.T) {
 	for name, exchange := range map[string]func(*world){
 		"own":   nil,
 		"empty": func(w *world) { w.disk.set(make([]byte, worldSize)) },
@@ -93,16 +93,16 @@ func TestKeptStateRecognisesDisk(t *testing.T) {
 			}
 			w.attachForSync()
 			if exchange != nil {
-				w.wantEnded(KeptStateName, ByOtherDisk)
+				w.wantEnded(PreResyncSnapshotName, ByOtherDisk)
 			} else {
-				must(t, hasContent(w.Get(KeptStateName), want))
+				must(t, hasContent(w.Get(PreResyncSnapshotName), want))
 			}
 		})
 	}
 }
 
 // If a sync has overwritten all samples, the disk needs other proof after a kill.
-func TestKeptStateNeedsProof(t *testing.T) {
+func TestPreResyncSnapshotNeedsProof(t *testing.T) {
 	for _, proof := range []string{"none", "evidence", "all saved", "written back", "older period"} {
 		t.Run(proof, func(t *testing.T) {
 			w := newWorld(t, 1)
@@ -128,20 +128,20 @@ func TestKeptStateNeedsProof(t *testing.T) {
 			w.window.Vouch(proof == "evidence" || proof == "older period")
 			w.attachForSync()
 			if proof == "none" {
-				w.wantEnded(KeptStateName, ByOtherDisk)
+				w.wantEnded(PreResyncSnapshotName, ByOtherDisk)
 			} else {
-				must(t, hasContent(w.Get(KeptStateName), want))
+				must(t, hasContent(w.Get(PreResyncSnapshotName), want))
 			}
 		})
 	}
 }
 
-func TestUnreadableBlockEndsKeptState(t *testing.T) {
+func TestUnreadableBlockEndsPreResyncSnapshot(t *testing.T) {
 	w := newWorld(t, 1)
 	w.keepState()
 	w.disk.bad = span{2, 1}
 	w.sync(0, 4)
-	w.wantEnded(KeptStateName, ByFileError)
+	w.wantEnded(PreResyncSnapshotName, ByFileError)
 }
 
 func TestSyncGoesOnWithoutSpace(t *testing.T) {
@@ -151,7 +151,7 @@ func TestSyncGoesOnWithoutSpace(t *testing.T) {
 		w.keepState()
 		w.room = func(string, int64) error { return errors.New("full") }
 		w.sync(0, 4)
-		w.wantEnded(KeptStateName, BySpace)
+		w.wantEnded(PreResyncSnapshotName, BySpace)
 	}
 }
 

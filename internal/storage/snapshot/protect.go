@@ -17,7 +17,7 @@ var errNoRoom = errors.New("the file system of the snapshots has no space for th
 
 // checkLastRoom returns errNoRoom if a protected or spared period must not grow by so many bytes. change is held.
 func (s *Store) checkLastRoom(p *period, bytes int64) error {
-	mustStay := s.cfg.Protected() || s.sparesKeptState()
+	mustStay := s.cfg.Protected() || s.sparesPreResyncSnapshot()
 	if bytes == 0 || !mustStay || s.leavesLastRoom(s.dir(p), bytes) {
 		return nil
 	}

@@ -17,7 +17,7 @@ import (
 
 // outlastsSync reports whether the snapshots stay when the replica is invalidated. change is held.
 func (p *RecoveryWindow) outlastsSync() bool {
-	return p.policy.Keep > 0 || p.s.Get(KeptStateName) != nil
+	return p.policy.Keep > 0 || p.s.Get(PreResyncSnapshotName) != nil
 }
 
 // samples are digests of blocks that the disk had when it was detached last.
@@ -85,7 +85,7 @@ func (p *RecoveryWindow) recognises(d Disk) bool {
 		copy(s.Sum[:], sum)
 		list, hadData[off/partSize(size)] = append(list, s), true
 	}
-	if !p.samples.Exact && p.s.Get(KeptStateName) != nil && MissingDir(p.s) == nil {
+	if !p.samples.Exact && p.s.Get(PreResyncSnapshotName) != nil && MissingDir(p.s) == nil {
 		return p.recognisesOverwritten(d, size, list, read)
 	}
 	places, differ := blocksample.Compare(list, read)
@@ -140,7 +140,7 @@ func (s *Store) savedAt(off int64) place {
 	if len(live) == 0 {
 		return place{}
 	}
-	since := cmp.Or(s.keptState(), live[0])
+	since := cmp.Or(s.preResyncSnapshot(), live[0])
 	var at [1]place
 	if s.chainFrom(since.period).locate(off/blockSize, at[:]) != nil {
 		return place{}
@@ -195,7 +195,7 @@ func (p *RecoveryWindow) attached(at Zone) error {
 	if was == nil {
 		return nil
 	}
-	if syncs || p.s.Get(KeptStateName) != nil { // marsd can be killed before the sync has made progress, or after it has begun again
+	if syncs || p.s.Get(PreResyncSnapshotName) != nil { // marsd can be killed before the sync has made progress, or after it has begun again
 		p.samples = &samples{Sums: was.Sums}
 	}
 	return p.s.store()

@@ -9,10 +9,12 @@ import "errors"
 // ErrSyncPaused is the error of a write of a full sync whose old data do not fit beside a spared kept state.
 var ErrSyncPaused = errors.New("the kept state has no space for the next old data")
 
-// sparesKeptState reports whether there is a kept state that must not end for lack of space. change is held.
-func (s *Store) sparesKeptState() bool { return s.keptState() != nil && s.cfg.SparesKeptState() }
+// sparesPreResyncSnapshot reports whether there is a kept state that must not end for lack of space. change is held.
+func (s *Store) sparesPreResyncSnapshot() bool {
+	return s.preResyncSnapshot() != nil && s.cfg.SparesPreResyncSnapshot()
+}
 
-// noteShortage makes KeptStateLacksRoom watch the directory of a period.
+// noteShortage makes PreResyncSnapshotLacksRoom watch the directory of a period.
 func (s *Store) noteShortage(p *period) {
 	dir := s.dir(p)
 	s.shortDir.Store(&dir)
@@ -29,14 +31,14 @@ func (s *Store) checkSyncRoom(dir string, bytes int64) error {
 	return nil
 }
 
-// KeptStateLacksRoom returns why the sync has to pause for its kept state; nil if it can go on. It takes no lock.
-func KeptStateLacksRoom(s *Store) error {
+// PreResyncSnapshotLacksRoom returns why the sync has to pause for its kept state; nil if it can go on. It takes no lock.
+func PreResyncSnapshotLacksRoom(s *Store) error {
 	dir := s.shortDir.Load()
 	if dir == nil {
 		return nil
 	}
-	kept := s.Get(KeptStateName)
-	if kept != nil && kept.Info().Ended == "" && s.cfg.SparesKeptState() {
+	kept := s.Get(PreResyncSnapshotName)
+	if kept != nil && kept.Info().Ended == "" && s.cfg.SparesPreResyncSnapshot() {
 		if err := s.checkSyncRoom(*dir, batchBuffer); err != nil {
 			return err
 		}

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// TestSparedKeptState: without space a sync pauses, and each way out of that pause lets it go on.
-func TestSparedKeptState(t *testing.T) {
+// TestSparedPreResyncSnapshot: without space a sync pauses, and each way out of that pause lets it go on.
+func TestSparedPreResyncSnapshot(t *testing.T) {
 	reachReserve := func(w *world) { w.room = func(string, int64) error { return syscall.ENOSPC } }
 	fill := func(w *world) { w.fs.SetCapacity(lastRoom) }
 	for _, c := range []struct {
@@ -19,32 +19,32 @@ func TestSparedKeptState(t *testing.T) {
 		{"space is freed", reachReserve, func(w *world) { w.room = nil }, syscall.ENOSPC, true},
 		{"a file system without a reserve grows", fill, func(w *world) { w.fs.SetCapacity(1 << 30) }, errNoRoom, true},
 		{"resume-sync", reachReserve, func(w *world) { w.spare(false) }, syscall.ENOSPC, false},
-		{"the state ends", reachReserve, func(w *world) { must(w.t, EndKeptState(w.Store, BySpace, "test")) }, syscall.ENOSPC, false},
+		{"the state ends", reachReserve, func(w *world) { must(w.t, EndPreResyncSnapshot(w.Store, BySpace, "test")) }, syscall.ENOSPC, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			w := newWorld(t, 1)
 			w.spare(true)
 			kept, want := w.keepState()
 			w.sync(0, 1)
-			must(t, KeptStateLacksRoom(w.Store))
+			must(t, PreResyncSnapshotLacksRoom(w.Store))
 
 			c.shortage(w)
 			err := w.window.SaveForSync(t.Context(), func(yield func(int64, int64) bool) { yield(blockSize, blockSize) })
 			if !errors.Is(err, ErrSyncPaused) {
 				t.Fatalf("the write of the sync gives %v, want a pause", err)
 			}
-			if err := KeptStateLacksRoom(w.Store); !errors.Is(err, c.cause) {
+			if err := PreResyncSnapshotLacksRoom(w.Store); !errors.Is(err, c.cause) {
 				t.Fatalf("the cause of the pause is %v, want %v", err, c.cause)
 			}
 			must(t, hasContent(kept, want))
 
 			c.relief(w)
-			must(t, KeptStateLacksRoom(w.Store))
+			must(t, PreResyncSnapshotLacksRoom(w.Store))
 			w.sync(1, 1)
 			if c.stays {
 				must(t, hasContent(kept, want))
 			} else {
-				w.wantEnded(KeptStateName, BySpace)
+				w.wantEnded(PreResyncSnapshotName, BySpace)
 			}
 		})
 	}
@@ -58,7 +58,7 @@ func TestWritebackBesideSparedState(t *testing.T) {
 	w.room = func(string, int64) error { return syscall.ENOSPC }
 	w.overwrite(0, 3)
 	must(t, hasContent(kept, want))
-	if err := KeptStateLacksRoom(w.Store); !errors.Is(err, syscall.ENOSPC) {
+	if err := PreResyncSnapshotLacksRoom(w.Store); !errors.Is(err, syscall.ENOSPC) {
 		t.Errorf("the cause of the pause is %v, want ENOSPC", err)
 	}
 }
@@ -67,5 +67,5 @@ func TestWritebackBesideSparedState(t *testing.T) {
 func (w *world) spare(on bool) {
 	w.change.Lock()
 	defer w.change.Unlock()
-	w.cfg.SparesKeptState = func() bool { return on }
+	w.cfg.SparesPreResyncSnapshot = func() bool { return on }
 }

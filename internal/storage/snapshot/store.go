@@ -33,10 +33,10 @@ type Config struct {
 	Room func(dir string, bytes int64) error
 	// Protected reports whether snapshots stay although Room objects to them; nil: never.
 	Protected func() bool
-	// SparesKeptState reports whether a full sync has to pause before the kept state would end; nil: never.
-	SparesKeptState func() bool
-	Changed         func() // called when a snapshot was taken, has ended or was deleted; must not block; may be nil
-	Now             func() time.Time
+	// SparesPreResyncSnapshot reports whether a full sync has to pause before the kept state would end; nil: never.
+	SparesPreResyncSnapshot func() bool
+	Changed                 func() // called when a snapshot was taken, has ended or was deleted; must not block; may be nil
+	Now                     func() time.Time
 	// Uptime returns a time that setting the clock does not change; nil: Now never jumps.
 	Uptime func() time.Duration
 	Log    *slog.Logger
@@ -110,8 +110,8 @@ func Open(cfg Config) *Store {
 	if cfg.Protected == nil {
 		cfg.Protected = func() bool { return false }
 	}
-	if cfg.SparesKeptState == nil {
-		cfg.SparesKeptState = func() bool { return false }
+	if cfg.SparesPreResyncSnapshot == nil {
+		cfg.SparesPreResyncSnapshot = func() bool { return false }
 	}
 	if cfg.Changed == nil {
 		cfg.Changed = func() {}
@@ -235,7 +235,7 @@ func (s *Store) newSnapshot(info Info) *Snapshot {
 // admit returns why a new snapshot cannot join the list.
 func (s *Store) admit(snap *Snapshot) error {
 	name := snap.Info().Name
-	reserved := name == rewindName || name == transferName || name == KeptStateName
+	reserved := name == rewindName || name == transferName || name == PreResyncSnapshotName
 	switch {
 	case s.disk == nil || s.closed:
 		return ErrDetached

@@ -14,12 +14,12 @@ var handoverMutants = []Mutant{
 
 func handoverPatches() (list []Patch) {
 	const (
-		rules   = "cluster/internal/command/rules/rolerules/"
-		forward = "cluster/internal/daemon/serve/forward/"
-		opener  = "cluster/internal/daemon/diskless/"
+		rules          = "cluster/internal/command/rules/rolerules/"
+		forward        = "cluster/internal/daemon/serve/forward/"
+		disklessClient = "cluster/internal/daemon/diskless/"
 	)
 	const plan = "cluster/internal/planning/remoteplan/"
-	for _, dir := range []string{rules, forward, opener, plan} {
+	for _, dir := range []string{rules, forward, disklessClient, plan} {
 		list = append(list, Patch{File: dir + "handover_mutants.go",
 			New: "package " + path.Base(dir) + `; import "mars/internal/sys/vfs"; var handoverMutant = vfs.Mutant`})
 	}
@@ -33,7 +33,7 @@ func handoverPatches() (list []Patch) {
 		unless("idle-guest-stays", forward+"rights.go", "(c.local || r.unused)"),
 		unless("migration-outlasts-boot", plan+"attachment.go", "p.Own.Rebooted"),
 		Patch{File: forward + "rights.go", Old: `order.Owner == ""`, New: `order.Owner == "" || handoverMutant == "guest-takes-right"`},
-		Patch{File: opener + "claim.go", Old: "return p.Devices.Claim(ctx)",
+		Patch{File: disklessClient + "claim.go", Old: "return p.Devices.Claim(ctx)",
 			New: `if handoverMutant == "count-proves-unused" { return nil }; return p.Devices.Claim(ctx)`},
 	)
 }

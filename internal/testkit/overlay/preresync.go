@@ -1,7 +1,7 @@
 package overlay
 
-// keptStateMutants are mistakes about the state that a replica keeps during its sync.
-var keptStateMutants = []Mutant{
+// preResyncSnapshotMutants are mistakes about the state that a replica keeps during its sync.
+var preResyncSnapshotMutants = []Mutant{
 	{"state-not-kept", "invalidate discards a replica without keeping its state"},
 	{"sync-saves-nothing", "a full sync overwrites blocks without saving them"},
 	{"state-ends-with-copy", "the kept state is released when everything is copied, before replay has passed the sync end"},
@@ -17,7 +17,7 @@ var keptStateMutants = []Mutant{
 	{"restore-keeps-cursor", "a sync continues at its cursor after an interrupted restore has undone its work"},
 }
 
-func keptStatePatches() []Patch {
+func preResyncSnapshotPatches() []Patch {
 	const (
 		keeper = "cluster/internal/daemon/preresync/"
 		store  = "internal/storage/snapshot/"
@@ -35,7 +35,7 @@ func keptStatePatches() []Patch {
 		first(keeper+"keep.go", "in plan.Intent, n note) error {", "state-not-kept", "return nil"),
 		first(store+"syncsave.go", "ranges iter.Seq2[int64, int64]) error {", "sync-saves-nothing", "return nil"),
 		first(keeper+"keeper.go", "superseded(s *symlinktree.Snapshot) bool {", "state-ends-with-copy", "in := k.r.Intent(); return in.Synced >= in.Size"),
-		first(keeper+"review.go", "*planning.KeptReviewFacts {", "state-never-released", "return nil"),
+		first(keeper+"review.go", "*planning.PreResyncReviewFacts {", "state-never-released", "return nil"),
 		first(store+"resync.go", "overwritten(sample blocksample.Sample) bool {", "overwritten-disk-unknown", "return false"),
 		first(keeper+"restore.go", "restoreLinks(n note) error {", "position-not-restored", "in := k.r.Intent(); n.at = in.DiskPosition()"),
 		first(keeper+"restore.go", "restoreHistory(n note) (err error) {", "history-not-restored", "return nil"),

@@ -79,6 +79,7 @@ var joined = strings.NewReplacer(
 	"/agreed.", "/scrubsums.",
 	"/lost.", "/badblocks.",
 	"/lineage.Mark", "/lineage.LogPoint",
+	"/planning.Intent", "/planning.MemberState",
 )
 
 // withoutPlace removes the directories of internal packages from a text. No program can name them, so they may move.

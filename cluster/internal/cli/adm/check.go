@@ -122,7 +122,7 @@ func (k *checker) resource(c *status.Context) {
 	r := c.Report(c.Host)
 	if r.Kind != "member" {
 		k.addFindings(slices.DeleteFunc(c.Findings(r), func(f status.Finding) bool {
-			return f.Name != "no-living-copy" && !finding.IsAboutOpening(f.Name)
+			return f.Name != "no-living-copy" && !finding.IsAboutAttachment(f.Name)
 		}), nil)
 		return
 	}

@@ -23,7 +23,7 @@ var elsewhere = map[string]string{
 	"disk-exchanged-primary": "e2e TestAdvicePrimaryDisk", "disk-exchanged-last": "e2e TestAdvicePrimaryDisk",
 	"key-differs": "e2e TestAdviceTrust", "key-revoked": "e2e TestAdviceTrust", "own-key-revoked": "e2e TestAdviceTrust",
 	"links-refused": "e2e TestAdviceTrust", "many-links": "e2e TestAdviceTrust", "protection-holds": "e2e TestAdviceTrust",
-	"kept-state-full": "e2e TestAdviceKeptStateFull", "shorter-by-sync": "e2e TestAdviceShorterWay",
+	"kept-state-full": "e2e TestAdvicePreResyncSnapshotFull", "shorter-by-sync": "e2e TestAdviceShorterWay",
 	"target-differs":     "e2e TestAdviceTargetDiffers",
 	"target-unshared":    "status/target-directories.txt", // only status shows it
 	"copy-changed":       "e2e TestAdviceVerify",
@@ -86,12 +86,12 @@ func TestBackupNodeIsNoSuccessor(t *testing.T) {
 			r.put("todo-global/backup-" + backup + " -> r0")
 			var doc whyDocument
 			_ = json.Unmarshal([]byte(r.run("why", "r0", "--json").out), &doc) // the tree can lack r0
-			takeover := regexp.MustCompile(`on ` + backup + `\b[^.]*marsadm (primary|failover)`)
+			failover := regexp.MustCompile(`on ` + backup + `\b[^.]*marsadm (primary|failover)`)
 			for _, e := range doc.Reasons {
 				if !strings.HasPrefix(e.Next, "on ") {
 					e.Next = "on " + node + ": " + e.Next
 				}
-				if takeover.MatchString(e.Effect + ". " + e.Next) {
+				if failover.MatchString(e.Effect + ". " + e.Next) {
 					t.Errorf("%s: %s advises that the backup node %s takes over: %s. %s", file, e.Condition, backup, e.Effect, e.Next)
 				}
 			}

@@ -60,7 +60,7 @@ func attachFuse(ctx context.Context, j *job) error {
 		return err
 	}
 	runs := false
-	if schema.Primary.Of(j.Res).Get(j.snap()) == j.Host || remote.IsOpener(j.snap(), j.Res, j.Host) {
+	if schema.Primary.Of(j.Res).Get(j.snap()) == j.Host || remote.IsDisklessClient(j.snap(), j.Res, j.Host) {
 		var err error
 		if runs, err = j.FindDaemon(ctx); err != nil {
 			return err

@@ -89,7 +89,7 @@ func TestMergeCluster(t *testing.T) {
 	if want := "cluster of hostx: uuid hostx_1.000000000, hosts hostx hosty, resources rx\nit can be merged with this one\n"; res.out != want {
 		t.Errorf("merge-cluster-check prints %q, want %q", res.out, want)
 	}
-	if got := withoutBeacons(before, withoutProbes(r.state())); got != "" {
+	if got := withoutHeartbeats(before, withoutProbes(r.state())); got != "" {
 		t.Errorf("merge-cluster-check has changed\n%s", got)
 	}
 	res = r.ok("merge-cluster", "hostx", "10.9.1.1")
@@ -125,7 +125,7 @@ func TestMergeClusterRefuses(t *testing.T) {
 			}
 		}
 	}
-	if got := withoutBeacons(before, withoutProbes(r.state())); got != "" {
+	if got := withoutHeartbeats(before, withoutProbes(r.state())); got != "" {
 		t.Errorf("refused merges have changed\n%s", got)
 	}
 }

@@ -274,9 +274,9 @@ func (c *column) cell(t *testing.T, command []string, want byte) (verdict byte, 
 		timeout = "--timeout=2"
 	}
 	res := c.r.run(append([]string{timeout}, command...)...)
-	if diff = withoutBeacons(maps.Clone(c.start), c.r.state()); diff != "" {
+	if diff = withoutHeartbeats(maps.Clone(c.start), c.r.state()); diff != "" {
 		c.r.settle()
-		diff = withoutBeacons(maps.Clone(c.start), c.r.state())
+		diff = withoutHeartbeats(maps.Clone(c.start), c.r.state())
 		c.undo()
 	}
 	changed := diff
@@ -320,8 +320,8 @@ func (c *column) ofCommand(diff string) string {
 // ofNow matches stamps of the present, also as the ID of an opening. They differ in the number of earlier ones.
 var ofNow = regexp.MustCompile(fmt.Sprintf(`\b%d\.?\d{9}\b`, base.Unix()))
 
-// withoutBeacons returns the changes of a tree without heartbeats.
-func withoutBeacons(before, after map[string]entry) string {
+// withoutHeartbeats returns the changes of a tree without heartbeats.
+func withoutHeartbeats(before, after map[string]entry) string {
 	for _, state := range []map[string]entry{before, after} {
 		for p := range state {
 			if dir, name, ok := strings.Cut(p, "/"); ok && strings.HasPrefix(dir, "actual-") && name == "time" {

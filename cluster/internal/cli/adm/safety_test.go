@@ -59,7 +59,7 @@ func TestForceNeverLies(t *testing.T) {
 			t.Errorf("%s: exit %d, want a refusal: %s", line, res.code, res.err)
 		}
 	}
-	if got := withoutBeacons(before, r.state()); got != "" {
+	if got := withoutHeartbeats(before, r.state()); got != "" {
 		t.Errorf("refused commands have changed\n%s", got)
 	}
 }
@@ -121,7 +121,7 @@ func TestTwice(t *testing.T) {
 		if res.code != ExitDone && res.code != ExitFailed {
 			t.Errorf("%s, a second time: exit %d: %s", line, res.code, res.err)
 		}
-		if got := withoutBeacons(before, values()); got != "" {
+		if got := withoutHeartbeats(before, values()); got != "" {
 			t.Errorf("%s, a second time, has changed\n%s", line, got)
 		}
 		d.stop()

@@ -79,7 +79,7 @@ func TestServiceWaitTimesOut(t *testing.T) {
 }
 
 // A failover waits for the service, unless that cannot start before the administrator has changed the sync mode.
-func TestServiceAfterTakeover(t *testing.T) {
+func TestServiceAfterFailover(t *testing.T) {
 	for mode, want := range map[string]map[string]int{
 		"async":  {"ERROR": 1, "the service runs": 1, "until a FLUSH is answered": 0},
 		"sync,1": {"ERROR": 0, "set-sync-mode r0 async": 1, "until a FLUSH is answered": 1},

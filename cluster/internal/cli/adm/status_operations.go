@@ -24,8 +24,8 @@ func (p *page) operations(list []status.ResourceSummary) {
 	p.resourceLines(lines)
 }
 
-// openings writes on which nodes the devices are open.
-func (p *page) openings(list []status.ResourceSummary) {
+// attachments writes on which nodes the devices are open.
+func (p *page) attachments(list []status.ResourceSummary) {
 	var lines []string
 	for _, r := range list {
 		for _, o := range r.Openings {

@@ -182,7 +182,7 @@ func exceeds[T cmp.Ordered](a, b *T) bool { return a != nil && b != nil && *a > 
 
 // autoFailover writes the voters, and whether each resource would fail over now. Equal answers share a line.
 func (p *page) autoFailover(sum *status.Summary) {
-	var lines, answers, takeovers []string
+	var lines, answers, failovers []string
 	if sum.Voters != nil {
 		lines = append(lines, "voters: "+sum.Voters.String())
 	}
@@ -197,13 +197,13 @@ func (p *page) autoFailover(sum *status.Summary) {
 			answers = append(answers, answer)
 		}
 		for _, t := range r.AutoFailover.Notable() {
-			takeovers = append(takeovers, r.Resource+": "+t.String())
+			failovers = append(failovers, r.Resource+": "+t.String())
 		}
 	}
 	for _, answer := range answers {
 		lines = append(lines, p.problemText(status.Problem{Resources: resources[answer], Text: answer}))
 	}
-	p.resourceLines(slices.Concat(lines, takeovers, timesAlone(sum)))
+	p.resourceLines(slices.Concat(lines, failovers, timesAlone(sum)))
 }
 
 // timesAlone tells for which share of the last day the resources have had no standby, the largest share first.

@@ -157,7 +157,7 @@ func (p *page) render(sum *status.Summary) string {
 	p.forecasts(sum.Resources)
 	p.services(sum.Resources)
 	p.autoFailover(sum)
-	p.openings(sum.Resources)
+	p.attachments(sum.Resources)
 	p.operations(sum.Resources)
 	p.protection(sum.Resources)
 	if p.all {

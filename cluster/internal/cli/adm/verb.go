@@ -89,7 +89,7 @@ func (v *verb) changes() bool { return !v.readOnly && !v.noTree }
 func (v *verb) access() rules.Access {
 	return rules.Access{
 		ReadOnly: v.readOnly, NoCluster: v.noCluster, Joining: v.joining, Mounted: v.mounted, Placed: v.placed,
-		NewResource: v.newResource, AnyResource: v.anyResource, Guests: v.guests, Openers: v.openers, Ends: v.ends, Deletes: v.deletes,
+		NewResource: v.newResource, AnyResource: v.anyResource, Guests: v.guests, DisklessClients: v.openers, Ends: v.ends, Deletes: v.deletes,
 	}
 }
 

@@ -98,8 +98,8 @@ func Read(c *status.Context) Facts {
 		f.Waiting = min(f.Waiting, age(c, schema.Size.Of(r).Path))
 	}
 	f.AutoFailover = auto.Applies(c.Tree, r, status.Members(c.Tree, c.Res))
-	f.OwnUsers = p.Host != "" && schema.OpenCount.Of(r, p.Host).Get(c.Tree) != 0 && !remote.IsOpener(c.Tree, r, p.Host)
-	f.Opened = len(remote.Openings(c.Tree, r)) > 0
+	f.OwnUsers = p.Host != "" && schema.OpenCount.Of(r, p.Host).Get(c.Tree) != 0 && !remote.IsDisklessClient(c.Tree, r, p.Host)
+	f.Opened = len(remote.Attachments(c.Tree, r)) > 0
 	if f.Opened && f.Designated {
 		f.Successors = successors(c)
 	}
@@ -125,14 +125,14 @@ func successors(c *status.Context) []string {
 	list := lists.Filter(status.Members(c.Tree, c.Res), func(m string) bool {
 		return m != c.Node && !c.Silent(m) && rolerules.CheckPrimary(c.Tree, rolerules.PrimaryInput{Res: r, Host: m, IgnoreSync: true, Live: true}) == nil
 	})
-	opening := func(host string) uint64 {
-		if o, _ := remote.OpeningOn(c.Tree, r, host); !o.ReadOnly {
+	attachment := func(host string) uint64 {
+		if o, _ := remote.AttachmentOn(c.Tree, r, host); !o.ReadOnly {
 			return o.ID
 		}
 		return 0
 	}
 	slices.SortStableFunc(list, func(a, b string) int {
-		return cmp.Or(cmp.Compare(opening(b), opening(a)), cmp.Compare(c.Amounts(a).FetchRest(), c.Amounts(b).FetchRest()))
+		return cmp.Or(cmp.Compare(attachment(b), attachment(a)), cmp.Compare(c.Amounts(a).FetchRest(), c.Amounts(b).FetchRest()))
 	})
 	return list
 }

@@ -109,8 +109,8 @@ func Decide(f Facts, order Order, maxLoss string) State {
 	}
 	stepsDown := s.Role != roleSecondary && !f.Designated // a forced demotion would take the role from its successor
 	primaryServes := !f.Primary.Released && !f.Primary.Stopped && f.Primary.Silence == 0
-	onlyOpeners := f.Opened && !f.OwnUsers
-	if onlyOpeners && f.Running && !stepsDown && primaryServes {
+	onlyDisklessClients := f.Opened && !f.OwnUsers
+	if onlyDisklessClients && f.Running && !stepsDown && primaryServes {
 		s.Live, s.Successors = true, f.Successors
 	}
 	s.Reason = failure(f, s.Role, order)

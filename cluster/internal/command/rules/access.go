@@ -20,17 +20,17 @@ import (
 
 // Access tells what an operation needs. The zero value is a change by a member of an existing resource.
 type Access struct {
-	ReadOnly    bool // never writes
-	NoCluster   bool // works without a cluster
-	Joining     bool // works while a join-cluster is pending
-	Mounted     bool // the default root must be a mount point
-	NewResource bool // the resource need not exist
-	AnyResource bool // the host need not be a member
-	Placed      bool // the host need not be a member if the resource has replicas in pools
-	Guests      bool // the host may be a guest
-	Openers     bool // the host need not be a member if it has the device open
-	Ends        bool // ends a membership or a resource; succeeds if that has ended before
-	Deletes     bool // with Ends: it ends the resource
+	ReadOnly        bool // never writes
+	NoCluster       bool // works without a cluster
+	Joining         bool // works while a join-cluster is pending
+	Mounted         bool // the default root must be a mount point
+	NewResource     bool // the resource need not exist
+	AnyResource     bool // the host need not be a member
+	Placed          bool // the host need not be a member if the resource has replicas in pools
+	Guests          bool // the host may be a guest
+	DisklessClients bool // the host need not be a member if it has the device open
+	Ends            bool // ends a membership or a resource; succeeds if that has ended before
+	Deletes         bool // with Ends: it ends the resource
 }
 
 // AccessFor returns what the command of a setting needs.
@@ -105,7 +105,7 @@ func needsNoMembership(t status.Tree, r symlinktree.Resource, host string, a Acc
 	case a.Ends && membership.Unfinished(t, r, host):
 		return true
 	}
-	return a.Openers && remote.IsOpener(t, r, host)
+	return a.DisklessClients && remote.IsDisklessClient(t, r, host)
 }
 
 // OnlyGuest reports whether the operation needs a member and host is only a guest.

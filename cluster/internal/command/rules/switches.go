@@ -75,12 +75,12 @@ func CheckUnused(t status.Tree, r symlinktree.Resource, host string, force bool)
 	if force || !schema.IsPrimary.Of(r, host).Get(t) || !schema.Primary.Of(r).Is(t, host) {
 		return nil
 	}
-	return CheckNoOpening(t, r)
+	return CheckNoAttachment(t, r)
 }
 
-// CheckNoOpening refuses while open-device or a live handover keeps the device open on a node.
-func CheckNoOpening(t status.Tree, r symlinktree.Resource) error {
-	if list := remote.Openings(t, r); len(list) > 0 {
+// CheckNoAttachment refuses while open-device or a live handover keeps the device open on a node.
+func CheckNoAttachment(t status.Tree, r symlinktree.Resource) error {
+	if list := remote.Attachments(t, r); len(list) > 0 {
 		return refusal.InUse.New(fmt.Sprintf("stop its users, then marsadm close-device %s there", r), "the device is open on %s", list[0].Host)
 	}
 	return nil

@@ -87,7 +87,7 @@ func PeersOf(t status.Tree, res, node string) []string {
 	list := status.Hosts(t)
 	if res != "" {
 		list = status.Peers(t, res)
-		for _, o := range remote.Openings(t, symlinktree.Resource(res)) {
+		for _, o := range remote.Attachments(t, symlinktree.Resource(res)) {
 			if !slices.Contains(list, o.Host) {
 				list = append(list, o.Host)
 			}

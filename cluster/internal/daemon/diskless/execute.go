@@ -14,7 +14,7 @@ import (
 // Execute carries out the actions of package remoteplan.
 func (p *Part) Execute(s *symlinktree.Snapshot, a planning.Action) (background replica.Transition, handled bool) {
 	switch a := a.(type) {
-	case remoteplan.ServeOpening:
+	case remoteplan.ServeAttachment:
 		p.serve()
 	case remoteplan.CloseVolumes:
 		background = p.closeVolumes()
@@ -22,12 +22,12 @@ func (p *Part) Execute(s *symlinktree.Snapshot, a planning.Action) (background r
 		background = p.closeDevices(a.Leftover)
 	case remoteplan.RemakeBlock:
 		background = p.remakeBlock(a.ReadOnly)
-	case remoteplan.FlushOpening:
+	case remoteplan.FlushAttachment:
 		if p.own.Drained() { // otherwise the end of the flush wakes the worker
 			p.Wake()
 		}
-	case remoteplan.EndOpening:
-		p.endOpening(a.NeedsClaim)
+	case remoteplan.EndAttachment:
+		p.endAttachment(a.NeedsClaim)
 	case remoteplan.Leave:
 		background = p.leave(a.DeviceStays)
 	case remoteplan.Grant:
@@ -54,10 +54,10 @@ func (p *Part) executeRoute(s *symlinktree.Snapshot, a planning.Action) (handled
 		p.openGate()
 	case remoteplan.CloseGate:
 		p.Gate.Close()
-	case remoteplan.BeginOpening:
+	case remoteplan.BeginAttachment:
 		p.tried = true
 		p.problem = p.open(s, a)
-	case remoteplan.RevokeOpening:
+	case remoteplan.RevokeAttachment:
 		p.own.revoked = true
 		p.own.Revoke(errors.New(a.Reason))
 	case remoteplan.DropOpenOrder:
@@ -81,7 +81,7 @@ func (p *Part) executeHandover(s *symlinktree.Snapshot, a planning.Action) (hand
 	running := p.live.running
 	switch a := a.(type) {
 	case remoteplan.StartHandover:
-		if err := p.startHandover(a.Goal, remote.Openings(s, p.Res)); err != nil {
+		if err := p.startHandover(a.Goal, remote.Attachments(s, p.Res)); err != nil {
 			p.failHandover(a.Goal, err)
 		}
 	case remoteplan.CatchUp:

@@ -21,7 +21,7 @@ const returnWindow = 2 * time.Minute
 // Collect adds the facts for package remoteplan.
 func (p *Part) Collect(s *symlinktree.Snapshot, f *planning.Facts) {
 	p.logging = f.Mode == planning.ModeLogging
-	list := remote.Openings(s, p.Res)
+	list := remote.Attachments(s, p.Res)
 	service := planning.PartsOf(f).Service
 	formats := service != nil && len(service.Reserved) > 0
 	unused := f.OpenCount == 0 && !f.HeldInUse && !formats && (f.Exported || !p.Clients.AwaitsAny())
@@ -30,17 +30,17 @@ func (p *Part) Collect(s *symlinktree.Snapshot, f *planning.Facts) {
 	p.Devices.SetForwarded(p.own != nil && !p.logging)
 
 	facts := &planning.RemoteFacts{
-		Openings:   list,
-		Own:        p.ownFacts(s, f, unused),
-		Opened:     schema.Opened.Of(p.Res, p.Node).Exists(s),
-		Unused:     unused,
-		Writer:     p.Gate.Writer(),
-		RetryWaits: p.Retry.Reason() != "",
-		Claimed:    p.Gate.Claimed(),
-		ClaimWaits: p.claims.retry.Reason() != "",
-		Counted:    p.claims.counted,
-		Live:       p.liveFacts(s, list),
-		Stop:       p.stopFacts(f),
+		Attachments: list,
+		Own:         p.ownFacts(s, f, unused),
+		Opened:      schema.Opened.Of(p.Res, p.Node).Exists(s),
+		Unused:      unused,
+		Writer:      p.Gate.Writer(),
+		RetryWaits:  p.Retry.Reason() != "",
+		Claimed:     p.Gate.Claimed(),
+		ClaimWaits:  p.claims.retry.Reason() != "",
+		Counted:     p.claims.counted,
+		Live:        p.liveFacts(s, list),
+		Stop:        p.stopFacts(f),
 	}
 	facts.NextWriter, facts.WriterDue = p.Gate.NextWriter()
 	if eng := p.Engine(); eng != nil && facts.WriterDue {
@@ -78,13 +78,13 @@ func (p *Part) routeFacts() *planning.RouteFacts {
 }
 
 // ownFacts describes the opening of this node; nil if there is none.
-func (p *Part) ownFacts(s *symlinktree.Snapshot, f *planning.Facts, unused bool) *planning.OwnOpening {
+func (p *Part) ownFacts(s *symlinktree.Snapshot, f *planning.Facts, unused bool) *planning.OwnAttachment {
 	if p.own == nil {
 		return nil
 	}
 	state := p.own.State()
 	p.own.seen = state
-	facts := &planning.OwnOpening{
+	facts := &planning.OwnAttachment{
 		ID:            p.own.id,
 		Primary:       state.Primary,
 		Writes:        state.Writes,
@@ -101,7 +101,7 @@ func (p *Part) ownFacts(s *symlinktree.Snapshot, f *planning.Facts, unused bool)
 	if f.Busy != "" {
 		return facts // the transition can be closing the devices
 	}
-	if order, _ := remote.OpeningOn(s, p.Res, p.Node); order.Closing && !unused {
+	if order, _ := remote.AttachmentOn(s, p.Res, p.Node); order.Closing && !unused {
 		p.Devices.Look()
 	}
 	facts.DeviceStays = f.Closing && p.Devices.Leaves()
@@ -111,7 +111,7 @@ func (p *Part) ownFacts(s *symlinktree.Snapshot, f *planning.Facts, unused bool)
 	return facts
 }
 
-func (p *Part) liveFacts(s *symlinktree.Snapshot, list []remote.Opening) planning.LiveFacts {
+func (p *Part) liveFacts(s *symlinktree.Snapshot, list []remote.Attachment) planning.LiveFacts {
 	facts := planning.LiveFacts{
 		Refusal: func(h schema.LiveHandover) error {
 			return rolerules.CheckPrimary(s, rolerules.PrimaryInput{Res: p.Res, Host: h.To, IgnoreSync: h.IgnoreSync, Live: true})

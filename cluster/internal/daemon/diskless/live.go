@@ -59,7 +59,7 @@ func (p *Part) failHandover(goal planning.HandoverGoal, err error) {
 }
 
 // startHandover gives the clients of this node an opening, so that they can stay.
-func (p *Part) startHandover(goal planning.HandoverGoal, list []remote.Opening) error {
+func (p *Part) startHandover(goal planning.HandoverGoal, list []remote.Attachment) error {
 	now := p.Tree.Clock().Now()
 	timeout := goal.Patience
 	if goal.Order != 0 {
@@ -73,7 +73,7 @@ func (p *Part) startHandover(goal planning.HandoverGoal, list []remote.Opening) 
 		if len(list) > 0 {
 			id = list[0].ID - 1 - rand.Uint64N(1<<20) // a waiting successor stays a successor
 		}
-		if err := p.Tree.Set(order.To(schema.Opening{ID: id, Auto: true})); err != nil {
+		if err := p.Tree.Set(order.To(schema.Attachment{ID: id, Auto: true})); err != nil {
 			return err
 		}
 	}

@@ -22,8 +22,8 @@ import (
 	"mars/transport"
 )
 
-// opening is the opening of this node.
-type opening struct {
+// attachment is the opening of this node.
+type attachment struct {
 	*forward.Client
 	id      uint64
 	layout  volume.Layout // that the devices have
@@ -39,7 +39,7 @@ type opening struct {
 func (p *Part) memoryPath() string { return filepath.Join(p.Memory, "."+string(p.Res)+".opening") }
 
 // open begins the opening of this node.
-func (p *Part) open(s *symlinktree.Snapshot, a remoteplan.BeginOpening) error {
+func (p *Part) open(s *symlinktree.Snapshot, a remoteplan.BeginAttachment) error {
 	id := a.ID
 	if id == 0 {
 		id = uint64(p.Tree.Clock().Now())
@@ -60,10 +60,10 @@ func (p *Part) open(s *symlinktree.Snapshot, a remoteplan.BeginOpening) error {
 	if p.logging {
 		layout = p.Layout()
 	}
-	c, err := forward.NewClient(forward.Config{Opening: id, Gate: p.Gate, Layout: layout, FS: p.MemoryFS, Path: p.memoryPath(),
+	c, err := forward.NewClient(forward.Config{Attachment: id, Gate: p.Gate, Layout: layout, FS: p.MemoryFS, Path: p.memoryPath(),
 		ReadOnly: a.ReadOnly, Again: again, Connect: p.connect, Timeout: p.Timeout, Wake: p.Wake})
 	if err == nil {
-		p.own = &opening{Client: c, id: id, layout: layout, adopted: c.State(),
+		p.own = &attachment{Client: c, id: id, layout: layout, adopted: c.State(),
 			readOnly: order.ReadOnly, looksReadOnly: order.LooksReadOnly}
 		p.Route.UseClient(c)
 	}
@@ -155,8 +155,8 @@ func (p *Part) adoptEpoch(state forward.State) error {
 	return p.Clients.AdoptEpoch(symlinktree.Stamp(state.Epoch), symlinktree.Stamp(proven))
 }
 
-// endOpening ends the opening, unless a request or a read-only block device has come since the decision.
-func (p *Part) endOpening(needsClaim bool) {
+// endAttachment ends the opening, unless a request or a read-only block device has come since the decision.
+func (p *Part) endAttachment(needsClaim bool) {
 	if !p.own.Drained() || (needsClaim && !p.Gate.Claimed()) || p.Devices.HasReadOnlyBlock() {
 		p.Wake()
 		return

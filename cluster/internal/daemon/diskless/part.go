@@ -44,10 +44,10 @@ type Part struct {
 	Gate    *forward.Gate
 	Devices *devices.Set // they use Route; the worker sets this before the first round
 
-	own     *opening // nil: this node has none
-	problem error    // why own is missing, or has no device
-	logging bool     // this node is actual primary
-	tried   bool     // this round has tried to begin own
+	own     *attachment // nil: this node has none
+	problem error       // why own is missing, or has no device
+	logging bool        // this node is actual primary
+	tried   bool        // this round has tried to begin own
 	live    liveState
 	probe   *probe // nil: no live handover runs
 	claims  claimState
@@ -65,8 +65,8 @@ func New(cfg Config) *Part {
 		live: liveState{retry: local.Backoff{Min: time.Minute, Max: time.Hour}}}
 }
 
-// IsOpener reports whether the devices of this node belong to an opening, and so do not depend on its role.
-func (p *Part) IsOpener() bool { return p.own != nil }
+// IsDisklessClient reports whether the devices of this node belong to an opening, and so do not depend on its role.
+func (p *Part) IsDisklessClient() bool { return p.own != nil }
 
 // LooksReadOnly reports whether the opening of this node needs read-only block devices.
 func (p *Part) LooksReadOnly() bool { return p.own != nil && p.own.looksReadOnly }
@@ -79,8 +79,8 @@ func (p *Part) IsPrimary() bool { return p.logging }
 
 // Busy reports whether the worker has to poll.
 func (p *Part) Busy() bool {
-	servesOpening := p.Gate.Writer() != 0 && p.logging
-	return p.own != nil || p.live.hurry != nil || p.live.polls || servesOpening
+	servesAttachment := p.Gate.Writer() != 0 && p.logging
+	return p.own != nil || p.live.hurry != nil || p.live.polls || servesAttachment
 }
 
 // Layout returns the layout of what the devices serve; nil: there is nothing.

@@ -59,13 +59,13 @@ func RecordOf(s *symlinktree.Snapshot, r symlinktree.Resource, t *lineage.Tracke
 }
 
 // informGate gives the gate the facts from which it derives the right to write: the orders, the users and the log.
-func (p *Part) informGate(s *symlinktree.Snapshot, f *planning.Facts, list []remote.Opening, unused bool) {
-	orders := make(map[string]schema.Opening, len(list))
+func (p *Part) informGate(s *symlinktree.Snapshot, f *planning.Facts, list []remote.Attachment, unused bool) {
+	orders := make(map[string]schema.Attachment, len(list))
 	for _, o := range list {
-		orders[o.Host] = o.Opening
+		orders[o.Host] = o.Attachment
 	}
 	p.claims.holds = unused && p.Gate.Claimed()
-	p.Gate.SetOpenings(orders, p.claims.holds || (p.own != nil && p.own.readOnly))
+	p.Gate.SetAttachments(orders, p.claims.holds || (p.own != nil && p.own.readOnly))
 	if f.Busy == "" && remoteplan.MayServe(s, p.Res, f) {
 		p.readWriter(p.Engine(), p.Lineage())
 	}

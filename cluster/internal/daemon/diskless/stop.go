@@ -29,10 +29,10 @@ func (s *stopState) end() {
 // PrepareStop hands the role over if this node does not use the device, and either set-follow is on and other nodes use
 // it, or a takeover would follow the stop. The channel is closed when marsd may stop; it is nil if there is nothing to wait
 // for. PrepareStop can be called from any goroutine.
-func (p *Part) PrepareStop(takeoverFollows bool) <-chan struct{} {
+func (p *Part) PrepareStop(failoverFollows bool) <-chan struct{} {
 	s := p.Tree.Snapshot()
-	followsOpeners := schema.Follow.Of(p.Res).Get(s) && len(remote.Openings(s, p.Res)) > 0
-	if !followsOpeners && !takeoverFollows {
+	followsDisklessClients := schema.Follow.Of(p.Res).Get(s) && len(remote.Attachments(s, p.Res)) > 0
+	if !followsDisklessClients && !failoverFollows {
 		return nil
 	}
 	p.Devices.Look()

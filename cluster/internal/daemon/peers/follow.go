@@ -115,7 +115,7 @@ func (s *Set) resourcePeers() map[string]bool {
 		for _, m := range symlinktree.Members(links, r) {
 			members[m] = true
 		}
-		for _, o := range remote.Openings(links, r) {
+		for _, o := range remote.Attachments(links, r) {
 			members[o.Host] = true
 		}
 	}

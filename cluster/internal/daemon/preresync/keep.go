@@ -73,7 +73,7 @@ func (k *Keeper) stillOrdered() bool {
 // keep stores the note, and takes its snapshot.
 func (k *Keeper) keep(ctx context.Context, s *symlinktree.Snapshot, in plan.Intent, n note) error {
 	store := k.cfg.Storage
-	if err := errors.Join(k.r.Sync(), store.Delete(snapshot.KeptStateName)); err != nil {
+	if err := errors.Join(k.r.Sync(), store.Delete(snapshot.PreResyncSnapshotName)); err != nil {
 		return err
 	}
 	if err := k.obstacle(s, in); err != nil {
@@ -94,7 +94,7 @@ func (k *Keeper) keep(ctx context.Context, s *symlinktree.Snapshot, in plan.Inte
 		return err
 	}
 	defer store.Detach()
-	_, err = store.Take(snapshot.EndingAt(snapshot.Spec{Name: snapshot.KeptStateName, Token: n.Token}, n.Size), n.at, n.Size)
+	_, err = store.Take(snapshot.EndingAt(snapshot.Spec{Name: snapshot.PreResyncSnapshotName, Token: n.Token}, n.Size), n.at, n.Size)
 	return err
 }
 

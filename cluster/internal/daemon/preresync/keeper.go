@@ -59,7 +59,7 @@ type Keeper struct {
 func New(r *replica.Local, cfg Config) *Keeper {
 	k := &Keeper{r: r, cfg: cfg}
 	var err error
-	if k.note, err = k.loadNote(); err != nil && cfg.Storage.Get(snapshot.KeptStateName) != nil {
+	if k.note, err = k.loadNote(); err != nil && cfg.Storage.Get(snapshot.PreResyncSnapshotName) != nil {
 		k.note = &note{Time: r.Tree.Clock().Now(), Why: "its description cannot be read: " + err.Error()}
 	}
 	return k
@@ -70,7 +70,7 @@ func (k *Keeper) UsesDisk() bool { return k.restoring }
 
 // content returns the snapshot of the state, or why there is none.
 func (k *Keeper) content() (snap *snapshot.Snapshot, why string) {
-	snap = k.cfg.Storage.Get(snapshot.KeptStateName)
+	snap = k.cfg.Storage.Get(snapshot.PreResyncSnapshotName)
 	switch {
 	case k.note == nil:
 		return nil, ""
@@ -102,13 +102,13 @@ func (k *Keeper) Prepare(*symlinktree.Snapshot) { k.reviewed = false }
 // Collect adds the facts for package preresyncplan.
 func (k *Keeper) Collect(s *symlinktree.Snapshot, f *planning.Facts) {
 	k.snap = nil
-	if err := snapshot.KeptStateLacksRoom(k.cfg.Storage.Store); err != nil {
-		planning.PartsOf(f).KeptLacksRoom = err.Error()
+	if err := snapshot.PreResyncSnapshotLacksRoom(k.cfg.Storage.Store); err != nil {
+		planning.PartsOf(f).PreResyncLacksRoom = err.Error()
 	}
 	if f.Busy != "" {
 		return
 	}
-	planning.PartsOf(f).KeptReview = k.reviewFacts(s)
+	planning.PartsOf(f).PreResyncReview = k.reviewFacts(s)
 	order, ok := s.Entry(schema.KeptStateOrder.Of(k.r.Res, k.r.Node).Path)
 	ordered := ok && !order.IsDeleted() && order.Stamp != k.done.Stamp
 	restored := k.note != nil && k.note.Restored
@@ -124,7 +124,7 @@ func (k *Keeper) Collect(s *symlinktree.Snapshot, f *planning.Facts) {
 	}
 	k.snap, _ = k.content()
 	attach := schema.Attach.Of(k.r.Res, k.r.Node).Read(s)
-	planning.PartsOf(f).Kept = &planning.KeptFacts{
+	planning.PartsOf(f).PreResync = &planning.PreResyncFacts{
 		Ordered:    ordered,
 		Unfinished: restored && attach.Stamp != k.tried,
 		Exists:     k.snap != nil,

@@ -52,7 +52,7 @@ func (k *Keeper) restoreStep(snap *snapshot.Snapshot, order symlinktree.Entry) r
 
 // Vouch tells the snapshots whether a disk that is being attached matches its evidence. A step may call it.
 func (k *Keeper) Vouch(in plan.Intent, disk *device.Disk) {
-	if store := k.cfg.Storage.Store; store.Get(snapshot.KeptStateName) != nil {
+	if store := k.cfg.Storage.Store; store.Get(snapshot.PreResyncSnapshotName) != nil {
 		c := device.OpenEvidence(k.r.FS, k.r.Path(schema.SamplesFile), in.DiskPosition(), in.Pos.End()).Check(disk)
 		snapshot.RecoveryWindowOf(store).Vouch(c.Places > 0 && c.Differ == 0)
 	}
@@ -82,7 +82,7 @@ func (k *Keeper) withDisk(s *symlinktree.Snapshot, n note, use func(*device.Disk
 
 // restoreContent writes the state back to the disk.
 func (k *Keeper) restoreContent(ctx context.Context, snap *snapshot.Snapshot, n note, disk *device.Disk) error {
-	err := snapshot.CheckKeptState(ctx, snap)
+	err := snapshot.CheckPreResyncSnapshot(ctx, snap)
 	if info := snap.Info(); info.Ended != "" {
 		return errors.New(info.Detail)
 	}

@@ -11,18 +11,18 @@ import (
 )
 
 // reviewFacts returns the facts for preresyncplan.Review.
-func (k *Keeper) reviewFacts(s *symlinktree.Snapshot) *planning.KeptReviewFacts {
+func (k *Keeper) reviewFacts(s *symlinktree.Snapshot) *planning.PreResyncReviewFacts {
 	store := k.cfg.Storage.Store
-	hasSnapshot := store.Get(snapshot.KeptStateName) != nil
+	hasSnapshot := store.Get(snapshot.PreResyncSnapshotName) != nil
 	if k.reviewed || (k.note == nil && !hasSnapshot) {
 		return nil
 	}
 	eng := k.r.Engine()
 	if eng == nil {
-		return &planning.KeptReviewFacts{HasSnapshot: hasSnapshot}
+		return &planning.PreResyncReviewFacts{HasSnapshot: hasSnapshot}
 	}
 	content, _ := k.content()
-	facts := &planning.KeptReviewFacts{
+	facts := &planning.PreResyncReviewFacts{
 		HasSnapshot:           hasSnapshot,
 		DiskOpen:              true,
 		Exists:                content != nil,
@@ -37,7 +37,7 @@ func (k *Keeper) reviewFacts(s *symlinktree.Snapshot) *planning.KeptReviewFacts 
 		st := eng.Status()
 		facts.JustRestored = k.note.Restored && st.Applied == k.note.at && st.Mode != device.Logging
 		facts.Size = k.note.Size
-		facts.KeptLayout = k.note.layout
+		facts.PreResyncLayout = k.note.layout
 	}
 	return facts
 }
@@ -55,7 +55,7 @@ func (k *Keeper) release(a preresyncplan.Release) error {
 		if err := k.r.Sync(); err != nil { // a power cut must not make the replica inconsistent again
 			return err
 		}
-		if err := k.cfg.Storage.Store.Delete(snapshot.KeptStateName); err != nil {
+		if err := k.cfg.Storage.Store.Delete(snapshot.PreResyncSnapshotName); err != nil {
 			return err
 		}
 	}
@@ -76,5 +76,5 @@ func (k *Keeper) end(a preresyncplan.End) error {
 	if a.AllSnapshots {
 		return store.EndAll(cause, a.Why)
 	}
-	return snapshot.EndKeptState(store, cause, a.Why)
+	return snapshot.EndPreResyncSnapshot(store, cause, a.Why)
 }

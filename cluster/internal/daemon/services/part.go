@@ -153,7 +153,7 @@ func (p *Part) Collect(s *symlinktree.Snapshot, to *planning.Facts) {
 			continue
 		}
 		if b.VolumeSize == p.startedWith[v.Name] {
-			f.KeptSmall = append(f.KeptSmall, v.Name)
+			f.PreResyncSmall = append(f.PreResyncSmall, v.Name)
 		} else {
 			f.Outgrown = append(f.Outgrown, v.Name)
 		}

@@ -46,7 +46,7 @@ func StaysBehind(t schema.Getter, r symlinktree.Resource, member string) bool {
 
 // SyncPauses reports whether the automatic sync of a member waits for space for its kept state.
 func SyncPauses(t schema.Getter, r symlinktree.Resource, member string) bool {
-	return message.Of(r, member).Get(t, message.KeyKeptState).Text != ""
+	return message.Of(r, member).Get(t, message.KeyPreResyncSnapshot).Text != ""
 }
 
 // Trailing returns what host has found about the members behind it. An earlier release does not maintain the link.

@@ -75,8 +75,8 @@ func Names(list []schema.Standby) []string {
 	return lists.Map(list, func(s schema.Standby) string { return s.Node })
 }
 
-// TakeoverOf returns the automatic takeover that has begun the term of a record.
-func TakeoverOf(r schema.RoleRecord) (last schema.Takeover, ok bool) {
+// FailoverOf returns the automatic takeover that has begun the term of a record.
+func FailoverOf(r schema.RoleRecord) (last schema.Takeover, ok bool) {
 	if len(r.Takeovers) == 0 {
 		return last, false
 	}

@@ -9,7 +9,7 @@ import (
 // a successor can run them.
 func Deposed(t schema.Getter, r symlinktree.Resource, node string) bool {
 	record := schema.Role.Of(r, node).Get(t)
-	_, taken := TakeoverOf(record)
+	_, taken := FailoverOf(record)
 	cutOff := schema.FailoverState.Of(r, node).Get(t).Fenced && !schema.DeviceOn.Of(r, node).Get(t)
 	replaced := taken && record.Holder != node
 	return record.Active() && (cutOff || replaced || schema.Opened.Of(r, node).Get(t).Stale)

@@ -11,9 +11,9 @@ import (
 	"mars/internal/sys/lists"
 )
 
-// syncsPerTakeover is the number of syncs, one after the other, in which the voters elect a leader, answer a standby and
+// syncsPerFailover is the number of syncs, one after the other, in which the voters elect a leader, answer a standby and
 // store its claim.
-const syncsPerTakeover = 4
+const syncsPerFailover = 4
 
 // syncsPerPromotion is about the number of syncs in which the successor then stores its links, and begins its log.
 const syncsPerPromotion = 20
@@ -64,5 +64,5 @@ func (q Quorum) Without(t schema.Getter, node string) Prospect {
 		return Prospect{Obstacle: fmt.Sprintf("a voter needs %g s for a sync, and the older release on %s does not wait so long in an election",
 			slowest.Seconds(), wording.List(older))}
 	}
-	return Prospect{Delay: syncsPerTakeover * slowest}
+	return Prospect{Delay: syncsPerFailover * slowest}
 }

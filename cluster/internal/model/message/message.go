@@ -9,34 +9,34 @@ import (
 
 // Keys of the messages that both marsd and reports name.
 const (
-	KeyConnection   = "needed-connection-with-" // followed by the name of the peer
-	KeyDuplicate    = "err-duplicate-node-"     // followed by the name that two machines use
-	KeyLinksRefused = "wrn-links-refused-"      // followed by the name of the peer
-	KeyManyLinks    = "wrn-many-links"
-	KeyProtected    = "wrn-protected"
-	KeyKeptState    = "wrn-kept-state"
-	KeyUndoLoss     = "wrn-undo-incomplete"
-	KeyTree         = "err-tree"
-	KeyFenced       = "err-fenced"
-	KeySecret       = "err-secret"
-	KeyOldSecret    = "wrn-old-secret"
-	KeyClock        = "wrn-clock"
-	KeyBroken       = "err-broken-link"
-	KeyRefused      = "err-log-refused"
-	KeyDisk         = "err-disk"
-	KeyDiskState    = "err-disk-state"
-	KeyDiskReserve  = "inf-disk-reserve"
-	KeyDeadDevice   = "err-dead-device"
-	KeyEmergency    = "err-emergency"
-	KeyFetch        = "inf-fetch"
-	KeyFetchStalled = "wrn-fetch-stalled"
-	KeySyncStart    = "inf-sync-start"
-	KeyInconsistent = "err-primary-inconsistent"
-	KeyPrimary      = "inf-primary"
-	KeyReplayStop   = "err-replay-stop"
-	KeyResize       = "err-resize"
-	KeyVolumes      = "err-volumes"
-	KeyZeroing      = "inf-resize"
+	KeyConnection        = "needed-connection-with-" // followed by the name of the peer
+	KeyDuplicate         = "err-duplicate-node-"     // followed by the name that two machines use
+	KeyLinksRefused      = "wrn-links-refused-"      // followed by the name of the peer
+	KeyManyLinks         = "wrn-many-links"
+	KeyProtected         = "wrn-protected"
+	KeyPreResyncSnapshot = "wrn-kept-state"
+	KeyUndoLoss          = "wrn-undo-incomplete"
+	KeyTree              = "err-tree"
+	KeyFenced            = "err-fenced"
+	KeySecret            = "err-secret"
+	KeyOldSecret         = "wrn-old-secret"
+	KeyClock             = "wrn-clock"
+	KeyBroken            = "err-broken-link"
+	KeyRefused           = "err-log-refused"
+	KeyDisk              = "err-disk"
+	KeyDiskState         = "err-disk-state"
+	KeyDiskReserve       = "inf-disk-reserve"
+	KeyDeadDevice        = "err-dead-device"
+	KeyEmergency         = "err-emergency"
+	KeyFetch             = "inf-fetch"
+	KeyFetchStalled      = "wrn-fetch-stalled"
+	KeySyncStart         = "inf-sync-start"
+	KeyInconsistent      = "err-primary-inconsistent"
+	KeyPrimary           = "inf-primary"
+	KeyReplayStop        = "err-replay-stop"
+	KeyResize            = "err-resize"
+	KeyVolumes           = "err-volumes"
+	KeyZeroing           = "inf-resize"
 )
 
 // Message is what marsd has to say under one key. The zero value is no message.

@@ -51,14 +51,14 @@ func Deposed(t readonly.Tree, r symlinktree.Resource, node string) bool {
 	record := recordOf(t, r)
 	for i, event := range slices.Backward(record.Takeovers) {
 		if event.From == node {
-			return record.Active() && record.Holder != node && onlyTakeoversSince(record, i)
+			return record.Active() && record.Holder != node && onlyFailoversSince(record, i)
 		}
 	}
 	return false
 }
 
-// onlyTakeoversSince reports whether takeovers have begun all terms after that of record.Takeovers[i].
-func onlyTakeoversSince(record schema.RoleRecord, i int) bool {
+// onlyFailoversSince reports whether takeovers have begun all terms after that of record.Takeovers[i].
+func onlyFailoversSince(record schema.RoleRecord, i int) bool {
 	return record.Term-record.Takeovers[i].Term == uint64(len(record.Takeovers)-1-i)
 }
 
@@ -84,7 +84,7 @@ func forkOf(t readonly.Tree, r symlinktree.Resource, record schema.RoleRecord, n
 		return Fork{}, false
 	}
 	for i, event := range slices.Backward(record.Takeovers) {
-		if surviving[1].Log.Host == event.To && endsInOldTerm(h, node, rel.Common, event, onlyTakeoversSince(record, i)) {
+		if surviving[1].Log.Host == event.To && endsInOldTerm(h, node, rel.Common, event, onlyFailoversSince(record, i)) {
 			return Fork{Term: event.Term, Holder: holder, Divergent: logsSince(h, node, rel.Common)}, true
 		}
 	}
@@ -95,7 +95,7 @@ func forkOf(t readonly.Tree, r symlinktree.Resource, record schema.RoleRecord, n
 //
 // A primary that is cut off can still rotate its log. But such a log can also come from primary --force, unless takeovers
 // have begun all later terms.
-func endsInOldTerm(h *history.History, node string, fork logfile.Position, event schema.Takeover, onlyTakeovers bool) bool {
+func endsInOldTerm(h *history.History, node string, fork logfile.Position, event schema.Takeover, onlyFailovers bool) bool {
 	end, err := logfile.ParsePosition(event.End)
 	if err != nil {
 		return false
@@ -112,7 +112,7 @@ func endsInOldTerm(h *history.History, node string, fork logfile.Position, event
 		if s.Log.Host != event.From || !recorded {
 			return true
 		}
-		return !onlyTakeovers && begun.Stamp.After(event.At.Time())
+		return !onlyFailovers && begun.Stamp.After(event.At.Time())
 	})
 }
 

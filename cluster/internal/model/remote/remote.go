@@ -15,37 +15,37 @@ import (
 // DefaultMaxPause is how long a live handover may pause the writes, unless its order says otherwise.
 const DefaultMaxPause = 2 * time.Second
 
-// Opening is the order to have the device on a node, with the state that this node has published for it.
-type Opening struct {
+// Attachment is the order to have the device on a node, with the state that this node has published for it.
+type Attachment struct {
 	Host string
-	schema.Opening
+	schema.Attachment
 	State schema.OpenedState // zero: its marsd has not seen the order
 }
 
 // NeedsLineTo reports whether the opening would send requests over the network if host were primary.
-func (o Opening) NeedsLineTo(host string) bool {
+func (o Attachment) NeedsLineTo(host string) bool {
 	ends := (o.Auto || o.Closing) && o.State.OpenCount == 0
 	return o.Host != host && !o.State.Stale && !ends
 }
 
-// Openings returns the openings of a resource, the oldest first. Only those of full members of the cluster count.
-func Openings(t readonly.Tree, r symlinktree.Resource) (list []Opening) {
+// Attachments returns the openings of a resource, the oldest first. Only those of full members of the cluster count.
+func Attachments(t readonly.Tree, r symlinktree.Resource) (list []Attachment) {
 	for at := range schema.OpenOrder.Row.In(t.List(r.Dir())) {
-		if o, ok := OpeningOn(t, r, at.Host); ok {
+		if o, ok := AttachmentOn(t, r, at.Host); ok {
 			list = append(list, o)
 		}
 	}
-	slices.SortFunc(list, func(a, b Opening) int { return cmp.Compare(a.ID, b.ID) })
+	slices.SortFunc(list, func(a, b Attachment) int { return cmp.Compare(a.ID, b.ID) })
 	return list
 }
 
-// OpeningOn returns the opening on a node.
-func OpeningOn(t readonly.Tree, r symlinktree.Resource, host string) (o Opening, ok bool) {
+// AttachmentOn returns the opening on a node.
+func AttachmentOn(t readonly.Tree, r symlinktree.Resource, host string) (o Attachment, ok bool) {
 	order := schema.OpenOrder.Of(r, host).Get(t)
 	if order.ID == 0 || trust.StandingOf(t, host) != trust.Member {
 		return o, false
 	}
-	o = Opening{Host: host, Opening: order}
+	o = Attachment{Host: host, Attachment: order}
 	if state := schema.Opened.Of(r, host).Get(t); state.ID == o.ID {
 		o.State = state
 	}
@@ -53,9 +53,9 @@ func OpeningOn(t readonly.Tree, r symlinktree.Resource, host string) (o Opening,
 }
 
 // Writer returns the opening that may write, as the designated primary has published it.
-func Writer(t readonly.Tree, r symlinktree.Resource) (o Opening, ok bool) {
+func Writer(t readonly.Tree, r symlinktree.Resource) (o Attachment, ok bool) {
 	id := Serving(t, r).Writer
-	for _, o := range Openings(t, r) {
+	for _, o := range Attachments(t, r) {
 		if o.ID == id {
 			return o, true
 		}
@@ -85,14 +85,14 @@ func HandedBy(t *symlinktree.Snapshot, r symlinktree.Resource, host string) stri
 	return ""
 }
 
-// IsOpener reports whether a node has an opening, or still has the device of a revoked one.
-func IsOpener(t schema.Getter, r symlinktree.Resource, host string) bool {
+// IsDisklessClient reports whether a node has an opening, or still has the device of a revoked one.
+func IsDisklessClient(t schema.Getter, r symlinktree.Resource, host string) bool {
 	return schema.OpenOrder.Of(r, host).Exists(t) || schema.Opened.Of(r, host).Exists(t)
 }
 
 // MayHaveDevice reports whether a node is a member or an opener.
 func MayHaveDevice(t schema.Getter, r symlinktree.Resource, host string) bool {
-	return schema.Disk.Of(r, host).Exists(t) || IsOpener(t, r, host)
+	return schema.Disk.Of(r, host).Exists(t) || IsDisklessClient(t, r, host)
 }
 
 // IsDeviceLink reports whether an opener keeps a link of its status directory when it is no member.
@@ -106,6 +106,6 @@ func IsDeviceLink(path string) bool {
 
 // HasUser reports whether the device of a primary is in use, on that node or through an opening.
 func HasUser(t readonly.Tree, r symlinktree.Resource, primary string) bool {
-	inUse := func(o Opening) bool { return o.State.OpenCount > 0 && !o.State.Stale }
-	return schema.OpenCount.Of(r, primary).Get(t) > 0 || slices.ContainsFunc(Openings(t, r), inUse)
+	inUse := func(o Attachment) bool { return o.State.OpenCount > 0 && !o.State.Stale }
+	return schema.OpenCount.Of(r, primary).Get(t) > 0 || slices.ContainsFunc(Attachments(t, r), inUse)
 }

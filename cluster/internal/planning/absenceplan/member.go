@@ -49,7 +49,7 @@ func otherMembers(d *planning.Decision) (list []member) {
 
 func describe(d *planning.Decision, name string) member {
 	t, r := d.Tree, d.Res
-	in := planning.ReadIntent(t, r, name)
+	in := planning.ReadMemberState(t, r, name)
 	relation := d.History.Relate(name, d.Facts.Node)
 	m := member{
 		name:      name,

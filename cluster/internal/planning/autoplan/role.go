@@ -75,11 +75,11 @@ func FollowRecord(d *planning.Decision) {
 		return
 	}
 	r := facts.Record
-	event, automatic := auto.TakeoverOf(r)
-	takeoverDue := automatic && r.Phase == schema.RoleClaimed && !facts.TakeoverWritten
+	event, automatic := auto.FailoverOf(r)
+	failoverDue := automatic && r.Phase == schema.RoleClaimed && !facts.FailoverWritten
 	overruled := schema.Primary.Of(d.Res).Read(d.Tree).Stamp < r.Designation
 	switch {
-	case takeoverDue && (overruled || d.Intent.Primary == d.Facts.Node):
+	case failoverDue && (overruled || d.Intent.Primary == d.Facts.Node):
 		d.Emit(TakeOver{Event: event, Pause: flaps(d, event)})
 	case overruled:
 		d.Emit(DesignateHolder{})

@@ -50,7 +50,7 @@ func suppliers(d *planning.Decision) (list []string) {
 		if m == d.Facts.Node || !d.Facts.Alive[m] || !trust.MaySupply(d.Tree, d.Res, m) {
 			continue
 		}
-		intent := planning.ReadIntent(d.Tree, d.Res, m)
+		intent := planning.ReadMemberState(d.Tree, d.Res, m)
 		if intent.Usable() && schema.IsAttached.Of(d.Res, m).Get(d.Tree) {
 			list = append(list, m)
 		}

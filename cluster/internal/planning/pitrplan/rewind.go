@@ -28,8 +28,8 @@ func PrepareRewind(d *planning.Decision) {
 	if serviceplan.IsStopping(d) {
 		return
 	}
-	getsOpening := planning.Plans[remoteplan.StartHandover](d)
-	if d.Parts.Rewind.InUse || getsOpening || d.ServiceHoldsRole {
+	getsAttachment := planning.Plans[remoteplan.StartHandover](d)
+	if d.Parts.Rewind.InUse || getsAttachment || d.ServiceHoldsRole {
 		d.Emit(RefuseRewind{})
 		return
 	}

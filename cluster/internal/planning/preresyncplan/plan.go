@@ -24,7 +24,7 @@ func (DropOrder) String() string { return "drop order of kept state" }
 
 // Plan carries out the orders of marsadm invalidate and failover --force.
 func Plan(d *planning.Decision) {
-	kept := d.Parts.Kept
+	kept := d.Parts.PreResync
 	if kept == nil || d.Busy || d.Facts.Closing {
 		return
 	}
@@ -57,11 +57,11 @@ func Plan(d *planning.Decision) {
 // PausesSync stops sync and fetch of a member that would otherwise lose its kept state. Replay goes on, because it frees
 // the space of logs.
 func PausesSync(d *planning.Decision) (paused bool) {
-	cause := d.Parts.KeptLacksRoom
+	cause := d.Parts.PreResyncLacksRoom
 	if cause == "" || d.Intent.Consistent() {
 		return false
 	}
-	d.Explain(message.KeyKeptState, message.Other.With(message.Cause, cause),
+	d.Explain(message.KeyPreResyncSnapshot, message.Other.With(message.Cause, cause),
 		"the automatic sync of %s on %s pauses for its kept state: %s; free space there, or run marsadm resume-sync %s",
 		d.Res, d.Facts.Node, cause, d.Res)
 	d.StopSync()
@@ -73,7 +73,7 @@ func PausesSync(d *planning.Decision) (paused bool) {
 func restore(d *planning.Decision) {
 	detachFailed := d.Facts.Holdoff != "" && d.Parts.Step.Failed == planning.Detach{}.String()
 	switch {
-	case !d.Parts.Kept.DiskOpen:
+	case !d.Parts.PreResync.DiskOpen:
 		begin(d, Restore{})
 	case !detachFailed:
 		begin(d, planning.Detach{})

@@ -37,7 +37,7 @@ func (a End) String() string {
 
 // Review returns the end of a state that the open replica does not need any more, or cannot return to; nil if it stays.
 func Review(d *planning.Decision) planning.PreliminaryAction {
-	kept := d.Parts.KeptReview
+	kept := d.Parts.PreResyncReview
 	switch {
 	case kept == nil:
 		return nil
@@ -56,7 +56,7 @@ func Review(d *planning.Decision) planning.PreliminaryAction {
 }
 
 // checkVolumes ends a state that does not fit the volumes and disks of the replica.
-func checkVolumes(d *planning.Decision, kept *planning.KeptReviewFacts) planning.PreliminaryAction {
+func checkVolumes(d *planning.Decision, kept *planning.PreResyncReviewFacts) planning.PreliminaryAction {
 	if !kept.Exists {
 		return nil
 	}
@@ -64,7 +64,7 @@ func checkVolumes(d *planning.Decision, kept *planning.KeptReviewFacts) planning
 	zeroed := schema.GrownByZeroes.Of(d.Res).Get(d.Tree)
 	newPartIsZero := zeroed.From <= kept.Size && zeroed.To >= now.Size()
 	switch {
-	case !now.Cut(kept.Size).Same(kept.KeptLayout.Cut(kept.Size)):
+	case !now.Cut(kept.Size).Same(kept.PreResyncLayout.Cut(kept.Size)):
 		return End{Why: "the volumes have changed"}
 	case now.IsPlain() && now.Size() > kept.Size && !newPartIsZero:
 		return End{Why: "the device has grown by content that only the primary had"}

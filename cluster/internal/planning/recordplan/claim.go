@@ -16,8 +16,8 @@ const (
 	rankDelay = time.Second
 	// drainedDelay is the head start of the standbys that are not drained.
 	drainedDelay = 5 * time.Second
-	// keptTakeovers is the number of takeovers that a record lists.
-	keptTakeovers = 5
+	// keptFailovers is the number of takeovers that a record lists.
+	keptFailovers = 5
 )
 
 // claim decides for a member that does not hold the role.
@@ -40,7 +40,7 @@ func claim(f *Facts) Plan {
 		return succeed(f, next, ordered, designated && f.Promotes)
 	case ordered && f.Claim.Force, (ordered || (designated && f.Promotes)) && f.continuesRelease():
 		if f.HolderDiskFails && !ordered && old.Holder != f.Node && f.Settings.Switch == schema.FailoverOn {
-			next.Takeovers = f.withTakeover(schema.CauseDisk, 0)
+			next.Takeovers = f.withFailover(schema.CauseDisk, 0)
 		}
 	case f.SettingsStamp > old.Settings && !f.Settings.Enabled():
 		next = old
@@ -86,7 +86,7 @@ func succeed(f *Facts, next schema.RoleRecord, ordered, promotes bool) Plan {
 	case ordered:
 	case cause != "":
 		next.Designation = max(f.Now, f.Designation+1, old.Designation+1)
-		next.Takeovers = f.withTakeover(cause, old.Limits.MaxLoss)
+		next.Takeovers = f.withFailover(cause, old.Limits.MaxLoss)
 	case !promotes || holder.Unheard < old.Limits.After: // otherwise a handover from a stopped marsd
 		return Plan{}
 	}
@@ -96,10 +96,10 @@ func succeed(f *Facts, next schema.RoleRecord, ordered, promotes bool) Plan {
 	return Plan{Next: &next, Claims: true, Suspects: true}
 }
 
-// withTakeover returns the takeovers of the record, and that of this member after them.
-func (f *Facts) withTakeover(cause schema.TakeoverCause, maxLoss time.Duration) []schema.Takeover {
+// withFailover returns the takeovers of the record, and that of this member after them.
+func (f *Facts) withFailover(cause schema.TakeoverCause, maxLoss time.Duration) []schema.Takeover {
 	old := f.Record
-	return append(slices.Clone(old.Takeovers[max(0, len(old.Takeovers)-keptTakeovers+1):]),
+	return append(slices.Clone(old.Takeovers[max(0, len(old.Takeovers)-keptFailovers+1):]),
 		schema.Takeover{Term: old.Term + 1, From: old.Holder, To: f.Node, At: f.Now, Cause: cause, End: f.Replayed.String(), MaxLoss: maxLoss,
 			InUse: f.InUse})
 }

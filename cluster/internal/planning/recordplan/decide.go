@@ -34,7 +34,7 @@ func Decide(f *Facts) Plan {
 
 func decideByRole(f *Facts) Plan {
 	if f.Record.HeldBy(f.Node) {
-		p := hold(f)
+		p := decideAsHolder(f)
 		if p.Next != nil && f.dropsOnlyAnswering(p.Next) {
 			p.Suspects = false
 		}

@@ -24,7 +24,7 @@ func healthy(node string) *Facts {
 	f := &Facts{Node: node, Confirmed: at("a", 100), QuorumAge: time.Hour,
 		Record: schema.RoleRecord{Holder: "a", Standbys: []schema.Standby{standby("b")}, Phase: schema.RoleHeld, Term: 1,
 			Limits: limits, Designation: 10, Settings: 10},
-		Intent: Intent{Now: 50, Settings: schema.FailoverSettings{Switch: schema.FailoverOn}, SettingsStamp: 10, Limits: limits,
+		TreeState: TreeState{Now: 50, Settings: schema.FailoverSettings{Switch: schema.FailoverOn}, SettingsStamp: 10, Limits: limits,
 			Primary: "a", Designation: 10},
 		Replica: Replica{Instance: 1, Replayed: at("a", 100), Logging: node == "a", MayServe: node == "a", Remembers: true}}
 	for _, m := range []string{"a", "b", "c"} {
@@ -111,7 +111,7 @@ func describe(f *Facts, p Plan) string {
 	var words []string
 	if r := p.Next; r != nil {
 		words = append(words, fmt.Sprintf("%s %s %d %v", r.Phase, r.Holder, r.Term, auto.Names(r.Standbys)))
-		if event, ok := auto.TakeoverOf(*r); ok {
+		if event, ok := auto.FailoverOf(*r); ok {
 			words = append(words, string(event.Cause))
 		}
 		if r.Forced {
@@ -130,7 +130,7 @@ func describe(f *Facts, p Plan) string {
 }
 
 func TestDecide(t *testing.T) {
-	const takeover = "claimed b 2 [], silent, designates"
+	const failover = "claimed b 2 [], silent, designates"
 	for _, c := range []struct{ node, situation, want string }{
 		{"a", "", ""},
 		{"a", "peer-silent-3s", "held a 1 [], awaits c"},
@@ -191,17 +191,17 @@ func TestDecide(t *testing.T) {
 
 		{"b", "no-record", ""},
 		{"b", "peer-silent-3s", ""},
-		{"b", "peer-silent-5s", takeover},
+		{"b", "peer-silent-5s", failover},
 		{"c", "peer-silent-1m", ""},
 		{"b", "peer-silent-5s peer-restarts", ""},
-		{"b", "peer-silent-1m peer-restarts", takeover},
+		{"b", "peer-silent-1m peer-restarts", failover},
 		{"b", "peer-silent-5s c-has-more", ""},
-		{"b", "peer-silent-5s b-drained", takeover},
+		{"b", "peer-silent-5s b-drained", failover},
 		{"b", "peer-silent-5s b-drained c-standby", ""},
 		{"b", "peer-disk-fails b-drained c-standby", ""},
 		{"b", "peer-disk-fails for-5s b-drained c-standby", "claimed b 2 [], disk, designates"},
-		{"b", "peer-silent-1m b-drained c-standby", takeover},
-		{"b", "peer-silent-1m c-has-more", takeover},
+		{"b", "peer-silent-1m b-drained c-standby", failover},
+		{"b", "peer-silent-1m c-has-more", failover},
 		{"b", "peer-silent-1m reopened", ""},
 		{"b", "peer-silent-1m unfit", ""},
 		{"b", "peer-silent-1m set-pause", ""},
@@ -209,7 +209,7 @@ func TestDecide(t *testing.T) {
 		{"b", "peer-silent-1m designate-none", ""},
 		{"b", "peer-silent-1m quorum-just-back", ""},
 		{"b", "peer-silent-1m replay-behind", "stops confirming"},
-		{"b", "peer-silent-1m replay-behind torn", takeover},
+		{"b", "peer-silent-1m replay-behind torn", failover},
 		{"b", "peer-disk-fails", "claimed b 2 [], disk, designates"},
 		{"b", "designate-b promotes", ""},
 		{"b", "designate-b promotes peer-silent-5s peer-restarts", "claimed b 2 []"},

@@ -13,7 +13,7 @@ import (
 type Facts struct {
 	Node   string
 	Record schema.RoleRecord
-	Intent
+	TreeState
 	Replica
 	Members []Member // the other ones
 	Calls   Calls
@@ -31,8 +31,8 @@ type Facts struct {
 	MajoritySilence time.Duration
 }
 
-// Intent is what the tree tells.
-type Intent struct {
+// TreeState is what the tree tells.
+type TreeState struct {
 	Now           symlinktree.Stamp
 	Settings      schema.FailoverSettings
 	SettingsStamp symlinktree.Stamp

@@ -2,8 +2,8 @@ package recordplan
 
 import "mars/internal/format/schema"
 
-// hold decides for the holder.
-func hold(f *Facts) Plan {
+// decideAsHolder decides for the holder.
+func decideAsHolder(f *Facts) Plan {
 	next := f.Record
 	stays := f.Primary == f.Node || f.MayServe || f.ClaimStamp != 0 || f.Designation < next.Designation
 	switch {

@@ -16,14 +16,14 @@ type (
 	OpenGate struct{ planning.Preliminary }
 	// CloseGate ends their sessions.
 	CloseGate struct{ planning.Preliminary }
-	// BeginOpening leads the requests of this node to an opening.
-	BeginOpening struct {
+	// BeginAttachment leads the requests of this node to an opening.
+	BeginAttachment struct {
 		planning.Preliminary
 		ID       uint64 // 0: a new one, which no order has
 		ReadOnly bool
 	}
-	// RevokeOpening makes the opening of this node stale.
-	RevokeOpening struct {
+	// RevokeAttachment makes the opening of this node stale.
+	RevokeAttachment struct {
 		planning.Preliminary
 		Reason string
 	}
@@ -83,18 +83,18 @@ type (
 
 // The actions on the opening of this node.
 type (
-	// ServeOpening exports the volumes of the primary.
-	ServeOpening struct{}
+	// ServeAttachment exports the volumes of the primary.
+	ServeAttachment struct{}
 	// CloseVolumes gives the devices the layout of the primary.
 	CloseVolumes struct{}
 	// CloseDevice removes the unused devices. Leftover: an earlier marsd has left them.
 	CloseDevice struct{ Leftover bool }
 	// RemakeBlock replaces an unused block device with a read-only or a writable one.
 	RemakeBlock struct{ ReadOnly bool }
-	// FlushOpening makes the writes of an ending opening durable.
-	FlushOpening struct{}
-	// EndOpening deletes the opening, unless a request has come since the decision.
-	EndOpening struct{ NeedsClaim bool }
+	// FlushAttachment makes the writes of an ending opening durable.
+	FlushAttachment struct{}
+	// EndAttachment deletes the opening, unless a request has come since the decision.
+	EndAttachment struct{ NeedsClaim bool }
 	// Leave closes the devices because marsd stops, or leaves them to the next marsd.
 	Leave struct{ DeviceStays bool }
 )
@@ -120,14 +120,14 @@ type (
 func (ForgetUsers) String() string { return "forget users" }
 func (OpenGate) String() string    { return "open gate" }
 func (CloseGate) String() string   { return "close gate" }
-func (a BeginOpening) String() string {
+func (a BeginAttachment) String() string {
 	return fmt.Sprintf("begin opening %d read-only=%t", a.ID, a.ReadOnly)
 }
-func (a RevokeOpening) String() string { return "revoke opening: " + a.Reason }
-func (DropOpenOrder) String() string   { return "drop order of opening" }
-func (UseEngine) String() string       { return "use engine" }
-func (a ForwardTo) String() string     { return "forward to " + a.Primary }
-func (ForgetFailures) String() string  { return "forget failures" }
+func (a RevokeAttachment) String() string { return "revoke opening: " + a.Reason }
+func (DropOpenOrder) String() string      { return "drop order of opening" }
+func (UseEngine) String() string          { return "use engine" }
+func (a ForwardTo) String() string        { return "forward to " + a.Primary }
+func (ForgetFailures) String() string     { return "forget failures" }
 
 func (a StartHandover) String() string { return "start handover to " + a.Goal.To }
 func (CatchUp) String() string         { return "catch up" }
@@ -145,13 +145,13 @@ func (a ReturnRole) String() string    { return "return role to " + a.To }
 func (a NoteReturn) String() string    { return "note return from " + a.From }
 func (AllowStop) String() string       { return "allow stop" }
 
-func (ServeOpening) String() string { return "serve opening" }
-func (CloseVolumes) String() string { return "close-volumes" }
-func (CloseDevice) String() string  { return "close-device" }
-func (RemakeBlock) String() string  { return "remake-block-device" }
-func (FlushOpening) String() string { return "flush opening" }
-func (EndOpening) String() string   { return "end opening" }
-func (Leave) String() string        { return "leave" }
+func (ServeAttachment) String() string { return "serve opening" }
+func (CloseVolumes) String() string    { return "close-volumes" }
+func (CloseDevice) String() string     { return "close-device" }
+func (RemakeBlock) String() string     { return "remake-block-device" }
+func (FlushAttachment) String() string { return "flush opening" }
+func (EndAttachment) String() string   { return "end opening" }
+func (Leave) String() string           { return "leave" }
 
 func (Grant) String() string        { return "grant" }
 func (InheritRight) String() string { return "inherit right" }

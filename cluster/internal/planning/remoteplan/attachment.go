@@ -6,8 +6,8 @@ import (
 	"mars/cluster/internal/model/remote"
 )
 
-// steerOpening makes the devices of this node's opening appear, follow the layout and disappear.
-func (p *planner) steerOpening() {
+// steerAttachment makes the devices of this node's opening appear, follow the layout and disappear.
+func (p *planner) steerAttachment() {
 	if p.Own == nil {
 		return
 	}
@@ -15,23 +15,23 @@ func (p *planner) steerOpening() {
 	switch {
 	case p.Facts.Closing:
 		p.leave()
-	case !p.openingEnds() || !p.Unused:
+	case !p.attachmentEnds() || !p.Unused:
 		p.serve()
 	case primaryKeepsDevices && p.awaitsWritableBlocks():
 		p.restoreWritableBlocks()
 	case primaryKeepsDevices:
 		p.passDevicesToPrimary()
 	case !p.Own.HasDevice && !p.Own.Flushed:
-		p.Emit(FlushOpening{})
+		p.Emit(FlushAttachment{})
 	case !p.Own.HasDevice:
-		p.Emit(EndOpening{})
+		p.Emit(EndAttachment{})
 	case p.MayTransition() && (p.Facts.Held || p.Facts.Exported):
 		p.Preempt(CloseDevice{Leftover: p.Facts.Held})
 	}
 }
 
-// openingEnds reports whether the opening of this node ends as soon as its device has no users.
-func (p *planner) openingEnds() bool {
+// attachmentEnds reports whether the opening of this node ends as soon as its device has no users.
+func (p *planner) attachmentEnds() bool {
 	if p.order.ID != p.Own.ID {
 		return true // it is revoked
 	}
@@ -49,7 +49,7 @@ func (p *planner) guestMigrates() bool {
 	if p.order.Auto || p.order.ReadOnly {
 		return false
 	}
-	return slices.ContainsFunc(p.Openings, func(o remote.Opening) bool {
+	return slices.ContainsFunc(p.Attachments, func(o remote.Attachment) bool {
 		return o.Owner != "" && o.ID > p.order.ID && !o.Closing
 	})
 }
@@ -60,7 +60,7 @@ func (p *planner) serve() {
 	if p.Own.Primary == "" && !fails {
 		return
 	}
-	p.Emit(ServeOpening{})
+	p.Emit(ServeAttachment{})
 	if p.Own.EpochFailed || p.RetryWaits {
 		return
 	}
@@ -93,9 +93,9 @@ func (p *planner) restoreWritableBlocks() {
 func (p *planner) passDevicesToPrimary() {
 	switch {
 	case !p.Own.Flushed:
-		p.Emit(FlushOpening{})
+		p.Emit(FlushAttachment{})
 	case p.Own.Primary == p.node && (p.Own.Writes || p.Claimed):
-		p.Emit(EndOpening{NeedsClaim: !p.Own.Writes})
+		p.Emit(EndAttachment{NeedsClaim: !p.Own.Writes})
 	}
 }
 

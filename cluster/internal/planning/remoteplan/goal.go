@@ -29,9 +29,9 @@ func (p *planner) goal() planning.HandoverGoal {
 	case p.Stop.Wanted:
 		goal.Cause = planning.PrimaryStops
 		goal.LiveHandover = p.beforeStop()
-		goal.NotesHome = p.replacesTakeover()
-	case p.Live.ReturnDue && slices.ContainsFunc(p.Openings, p.isStranded):
-		goal.Cause = planning.OpenerStranded
+		goal.NotesHome = p.replacesFailover()
+	case p.Live.ReturnDue && slices.ContainsFunc(p.Attachments, p.isStranded):
+		goal.Cause = planning.DisklessClientStranded
 		goal.LiveHandover = urgent(remote.HandedBy(p.Tree, p.Res, p.node))
 	case p.Live.FollowTo != "":
 		goal.Cause = planning.WriterMoved
@@ -41,7 +41,7 @@ func (p *planner) goal() planning.HandoverGoal {
 }
 
 // isStranded reports whether an opening has users, and does not reach this node.
-func (p *planner) isStranded(o remote.Opening) bool {
+func (p *planner) isStranded(o remote.Attachment) bool {
 	cutOff := o.State.Primary == "" && o.State.Problem != "" && slices.Contains(p.Live.Absent, o.Host)
 	return cutOff && o.NeedsLineTo(p.node) && o.State.OpenCount > 0 && p.runs(o.Host)
 }
@@ -53,14 +53,14 @@ func urgent(to string) schema.LiveHandover {
 
 // beforeStop returns the handover of a stopping primary; zero if none is needed or possible. It prefers the newest opener.
 func (p *planner) beforeStop() (none schema.LiveHandover) {
-	var openers []string
-	for _, o := range slices.Backward(p.Openings) {
+	var disklessClients []string
+	for _, o := range slices.Backward(p.Attachments) {
 		if o.NeedsLineTo(p.node) && p.runs(o.Host) {
-			openers = append(openers, o.Host)
+			disklessClients = append(disklessClients, o.Host)
 		}
 	}
-	followsOpeners := len(openers) > 0 && schema.Follow.Of(p.Res).Get(p.Tree)
-	needed := followsOpeners || p.replacesTakeover()
+	followsDisklessClients := len(disklessClients) > 0 && schema.Follow.Of(p.Res).Get(p.Tree)
+	needed := followsDisklessClients || p.replacesFailover()
 	if p.Facts.OpenCount > 0 || !needed {
 		return none
 	}
@@ -68,14 +68,14 @@ func (p *planner) beforeStop() (none schema.LiveHandover) {
 		return h.Goal.LiveHandover // until it fails
 	}
 	members := p.Members
-	if !followsOpeners {
+	if !followsDisklessClients {
 		members = auto.Names(p.Parts.Failover.Record.Standbys)
 		members = slices.DeleteFunc(members, func(m string) bool { return failover.Drained(p.Tree, m) })
 	}
 	members = slices.DeleteFunc(slices.Clone(members), func(m string) bool {
 		return m == p.node || slices.Contains(p.Stop.Failed, m) || p.check(urgent(m)) != nil
 	})
-	for _, to := range slices.Concat(openers, members) {
+	for _, to := range slices.Concat(disklessClients, members) {
 		if slices.Contains(members, to) {
 			h := urgent(to)
 			h.Patience /= time.Duration(min(2, len(members))) // a member that lags leaves time for another one
@@ -85,8 +85,8 @@ func (p *planner) beforeStop() (none schema.LiveHandover) {
 	return none
 }
 
-// replacesTakeover reports whether the machine shuts down, so that a standby would take over afterwards.
-func (p *planner) replacesTakeover() bool {
+// replacesFailover reports whether the machine shuts down, so that a standby would take over afterwards.
+func (p *planner) replacesFailover() bool {
 	facts := p.Parts.Failover
 	return facts != nil && facts.ShutsDown && schema.AutoFailover.Of(p.Res).Get(p.Tree).Switch == schema.FailoverOn
 }

@@ -14,8 +14,8 @@ import (
 func (p *planner) steerHandover() {
 	goal := p.goal()
 	if p.handsOver {
-		hasOpening := schema.OpenOrder.Of(p.Res, p.node).Exists(p.Tree) // close-device can end it
-		if p.Live.Running.Goal != goal || !hasOpening {
+		hasAttachment := schema.OpenOrder.Of(p.Res, p.node).Exists(p.Tree) // close-device can end it
+		if p.Live.Running.Goal != goal || !hasAttachment {
 			p.Emit(CancelHandover{})
 			p.handsOver = false
 		}
@@ -90,10 +90,10 @@ func (p *planner) readyToCatchUp(h *planning.RunningHandover) bool {
 
 // awaitsProbes reports whether an opener has yet to publish its probe. LiveFacts.Refusal judges the results.
 func (p *planner) awaitsProbes(h *planning.RunningHandover) bool {
-	if h.ProbesOverdue && h.Goal.Cause != planning.OpenerStranded { // that cause needs the opener's answer
+	if h.ProbesOverdue && h.Goal.Cause != planning.DisklessClientStranded { // that cause needs the opener's answer
 		return false
 	}
-	return slices.ContainsFunc(p.Openings, func(o remote.Opening) bool {
+	return slices.ContainsFunc(p.Attachments, func(o remote.Attachment) bool {
 		pending := o.NeedsLineTo(h.Goal.To) && o.State.Probed != h.Began
 		return pending && p.runs(o.Host) && buildtag.Supports(p.Tree, o.Host, schema.Forwards2)
 	})

@@ -15,9 +15,9 @@ type planner struct {
 	*planning.RemoteFacts
 	node       string
 	logging    bool
-	designated bool           // by the link primary
-	order      remote.Opening // of this node; zero: there is none
-	handsOver  bool           // a live handover runs after the actions so far
+	designated bool              // by the link primary
+	order      remote.Attachment // of this node; zero: there is none
+	handsOver  bool              // a live handover runs after the actions so far
 }
 
 func newPlanner(d *planning.Decision) planner {
@@ -30,7 +30,7 @@ func newPlanner(d *planning.Decision) planner {
 		designated:  d.Intent.Primary == d.Facts.Node,
 		handsOver:   facts.Live.Running != nil,
 	}
-	p.order, _ = remote.OpeningOn(d.Tree, d.Res, p.node)
+	p.order, _ = remote.AttachmentOn(d.Tree, d.Res, p.node)
 	return p
 }
 
@@ -51,8 +51,8 @@ func Plan(d *planning.Decision) {
 	if p.Stop.Wanted && !p.delaysStop() {
 		p.Emit(AllowStop{})
 	}
-	for _, step := range []func(){p.steerOpening, p.grant, p.claim} {
-		if d.Busy || planning.Plans[EndOpening](d) { // the end of an opening changes the facts about the right to write
+	for _, step := range []func(){p.steerAttachment, p.grant, p.claim} {
+		if d.Busy || planning.Plans[EndAttachment](d) { // the end of an opening changes the facts about the right to write
 			return
 		}
 		step()
@@ -70,15 +70,15 @@ func (p *planner) delaysStop() bool {
 	if p.logging && p.designated && p.goal().To != "" {
 		return true
 	}
-	if p.replacesTakeover() && p.awaitsService() {
+	if p.replacesFailover() && p.awaitsService() {
 		return true
 	}
 	next := p.Intent.Primary
 	if remote.HandedOver(p.Tree, p.Res, p.node) && p.runs(next) && !p.IsPrimary(next) {
 		return true
 	}
-	openingEnds := p.order.Auto || (p.Own != nil && p.openingEnds())
-	return openingEnds && (p.Stop.Unused || p.Busy)
+	attachmentEnds := p.order.Auto || (p.Own != nil && p.attachmentEnds())
+	return attachmentEnds && (p.Stop.Unused || p.Busy)
 }
 
 // awaitsService reports whether the service has yet to stop, or the links have yet to tell that it has.

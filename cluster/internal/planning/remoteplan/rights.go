@@ -37,7 +37,7 @@ func (p *planner) claim() {
 
 // successor returns the newest migration to another node that has not got the right to write; 0 if there is none.
 func (p *planner) successor() (id uint64) {
-	for _, o := range p.Openings {
+	for _, o := range p.Attachments {
 		if o.Migrate && o.Host != p.node && !o.State.Writes && !o.State.Superseded {
 			id = o.ID
 		}
@@ -53,16 +53,16 @@ func (p *planner) needsClaim() bool {
 	case !p.logging || !p.designated:
 		return false
 	case p.Own != nil:
-		return p.openingEnds()
+		return p.attachmentEnds()
 	}
-	return p.Writer != 0 || slices.ContainsFunc(p.Openings, p.takesRightFromPrimary)
+	return p.Writer != 0 || slices.ContainsFunc(p.Attachments, p.takesRightFromPrimary)
 }
 
 // takesRightFromPrimary reports whether an opening would leave the users of the primary's device unable to write.
-func (p *planner) takesRightFromPrimary(o remote.Opening) bool {
+func (p *planner) takesRightFromPrimary(o remote.Attachment) bool {
 	if o.Host == p.node {
 		return o.ReadOnly
 	}
-	succeedsOpening := o.Migrate && o.Owner == "" && !o.FromPrimary
-	return !o.ReadOnly && !o.Auto && !succeedsOpening
+	succeedsAttachment := o.Migrate && o.Owner == "" && !o.FromPrimary
+	return !o.ReadOnly && !o.Auto && !succeedsAttachment
 }

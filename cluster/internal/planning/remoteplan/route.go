@@ -31,9 +31,9 @@ func ChangeRoute(d *planning.Decision) planning.PreliminaryAction {
 	case r.handsOver && !r.leads():
 		return AbandonHandover{}
 	case r.Own == nil:
-		return r.beginOpening()
+		return r.beginAttachment()
 	}
-	return r.revokeOpening()
+	return r.revokeAttachment()
 }
 
 // MayServe reports whether this node is an actual primary whose content openings may use.
@@ -61,21 +61,21 @@ func (r *router) changeGate() planning.PreliminaryAction {
 	return nil
 }
 
-// beginOpening gives the devices of this node the opening that they need.
-func (r *router) beginOpening() planning.PreliminaryAction {
-	id, needed := r.neededOpening()
+// beginAttachment gives the devices of this node the opening that they need.
+func (r *router) beginAttachment() planning.PreliminaryAction {
+	id, needed := r.neededAttachment()
 	if !needed || r.OpenTried || !r.mayOpen() || r.awaitsClaim() {
 		return nil
 	}
 	order := schema.OpenOrder.Of(r.Res, r.node).Get(r.Tree)
 	otherWrites := r.logging && r.Writer != 0
-	return BeginOpening{ID: id, ReadOnly: order.ReadOnly || (order.Auto && otherWrites)}
+	return BeginAttachment{ID: id, ReadOnly: order.ReadOnly || (order.Auto && otherWrites)}
 }
 
 func (r *router) mayOpen() bool { return !r.Busy && !r.Facts.Closing }
 
-// neededOpening returns BeginOpening.ID.
-func (r *router) neededOpening() (id uint64, needed bool) {
+// neededAttachment returns BeginAttachment.ID.
+func (r *router) neededAttachment() (id uint64, needed bool) {
 	ordered := r.order.ID != 0
 	earlier := schema.Opened.Of(r.Res, r.node).Get(r.Tree).ID
 	switch {
@@ -97,16 +97,16 @@ func (r *router) awaitsClaim() bool {
 	return r.Outdated || (r.order.ReadOnly && !provenUnused)
 }
 
-// revokeOpening ends the requests of an opening that has lost its order, or the source of its migration.
-func (r *router) revokeOpening() planning.PreliminaryAction {
+// revokeAttachment ends the requests of an opening that has lost its order, or the source of its migration.
+func (r *router) revokeAttachment() planning.PreliminaryAction {
 	switch {
 	case r.Revoked:
 		return nil
 	case r.order.ID != r.Own.ID:
-		return RevokeOpening{Reason: "a forced command or a failover has closed the device"}
+		return RevokeAttachment{Reason: "a forced command or a failover has closed the device"}
 	case r.AwaitsWriter:
 		if source, _ := remote.Writer(r.Tree, r.Res); source.State.Stale {
-			return RevokeOpening{Reason: fmt.Sprintf("the source of the migration on %s is stale", source.Host)}
+			return RevokeAttachment{Reason: fmt.Sprintf("the source of the migration on %s is stale", source.Host)}
 		}
 	}
 	return nil

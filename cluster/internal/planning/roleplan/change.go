@@ -130,7 +130,7 @@ func awaitsMembers(d *planning.Decision) bool {
 		d.Say(message.KeyPrimary, "%s waits: %s may not know yet that %s is to be primary of %s", d.Facts.Node, m, d.Facts.Node, d.Res)
 		return true
 	}
-	if m := memberInPossibleTakeover(d); m != "" {
+	if m := memberInPossibleFailover(d); m != "" {
 		d.Say(message.KeyPrimary, "%s waits a moment before it becomes primary of %s without the answer of %s", d.Facts.Node, d.Res, m)
 		return true
 	}

@@ -96,10 +96,10 @@ func memberWithOldDesignation(d *planning.Decision) string {
 	return ""
 }
 
-// memberInPossibleTakeover returns a former primary that has not confirmed a recent designation, or that a failover has
+// memberInPossibleFailover returns a former primary that has not confirmed a recent designation, or that a failover has
 // fenced. That designation can be the first link of a takeover. Its later links, of which accept-loss is the last, tell
 // which clients may continue.
-func memberInPossibleTakeover(d *planning.Decision) string {
+func memberInPossibleFailover(d *planning.Decision) string {
 	if !d.Parts.RecentDesignation || d.Forced || byLiveHandover(d) {
 		return ""
 	}

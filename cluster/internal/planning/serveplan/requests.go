@@ -64,7 +64,7 @@ func steerFence(d *planning.Decision) {
 	}
 	fence := d.Parts.Requests.Fence
 	order := schema.Primary.Of(d.Res).Read(d.Tree)
-	hasOwnDevice := d.Parts.Requests.HasDevice && !staysOpener(d)
+	hasOwnDevice := d.Parts.Requests.HasDevice && !staysDisklessClient(d)
 	demoted := d.Facts.Mode != planning.ModeLogging && d.Facts.Busy == "" && !hasOwnDevice
 	if order.Stamp >= fence.Order && (order.V == d.Facts.Node || demoted) {
 		d.Emit(LiftFence{Order: order.Stamp})
@@ -80,7 +80,7 @@ func refusal(d *planning.Decision) string {
 	primary, ok := schema.Primary.Of(d.Res).Lookup(d.Tree)
 	otherDesignated := ok && primary != d.Facts.Node && !planning.HasLeft(d.Tree, d.Res, primary)
 	switch {
-	case otherDesignated && !staysOpener(d):
+	case otherDesignated && !staysDisklessClient(d):
 		return "the primary is " + primary
 	case d.Parts.Rewind.Wanted && !planning.Plans[pitrplan.RefuseRewind](d):
 		return pitrplan.RewindReason
@@ -88,8 +88,8 @@ func refusal(d *planning.Decision) string {
 	return ""
 }
 
-// staysOpener reports whether the devices of this node belong to an opening after the plan.
-func staysOpener(d *planning.Decision) bool {
-	isOpener := d.Parts.Remote != nil && d.Parts.Remote.Own != nil
-	return isOpener && !planning.Plans[remoteplan.EndOpening](d)
+// staysDisklessClient reports whether the devices of this node belong to an opening after the plan.
+func staysDisklessClient(d *planning.Decision) bool {
+	isDisklessClient := d.Parts.Remote != nil && d.Parts.Remote.Own != nil
+	return isDisklessClient && !planning.Plans[remoteplan.EndAttachment](d)
 }

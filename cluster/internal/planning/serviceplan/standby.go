@@ -79,7 +79,7 @@ func (p *planner) mayPassRole() bool {
 func (p *planner) leaveFor(standby string) {
 	p.stop()
 	stopped := p.Fresh && p.report.State == schema.ServiceStopped
-	unused := p.Facts.OpenCount == 0 && len(remote.Openings(p.Tree, p.Res)) == 0
+	unused := p.Facts.OpenCount == 0 && len(remote.Attachments(p.Tree, p.Res)) == 0
 	if stopped && unused && !p.Busy {
 		p.Preempt(autoplan.PassRole{To: standby})
 	}

@@ -32,7 +32,7 @@ func Suppliers(t *symlinktree.Snapshot, r symlinktree.Resource, node, primary st
 		if !alive[m] || !maySupply(t, r, m, node, primary) {
 			continue
 		}
-		in := planning.ReadIntent(t, r, m)
+		in := planning.ReadMemberState(t, r, m)
 		if in.Consistent() {
 			list = append(list, Supplier{Name: m, Synced: in.Synced, Disk: in.DiskPosition()})
 		} else if buildtag.Has(t, m, buildtag.Level06) {

@@ -107,7 +107,7 @@ func yieldsTo(d *planning.Decision, m string) bool {
 	if choosesNoRelay || failoverForbidsRelay(d, m) || unfit {
 		return true
 	}
-	other := planning.ReadIntent(d.Tree, d.Res, m)
+	other := planning.ReadMemberState(d.Tree, d.Res, m)
 	if other.Consistent() != d.Intent.Consistent() {
 		return other.Consistent()
 	}

@@ -139,7 +139,7 @@ func (c *controller) checkUnused(ctx context.Context, volume string) error {
 		if st, silent, err = c.currentStatus(ctx, volume); err != nil {
 			return err
 		}
-		users, err := c.closeDead(ctx, st, openers(st), silent)
+		users, err := c.closeDead(ctx, st, disklessClients(st), silent)
 		if err != nil {
 			return err
 		}

@@ -124,7 +124,7 @@ func (m *mover) move(ctx context.Context, p kube.Pod, host string, silentHosts f
 			return err
 		case !fences(st, silent):
 			return stays("no other node has taken over %s. In a marsd pod, marsadm why %s shows the cause", volume, volume)
-		case slices.Contains(openers(st), host):
+		case slices.Contains(disklessClients(st), host):
 			opened = append(opened, st)
 		}
 	}

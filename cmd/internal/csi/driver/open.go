@@ -22,9 +22,9 @@ import (
 
 // A volume whose access is not local is staged with open-device. marsd lets one opener write, and moves the role to it.
 
-// openers returns the hosts that have the device open, the earliest first. It leaves out a stale device on a node that
+// disklessClients returns the hosts that have the device open, the earliest first. It leaves out a stale device on a node that
 // answers: that can have been closed by force, and otherwise OpenDevice refuses.
-func openers(st admin.Status) (hosts []string) {
+func disklessClients(st admin.Status) (hosts []string) {
 	for _, o := range st.Openings {
 		if !o.Stale || o.Silent {
 			hosts = append(hosts, o.Host)
@@ -36,11 +36,11 @@ func openers(st admin.Status) (hosts []string) {
 // otherWriters returns the openers beside this node that are not read-only.
 func (d *Driver) otherWriters(st admin.Status) []string {
 	st.Openings = lists.Filter(st.Openings, func(o admin.OpeningStatus) bool { return o.Host != d.Host && !o.ReadOnly })
-	return openers(st)
+	return disklessClients(st)
 }
 
-// ownOpening returns the opening of this node; zero if there is none.
-func (d *Driver) ownOpening(st admin.Status) (o admin.OpeningStatus) {
+// ownAttachment returns the opening of this node; zero if there is none.
+func (d *Driver) ownAttachment(st admin.Status) (o admin.OpeningStatus) {
 	if i := slices.IndexFunc(st.Openings, func(x admin.OpeningStatus) bool { return x.Host == d.Host }); i >= 0 {
 		o = st.Openings[i]
 	}
@@ -88,7 +88,7 @@ func (d *Driver) failed(ctx context.Context, host string) bool {
 func (d *Driver) open(ctx context.Context, st admin.Status, users []string, shared bool) error {
 	volume := st.Resource
 	migrate := shared && len(users) > 0
-	if !d.ownOpening(st).Writes { // the device of an earlier mount can be stale, superseded or closed by force
+	if !d.ownAttachment(st).Writes { // the device of an earlier mount can be stale, superseded or closed by force
 		if _, err := d.Admin.CloseDevice(ctx, volume, admin.Options{}); err != nil {
 			return err
 		}
@@ -112,7 +112,7 @@ func (d *Driver) open(ctx context.Context, st admin.Status, users []string, shar
 // return before the kubelet has unstaged its volume.
 func (d *Driver) checkNotSuperseded(ctx context.Context, volume string) error {
 	st, err := d.Admin.Status(ctx, volume, admin.Options{})
-	if own := d.ownOpening(st); own.Host == "" || own.Writes {
+	if own := d.ownAttachment(st); own.Host == "" || own.Writes {
 		return err
 	}
 	// This keeps the opening of a successor that has not written yet.
@@ -161,7 +161,7 @@ func (d *Driver) watchPrimaries(ctx context.Context) {
 			if !s.Opens || !s.Done {
 				continue
 			}
-			if st, _ := d.Admin.Status(ctx, s.Volume, admin.Options{}); !d.ownOpening(st).Waits || !d.outOfService(ctx, st.Primary) {
+			if st, _ := d.Admin.Status(ctx, s.Volume, admin.Options{}); !d.ownAttachment(st).Waits || !d.outOfService(ctx, st.Primary) {
 				continue
 			}
 			wg.Go(func() {

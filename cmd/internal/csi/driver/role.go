@@ -56,7 +56,7 @@ func (d *Driver) acquire(ctx context.Context, s *stage, loss lossLimit, shared b
 		err = d.open(ctx, st, users, shared)
 		// An opening needs a primary that logs, and no older release. A member can do without, as for a local volume.
 		openRefused := admin.CodeOf(err) == admin.CodePrecondition
-		if openRefused && member && len(users) == 0 && !d.ownOpening(st).Writes {
+		if openRefused && member && len(users) == 0 && !d.ownAttachment(st).Writes {
 			d.Log.Warn("staging the volume as with access local", logkey.Resource, s.Volume, logkey.Err, err)
 			s.Opens = false
 			return d.acquire(ctx, s, loss, shared)
@@ -189,7 +189,7 @@ func (d *Driver) failOver(ctx context.Context, volume string, loss lossLimit) er
 		// Not Failover: that would take over if the old primary became silent meanwhile.
 		return d.handOver(ctx, volume)
 	}
-	if err := d.checkTakeover(ctx, volume, kube.NodeName(old), loss); err != nil {
+	if err := d.checkFailover(ctx, volume, kube.NodeName(old), loss); err != nil {
 		return err
 	}
 	if plan.Resources[0].KeepsConfirmed { // the loss is that of a power cut
@@ -207,8 +207,8 @@ func (d *Driver) failOver(ctx context.Context, volume string, loss lossLimit) er
 	return nil
 }
 
-// checkTakeover refuses unless the volume allows takeovers, and Kubernetes states that the old primary is switched off.
-func (d *Driver) checkTakeover(ctx context.Context, volume, old string, loss lossLimit) error {
+// checkFailover refuses unless the volume allows takeovers, and Kubernetes states that the old primary is switched off.
+func (d *Driver) checkFailover(ctx context.Context, volume, old string, loss lossLimit) error {
 	if old == "" {
 		return refused("the last primary of %s is not known. To go on with this replica: %s", volume, d.manualFailover(volume))
 	}

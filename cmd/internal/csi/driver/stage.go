@@ -51,7 +51,7 @@ func (d *Driver) checkMount(ctx context.Context, volume string, m *mounts.Mount)
 	if err != nil {
 		return err
 	}
-	if err := m.Check(ctx, cmp.Or(d.ownOpening(st).Device, st.Device)); err != nil { // the role can be moving
+	if err := m.Check(ctx, cmp.Or(d.ownAttachment(st).Device, st.Device)); err != nil { // the role can be moving
 		return fmt.Errorf("%s at %s: %w", volume, m.Path, err)
 	}
 	return nil

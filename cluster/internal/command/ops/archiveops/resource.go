@@ -102,7 +102,7 @@ func (src Source) Unfinished(s *control.Session) (schema.CloneOrder, error) {
 	}
 	if !recorded {
 		primary := schema.Primary.Of(s.Res).Get(s.Tree)
-		if schema.OpenCount.Of(s.Res, primary).Get(s.Tree) > 0 || len(remote.Openings(s.Tree, s.Res)) > 0 {
+		if schema.OpenCount.Of(s.Res, primary).Get(s.Tree) > 0 || len(remote.Attachments(s.Tree, s.Res)) > 0 {
 			return order, refusal.InUse.New("close it, and repeat the command", "the restore of %s is incomplete, and its device is in use", s.Res)
 		}
 		order = src.Order(s, meant.At, meant.chain)

@@ -158,10 +158,10 @@ func describeCosts(set schema.FailoverSettings, l schema.RoleLimits) []string {
 	if l.MinCopies > 1 {
 		alone = fmt.Sprintf("each FLUSH waits until %d members have its writes, also after a takeover", l.MinCopies)
 	}
-	takeover := fmt.Sprintf("a standby takes over after %s of silence, and loses %s", l.After, loss)
+	failover := fmt.Sprintf("a standby takes over after %s of silence, and loses %s", l.After, loss)
 	if sw == schema.FailoverPause {
-		takeover = "no takeover starts by itself; marsadm failover on a standby loses " + loss
+		failover = "no takeover starts by itself; marsadm failover on a standby loses " + loss
 	}
-	return []string{takeover, alone,
+	return []string{failover, alone,
 		"without a majority of the voters, the application waits as soon as a standby fails or lags, or marsd restarts"}
 }

@@ -31,6 +31,6 @@ func TellUnfollowed(s *control.Session, resources ...symlinktree.Resource) {
 // The CSI driver turns set-follow on before a pod opens the device.
 func isFollowed(t *symlinktree.Snapshot, r symlinktree.Resource) bool {
 	primary := schema.Primary.Of(r).Get(t)
-	openElsewhere := slices.ContainsFunc(remote.Openings(t, r), func(o remote.Opening) bool { return o.NeedsLineTo(primary) })
+	openElsewhere := slices.ContainsFunc(remote.Attachments(t, r), func(o remote.Attachment) bool { return o.NeedsLineTo(primary) })
 	return rolerules.TemplatesMove(t, r) || service.FollowsAfterHold(t, r) || openElsewhere || schema.Follow.Of(r).Get(t)
 }

@@ -35,7 +35,7 @@ func (r *Run) takeOver(ctx context.Context, s *control.Session, step *noderules.
 		step.Target, step.Failover = p, rolerules.Failover{Old: step.Old} // automatic failover or another command was faster
 		return nil
 	}
-	if x.Method == rolerules.Takeover {
+	if x.Method == rolerules.Promotion {
 		step.Failover = x.Failover
 	}
 	return err

@@ -43,29 +43,29 @@ func AwaitFree(ctx context.Context, s *control.Session, host string, force bool)
 	if err := awaitWritten(ctx, s, host); err != nil {
 		return err
 	}
-	if err := AwaitOpenings(ctx, s); err != nil {
+	if err := AwaitAttachments(ctx, s); err != nil {
 		return err
 	}
 	return rules.CheckUnused(s.Tree, s.Res, host, force)
 }
 
-// openingTimeout limits AwaitOpenings.
-const openingTimeout = time.Minute
+// attachmentTimeout limits AwaitAttachments.
+const attachmentTimeout = time.Minute
 
-// AwaitOpenings waits for the end of a live handover, and of the unused openings that end by themselves.
-func AwaitOpenings(ctx context.Context, s *control.Session) error {
+// AwaitAttachments waits for the end of a live handover, and of the unused openings that end by themselves.
+func AwaitAttachments(ctx context.Context, s *control.Session) error {
 	begin := s.Env.Clock()
 	settled := func(t *symlinktree.Snapshot) (bool, string, error) {
-		list, primary := remote.Openings(t, s.Res), schema.Primary.Of(s.Res).Read(t)
-		ending := slices.ContainsFunc(list, func(o remote.Opening) bool {
+		list, primary := remote.Attachments(t, s.Res), schema.Primary.Of(s.Res).Read(t)
+		ending := slices.ContainsFunc(list, func(o remote.Attachment) bool {
 			return (o.Auto || o.Closing) && o.State.OpenCount == 0 && !s.Status().Silent(o.Host)
 		})
 		moving := false
 		if len(list) > 0 && primary.State == schema.Present && !s.Status().Silent(primary.V) {
 			handsOver := remote.Serving(t, s.Res).To != ""
-			moving = handsOver || (!schema.DeviceOn.Of(s.Res, primary.V).Get(t) && s.Age(primary.Stamp) < openingTimeout)
+			moving = handsOver || (!schema.DeviceOn.Of(s.Res, primary.V).Get(t) && s.Age(primary.Stamp) < attachmentTimeout)
 		}
-		return (!ending && !moving) || s.Env.Clock().Sub(begin) > openingTimeout, "marsd is working on it", nil
+		return (!ending && !moving) || s.Env.Clock().Sub(begin) > attachmentTimeout, "marsd is working on it", nil
 	}
 	if done, _, _ := settled(s.Tree.Snapshot()); done {
 		return nil

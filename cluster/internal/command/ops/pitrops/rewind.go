@@ -138,7 +138,7 @@ func checkRewind(ctx context.Context, s *control.Session) error {
 			return err
 		}
 		s.Inform("the service of %s stops for the rewind, and starts again", s.Res)
-		return rules.CheckNoOpening(s.Tree, s.Res)
+		return rules.CheckNoAttachment(s.Tree, s.Res)
 	}
 	if s.DryRun {
 		if err := rules.CheckUnused(s.Tree, s.Res, s.Host, false); err != nil {

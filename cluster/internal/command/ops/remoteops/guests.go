@@ -28,7 +28,7 @@ func SetGuests(s *control.Session, names []string) error {
 
 // planNoActivation keeps udev on the target of a migration from assembling the RAIDs and volume groups of its guest, unless
 // the administrator has chosen that.
-func planNoActivation(s *control.Session, order schema.Opening) []change.Op {
+func planNoActivation(s *control.Session, order schema.Attachment) []change.Op {
 	if link := schema.Activation.Of(s.Res); order.Migrate && order.Owner != "" && !link.Exists(s.Tree) {
 		return []change.Op{change.Set(link.To(false))}
 	}

@@ -75,7 +75,7 @@ func checkLive(s *control.Session, ignoreSync bool) error {
 func SuggestLive(s *control.Session, err error) error {
 	if r, ok := errors.AsType[*refusal.Error](err); ok && r.Code == refusal.InUse {
 		t := s.Tree.Snapshot()
-		reads := slices.ContainsFunc(remote.Openings(t, s.Res), func(o remote.Opening) bool { return o.ReadOnly })
+		reads := slices.ContainsFunc(remote.Attachments(t, s.Res), func(o remote.Attachment) bool { return o.ReadOnly })
 		if (reads || schema.OpenCount.Of(s.Res, schema.Primary.Of(s.Res).Get(t)).Get(t) > 0) && checkLive(s, true) == nil {
 			r.Hint += fmt.Sprintf("; or marsadm primary %s --live moves the role under an open device", s.Res)
 		}
@@ -106,14 +106,14 @@ func awaitHandover(ctx context.Context, s *control.Session, wrote string) error 
 	if err := roleops.AwaitPrimary(ctx, s); err != nil {
 		return err
 	}
-	if err := awaitOpeners(ctx, s); err != nil {
+	if err := awaitDisklessClients(ctx, s); err != nil {
 		return err
 	}
-	if err := operation.AwaitOpenings(ctx, s); err != nil {
+	if err := operation.AwaitAttachments(ctx, s); err != nil {
 		return err
 	}
 	writer := remote.Serving(s.Tree, s.Res).Writer
-	for _, o := range remote.Openings(s.Tree, s.Res) {
+	for _, o := range remote.Attachments(s.Tree, s.Res) {
 		unpublished := writer == 0 && o.Host == wrote && o.State.OpenCount > 0 // the primary publishes its writer after its device
 		if o.ID != writer && !unpublished {
 			continue
@@ -126,14 +126,14 @@ func awaitHandover(ctx context.Context, s *control.Session, wrote string) error 
 	return awaitReturn(ctx, s, 0)
 }
 
-// awaitOpeners waits until the devices in use have reached the new primary. If one does not, marsd returns the role.
-func awaitOpeners(ctx context.Context, s *control.Session) error {
+// awaitDisklessClients waits until the devices in use have reached the new primary. If one does not, marsd returns the role.
+func awaitDisklessClients(ctx context.Context, s *control.Session) error {
 	begin := s.Env.Clock()
 	return s.AwaitChecked(ctx, "the open devices have reached "+s.Host, func(t *symlinktree.Snapshot) (bool, string, error) {
 		if err := rolerules.CheckDesignated(t, s.Res, s.Host); err != nil {
 			return false, "", err
 		}
-		for _, o := range remote.Openings(t, s.Res) {
+		for _, o := range remote.Attachments(t, s.Res) {
 			switch {
 			case !o.NeedsLineTo(s.Host) || o.State.OpenCount == 0 || o.State.Primary == s.Host || s.Status().Silent(o.Host):
 			case s.Env.Clock().Sub(begin) > 3*remoterules.ReturnAfter:

@@ -31,7 +31,7 @@ const usersTimeout = 3 * time.Second
 const maxOwner = 512
 
 // Open gives this node the device. wanted has the options of the order.
-func Open(ctx context.Context, s *control.Session, wanted schema.Opening) error {
+func Open(ctx context.Context, s *control.Session, wanted schema.Attachment) error {
 	if err := checkOptions(s, wanted); err != nil {
 		return err
 	}
@@ -39,21 +39,21 @@ func Open(ctx context.Context, s *control.Session, wanted schema.Opening) error 
 	if err != nil {
 		return err
 	}
-	own, exists := remote.OpeningOn(s.Tree, s.Res, s.Host)
+	own, exists := remote.AttachmentOn(s.Tree, s.Res, s.Host)
 	primary := schema.Primary.Of(s.Res).Get(s.Tree)
-	primaryInUse := schema.OpenCount.Of(s.Res, primary).Get(s.Tree) > 0 && !remote.IsOpener(s.Tree, s.Res, primary)
+	primaryInUse := schema.OpenCount.Of(s.Res, primary).Get(s.Tree) > 0 && !remote.IsDisklessClient(s.Tree, s.Res, primary)
 	stale := schema.Opened.Of(s.Res, s.Host).Get(s.Tree).Stale
 	openForWriting := (exists && !own.ReadOnly) || (primary == s.Host && primaryInUse)
 	if wanted.ReadOnly && openForWriting && !stale {
 		s.Done("%s is open on %s already, and not only for reading", s.Res, s.Host)
 		return nil
 	}
-	if err := checkOwnOpening(s, own, exists, wanted); err != nil {
+	if err := checkOwnAttachment(s, own, exists, wanted); err != nil {
 		return err
 	}
-	order := own.Opening
+	order := own.Attachment
 	if !exists {
-		if err := checkNewOpening(s, wanted, dead); err != nil {
+		if err := checkNewAttachment(s, wanted, dead); err != nil {
 			return err
 		}
 		order = wanted
@@ -74,7 +74,7 @@ func Open(ctx context.Context, s *control.Session, wanted schema.Opening) error 
 }
 
 // checkOptions refuses options of Open that are wrong in any state.
-func checkOptions(s *control.Session, wanted schema.Opening) error {
+func checkOptions(s *control.Session, wanted schema.Attachment) error {
 	switch {
 	case wanted.Migrate && wanted.ReadOnly:
 		return refusal.Usage("--read-only needs no --migrate, because readers can be on many nodes")
@@ -88,8 +88,8 @@ func checkOptions(s *control.Session, wanted schema.Opening) error {
 	return nil
 }
 
-// checkOwnOpening refuses if the host has a device that cannot become the wanted one.
-func checkOwnOpening(s *control.Session, own remote.Opening, exists bool, wanted schema.Opening) error {
+// checkOwnAttachment refuses if the host has a device that cannot become the wanted one.
+func checkOwnAttachment(s *control.Session, own remote.Attachment, exists bool, wanted schema.Attachment) error {
 	state := schema.Opened.Of(s.Res, s.Host).Get(s.Tree)
 	otherOwner := exists && wanted.Owner != "" && own.Owner != wanted.Owner
 	lostRight := own.Auto && remote.Serving(s.Tree, s.Res).Writer != own.ID
@@ -106,8 +106,8 @@ func checkOwnOpening(s *control.Session, own remote.Opening, exists bool, wanted
 	return nil
 }
 
-// checkNewOpening refuses an opening that the other nodes do not allow. dead are those that do not answer.
-func checkNewOpening(s *control.Session, wanted schema.Opening, dead []string) error {
+// checkNewAttachment refuses an opening that the other nodes do not allow. dead are those that do not answer.
+func checkNewAttachment(s *control.Session, wanted schema.Attachment, dead []string) error {
 	if err := remoterules.CheckOpen(s.Tree.Snapshot(), s.Res, s.Host, wanted); err != nil {
 		if o, ok := remote.Writer(s.Tree, s.Res); ok && !wanted.ReadOnly && slices.Contains(dead, o.Host) {
 			return refusal.InUse.New("start it; or: "+forceHint(s, o.Host), "the device is open on %s, which does not answer", o.Host)
@@ -121,7 +121,7 @@ func checkNewOpening(s *control.Session, wanted schema.Opening, dead []string) e
 }
 
 // finishOpen waits for the ordered device. If that fails, it withdraws a new order.
-func finishOpen(ctx context.Context, s *control.Session, order schema.Opening, isNew bool) error {
+func finishOpen(ctx context.Context, s *control.Session, order schema.Attachment, isNew bool) error {
 	if err := awaitOpen(ctx, s, order); err != nil {
 		link := schema.OpenOrder.Of(s.Res, s.Host)
 		if isNew && link.Get(s.Tree).ID == order.ID {
@@ -149,7 +149,7 @@ func refresh(ctx context.Context, s *control.Session) (dead []string, err error)
 	primary := schema.Primary.Of(s.Res).Get(s.Tree)
 	switch err := rolerules.CheckReachable(s.Tree, s.Res, primary, dead); {
 	case err == nil:
-		return dead, operation.AwaitOpenings(ctx, s)
+		return dead, operation.AwaitAttachments(ctx, s)
 	case schema.Disk.Of(s.Res, s.Host).Exists(s.Tree):
 		return nil, err
 	}
@@ -160,7 +160,7 @@ func forceHint(s *control.Session, host string) string {
 	return fmt.Sprintf("marsadm close-device %s --host=%s --force gives its users errors", s.Res, host)
 }
 
-func awaitOpen(ctx context.Context, s *control.Session, order schema.Opening) error {
+func awaitOpen(ctx context.Context, s *control.Session, order schema.Attachment) error {
 	// Each member has to know the order: as the next primary it would end an unknown opening.
 	if _, err := s.WaitCluster(ctx, string(s.Res), control.ExchangeChanges); err != nil {
 		return err
@@ -168,10 +168,10 @@ func awaitOpen(ctx context.Context, s *control.Session, order schema.Opening) er
 	begin := s.Env.Clock()
 	needsRight := !order.Migrate && !order.ReadOnly
 	err := s.AwaitChecked(ctx, "the device is present", func(t *symlinktree.Snapshot) (bool, string, error) {
-		own, _ := remote.OpeningOn(t, s.Res, s.Host)
+		own, _ := remote.AttachmentOn(t, s.Res, s.Host)
 		writer, written := remote.Writer(t, s.Res)
 		primary := schema.Primary.Of(s.Res).Get(t)
-		primaryHasRight := !remote.IsOpener(t, s.Res, primary) && remote.Serving(t, s.Res).Writer == 0
+		primaryHasRight := !remote.IsDisklessClient(t, s.Res, primary) && remote.Serving(t, s.Res).Writer == 0
 		awaitsRight := needsRight && primaryHasRight && !own.State.Writes
 		awaitsOwnDevice := primary == s.Host && own.State.ID == 0
 		// marsd finds a hidden user only when it claims the device for this order.
@@ -198,7 +198,7 @@ func awaitOpen(ctx context.Context, s *control.Session, order schema.Opening) er
 }
 
 // checkHiddenUsers waits until the source of a migration has claimed its device, and refuses a file system there.
-func checkHiddenUsers(ctx context.Context, s *control.Session, order schema.Opening) error {
+func checkHiddenUsers(ctx context.Context, s *control.Session, order schema.Attachment) error {
 	begin := s.Env.Clock()
 	return s.AwaitChecked(ctx, "the source has counted its users", func(t *symlinktree.Snapshot) (bool, string, error) {
 		source, counted := schema.Primary.Of(s.Res).Get(t), remote.Serving(t, s.Res).Counted
@@ -222,7 +222,7 @@ func Close(ctx context.Context, s *control.Session) error {
 	id := cmp.Or(link.Get(s.Tree).ID, state.Get(s.Tree).ID)
 	var err error
 	switch {
-	case !remote.IsOpener(s.Tree, s.Res, s.Host):
+	case !remote.IsDisklessClient(s.Tree, s.Res, s.Host):
 		if err := rules.CheckHost(s.Tree, s.Host, schema.Address.Of(s.Host).Read(s.Tree).Deleted); err != nil {
 			return err // --force must not hide a typing error
 		}
@@ -301,9 +301,9 @@ func awaitReturn(ctx context.Context, s *control.Session, id uint64) error {
 	begin := s.Env.Clock()
 	return s.AwaitChecked(ctx, "the device of the primary can write", func(t *symlinktree.Snapshot) (bool, string, error) {
 		primary := schema.Primary.Of(s.Res).Get(t)
-		keepsRight := func(o remote.Opening) bool { return !o.ReadOnly || o.Host == primary }
+		keepsRight := func(o remote.Attachment) bool { return !o.ReadOnly || o.Host == primary }
 		switch {
-		case remote.Serving(t, s.Res).Writer == 0 || slices.ContainsFunc(remote.Openings(t, s.Res), keepsRight) || slices.Contains(dead, primary):
+		case remote.Serving(t, s.Res).Writer == 0 || slices.ContainsFunc(remote.Attachments(t, s.Res), keepsRight) || slices.Contains(dead, primary):
 			return true, "", nil
 		case schema.OpenCount.Of(s.Res, primary).Get(t) > 0 && s.Env.Clock().Sub(begin) > usersTimeout:
 			s.Warn("the device of %s on %s refuses writes until its present users have closed it", s.Res, primary)

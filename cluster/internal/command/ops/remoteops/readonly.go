@@ -13,7 +13,7 @@ func SetReadOnlyDevices(s *control.Session, on bool) error {
 
 // warnLooksWritable tells how a read-only opening gets a read-only block device, unless the administrator has turned
 // that off. device is "" if the opening has only a socket.
-func warnLooksWritable(s *control.Session, order schema.Opening, device string) {
+func warnLooksWritable(s *control.Session, order schema.Attachment, device string) {
 	looksWritable := order.ReadOnly && !order.LooksReadOnly && device != ""
 	if !looksWritable || schema.ReadOnlyDevices.Is(s.Tree, false) {
 		return

@@ -36,7 +36,7 @@ func fakeSync(ctx context.Context, s *control.Session) error {
 		return refusal.InUse.New("wait until that has ended", "%s restores its kept state", s.Host)
 	}
 	pitrops.TellSnapshots(s, s.Warn, "can end when the disk is attached the next time")
-	warnEndsKeptState(s)
+	warnEndsPreResyncSnapshot(s)
 	todo := schema.AllowSync.Of(s.Res, s.Host)
 	before := todo.Read(s.Tree)
 	if err := s.Apply([]change.Op{change.Set(todo.To(false))}); err != nil {

@@ -85,7 +85,7 @@ func RemoveMember(ctx context.Context, s *control.Session) error {
 	disk := rules.DiskWords(s.Tree, s.Res, s.Host)
 	operation.WarnOnlyHere(s, rules.OthersOf(s.Tree, s.Res, s.Host), disk)
 	warnLossOfMember(s)
-	warnEndsKeptState(s)
+	warnEndsPreResyncSnapshot(s)
 	roleops.WarnStopsConfirming(s, planLeave(s))
 	end := schema.Ending{ID: schema.MemberID.Of(s.Res, s.Host).Get(s.Tree).ID, Node: s.Node}
 	if err := s.Quietly().Apply(append(rules.PlanEndedSettings(s.Status(), s.Host), change.Set(schema.Leaving.Of(s.Res, s.Host).To(end)))); err != nil {

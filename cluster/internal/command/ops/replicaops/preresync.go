@@ -27,7 +27,7 @@ func keepState(ctx context.Context, s *control.Session, needed func() bool) erro
 			s.Warn("%v", err)
 		}
 	}
-	state := buildtag.KeptState(s.Tree, s.Res, s.Host)
+	state := buildtag.PreResyncSnapshot(s.Tree, s.Res, s.Host)
 	kept := able && (state.Restorable() || (s.DryRun && status.Unsynced(s.Tree, s.Res, s.Host) == nil))
 	own, next := schema.ReplicaLayout.Of(s.Res, s.Host).Get(s.Tree), schema.Layout.Of(s.Res).Get(s.Tree)
 	const unusable = "%s cannot take over until its sync has ended, because it cannot keep its state: %s"
@@ -76,9 +76,9 @@ func tellFateOfRecoveryWindow(s *control.Session, kept, sameVolumes bool) {
 	}
 }
 
-// warnEndsKeptState warns before a command ends the state that an inconsistent replica keeps.
-func warnEndsKeptState(s *control.Session) {
-	if buildtag.KeptState(s.Tree, s.Res, s.Host).Restorable() && status.Unsynced(s.Tree, s.Res, s.Host) != nil {
+// warnEndsPreResyncSnapshot warns before a command ends the state that an inconsistent replica keeps.
+func warnEndsPreResyncSnapshot(s *control.Session) {
+	if buildtag.PreResyncSnapshot(s.Tree, s.Res, s.Host).Restorable() && status.Unsynced(s.Tree, s.Res, s.Host) != nil {
 		s.WarnOfLoss("%s loses the consistent state that it has kept from before its sync", s.Host)
 	}
 }

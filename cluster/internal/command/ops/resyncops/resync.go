@@ -33,7 +33,7 @@ func (x *resyncer) resync(ctx context.Context) error {
 	}
 	x.Log.Warn("syncing an outdated copy again", logkey.Resource, string(r))
 	basis := poolrules.ResyncBasis(s.Status())
-	loses, err := x.begin(ctx, s, replicaops.Unattended{NeedsKept: x.needsKept(s, poolrules.AwaitsKeptState(s.Status()))})
+	loses, err := x.begin(ctx, s, replicaops.Unattended{NeedsKept: x.needsKept(s, poolrules.AwaitsPreResyncSnapshot(s.Status()))})
 	if loses {
 		x.refused = basis
 		x.refusedAt = time.Now()

@@ -37,12 +37,12 @@ type Outcome struct {
 
 	s        *control.Session
 	claim    claim
-	restored *rolerules.KeptState // by this failover; nil: none
-	absent   []string             // as of the plan; see failoverRun.absent
-	released string               // the primary whose designation orderFence has removed
-	fenced   bool                 // the old primary has confirmed its fence
-	hasLog   bool                 // ... and its whole durable log is here
-	ended    bool                 // its last step has run
+	restored *rolerules.PreResyncSnapshot // by this failover; nil: none
+	absent   []string                     // as of the plan; see failoverRun.absent
+	released string                       // the primary whose designation orderFence has removed
+	fenced   bool                         // the old primary has confirmed its fence
+	hasLog   bool                         // ... and its whole durable log is here
+	ended    bool                         // its last step has run
 }
 
 // failoverRun is the run of Failover.
@@ -135,7 +135,7 @@ func (f *failoverRun) plan(ctx context.Context, x *Outcome) (err error) {
 	x.absent = f.absent(s)
 	x.Failover, err = rolerules.PlanFailover(s.Status(),
 		rolerules.FailoverInput{Silent: x.absent, Force: s.Force, MaxLoss: f.MaxLoss, Restored: x.restored, SparesPrimary: f.forNode})
-	if err == nil && !s.Force && before.Method == rolerules.Takeover && x.WithSilent > before.WithSilent {
+	if err == nil && !s.Force && before.Method == rolerules.Promotion && x.WithSilent > before.WithSilent {
 		return refusal.WouldLoseData.New("bring it back; or repeat the command to go on without them",
 			"%s has become silent, with %s that %s still lacks",
 			strings.Join(before.Sources, " or "), status.SizeText(x.WithSilent), s.Host)
@@ -173,7 +173,7 @@ func unforced(s *control.Session) *control.Session {
 // fetch waits until the host has the logs of the members that answer. That can take long, and the time of the loss is
 // exact only with these logs, so it asks for a new plan afterwards.
 func (f *failoverRun) fetch(ctx context.Context, x *Outcome) error {
-	if x.Method != rolerules.Takeover || !x.FetchFirst {
+	if x.Method != rolerules.Promotion || !x.FetchFirst {
 		return nil
 	}
 	dead := ""
@@ -237,7 +237,7 @@ func (f *failoverRun) state(_ context.Context, x *Outcome) error {
 	default:
 		s.Inform("%s: %s takes over without a handover", s.Res, s.Host)
 	}
-	if x.Method == rolerules.Takeover {
+	if x.Method == rolerules.Promotion {
 		operation.WarnServesDefect(s)
 		for _, line := range x.Statement() {
 			s.Inform("%s: %s", s.Res, line)
@@ -258,7 +258,7 @@ func (f *failoverRun) state(_ context.Context, x *Outcome) error {
 
 // orderClaim is a step of its own, so that marsd claims the role records of all resources side by side.
 func orderClaim(_ context.Context, x *Outcome) error {
-	if x.Method != rolerules.Takeover {
+	if x.Method != rolerules.Promotion {
 		return nil
 	}
 	return x.claim.order(x.s)
@@ -266,7 +266,7 @@ func orderClaim(_ context.Context, x *Outcome) error {
 
 // order designates the host for a takeover, and accepts its loss.
 func (f *failoverRun) order(ctx context.Context, x *Outcome) error {
-	if x.Method != rolerules.Takeover {
+	if x.Method != rolerules.Promotion {
 		return nil
 	}
 	record, err := x.claim.await(ctx, x.s)
@@ -282,7 +282,7 @@ func (f *failoverRun) order(ctx context.Context, x *Outcome) error {
 	if f.AdmitClients {
 		batch = append(batch, admitClients(s.Res))
 	}
-	return s.Apply(append(batch, rolerules.PlanTakeover(t, s.Res, s.Host, x.Failover)...))
+	return s.Apply(append(batch, rolerules.PlanPromotion(t, s.Res, s.Host, x.Failover)...))
 }
 
 // finish waits for the device of a takeover, or makes a handover.
@@ -307,7 +307,7 @@ func (f *failoverRun) finish(ctx context.Context, x *Outcome) (err error) {
 			err = ForgetHome(s, err)
 		}
 	default:
-		err = finishTakeover(ctx, s, x)
+		err = finishFailover(ctx, s, x)
 	}
 	x.ended = err == nil
 	awaited := !s.DryRun && !s.NoWait
@@ -318,7 +318,7 @@ func (f *failoverRun) finish(ctx context.Context, x *Outcome) (err error) {
 // maxReplayStop is how long a takeover waits while replay stands at an error: marsd fetches a damaged log again.
 const maxReplayStop = 20 * time.Second
 
-func finishTakeover(ctx context.Context, s *control.Session, x *Outcome) error {
+func finishFailover(ctx context.Context, s *control.Session, x *Outcome) error {
 	hint := fmt.Sprintf("%s stays designated. Run marsadm failover %s on another member; "+
 		"or, to go on with the logs that are here: %s", s.Host, s.Res, rules.ForceHint(s.Res))
 	running := s.Env.Clock()
@@ -365,7 +365,7 @@ func (f *failoverRun) checkDesignations() error {
 // warnSeparate warns if several resources were taken over: each has lost its own span of time.
 func (f *failoverRun) warnSeparate() {
 	names := lists.Map(f.list, func(x Outcome) string { return string(x.Res) })
-	if len(names) > 1 && slices.ContainsFunc(f.list, func(x Outcome) bool { return x.Method == rolerules.Takeover }) {
+	if len(names) > 1 && slices.ContainsFunc(f.list, func(x Outcome) bool { return x.Method == rolerules.Promotion }) {
 		f.s.Warn("%s", volumerules.SeparateOrders(names))
 	}
 }

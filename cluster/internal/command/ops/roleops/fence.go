@@ -54,7 +54,7 @@ func (f *failoverRun) absent(s *control.Session) []string {
 
 // needsFence reports whether the old primary can still answer its clients.
 func (x *Outcome) needsFence() bool {
-	return x.Method == rolerules.Takeover && !x.fenced && cannotHandOver(x.s, x.Old) && schema.IsPrimary.Of(x.Res, x.Old).Get(x.s.Tree)
+	return x.Method == rolerules.Promotion && !x.fenced && cannotHandOver(x.s, x.Old) && schema.IsPrimary.Of(x.Res, x.Old).Get(x.s.Tree)
 }
 
 // orderFence removes the designation, which the old primary reads from its peers. Only a new stamp counts there.

@@ -17,8 +17,8 @@ import (
 // orderRestore lets marsd give up the sync of the host, and restore its kept state.
 func (f *failoverRun) orderRestore(_ context.Context, x *Outcome) error {
 	s := x.s
-	if x.Kept != nil && x.restored == nil {
-		s.Inform("%s: no better copy is reachable: %s returns to %v", s.Res, s.Host, x.Kept)
+	if x.PreResync != nil && x.restored == nil {
+		s.Inform("%s: no better copy is reachable: %s returns to %v", s.Res, s.Host, x.PreResync)
 	}
 	if !x.Restore {
 		return nil
@@ -52,6 +52,6 @@ func (f *failoverRun) awaitRestore(ctx context.Context, x *Outcome) error {
 		return refusal.New(fmt.Sprintf("marsadm why %s", s.Res), "%s cannot restore its kept state: %s",
 			s.Host, cmp.Or(state.Get(s.Tree).Why, "another command has cancelled the restore"))
 	}
-	x.restored = x.Kept
+	x.restored = x.PreResync
 	return errReplan
 }

@@ -58,10 +58,10 @@ func awaitOnlyService(ctx context.Context, s *control.Session, holder string) er
 	if err := CheckOutsideMounts(s, holder); err != nil {
 		return err
 	}
-	if err := operation.AwaitOpenings(ctx, s); err != nil {
+	if err := operation.AwaitAttachments(ctx, s); err != nil {
 		return err
 	}
-	return rules.CheckNoOpening(s.Tree, s.Res)
+	return rules.CheckNoAttachment(s.Tree, s.Res)
 }
 
 // CheckOutsideMounts refuses to stop the service on holder if this command would itself prevent an unmount.

@@ -65,7 +65,7 @@ func WaitResource(ctx context.Context, s *control.Session, condition string) err
 			return err
 		}
 	}
-	needsRole := c.What == "device" && c.Wanted && !remote.IsOpener(s.Tree, s.Res, s.Host)
+	needsRole := c.What == "device" && c.Wanted && !remote.IsDisklessClient(s.Tree, s.Res, s.Host)
 	if p := schema.Primary.Of(s.Res).Get(s.Tree); needsRole && p != s.Host {
 		hint := fmt.Sprintf("designate a primary: marsadm primary %s", s.Res)
 		if status.IsMember(s.Tree, string(s.Res), p) {
@@ -106,9 +106,9 @@ func WaitUnused(ctx context.Context, s *control.Session) error {
 		}
 		s.Detail("users of the device of %s on %s: %v", s.Res, s.Host, err)
 	}
-	if remote.IsOpener(s.Tree, s.Res, s.Host) || len(remote.Openings(s.Tree, s.Res)) > 0 {
+	if remote.IsDisklessClient(s.Tree, s.Res, s.Host) || len(remote.Attachments(s.Tree, s.Res)) > 0 {
 		return s.AwaitChecked(ctx, "the device is not in use", func(t *symlinktree.Snapshot) (bool, string, error) {
-			for _, o := range remote.Openings(t, s.Res) {
+			for _, o := range remote.Attachments(t, s.Res) {
 				if o.State.OpenCount > 0 && o.State.Primary == s.Host {
 					return false, "it has users on " + o.Host, nil
 				}

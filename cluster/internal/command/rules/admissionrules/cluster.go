@@ -172,7 +172,7 @@ func CheckLeaveCluster(t status.Tree, host string, force bool) error {
 
 // PlanLeaveCluster revokes the key of host, and deletes its address and the messages about it. node is the machine on which the operation runs.
 func PlanLeaveCluster(t status.Tree, host, node string) []change.Op {
-	batch := planForgetOpenings(t, host)
+	batch := planForgetAttachments(t, host)
 	for _, h := range status.Hosts(t) {
 		from := message.OfNode(h)
 		for _, key := range []string{message.KeyConnection + host, message.KeyLinksRefused + host} {
@@ -191,9 +191,9 @@ func PlanLeaveCluster(t status.Tree, host, node string) []change.Op {
 	return append(append(batch, PlanRevoke(t, host)...), change.Delete(schema.Address.Of(host).Path))
 }
 
-// planForgetOpenings deletes the links of an opener, which would count again if a node of that name joins. The records of
+// planForgetAttachments deletes the links of an opener, which would count again if a node of that name joins. The records of
 // clients stay, as those of a member do.
-func planForgetOpenings(t status.Tree, host string) (batch []change.Op) {
+func planForgetAttachments(t status.Tree, host string) (batch []change.Op) {
 	for _, r := range symlinktree.Resources(t) {
 		batch = append(batch, rules.DeleteAll(t, schema.OpenOrder.Of(r, host).Path, schema.Opened.Of(r, host).Path, schema.Guests.Of(r, host).Path)...)
 		for _, e := range t.List(schema.StatusDir.Of(r, host).Path) {

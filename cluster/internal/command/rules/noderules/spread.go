@@ -25,7 +25,7 @@ const smallBacklog = 64 << 20
 
 // PlanFailover gives each role of the nodes to a member that takes it over.
 func PlanFailover(c *status.Context, in Input) []Step {
-	return spread(c, in, Served(c.Tree, in), planTakeover)
+	return spread(c, in, Served(c.Tree, in), planFailover)
 }
 
 // PlanDrain gives the roles of resources to members that get them by a handover.
@@ -102,8 +102,8 @@ func rankOf(t status.Tree, s Step, old string) []int64 {
 	}
 }
 
-// planTakeover uses force only where the takeover is refused without it.
-func planTakeover(c *status.Context, in Input) (s Step) {
+// planFailover uses force only where the takeover is refused without it.
+func planFailover(c *status.Context, in Input) (s Step) {
 	t, old := c.Tree, rules.OldPrimary(c.Tree, c.Resource())
 	q := rolerules.FailoverInput{Silent: in.Silent, MaxLoss: in.MaxLoss, SparesPrimary: true}
 	if failover.CanFence(t, old) {

@@ -172,9 +172,9 @@ func TestResyncBasis(t *testing.T) {
 	}
 }
 
-// TestAwaitsKeptState: beside the sound secondary b, only a sync without --replace-after waits. Each one that has a
+// TestAwaitsPreResyncSnapshot: beside the sound secondary b, only a sync without --replace-after waits. Each one that has a
 // state to keep is tried again.
-func TestAwaitsKeptState(t *testing.T) {
+func TestAwaitsPreResyncSnapshot(t *testing.T) {
 	const autoResync = `defaults/copies {"copies":2} defaults/auto-resync 1 `
 	for links, want := range map[string]struct{ waits, retries bool }{
 		"":                       {retries: true},
@@ -184,7 +184,7 @@ func TestAwaitsKeptState(t *testing.T) {
 	} {
 		c := replacedByC("", links, 1, 100)
 		c.Node = "c"
-		if got := AwaitsKeptState(c); got != want.waits {
+		if got := AwaitsPreResyncSnapshot(c); got != want.waits {
 			t.Errorf("with %q it waits: %v, want %v", links, got, want.waits)
 		}
 		if got := RetriesResync(c, ResyncBasis(c), time.Hour); got != want.retries {

@@ -130,7 +130,7 @@ func PlanDeletedLogs(t status.Tree, r symlinktree.Resource, logs []logfile.Info)
 // opener keeps attach-fuse, because its device is still in use.
 func PlanForgetSettings(t status.Tree, r symlinktree.Resource, host string) (batch []change.Op) {
 	paths := []string{schema.Retention.Of(r, host).Path}
-	if !remote.IsOpener(t, r, host) {
+	if !remote.IsDisklessClient(t, r, host) {
 		paths = append(paths, schema.AttachFuse.Of(r, host).Path)
 	}
 	for _, path := range paths {

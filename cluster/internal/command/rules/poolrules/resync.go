@@ -81,9 +81,9 @@ func HasOtherSecondary(c *status.Context) bool {
 	return slices.ContainsFunc(intactHosts(c, CensusOf(c)), func(m string) bool { return m != c.Node && m != c.Designated() })
 }
 
-// AwaitsKeptState reports whether the automatic sync of this node needs a kept state even beside another secondary. With
+// AwaitsPreResyncSnapshot reports whether the automatic sync of this node needs a kept state even beside another secondary. With
 // --replace-after the number of copies comes first.
-func AwaitsKeptState(c *status.Context) bool {
+func AwaitsPreResyncSnapshot(c *status.Context) bool {
 	return pool.GracePeriod(c.Tree, c.Resource()) == 0 && hasStateToKeep(c)
 }
 

@@ -19,9 +19,9 @@ func TestCheckGuests(t *testing.T) {
 		{"a reader elsewhere", "c", `"db/2"`, "web/1", ""},
 	} {
 		tree := used.With("guests-"+c.host, `{"names":[`+c.guests+`]}`)
-		wantRefusal(t, c.name, CheckOpen(tree, "r", "b", schema.Opening{Migrate: true, Owner: c.owner}), c.want)
+		wantRefusal(t, c.name, CheckOpen(tree, "r", "b", schema.Attachment{Migrate: true, Owner: c.owner}), c.want)
 		tree = tree.With("guests-b", `{"names":["`+c.owner+`"]}`)
-		wantRefusal(t, c.name+", recorded on the target", CheckOpen(tree, "r", "b", schema.Opening{Migrate: true}), c.want)
+		wantRefusal(t, c.name+", recorded on the target", CheckOpen(tree, "r", "b", schema.Attachment{Migrate: true}), c.want)
 	}
 }
 

@@ -29,7 +29,7 @@ const (
 const ReturnAfter = 20 * time.Second
 
 // CheckOpen refuses a new opening on host. A successor is allowed beside one other user, and a reader beside any.
-func CheckOpen(t status.Tree, r symlinktree.Resource, host string, order schema.Opening) error {
+func CheckOpen(t status.Tree, r symlinktree.Resource, host string, order schema.Attachment) error {
 	if trust.StandingOf(t, host) != trust.Member {
 		return refusal.New("open it on another node", "%s is no full member of the cluster", host)
 	}
@@ -42,16 +42,16 @@ func CheckOpen(t status.Tree, r symlinktree.Resource, host string, order schema.
 			return err
 		}
 	}
-	var openers, users []string
-	for _, o := range remote.Openings(t, r) {
-		openers = append(openers, o.Host)
+	var disklessClients, users []string
+	for _, o := range remote.Attachments(t, r) {
+		disklessClients = append(disklessClients, o.Host)
 		if !o.ReadOnly {
 			users = append(users, o.Host)
 		}
 	}
 	for _, m := range symlinktree.Members(t, r) {
 		switch {
-		case schema.OpenCount.Of(r, m).Get(t) == 0 || slices.Contains(openers, m):
+		case schema.OpenCount.Of(r, m).Get(t) == 0 || slices.Contains(disklessClients, m):
 		case m == host && (m != primary || remote.Serving(t, r).Writer != 0):
 			return refusal.InUse.New("stop these users first", "the users of the device on %s have not seen the writes of other nodes", m)
 		case m == primary && m != host:
@@ -78,7 +78,7 @@ func CheckOpen(t status.Tree, r symlinktree.Resource, host string, order schema.
 
 // CheckSource refuses a migration from a mounted file system, which would lose its writes.
 func CheckSource(t status.Tree, r symlinktree.Resource, source string) error {
-	o, _ := remote.OpeningOn(t, r, source)
+	o, _ := remote.AttachmentOn(t, r, source)
 	if users := cmp.Or(o.State.Users, schema.DeviceUsers.Of(r, source).Get(t)); schema.HasFileSystem(users) {
 		return refusal.InUse.New(fmt.Sprintf("umount it there, then marsadm open-device %s; to move only the role: marsadm primary %[1]s --live", r),
 			"a file system cannot migrate, and the device on %s is %s", source, users)
@@ -88,7 +88,7 @@ func CheckSource(t status.Tree, r symlinktree.Resource, source string) error {
 
 // IsFollowed reports whether the role moves to an opening that writes. It does not return to clients that a live handover
 // has left behind, nor to a replica that is being moved away.
-func IsFollowed(t status.Tree, r symlinktree.Resource, o remote.Opening) bool {
+func IsFollowed(t status.Tree, r symlinktree.Resource, o remote.Attachment) bool {
 	_, leaves := schema.Placed.Of(r).Get(t).Replacing(o.Host)
 	return schema.Follow.Of(r).Get(t) && !leaves && !o.Auto && !o.Closing && schema.Disk.Of(r, o.Host).Exists(t)
 }

@@ -48,7 +48,7 @@ func TestCheckServed(t *testing.T) {
 		"downgrade":         {withLinks(served, memtree.Tree{"actual-c/buildtag": "old", "actual-c/forwards": "new"}), "older release"},
 		"older backup node": {withLinks(served, memtree.Tree{"actual-d/buildtag": "old"}), ""},
 	} {
-		wantRefusal(t, name+", open", CheckOpen(c.tree, "r", "b", schema.Opening{}), c.want)
+		wantRefusal(t, name+", open", CheckOpen(c.tree, "r", "b", schema.Attachment{}), c.want)
 		wantRefusal(t, name+", live", checkLive(c.tree, "b", false), c.want)
 	}
 }
@@ -78,13 +78,13 @@ func TestCheckOpen(t *testing.T) {
 		{"... on an opener", "c", served.With("open-b", order, "opened-b", `{"id":"5","users":"mounted on /srv (xfs)"}`), "open on b", "cannot migrate"},
 		{"during a sync", "b", served.With("syncstatus-b", "0"), "", ""},
 	} {
-		wantRefusal(t, c.name, CheckOpen(c.tree, "r", c.host, schema.Opening{}), c.plain)
-		wantRefusal(t, c.name+", migrate", CheckOpen(c.tree, "r", c.host, schema.Opening{Migrate: true}), c.migrate)
+		wantRefusal(t, c.name, CheckOpen(c.tree, "r", c.host, schema.Attachment{}), c.plain)
+		wantRefusal(t, c.name+", migrate", CheckOpen(c.tree, "r", c.host, schema.Attachment{Migrate: true}), c.migrate)
 	}
 }
 
 func TestCheckOpenReadOnly(t *testing.T) {
-	reader, migrates := schema.Opening{ReadOnly: true}, served.With("actual-a/open-count", "1", "open-b", `{"id":"5"}`)
+	reader, migrates := schema.Attachment{ReadOnly: true}, served.With("actual-a/open-count", "1", "open-b", `{"id":"5"}`)
 	wantRefusal(t, "beside a migration", CheckOpen(migrates, "r", "c", reader), "")
 	older := withLinks(served, memtree.Tree{"actual-a/buildtag": "old", "actual-a/forwards": "old"})
 	wantRefusal(t, "older release", CheckOpen(older, "r", "c", reader), "a runs an older release")
@@ -114,11 +114,11 @@ func TestCheckLive(t *testing.T) {
 }
 
 func TestIsFollowed(t *testing.T) {
-	for o, want := range map[remote.Opening]bool{
+	for o, want := range map[remote.Attachment]bool{
 		{Host: "b"}: true,
 		{Host: "c"}: false,
-		{Host: "b", Opening: schema.Opening{Auto: true}}:    false,
-		{Host: "b", Opening: schema.Opening{Closing: true}}: false,
+		{Host: "b", Attachment: schema.Attachment{Auto: true}}:    false,
+		{Host: "b", Attachment: schema.Attachment{Closing: true}}: false,
 	} {
 		if on, off := IsFollowed(served.With("defaults/follow", "1"), "r", o), IsFollowed(served, "r", o); on != want || off {
 			t.Errorf("%+v: %v with set-follow, %v without", o, on, off)

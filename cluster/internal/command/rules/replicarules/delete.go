@@ -55,7 +55,7 @@ func CheckDeviceClosed(t status.Tree, r symlinktree.Resource, explicit bool) err
 	if explicit {
 		return nil
 	}
-	return rules.CheckNoOpening(t, r)
+	return rules.CheckNoAttachment(t, r)
 }
 
 // UnwrittenLoss describes the writes that the disk of a member lacks when its logs are deleted; "" if it has all.

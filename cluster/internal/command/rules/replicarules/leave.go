@@ -96,7 +96,7 @@ func PlanLeave(t status.Tree, r symlinktree.Resource, host string) []change.Op {
 	for _, dir := range []string{schema.StatusDir.Of(r, host).Path, schema.MemberDefaultsDir.Of(r, host).Path,
 		schema.TodoDir.Of(r, host).Path} {
 		for _, e := range t.List(dir) {
-			if !isLastClientRecord(t, r, e.Path) && !(remote.IsOpener(t, r, host) && remote.IsDeviceLink(e.Path)) {
+			if !isLastClientRecord(t, r, e.Path) && !(remote.IsDisklessClient(t, r, host) && remote.IsDeviceLink(e.Path)) {
 				batch = append(batch, change.Delete(e.Path))
 			}
 		}

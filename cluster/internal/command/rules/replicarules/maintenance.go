@@ -125,7 +125,7 @@ func planVersionDelete(t status.Tree, in DeleteInput, limit int) []change.Op {
 	needed, _ := history.Read(t, in.Res).NeededLinks()
 	foot := min(limit-1, needed)
 	for _, m := range status.Members(t, string(in.Res)) {
-		if kept := buildtag.KeptState(t, in.Res, m); kept.Restorable() { // the member can return to that position
+		if kept := buildtag.PreResyncSnapshot(t, in.Res, m); kept.Restorable() { // the member can return to that position
 			foot = min(foot, kept.Links)
 		}
 	}

@@ -58,7 +58,7 @@ func checkOpenDevices(t status.Tree, r symlinktree.Resource, to string) error {
 		return err
 	}
 	serving := remote.Serving(t, r)
-	for _, o := range remote.Openings(t, r) {
+	for _, o := range remote.Attachments(t, r) {
 		if o.NeedsLineTo(to) && o.State.Unreached && serving.To == to && o.State.Probed == serving.Began {
 			return refusal.New("repair the network between them", "the device is open on %s, which cannot reach %s", o.Host, to)
 		}

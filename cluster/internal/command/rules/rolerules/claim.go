@@ -116,7 +116,7 @@ func (f *Failover) boundByRecord(t status.Tree, r symlinktree.Resource, host str
 // WithdrawBound withdraws the bound of the loss, unless the claimed record proves that the host was still a standby. The
 // links of the plan can have been outdated. It reports whether the plan has changed.
 func (f *Failover) WithdrawBound(claimed schema.RoleRecord) bool {
-	_, automatic := auto.TakeoverOf(claimed)
+	_, automatic := auto.FailoverOf(claimed)
 	asStandby := automatic || (claimed.Phase == schema.RoleClaimed && !claimed.Forced)
 	isNext := claimed.Group == f.standbyOf.Group && claimed.Term == f.standbyOf.Term+1
 	proven := asStandby && isNext && claimed.Limits == f.standbyOf.Limits

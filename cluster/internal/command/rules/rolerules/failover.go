@@ -30,15 +30,15 @@ type Method string
 const (
 	Unchanged Method = "none"     // the host is primary already
 	Handover  Method = "handover" // the old primary is demoted, and no write is lost
-	Takeover  Method = "takeover" // without the old primary, with all that the other members have
+	Promotion Method = "takeover" // without the old primary, with all that the other members have
 )
 
 // FailoverInput has what a failover depends on beside the tree.
 type FailoverInput struct {
-	Silent   []string       // the members that do not answer
-	Force    bool           // pass over a primary that answers, and over writes that a member cannot send
-	MaxLoss  *time.Duration // nil: no limit
-	Restored *KeptState     // by an earlier step of this failover; nil: none
+	Silent   []string           // the members that do not answer
+	Force    bool               // pass over a primary that answers, and over writes that a member cannot send
+	MaxLoss  *time.Duration     // nil: no limit
+	Restored *PreResyncSnapshot // by an earlier step of this failover; nil: none
 	// SparesPrimary refuses to take the role from a primary that answers, by a handover or by force.
 	SparesPrimary bool
 }
@@ -48,9 +48,9 @@ type Failover struct {
 	Method Method
 	Old    string // the member that had the role; empty if none is known
 	Reach
-	// Kept is set if the host takes over with its kept state. Restore is set if marsd still has to restore that.
-	Kept    *KeptState
-	Restore bool
+	// PreResync is set if the host takes over with its kept state. Restore is set if marsd still has to restore that.
+	PreResync *PreResyncSnapshot
+	Restore   bool
 	// FetchFirst is set if the host fetches up to End before it is designated. Otherwise marsd does so afterwards,
 	// because the designated member has written no log, and the others do not follow beyond its position.
 	FetchFirst bool
@@ -77,7 +77,7 @@ type Failover struct {
 	standbyOf   schema.RoleRecord // the record whose limits bound the loss; zero if the host is no standby
 	forced      bool              // the claim also succeeds if standbyOf is outdated
 	backupHint  string            // see backupHint
-	openings    []string          // see describeOpenings
+	attachments []string          // see describeAttachments
 }
 
 // PlanFailover decides how the host of c becomes primary, or refuses. For a handover the checks of CheckPrimary and
@@ -91,7 +91,7 @@ func PlanFailover(c *status.Context, in FailoverInput) (Failover, error) {
 		f.Method = Unchanged
 		return f, nil
 	}
-	if f, applies, err := planKeptState(c, in); applies {
+	if f, applies, err := planPreResyncSnapshot(c, in); applies {
 		return f, err
 	}
 	reach := ReachOf(t, r, host, in.Silent)
@@ -119,14 +119,14 @@ func PlanFailover(c *status.Context, in FailoverInput) (Failover, error) {
 	if err := checkMayTakeOver(c, in, reach); err != nil {
 		return f, err
 	}
-	f.Method = Takeover
+	f.Method = Promotion
 	f.Reach = reach
 	f.FetchFirst = written
 	f.LostTime = LostTime(c, reach)
 	f.Lacks = growth.Lacks(t, r, host)
 	f.forced = in.Force
 	f.describeUnknown(c, in.Silent)
-	f.describeOpenings(c)
+	f.describeAttachments(c)
 	return f, checkLossAccepted(t, r, host, f, in)
 }
 
@@ -148,7 +148,7 @@ func checkMayTakeOver(c *status.Context, in FailoverInput, reach Reach) error {
 		}
 	}
 	ready := withoutStopAtDeletedLog(afterSyncEnd(t, r, host, in.Silent), r, host)
-	if err := checkTakeover(ready, r, host); err != nil {
+	if err := checkPromotion(ready, r, host); err != nil {
 		return err
 	}
 	if refused := checkClaim(t, r, host, reach.End); refused != nil && !in.Force {
@@ -200,7 +200,7 @@ func CheckDrill(t status.Tree, r symlinktree.Resource, host string) error {
 	if err := checkBranch(t, r, host, rules.OldPrimary(t, r)); err != nil || rules.CheckMayServe(t, r, host) != nil {
 		return err
 	}
-	return checkTakeover(t, r, host)
+	return checkPromotion(t, r, host)
 }
 
 // AsPrimary returns the changes of the tree by which host has become the only primary.
@@ -239,8 +239,8 @@ func checkBranch(t status.Tree, r symlinktree.Resource, host, old string) error 
 		"%s is on another branch than %s, and a failover would discard the branch of %s: %s", host, old, old, rel.Reason)
 }
 
-// checkTakeover refuses a host that cannot serve the history of the resource. Paused fetch and replay are resumed.
-func checkTakeover(t status.Tree, r symlinktree.Resource, host string) error {
+// checkPromotion refuses a host that cannot serve the history of the resource. Paused fetch and replay are resumed.
+func checkPromotion(t status.Tree, r symlinktree.Resource, host string) error {
 	resumed := change.After(t, PlanResume(t, r, host)...)
 	if err := CheckPrimary(resumed, PrimaryInput{Res: r, Host: host, IgnoreSync: true, AcceptLack: true}); err != nil {
 		return err
@@ -262,9 +262,9 @@ func PlanResume(t status.Tree, r symlinktree.Resource, host string) []change.Op 
 	return append(fetch, replay...)
 }
 
-// PlanTakeover designates host, accepts the loss of all writes after the end of f, and lets the services follow. marsd
+// PlanPromotion designates host, accepts the loss of all writes after the end of f, and lets the services follow. marsd
 // acts on the link accept-loss, so lossless comes before it.
-func PlanTakeover(t status.Tree, r symlinktree.Resource, host string, f Failover) []change.Op {
+func PlanPromotion(t status.Tree, r symlinktree.Resource, host string, f Failover) []change.Op {
 	batch := slices.Concat(PlanHome(t, r, host), planRevoke(t, r, host), PlanDesignate(t, r, host))
 	if f.KeepsFlushed() {
 		batch = append(batch, change.Set(schema.Lossless.Of(r, host).To(true)))
@@ -366,17 +366,17 @@ func checkLack(t status.Tree, r symlinktree.Resource, host string, f Failover, i
 	return nil
 }
 
-// revokedOpener returns the primary that host passes over, if that has an opening; else "".
-func revokedOpener(t status.Tree, r symlinktree.Resource, host string) string {
+// revokedDisklessClient returns the primary that host passes over, if that has an opening; else "".
+func revokedDisklessClient(t status.Tree, r symlinktree.Resource, host string) string {
 	if old := rules.OldPrimary(t, r); old != host && schema.OpenOrder.Of(r, old).Exists(t) {
 		return old
 	}
 	return ""
 }
 
-// planRevoke closes the opening of revokedOpener, so that the application can start elsewhere.
+// planRevoke closes the opening of revokedDisklessClient, so that the application can start elsewhere.
 func planRevoke(t status.Tree, r symlinktree.Resource, host string) []change.Op {
-	if old := revokedOpener(t, r, host); old != "" {
+	if old := revokedDisklessClient(t, r, host); old != "" {
 		return []change.Op{change.Delete(schema.OpenOrder.Of(r, old).Path)}
 	}
 	return nil

@@ -73,7 +73,7 @@ func TestPlanFailover(t *testing.T) {
 	} {
 		f, err := PlanFailover(failoverContext(c.tree, c.host), c.in)
 		got := string(f.Method)
-		if f.Method == Takeover {
+		if f.Method == Promotion {
 			got += fmt.Sprintf(" from %s up to %s, fetch %d from %v, lose %d", f.Old, f.End, f.Fetch, f.Sources, f.Lost)
 		}
 		if f.KeepsConfirmed {

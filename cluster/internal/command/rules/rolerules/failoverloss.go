@@ -49,13 +49,13 @@ func (f *Failover) describeUnknown(c *status.Context, silent []string) {
 	}
 }
 
-// describeOpenings notes what the takeover does to each opening. The loss has to be filled in.
-func (f *Failover) describeOpenings(c *status.Context) {
+// describeAttachments notes what the takeover does to each opening. The loss has to be filled in.
+func (f *Failover) describeAttachments(c *status.Context) {
 	t, r := c.Tree, c.Resource()
-	for _, o := range remote.Openings(t, r) {
+	for _, o := range remote.Attachments(t, r) {
 		fate := "it can become stale, and then its users get errors"
 		switch {
-		case o.Host == revokedOpener(t, r, c.Host):
+		case o.Host == revokedDisklessClient(t, r, c.Host):
 			fate = "it is closed by force, and its users get errors"
 		case o.Host != c.Host && c.Silent(o.Host):
 			fate = fmt.Sprintf("that node is silent; if it stays dead: marsadm close-device %s --host=%s --force", r, o.Host)
@@ -66,7 +66,7 @@ func (f *Failover) describeOpenings(c *status.Context) {
 		case o.ID == remote.Serving(t, r).Writer:
 			fate = "its users continue if none of their flushed writes is lost; otherwise they get errors"
 		}
-		f.openings = append(f.openings, fmt.Sprintf("the device is open on %s: %s", o.Host, fate))
+		f.attachments = append(f.attachments, fmt.Sprintf("the device is open on %s: %s", o.Host, fate))
 	}
 }
 
@@ -200,7 +200,7 @@ func hostsWithDisk(t status.Tree, r symlinktree.Resource) (hosts []string) {
 
 // KeepsFlushed reports whether a takeover certainly keeps each write that a FLUSH has confirmed.
 func (f Failover) KeepsFlushed() bool {
-	losesNothing := f.Kept == nil && f.Silence > 0 && f.lossText() == "" && len(f.Unknown) == 0
+	losesNothing := f.PreResync == nil && f.Silence > 0 && f.lossText() == "" && len(f.Unknown) == 0
 	return f.KeepsConfirmed || losesNothing
 }
 
@@ -232,7 +232,7 @@ func (f Failover) Statement() []string {
 	if text := f.lossText(); text != "" {
 		lines[0] = "known loss: " + text
 	}
-	if f.Restore && f.Lost > 0 && !f.Kept.Discarded {
+	if f.Restore && f.Lost > 0 && !f.PreResync.Discarded {
 		lines = append(lines, "that is an upper limit: marsd first replays the logs that continue the kept state")
 	}
 	if f.WithSilent > 0 {
@@ -257,7 +257,7 @@ func (f Failover) Statement() []string {
 	if f.forced && f.standbyOf.Active() {
 		lines = append(lines, "that holds only if the voters still list this node as a standby; without --force they check that first")
 	}
-	return append(lines, f.openings...)
+	return append(lines, f.attachments...)
 }
 
 // idleClientsText tells whether the idle clients of the NBD port can continue after a failover without voters.

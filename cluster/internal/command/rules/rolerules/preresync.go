@@ -24,8 +24,8 @@ import (
 // A member whose sync has lost its source takes over in two steps: marsd restores the state from before the sync, and
 // the member takes over as the consistent replica that it is then.
 
-// KeptState is the state from before a sync with which a member takes over.
-type KeptState struct {
+// PreResyncSnapshot is the state from before a sync with which a member takes over.
+type PreResyncSnapshot struct {
 	At    logfile.Position
 	Age   time.Duration // of its last write
 	Wrong bool          // verify had found its content different
@@ -33,7 +33,7 @@ type KeptState struct {
 	Discarded bool
 }
 
-func (k KeptState) String() string {
+func (k PreResyncSnapshot) String() string {
 	text := fmt.Sprintf("the state from before its sync, whose last write is %s old (%v)", status.SpanText(k.Age.Seconds()), k.At)
 	if k.Discarded {
 		text += ", and which can have the discarded writes of a split brain"
@@ -44,11 +44,11 @@ func (k KeptState) String() string {
 	return text
 }
 
-// keptStateOf returns the state that a member keeps or has restored; nil if there is none. restore: its disk does not
+// preResyncSnapshotOf returns the state that a member keeps or has restored; nil if there is none. restore: its disk does not
 // have that state now.
-func keptStateOf(c *status.Context, host string) (k *KeptState, restore bool) {
+func preResyncSnapshotOf(c *status.Context, host string) (k *PreResyncSnapshot, restore bool) {
 	link := schema.KeptState.Of(c.Resource(), host)
-	v := buildtag.KeptState(c.Tree, c.Resource(), host)
+	v := buildtag.PreResyncSnapshot(c.Tree, c.Resource(), host)
 	at, err := logfile.ParsePosition(v.At)
 	restore = !Usable(c.Tree, c.Resource(), host)
 	available := v.Phase == schema.StateRestored
@@ -59,7 +59,7 @@ func keptStateOf(c *status.Context, host string) (k *KeptState, restore bool) {
 		return nil, false
 	}
 	discarded := !finding.OnBranch(history.Read(c.Tree, c.Resource()), rules.OldPrimary(c.Tree, c.Resource()), at)
-	return &KeptState{at, max(time.Millisecond, c.Since(v.Time, link.Path)), v.Wrong, discarded}, restore
+	return &PreResyncSnapshot{at, max(time.Millisecond, c.Since(v.Time, link.Path)), v.Wrong, discarded}, restore
 }
 
 // Usable reports whether a member is consistent, at least with its first volumes.
@@ -67,13 +67,13 @@ func Usable(t status.Tree, r symlinktree.Resource, host string) bool {
 	return status.Unsynced(t, r, host) == nil || growth.ConsistentSize(t, r, host) > 0
 }
 
-// planKeptState plans a takeover with the kept state. applies is false if the ordinary rules decide.
-func planKeptState(c *status.Context, in FailoverInput) (f Failover, applies bool, err error) {
+// planPreResyncSnapshot plans a takeover with the kept state. applies is false if the ordinary rules decide.
+func planPreResyncSnapshot(c *status.Context, in FailoverInput) (f Failover, applies bool, err error) {
 	t := c.Tree
 	r := c.Resource()
 	host := c.Host
 	f.Old = rules.OldPrimary(t, r)
-	kept, restore := keptStateOf(c, host)
+	kept, restore := preResyncSnapshotOf(c, host)
 	if !restore {
 		kept = cmp.Or(kept, in.Restored)
 	}
@@ -100,13 +100,13 @@ func planKeptState(c *status.Context, in FailoverInput) (f Failover, applies boo
 			fmt.Sprintf("bring %s back; or marsadm failover --force %s returns to that state", rules.OrMissing(f.Old), r),
 			"%v, but %s keeps %v", status.Unsynced(t, r, host), host, kept)
 	}
-	if err := checkMayServeKept(t, r, host, in.Silent); err != nil {
+	if err := checkMayServePreResync(t, r, host, in.Silent); err != nil {
 		return f, true, err
 	}
-	f.Method = Takeover
-	f.Kept = kept
+	f.Method = Promotion
+	f.PreResync = kept
 	f.Restore = restore
-	f.describeKeptLoss(c, in.Silent)
+	f.describePreResyncLoss(c, in.Silent)
 	if in.MaxLoss != nil && kept.Age > *in.MaxLoss && in.Restored == nil {
 		return f, true, refusal.WouldLoseData.New(
 			fmt.Sprintf("bring %s back, or accept the loss: marsadm failover --force %s", rules.OrMissing(f.Old), r),
@@ -115,8 +115,8 @@ func planKeptState(c *status.Context, in FailoverInput) (f Failover, applies boo
 	return f, true, checkLack(t, r, host, f, in)
 }
 
-// checkMayServeKept refuses a host that may not become primary with its kept state, even by force.
-func checkMayServeKept(t status.Tree, r symlinktree.Resource, host string, silent []string) error {
+// checkMayServePreResync refuses a host that may not become primary with its kept state, even by force.
+func checkMayServePreResync(t status.Tree, r symlinktree.Resource, host string, silent []string) error {
 	if err := rules.CheckMayServe(t, r, host); err != nil {
 		return err
 	}
@@ -128,7 +128,7 @@ func checkMayServeKept(t status.Tree, r symlinktree.Resource, host string, silen
 
 // checkStateLost refuses a member that has lost both its kept state and the source of its sync. Waiting does not help it.
 func checkStateLost(t status.Tree, r symlinktree.Resource, host string, silent []string) error {
-	v, old := buildtag.KeptState(t, r, host), rules.OldPrimary(t, r)
+	v, old := buildtag.PreResyncSnapshot(t, r, host), rules.OldPrimary(t, r)
 	if v.Phase != schema.StateLost || !slices.Contains(silent, old) || Usable(t, r, host) || reachesSyncEnd(t, r, host, silent) {
 		return nil
 	}
@@ -158,13 +158,13 @@ func otherCandidates(t status.Tree, r symlinktree.Resource, host string, silent 
 }
 
 // betterCopy returns a consistent member that should serve instead of kept, the old primary first; "" if there is none.
-func betterCopy(t status.Tree, r symlinktree.Resource, host string, kept KeptState, silent []string) (better string) {
+func betterCopy(t status.Tree, r symlinktree.Resource, host string, kept PreResyncSnapshot, silent []string) (better string) {
 	for _, m := range otherCandidates(t, r, host, silent) {
 		switch {
 		case rules.CheckSynced(t, r, m) != nil:
 		case m == rules.OldPrimary(t, r):
 			return m
-		case better == "" && beatsKept(t, r, m, kept, silent):
+		case better == "" && beatsPreResync(t, r, m, kept, silent):
 			better = m
 		}
 	}
@@ -172,27 +172,27 @@ func betterCopy(t status.Tree, r symlinktree.Resource, host string, kept KeptSta
 }
 
 // betterSyncing is betterCopy for the members that are being copied. has completes a sentence about that member.
-func betterSyncing(t status.Tree, r symlinktree.Resource, host string, kept KeptState, silent []string) (better, has string) {
+func betterSyncing(t status.Tree, r symlinktree.Resource, host string, kept PreResyncSnapshot, silent []string) (better, has string) {
 	keepers := []string{host}
 	for _, m := range otherCandidates(t, r, host, silent) {
 		switch {
 		case Usable(t, r, m):
 		case reachesSyncEnd(t, r, m, silent):
-			if beatsKept(t, r, m, kept, silent) {
+			if beatsPreResync(t, r, m, kept, silent) {
 				return m, "becomes consistent by replay"
 			}
-		case buildtag.KeptState(t, r, m).Why == "": // no restore has failed there
+		case buildtag.PreResyncSnapshot(t, r, m).Why == "": // no restore has failed there
 			keepers = append(keepers, m)
 		}
 	}
-	if best := finding.BestKept(t, r, history.Read(t, r), rules.OldPrimary(t, r), keepers); best != host {
+	if best := finding.BestPreResync(t, r, history.Read(t, r), rules.OldPrimary(t, r), keepers); best != host {
 		return best, "keeps a better state"
 	}
 	return "", ""
 }
 
-// beatsKept reports whether the replica of m, with the logs that it can replay, is at least as good as kept.
-func beatsKept(t status.Tree, r symlinktree.Resource, m string, kept KeptState, silent []string) bool {
+// beatsPreResync reports whether the replica of m, with the logs that it can replay, is at least as good as kept.
+func beatsPreResync(t status.Tree, r symlinktree.Resource, m string, kept PreResyncSnapshot, silent []string) bool {
 	h, old := history.Read(t, r), rules.OldPrimary(t, r)
 	if h.Relate(m, old).Kind == history.Diverged {
 		return false
@@ -218,13 +218,13 @@ func checkNoPrimaryAnswers(t status.Tree, r symlinktree.Resource, host string, s
 	return nil
 }
 
-// describeKeptLoss fills in what the takeover loses. Before the restore that is all after the kept state. Afterwards the
+// describePreResyncLoss fills in what the takeover loses. Before the restore that is all after the kept state. Afterwards the
 // logs count that are here or can be fetched, because marsd replays them before it becomes primary.
-func (f *Failover) describeKeptLoss(c *status.Context, silent []string) {
+func (f *Failover) describePreResyncLoss(c *status.Context, silent []string) {
 	t := c.Tree
 	r := c.Resource()
 	host := c.Host
-	if at := f.Kept.At; f.Restore {
+	if at := f.PreResync.At; f.Restore {
 		t = change.After(t, change.Set(schema.Replay.Of(r, host).To(symlinktree.Replay{Seq: at.Log.Seq, Origin: at.Log.Host, Min: at.Offset})))
 	} else {
 		f.Lacks = growth.Lacks(t, r, host)
@@ -245,7 +245,7 @@ func (f *Failover) describeKeptLoss(c *status.Context, silent []string) {
 	case f.Unlogged || rel.Kind == history.Diverged || rel.Kind == history.Unknown:
 		f.LostTime = -1
 	case f.Lost > 0:
-		f.LostTime = f.Kept.Age
+		f.LostTime = f.PreResync.Age
 	}
 	f.describeUnknown(c, silent)
 	f.KeepsConfirmed = false
@@ -255,7 +255,7 @@ func (f *Failover) describeKeptLoss(c *status.Context, silent []string) {
 	if rel.Kind == history.Unknown {
 		f.Unknown = append(f.Unknown, "how much was written after that state")
 	}
-	f.describeOpenings(c)
+	f.describeAttachments(c)
 }
 
 // PlanRestore orders the restore of the kept state. An interrupted invalidate can have left the switches off.

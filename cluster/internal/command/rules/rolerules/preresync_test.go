@@ -11,7 +11,7 @@ import (
 	"mars/internal/testkit/memtree"
 )
 
-func TestPlanKeptState(t *testing.T) {
+func TestPlanPreResyncSnapshot(t *testing.T) {
 	state := func(phase schema.KeptPhase, offset int) []string {
 		return []string{"actual-c/kept-state", schema.Kept{Phase: phase, At: fmt.Sprint("log-000000001-a,", offset), Time: 990e9}.String()}
 	}
@@ -62,7 +62,7 @@ func TestPlanKeptState(t *testing.T) {
 		{"after a downgrade", downgraded, alone, "the full sync of c is not finished"},
 		{"b has later logs", restored.With("syncstatus-b", "0"), withB, "restore false, lose 300"},
 		{"the primary is back at a repeat", restored, FailoverInput{Force: true}, "a answers again"},
-		{"the primary is back by then", keeps, FailoverInput{Force: true, Restored: &KeptState{}}, "a answers again"},
+		{"the primary is back by then", keeps, FailoverInput{Force: true, Restored: &PreResyncSnapshot{}}, "a answers again"},
 	} {
 		view := failoverContext(c.tree, "c")
 		view.Real = view.Now.Time()

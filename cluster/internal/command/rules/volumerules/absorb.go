@@ -69,7 +69,7 @@ func CheckAbsorb(t status.Tree, in LayoutInput, other symlinktree.Resource) erro
 // checkReady refuses unless the device of member is closed, and its replica is consistent and can catch up with primary.
 func checkReady(t status.Tree, r symlinktree.Resource, primary, member string) error {
 	why := fmt.Sprintf("marsadm why %s", r)
-	if err := rules.CheckNoOpening(t, r); err != nil {
+	if err := rules.CheckNoAttachment(t, r); err != nil {
 		return err
 	}
 	if n := schema.OpenCount.Of(r, member).Get(t); n > 0 {

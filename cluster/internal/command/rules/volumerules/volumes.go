@@ -167,7 +167,7 @@ func CheckRemoveVolume(t status.Tree, in LayoutInput) error {
 	if err := checkLayoutChange(t, in, exclusion.RemoveVolume); err != nil {
 		return err
 	}
-	if err := rules.CheckNoOpening(t, in.Res); err != nil {
+	if err := rules.CheckNoAttachment(t, in.Res); err != nil {
 		return err
 	}
 	if service.MountLink(in.Res, in.Name).Exists(t) {

@@ -111,7 +111,7 @@ func (p *Part) addStatus(o *outcome, f *recordplan.Facts, holds bool, now time.T
 // facts adds what the peers and the clock tell to the observation of the last round.
 func (p *Part) facts(now time.Time) recordplan.Facts {
 	g, r := p.service.group, p.record()
-	f := recordplan.Facts{Node: p.Node, Record: r.RoleRecord, Intent: p.seen.Intent, Replica: p.seen.Replica, Confirmed: p.term.confirmed,
+	f := recordplan.Facts{Node: p.Node, Record: r.RoleRecord, TreeState: p.seen.TreeState, Replica: p.seen.Replica, Confirmed: p.term.confirmed,
 		Waited: p.waited(now), Failed: p.failure() != "", QuorumAge: now.Sub(g.returned), Candidates: p.term.candidates}
 	f.Unfit = p.unfit()
 	f.Stop = p.stopFacts(now)

@@ -54,7 +54,7 @@ func (p *Part) withdrawLinks(s *symlinktree.Snapshot) {
 func (p *Part) takeOver(s *symlinktree.Snapshot, a autoplan.TakeOver) {
 	p.Log.Warn("taking over", logkey.Peer, a.Event.From, "cause", a.Event.Cause, logkey.Pos, a.Event.End)
 	end, _ := logfile.ParsePosition(a.Event.End)
-	batch := rolerules.PlanTakeover(s, p.Res, p.Node, rolerules.Failover{Reach: rolerules.Reach{End: end}})
+	batch := rolerules.PlanPromotion(s, p.Res, p.Node, rolerules.Failover{Reach: rolerules.Reach{End: end}})
 	if a.Pause {
 		p.Log.Warn("pausing automatic failover, because the role moves too often")
 		settings := p.seen.Settings
@@ -62,7 +62,7 @@ func (p *Part) takeOver(s *symlinktree.Snapshot, a autoplan.TakeOver) {
 		settings.Flapped = true
 		batch = append(batch, change.Set(schema.AutoFailover.Of(p.Res).To(settings)))
 	}
-	p.writeIntent(batch)
+	p.writeDesignation(batch)
 }
 
 func (p *Part) designateHolder(s *symlinktree.Snapshot) {
@@ -71,25 +71,25 @@ func (p *Part) designateHolder(s *symlinktree.Snapshot) {
 	if rolerules.TemplatesMove(s, p.Res) {
 		batch = append(batch, change.Set(schema.SystemdWant.Of(p.Res).To(p.Node)))
 	}
-	p.writeIntent(batch)
+	p.writeDesignation(batch)
 }
 
 func (p *Part) orderHandover(s *symlinktree.Snapshot, order schema.LiveHandover) {
 	p.Log.Warn("the disk has failed: handing the role over", logkey.Peer, order.To)
 	p.moved = p.seen.trouble.since
 	batch := rolerules.PlanHome(s, p.Res, order.To)
-	p.writeIntent(append(batch, change.Set(schema.LiveOrder.Of(p.Res).To(order))))
+	p.writeDesignation(append(batch, change.Set(schema.LiveOrder.Of(p.Res).To(order))))
 }
 
 // passRole designates a standby. Its stamp lets a command win that designates another member at the same time.
 func (p *Part) passRole(s *symlinktree.Snapshot, to string) {
 	p.Log.Warn("the service has failed: handing the role over", logkey.Peer, to)
 	designation := rolerules.Designation{Host: to, Previous: p.Node, Stamp: change.JustAfter(p.seen.Designation)}
-	p.writeIntent(append(designation.Links(p.Res), rolerules.PlanHome(s, p.Res, to)...))
+	p.writeDesignation(append(designation.Links(p.Res), rolerules.PlanHome(s, p.Res, to)...))
 }
 
-// writeIntent writes links that follow from the role record of this round.
-func (p *Part) writeIntent(batch []change.Op) {
+// writeDesignation writes links that follow from the role record of this round.
+func (p *Part) writeDesignation(batch []change.Op) {
 	if p.withdrawn || !p.Member() { // the record or the membership has changed since the decision
 		return
 	}
@@ -99,6 +99,6 @@ func (p *Part) writeIntent(batch []change.Op) {
 		p.Log.Error("cannot write the links of automatic failover", logkey.Err, err)
 		return
 	}
-	p.designated, _ = auto.TakeoverOf(r)
+	p.designated, _ = auto.FailoverOf(r)
 	p.Wake()
 }

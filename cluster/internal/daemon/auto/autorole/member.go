@@ -53,7 +53,7 @@ func (p *Part) memberFacts(listed member, now time.Time) recordplan.Member {
 	m.Failing = notes.failed.lasts(m.Failure != "", now)
 	m.Away = notes.away.lasts(m.Unfit != "" || !reported, now)
 	if i := slices.Index(auto.Names(r.Standbys), node); i >= 0 && r.Holder == p.Node {
-		m.Silence = now.Sub(later(notes.promised, watching))
+		m.Silence = now.Sub(later(notes.granted, watching))
 		if !reported {
 			m.Standby = r.Standbys[i] // this node has just started
 		}

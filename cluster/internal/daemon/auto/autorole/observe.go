@@ -27,7 +27,7 @@ import (
 
 // observation is what a round of the worker has read from the tree and the engine.
 type observation struct {
-	recordplan.Intent
+	recordplan.TreeState
 	recordplan.Replica
 	group        int64 // the newest one that the tree names
 	at           time.Time
@@ -59,7 +59,7 @@ type trouble struct {
 // observe reads the facts of a round. The goroutine of the worker is the only one that changes p.seen, so it needs no lock.
 func (p *Part) observe(s *symlinktree.Snapshot, f *planning.Facts, step planning.StepFacts, r schema.RoleRecord) observation {
 	last, own := &p.seen, schema.Role.Of(p.Res, p.Node).Get(s)
-	o := observation{Intent: p.readIntent(s, r), group: max(schema.Voters.Get(s).ID, own.Group), at: p.service.now(), published: own, engine: p.Engine()}
+	o := observation{TreeState: p.readTreeState(s, r), group: max(schema.Voters.Get(s).ID, own.Group), at: p.service.now(), published: own, engine: p.Engine()}
 	var st device.Status
 	o.Replayed = position.Start(schema.Replay.Of(p.Res, p.Node).Get(s))
 	if f.Unconfirmed {
@@ -131,9 +131,9 @@ func (p *Part) otherMembers(s *symlinktree.Snapshot) (list []member) {
 	return list
 }
 
-func (p *Part) readIntent(s *symlinktree.Snapshot, r schema.RoleRecord) recordplan.Intent {
+func (p *Part) readTreeState(s *symlinktree.Snapshot, r schema.RoleRecord) recordplan.TreeState {
 	settings, primary := schema.AutoFailover.Of(p.Res).Read(s), schema.Primary.Of(p.Res).Read(s)
-	in := recordplan.Intent{Now: p.Tree.Clock().Now(), Settings: settings.V, SettingsStamp: settings.Stamp, Limits: auto.Limits(s, p.Res),
+	in := recordplan.TreeState{Now: p.Tree.Clock().Now(), Settings: settings.V, SettingsStamp: settings.Stamp, Limits: auto.Limits(s, p.Res),
 		Primary: primary.V, Designation: primary.Stamp, HolderLeft: r.Active() && r.Holder != "" && planning.HasLeft(s, p.Res, r.Holder)}
 	in.Drained = lists.Filter(symlinktree.Members(s, p.Res), func(m string) bool { return failover.Drained(s, m) })
 	in.HolderDiskFails = r.Phase == schema.RoleReleased && diskstate.Of(s, p.Res, r.Holder).Lasting && remote.HandedOver(s, p.Res, r.Holder)

@@ -99,14 +99,14 @@ func (p *Part) Collect(s *symlinktree.Snapshot, f *planning.Facts) {
 // failoverFacts returns what the planners have to know of the role record. mu is held.
 func (p *Part) failoverFacts() planning.FailoverFacts {
 	r := p.record().RoleRecord
-	event, _ := auto.TakeoverOf(r)
+	event, _ := auto.FailoverOf(r)
 	facts := planning.FailoverFacts{
 		Record:          r,
 		ShutsDown:       p.service.stop.kind == shuttingDown,
 		NoQuorum:        p.service.group.failed,
 		Alone:           len(p.enrolled()) == 0,
 		HasRules:        p.rules != fencing.Rules{},
-		TakeoverWritten: p.designated == event,
+		FailoverWritten: p.designated == event,
 		DiskFailed:      p.seen.trouble.cause == schema.CauseDisk && p.seen.trouble.since != p.moved,
 	}
 	now := p.service.now()

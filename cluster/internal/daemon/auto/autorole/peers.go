@@ -16,13 +16,13 @@ const reportDelay = 100 * time.Millisecond
 
 // peer is what a node knows of another one.
 type peer struct {
-	heard    time.Time        // when this node has last promised. Its start counts as a promise
-	beacon   heartbeat.Beacon // the last one
-	answered time.Time        // when this node has sent the last beacon that the peer has answered
-	reports  heartbeat.Reports
-	reported time.Time // when a report has last changed
-	hurry    chan struct{}
-	cancel   context.CancelFunc // ends the beacons to the peer; nil: there are none
+	heard     time.Time         // when this node has last promised. Its start counts as a promise
+	heartbeat heartbeat.Message // the last one
+	answered  time.Time         // when this node has sent the last beacon that the peer has answered
+	reports   heartbeat.Reports
+	reported  time.Time // when a report has last changed
+	hurry     chan struct{}
+	cancel    context.CancelFunc // ends the beacons to the peer; nil: there are none
 }
 
 // peer returns the state of a node. mu is held.
@@ -52,7 +52,7 @@ func (s *Service) keepConnections(g *group, needed map[string]bool) {
 		if needed[node] && p.cancel == nil {
 			var ctx context.Context
 			ctx, p.cancel = context.WithCancel(g.ctx)
-			g.wg.Go(func() { s.sendBeacons(ctx, node, p) })
+			g.wg.Go(func() { s.sendHeartbeats(ctx, node, p) })
 		} else if !needed[node] && p.cancel != nil && s.stop.kind == notStopping {
 			p.cancel()
 			p.cancel, p.reports = nil, nil
@@ -60,12 +60,12 @@ func (s *Service) keepConnections(g *group, needed map[string]bool) {
 	}
 }
 
-// sendBeacons connects to a peer again and again.
-func (s *Service) sendBeacons(ctx context.Context, node string, p *peer) {
+// sendHeartbeats connects to a peer again and again.
+func (s *Service) sendHeartbeats(ctx context.Context, node string, p *peer) {
 	for ; ctx.Err() == nil; _ = wait.Sleep(ctx, tick) {
 		attempt, cancel := context.WithCancel(ctx)
 		connecting, reports := time.AfterFunc(heartbeat.Silence, cancel), heartbeat.Reports{}
-		sender := heartbeat.Sender{Next: s.nextBeacon, Hurry: p.hurry, Take: func(changed heartbeat.Reports, sent time.Time) {
+		sender := heartbeat.Sender{Next: s.nextHeartbeat, Hurry: p.hurry, Take: func(changed heartbeat.Reports, sent time.Time) {
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			connecting.Stop()
@@ -74,17 +74,17 @@ func (s *Service) sendBeacons(ctx context.Context, node string, p *peer) {
 				s.takeReply(node, p, changed, sent)
 			}
 		}}
-		err := s.connect(attempt, node, beaconChannel, heartbeat.Silence, sender.Run)
+		err := s.connect(attempt, node, heartbeatChannel, heartbeat.Silence, sender.Run)
 		connecting.Stop()
 		cancel()
 		s.cfg.Log.Debug("the connection for beacons has ended", logkey.Peer, node, logkey.Err, err)
 	}
 }
 
-func (s *Service) nextBeacon() (heartbeat.Beacon, time.Time) {
+func (s *Service) nextHeartbeat() (heartbeat.Message, time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	b := heartbeat.Beacon{Group: s.group.id}
+	b := heartbeat.Message{Group: s.group.id}
 	s.stop.addTo(&b)
 	b.Restarts = b.Restarts || s.continuesRestart()
 	return b, s.now()
@@ -111,7 +111,7 @@ func (s *Service) takeReply(node string, from *peer, changed heartbeat.Reports, 
 	from.answered = sent
 	for key, report := range from.reports {
 		if p := s.parts[key]; p != nil {
-			p.takePromise(node, report, sent)
+			p.takeLeaseGrant(node, report, sent)
 		}
 	}
 }
@@ -124,8 +124,8 @@ type listener struct {
 	delayed bool // a timer will send on hurry
 }
 
-// promise answers the beacons of a peer.
-func (s *Service) promise(g *group, node string, conn io.ReadWriteCloser) {
+// leaseGrant answers the beacons of a peer.
+func (s *Service) leaseGrant(g *group, node string, conn io.ReadWriteCloser) {
 	defer context.AfterFunc(g.ctx, func() { conn.Close() })()
 	l := &listener{node: node, changed: heartbeat.Reports{}, hurry: make(chan struct{}, 1)}
 	s.mu.Lock()
@@ -135,14 +135,14 @@ func (s *Service) promise(g *group, node string, conn io.ReadWriteCloser) {
 	}
 	s.mu.Unlock()
 	err := heartbeat.Responder{Hurry: l.hurry,
-		Hear: func(b heartbeat.Beacon) error {
+		Hear: func(b heartbeat.Message) error {
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			if b.Group != g.id || s.group != g {
 				return fmt.Errorf("%s has other voters", node)
 			}
 			p := g.peer(node)
-			p.heard, p.beacon = s.now(), b
+			p.heard, p.heartbeat = s.now(), b
 			return nil
 		},
 		Changed: func() (changed heartbeat.Reports) {

@@ -96,10 +96,10 @@ func (g *group) call(changes []raftstore.Entry) (changed []raftstore.Entry, dela
 	ctx, cancel := context.WithCancelCause(g.ctx)
 	delays := make(chan time.Duration, 1)
 	go func() {
-		delays <- awaitLimit(ctx, g.arbiter.Delay)
+		delays <- awaitLimit(ctx, g.raftStore.Delay)
 		cancel(context.DeadlineExceeded)
 	}()
-	changed, err = g.arbiter.Swap(ctx, changes)
+	changed, err = g.raftStore.Swap(ctx, changes)
 	cancel(nil)
 	return changed, <-delays, err
 }

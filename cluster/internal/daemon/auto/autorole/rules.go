@@ -48,7 +48,7 @@ func (p *Part) holderRules(limits schema.RoleLimits) (rules fencing.Rules) {
 	for _, s := range enrolled {
 		var end time.Time
 		if f := p.term.other(s.Node); f.instance == s.Instance {
-			end = f.promised.Add(auto.WithMargin(limits.After))
+			end = f.granted.Add(auto.WithMargin(limits.After))
 		}
 		if !rules.NeedsLease || end.Before(rules.LeaseEnd) {
 			rules.NeedsLease, rules.LeaseEnd = true, end

@@ -34,8 +34,8 @@ const (
 
 // The channels of the transport.
 const (
-	voterChannel  = "voters-1"
-	beaconChannel = "beacons-1"
+	voterChannel     = "voters-1"
+	heartbeatChannel = "beacons-1"
 )
 
 // Config connects a Service with its node.
@@ -66,11 +66,11 @@ type Service struct {
 
 // group is the state that ends when other voters are founded.
 type group struct {
-	id      int64
-	ctx     context.Context
-	arbiter *raftstore.Arbiter // nil: there are no voters
-	started time.Time
-	awake   time.Time // since then this node has not stood still
+	id        int64
+	ctx       context.Context
+	raftStore *raftstore.Store // nil: there are no voters
+	started   time.Time
+	awake     time.Time // since then this node has not stood still
 	// majoritySilence is raftstore.Store.MajoritySilence at the last tick.
 	majoritySilence time.Duration
 	records
@@ -129,7 +129,7 @@ func (s *Service) join(ctx context.Context, voters schema.VoterGroup) (stop func
 		p.reset()
 	}
 	if len(voters.Nodes) > 0 {
-		g.arbiter = a
+		g.raftStore = a
 		g.wg.Go(func() { s.swap(g) })
 		g.wg.Go(func() { s.watch(g) })
 	}
@@ -154,12 +154,12 @@ func (s *Service) ServeChannel(peer, channel string) (func(io.ReadWriteCloser), 
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch g := s.group; {
-	case g.arbiter == nil || g.ctx.Err() != nil:
+	case g.raftStore == nil || g.ctx.Err() != nil:
 		return nil, fmt.Errorf("%s knows no voters: %w", s.cfg.Node, transport.ErrBusy)
 	case channel == voterChannel:
-		return func(conn io.ReadWriteCloser) { g.arbiter.Serve(peer, conn) }, nil
-	case channel == beaconChannel:
-		return func(conn io.ReadWriteCloser) { s.promise(g, peer, conn) }, nil
+		return func(conn io.ReadWriteCloser) { g.raftStore.Serve(peer, conn) }, nil
+	case channel == heartbeatChannel:
+		return func(conn io.ReadWriteCloser) { s.leaseGrant(g, peer, conn) }, nil
 	}
 	return nil, fmt.Errorf("%s has no channel %s: %w", s.cfg.Node, channel, transport.ErrRefused)
 }
@@ -170,7 +170,7 @@ func (s *Service) watch(g *group) {
 	defer ticker.Stop()
 	for last, checkedAll := s.now(), s.now(); wait.For(g.ctx, ticker.C) == nil; {
 		fails := s.cfg.TreeFails()
-		silence := g.arbiter.MajoritySilence()
+		silence := g.raftStore.MajoritySilence()
 		s.mu.Lock()
 		now := s.now()
 		if now.Sub(last) > maxTickInterval {

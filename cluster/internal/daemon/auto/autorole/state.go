@@ -50,7 +50,7 @@ type term struct {
 // other is what a member notes about another one.
 type other struct {
 	instance uint64           // that has given the last promise
-	promised time.Time        // when the beacon of that promise was sent
+	granted  time.Time        // when the beacon of that promise was sent
 	goal     logfile.Position // the end of the log when the member became a candidate
 	has      logfile.Position // by its last report
 	arriving logfile.Position // likewise
@@ -117,11 +117,11 @@ func (f *other) holdOff(now time.Time) {
 	f.dropped, f.holdoff = now, min(maxHoldoff, max(minHoldoff, 2*f.holdoff))
 }
 
-// takePromise extends the lease, unless the member knows another term.
-func (p *Part) takePromise(node string, report heartbeat.Report, sent time.Time) {
+// takeLeaseGrant extends the lease, unless the member knows another term.
+func (p *Part) takeLeaseGrant(node string, report heartbeat.Report, sent time.Time) {
 	if r := p.record(); r.Holder == p.Node && report.Term == r.Term {
 		f := p.term.other(node)
-		f.instance, f.promised = report.Instance, sent
+		f.instance, f.granted = report.Instance, sent
 		p.enforce()
 	}
 }

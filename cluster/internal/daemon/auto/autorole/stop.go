@@ -39,13 +39,13 @@ const (
 // stopState is the state of an orderly stop. Service.mu guards it.
 type stopState struct {
 	kind    stopKind
-	unsent  map[string]logfile.Position // see heartbeat.Beacon
+	unsent  map[string]logfile.Position // see heartbeat.Message
 	began   time.Time
 	changed time.Time
 }
 
 // addTo adds the stop to a beacon. A standby of version 0.5 knows only Restarts.
-func (s *stopState) addTo(b *heartbeat.Beacon) {
+func (s *stopState) addTo(b *heartbeat.Message) {
 	b.ShutsDown = s.kind == shuttingDown
 	b.Restarts = s.kind == reloading || s.kind == stopping || len(s.unsent) > 0
 	b.Unsent = maps.Clone(s.unsent)
@@ -116,10 +116,10 @@ func (p *Part) RestartLease() (end time.Time) {
 	}
 	for _, s := range p.enrolled() {
 		notes := p.term.other(s.Node)
-		if notes.instance != s.Instance || !notes.promised.After(stop.began) {
+		if notes.instance != s.Instance || !notes.granted.After(stop.began) {
 			return time.Time{}
 		}
-		if until := notes.promised.Add(auto.WithMargin(auto.RestartGrace)); end.IsZero() || until.Before(end) {
+		if until := notes.granted.Add(auto.WithMargin(auto.RestartGrace)); end.IsZero() || until.Before(end) {
 			end = until
 		}
 	}
@@ -197,17 +197,17 @@ func (p *Part) stopFacts(now time.Time) recordplan.Stop {
 func (p *Part) returnOf(node string, now time.Time) recordplan.Return {
 	g := p.service.group
 	from, notes := g.peer(node), p.term.other(node)
-	end, unsent := from.beacon.Unsent[p.key]
+	end, unsent := from.heartbeat.Unsent[p.key]
 	if unsent {
 		notes.stopped = from.heard
 		notes.end = end
 	}
 	return recordplan.Return{
-		Restarts:    from.beacon.Restarts && !from.beacon.ShutsDown,
+		Restarts:    from.heartbeat.Restarts && !from.heartbeat.ShutsDown,
 		Unsent:      unsent || !notes.end.Log.IsZero(), // its next marsd has yet to send that end
 		End:         notes.end,
 		Stopped:     now.Sub(notes.stopped),
-		Reconnected: g.arbiter.ConnectedWithin(node, p.record().Limits.After),
+		Reconnected: g.raftStore.ConnectedWithin(node, p.record().Limits.After),
 	}
 }
 

@@ -27,8 +27,8 @@ const (
 	maxMessage = 16 << 20
 )
 
-// Beacon is the sign of life of a node.
-type Beacon struct {
+// Message is the sign of life of a node.
+type Message struct {
 	Group     int64 `json:"group,string"`
 	Restarts  bool  `json:"restarts,omitempty"`   // marsd stops in order, and the next one follows
 	ShutsDown bool  `json:"shuts_down,omitempty"` // the machine stops in order. It overrides Restarts
@@ -63,7 +63,7 @@ type reply struct {
 
 // Sender is the side that sends beacons.
 type Sender struct {
-	Next  func() (b Beacon, now time.Time)
+	Next  func() (b Message, now time.Time)
 	Hurry <-chan struct{} // the next beacon is due at once
 	// Take gets each reply. For a promise, sent is the time from Next; otherwise it is zero.
 	Take func(changed Reports, sent time.Time)
@@ -119,9 +119,9 @@ func (s Sender) Run(conn io.ReadWriteCloser) error {
 
 // Responder is the side that promises.
 type Responder struct {
-	Hear    func(Beacon) error // runs before the promise; an error ends the connection instead
-	Changed func() Reports     // since the last call
-	Hurry   <-chan struct{}    // the changed reports must not wait for a beacon
+	Hear    func(Message) error // runs before the promise; an error ends the connection instead
+	Changed func() Reports      // since the last call
+	Hurry   <-chan struct{}     // the changed reports must not wait for a beacon
 }
 
 // Run answers beacons until the connection fails or is silent, and closes it.
@@ -131,7 +131,7 @@ func (r Responder) Run(conn io.ReadWriteCloser) (err error) {
 		defer close(ended)
 		silent := time.AfterFunc(2*Silence, func() { conn.Close() })
 		defer silent.Stop()
-		err = receive(conn, func(b Beacon) error {
+		err = receive(conn, func(b Message) error {
 			silent.Reset(2 * Silence)
 			if err := r.Hear(b); err != nil {
 				return err

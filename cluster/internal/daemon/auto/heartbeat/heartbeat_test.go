@@ -10,15 +10,15 @@ import (
 	"time"
 )
 
-func next() (Beacon, time.Time) { return Beacon{Group: 7}, time.Now() }
+func next() (Message, time.Time) { return Message{Group: 7}, time.Now() }
 
 // A promise counts from the sending of its beacon, and has the reports from after its arrival.
-func TestPromise(t *testing.T) {
+func TestLeaseGrant(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		near, far := net.Pipe()
 		var heard, promises uint64
 		go Responder{
-			Hear: func(Beacon) error {
+			Hear: func(Message) error {
 				time.Sleep(time.Second)
 				heard++
 				if heard > 3 {

@@ -77,7 +77,7 @@ func (v *voter) nodeOf(id uint64) string {
 	return v.table.Nodes[id]
 }
 
-func (a *Arbiter) wasFounded() bool {
+func (a *Store) wasFounded() bool {
 	return slices.ContainsFunc(a.voters().Nodes, func(node string) bool { return auto.VoterOf(a.cfg.Tree, node).Founded })
 }
 

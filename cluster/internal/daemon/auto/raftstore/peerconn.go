@@ -43,14 +43,14 @@ func offer[T any](queue chan<- T, v T) {
 	}
 }
 
-func (a *Arbiter) deliver(d delivery) {
+func (a *Store) deliver(d delivery) {
 	if a.greeting.Load() != nil {
 		offer(a.inbox, d)
 	}
 }
 
 // queueTo returns the queue of the line to another node, and starts that line if necessary.
-func (a *Arbiter) queueTo(node string) chan<- frame {
+func (a *Store) queueTo(node string) chan<- frame {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if node == "" || node == a.cfg.Node || a.ctx.Err() != nil {
@@ -67,7 +67,7 @@ func (a *Arbiter) queueTo(node string) chan<- frame {
 	return l.queue
 }
 
-func (a *Arbiter) dial(node string, l *line) {
+func (a *Store) dial(node string, l *line) {
 	defer l.unused.Stop()
 	for pause := minRedial; l.ctx.Err() == nil; pause = min(2*pause, keepAlive) {
 		ctx, cancel := context.WithCancel(l.ctx)
@@ -91,12 +91,12 @@ func (a *Arbiter) dial(node string, l *line) {
 }
 
 // Serve answers a connection of a full member until that or Run ends.
-func (a *Arbiter) Serve(peer string, conn io.ReadWriteCloser) {
+func (a *Store) Serve(peer string, conn io.ReadWriteCloser) {
 	a.exchange(peer, conn, make(chan frame, queueLength), false)
 }
 
 // exchange sends the queue and receives frames until the connection fails.
-func (a *Arbiter) exchange(peer string, conn io.ReadWriteCloser, queue chan frame, dialed bool) {
+func (a *Store) exchange(peer string, conn io.ReadWriteCloser, queue chan frame, dialed bool) {
 	var writer sync.WaitGroup
 	defer writer.Wait()
 	ctx, cancel := context.WithCancel(a.ctx)
@@ -131,7 +131,7 @@ func (a *Arbiter) exchange(peer string, conn io.ReadWriteCloser, queue chan fram
 	}
 }
 
-func (a *Arbiter) redial(node string) {
+func (a *Store) redial(node string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if l := a.lines[node]; l != nil {
@@ -140,7 +140,7 @@ func (a *Arbiter) redial(node string) {
 }
 
 // write sends the queue. It sends only the greeting at first, and when it has been idle.
-func (a *Arbiter) write(ctx context.Context, conn io.Writer, queue <-chan frame) {
+func (a *Store) write(ctx context.Context, conn io.Writer, queue <-chan frame) {
 	idle := time.NewTimer(0)
 	defer idle.Stop()
 	for {

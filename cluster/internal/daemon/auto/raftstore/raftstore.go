@@ -31,10 +31,10 @@ const (
 	queueLength = 64
 )
 
-// Config connects an Arbiter with its node.
+// Config connects a Store with its node.
 type Config struct {
 	Node  string
-	Group int64             // schema.VoterGroup.ID. Another group gets another Arbiter, after Run of this one has returned
+	Group int64             // schema.VoterGroup.ID. Another group gets another Store, after Run of this one has returned
 	Tree  *symlinktree.Tree // has the voters, and gets the state of this one
 	FS    vfs.FS
 	Log   *slog.Logger
@@ -52,8 +52,8 @@ type Entry struct {
 	Value   []byte
 }
 
-// Arbiter is the client of a node, and its voter if it has one. It is safe for concurrent use.
-type Arbiter struct {
+// Store is the client of a node, and its voter if it has one. It is safe for concurrent use.
+type Store struct {
 	cfg    Config
 	ctx    context.Context // ends with Run
 	cancel context.CancelFunc
@@ -75,8 +75,8 @@ type Arbiter struct {
 }
 
 // New returns the arbiter of one start of marsd. It does no I/O.
-func New(cfg Config) *Arbiter {
-	a := &Arbiter{cfg: cfg, turn: make(chan struct{}, 1), last: call{Node: cfg.Node, Start: newID()},
+func New(cfg Config) *Store {
+	a := &Store{cfg: cfg, turn: make(chan struct{}, 1), last: call{Node: cfg.Node, Start: newID()},
 		answers: make(chan frame, queueLength), inbox: make(chan delivery, queueLength), changed: make(chan struct{}, 1),
 		lines: map[string]*line{}, timing: timing{peers: map[string]peerTiming{}}}
 	a.ctx, a.cancel = context.WithCancel(context.Background())
@@ -87,7 +87,7 @@ func New(cfg Config) *Arbiter {
 func newID() uint64 { return 1 + rand.Uint64N(1<<62) }
 
 // Run votes while the node is a voter, until ctx ends. For a group without nodes it only removes what earlier groups have left.
-func (a *Arbiter) Run(ctx context.Context) {
+func (a *Store) Run(ctx context.Context) {
 	if len(a.voters().Nodes) == 0 {
 		a.show(auto.VoterState{})
 	}
@@ -114,7 +114,7 @@ func (a *Arbiter) Run(ctx context.Context) {
 }
 
 // voters returns the last value that the link voters has had for this group.
-func (a *Arbiter) voters() schema.VoterGroup {
+func (a *Store) voters() schema.VoterGroup {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if g := schema.Voters.Get(a.cfg.Tree); g.ID == a.cfg.Group {
@@ -123,7 +123,7 @@ func (a *Arbiter) voters() schema.VoterGroup {
 	return a.group
 }
 
-func (a *Arbiter) show(s auto.VoterState) {
+func (a *Store) show(s auto.VoterState) {
 	old := a.state.Swap(&s)
 	if !reflect.DeepEqual(old, &s) {
 		wait.TrySend(a.changed)
@@ -131,7 +131,7 @@ func (a *Arbiter) show(s auto.VoterState) {
 }
 
 // publish keeps the link voter equal to the state. The tree reports its own errors.
-func (a *Arbiter) publish() {
+func (a *Store) publish() {
 	link := schema.Voter.Of(a.cfg.Node)
 	for wait.For(a.ctx, a.changed) == nil {
 		switch state := a.state.Load(); {
@@ -154,7 +154,7 @@ func (a *Arbiter) publish() {
 // It returns the entries that have changed since its last success, at first all, as of a moment during the call and after
 // its changes. Deleted keys are not among them. After a success no earlier call of this node takes effect any more, not even
 // one of an earlier start. After an error the changes are undecided.
-func (a *Arbiter) Swap(ctx context.Context, changes []Entry) ([]Entry, error) {
+func (a *Store) Swap(ctx context.Context, changes []Entry) ([]Entry, error) {
 	select {
 	case a.turn <- struct{}{}:
 		defer func() { <-a.turn }()
@@ -179,7 +179,7 @@ func (a *Arbiter) Swap(ctx context.Context, changes []Entry) ([]Entry, error) {
 }
 
 // ask sends a call to all voters at once, so that no failed one delays it, and returns the first answer.
-func (a *Arbiter) ask(ctx context.Context, c *call) (*answer, error) {
+func (a *Store) ask(ctx context.Context, c *call) (*answer, error) {
 	again := time.NewTimer(0)
 	defer again.Stop()
 	for {

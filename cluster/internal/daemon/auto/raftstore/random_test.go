@@ -35,7 +35,7 @@ func newOracle() *oracle {
 	return &oracle{newest: map[string]uint64{}, successor: map[string]string{}, succeeded: map[string]int{}, own: map[string]uint64{}}
 }
 
-func (o *oracle) client(ctx context.Context, a *Arbiter) {
+func (o *oracle) client(ctx context.Context, a *Store) {
 	known := map[string]uint64{}
 	for reads := 2; wait.Sleep(ctx, 400*time.Millisecond) == nil; reads-- { // a change would hide a late call
 		o.mu.Lock()

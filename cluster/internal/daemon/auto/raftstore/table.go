@@ -8,7 +8,7 @@ import (
 // call is one attempt of Swap, and the content of a log entry.
 type call struct {
 	Node    string
-	Start   uint64 // random for each Arbiter
+	Start   uint64 // random for each Store
 	Number  uint64 // grows with each call of a start
 	Session uint64 // the last session.Index of Node that the caller knows
 	Since   uint64 // answer.Index of its last success

@@ -134,7 +134,7 @@ func (t *timing) silence(node string) time.Duration {
 
 // slowestNeeded returns the news of the slowest voter that a majority needs. Only the voters that have greeted after a time
 // count, because a dead one makes the others necessary.
-func (a *Arbiter) slowestNeeded(since time.Time) news {
+func (a *Store) slowestNeeded(since time.Time) news {
 	all := a.timing.greetings(since)
 	if a.greeting.Load() != nil {
 		all = append(all, a.timing.own())
@@ -149,14 +149,14 @@ func (a *Arbiter) slowestNeeded(since time.Time) news {
 
 // Delay returns how much longer than usual a call can take, because of slow disks and Config.Timeout. It grows while a
 // necessary voter waits for its disk.
-func (a *Arbiter) Delay() time.Duration {
+func (a *Store) Delay() time.Duration {
 	slowest := a.slowestNeeded(time.Now().Add(-silence))
 	return syncsPerCall*slowest.Sync + max(0, slowest.Patience-minTimeout)
 }
 
 // MajoritySilence returns the time since this node has heard enough other voters for a majority without it. Voters greet
 // about once a second.
-func (a *Arbiter) MajoritySilence() time.Duration {
+func (a *Store) MajoritySilence() time.Duration {
 	voters := a.voters().Nodes
 	var silences []time.Duration
 	for _, node := range voters {
@@ -174,7 +174,7 @@ func (a *Arbiter) MajoritySilence() time.Duration {
 
 // ConnectedWithin reports whether a node has got a new connection to this node or a voter in the last span. That proves
 // that it has both sent and received, which further frames on an old connection do not.
-func (a *Arbiter) ConnectedWithin(node string, span time.Duration) bool {
+func (a *Store) ConnectedWithin(node string, span time.Duration) bool {
 	a.timing.mu.Lock()
 	defer a.timing.mu.Unlock()
 	p := a.timing.peers[node]

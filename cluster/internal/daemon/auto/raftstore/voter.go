@@ -25,7 +25,7 @@ var errOutdated = errors.New("the store of this voter is outdated")
 // voter connects a replica with the other nodes. One goroutine runs it, and another one waits for its disk.
 type voter struct {
 	replica
-	a          *Arbiter
+	a          *Store
 	started    time.Time
 	campaigned time.Time // the last request for pre-votes
 	peers      map[string]peer
@@ -58,7 +58,7 @@ type view struct {
 }
 
 // vote runs a voter whenever the node is named as one, or still has its store.
-func (a *Arbiter) vote() {
+func (a *Store) vote() {
 	named := func() bool { return slices.Contains(a.voters().Nodes, a.cfg.Node) }
 	for outdated := false; a.ctx.Err() == nil; {
 		kept, err := removeStores(a.cfg, a.cfg.Group-1)
@@ -90,7 +90,7 @@ func (a *Arbiter) vote() {
 }
 
 // showProblem publishes why this node cannot vote.
-func (a *Arbiter) showProblem(err error) {
+func (a *Store) showProblem(err error) {
 	if old := a.state.Load(); old == nil || old.Problem == "" {
 		a.cfg.Log.Error("this node cannot vote", logkey.Err, err)
 	}
@@ -98,7 +98,7 @@ func (a *Arbiter) showProblem(err error) {
 }
 
 // runVoter returns nil when the group does not need this node any more. It replaces an outdated store first.
-func (a *Arbiter) runVoter(outdated *bool) (err error) {
+func (a *Store) runVoter(outdated *bool) (err error) {
 	v := &voter{replica: replica{store: &store{}, serials: map[uint64]uint64{}}, a: a, peers: map[string]peer{},
 		heard: map[uint64]time.Time{}, waiting: map[string]waiter{}, proposed: map[string]session{},
 		leaderTimeout: minTimeout, timeoutRequests: map[string]timeoutRequest{}}

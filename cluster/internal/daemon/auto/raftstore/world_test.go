@@ -28,14 +28,14 @@ type world struct {
 	names  []string
 	nodes  map[string]*node
 	group  schema.VoterGroup
-	client func(context.Context, *Arbiter) // runs beside each arbiter
+	client func(context.Context, *Store) // runs beside each arbiter
 
 	mu    sync.Mutex
 	calls []*call // all that were sent
 }
 
 type node struct {
-	*Arbiter
+	*Store
 	disk *crashfs.FS
 	tree *symlinktree.Tree
 	stop func() // nil: it is down
@@ -44,7 +44,7 @@ type node struct {
 func address(name string) string { return "192.0.2." + string('1'+name[0]-'a') }
 
 // inWorld runs a test with some nodes, of which a, b and c have founded a group.
-func inWorld(t *testing.T, seed uint64, nodes int, client func(context.Context, *Arbiter), test func(*world)) {
+func inWorld(t *testing.T, seed uint64, nodes int, client func(context.Context, *Store), test func(*world)) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &world{T: t, rand: rand.New(rand.NewPCG(seed, 0)), net: faultnet.New(seed), nodes: map[string]*node{}, client: client,
 			names: []string{"a", "b", "c", "d", "e", "f"}[:nodes]}
@@ -111,7 +111,7 @@ func (w *world) run(name string, n *node) {
 	if w.client != nil {
 		wg.Go(func() { w.client(ctx, a) })
 	}
-	n.Arbiter, n.stop = a, func() {
+	n.Store, n.stop = a, func() {
 		cancel()
 		host.Down()
 		wg.Wait()

@@ -33,7 +33,7 @@ func OpenStorage(r *local.Replica, room *Room, cfg snapshot.Config) *Storage {
 	cfg.Era = buildtag.Era(r.Links(), r.Node)
 	cfg.Room = room.Check
 	cfg.Protected = st.Protected
-	cfg.SparesKeptState = func() bool { return schema.SpareKeptState.Of(r.Res, r.Node).Get(r.Tree) }
+	cfg.SparesPreResyncSnapshot = func() bool { return schema.SpareKeptState.Of(r.Res, r.Node).Get(r.Tree) }
 	st.Store = snapshot.Open(cfg)
 	return st
 }

@@ -142,6 +142,6 @@ func isLossless(s *symlinktree.Snapshot, r symlinktree.Resource, node string) bo
 // replacesInSync reports whether node takes over automatically at end, as a standby in mode sync. The old primary has
 // then answered no FLUSH without node, and could not leave that mode without the voters.
 func replacesInSync(s *symlinktree.Snapshot, r symlinktree.Resource, node string, end logfile.Position) bool {
-	event, automatic := auto.TakeoverOf(schema.Role.Of(r, node).Get(s))
+	event, automatic := auto.FailoverOf(schema.Role.Of(r, node).Get(s))
 	return automatic && event.To == node && event.End == end.String() && event.MaxLoss == 0
 }

@@ -390,7 +390,7 @@ func TestIdleClientAfterFailover(t *testing.T) {
 }
 
 // An automatic takeover needs the same proof, and mode sync in the role record.
-func TestIdleClientAfterAutomaticTakeover(t *testing.T) {
+func TestIdleClientAfterAutomaticFailover(t *testing.T) {
 	type outcome struct {
 		maxLoss   time.Duration
 		continues bool

@@ -32,20 +32,20 @@ func registryOfB(t *testing.T) (*Registry, func(pairs ...string)) {
 }
 
 // A takeover in mode sync keeps the epoch, and refuses the clients of the old primary until they are admitted.
-func TestTakeoverRefusesUnflushed(t *testing.T) {
+func TestFailoverRefusesUnflushed(t *testing.T) {
 	g, set := registryOfB(t)
-	const ofOpener = "192.0.2.2"
-	set("actual-a/sync-mode", "sync,1", "actual-a/client-"+address, "0", "actual-c/client-"+ofOpener, "0", "todo-b/lossless", "1")
+	const ofDisklessClient = "192.0.2.2"
+	set("actual-a/sync-mode", "sync,1", "actual-a/client-"+address, "0", "actual-c/client-"+ofDisklessClient, "0", "todo-b/lossless", "1")
 	last := logfile.Name{Seq: 1, Host: "a"}
 	err := errors.Join(g.r.Tree.Set(schema.AcceptLoss.Of("r", "b").To(logfile.Position{Log: last})),
-		g.r.Tree.Set(schema.OpenOrder.Of("r", "c").To(schema.Opening{ID: 1})), g.BecomePrimary(last, logfile.Name{Seq: 2, Host: "b"}))
+		g.r.Tree.Set(schema.OpenOrder.Of("r", "c").To(schema.Attachment{ID: 1})), g.BecomePrimary(last, logfile.Name{Seq: 2, Host: "b"}))
 	if err != nil || g.validity().epoch != 0 {
 		t.Fatalf("epoch %v, error %v", g.validity().epoch, err)
 	}
 	if g.Volume("").Admit(0, address) == nil {
 		t.Error("the client of the old primary is admitted")
 	}
-	if err := g.Volume("").Admit(0, ofOpener); err != nil {
+	if err := g.Volume("").Admit(0, ofDisklessClient); err != nil {
 		t.Errorf("the client of an opener: %v", err)
 	}
 	set("defaults/admit-clients", "1")
@@ -55,7 +55,7 @@ func TestTakeoverRefusesUnflushed(t *testing.T) {
 }
 
 // A takeover finds the link lossless, also if the watcher has delivered only accept-loss so far.
-func TestTakeoverReadsItsOrders(t *testing.T) {
+func TestFailoverReadsItsOrders(t *testing.T) {
 	g, set := registryOfB(t)
 	marsadm, err := symlinktree.Open(g.r.Tree.Root(), symlinktree.Options{Node: "b", Log: g.r.Log})
 	if err != nil {
@@ -75,7 +75,7 @@ func TestTakeoverReadsItsOrders(t *testing.T) {
 
 // If the old primary is dead, marsd also acts on the designation of a failover that has not written its other links. The
 // client of the old primary is refused whichever of them are missing.
-func TestEarlyTakeoverRefusesUnflushed(t *testing.T) {
+func TestEarlyFailoverRefusesUnflushed(t *testing.T) {
 	for name, links := range map[string][]string{
 		"only the designation": nil,
 		"without accept-loss":  {"todo-b/lossless", "1"},
@@ -115,13 +115,13 @@ func TestPowerCutRefusesUnflushed(t *testing.T) {
 }
 
 // A power cut refuses the client of an opening only if its node was primary.
-func TestPowerCutBesideOpening(t *testing.T) {
+func TestPowerCutBesideAttachment(t *testing.T) {
 	for _, role := range []string{"opener", "primary", "primary again"} {
 		g, set := registryOfB(t)
 		if role == "opener" {
 			set("primary", "a")
 		}
-		err := errors.Join(g.r.Tree.Set(schema.OpenOrder.Of("r", "b").To(schema.Opening{ID: 1})), g.Volume("").Admit(0, address))
+		err := errors.Join(g.r.Tree.Set(schema.OpenOrder.Of("r", "b").To(schema.Attachment{ID: 1})), g.Volume("").Admit(0, address))
 		if role == "primary again" {
 			g.Flushed()
 			err = errors.Join(err, g.BecomePrimary(logfile.Name{Seq: 2, Host: "a"}, logfile.Name{Seq: 3, Host: "b"}))

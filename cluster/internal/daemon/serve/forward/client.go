@@ -19,13 +19,13 @@ import (
 
 // Config connects a Client with its node.
 type Config struct {
-	Opening  uint64
-	ReadOnly bool          // it never gets the right
-	Again    bool          // an earlier marsd of this node has had the opening
-	Gate     *Gate         // of this node
-	Layout   volume.Layout // until a primary has answered
-	FS       vfs.FS
-	Path     string // of the memory
+	Attachment uint64
+	ReadOnly   bool          // it never gets the right
+	Again      bool          // an earlier marsd of this node has had the opening
+	Gate       *Gate         // of this node
+	Layout     volume.Layout // until a primary has answered
+	FS         vfs.FS
+	Path       string // of the memory
 	// Connect calls use with a connection to the Gate of another node, and closes it when ctx ends.
 	Connect func(ctx context.Context, node string, use func(io.ReadWriteCloser) error) error
 	Timeout time.Duration // the deadline of a request; after so long without a primary, all fail until there is one
@@ -81,7 +81,7 @@ type call struct {
 
 // NewClient returns a client whose requests wait until Steer names a primary.
 func NewClient(cfg Config) (*Client, error) {
-	file, m, err := openMemory(cfg.FS, cfg.Path, memory{opening: cfg.Opening, boot: BootOf(cfg.Gate.node), rebooted: cfg.Again})
+	file, m, err := openMemory(cfg.FS, cfg.Path, memory{attachment: cfg.Attachment, boot: BootOf(cfg.Gate.node), rebooted: cfg.Again})
 	if err != nil {
 		return nil, err
 	}
@@ -118,7 +118,7 @@ func (c *Client) State() State {
 		Problem: cmp.Or(c.final, c.overdue, c.problem, stall)}
 	if c.link != nil && c.final == nil {
 		s.Primary = c.link.node
-		s.Writes = c.shape.Load().Writer == c.cfg.Opening
+		s.Writes = c.shape.Load().Writer == c.cfg.Attachment
 		s.Superseded = c.ledger.superseded
 	}
 	return s

@@ -99,7 +99,7 @@ func TestRevoke(t *testing.T) {
 	inWorld(t, func(w *world) {
 		c := w.open("b", false)
 		w.want(w.submit(c, writeOp(0, 1)), nil)
-		w.gate().SetOpenings(nil, false)
+		w.gate().SetAttachments(nil, false)
 		result := beginSubmit(c, writeOp(0, 2))
 		w.idle()
 		if !strings.Contains(fmt.Sprint(c.State().Problem), "no order") {
@@ -119,7 +119,7 @@ func TestManyLogs(t *testing.T) {
 		c := w.open("b", false)
 		w.want(w.submit(c, writeOp(0, 1)), nil)
 		for range MaxHistory {
-			w.beginLog(c.cfg.Opening)
+			w.beginLog(c.cfg.Attachment)
 		}
 		w.idle()
 		w.promote("c", w.engine.length(), 0)
@@ -141,7 +141,7 @@ func TestRoute(t *testing.T) {
 		c.Steer("")
 		synctest.Wait()
 		result := beginSubmit(r, writeOp(2, 3))
-		w.gate().Inherit(c.cfg.Opening)
+		w.gate().Inherit(c.cfg.Attachment)
 		r.UseEngine(w.engine)
 		w.close(c)
 		w.want(<-result, nil)
@@ -181,7 +181,7 @@ func TestEmergency(t *testing.T) {
 		epoch int64
 		ok    bool
 	}{{1, 0, true}, {3, 0, false}, {1, 1, false}} {
-		l := restore(memory{opening: 5, primaryBoot: 1, held: true, needed: history[0], newest: history[0]})
+		l := restore(memory{attachment: 5, primaryBoot: 1, held: true, needed: history[0], newest: history[0]})
 		if _, err := l.continueWith(&welcome{Writer: 5, History: history, Boot: c.boot, Epoch: c.epoch}); (err == nil) != c.ok {
 			t.Errorf("%+v: %v", c, err)
 		}
@@ -191,9 +191,9 @@ func TestEmergency(t *testing.T) {
 // A mapped memory outlasts its process, but neither its opening nor the boot.
 func TestMappedMemory(t *testing.T) {
 	path := filepath.Join(testutil.Tmpfs(t), "memory")
-	stored := memory{opening: 1, boot: 2, primaryBoot: 3, epoch: 4, needed: Point{5, 6, 7}, newest: Point{8, 9, 10}, held: true, regrant: true}
-	for _, want := range []memory{{opening: 1, boot: 2}, stored, {opening: 9, boot: 2}, {opening: 1, boot: 9}} {
-		f, got, err := openMemory(vfs.OS, path, memory{opening: want.opening, boot: want.boot})
+	stored := memory{attachment: 1, boot: 2, primaryBoot: 3, epoch: 4, needed: Point{5, 6, 7}, newest: Point{8, 9, 10}, held: true, regrant: true}
+	for _, want := range []memory{{attachment: 1, boot: 2}, stored, {attachment: 9, boot: 2}, {attachment: 1, boot: 9}} {
+		f, got, err := openMemory(vfs.OS, path, memory{attachment: want.attachment, boot: want.boot})
 		if err != nil || got != want || !f.mapped || f.store(stored) != nil {
 			t.Fatalf("%+v, %v, want %+v in a mapped file", got, err, want)
 		}

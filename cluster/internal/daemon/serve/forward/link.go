@@ -130,7 +130,7 @@ func (c *Client) Reaches(ctx context.Context, node string) (answers bool) {
 func (c *Client) hello() hello {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return hello{c.cfg.Opening, c.ledger.held, c.ledger.regrant, version}
+	return hello{c.cfg.Attachment, c.ledger.held, c.ledger.regrant, version}
 }
 
 // errRegrant ends a connection whose hello has not asked for the lost right to write.
@@ -167,7 +167,7 @@ func (c *Client) resume(l *link, sent hello, s *shape) error {
 	for _, k := range lacking {
 		c.post(&call{frame: frame{kind: kindWrite, payload: k.payload}, resent: k, done: func([]byte, error) {}})
 	}
-	if s.Version >= version && s.Writer == c.cfg.Opening {
+	if s.Version >= version && s.Writer == c.cfg.Attachment {
 		l.enqueue(frame{kind: kindResumed, off: c.ledger.fromEpoch})
 	}
 	for _, k := range open {

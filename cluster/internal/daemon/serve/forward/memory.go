@@ -14,7 +14,7 @@ import (
 
 // memory is the part of a ledger that outlasts marsd, because the users of the device do.
 type memory struct {
-	opening     uint64
+	attachment  uint64
 	boot        uint64 // of this machine
 	primaryBoot uint64 // welcome.Boot; 0: no primary has answered yet
 	epoch       int64
@@ -57,7 +57,7 @@ func openMemory(fsys vfs.FS, path string, m memory) (*memoryFile, memory, error)
 	}
 	f := &memoryFile{file: file, data: make([]byte, memorySize)}
 	if _, err = file.ReadAt(f.data, 0); err == nil || err == io.EOF {
-		if stored := f.load(); stored.opening == m.opening && stored.boot == m.boot {
+		if stored := f.load(); stored.attachment == m.attachment && stored.boot == m.boot {
 			m = stored
 		}
 		err = f.store(m)
@@ -90,7 +90,7 @@ func (f *memoryFile) store(m memory) (err error) {
 		}
 	}
 	next := f.data[1] ^ 1
-	for i, word := range [slotWords]uint64{m.opening, m.boot, m.primaryBoot, uint64(m.epoch), m.needed.Log, uint64(m.needed.Seq),
+	for i, word := range [slotWords]uint64{m.attachment, m.boot, m.primaryBoot, uint64(m.epoch), m.needed.Log, uint64(m.needed.Seq),
 		uint64(m.needed.Offset), m.newest.Log, uint64(m.newest.Seq), uint64(m.newest.Offset), flags} {
 		le.PutUint64(f.slot(next)[8*i:], word)
 	}

@@ -21,7 +21,7 @@ func TestMutants(t *testing.T) {
 		{"an old connection stays", "writerlock.go", "g.end(previous)", "if !ON { OLD }"},
 		{"a running write is overtaken", "writerlock.go", "err = g.awaitWrites(s.ctx)", "if !ON { OLD }"},
 		{"a successor needs no write", "rights.go", "r.sourceEnded(c)", "ON || OLD"},
-		{"a predecessor still writes", "rights.go", "r.writer == c.opening", "ON && c.held || OLD"},
+		{"a predecessor still writes", "rights.go", "r.writer == c.attachment", "ON && c.held || OLD"},
 		{"a lost right returns", "rights.go", "case (c.held", "OLD && !ON"},
 		{"a lost grant is not repeated", "rights.go", "!c.regrant", "(ON || OLD)"},
 	}

@@ -9,21 +9,21 @@ import (
 
 // rights decides which opening may write. It has no clock: only an order takes the right from a silent node.
 type rights struct {
-	orders    map[string]schema.Opening // by node
-	writer    uint64                    // as in the current log
-	inherited bool                      // see Gate.Inherit
-	unused    bool                      // the device of the primary provably has no users that can write
-	outdated  bool                      // its users may have cached what another node has replaced since, so they never write again
+	orders    map[string]schema.Attachment // by node
+	writer    uint64                       // as in the current log
+	inherited bool                         // see Gate.Inherit
+	unused    bool                         // the device of the primary provably has no users that can write
+	outdated  bool                         // its users may have cached what another node has replaced since, so they never write again
 }
 
 // claim is an opening that is connected to the primary.
 type claim struct {
-	node    string
-	opening uint64
-	local   bool // on the primary
-	held    bool // see hello
-	regrant bool // likewise
-	writing bool // a write waits for the right
+	node       string
+	attachment uint64
+	local      bool // on the primary
+	held       bool // see hello
+	regrant    bool // likewise
+	writing    bool // a write waits for the right
 }
 
 // withPrimary reports whether the device of the primary may write without an opening.
@@ -34,33 +34,33 @@ func (r *rights) mayWrite(c claim) bool {
 	order := r.orders[c.node]
 	ordinary := !order.Migrate && !order.ReadOnly
 	continuesPrimary := r.withPrimary() && c.local && !c.held && ordinary
-	return r.writer == c.opening || continuesPrimary
+	return r.writer == c.attachment || continuesPrimary
 }
 
 // mayTake reports whether an opening can get the right, so that its writes wait for that.
 func (r *rights) mayTake(c claim) bool {
 	switch order := r.orders[c.node]; {
-	case (c.held && !c.regrant) || c.opening == r.writer || order.ReadOnly:
+	case (c.held && !c.regrant) || c.attachment == r.writer || order.ReadOnly:
 		return false
 	case order.Migrate:
-		return c.opening > r.writer
+		return c.attachment > r.writer
 	case r.withPrimary():
 		return c.local || (r.unused && !order.Auto)
 	default:
-		return !order.Auto && !r.any(func(o schema.Opening) bool { return o.ID == r.writer })
+		return !order.Auto && !r.any(func(o schema.Attachment) bool { return o.ID == r.writer })
 	}
 }
 
 // next returns the opening that should have the right.
 func (r *rights) next(claims []claim) uint64 {
-	slices.SortFunc(claims, func(a, b claim) int { return cmp.Compare(a.opening, b.opening) })
+	slices.SortFunc(claims, func(a, b claim) int { return cmp.Compare(a.attachment, b.attachment) })
 	for _, c := range claims {
 		order := r.orders[c.node]
 		given := !order.Migrate || r.sourceEnded(c)
 		taken := c.writing && (given || order.Owner == "")
 		offered := given && !order.Closing
 		if r.mayTake(c) && (taken || offered) {
-			return c.opening
+			return c.attachment
 		}
 	}
 	if r.inherited || (!r.outdated && !r.any(r.keepsFromPrimary)) {
@@ -71,8 +71,8 @@ func (r *rights) next(claims []claim) uint64 {
 
 // sourceEnded reports whether the source of a migration has returned the right.
 func (r *rights) sourceEnded(c claim) bool {
-	isSource := func(o schema.Opening) bool {
-		return o.ID < c.opening && (!o.Auto || o.ID == r.writer || r.withPrimary())
+	isSource := func(o schema.Attachment) bool {
+		return o.ID < c.attachment && (!o.Auto || o.ID == r.writer || r.withPrimary())
 	}
 	if r.any(isSource) {
 		return false
@@ -83,17 +83,17 @@ func (r *rights) sourceEnded(c claim) bool {
 }
 
 // keepsFromPrimary reports whether an opening has the right, or is next in line.
-func (r *rights) keepsFromPrimary(o schema.Opening) bool {
+func (r *rights) keepsFromPrimary(o schema.Attachment) bool {
 	return o.ID == r.writer || (o.ID > r.writer && !o.Auto)
 }
 
 // mayReturn reports whether the device of the primary can get the right without a further command.
 func (r *rights) mayReturn() bool {
-	return !r.outdated && !r.any(func(o schema.Opening) bool { return r.keepsFromPrimary(o) && !o.Auto && !o.Closing })
+	return !r.outdated && !r.any(func(o schema.Attachment) bool { return r.keepsFromPrimary(o) && !o.Auto && !o.Closing })
 }
 
 // any ignores the read-only openings.
-func (r *rights) any(is func(schema.Opening) bool) bool {
+func (r *rights) any(is func(schema.Attachment) bool) bool {
 	for _, o := range r.orders {
 		if !o.ReadOnly && is(o) {
 			return true

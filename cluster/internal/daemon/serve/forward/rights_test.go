@@ -55,26 +55,26 @@ func TestRights(t *testing.T) {
 		{"... not past a silent successor", "held unused", 7, 9, false, 7},
 	} {
 		is := func(fact string) bool { return strings.Contains(c.facts, fact) }
-		order := schema.Opening{ID: 5, Migrate: is("migrate"), Auto: is("auto"), Closing: is("closing"), FromPrimary: is("from-primary"),
+		order := schema.Attachment{ID: 5, Migrate: is("migrate"), Auto: is("auto"), Closing: is("closing"), FromPrimary: is("from-primary"),
 			ReadOnly: is("reader")}
 		if is("owner") {
 			order.Owner = "guest"
 		}
 		r := rights{writer: c.writer, inherited: is("inherited"), unused: is("unused"), outdated: is("outdated"),
-			orders: map[string]schema.Opening{"b": order}}
+			orders: map[string]schema.Attachment{"b": order}}
 		if c.other != 0 {
-			r.orders["c"] = schema.Opening{ID: c.other}
+			r.orders["c"] = schema.Attachment{ID: c.other}
 		}
-		own := claim{node: "b", opening: 5, local: is("local"), held: is("held"), regrant: is("regrant"), writing: is("writing")}
+		own := claim{node: "b", attachment: 5, local: is("local"), held: is("held"), regrant: is("regrant"), writing: is("writing")}
 		if writes, next := r.mayWrite(own), r.next([]claim{own}); writes != c.writes || next != c.next {
 			t.Errorf("%+v: writes %v, next %d", c, writes, next)
 		}
 	}
 }
 
-func TestOlderOpeningWins(t *testing.T) {
-	r := rights{unused: true, orders: map[string]schema.Opening{"b": {ID: 7}, "c": {ID: 5}}}
-	if next := r.next([]claim{{node: "b", opening: 7}, {node: "c", opening: 5}}); next != 5 {
+func TestOlderAttachmentWins(t *testing.T) {
+	r := rights{unused: true, orders: map[string]schema.Attachment{"b": {ID: 7}, "c": {ID: 5}}}
+	if next := r.next([]claim{{node: "b", attachment: 7}, {node: "c", attachment: 5}}); next != 5 {
 		t.Errorf("next writer %d", next)
 	}
 }

@@ -89,7 +89,7 @@ func (s *session) greet(r *bufio.Reader, w *bufio.Writer) error {
 	if err := readJSON(r, kindHello, &h); err != nil {
 		return err
 	}
-	s.opening = h.Opening
+	s.attachment = h.Opening
 	s.held = h.Held
 	s.regrant = h.Regrant
 	answer, err := s.gate.admit(s)

@@ -28,7 +28,7 @@ func TestReturnOfTheRight(t *testing.T) {
 					_ = w.gate().Claim(func() error { return c.prove(w, route) })
 				}
 				w.want(w.submit(writer, writeOp(0, 2)), nil)
-				w.orders["b"] = schema.Opening{ID: writer.cfg.Opening, Auto: true}
+				w.orders["b"] = schema.Attachment{ID: writer.cfg.Attachment, Auto: true}
 				w.publishOrders()
 				w.want(w.read(route, 2), nil)
 				result := beginSubmit(route, writeOp(0, 3)) // before the opening has noticed its end

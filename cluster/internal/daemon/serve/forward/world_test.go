@@ -116,7 +116,7 @@ type world struct {
 	t       *testing.T
 	dir     string
 	gates   map[string]*Gate
-	orders  map[string]schema.Opening
+	orders  map[string]schema.Attachment
 	clients []*Client
 	primary string
 	engine  *engine
@@ -133,7 +133,7 @@ type world struct {
 // inWorld runs a test in a world whose primary is a.
 func inWorld(t *testing.T, test func(*world)) {
 	synctest.Test(t, func(t *testing.T) {
-		w := &world{t: t, dir: t.TempDir(), gates: map[string]*Gate{}, orders: map[string]schema.Opening{}, primary: "a",
+		w := &world{t: t, dir: t.TempDir(), gates: map[string]*Gate{}, orders: map[string]schema.Attachment{}, primary: "a",
 			engine: &engine{records: []record{{end: Point{1, 1, 0}}}}, ids: 1, wake: make(chan struct{}, 1)}
 		for _, node := range nodes {
 			w.gates[node] = NewGate(node, timeout, func() { wait.TrySend(w.wake) })
@@ -185,7 +185,7 @@ func (w *world) beginLog(writer uint64) {
 // open orders an opening and starts its client.
 func (w *world) open(node string, migrate bool) *Client {
 	w.ids++
-	w.orders[node] = schema.Opening{ID: w.ids, Migrate: migrate}
+	w.orders[node] = schema.Attachment{ID: w.ids, Migrate: migrate}
 	w.publishOrders()
 	return w.start(node, w.ids)
 }
@@ -200,17 +200,17 @@ func nodeOf(c *Client) string { return c.cfg.Gate.node }
 
 func (w *world) publishOrders() {
 	for _, g := range w.gates {
-		g.SetOpenings(maps.Clone(w.orders), true)
+		g.SetAttachments(maps.Clone(w.orders), true)
 	}
 	wait.TrySend(w.wake)
 }
 
 func (w *world) restart(c *Client) *Client {
 	c.Close()
-	return w.start(nodeOf(c), c.cfg.Opening)
+	return w.start(nodeOf(c), c.cfg.Attachment)
 }
 
-func (w *world) start(node string, opening uint64) *Client {
+func (w *world) start(node string, attachment uint64) *Client {
 	connect := func(ctx context.Context, to string, use func(io.ReadWriteCloser) error) error {
 		near, far := net.Pipe()
 		defer context.AfterFunc(ctx, func() { near.Close() })()
@@ -220,7 +220,7 @@ func (w *world) start(node string, opening uint64) *Client {
 		go w.gates[to].Serve(node, farEnd{far, w})
 		return use(near)
 	}
-	c, err := NewClient(Config{Opening: opening, Gate: w.gates[node], FS: vfs.OS, Path: filepath.Join(w.dir, node),
+	c, err := NewClient(Config{Attachment: attachment, Gate: w.gates[node], FS: vfs.OS, Path: filepath.Join(w.dir, node),
 		Connect: connect, Timeout: timeout, Wake: func() {}})
 	w.want(err, nil)
 	w.clients = append(w.clients, c)

@@ -116,14 +116,14 @@ func endsAt(history []Point, p Point) bool {
 
 // awaitsWriter reports whether a successor has to wait, because the primary can still lack answered writes of the source.
 func (l *ledger) awaitsWriter(w *welcome) bool {
-	return w.AwaitsWriter && w.Writer < l.opening && !l.held && l.primaryBoot != 0
+	return w.AwaitsWriter && w.Writer < l.attachment && !l.held && l.primaryBoot != 0
 }
 
 // continueWith checks a primary. It returns the kept writes that this primary lacks, or why the device is stale.
 func (l *ledger) continueWith(w *welcome) (lacking []*keptWrite, err error) {
 	common := l.common(w)
 	// A primary can lack the log of the grant. The opening gets the right again if no other device has written meanwhile.
-	regrant := l.held && !l.superseded && w.Writer < l.opening && endsAt(w.History, l.needed)
+	regrant := l.held && !l.superseded && w.Writer < l.attachment && endsAt(w.History, l.needed)
 	if err := l.checkPrimary(w, common, regrant); err != nil {
 		return nil, err
 	}
@@ -139,7 +139,7 @@ func (l *ledger) continueWith(w *welcome) (lacking []*keptWrite, err error) {
 
 // checkPrimary returns why the device cannot continue with a primary that has its history up to common.
 func (l *ledger) checkPrimary(w *welcome, common Point, regrant bool) error {
-	writes := w.Writer == l.opening
+	writes := w.Writer == l.attachment
 	// Only the writer knows all flushed writes, so a successor accepts a new epoch only after the writer has accepted it.
 	staysWriter := (l.held && writes) || regrant
 	writerAccepted := !l.held && l.writer != 0 && w.Resumed == resumption{l.writer, l.epoch}
@@ -149,7 +149,7 @@ func (l *ledger) checkPrimary(w *welcome, common Point, regrant bool) error {
 		return errors.New("the primary may lack writes that were flushed or answered here")
 	case l.superseded && writes:
 		return errors.New("the primary has lost the writes of the successor")
-	case l.regrant && w.Writer <= l.opening && !endsAt(w.History, l.needed):
+	case l.regrant && w.Writer <= l.attachment && !endsAt(w.History, l.needed):
 		return errors.New("a failover has lost the right to write, and another device has written since")
 	case newEpoch && !staysWriter && !writerAccepted:
 		return errors.New("the primary may have lost writes, or was rewound")
@@ -159,7 +159,7 @@ func (l *ledger) checkPrimary(w *welcome, common Point, regrant bool) error {
 
 // follow takes the history, the epoch and the writer of a primary that checkPrimary has accepted.
 func (l *ledger) follow(w *welcome, regrant bool) {
-	writes := w.Writer == l.opening
+	writes := w.Writer == l.attachment
 	l.seen = l.seen[:0]
 	for _, end := range slices.Backward(w.History) {
 		if writes && !l.held && (end.Offset > 0 || len(l.seen) == 0) { // a later history need not have an empty log

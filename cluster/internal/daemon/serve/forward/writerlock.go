@@ -103,13 +103,13 @@ func (g *Gate) awaitsRight(s *session, age time.Duration) bool {
 	return s.writing && time.Since(s.writingSince) >= age
 }
 
-// SetOpenings replaces the orders, by node. unused: the device of this node provably has no users that can write.
-func (g *Gate) SetOpenings(orders map[string]schema.Opening, unused bool) {
+// SetAttachments replaces the orders, by node. unused: the device of this node provably has no users that can write.
+func (g *Gate) SetAttachments(orders map[string]schema.Attachment, unused bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.rights.orders, g.rights.unused = orders, unused
 	for node, s := range g.sessions {
-		if orders[node].ID != s.opening {
+		if orders[node].ID != s.attachment {
 			g.end(s)
 		}
 	}
@@ -117,12 +117,12 @@ func (g *Gate) SetOpenings(orders map[string]schema.Opening, unused bool) {
 }
 
 // SetWriter sets the opening that the current log names. The caller has paused the writes, unless the gate is closed.
-func (g *Gate) SetWriter(opening uint64) {
+func (g *Gate) SetWriter(attachment uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.rights.outdated = g.rights.outdated && opening != 0
-	if g.rights.writer != opening {
-		g.rights.writer, g.rights.inherited = opening, false
+	g.rights.outdated = g.rights.outdated && attachment != 0
+	if g.rights.writer != attachment {
+		g.rights.writer, g.rights.inherited = attachment, false
 		g.endSessions()
 	}
 }
@@ -138,24 +138,24 @@ func (g *Gate) Writer() uint64 {
 }
 
 // Inherit passes the right of a closed opening, if it has that, to the device of this node before a log says so.
-func (g *Gate) Inherit(opening uint64) {
+func (g *Gate) Inherit(attachment uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.rights.inherited = g.rights.inherited || g.rights.writer == opening
+	g.rights.inherited = g.rights.inherited || g.rights.writer == attachment
 	g.rights.outdated = g.rights.outdated && !g.rights.inherited
 	g.changed.Broadcast()
 }
 
 // NextWriter returns the opening that the next log has to name; due is false if the writer stays.
-func (g *Gate) NextWriter() (opening uint64, due bool) {
+func (g *Gate) NextWriter() (attachment uint64, due bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	var claims []claim
 	for _, s := range g.sessions {
 		claims = append(claims, s.claim)
 	}
-	opening = g.rights.next(claims)
-	return opening, g.primary != nil && g.pauses == 0 && opening != g.rights.writer
+	attachment = g.rights.next(claims)
+	return attachment, g.primary != nil && g.pauses == 0 && attachment != g.rights.writer
 }
 
 // Pause holds writes back until resume, which has to be called also after an error. It returns when no write runs.
@@ -201,7 +201,7 @@ func (g *Gate) admit(s *session) (w welcome, err error) {
 	switch {
 	case g.primary == nil:
 		return w, fmt.Errorf("%s does not serve the device", g.node)
-	case s.opening == 0 || g.rights.orders[s.node].ID != s.opening:
+	case s.attachment == 0 || g.rights.orders[s.node].ID != s.attachment:
 		return w, fmt.Errorf("%s has no order to open the device on %s", g.node, s.node)
 	}
 	if previous := g.sessions[s.node]; previous != nil {
@@ -211,11 +211,11 @@ func (g *Gate) admit(s *session) (w welcome, err error) {
 	g.sessions[s.node] = s
 	g.greeted[s.node] = time.Now()
 	g.wake()
-	if g.rights.writer == s.opening {
+	if g.rights.writer == s.attachment {
 		err = g.awaitWrites(s.ctx)
 	}
 	w = welcome{Version: version, Writer: g.rights.writer, Resumed: g.resumed}
-	w.AwaitsWriter = g.resumed.Opening != w.Writer && g.rights.any(func(o schema.Opening) bool { return o.ID == w.Writer })
+	w.AwaitsWriter = g.resumed.Opening != w.Writer && g.rights.any(func(o schema.Attachment) bool { return o.ID == w.Writer })
 	return w, err
 }
 
@@ -223,8 +223,8 @@ func (g *Gate) admit(s *session) (w welcome, err error) {
 func (g *Gate) resume(s *session, fromEpoch int64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if s.ctx.Err() == nil && s.opening == g.rights.writer {
-		g.resumed = resumption{s.opening, fromEpoch}
+	if s.ctx.Err() == nil && s.attachment == g.rights.writer {
+		g.resumed = resumption{s.attachment, fromEpoch}
 	}
 }
 
