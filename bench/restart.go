@@ -86,11 +86,11 @@ func writeLog(dir string, size, bytes int64) (path string, err error) {
 	return filepath.Join(dir, firstLog.String()), w.Close()
 }
 
-// noJournal discards positions, so that each restart replays from the beginning.
-type noJournal struct{}
+// noCheckpointer discards positions, so that each restart replays from the beginning.
+type noCheckpointer struct{}
 
-func (noJournal) Dirty(logfile.Name, int64, int64) error      { return nil }
-func (noJournal) Checkpoint(logfile.Name, int64, int64) error { return nil }
+func (noCheckpointer) Dirty(logfile.Name, int64, int64) error      { return nil }
+func (noCheckpointer) Checkpoint(logfile.Name, int64, int64) error { return nil }
 
 func restartOnce(ctx context.Context, dir string, size int64) (gbs float64, err error) {
 	begin := time.Now()
@@ -110,7 +110,7 @@ func restartOnce(ctx context.Context, dir string, size int64) (gbs float64, err 
 	cfg.Disk = disk
 	cfg.Chain = chain
 	cfg.Size = size
-	cfg.Journal = noJournal{}
+	cfg.Journal = noCheckpointer{}
 	cfg.Log = slog.New(slog.DiscardHandler)
 	cfg.WritebackAge, cfg.WritebackBytes = time.Hour, 1<<40 // no writeback during the measurement
 	cfg.CloseTimeout = time.Millisecond

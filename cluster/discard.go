@@ -129,7 +129,7 @@ func (n *Node) Abandon() { n.abandoned.Store(true) }
 func (w *worker) abandon() {
 	w.device.Cut() // disconnect clients first: they must not get errors of the closing engine
 	w.remote.Close()
-	w.Guard.Abandon()
+	w.Fencing.Abandon()
 	w.closeRequests()
 	for {
 		if eng := w.Engine(); eng != nil {

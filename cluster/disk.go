@@ -41,7 +41,7 @@ func (w *worker) attach(ctx context.Context) (func(), error) {
 	if err := w.finishBeginning(s); err != nil || !in.Member {
 		return nil, err
 	}
-	w.hold.EndStale()
+	w.freeze.EndStale()
 	disk, err := w.OpenDisk(in.Disk)
 	if err != nil {
 		return nil, errors.Join(err, w.own.publishClosedEnd(ctx))
@@ -107,7 +107,7 @@ func (w *worker) attach(ctx context.Context) (func(), error) {
 	eng, err := device.OpenEngine(ctx, device.EngineConfig{
 		MaxRecord: maxRecord, ZeroesAsWrites: w.cfg.LogFormat == LogKernel,
 		Resource: string(w.Res), Host: w.Node, Disk: disk, Chain: chain, Size: size,
-		Journal: journal{w.Replica}, Now: w.cfg.Now, RecordAge: w.ages.recordAge, Log: w.Log,
+		Journal: checkpointer{w.Replica}, Now: w.cfg.Now, RecordAge: w.ages.recordAge, Log: w.Log,
 		Written:        written,
 		Evidence:       evidence,
 		Empty:          w.disk.emptyMapConfig(s, in, adopted),
@@ -199,7 +199,7 @@ func (w *worker) detach(ctx context.Context) (func(), error) {
 	} else if plan.HasLeft(w.Links(), w.Res, w.Node) {
 		w.writeBackLast(ctx, eng)
 	}
-	w.remote.Gate.Close()
+	w.remote.WriterLock.Close()
 	deviceStays := w.remote.IsDisklessClient()
 	if !deviceStays {
 		used, closeErr := w.device.Close()
@@ -266,13 +266,15 @@ func (w *worker) reportLostTail() {
 	w.disk.lostFrom = at
 }
 
-// journal stores the engine's position in the replay link. Dirty has to be durable before the disk is written,
+// checkpointer stores the engine's position in the replay link. Dirty has to be durable before the disk is written,
 // Checkpoint before a member deletes the logs before it.
-type journal struct{ *local.Replica }
+type checkpointer struct{ *local.Replica }
 
-func (j journal) Dirty(log logfile.Name, min, end int64) error { return j.Checkpoint(log, min, end) }
+func (j checkpointer) Dirty(log logfile.Name, min, end int64) error {
+	return j.Checkpoint(log, min, end)
+}
 
-func (j journal) Checkpoint(log logfile.Name, min, end int64) error {
+func (j checkpointer) Checkpoint(log logfile.Name, min, end int64) error {
 	v := symlinktree.Replay{Seq: log.Seq, Origin: log.Host, Min: min, Len: end - min}
 	link := schema.Replay.Of(j.Res, j.Node)
 	switch {

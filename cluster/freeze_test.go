@@ -10,7 +10,7 @@ import (
 
 // While the answer to a hold request stands, marsadm relies on the disk not changing. So the answer must be removed
 // before the disk changes, also when there is no space for another link.
-func TestHoldEndsWithoutSpace(t *testing.T) {
+func TestFreezeEndsWithoutSpace(t *testing.T) {
 	t.Parallel()
 	a := newTestNodes(t, "a")["a"]
 	bad := &brokenFS{FS: vfs.OS}

@@ -105,7 +105,7 @@ func (n *Node) writeHeartbeat(shared bool) {
 		w.device.PublishUse()
 		w.remote.PublishUse()
 	}
-	n.guards.diskSizes.Do(diskSizeLimit, func() {
+	n.callTimeouts.diskSizes.Do(diskSizeLimit, func() {
 		for _, w := range workers {
 			w.resizer.PublishNewDiskSize()
 		}
@@ -113,7 +113,7 @@ func (n *Node) writeHeartbeat(shared bool) {
 	n.publishSilence()
 	n.noteLamportTime()
 	switch err := n.tree.WriteHeartbeat(shared); {
-	case n.guards.rootSync.Stuck():
+	case n.callTimeouts.rootSync.Stuck():
 		n.peers.NoteTreeFault(treefault.ErrHangs)
 	case err == nil:
 		n.peers.NoteTreeWritable()
@@ -148,9 +148,9 @@ func (n *Node) runHeartbeats(ctx context.Context) {
 	}
 	for i, written := 1, start; wait.For(ctx, tick.C) == nil; i++ {
 		switch {
-		case n.guards.links.Do(heartbeatLimit, func() { beat(i) }):
+		case n.callTimeouts.links.Do(heartbeatLimit, func() { beat(i) }):
 			written = time.Now()
-		case time.Since(written) < n.rootDeadline() && !n.guards.rootSync.Stuck():
+		case time.Since(written) < n.rootDeadline() && !n.callTimeouts.rootSync.Stuck():
 			n.peers.NoteTreeFault(treefault.ErrSlow)
 		default:
 			n.peers.NoteTreeFault(treefault.ErrHangs)

@@ -83,7 +83,7 @@ func (n *Node) pinOwnKey() {
 	if schema.UUID.Is(n.tree, symlinktree.AnyUUID) {
 		return // the cluster may have another one
 	}
-	if err := n.gate.PinFirst(n.cfg.Node, n.id.Key()); err != nil {
+	if err := n.authenticator.PinFirst(n.cfg.Node, n.id.Key()); err != nil {
 		n.log.Error("cannot write link", logkey.Path, schema.Key.Of(n.cfg.Node).Path, logkey.Err, err)
 	}
 }

@@ -61,27 +61,27 @@ type Node struct {
 	leftover  map[symlinktree.Resource]int               // block devices of an earlier marsd; written before workers run
 	inherited map[symlinktree.Resource]*inherited.Device // written before workers run
 	// rotateSize can be reloaded; the rest of cfg stays as it was at the start.
-	rotateSize   atomic.Int64
-	ready        chan struct{} // closed when the node serves
-	workersRun   chan struct{} // closed when each resource of the start has a worker
-	workersEnded chan struct{} // closed when shutdown has stopped them
-	waiting      chan struct{} // closed when the node waits for a cluster
-	peers        *peers.Set
-	secrets      *secrets.Keeper // nil: there is no file that can change
-	merger       *merge.Merger
-	proofs       *signing.Keeper
-	gate         *auth.Gate
-	auto         *autorole.Service
-	services     services.Host
-	space        *space.Watch
-	spaceDue     chan struct{} // see measureSpaceSoon
-	pageCache    *pagecache.Budget
-	transfers    *window.Budget // memory of full syncs, repairs, rewinds and moves
-	verifiers    verifier.Shared
-	slots        fullsync.Slots
-	backlogs     backlog.Space
-	linkAges     *elapsed.Links
-	guards       guards
+	rotateSize    atomic.Int64
+	ready         chan struct{} // closed when the node serves
+	workersRun    chan struct{} // closed when each resource of the start has a worker
+	workersEnded  chan struct{} // closed when shutdown has stopped them
+	waiting       chan struct{} // closed when the node waits for a cluster
+	peers         *peers.Set
+	secrets       *secrets.Keeper // nil: there is no file that can change
+	merger        *merge.Merger
+	signatures    *signing.Keeper
+	authenticator *auth.Authenticator
+	auto          *autorole.Service
+	services      services.Host
+	space         *space.Watch
+	spaceDue      chan struct{} // see measureSpaceSoon
+	pageCache     *pagecache.Budget
+	transfers     *window.Budget // memory of full syncs, repairs, rewinds and moves
+	verifiers     verifier.Shared
+	slots         fullsync.Slots
+	backlogs      backlog.Space
+	linkAges      *elapsed.Links
+	callTimeouts  callTimeouts
 
 	snapshotRoom *snapshots.Room
 	archiveTurns archiver.Turns
@@ -146,7 +146,7 @@ func (n *Node) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	defer n.guards.links.Do(heartbeatLimit, lock.close)
+	defer n.callTimeouts.links.Do(heartbeatLimit, lock.close)
 	n.lock = lock
 	if err := n.openTree(); err != nil {
 		return err
@@ -209,7 +209,7 @@ func (n *Node) Run(ctx context.Context) error {
 	if lock.boot != "" {
 		n.wg.Go(func() { n.probeRoot(ctx) })
 	}
-	n.wg.Go(func() { n.proofs.Run(ctx) })
+	n.wg.Go(func() { n.signatures.Run(ctx) })
 	if n.secrets != nil {
 		n.wg.Go(func() { n.secrets.Watch(ctx, n.useSecrets) })
 	}
@@ -227,10 +227,10 @@ func (n *Node) Run(ctx context.Context) error {
 
 	<-ctx.Done()
 	limit := 2 * (shutdownTimeout + 5*shutdownGrace)
-	if n.guards.rootHangs() {
+	if n.callTimeouts.rootHangs() {
 		limit = heartbeatLimit
 	}
-	if !new(stuck.Guard).Do(limit, n.shutdown) {
+	if !new(stuck.CallTimeout).Do(limit, n.shutdown) {
 		return fmt.Errorf("no clean stop in %s: %w", n.cfg.Root, treefault.ErrHangs)
 	}
 	if err := context.Cause(ctx); err != nil && !errors.Is(err, context.Canceled) {
@@ -296,7 +296,7 @@ func (n *Node) shutdown() {
 	n.server.Close()
 	n.wg.Wait()
 	if !n.abandoned.Load() {
-		if err := n.proofs.Close(); err != nil {
+		if err := n.signatures.Close(); err != nil {
 			n.log.Warn("cannot store the proofs of links", logkey.Err, err)
 		}
 	}
@@ -358,10 +358,10 @@ func (n *Node) openTree() error {
 		return fmt.Errorf("open tree %s: %w", n.cfg.Root, err)
 	}
 	n.tree = tree
-	n.proofs = signing.Open(signing.Config{Node: n.cfg.Node, FS: n.cfg.FS, Log: n.log, Tree: tree})
-	n.gate = &auth.Gate{Node: n.cfg.Node, Tree: tree, Now: n.cfg.Now, Log: n.log, Secrets: n.cfg.secrets}
+	n.signatures = signing.Open(signing.Config{Node: n.cfg.Node, FS: n.cfg.FS, Log: n.log, Tree: tree})
+	n.authenticator = &auth.Authenticator{Node: n.cfg.Node, Tree: tree, Now: n.cfg.Now, Log: n.log, Secrets: n.cfg.secrets}
 	n.merger = merge.New(n.mergeConfig())
-	n.peers.Attach(tree, n.merger, n.proofs, n.gate)
+	n.peers.Attach(tree, n.merger, n.signatures, n.authenticator)
 	n.auto = n.newAutoService()
 	n.openedTree.Store(tree)
 	return nil

@@ -41,7 +41,7 @@ func (n *Node) peersConfig() peers.Config {
 func (n *Node) mergeConfig() merge.Config {
 	return merge.Config{
 		Node: n.cfg.Node, Root: n.cfg.Root, FS: n.cfg.FS, Log: n.log, Tree: n.tree, Ages: n.linkAges, AliveWindow: n.cfg.AliveWindow,
-		Proofs: n.proofs, MaxLinks: n.cfg.maxLinks(),
+		Signatures: n.signatures, MaxLinks: n.cfg.maxLinks(),
 		Replica: func(r symlinktree.Resource) merge.Replica {
 			if w := n.worker(r); w != nil {
 				return mergeReplica{w.Replica}

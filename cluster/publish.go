@@ -70,7 +70,7 @@ func (w *worker) publish(s *symlinktree.Snapshot, f plan.Facts, msgs message.Set
 	w.versions.publishFetched(f)
 	w.publishRates(st)
 	w.disk.reportFault(s, msgs, st)
-	w.hold.Report(msgs)
+	w.freeze.Report(msgs)
 	w.switcher.reportRemovedLog(s, msgs)
 	if w.logs.sourceDamage(f) != nil {
 		for _, key := range []string{plan.ReasonReplayStop, plan.ReasonRefetch} {

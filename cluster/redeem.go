@@ -44,7 +44,7 @@ func (n *Node) presentToken(ctx context.Context, request schema.Probe) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, peers.ProbeTimeout)
 	defer cancel()
-	got, err := n.gate.Present(ctx, id, n.peersConfig().Transport, request.Peer, addr, token)
+	got, err := n.authenticator.Present(ctx, id, n.peersConfig().Transport, request.Peer, addr, token)
 	if err != nil {
 		return err
 	}

@@ -65,7 +65,7 @@ func (h *handler) ServeDevice(_ context.Context, peer, resource string) (func(io
 		return nil, err
 	}
 	return func(conn io.ReadWriteCloser) {
-		w.Log.Debug("the connection of an opener has ended", logkey.Peer, peer, logkey.Err, w.remote.Gate.Serve(peer, conn))
+		w.Log.Debug("the connection of an opener has ended", logkey.Peer, peer, logkey.Err, w.remote.WriterLock.Serve(peer, conn))
 	}, nil
 }
 

@@ -40,8 +40,8 @@ func (n *Node) handleRequests(ctx context.Context) {
 			n.peers.Visit(ctx, e.Value)
 			continue
 		case schema.HoldRequest.Row:
-			if w := n.worker(at.Res); w != nil && w.hold.Claim() {
-				n.wg.Go(func() { w.hold.Serve(ctx, e) })
+			if w := n.worker(at.Res); w != nil && w.freeze.Claim() {
+				n.wg.Go(func() { w.freeze.Serve(ctx, e) })
 			}
 			continue // valid as long as marsadm renews it
 		case schema.SnapshotAsk.Row, schema.JobAsk.Row:

@@ -30,7 +30,7 @@ func (w *worker) openExport() {
 // them.
 func (w *worker) demote(ctx context.Context) (apply func(), err error) {
 	eng := w.Engine()
-	w.remote.Gate.Close()
+	w.remote.WriterLock.Close()
 	writebackErr := w.RetryWhileProgress(ctx, eng.Progress, eng.WriteBack)
 	if writebackErr != nil {
 		w.Log.Warn("removing the device although the disk does not have everything yet", logkey.Err, writebackErr)
@@ -61,7 +61,7 @@ func (w *worker) demote(ctx context.Context) (apply func(), err error) {
 // without a limit, so it fails if marsd is stopping.
 func (w *worker) closeDevice(eng *device.Engine) (used bool, err error) {
 	if w.Closing.Load() {
-		defer time.AfterFunc(export.LeavePatience, func() { eng.AbandonConfirm(); w.Guard.Abandon() }).Stop()
+		defer time.AfterFunc(export.LeavePatience, func() { eng.AbandonConfirm(); w.Fencing.Abandon() }).Stop()
 	}
 	return w.device.Close()
 }
@@ -79,7 +79,7 @@ func (w *worker) detachKeepingDevice(ctx context.Context) (apply func(), err err
 	cancel()
 	failedFlushes := w.disk.open.Epoch()
 	w.device.Leave(ctx)
-	w.remote.Gate.Close()
+	w.remote.WriterLock.Close()
 	patient, cancel = context.WithTimeout(ctx, export.LeavePatience)
 	defer cancel()
 	synced := make(chan error, 1)

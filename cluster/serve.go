@@ -33,7 +33,7 @@ var (
 )
 
 func (h *handler) Nudge(_ context.Context, peer string) error {
-	if !h.n.guards.rootHangs() { // blocked answers would use up the requests of the server
+	if !h.n.callTimeouts.rootHangs() { // blocked answers would use up the requests of the server
 		h.n.answerNudge()
 	}
 	h.Retry(peer)

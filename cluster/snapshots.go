@@ -48,8 +48,8 @@ func (w *worker) openSnapshots(left map[schema.SnapshotPart]snapshots.Leftover) 
 	w.pitr = pitr.New(w.Replica, pitr.Config{
 		Store: w.snapshots.Store, Now: n.cfg.Now, Peer: n.peers.Client, Alive: n.peers.Alive, BeforeRewind: w.clients.NewEpoch,
 		Room: w.snapshots.CheckRoom, ReadRate: n.verifiers.Share, Poll: n.cfg.Scan, Timeout: pitrTimeoutScans * n.cfg.Scan,
-		Transfers: n.transfers, LogsShort: w.logsShort, Ends: w.Closing.Load, ListenFeed: w.listenFeed, Fenced: w.Guard.Fenced,
-		AwaitStandbys: w.Guard.AwaitConfirmed, Ledger: w.ledger,
+		Transfers: n.transfers, LogsShort: w.logsShort, Ends: w.Closing.Load, ListenFeed: w.listenFeed, Fenced: w.Fencing.Fenced,
+		AwaitStandbys: w.Fencing.AwaitConfirmed, Ledger: w.ledger,
 		Other: func(r symlinktree.Resource) *pitr.Controller {
 			if other := n.worker(r); other != nil && other.Engine() != nil {
 				return other.pitr

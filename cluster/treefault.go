@@ -29,12 +29,12 @@ const (
 	fenceFlushLimit = 2 * time.Second
 )
 
-// guards keep blocked system calls from stopping the heartbeat.
-type guards struct {
-	links, rootSync, diskSizes stuck.Guard
+// callTimeouts keep blocked system calls from stopping the heartbeat.
+type callTimeouts struct {
+	links, rootSync, diskSizes stuck.CallTimeout
 }
 
-func (g *guards) rootHangs() bool { return g.links.Stuck() || g.rootSync.Stuck() }
+func (g *callTimeouts) rootHangs() bool { return g.links.Stuck() || g.rootSync.Stuck() }
 
 // rootDeadline returns after how long without an answer the root hangs, and is not only slow.
 func (n *Node) rootDeadline() time.Duration {
@@ -44,7 +44,7 @@ func (n *Node) rootDeadline() time.Duration {
 // probeRoot syncs a file of the root periodically: the page cache takes links long after the disk has stopped.
 func (n *Node) probeRoot(ctx context.Context) {
 	for wait.Sleep(ctx, probeInterval) == nil {
-		n.guards.rootSync.Do(n.rootDeadline(), n.lock.sync)
+		n.callTimeouts.rootSync.Do(n.rootDeadline(), n.lock.sync)
 	}
 }
 
@@ -95,12 +95,12 @@ func (f *fencer) obey(r symlinktree.Resource, order symlinktree.Entry) {
 	switch {
 	case order.Value == w.Node:
 		w.liftFence(order.Stamp)
-	case passedOver, w.Guard.Fence.Raised():
+	case passedOver, w.Fencing.Fence.Raised():
 		w.Log.Warn("this node has lost the primary role, and cannot write its tree: the device gives errors")
-		if err := w.Guard.Fence.Raise(order.Stamp); err != nil {
+		if err := w.Fencing.Fence.Raise(order.Stamp); err != nil {
 			w.Log.Error("cannot store the fence for the next marsd", logkey.Err, err)
 		}
-		w.remote.Gate.Close()
+		w.remote.WriterLock.Close()
 		f.n.wg.Go(func() { w.endFencedLog(order.Stamp) })
 	}
 }
@@ -112,21 +112,21 @@ func (w *worker) endFencedLog(order symlinktree.Stamp) {
 	if eng == nil {
 		return
 	}
-	new(stuck.Guard).Do(2*fenceFlushLimit, func() {
+	new(stuck.CallTimeout).Do(2*fenceFlushLimit, func() {
 		flushed := make(chan error, 1)
 		eng.Flush(func(err error) { flushed <- err })
 		wait.AtMost(fenceFlushLimit, flushed)
 		st := eng.Status()
-		w.Guard.Fence.NoteEnd(order, logfile.Position{Log: st.Current, Offset: st.LogDurable})
+		w.Fencing.Fence.NoteEnd(order, logfile.Position{Log: st.Current, Offset: st.LogDurable})
 	})
 }
 
 func (w *worker) sendFence() {
-	w.n.peers.SayUnwritten(w.messages(), message.KeyFenced, w.Guard.Fence.State().Message(w.Res, w.Node))
+	w.n.peers.SayUnwritten(w.messages(), message.KeyFenced, w.Fencing.Fence.State().Message(w.Res, w.Node))
 }
 
 func (w *worker) liftFence(order symlinktree.Stamp) {
-	if err := w.Guard.Fence.Lift(order); err != nil {
+	if err := w.Fencing.Fence.Lift(order); err != nil {
 		w.Log.Error("cannot remove the file of the fence", logkey.Err, err)
 	}
 	w.sendFence()

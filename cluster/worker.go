@@ -65,7 +65,7 @@ type worker struct {
 	policyController *policyctl.Controller
 	keeper           *snapshots.Keeper // of the snapshots of users
 	jobs             *jobrunner.Runner
-	hold             *pitr.Holder
+	freeze           *pitr.Freezer
 	fetch            *fetch.Fetcher
 	logs             *logFiles
 	room             *roomPart

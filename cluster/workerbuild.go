@@ -30,7 +30,7 @@ func (w *worker) buildParts() {
 	w.service = w.newServicePart()
 	w.ledger = verifier.NewLedger(w.Replica, w.n.peers)
 	w.openSnapshots(leftSnapshots)
-	w.hold = &pitr.Holder{Replica: w.Replica}
+	w.freeze = &pitr.Freezer{Replica: w.Replica}
 	w.buildLogs()
 	w.buildDisk()
 	w.syncMode = w.newSyncMode()
@@ -52,7 +52,7 @@ func (w *worker) newBackoff() local.Backoff {
 func (w *worker) buildDevices(leftVolumes map[string]snapshots.Leftover) {
 	n := w.n
 	if n.cfg.OpenExport == nil { // else there is no directory of sockets
-		w.Guard.Fence.KeepIn(filepath.Join(n.cfg.NBDDir, "."+string(w.Res)+".fenced"))
+		w.Fencing.Fence.KeepIn(filepath.Join(n.cfg.NBDDir, "."+string(w.Res)+".fenced"))
 	}
 	w.clients = n.exports.newRegistry(w.Replica)
 	w.remote = w.newRemote(w.newBackoff())

@@ -92,7 +92,7 @@ type requestPart struct {
 }
 
 func (p requestPart) Collect(_ *symlinktree.Snapshot, f *plan.Facts) {
-	planning.PartsOf(f).Requests = &planning.RequestFacts{Fence: p.Guard.Fence.State(), HasDevice: p.devices.Exists()}
+	planning.PartsOf(f).Requests = &planning.RequestFacts{Fence: p.Fencing.Fence.State(), HasDevice: p.devices.Exists()}
 }
 
 func (p requestPart) Execute(_ *symlinktree.Snapshot, a plan.Action) (replica.Transition, bool) {

@@ -36,7 +36,7 @@ func newBarrierWorld(t *testing.T, seed uint64, tune func(*EngineConfig)) markWo
 }
 
 // openBarrierWorld returns a world on existing files.
-func openBarrierWorld(t *testing.T, fs *crashfs.FS, jour *memJournal, tune func(*EngineConfig)) markWorld {
+func openBarrierWorld(t *testing.T, fs *crashfs.FS, jour *memCheckpointer, tune func(*EngineConfig)) markWorld {
 	store := snapshot.Open(snapshot.Config{FS: fs, StateDir: logDir + "/local-a", Log: slog.New(slog.DiscardHandler)})
 	t.Cleanup(func() { store.Close() })
 	w := &world{t: t, fs: fs, jour: jour, size: barrierSize, host: "a", tune: func(c *EngineConfig) {
@@ -183,7 +183,7 @@ func TestBarrierCrash(t *testing.T) {
 	type crash struct {
 		when string
 		fs   *crashfs.FS
-		jour *memJournal
+		jour *memCheckpointer
 	}
 	var crashes []crash
 	w.fs.OnOp(func(c *crashfs.Cut) {
@@ -268,7 +268,7 @@ func TestBarrierWithoutSnapshot(t *testing.T) {
 			must(t, w.e.Submit([]nbd.Op{write(0, 2, 4096)}))
 			w.close()
 			end, _ := w.jour.get()
-			n := openBarrierWorld(t, w.fs, &memJournal{pos: logfile.Position{Log: end.Log}, end: end.Offset}, nil)
+			n := openBarrierWorld(t, w.fs, &memCheckpointer{pos: logfile.Position{Log: end.Log}, end: end.Offset}, nil)
 			n.recover()
 			return n
 		},

@@ -21,7 +21,7 @@ type fileWorld struct {
 	dir   string
 	disk  *Disk
 	chain *logfile.Chain
-	jour  *memJournal
+	jour  *memCheckpointer
 	e     *Engine
 }
 
@@ -35,7 +35,7 @@ func openFileWorld(tb testing.TB, dir string, size int64, from logfile.Position,
 	must(tb, err)
 	must(tb, f.Truncate(size))
 	f.Close()
-	w := &fileWorld{dir: dir, jour: &memJournal{pos: from}}
+	w := &fileWorld{dir: dir, jour: &memCheckpointer{pos: from}}
 	w.disk, err = OpenDisk(vfs.OS, path)
 	must(tb, err)
 	w.chain, err = logfile.OpenChain(vfs.OS, dir)

@@ -151,7 +151,7 @@ func TestUnsyncedMarksAreSynced(t *testing.T) {
 			w.fs.Inject(crashfs.Fault{Ops: crashfs.OpDatasync, Path: "written", Err: syscall.EIO})
 		}
 		var killed *crashfs.FS
-		var jour *memJournal
+		var jour *memCheckpointer
 		w.fs.OnOp(func(c *crashfs.Cut) {
 			if killed == nil && c.Op.Kind == at && c.Op.Path == writtenPath {
 				killed, jour = c.KillState(), w.jour.clone()

@@ -50,7 +50,7 @@ func (h *history) prefix(image []byte) int {
 // crashState is what a power cut in the middle of a run leaves.
 type crashState struct {
 	fs     *crashfs.FS
-	jour   *memJournal
+	jour   *memCheckpointer
 	safe   int64
 	known  logfile.Position
 	policy string
@@ -227,12 +227,16 @@ func TestPowerCut(t *testing.T) {
 func TestPowerCutMutants(t *testing.T) {
 	seed := testutil.Seed(t)
 	for name, broken := range map[string]func() *mutant{
-		"data before the log is durable":    func() *mutant { return &mutant{lazy: logDir + "/log-"} },
-		"data before the zone is announced": func() *mutant { return &mutant{journal: func(j *memJournal) Journal { return silentJournal{j} }} },
-		"data before its region is marked":  func() *mutant { return &mutant{lazy: writtenPath} },
-		"evidence of what is overwritten":   func() *mutant { return &mutant{second: evidencePath} },
-		"position before the data":          func() *mutant { return &mutant{journal: func(j *memJournal) Journal { return hastyJournal{j} }} },
-		"position before the flush":         func() *mutant { return &mutant{lazy: diskPath} },
+		"data before the log is durable": func() *mutant { return &mutant{lazy: logDir + "/log-"} },
+		"data before the zone is announced": func() *mutant {
+			return &mutant{journal: func(j *memCheckpointer) Journal { return silentCheckpointer{j} }}
+		},
+		"data before its region is marked": func() *mutant { return &mutant{lazy: writtenPath} },
+		"evidence of what is overwritten":  func() *mutant { return &mutant{second: evidencePath} },
+		"position before the data": func() *mutant {
+			return &mutant{journal: func(j *memCheckpointer) Journal { return hastyCheckpointer{j} }}
+		},
+		"position before the flush": func() *mutant { return &mutant{lazy: diskPath} },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -237,7 +237,7 @@ func goOn(t testing.TB, w *world, c *logdamage.Case, bad logfile.Position, image
 		return err
 	}
 	k := append(known(c.Whole[:c.File]), bad, logfile.Position{Log: next, Offset: w.e.Status().LogDurable})
-	n := w.at(w.fs.KillState(), &memJournal{pos: logfile.Position{Log: name(1, "a")}})
+	n := w.at(w.fs.KillState(), &memCheckpointer{pos: logfile.Position{Log: name(1, "a")}})
 	w.e.abandon()
 	if _, _, err := n.e.RecoverKnown(context.Background(), k, false); err != nil {
 		return fmt.Errorf("recovery after a forced one: %w", err)
@@ -260,7 +260,7 @@ func TestForcedRecoveryFailsHalfWay(t *testing.T) {
 	w.rotate()
 	must(t, w.e.Submit([]nbd.Op{write(0, 9, 4096)}))
 	must(t, w.flush())
-	jour := &memJournal{pos: logfile.Position{Log: name(1, "a")}}
+	jour := &memCheckpointer{pos: logfile.Position{Log: name(1, "a")}}
 	cut := w.fs.KillState()
 	w.e.abandon()
 	f, err := cut.OpenFile(logDir+"/"+name(1, "a").String(), os.O_RDWR, 0)

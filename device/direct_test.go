@@ -443,7 +443,7 @@ func TestFlushAfterKillInDirect(t *testing.T) {
 // directCut is what a power cut before, during or after emergency mode leaves.
 type directCut struct {
 	fs           *crashfs.FS
-	jour         *memJournal
+	jour         *memCheckpointer
 	policy       string
 	gapAnnounced bool // the gap was announced
 	safe         int64

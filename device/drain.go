@@ -27,14 +27,14 @@ func (e *Engine) StartWritebackIfIdle() { e.wb.HurryIfIdle() }
 
 // Hold keeps the disk at one log position, so that it can be copied or snapshotted. Clients, replay and the log go on;
 // only writeback waits.
-type Hold = disk.Hold
+type Hold = disk.Freeze
 
 // Hold waits until the disk is exactly at a log position that covers everything acknowledged or replayed before the
 // call, and keeps it there until Release. The hold ends earlier when clients or a control operation (a handover,
 // detach, Close) have waited for the disk for HoldPatience, or when the log has had no space for that long. Then ended
 // is called with the reason, before the disk changes. It must not block or call the engine.
 func (e *Engine) Hold(ctx context.Context, ended func(error)) (*Hold, error) {
-	return e.wb.Hold(ctx, ended, e.hasPosition("hold the disk"))
+	return e.wb.Freeze(ctx, ended, e.hasPosition("hold the disk"))
 }
 
 // hasPosition returns a function that fails in the modes in which the disk cannot reach a log position.

@@ -78,7 +78,7 @@ func (w *world) foreignWrite(off int64) {
 // afterPowerCut returns the world that a power cut leaves now.
 func (w *world) afterPowerCut() *world {
 	pos, end := w.jour.get()
-	return w.at(w.fs.Crash(crashfs.LoseAll, rand.New(rand.NewPCG(1, 1))), &memJournal{pos: pos, end: end})
+	return w.at(w.fs.Crash(crashfs.LoseAll, rand.New(rand.NewPCG(1, 1))), &memCheckpointer{pos: pos, end: end})
 }
 
 func TestSecondTrimZeroesOnlyWrittenBlocks(t *testing.T) {

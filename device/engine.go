@@ -200,7 +200,7 @@ func (e *Engine) stop(clean bool) {
 	e.recording.Lock() // the next engine opens the same files
 	defer e.recording.Unlock()
 	e.grow.stopAnd(func(int64) {})
-	e.diskWriter.EndHold(report.ErrClosed)
+	e.diskWriter.EndFreeze(report.ErrClosed)
 	e.diskWriter.CancelMendings()
 	e.bypass.Close()
 	e.logging.Abandon()

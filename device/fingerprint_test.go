@@ -20,7 +20,7 @@ import (
 const evidencePath = logDir + "/local-a/disk"
 
 // compareDisk compares the disk with the evidence that is stored on fsys.
-func compareDisk(fsys vfs.FS, jour *memJournal) (Comparison, error) {
+func compareDisk(fsys vfs.FS, jour *memCheckpointer) (Comparison, error) {
 	disk, err := OpenDisk(fsys, diskPath)
 	if err != nil {
 		return Comparison{}, err

@@ -14,7 +14,7 @@ import (
 	"mars/logfile"
 )
 
-const holdLimit = time.Minute
+const freezeLimit = time.Minute
 
 // held checks that the disk has exactly the log up to the position of the hold.
 func (w *world) held(base []byte, h *Hold) {
@@ -26,7 +26,7 @@ func (w *world) held(base []byte, h *Hold) {
 
 // A Hold on the disk of a primary contains all writes that were acknowledged before it, and the disk does not change
 // while clients write on.
-func TestHoldPrimary(t *testing.T) {
+func TestFreezePrimary(t *testing.T) {
 	seed := testutil.Seed(t)
 	r := rand.New(rand.NewPCG(seed, 0))
 	const size = 256 << 10
@@ -66,7 +66,7 @@ func TestHoldPrimary(t *testing.T) {
 
 // A hold ends after HoldPatience when clients, a handover or the end of the engine need the disk. The holder is told
 // before the disk changes.
-func TestHoldEnds(t *testing.T) {
+func TestFreezeEnds(t *testing.T) {
 	const size = 1 << 20
 	tests := []struct {
 		name string
@@ -103,7 +103,7 @@ func TestHoldEnds(t *testing.T) {
 				if err == nil {
 					t.Error("the holder got no reason for the end of the hold")
 				}
-			case <-time.After(holdLimit):
+			case <-time.After(freezeLimit):
 				t.Fatal("the hold has not ended")
 			}
 			h.Release()
@@ -113,7 +113,7 @@ func TestHoldEnds(t *testing.T) {
 
 // When the space for logs runs out, a hold ends: old logs can be deleted only after writeback. Otherwise clients would
 // get errors as long as the hold lasts.
-func TestHoldEndsForSpace(t *testing.T) {
+func TestFreezeEndsForSpace(t *testing.T) {
 	w := newWorld(t, 1, 64<<10, nil, func(c *EngineConfig) { c.FullFails, c.HoldPatience = true, 20*time.Millisecond })
 	w.primary()
 	must(t, w.e.Submit([]nbd.Op{write(0, 1, 4096)}))
@@ -125,13 +125,13 @@ func TestHoldEndsForSpace(t *testing.T) {
 	wantErr(t, w.e.Submit([]nbd.Op{write(0, 3, 4096)}), syscall.ENOSPC, "no space left")
 	select {
 	case <-ended:
-	case <-time.After(holdLimit):
+	case <-time.After(freezeLimit):
 		t.Fatal("the hold has not ended")
 	}
 }
 
 // Hold fails during a full sync and in emergency mode.
-func TestHoldRefused(t *testing.T) {
+func TestFreezeRefused(t *testing.T) {
 	w := newWorld(t, 1, 64<<10, nil, nil)
 	must(t, w.e.diskWriter.BeginSync(0))
 	if _, err := w.e.Hold(context.Background(), nil); !errors.Is(err, ErrState) {

@@ -15,7 +15,7 @@ import (
 
 // mutant is a file layer with one deliberate fault, for negative controls. It acts like an engine that breaks a rule.
 type mutant struct {
-	journal      func(*memJournal) Journal
+	journal      func(*memCheckpointer) Journal
 	announceLate bool // the gap is announced only after writes have bypassed the log
 
 	lazy   string      // prefix of the path of files whose syncs do nothing
@@ -105,17 +105,17 @@ func (f *mutantFile) WritevAt(bufs [][]byte, off int64) (int, error) {
 	return f.File.WritevAt(bufs, off)
 }
 
-// silentJournal does not announce dirty zones.
-type silentJournal struct{ *memJournal }
+// silentCheckpointer does not announce dirty zones.
+type silentCheckpointer struct{ *memCheckpointer }
 
-func (silentJournal) Dirty(logfile.Name, int64, int64) error { return nil }
+func (silentCheckpointer) Dirty(logfile.Name, int64, int64) error { return nil }
 
-// hastyJournal publishes the new position before the data is on the disk.
-type hastyJournal struct{ *memJournal }
+// hastyCheckpointer publishes the new position before the data is on the disk.
+type hastyCheckpointer struct{ *memCheckpointer }
 
-func (j hastyJournal) Dirty(log logfile.Name, min, end int64) error {
-	if err := j.memJournal.Dirty(log, min, end); err != nil {
+func (j hastyCheckpointer) Dirty(log logfile.Name, min, end int64) error {
+	if err := j.memCheckpointer.Dirty(log, min, end); err != nil {
 		return err
 	}
-	return j.memJournal.Checkpoint(log, end, end)
+	return j.memCheckpointer.Checkpoint(log, end, end)
 }

@@ -45,10 +45,10 @@ func (e *Engine) assemble(from logfile.Position, dirtyEnd int64, beforeOverwrite
 	})
 	e.diskWriter.TrackEmpty(emptymap.OwnerOf(cfg.Empty), from, dirtyEnd, e.rep.Log)
 	e.wb = writeback.New(e.ctx, writeback.Config{
-		Report: e.rep, Index: e.idx, Logs: repairedLogs, Disk: cfg.Disk, Writer: e.diskWriter, Journal: cfg.Journal, Lineage: cfg.Lineage,
+		Report: e.rep, Index: e.idx, Logs: repairedLogs, Disk: cfg.Disk, Writer: e.diskWriter, Checkpointer: cfg.Journal, Lineage: cfg.Lineage,
 		Age: cfg.WritebackAge, Jobs: cfg.WritebackJobs, Window: pagecache.Window(cfg.PageCache), RetryMin: cfg.RetryMin,
-		RetryMax:    cfg.RetryMax,
-		HoldTimeout: cfg.HoldPatience, FullTimeout: cfg.FullPatience, FailureTimeout: cfg.failureTimeout(),
+		RetryMax:      cfg.RetryMax,
+		FreezeTimeout: cfg.HoldPatience, FullTimeout: cfg.FullPatience, FailureTimeout: cfg.failureTimeout(),
 		LogFailed: func(w *logfile.Writer, err error) error { return e.logging.Fail(w, err) },
 		LogFull:   func() bool { full, _ := e.logging.Failure(); return full },
 		Primary:   func() bool { return !e.inMode(Idle, Replaying) },

@@ -184,7 +184,7 @@ func crashBeforeWriteback(t *testing.T) (p *pair, want []byte, known []logfile.P
 	want = p.logOnBoth()
 	known = knownTo(LogEnd(p.a.e))
 	p.a.kill()
-	p.a.jour = &memJournal{pos: logfile.Position{Log: known[0].Log}, end: known[0].Offset}
+	p.a.jour = &memCheckpointer{pos: logfile.Position{Log: known[0].Log}, end: known[0].Offset}
 	return p, want, known
 }
 

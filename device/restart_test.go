@@ -99,7 +99,7 @@ func TestRestartLogCrash(t *testing.T) {
 	type instant struct {
 		when string
 		fs   *crashfs.FS
-		jour *memJournal
+		jour *memCheckpointer
 		kill bool
 	}
 	var instants []instant

@@ -34,7 +34,7 @@ func (e *Engine) connectLedger(next disk.Hook) disk.Hook {
 	if e.ledger() == nil {
 		return next
 	}
-	e.cfg.Journal = ledgerJournal{e.cfg.Journal, e}
+	e.cfg.Journal = ledgerCheckpointer{e.cfg.Journal, e}
 	return func(why disk.Cause, ranges iter.Seq2[int64, int64]) error {
 		if why == disk.ByEmergency || why == disk.ByFullSync {
 			e.ledger().WritingUnlogged(ranges)
@@ -68,18 +68,18 @@ func (e *Engine) detachLedger(clean bool) {
 	}
 }
 
-// ledgerJournal lets the ledger store its record of writes before a position is published.
-type ledgerJournal struct {
+// ledgerCheckpointer lets the ledger store its record of writes before a position is published.
+type ledgerCheckpointer struct {
 	Journal
 	e *Engine
 }
 
-func (j ledgerJournal) Dirty(log logfile.Name, min, end int64) error {
+func (j ledgerCheckpointer) Dirty(log logfile.Name, min, end int64) error {
 	j.e.ledger().Move(j.e.onBranch(log, end))
 	return j.Journal.Dirty(log, min, end)
 }
 
-func (j ledgerJournal) Checkpoint(log logfile.Name, min, end int64) error {
+func (j ledgerCheckpointer) Checkpoint(log logfile.Name, min, end int64) error {
 	j.e.ledger().Move(j.e.onBranch(log, end))
 	j.e.ledger().Settle()
 	j.e.noteIdle(min, end)

@@ -46,7 +46,7 @@ func (e *Engine) attachSnapshots(at snapshot.Zone, next disk.Hook) (disk.Hook, e
 	if err := store.Attach(disk.ForSnapshots(e.disk, &e.readRepairer), at); err != nil {
 		return nil, err
 	}
-	e.cfg.Journal = snapshotJournal{e.cfg.Journal, store}
+	e.cfg.Journal = snapshotCheckpointer{e.cfg.Journal, store}
 	return func(why disk.Cause, ranges iter.Seq2[int64, int64]) (err error) {
 		switch why {
 		case disk.ByWriteback:
@@ -74,16 +74,16 @@ func (e *Engine) detachSnapshots() {
 	}
 }
 
-// snapshotJournal lets the store of snapshots record each position of the disk before it is published.
-type snapshotJournal struct {
+// snapshotCheckpointer lets the store of snapshots record each position of the disk before it is published.
+type snapshotCheckpointer struct {
 	Journal
 	store *snapshot.Store
 }
 
-func (j snapshotJournal) Dirty(log logfile.Name, min, end int64) error {
+func (j snapshotCheckpointer) Dirty(log logfile.Name, min, end int64) error {
 	return j.store.Move(snapshot.Zone{Log: log, Min: min, End: end}, func() error { return j.Journal.Dirty(log, min, end) })
 }
 
-func (j snapshotJournal) Checkpoint(log logfile.Name, min, end int64) error {
+func (j snapshotCheckpointer) Checkpoint(log logfile.Name, min, end int64) error {
 	return j.store.Move(snapshot.Zone{Log: log, Min: min, End: end}, func() error { return j.Journal.Checkpoint(log, min, end) })
 }

@@ -41,7 +41,7 @@ func engineIn(t testing.TB, fsys vfs.FS, path string, size int64, tune func(*Eng
 	must(t, err)
 	chain, err := logfile.OpenChain(vfs.OS, filepath.Join(dir, "log"))
 	must(t, err)
-	jour := &memJournal{pos: logfile.Position{Log: name(1, "a")}}
+	jour := &memCheckpointer{pos: logfile.Position{Log: name(1, "a")}}
 	cfg := EngineConfig{Resource: "r", Host: "a", Disk: disk, Chain: chain, Size: size, Journal: jour,
 		Log: slog.New(slog.DiscardHandler), WritebackAge: time.Hour}
 	if tune != nil {

@@ -113,7 +113,7 @@ func (e *Engine) Status() Status {
 	s.Applied = wb.Applied
 	s.DirtyEnd = wb.DirtyEnd
 	s.DiskErr = wb.DiskErr
-	s.JournalErr = wb.JournalErr
+	s.JournalErr = wb.CheckpointerErr
 	e.mu.Unlock()
 	if lost := disk.Truncated(e.disk); lost != nil {
 		s.DiskErr = lost

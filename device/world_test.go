@@ -37,8 +37,8 @@ const (
 	testRegion = 8 << 10
 )
 
-// memJournal is a Journal in memory. It records calls that break the rules of Journal.
-type memJournal struct {
+// memCheckpointer is a Journal in memory. It records calls that break the rules of Journal.
+type memCheckpointer struct {
 	mu       sync.Mutex
 	pos      logfile.Position
 	end      int64
@@ -48,7 +48,7 @@ type memJournal struct {
 	problems []string
 }
 
-func (j *memJournal) Dirty(log logfile.Name, min, end int64) error {
+func (j *memCheckpointer) Dirty(log logfile.Name, min, end int64) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if j.fail != nil {
@@ -62,7 +62,7 @@ func (j *memJournal) Dirty(log logfile.Name, min, end int64) error {
 	return nil
 }
 
-func (j *memJournal) Checkpoint(log logfile.Name, min, end int64) error {
+func (j *memCheckpointer) Checkpoint(log logfile.Name, min, end int64) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if err := errors.Join(j.fail, j.failLate); err != nil {
@@ -77,21 +77,21 @@ func (j *memJournal) Checkpoint(log logfile.Name, min, end int64) error {
 	return nil
 }
 
-func (j *memJournal) get() (logfile.Position, int64) {
+func (j *memCheckpointer) get() (logfile.Position, int64) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	return j.pos, j.end
 }
 
-func (j *memJournal) setFail(err, late error) {
+func (j *memCheckpointer) setFail(err, late error) {
 	j.mu.Lock()
 	j.fail, j.failLate = err, late
 	j.mu.Unlock()
 }
 
-func (j *memJournal) clone() *memJournal {
+func (j *memCheckpointer) clone() *memCheckpointer {
 	pos, end := j.get()
-	return &memJournal{pos: pos, end: end}
+	return &memCheckpointer{pos: pos, end: end}
 }
 
 func name(seq int, host string) logfile.Name { return logfile.Name{Seq: seq, Host: host} }
@@ -102,7 +102,7 @@ type world struct {
 	fs    *crashfs.FS
 	disk  *Disk
 	chain *logfile.Chain
-	jour  *memJournal
+	jour  *memCheckpointer
 	e     *Engine
 	size  int64
 	host  string
@@ -126,7 +126,7 @@ func newMutantWorld(t testing.TB, seed uint64, size int64, base []byte, tune fun
 		init = bytes.NewReader(base)
 	}
 	must(t, fs.AddDisk(diskPath, size, init))
-	w := &world{t: t, fs: fs, jour: &memJournal{pos: logfile.Position{Log: name(1, "a")}}, size: size, host: "a", tune: tune, m: m}
+	w := &world{t: t, fs: fs, jour: &memCheckpointer{pos: logfile.Position{Log: name(1, "a")}}, size: size, host: "a", tune: tune, m: m}
 	w.open()
 	return w
 }
@@ -143,7 +143,7 @@ func (w *world) files() vfs.FS {
 }
 
 // at returns a world on the files that a crash has left.
-func (w *world) at(fs *crashfs.FS, jour *memJournal) *world {
+func (w *world) at(fs *crashfs.FS, jour *memCheckpointer) *world {
 	n := &world{t: w.t, fs: fs, jour: jour, size: w.size, host: w.host, tune: w.tune}
 	n.open()
 	return n

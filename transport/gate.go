@@ -42,16 +42,16 @@ func (id *Identity) Key() string { return keyText.EncodeToString(id.key.Public()
 // WithGate returns the identity for connections about which g decides. Use changes the secrets of both identities.
 func (id *Identity) WithGate(g Gate) *Identity {
 	gated := *id
-	gated.gate = g
+	gated.authenticator = g
 	return &gated
 }
 
-// secretGate admits the holders of the cluster secret.
-type secretGate struct{}
+// secretAuthenticator admits the holders of the cluster secret.
+type secretAuthenticator struct{}
 
-func (secretGate) Knows(Credential) bool  { return false }
-func (secretGate) Admit(Credential) error { return nil }
-func (secretGate) Redeem(Credential, string) (Admission, error) {
+func (secretAuthenticator) Knows(Credential) bool  { return false }
+func (secretAuthenticator) Admit(Credential) error { return nil }
+func (secretAuthenticator) Redeem(Credential, string) (Admission, error) {
 	return Admission{}, fmt.Errorf("%w: this node has made no invitation", ErrRefused)
 }
 
@@ -78,7 +78,7 @@ func CredentialOf(ctx context.Context) Credential {
 // admitted returns a handler that runs f only for a peer that the Gate admits.
 func admitted(f func(*call) error) func(*call) error {
 	return func(c *call) error {
-		if err := c.s.id.gate.Admit(c.conn.credential); err != nil {
+		if err := c.s.id.authenticator.Admit(c.conn.credential); err != nil {
 			return err
 		}
 		return f(c)
@@ -94,7 +94,7 @@ func (c *call) redeem() error {
 	if err := c.body(maxSmallBody, &in); err != nil {
 		return err
 	}
-	out, err := c.s.id.gate.Redeem(c.conn.credential, in.Password)
+	out, err := c.s.id.authenticator.Redeem(c.conn.credential, in.Password)
 	if err != nil {
 		return err
 	}

@@ -42,10 +42,10 @@ var (
 // Identity proves the name of a node to its peers: with a key of the node, and a certificate that the cluster secret
 // signs.
 type Identity struct {
-	node    string
-	key     ed25519.PrivateKey
-	current *atomic.Pointer[credentials]
-	gate    Gate
+	node          string
+	key           ed25519.PrivateKey
+	current       *atomic.Pointer[credentials]
+	authenticator Gate
 }
 
 // credentials are derived from the secrets of a cluster. This node presents a certificate of the first secret and
@@ -70,7 +70,7 @@ func NewIdentity(secret Secret, node, keyFile string) (*Identity, error) {
 	if err != nil {
 		return nil, fmt.Errorf("identity of %s: %w", node, err)
 	}
-	id := &Identity{node: node, key: key, current: new(atomic.Pointer[credentials]), gate: secretGate{}}
+	id := &Identity{node: node, key: key, current: new(atomic.Pointer[credentials]), authenticator: secretAuthenticator{}}
 	if err := id.Use(secret); err != nil {
 		return nil, err
 	}
@@ -230,7 +230,7 @@ func (id *Identity) ClientTLS(peer string) *tls.Config {
 		if server.Node != peer {
 			return fmt.Errorf("%w: want %s, found %s; check the ips/ip-%s link", ErrWrongNode, peer, server.Node, peer)
 		}
-		return id.gate.Admit(server)
+		return id.authenticator.Admit(server)
 	}
 	return c
 }
@@ -267,9 +267,9 @@ func (id *Identity) verify(cs tls.ConnectionState) (Credential, error) {
 	switch {
 	case c.Certified:
 		return c, badName
-	case badName == nil && c.Key != "" && id.gate.Knows(c):
+	case badName == nil && c.Key != "" && id.authenticator.Knows(c):
 		return c, nil
-	case badName == nil && c.Key != "" && errors.As(id.gate.Admit(c), &otherKey):
+	case badName == nil && c.Key != "" && errors.As(id.authenticator.Admit(c), &otherKey):
 		return c, otherKey // that node needs no secret
 	case errors.As(err, &x509.UnknownAuthorityError{}):
 		return c, ErrSecret // the text of err would mislead: there is only one authority

@@ -18,8 +18,8 @@ type Proof struct {
 	Signature []byte `json:"signature"`
 }
 
-// proofContext begins the signed message, so that the signature is valid for nothing else.
-const proofContext = "mars links v1\x00"
+// signatureContext begins the signed message, so that the signature is valid for nothing else.
+const signatureContext = "mars links v1\x00"
 
 func entryDigest(e TreeEntry) [sha256.Size]byte {
 	b := binary.BigEndian.AppendUint64(make([]byte, 0, 256), uint64(e.Stamp))
@@ -38,7 +38,7 @@ func (id *Identity) Prove(entries []TreeEntry) *Proof {
 	return p
 }
 
-func (p *Proof) message() []byte { return append([]byte(proofContext), p.Digests...) }
+func (p *Proof) message() []byte { return append([]byte(signatureContext), p.Digests...) }
 
 // Covers reports whether the proof is for this entry. A nil Proof covers nothing.
 func (p *Proof) Covers(e TreeEntry) bool {

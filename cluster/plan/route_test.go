@@ -18,16 +18,16 @@ func routed(facts routeFacts) func(*Facts) {
 func losesRecord(f *Facts) { f.Deposed = true }
 func marsdStops(f *Facts)  { f.Closing = true }
 
-func TestGate(t *testing.T) {
+func TestWriterLock(t *testing.T) {
 	closed := all(leading, routed(routeFacts{HasDevice: true}))
-	open := all(leading, routed(routeFacts{HasDevice: true, GateOpen: true}))
+	open := all(leading, routed(routeFacts{HasDevice: true, WriterLockOpen: true}))
 	handsOver := []string{"primary", "c"}
 	withheld := func(f *Facts) { f.Withheld = true }
 	noUsers := func(r *remoteFacts) { r.Unused = true }
 	for _, r := range []remoteRow{
 		{"a new primary", nil, all(closed, rotationDue), nil, "open gate"},
 		{"open", nil, all(open, rotationDue), nil, "use engine; rotate log-000000003-b"},
-		{"new layout", nil, all(leading, routed(routeFacts{GateOpen: true, LayoutChanged: true})), nil, "open gate"},
+		{"new layout", nil, all(leading, routed(routeFacts{WriterLockOpen: true, LayoutChanged: true})), nil, "open gate"},
 		{"during a transition", nil, all(closed, inTransition), nil, "use engine"},
 		{"marsd stops", nil, all(closed, marsdStops), nil, "use engine; demote"},
 		{"a handover leaves it open", handsOver, open, nil, "use engine; demote"},
@@ -47,7 +47,7 @@ func TestGate(t *testing.T) {
 func TestRoute(t *testing.T) {
 	// primary gives the primary an open gate, a device, and further facts.
 	primary := func(facts routeFacts) func(*Facts) {
-		facts.GateOpen = true
+		facts.WriterLockOpen = true
 		facts.HasDevice = true
 		return all(leading, routed(facts))
 	}

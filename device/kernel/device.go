@@ -87,7 +87,7 @@ type Device struct {
 	sizeErr error // why the device keeps its old size; belongs to run
 
 	needsReset bool // it may have the settings of an earlier device with its number; belongs to run
-	resets     stuck.Guard
+	resets     stuck.CallTimeout
 
 	stop context.CancelCauseFunc
 	done chan struct{}

@@ -97,10 +97,10 @@ func (u Users) String() string {
 type files struct {
 	sys, proc, dev string
 
-	exe         string      // this program
-	claimants   sync.Map    // PIDs of our claimants, which do not count as users
-	loopSources sync.Map    // *loopSource, by the name of the loop device
-	lookups     stuck.Guard // of the paths of targets
+	exe         string            // this program
+	claimants   sync.Map          // PIDs of our claimants, which do not count as users
+	loopSources sync.Map          // *loopSource, by the name of the loop device
+	lookups     stuck.CallTimeout // of the paths of targets
 }
 
 func kernelFiles() *files {

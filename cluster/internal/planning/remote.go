@@ -33,8 +33,8 @@ type RouteFacts struct {
 	HasDevice bool // of this marsd or of an earlier one
 	Outdated  bool // it may have users that have missed the writes of another node
 
-	GateOpen      bool
-	LayoutChanged bool // since the gate was opened
+	WriterLockOpen bool
+	LayoutChanged  bool // since the gate was opened
 
 	OpenTried    bool // this round has tried to begin an opening
 	Revoked      bool // this marsd has revoked the opening of this node

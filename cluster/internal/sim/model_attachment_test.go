@@ -82,7 +82,7 @@ func (m *model) observeAttachments() {
 func (m *model) expose(n *node, x *exposure) {
 	anyNode := func(is func(*node) bool) bool { return slices.ContainsFunc(m.w.nodes, is) }
 	d, u := m.export(n), m.user(n)
-	x.rival = x.rival || (x.order.ID == 0 && d != nil && d.route.Gate.Writer() != 0) ||
+	x.rival = x.rival || (x.order.ID == 0 && d != nil && d.route.WriterLock.Writer() != 0) ||
 		(!x.order.Migrate && anyNode(func(o *node) bool { return o != n && m.user(o) != nil })) ||
 		slices.ContainsFunc(m.attachments(), func(o remote.Attachment) bool { return o.Host != n.name && (o.ID > x.order.ID || !x.order.Migrate) })
 	x.rival = x.rival || x.order.ReadOnly
@@ -222,7 +222,7 @@ func (m *model) closeDevices() {
 func (m *model) checkClosed() {
 	closed := func() bool {
 		d := m.device(m.primary())
-		return d != nil && d.route.Gate.Writer() == 0 && !slices.ContainsFunc(m.w.nodes, (*node).isDisklessClient)
+		return d != nil && d.route.WriterLock.Writer() == 0 && !slices.ContainsFunc(m.w.nodes, (*node).isDisklessClient)
 	}
 	if !m.await(answerTime, closed) {
 		m.w.violation("liveness", "the device of the primary cannot write, or an opening stays: %q", m.stage())

@@ -273,7 +273,7 @@ func (willingSpace) TryReadAt([]byte, int64) (bool, error) { return true, nil }
 func (d *modelDevice) admits() bool {
 	worker := reflect.ValueOf(d.inc.node).Elem().FieldByName("workers").MapIndex(reflect.ValueOf(res))
 	local := (*replica.Local)(worker.Elem().FieldByName("Local").UnsafePointer())
-	done, _ := local.Guard.Around(willingSpace{}).TryReadAt(nil, 0)
+	done, _ := local.Fencing.Around(willingSpace{}).TryReadAt(nil, 0)
 	return done
 }
 

@@ -10,7 +10,7 @@
 //
 // # Non-guarantees
 //
-//   - The Gate starts no sync. Its user has to sync without a pause while more than Free bytes are unsynced.
+//   - The Throttle starts no sync. Its user has to sync without a pause while more than Free bytes are unsynced.
 //   - It reserves nothing, so concurrent writers or one large write can exceed Limit.
 package admit
 
@@ -39,8 +39,8 @@ const (
 	maxPause = 100 * time.Millisecond
 )
 
-// Gate admits the writers of one log. It is safe for concurrent use.
-type Gate struct {
+// Throttle admits the writers of one log. It is safe for concurrent use.
+type Throttle struct {
 	unsynced func() int64
 	synced   wait.Signal
 
@@ -52,18 +52,18 @@ type Gate struct {
 	lastSync  time.Duration // how long the last one has taken
 }
 
-// New returns a Gate. unsynced returns how many bytes wait for a sync; 0 if no sync can succeed.
-func New(unsynced func() int64) *Gate { return &Gate{unsynced: unsynced} }
+// New returns a Throttle. unsynced returns how many bytes wait for a sync; 0 if no sync can succeed.
+func New(unsynced func() int64) *Throttle { return &Throttle{unsynced: unsynced} }
 
 // BeginSync notes that a sync begins. EndSync has to follow before the next one.
-func (g *Gate) BeginSync() {
+func (g *Throttle) BeginSync() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.syncBegan = time.Now()
 }
 
 // EndSync notes that the sync has ended, also if it has failed.
-func (g *Gate) EndSync() {
+func (g *Throttle) EndSync() {
 	g.mu.Lock()
 	g.lastSync = time.Since(g.syncBegan)
 	g.syncBegan = time.Time{}
@@ -72,7 +72,7 @@ func (g *Gate) EndSync() {
 }
 
 // syncTime returns how long a sync takes at present. One that is overdue counts before it ends.
-func (g *Gate) syncTime() time.Duration {
+func (g *Throttle) syncTime() time.Duration {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.syncBegan.IsZero() {
@@ -82,7 +82,7 @@ func (g *Gate) syncTime() time.Duration {
 }
 
 // Wait returns when so many bytes may be appended, or ctx has ended.
-func (g *Gate) Wait(ctx context.Context, bytes int64) {
+func (g *Throttle) Wait(ctx context.Context, bytes int64) {
 	g.turn.Lock()
 	defer g.turn.Unlock()
 	for ctx.Err() == nil {
@@ -100,7 +100,7 @@ func (g *Gate) Wait(ctx context.Context, bytes int64) {
 }
 
 // tryAdmit admits a write and returns 0, or returns when to try again. turn is held.
-func (g *Gate) tryAdmit(bytes int64) (pause time.Duration) {
+func (g *Throttle) tryAdmit(bytes int64) (pause time.Duration) {
 	unsynced := g.unsynced()
 	if unsynced > Free && unsynced+bytes > Limit {
 		return maxPause

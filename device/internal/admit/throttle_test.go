@@ -34,7 +34,7 @@ type outcome struct {
 	longest time.Duration
 }
 
-// run lets a load write during 30 syncs. Unless measured, the Gate learns only that syncs end, so that it stops writers
+// run lets a load write during 30 syncs. Unless measured, the Throttle learns only that syncs end, so that it stops writers
 // at Limit and not before.
 func (l load) run(t *testing.T, d disk, measured bool) (out outcome) {
 	const warmUp, syncs = 5, 30
@@ -122,8 +122,8 @@ func TestOverload(t *testing.T) {
 	}
 }
 
-// afterSlowSync returns a Gate whose last sync has taken a second.
-func afterSlowSync(unsynced *atomic.Int64) *Gate {
+// afterSlowSync returns a Throttle whose last sync has taken a second.
+func afterSlowSync(unsynced *atomic.Int64) *Throttle {
 	g := New(unsynced.Load)
 	g.BeginSync()
 	time.Sleep(time.Second)

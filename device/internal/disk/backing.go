@@ -63,7 +63,7 @@ type backing struct {
 	poller      poller
 	reads       directReads
 	spliced     splice.Source
-	writes      writeGate
+	writes      writeKindLock
 	inMemory    bool   // a file on tmpfs
 	remote      bool   // see isRemote
 	native      bool   // a local disk of vfs.OS, so that I/O on the descriptor bypasses no file layer

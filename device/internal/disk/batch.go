@@ -32,14 +32,14 @@ func spanOf(runs []Run) extent.Range {
 func (c Cycle) WriteBatch(runs []Run) {
 	d := c.w.dev
 	for _, r := range runs {
-		c.w.guard.beginWriteback(r.Off, int64(len(r.Data)))
+		c.w.filter.beginWriteback(r.Off, int64(len(r.Data)))
 	}
 	defer func() {
 		for _, r := range runs {
 			if r.Written {
 				d.badBlocks.Written(r.Range())
 			}
-			c.w.guard.endWriteback(r.Off, int64(len(r.Data)))
+			c.w.filter.endWriteback(r.Off, int64(len(r.Data)))
 		}
 	}()
 	for i, r := range runs {

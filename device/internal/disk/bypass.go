@@ -17,7 +17,7 @@ func (w *Writer) BeginBypass(left, next int, granule int64) error {
 	if err := errors.Join(w.cfg.Regions.beginLogGap(next), w.cfg.Evidence.Discard(), w.dev.emptyTracker().forgetUnlogged()); err != nil {
 		return err
 	}
-	w.EndHold(report.ErrDirect)
+	w.EndFreeze(report.ErrDirect)
 	w.CancelMendings()
 	w.bypassed.start(left, w.cfg.Size(), granule)
 	return nil

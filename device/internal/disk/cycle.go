@@ -25,8 +25,8 @@ func (w *Writer) ExpectWrites(filled iter.Seq2[int64, int64], published, end log
 // BeginCycle prepares a writeback cycle that writes ranges (offset and length in bytes, in order) from the log in which
 // the dirty zone ends at dirtyEnd. It marks their regions, drops their samples and calls the hook. Turn is held.
 func (w *Writer) BeginCycle(ranges iter.Seq2[int64, int64], dirtyEnd logfile.Position) (Cycle, error) {
-	if w.hold != nil {
-		return Cycle{}, fmt.Errorf("disk %s is held at %v", w.dev.Path(), w.hold.At)
+	if w.freeze != nil {
+		return Cycle{}, fmt.Errorf("disk %s is held at %v", w.dev.Path(), w.freeze.At)
 	}
 	if err := w.cfg.Regions.mark(InLog, dirtyEnd.Log.Seq, ranges); err != nil {
 		return Cycle{}, err
@@ -47,8 +47,8 @@ func (c Cycle) Write(p []byte, off int64) error { return c.WriteExcept(p, off, n
 
 // WriteExcept is Write for data of which some ranges are lost.
 func (c Cycle) WriteExcept(p []byte, off int64, lost extent.Ranges) error {
-	c.w.guard.beginWriteback(off, int64(len(p)))
-	defer c.w.guard.endWriteback(off, int64(len(p)))
+	c.w.filter.beginWriteback(off, int64(len(p)))
+	defer c.w.filter.endWriteback(off, int64(len(p)))
 	return c.write(p, off, lost)
 }
 
@@ -85,8 +85,8 @@ func (c Cycle) fileRange(off, length int64, flags int) error {
 // Zero makes a range read as zeroes. hole: the space need not stay allocated. It calls between after each step of a
 // long range, with the start of the next one.
 func (c Cycle) Zero(ctx context.Context, off, length int64, hole bool, between func(at int64) error) error {
-	c.w.guard.beginWriteback(off, length)
-	defer c.w.guard.endWriteback(off, length)
+	c.w.filter.beginWriteback(off, length)
+	defer c.w.filter.endWriteback(off, length)
 	d, epoch := c.w.dev, c.w.dev.Epoch()
 	if !hole { // it does not count as empty, because a later TRIM has to free its space
 		d.emptyTracker().writing(off, length)
@@ -101,8 +101,8 @@ func (c Cycle) Zero(ctx context.Context, off, length int64, hole bool, between f
 
 // Free frees as much of the space of a range as is possible without writing. Zero has to follow.
 func (c Cycle) Free(ctx context.Context, off, length int64) {
-	c.w.guard.beginWriteback(off, length)
-	defer c.w.guard.endWriteback(off, length)
+	c.w.filter.beginWriteback(off, length)
+	defer c.w.filter.endWriteback(off, length)
 	c.w.dev.free(ctx, off, length)
 }
 

@@ -58,15 +58,15 @@ const (
 	directWrite writeKind = true
 )
 
-// writeGate lets only writes of one kind run at the same time. The kernel caches neighbouring blocks in one piece, and
+// writeKindLock lets only writes of one kind run at the same time. The kernel caches neighbouring blocks in one piece, and
 // cannot drop the outdated piece after a direct write if another write has made it dirty meanwhile.
-type writeGate struct {
+type writeKindLock struct {
 	entry   sync.Mutex
 	kind    writeKind
 	running sync.RWMutex // held for reading by each write
 }
 
-func (g *writeGate) enter(kind writeKind) {
+func (g *writeKindLock) enter(kind writeKind) {
 	g.entry.Lock()
 	defer g.entry.Unlock()
 	if g.kind != kind {
@@ -77,7 +77,7 @@ func (g *writeGate) enter(kind writeKind) {
 	g.running.RLock()
 }
 
-func (g *writeGate) leave() { g.running.RUnlock() }
+func (g *writeKindLock) leave() { g.running.RUnlock() }
 
 // directFile is a second descriptor of a disk, with O_DIRECT. It is opened at its first use.
 type directFile struct {

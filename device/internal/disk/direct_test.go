@@ -91,8 +91,8 @@ func TestDirectBesideCachedWrites(t *testing.T) {
 }
 
 // Writes of one kind run together, and never beside one of the other kind.
-func TestWriteGate(t *testing.T) {
-	var g writeGate
+func TestWriteLock(t *testing.T) {
+	var g writeKindLock
 	g.enter(directWrite)
 	g.enter(directWrite)
 	g.leave()

@@ -8,14 +8,14 @@ import (
 	"mars/internal/storage/extent"
 )
 
-// rangeGuard keeps full sync from overwriting newer data with older. Full sync copies a chunk as of some log position,
+// overwriteFilter keeps full sync from overwriting newer data with older. Full sync copies a chunk as of some log position,
 // and a later record may reach the disk before it. So:
 //   - replay and writeback mark the bytes of a chunk that their records touch (Touch, beginWriteback);
 //   - full sync leaves these bytes to them;
 //   - writeback and full sync never write to the same range at the same time (beginWriteback, Chunk.beginWrite).
 //
 // A record that arrives while its chunk is being written is written back afterwards. A Mending is guarded like a chunk.
-type rangeGuard struct {
+type overwriteFilter struct {
 	active     atomic.Int32 // number of chunks
 	mu         sync.Mutex
 	writeEnded sync.Cond
@@ -38,7 +38,7 @@ func (w *Writer) BeginChunk(ranges extent.Ranges) *Chunk {
 }
 
 func (w *Writer) register(c *Chunk) *Chunk {
-	g := &w.guard
+	g := &w.filter
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.chunks = append(g.chunks, c)
@@ -48,7 +48,7 @@ func (w *Writer) register(c *Chunk) *Chunk {
 
 // End removes the chunk from the guard.
 func (c *Chunk) End() {
-	g := &c.w.guard
+	g := &c.w.filter
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.chunks = slices.DeleteFunc(g.chunks, func(other *Chunk) bool { return other == c })
@@ -57,7 +57,7 @@ func (c *Chunk) End() {
 
 // Touch marks a range for which a record is about to enter the index.
 func (w *Writer) Touch(off, length int64) {
-	g := &w.guard
+	g := &w.filter
 	if g.active.Load() == 0 {
 		return
 	}
@@ -67,7 +67,7 @@ func (w *Writer) Touch(off, length int64) {
 }
 
 // touch requires mu.
-func (g *rangeGuard) touch(r extent.Range) {
+func (g *overwriteFilter) touch(r extent.Range) {
 	for _, c := range g.chunks {
 		if c.ranges.Overlaps(r) {
 			c.touched.Add(r)
@@ -76,7 +76,7 @@ func (g *rangeGuard) touch(r extent.Range) {
 }
 
 // beginWriteback waits until full sync does not write to a range, and marks it. endWriteback follows.
-func (g *rangeGuard) beginWriteback(off, length int64) {
+func (g *overwriteFilter) beginWriteback(off, length int64) {
 	r := extent.Range{Off: off, Len: length}
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -85,14 +85,14 @@ func (g *rangeGuard) beginWriteback(off, length int64) {
 }
 
 // beginRepair is beginWriteback that marks nothing.
-func (g *rangeGuard) beginRepair(r extent.Range) {
+func (g *overwriteFilter) beginRepair(r extent.Range) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.reserve(r)
 }
 
 // reserve waits until no chunk is written in a range, and keeps chunks out of it. mu is held.
-func (g *rangeGuard) reserve(r extent.Range) {
+func (g *overwriteFilter) reserve(r extent.Range) {
 	for slices.ContainsFunc(g.chunks, func(c *Chunk) bool { return c.writing.Overlaps(r) }) {
 		g.writeEnded.Wait()
 	}
@@ -101,7 +101,7 @@ func (g *rangeGuard) reserve(r extent.Range) {
 
 // CancelMendings returns when no BlockRepair that has begun can write any more. It is called before writes that mark no chunk.
 func (w *Writer) CancelMendings() {
-	g := &w.guard
+	g := &w.filter
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for _, c := range g.chunks {
@@ -114,7 +114,7 @@ func (w *Writer) CancelMendings() {
 	}
 }
 
-func (g *rangeGuard) endWriteback(off, length int64) {
+func (g *overwriteFilter) endWriteback(off, length int64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	i := slices.Index(g.writebacks, extent.Range{Off: off, Len: length})
@@ -125,7 +125,7 @@ func (g *rangeGuard) endWriteback(off, length int64) {
 // beginWrite waits until neither writeback nor a BlockRepair writes to some ranges of the chunk, and returns their parts that
 // are not marked. It fails if that write hangs. endWrite follows.
 func (c *Chunk) beginWrite(ranges extent.Ranges) (extent.Ranges, error) {
-	g := &c.w.guard
+	g := &c.w.filter
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	isMending := func(other *Chunk) bool { return other.repairs && slices.ContainsFunc(other.writing, ranges.Overlaps) }
@@ -146,7 +146,7 @@ func (c *Chunk) beginWrite(ranges extent.Ranges) (extent.Ranges, error) {
 }
 
 func (c *Chunk) endWrite() {
-	g := &c.w.guard
+	g := &c.w.filter
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	c.writing = nil

@@ -142,8 +142,8 @@ func (m BlockRepair) writeUntouched(p []byte, missing extent.Ranges) error {
 // Repair writes a whole block of which the cycle changes a part. content returns its bytes, and those of them that are
 // lost. A full sync does not write to the block meanwhile, and still copies its other parts afterwards.
 func (c Cycle) Repair(block extent.Range, content func() (p []byte, lost extent.Ranges, err error)) error {
-	c.w.guard.beginRepair(block)
-	defer c.w.guard.endWriteback(block.Off, block.Len)
+	c.w.filter.beginRepair(block)
+	defer c.w.filter.endWriteback(block.Off, block.Len)
 	p, lost, err := content()
 	if err != nil {
 		return err

@@ -11,7 +11,7 @@ import (
 func (w *Writer) BeginSync(first int64) error {
 	w.syncCursor.Store(first)
 	w.fullSyncs.Add(1) // set before the rest: Hold and stableEnd check it
-	w.EndHold(errors.New("a full sync begins"))
+	w.EndFreeze(errors.New("a full sync begins"))
 	w.CancelMendings()
 	w.dev.revokeSplices()
 	return errors.Join(w.cfg.Regions.invalidateForFullSync(), w.cfg.Evidence.dropFrom(first))

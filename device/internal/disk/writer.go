@@ -49,8 +49,8 @@ type Writer struct {
 
 	cfg      WriterConfig
 	dev      *Disk
-	hold     *Hold // while it is set, no cycle begins; guarded by Turn
-	guard    rangeGuard
+	freeze   *Freeze // while it is set, no cycle begins; guarded by Turn
+	filter   overwriteFilter
 	bypassed bypassWrites
 	hangs    wait.Signal
 
@@ -66,16 +66,16 @@ func NewWriter(cfg WriterConfig) *Writer {
 	cfg.Disk.forgetBadBlocksInHoles(cfg.Size())
 	cfg.Regions.dropSavedSectors()
 	w := &Writer{cfg: cfg, dev: cfg.Disk}
-	w.guard.writeEnded.L = &w.guard.mu
+	w.filter.writeEnded.L = &w.filter.mu
 	return w
 }
 
 // HangChanged is called when the result of Hang has changed. It wakes the callers that wait for a Cycle.
 func (w *Writer) HangChanged() {
 	w.hangs.Fire()
-	w.guard.mu.Lock()
-	defer w.guard.mu.Unlock()
-	w.guard.writeEnded.Broadcast()
+	w.filter.mu.Lock()
+	defer w.filter.mu.Unlock()
+	w.filter.writeEnded.Broadcast()
 }
 
 // NextHangChange returns a channel that the next HangChanged closes.

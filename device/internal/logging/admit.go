@@ -14,7 +14,7 @@ func (l *Log) admit(b *batch) {
 	}
 	l.sync.clientSyncs.Add(1) // writeback yields to the log
 	defer l.sync.clientSyncDone()
-	l.gate.Wait(l.ctx, bytes)
+	l.throttle.Wait(l.ctx, bytes)
 }
 
 // unsynced returns how many bytes of the open log are not durable; 0 if there is none, or it has failed.

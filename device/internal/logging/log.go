@@ -80,10 +80,10 @@ type Log struct {
 	starts      uint64      // how often a log was started, except by Rotate
 	failed      atomic.Pointer[logFailure]
 
-	limit   atomic.Pointer[sizeLimit]
-	sync    syncer
-	gate    *admit.Gate
-	watches watches // of rewrites
+	limit    atomic.Pointer[sizeLimit]
+	sync     syncer
+	throttle *admit.Throttle
+	watches  watches // of rewrites
 }
 
 type logFailure struct{ err report.LogError }
@@ -95,7 +95,7 @@ func NewLog(ctx context.Context, cfg Config) *Log {
 		noWriterErr: fmt.Errorf("resource %s: not primary: %w", cfg.Report.Resource, syscall.ESHUTDOWN),
 		sync:        syncer{kick: make(chan struct{}, 1)},
 	}
-	l.gate = admit.New(l.unsynced)
+	l.throttle = admit.New(l.unsynced)
 	return l
 }
 

@@ -104,9 +104,9 @@ func (r *Router) Run() {
 			due = false
 			start := time.Now()
 			logged := r.rep.Counters.LogBytes.Load()
-			r.log.gate.BeginSync()
+			r.log.throttle.BeginSync()
 			err := r.syncAll(len(waiting) > 0)
-			r.log.gate.EndSync()
+			r.log.throttle.EndSync()
 			interval = pace.next(time.Since(start), logged-covered)
 			covered = logged
 			r.cfg.Confirm.Answer(waiting, err)

@@ -34,7 +34,7 @@ func (w *Writeback) nextLayer() (l *extent.Layer, due time.Duration) {
 func (w *Writeback) RunCycle() (did, ok bool, due time.Duration) {
 	w.cfg.Writer.Turn.Lock()
 	defer w.cfg.Writer.Turn.Unlock()
-	if held, due := w.checkHold(); held {
+	if held, due := w.checkFreeze(); held {
 		return false, false, due
 	}
 	l, due := w.nextLayer()
@@ -55,12 +55,12 @@ func (w *Writeback) RunCycle() (did, ok bool, due time.Duration) {
 		return true, false, 0
 	}
 	w.mu.Lock()
-	was := w.diskErr != nil || w.journalErr != nil
-	w.diskErr, w.journalErr = nil, nil
+	was := w.diskErr != nil || w.checkpointerErr != nil
+	w.diskErr, w.checkpointerErr = nil, nil
 	switch {
 	case err == nil:
 	case journal:
-		w.journalErr = err
+		w.checkpointerErr = err
 	default:
 		w.diskErr = err
 		w.rep.NoteFault(err)
@@ -93,7 +93,7 @@ func (w *Writeback) RunCycle() (did, ok bool, due time.Duration) {
 }
 
 // writeLayer is one writeback cycle. The order of its steps guarantees P3, P4 and P6. journal: the error comes from
-// the Journal, the region marks, the samples or the hook. full: the disk had no space in the last cycle. The caller holds Writer.Turn.
+// the Checkpointer, the region marks, the samples or the hook. full: the disk had no space in the last cycle. The caller holds Writer.Turn.
 func (w *Writeback) writeLayer(l *extent.Layer, full bool) (journal bool, err error) {
 	applied, dirtyEnd := w.Position()
 	if err := w.cfg.Lineage.Save(applied.Log); err != nil {
@@ -116,7 +116,7 @@ func (w *Writeback) writeLayer(l *extent.Layer, full bool) (journal bool, err er
 			return true, err
 		}
 		if l.End > w.announced {
-			if err := w.cfg.Journal.Dirty(l.Log.Name, applied.Offset, l.End); err != nil {
+			if err := w.cfg.Checkpointer.Dirty(l.Log.Name, applied.Offset, l.End); err != nil {
 				return true, fmt.Errorf("announce dirty zone %v..%d: %w", applied, l.End, err)
 			}
 			w.announced = l.End
@@ -201,7 +201,7 @@ func (w *Writeback) checkpoint() error {
 	if err := w.cfg.Writer.Move(applied, pos); err != nil {
 		return err
 	}
-	if err := w.cfg.Journal.Checkpoint(pos.Log, pos.Offset, end); err != nil {
+	if err := w.cfg.Checkpointer.Checkpoint(pos.Log, pos.Offset, end); err != nil {
 		return fmt.Errorf("publish checkpoint %v: %w", pos, err)
 	}
 	w.announced = end

@@ -42,10 +42,10 @@ func (w *Writeback) AtExactPosition(ctx context.Context, allowed func() error, f
 	}
 }
 
-// Hold keeps the disk at the position of AtExactPosition; see device.Engine.Hold.
-func (w *Writeback) Hold(ctx context.Context, ended func(error), allowed func() error) (h *disk.Hold, err error) {
+// Freeze keeps the disk at the position of AtExactPosition; see device.Engine.Hold.
+func (w *Writeback) Freeze(ctx context.Context, ended func(error), allowed func() error) (h *disk.Freeze, err error) {
 	err = w.AtExactPosition(ctx, allowed, func(at logfile.Position) (err error) {
-		if h, err = w.cfg.Writer.Hold(at, ended); err != nil {
+		if h, err = w.cfg.Writer.Freeze(at, ended); err != nil {
 			return w.rep.StateErr("hold the disk", err.Error())
 		}
 		w.waitingSince = time.Time{}
@@ -54,13 +54,13 @@ func (w *Writeback) Hold(ctx context.Context, ended func(error), allowed func() 
 	return h, err
 }
 
-// checkHold reports whether writeback has to wait for a hold, and when to check again. It ends a hold for which clients
+// checkFreeze reports whether writeback has to wait for a hold, and when to check again. It ends a hold for which clients
 // or a control operation have waited too long. The caller holds Writer.Turn.
-func (w *Writeback) checkHold() (held bool, due time.Duration) {
+func (w *Writeback) checkFreeze() (held bool, due time.Duration) {
 	if !w.cfg.Writer.Held() {
 		return false, 0
 	}
-	look := max(w.cfg.HoldTimeout/10, time.Millisecond)
+	look := max(w.cfg.FreezeTimeout/10, time.Millisecond)
 	var why error
 	switch {
 	case w.cfg.LogFull():
@@ -76,9 +76,9 @@ func (w *Writeback) checkHold() (held bool, due time.Duration) {
 	if w.waitingSince.IsZero() {
 		w.waitingSince = time.Now()
 	}
-	if time.Since(w.waitingSince) < w.cfg.HoldTimeout {
+	if time.Since(w.waitingSince) < w.cfg.FreezeTimeout {
 		return true, look
 	}
-	w.cfg.Writer.EndHoldLocked(why)
+	w.cfg.Writer.EndFreezeLocked(why)
 	return false, 0
 }

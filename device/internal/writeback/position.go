@@ -39,7 +39,7 @@ func (w *Writeback) HasDirtyZone() bool {
 func (w *Writeback) Err() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return errors.Join(w.diskErr, w.journalErr)
+	return errors.Join(w.diskErr, w.checkpointerErr)
 }
 
 // setPosition changes what Position returns.
@@ -59,7 +59,7 @@ func (w *Writeback) Drain(ctx context.Context) error {
 	err := w.rep.Await(ctx, func() (bool, error) {
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		cause = errors.Join(w.diskErr, w.journalErr)
+		cause = errors.Join(w.diskErr, w.checkpointerErr)
 		return w.unlessFailed(!extent.After(end, w.applied))
 	})
 	if err != nil {
@@ -73,7 +73,7 @@ func (w *Writeback) Drain(ctx context.Context) error {
 func (w *Writeback) Progress() int64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.diskErr != nil || w.journalErr != nil {
+	if w.diskErr != nil || w.checkpointerErr != nil {
 		return 0
 	}
 	return w.idx.WrittenBack()
@@ -87,7 +87,7 @@ func (w *Writeback) AwaitExact(ctx context.Context, failFast bool) error {
 		end := w.idx.End()
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		cause = errors.Join(w.diskErr, w.journalErr)
+		cause = errors.Join(w.diskErr, w.checkpointerErr)
 		if failFast && cause != nil {
 			return false, errors.New("stopped after a failed cycle")
 		}
@@ -110,15 +110,15 @@ func (w *Writeback) CutDirtyZone(end int64) {
 
 // State is a snapshot of a Writeback.
 type State struct {
-	Applied    logfile.Position // the disk has everything before it
-	DirtyEnd   int64            // end of the dirty zone in Applied.Log
-	DiskErr    error            // the last cycle has failed at the disk or the log
-	JournalErr error            // it has failed at the Journal, the region marks, the samples or the hook
+	Applied         logfile.Position // the disk has everything before it
+	DirtyEnd        int64            // end of the dirty zone in Applied.Log
+	DiskErr         error            // the last cycle has failed at the disk or the log
+	CheckpointerErr error            // it has failed at the Checkpointer, the region marks, the samples or the hook
 }
 
 // State returns a snapshot.
 func (w *Writeback) State() State {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return State{w.applied, w.dirtyEnd, w.diskErr, w.journalErr}
+	return State{w.applied, w.dirtyEnd, w.diskErr, w.checkpointerErr}
 }

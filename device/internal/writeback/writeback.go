@@ -17,27 +17,27 @@ import (
 	"mars/logfile"
 )
 
-// Journal publishes how far the disk is; device.Journal describes its methods.
-type Journal interface {
+// Checkpointer publishes how far the disk is; device.Journal describes its methods.
+type Checkpointer interface {
 	Dirty(log logfile.Name, min, end int64) error
 	Checkpoint(log logfile.Name, min, end int64) error
 }
 
 // Config has the parts and settings of a Writeback; device.EngineConfig describes the settings.
 type Config struct {
-	Report  *report.Reporter
-	Index   *extent.Index
-	Logs    logio.Logs
-	Disk    *disk.Disk // is flushed directly, and written only through Writer
-	Writer  *disk.Writer
-	Journal Journal
-	Lineage *lineage.Tracker
+	Report       *report.Reporter
+	Index        *extent.Index
+	Logs         logio.Logs
+	Disk         *disk.Disk // is flushed directly, and written only through Writer
+	Writer       *disk.Writer
+	Checkpointer Checkpointer
+	Lineage      *lineage.Tracker
 
 	Age                time.Duration // of the oldest dirty data at which a cycle starts
 	Jobs               int           // batches of disk writes in flight
 	Window             int64         // bytes of log that a cycle needs in the page cache at a time; 0: no limit
 	RetryMin, RetryMax time.Duration
-	HoldTimeout        time.Duration
+	FreezeTimeout      time.Duration
 	FullTimeout        time.Duration
 	FailureTimeout     time.Duration // how long errors must last to be a failure of the disk
 
@@ -87,14 +87,14 @@ type Writeback struct {
 	waitingSince time.Time     // since when clients or a control operation have been waiting for a hold; zero: none is
 	jobsEnded    chan struct{} // closed when the latest jobs have ended; nil: there were none
 
-	mu            sync.Mutex
-	applied       logfile.Position
-	dirtyEnd      int64
-	diskErr       error
-	diskFullSince time.Time // since when diskErr is a lack of space
-	failingSince  time.Time // first error of the disk since the last complete cycle; zero: none
-	lackingSince  time.Time // likewise for data that no member has supplied
-	journalErr    error
+	mu              sync.Mutex
+	applied         logfile.Position
+	dirtyEnd        int64
+	diskErr         error
+	diskFullSince   time.Time // since when diskErr is a lack of space
+	failingSince    time.Time // first error of the disk since the last complete cycle; zero: none
+	lackingSince    time.Time // likewise for data that no member has supplied
+	checkpointerErr error
 }
 
 // New returns the Writeback of a disk that has everything before from, and a dirty zone up to dirtyEnd. It works until

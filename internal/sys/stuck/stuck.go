@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// Guard runs the calls to one disk or file system. The zero value is ready, and safe for concurrent use.
-type Guard struct {
+// CallTimeout runs the calls to one disk or file system. The zero value is ready, and safe for concurrent use.
+type CallTimeout struct {
 	// MaxLate is the number of late calls from which on no further call begins. 0 stands for 1.
 	MaxLate int
 	// Expires is asked each second about a call that is over its limit. The caller waits until it returns true. May be nil.
@@ -20,17 +20,17 @@ type Guard struct {
 // steps is the number of parts of a wait. A suspension of the whole process uses up only one of them.
 const steps = 4
 
-// recheck is the interval between two calls of Guard.Expires.
+// recheck is the interval between two calls of CallTimeout.Expires.
 const recheck = time.Second
 
 // Do reports whether f has returned within limit. Otherwise f is late: it goes on in the background, and the caller must
 // not use what f writes. While the guard is stuck, Do does not call f.
-func (g *Guard) Do(limit time.Duration, f func()) bool {
+func (g *CallTimeout) Do(limit time.Duration, f func()) bool {
 	return g.DoContext(context.Background(), limit, f)
 }
 
 // DoContext is Do that also stops waiting when ctx ends.
-func (g *Guard) DoContext(ctx context.Context, limit time.Duration, f func()) bool {
+func (g *CallTimeout) DoContext(ctx context.Context, limit time.Duration, f func()) bool {
 	if g.Stuck() || ctx.Err() != nil {
 		return false
 	}
@@ -51,7 +51,7 @@ func (g *Guard) DoContext(ctx context.Context, limit time.Duration, f func()) bo
 }
 
 // await reports whether done is closed in time.
-func (g *Guard) await(ctx context.Context, limit time.Duration, done <-chan struct{}) bool {
+func (g *CallTimeout) await(ctx context.Context, limit time.Duration, done <-chan struct{}) bool {
 	timer := time.NewTimer(limit / steps)
 	defer timer.Stop()
 	for step := 1; ; step++ {
@@ -74,4 +74,4 @@ func (g *Guard) await(ctx context.Context, limit time.Duration, done <-chan stru
 }
 
 // Stuck reports whether MaxLate calls are late, and have not returned.
-func (g *Guard) Stuck() bool { return int(g.late.Load()) >= max(1, g.MaxLate) }
+func (g *CallTimeout) Stuck() bool { return int(g.late.Load()) >= max(1, g.MaxLate) }

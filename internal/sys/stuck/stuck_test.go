@@ -9,7 +9,7 @@ import (
 
 func TestGuard(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var g Guard
+		var g CallTimeout
 		if !g.Do(time.Minute, func() { time.Sleep(59 * time.Second) }) {
 			t.Fatal("a slow call counts as stuck")
 		}
@@ -31,7 +31,7 @@ func TestCallerWaitsUntilLimitExpires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const want = 67 * time.Second
 		began := time.Now()
-		g := Guard{Expires: func() bool { return time.Since(began) >= want }}
+		g := CallTimeout{Expires: func() bool { return time.Since(began) >= want }}
 		returned := g.Do(time.Minute, func() { <-t.Context().Done() })
 		if returned || time.Since(began) != want {
 			t.Errorf("result %v after %v, want a failure after %v", returned, time.Since(began), want)
@@ -41,7 +41,7 @@ func TestCallerWaitsUntilLimitExpires(t *testing.T) {
 
 func TestCancelledCallsCountAsLate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := Guard{MaxLate: 2}
+		g := CallTimeout{MaxLate: 2}
 		for _, wantStuck := range []bool{false, true} {
 			began := time.Now()
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)

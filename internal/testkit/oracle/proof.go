@@ -31,15 +31,15 @@ type proof struct {
 	absentees map[int32]bool // explain nothing: see judge
 	free      map[int32]bool // explain a sector without any consequence for others
 
-	choice  []int32 // per sector: the visible request, none or inexplicable
-	need    []int64 // per request: so many of its sectors, from the first, are in the set
-	reason  []reason
-	visible []int32 // per request: sectors that show it
-	queue   []int32
-	youth   uint64 // submit time of the youngest request in the set: all that completed before are in
-	witness int32
-	done    int // c.byDone[:done] are in the set
-	lost    map[int32]bool
+	choice         []int32 // per sector: the visible request, none or inexplicable
+	need           []int64 // per request: so many of its sectors, from the first, are in the set
+	reason         []reason
+	visible        []int32 // per request: sectors that show it
+	queue          []int32
+	youth          uint64 // submit time of the youngest request in the set: all that completed before are in
+	counterexample int32
+	done           int // c.byDone[:done] are in the set
+	lost           map[int32]bool
 }
 
 // reason says why a request is in the set.
@@ -54,7 +54,7 @@ func (p *proof) run() {
 	p.reason = make([]reason, n)
 	p.visible = make([]int32, n)
 	p.lost = map[int32]bool{}
-	p.witness = none
+	p.counterexample = none
 	p.findings()
 	p.demands()
 	for s := range p.choice {
@@ -182,7 +182,7 @@ func (p *proof) add(i int32, n int64, why reason) {
 		p.reason[i] = why
 	}
 	if w.number > p.youth {
-		p.youth, p.witness = w.number, i
+		p.youth, p.counterexample = w.number, i
 	}
 	if n > p.need[i] {
 		p.need[i] = n
@@ -198,7 +198,7 @@ func (p *proof) close() {
 		for !p.opt.Unordered && p.done < len(c.byDone) && c.reqs[c.byDone[p.done]].complete < p.youth {
 			i := c.byDone[p.done]
 			p.done++
-			p.add(i, c.reqs[i].n, reason{rule: RuleHole, other: p.witness})
+			p.add(i, c.reqs[i].n, reason{rule: RuleHole, other: p.counterexample})
 		}
 		if len(p.queue) == 0 {
 			return
@@ -242,14 +242,14 @@ func (p *proof) contradict(i int32, s int64) {
 	if ch := p.choice[s]; ch >= 0 {
 		x.Visible = p.c.reqs[ch].number
 	}
-	witness := p.witness
+	counterexample := p.counterexample
 	if why.rule == RuleHole {
-		witness = why.other
+		counterexample = why.other
 	}
-	if witness != none {
-		x.Witness = p.c.reqs[witness].number
+	if counterexample != none {
+		x.Counterexample = p.c.reqs[counterexample].number
 	}
-	x.Text = p.explain(rule, i, s, witness)
+	x.Text = p.explain(rule, i, s, counterexample)
 	p.violate(x)
 }
 

@@ -24,7 +24,7 @@ func (p *proof) cuts() {
 			continue
 		}
 		s := w.first + p.need[i] - 1
-		p.violate(Violation{Rule: RuleTorn, Sector: s, Sectors: 1, Visible: w.number, Missing: w.number, Witness: p.c.reqs[first].number,
+		p.violate(Violation{Rule: RuleTorn, Sector: s, Sectors: 1, Visible: w.number, Missing: w.number, Counterexample: p.c.reqs[first].number,
 			Text: fmt.Sprintf("%s is cut after sector %d, and so is %s: a history ends only once, so that only its last request can be cut",
 				p.request(int32(i)), s, p.request(first))})
 	}
@@ -127,7 +127,7 @@ func (p *proof) request(i int32) string {
 }
 
 // explain is the text of a contradiction.
-func (p *proof) explain(rule Rule, i int32, s int64, witness int32) string {
+func (p *proof) explain(rule Rule, i int32, s int64, counterexample int32) string {
 	text := fmt.Sprintf("sector %d (byte %d) shows %s instead of %s", s, s*SectorSize, p.request(p.choice[s]), p.request(i))
 	switch rule {
 	case RuleUndurable:
@@ -146,7 +146,7 @@ func (p *proof) explain(rule Rule, i int32, s int64, witness int32) string {
 	case RuleTorn:
 		return fmt.Sprintf("%s, of which other sectors are visible or implied", text)
 	}
-	return fmt.Sprintf("%s, which had been acknowledged before %s, which the image contains, was submitted", text, p.request(witness))
+	return fmt.Sprintf("%s, which had been acknowledged before %s, which the image contains, was submitted", text, p.request(counterexample))
 }
 
 // describe is the text of a finding about a single sector.

@@ -25,13 +25,13 @@ const (
 
 // Violation is one finding. Consecutive sectors with the same finding are one.
 type Violation struct {
-	Rule    Rule
-	Sector  int64  // the first one
-	Sectors int64  // how many
-	Visible uint64 // write number that the sector shows, 0: the content before the test, or nothing known
-	Missing uint64 // write number that should be visible, 0: does not apply
-	Witness uint64 // the visible write that proves that Missing belongs into the image
-	Text    string
+	Rule           Rule
+	Sector         int64  // the first one
+	Sectors        int64  // how many
+	Visible        uint64 // write number that the sector shows, 0: the content before the test, or nothing known
+	Missing        uint64 // write number that should be visible, 0: does not apply
+	Counterexample uint64 // the visible write that proves that Missing belongs into the image
+	Text           string
 }
 
 func (v Violation) String() string { return string(v.Rule) + ": " + v.Text }

@@ -80,6 +80,7 @@ var joined = strings.NewReplacer(
 	"/lost.", "/badblocks.",
 	"/lineage.Mark", "/lineage.LogPoint",
 	"/planning.Intent", "/planning.MemberState",
+	"/disk.Hold", "/disk.Freeze",
 )
 
 // withoutPlace removes the directories of internal packages from a text. No program can name them, so they may move.

@@ -62,12 +62,12 @@ func consistent(ctx context.Context, j *job) error {
 		return err
 	}
 	defer request.Withdraw()
-	answer, err := awaitHold(ctx, j, request, token)
+	answer, err := awaitFreeze(ctx, j, request, token)
 	if err != nil {
 		return err
 	}
 	code, err := j.runCommand(ctx, name, append(diskVariables(j), "MARS_POSITION="+answer.V.Text)...)
-	if lost := checkHold(j, answer.Text); lost != nil {
+	if lost := checkFreeze(j, answer.Text); lost != nil {
 		if code != 0 {
 			j.Warn("the command has failed, too: exit code %d", code)
 		}
@@ -91,8 +91,8 @@ func diskVariables(j *job) []string {
 	return append(env, "MARS_VOLUMES="+strings.Join(names, " "))
 }
 
-// awaitHold waits until marsd keeps the disk at one log position, and returns its answer.
-func awaitHold(ctx context.Context, j *job, request *control.Request, token string) (answer schema.Value[schema.Hold], err error) {
+// awaitFreeze waits until marsd keeps the disk at one log position, and returns its answer.
+func awaitFreeze(ctx context.Context, j *job, request *control.Request, token string) (answer schema.Value[schema.Hold], err error) {
 	ctx, cancel := j.Within(ctx, j.Timeout)
 	defer cancel()
 	err = request.Await(ctx, j.Where(), "the disk is at one log position", func(t *symlinktree.Snapshot) (bool, string) {
@@ -108,8 +108,8 @@ func awaitHold(ctx context.Context, j *job, request *control.Request, token stri
 	return answer, err
 }
 
-// checkHold returns an error if marsd has changed its answer, which it does before it writes to the disk.
-func checkHold(j *job, answer string) error {
+// checkFreeze returns an error if marsd has changed its answer, which it does before it writes to the disk.
+func checkFreeze(j *job, answer string) error {
 	link := schema.HoldAnswer.Of(j.Node, j.Res)
 	now, err := j.env.FS.Readlink(j.Tree.Root() + "/" + link.Path)
 	if err == nil && now == answer {

@@ -7,17 +7,17 @@ func (s *session) withEffects(v *verb, run func() error) error {
 	if !v.changes() && !v.writesFiles {
 		return run()
 	}
-	s.Journal = new(effect.Journal)
+	s.ChangeSet = new(effect.ChangeSet)
 	err := run()
 	if s.DryRun && err != nil {
 		return err
 	}
 	if s.DryRun && s.Tree != nil {
-		for _, text := range s.Journal.Sentences(s.Tree) {
+		for _, text := range s.ChangeSet.Sentences(s.Tree) {
 			s.Plan("would %s", text)
 		}
 	}
-	changed := s.Journal.Changed(err == nil)
+	changed := s.ChangeSet.Changed(err == nil)
 	s.record(func(d *resultDocument) {
 		d.Changed = d.Changed || changed
 		if s.Res != "" {

@@ -123,14 +123,14 @@ func (r *secretRotation) proceed() error {
 func (r *secretRotation) addNew() error {
 	s, file := r.s, r.file
 	if s.DryRun {
-		s.Journal.NoteChange()
+		s.ChangeSet.NoteChange()
 		s.Plan("would add a new secret to '%s'", file)
 		return nil
 	}
 	if err := transport.ReplaceSecrets(file, r.newest(), transport.NewSecret()); err != nil {
 		return refusal.Failed.New("make "+file+" and its directory writable, or run the command on another node", "%v", err)
 	}
-	s.Journal.NoteChange()
+	s.ChangeSet.NoteChange()
 	s.Done("%s has a new secret beside the old one; both are valid. Next: copy that file, mode 0600, to %s. "+
 		"The old secret ends when all nodes have the new one",
 		file, rules.Words(otherMembers(s)))
@@ -140,7 +140,7 @@ func (r *secretRotation) addNew() error {
 // removeOld ends the rotation on this node without waiting for the others.
 func (r *secretRotation) removeOld() error {
 	s, file := r.s, r.file
-	s.Journal.NoteChange()
+	s.ChangeSet.NoteChange()
 	if s.DryRun {
 		s.Plan("would remove the old secret from '%s'", file)
 		return nil

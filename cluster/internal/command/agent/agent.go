@@ -63,7 +63,7 @@ type agent struct {
 
 // poolLocks belong to one pool, so that a pool that hangs delays no other.
 type poolLocks struct {
-	scan    stuck.Guard
+	scan    stuck.CallTimeout
 	publish sync.Mutex
 }
 

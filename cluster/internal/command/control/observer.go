@@ -66,7 +66,7 @@ func (s *Session) Detail(format string, args ...any) { s.notify(Detail, format, 
 
 // Plan tells what a dry run leaves out.
 func (s *Session) Plan(format string, args ...any) {
-	s.Journal.NoteStatement()
+	s.ChangeSet.NoteStatement()
 	s.notify(Planned, format, args)
 }
 
@@ -76,7 +76,7 @@ func (s *Session) PlanStep(format string, args ...any) { s.notify(PlannedStep, f
 // Summarize states all that the operation does to its resource, where the changed links would not tell that. The text
 // continues the word "would".
 func (s *Session) Summarize(format string, args ...any) {
-	s.Journal.Summarize(s.Res, fmt.Sprintf(format, args...))
+	s.ChangeSet.Summarize(s.Res, fmt.Sprintf(format, args...))
 }
 
 // Caution warns of a probable mistake, and refuses if a person does not answer the question with yes. A script goes on.

@@ -61,8 +61,8 @@ type Session struct {
 	Consent func(question string) bool
 	// Script is set if a script runs marsadm, and not for other programs like the CSI driver.
 	Script bool
-	// Journal, if set, collects the changes.
-	Journal *effect.Journal
+	// ChangeSet, if set, collects the changes.
+	ChangeSet *effect.ChangeSet
 	// InputFile is the file whose text the operation has got, for the advice to repeat it; "" if there is none.
 	InputFile string
 	// HostNamed is set by Open if the caller has named the host, even if that is this node.

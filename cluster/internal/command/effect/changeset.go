@@ -13,8 +13,8 @@ import (
 	"mars/symlinktree"
 )
 
-// Journal collects the changes of one command, or those that its dry run leaves out. A nil Journal collects nothing.
-type Journal struct {
+// ChangeSet collects the changes of one command, or those that its dry run leaves out. A nil ChangeSet collects nothing.
+type ChangeSet struct {
 	mu        sync.Mutex
 	edits     []*edit
 	byPath    map[string]*edit
@@ -47,7 +47,7 @@ var (
 	stamped = []*schema.Row{schema.AdmitClients.Row, schema.DiskErrorSeen.Row}
 )
 
-func (j *Journal) update(do func()) {
+func (j *ChangeSet) update(do func()) {
 	if j != nil {
 		j.mu.Lock()
 		defer j.mu.Unlock()
@@ -56,7 +56,7 @@ func (j *Journal) update(do func()) {
 }
 
 // Record adds a batch before it is applied to t.
-func (j *Journal) Record(t schema.Getter, batch []change.Op) {
+func (j *ChangeSet) Record(t schema.Getter, batch []change.Op) {
 	j.update(func() {
 		if j.byPath == nil {
 			j.byPath = make(map[string]*edit)
@@ -89,22 +89,22 @@ func editOf(t schema.Getter, o change.Op) *edit {
 }
 
 // NoteChange records that the command, if it succeeds, changes something that no batch shows.
-func (j *Journal) NoteChange() { j.update(func() { j.noted = true }) }
+func (j *ChangeSet) NoteChange() { j.update(func() { j.noted = true }) }
 
 // NoteStatement records that a dry run has stated an effect by itself.
-func (j *Journal) NoteStatement() { j.update(func() { j.stated = true }) }
+func (j *ChangeSet) NoteStatement() { j.update(func() { j.stated = true }) }
 
 // Summarize is NoteChange with a sentence for all changes of a resource; of the cluster if res is empty.
-func (j *Journal) Summarize(res symlinktree.Resource, text string) {
+func (j *ChangeSet) Summarize(res symlinktree.Resource, text string) {
 	j.update(func() { j.noted, j.summaries = true, append(j.summaries, summary{res, text}) })
 }
 
 // Changed reports whether a command that has ended has changed something.
-func (j *Journal) Changed(succeeded bool) bool {
+func (j *ChangeSet) Changed(succeeded bool) bool {
 	return (j.noted && succeeded) || len(j.changes(succeeded)) > 0
 }
 
-func (j *Journal) changes(succeeded bool) []*edit {
+func (j *ChangeSet) changes(succeeded bool) []*edit {
 	for _, e := range j.edits {
 		if succeeded && e.ordered != "" {
 			e.before, e.after = "", e.ordered

@@ -15,7 +15,7 @@ import (
 )
 
 // Sentences returns the effects of a dry run on t. Each one continues the word "would".
-func (j *Journal) Sentences(t status.Tree) []string {
+func (j *ChangeSet) Sentences(t status.Tree) []string {
 	list := lists.Map(j.summaries, func(s summary) string { return s.text })
 	edits := slices.DeleteFunc(j.changes(true), func(e *edit) bool {
 		return slices.ContainsFunc(j.summaries, func(s summary) bool { return s.res == e.Res })

@@ -127,7 +127,7 @@ func Mounts() []status.Mount {
 	return out
 }
 
-// diskDirs has a *stuck.Guard for each directory with disks.
+// diskDirs has a *stuck.CallTimeout for each directory with disks.
 var diskDirs sync.Map
 
 // statLimit is how long a report waits for the file system of a disk.
@@ -137,8 +137,8 @@ const statLimit = 2 * time.Second
 func DiskPresent(path string) bool {
 	var st fs.FileInfo
 	var err error
-	guard, _ := diskDirs.LoadOrStore(filepath.Dir(path), new(stuck.Guard))
-	if !guard.(*stuck.Guard).Do(statLimit, func() { st, err = os.Stat(path) }) {
+	guard, _ := diskDirs.LoadOrStore(filepath.Dir(path), new(stuck.CallTimeout))
+	if !guard.(*stuck.CallTimeout).Do(statLimit, func() { st, err = os.Stat(path) }) {
 		return true
 	}
 	if err != nil {

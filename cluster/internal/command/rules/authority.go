@@ -27,7 +27,7 @@ func entryOf(o change.Op) (e symlinktree.Entry, at schema.Place, ok bool) {
 // otherAuthor returns the other node that has to write a link, because nodes do not take it from this one; "" if they do.
 func otherAuthor(t status.Tree, node string, o change.Op) string {
 	e, at, sent := entryOf(o)
-	if author := trust.Author(e, at); sent && author != node && trust.CanProve(t, author) && len(trust.Unpinned(t)) == 0 {
+	if author := trust.Author(e, at); sent && author != node && trust.CanSign(t, author) && len(trust.Unpinned(t)) == 0 {
 		return author
 	}
 	return ""

@@ -32,10 +32,10 @@ func (p *Part) finishCount() {
 func (p *Part) claim(ctx context.Context) (apply func(), err error) {
 	ctx, cancel := context.WithTimeout(ctx, export.Patience)
 	defer cancel()
-	if err := p.Gate.Claim(func() error { return p.Devices.Claim(ctx) }); err != nil {
+	if err := p.WriterLock.Claim(func() error { return p.Devices.Claim(ctx) }); err != nil {
 		p.Log.Info("cannot claim the device", logkey.Err, err)
 	}
-	if !p.Gate.Claimed() {
+	if !p.WriterLock.Claimed() {
 		return func() { p.claims.retry.Fail("the device is in use", p.Wake) }, nil
 	}
 	return p.claims.retry.OK, nil

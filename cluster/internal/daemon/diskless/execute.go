@@ -33,7 +33,7 @@ func (p *Part) Execute(s *symlinktree.Snapshot, a planning.Action) (background r
 	case remoteplan.Grant:
 		background = p.grant(a.Writer, a.Log)
 	case remoteplan.InheritRight:
-		p.Gate.Inherit(p.Gate.Writer())
+		p.WriterLock.Inherit(p.WriterLock.Writer())
 	case remoteplan.ClaimDevice:
 		background = p.claim
 	case remoteplan.CountUsers:
@@ -49,11 +49,11 @@ func (p *Part) Execute(s *symlinktree.Snapshot, a planning.Action) (background r
 func (p *Part) executeRoute(s *symlinktree.Snapshot, a planning.Action) (handled bool) {
 	switch a := a.(type) {
 	case remoteplan.ForgetUsers:
-		_ = p.Gate.Claim(func() error { return nil })
-	case remoteplan.OpenGate:
-		p.openGate()
-	case remoteplan.CloseGate:
-		p.Gate.Close()
+		_ = p.WriterLock.Claim(func() error { return nil })
+	case remoteplan.OpenWriterLock:
+		p.openWriterLock()
+	case remoteplan.CloseWriterLock:
+		p.WriterLock.Close()
 	case remoteplan.BeginAttachment:
 		p.tried = true
 		p.problem = p.open(s, a)

@@ -25,7 +25,7 @@ func (p *Part) Collect(s *symlinktree.Snapshot, f *planning.Facts) {
 	service := planning.PartsOf(f).Service
 	formats := service != nil && len(service.Reserved) > 0
 	unused := f.OpenCount == 0 && !f.HeldInUse && !formats && (f.Exported || !p.Clients.AwaitsAny())
-	p.informGate(s, f, list, unused)
+	p.informWriterLock(s, f, list, unused)
 	p.closes.Store(f.Busy == remoteplan.CloseDevice{}.String() || f.Busy == remoteplan.RemakeBlock{}.String())
 	p.Devices.SetForwarded(p.own != nil && !p.logging)
 
@@ -34,15 +34,15 @@ func (p *Part) Collect(s *symlinktree.Snapshot, f *planning.Facts) {
 		Own:         p.ownFacts(s, f, unused),
 		Opened:      schema.Opened.Of(p.Res, p.Node).Exists(s),
 		Unused:      unused,
-		Writer:      p.Gate.Writer(),
+		Writer:      p.WriterLock.Writer(),
 		RetryWaits:  p.Retry.Reason() != "",
-		Claimed:     p.Gate.Claimed(),
+		Claimed:     p.WriterLock.Claimed(),
 		ClaimWaits:  p.claims.retry.Reason() != "",
 		Counted:     p.claims.counted,
 		Live:        p.liveFacts(s, list),
 		Stop:        p.stopFacts(f),
 	}
-	facts.NextWriter, facts.WriterDue = p.Gate.NextWriter()
+	facts.NextWriter, facts.WriterDue = p.WriterLock.NextWriter()
 	if eng := p.Engine(); eng != nil && facts.WriterDue {
 		facts.LogWorks = eng.Status().Mode == device.Logging
 	}
@@ -56,13 +56,13 @@ func (p *Part) Collect(s *symlinktree.Snapshot, f *planning.Facts) {
 
 // routeFacts describes the gate and the route. It follows ownFacts, which reads the state of the opening.
 func (p *Part) routeFacts() *planning.RouteFacts {
-	layout, open := p.Gate.Layout()
+	layout, open := p.WriterLock.Layout()
 	facts := &planning.RouteFacts{
-		HasDevice: p.Devices.Exists(),
-		Outdated:  p.Gate.Outdated(),
-		GateOpen:  open,
-		OpenTried: p.tried,
-		Hurries:   p.live.hurry != nil,
+		HasDevice:      p.Devices.Exists(),
+		Outdated:       p.WriterLock.Outdated(),
+		WriterLockOpen: open,
+		OpenTried:      p.tried,
+		Hurries:        p.live.hurry != nil,
 	}
 	if eng := p.Engine(); eng != nil && open {
 		facts.LayoutChanged = !device.LayoutOf(eng).Same(layout)
@@ -125,7 +125,7 @@ func (p *Part) liveFacts(s *symlinktree.Snapshot, list []remote.Attachment) plan
 		facts.Running = p.live.running.facts()
 	}
 	for _, o := range list {
-		if o.ID == p.Gate.Writer() && o.Host != p.Node && remoterules.IsFollowed(s, p.Res, o) {
+		if o.ID == p.WriterLock.Writer() && o.Host != p.Node && remoterules.IsFollowed(s, p.Res, o) {
 			facts.FollowTo = o.Host
 			break
 		}
@@ -134,7 +134,7 @@ func (p *Part) liveFacts(s *symlinktree.Snapshot, list []remote.Attachment) plan
 		facts.ReturnDue = true
 		facts.MayReturn = rolerules.MayReturn(s, p.Res, p.Node, old)
 		for _, o := range list {
-			if time.Since(p.Gate.Greeted(o.Host)) > remoterules.ReturnAfter/2 {
+			if time.Since(p.WriterLock.Greeted(o.Host)) > remoterules.ReturnAfter/2 {
 				facts.Absent = append(facts.Absent, o.Host)
 			}
 		}

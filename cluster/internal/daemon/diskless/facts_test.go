@@ -22,7 +22,7 @@ func TestFormatKeepsRightToWrite(t *testing.T) {
 	r := &local.Replica{Node: "a", Res: "r", Tree: tree, Log: log}
 	p := New(Config{Local: &replica.Local{Replica: r}})
 	p.Devices = devices.New(r, p.Layout, func(string) export.Config { return export.Config{} }, nil)
-	if err := p.Gate.Claim(func() error { return nil }); err != nil {
+	if err := p.WriterLock.Claim(func() error { return nil }); err != nil {
 		t.Fatal(err)
 	}
 	for _, reserved := range [][]string{nil, {"v"}, nil} {

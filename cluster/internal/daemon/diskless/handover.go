@@ -25,16 +25,16 @@ const (
 // handover brings the next primary to the end of the log. It changes no link, so it can be cancelled at any time.
 type handover struct {
 	planning.HandoverGoal
-	r       *replica.Local
-	gate    *forward.Gate
-	engine  *device.Engine
-	began   symlinktree.Stamp
-	since   time.Time // the same moment
-	ctx     context.Context
-	cancel  context.CancelFunc
-	started bool
-	resume  func()     // ends the pause after a result of nil
-	result  chan error // nil: both disks have the whole log, and the writes pause until ctx ends
+	r          *replica.Local
+	writerLock *forward.WriterLock
+	engine     *device.Engine
+	began      symlinktree.Stamp
+	since      time.Time // the same moment
+	ctx        context.Context
+	cancel     context.CancelFunc
+	started    bool
+	resume     func()     // ends the pause after a result of nil
+	result     chan error // nil: both disks have the whole log, and the writes pause until ctx ends
 
 	// The result, after the worker has received it.
 	caughtUp bool
@@ -63,7 +63,7 @@ func (h *handover) facts() *planning.RunningHandover {
 // tries a round without writes. That gets half of MaxPause: the rest is for the change of the role.
 func (h *handover) run() {
 	defer h.r.Wake()
-	defer h.gate.Throttle(0)
+	defer h.writerLock.Throttle(0)
 	for h.ctx.Err() == nil {
 		began, before := time.Now(), h.engine.Counters().LogBytes
 		if h.catchUp(h.ctx) != nil {
@@ -74,7 +74,7 @@ func (h *handover) run() {
 			h.result <- nil
 			return
 		}
-		h.gate.Throttle(max(minRate, float64(written)/max(took, pollInterval).Seconds()/2))
+		h.writerLock.Throttle(max(minRate, float64(written)/max(took, pollInterval).Seconds()/2))
 		_ = wait.Sleep(h.ctx, pollInterval)
 	}
 	h.result <- h.tooSlow()
@@ -88,7 +88,7 @@ func (h *handover) tooSlow() error {
 func (h *handover) pause() bool {
 	ctx, cancel := context.WithTimeout(h.ctx, h.MaxPause/2)
 	defer cancel()
-	resume, err := h.gate.Pause(ctx)
+	resume, err := h.writerLock.Pause(ctx)
 	if err != nil || h.catchUp(ctx) != nil {
 		resume()
 		return false

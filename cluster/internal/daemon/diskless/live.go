@@ -77,7 +77,7 @@ func (p *Part) startHandover(goal planning.HandoverGoal, list []remote.Attachmen
 			return err
 		}
 	}
-	h := &handover{HandoverGoal: goal, r: p.Local, gate: p.Gate, engine: p.Engine(), began: now, since: time.Now(), result: make(chan error, 1)}
+	h := &handover{HandoverGoal: goal, r: p.Local, writerLock: p.WriterLock, engine: p.Engine(), began: now, since: time.Now(), result: make(chan error, 1)}
 	h.ctx, h.cancel = context.WithTimeout(context.Background(), timeout)
 	p.live.running = h
 	p.live.published.To = goal.To
@@ -89,13 +89,13 @@ func (p *Part) startHandover(goal planning.HandoverGoal, list []remote.Attachmen
 
 // handOver designates the next primary, which has the whole log.
 func (p *Part) handOver(h *handover) error {
-	p.Gate.Close()
+	p.WriterLock.Close()
 	if h.ctx.Err() != nil { // the writes have resumed
 		return h.tooSlow()
 	}
 	p.live.published.Handed = h.began
 	if h.Cause == planning.WriterMoved {
-		p.live.followed = p.Gate.Writer()
+		p.live.followed = p.WriterLock.Writer()
 	}
 	if h.NotesHome {
 		for _, link := range rolerules.PlanHome(p.Tree.Snapshot(), p.Res, h.To) {

@@ -60,7 +60,7 @@ func (p *Part) open(s *symlinktree.Snapshot, a remoteplan.BeginAttachment) error
 	if p.logging {
 		layout = p.Layout()
 	}
-	c, err := forward.NewClient(forward.Config{Attachment: id, Gate: p.Gate, Layout: layout, FS: p.MemoryFS, Path: p.memoryPath(),
+	c, err := forward.NewClient(forward.Config{Attachment: id, WriterLock: p.WriterLock, Layout: layout, FS: p.MemoryFS, Path: p.memoryPath(),
 		ReadOnly: a.ReadOnly, Again: again, Connect: p.connect, Timeout: p.Timeout, Wake: p.Wake})
 	if err == nil {
 		p.own = &attachment{Client: c, id: id, layout: layout, adopted: c.State(),
@@ -157,7 +157,7 @@ func (p *Part) adoptEpoch(state forward.State) error {
 
 // endAttachment ends the opening, unless a request or a read-only block device has come since the decision.
 func (p *Part) endAttachment(needsClaim bool) {
-	if !p.own.Drained() || (needsClaim && !p.Gate.Claimed()) || p.Devices.HasReadOnlyBlock() {
+	if !p.own.Drained() || (needsClaim && !p.WriterLock.Claimed()) || p.Devices.HasReadOnlyBlock() {
 		p.Wake()
 		return
 	}
@@ -185,7 +185,7 @@ func (p *Part) forget() {
 	}
 	p.own = nil
 	if p.logging {
-		p.Gate.Inherit(own.id)
+		p.WriterLock.Inherit(own.id)
 		p.Route.UseEngine(p.Space(p.Engine()))
 	}
 	own.Close()
@@ -200,7 +200,7 @@ func (p *Part) leave(stays bool) replica.Transition {
 			unanswered := time.AfterFunc(export.LeavePatience, func() {
 				p.Devices.Cut()
 				own.Close()
-				p.Guard.Abandon()
+				p.Fencing.Abandon()
 			})
 			stays, err = p.Devices.Close()
 			unanswered.Stop()

@@ -37,12 +37,12 @@ type Config struct {
 	Retry    local.Backoff
 }
 
-// Part is used by the goroutine of the worker. Route and Gate can be used by any goroutine.
+// Part is used by the goroutine of the worker. Route and WriterLock can be used by any goroutine.
 type Part struct {
 	Config
-	Route   *forward.Route
-	Gate    *forward.Gate
-	Devices *devices.Set // they use Route; the worker sets this before the first round
+	Route      *forward.Route
+	WriterLock *forward.WriterLock
+	Devices    *devices.Set // they use Route; the worker sets this before the first round
 
 	own     *attachment // nil: this node has none
 	problem error       // why own is missing, or has no device
@@ -59,8 +59,8 @@ type Part struct {
 
 // New returns the part of a resource.
 func New(cfg Config) *Part {
-	gate := forward.NewGate(cfg.Node, cfg.Timeout, cfg.Wake)
-	return &Part{Config: cfg, Gate: gate, Route: &forward.Route{Gate: gate},
+	writerLock := forward.NewWriterLock(cfg.Node, cfg.Timeout, cfg.Wake)
+	return &Part{Config: cfg, WriterLock: writerLock, Route: &forward.Route{WriterLock: writerLock},
 		claims: claimState{retry: local.Backoff{Min: 100 * time.Millisecond, Max: 2 * time.Second}}, stop: stopState{done: make(chan struct{})},
 		live: liveState{retry: local.Backoff{Min: time.Minute, Max: time.Hour}}}
 }
@@ -79,7 +79,7 @@ func (p *Part) IsPrimary() bool { return p.logging }
 
 // Busy reports whether the worker has to poll.
 func (p *Part) Busy() bool {
-	servesAttachment := p.Gate.Writer() != 0 && p.logging
+	servesAttachment := p.WriterLock.Writer() != 0 && p.logging
 	return p.own != nil || p.live.hurry != nil || p.live.polls || servesAttachment
 }
 
@@ -115,7 +115,7 @@ func (p *Part) publishServing() {
 	state := schema.ServingState{Handed: p.live.published.Handed}
 	if p.logging {
 		state = p.live.published
-		state.Writer = p.Gate.Writer()
+		state.Writer = p.WriterLock.Writer()
 		state.Counted = p.claims.counted
 	}
 	state.Stops = p.stop.wanted.Load()
@@ -126,7 +126,7 @@ func (p *Part) publishServing() {
 
 // Close ends all requests and all work, because marsd ends.
 func (p *Part) Close() {
-	p.Gate.Close()
+	p.WriterLock.Close()
 	p.live.stop()
 	p.probe.stop()
 	p.stop.end()

@@ -58,43 +58,43 @@ func RecordOf(s *symlinktree.Snapshot, r symlinktree.Resource, t *lineage.Tracke
 	return record
 }
 
-// informGate gives the gate the facts from which it derives the right to write: the orders, the users and the log.
-func (p *Part) informGate(s *symlinktree.Snapshot, f *planning.Facts, list []remote.Attachment, unused bool) {
+// informWriterLock gives the gate the facts from which it derives the right to write: the orders, the users and the log.
+func (p *Part) informWriterLock(s *symlinktree.Snapshot, f *planning.Facts, list []remote.Attachment, unused bool) {
 	orders := make(map[string]schema.Attachment, len(list))
 	for _, o := range list {
 		orders[o.Host] = o.Attachment
 	}
-	p.claims.holds = unused && p.Gate.Claimed()
-	p.Gate.SetAttachments(orders, p.claims.holds || (p.own != nil && p.own.readOnly))
+	p.claims.holds = unused && p.WriterLock.Claimed()
+	p.WriterLock.SetAttachments(orders, p.claims.holds || (p.own != nil && p.own.readOnly))
 	if f.Busy == "" && remoteplan.MayServe(s, p.Res, f) {
 		p.readWriter(p.Engine(), p.Lineage())
 	}
 }
 
-// openGate admits sessions, unless the fence was raised since the plan. The transitions that stop the engine end them.
-func (p *Part) openGate() {
-	if !p.Guard.Fence.Raised() {
+// openWriterLock admits sessions, unless the fence was raised since the plan. The transitions that stop the engine end them.
+func (p *Part) openWriterLock() {
+	if !p.Fencing.Fence.Raised() {
 		eng := p.Engine()
-		p.Gate.Open(primary{p.Space(eng), p.Local, eng, p.Lineage()})
+		p.WriterLock.Open(primary{p.Space(eng), p.Local, eng, p.Lineage()})
 	}
 }
 
 func (p *Part) readWriter(eng *device.Engine, tracker *lineage.Tracker) {
 	record, _ := tracker.Record(device.LogEnd(eng).Log)
-	p.Gate.SetWriter(uint64(lineage.WriterOf(record)))
+	p.WriterLock.SetWriter(uint64(lineage.WriterOf(record)))
 }
 
 // grant returns the transition that begins a log for the next writer.
 func (p *Part) grant(writer uint64, next logfile.Name) replica.Transition {
 	eng := p.Engine()
 	tracker := p.Lineage()
-	claimed := p.claims.holds && p.own == nil && p.Gate.Writer() == 0
+	claimed := p.claims.holds && p.own == nil && p.WriterLock.Writer() == 0
 	return func(ctx context.Context) (func(), error) {
 		ctx, cancel := context.WithTimeout(ctx, p.DiskGracePeriod)
 		defer cancel()
-		resume, err := p.Gate.Pause(ctx)
+		resume, err := p.WriterLock.Pause(ctx)
 		defer resume()
-		if still, _ := p.Gate.NextWriter(); still != writer || (claimed && !p.Gate.Claimed()) {
+		if still, _ := p.WriterLock.NextWriter(); still != writer || (claimed && !p.WriterLock.Claimed()) {
 			return nil, nil // a request has come since the decision
 		}
 		if err == nil {

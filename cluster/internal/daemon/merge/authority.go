@@ -75,7 +75,7 @@ func (a *authority) checkAuthor(link *incoming, known symlinktree.Entry, wire tr
 		return true, false
 	case older && author != a.sender && (!own || !link.at.Traits.Has(hasRules)):
 		return false, false // it would lose, so its signature is not worth the time
-	case a.m.cfg.Proofs.Check(a.sender, author, wire):
+	case a.m.cfg.Signatures.Check(a.sender, author, wire):
 		if outdated && author == a.sender {
 			a.outdated = append(a.outdated, link.Entry)
 		}
@@ -84,7 +84,7 @@ func (a *authority) checkAuthor(link *incoming, known symlinktree.Entry, wire tr
 		return true, false
 	case own && link.at.Res != "" && a.m.protects(link.at.Res):
 		return false, true // whatever the other nodes run
-	case !trust.CanProve(a.before, author) || !a.strict():
+	case !trust.CanSign(a.before, author) || !a.strict():
 		return true, false
 	}
 	return false, true
@@ -95,7 +95,7 @@ func (a *authority) checkAuthor(link *incoming, known symlinktree.Entry, wire tr
 func (a *authority) correct() (err error) {
 	for _, right := range a.outdated {
 		wrong, _ := a.m.tree.Entry(right.Path)
-		proven := a.m.cfg.Proofs.Newest(right.Path)
+		proven := a.m.cfg.Signatures.Newest(right.Path)
 		current := proven == right || (right.IsDeleted() && proven.Stamp < right.Stamp) // a tombstone has no proof
 		overridden := wrong.Stamp > right.Stamp && !wrong.IsDeleted()
 		if overridden && current && a.strict() {
@@ -158,7 +158,7 @@ func (m *Merger) DropUnproven(peer string, before *symlinktree.Snapshot, dirs []
 			continue
 		}
 		for _, e := range before.List(dir) {
-			if now, _ := m.tree.Entry(e.Path); now == e && m.cfg.Proofs.Newest(e.Path).Stamp == 0 && !schema.Time.Row.Matches(e.Path) {
+			if now, _ := m.tree.Entry(e.Path); now == e && m.cfg.Signatures.Newest(e.Path).Stamp == 0 && !schema.Time.Row.Matches(e.Path) {
 				m.log.Warn("removing a link that its node does not have", logkey.Peer, peer, logkey.Path, e.Path, logkey.Value, e.Value)
 				err = errors.Join(err, m.tree.Unlink(e.Path))
 			}

@@ -323,7 +323,7 @@ func TestLimits(t *testing.T) {
 	p.cfg.MaxLinks = 100 * maxBackupLinks
 	surplus := p.entry("d", "actual-d/msg-surplus", "1")
 	_, err := p.Merge(t.Context(), p.batch("d", append(p.many("actual-d/msg-%d", maxBackupLinks), surplus)...))
-	if p.cfg.Proofs.Newest(surplus.Path).Stamp != 0 {
+	if p.cfg.Signatures.Newest(surplus.Path).Stamp != 0 {
 		t.Error("the proof of a link beyond the limit is kept")
 	}
 	if got := p.tree.Snapshot().Len("actual-d"); got != maxBackupLinks || !errors.Is(err, ErrLimit) {
@@ -349,18 +349,18 @@ func TestEntryBeforeIsStillProven(t *testing.T) {
 	p := newPinned(t)
 	first := p.entry("c", r0+"replay-c", ownReplay)
 	p.takes("c", first)
-	p.cfg.Proofs.Check("c", "c", p.entry("c", r0+"replay-c", later))
-	if sent := p.cfg.Proofs.Attach(p.ids["a"], []symlinktree.Entry{signing.EntryOf(first)}); !slices.Equal(sent, []transport.TreeEntry{first}) {
+	p.cfg.Signatures.Check("c", "c", p.entry("c", r0+"replay-c", later))
+	if sent := p.cfg.Signatures.Attach(p.ids["a"], []symlinktree.Entry{signing.EntryOf(first)}); !slices.Equal(sent, []transport.TreeEntry{first}) {
 		t.Errorf("it sends %+v", sent)
 	}
 }
 
 // After a restart a node passes links on with their proofs. If the last one is lost, it also sends the value before.
-func TestProofsSurviveRestart(t *testing.T) {
+func TestSignaturesSurviveRestart(t *testing.T) {
 	p := newPinned(t)
 	first := p.entry("c", r0+"replay-c", ownReplay)
 	p.takes("b", first)
-	if err := p.cfg.Proofs.Close(); err != nil {
+	if err := p.cfg.Signatures.Close(); err != nil {
 		t.Fatal(err)
 	}
 	second := p.entry("c", r0+"replay-c", later)

@@ -25,7 +25,7 @@ type Config struct {
 	Log         *slog.Logger
 	Tree        *symlinktree.Tree
 	Ages        *elapsed.Links
-	Proofs      *signing.Keeper
+	Signatures  *signing.Keeper
 	AliveWindow time.Duration // a tombstone that is older was delayed
 	MaxLinks    int           // see limit.go
 

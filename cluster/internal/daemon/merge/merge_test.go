@@ -80,9 +80,9 @@ func newMerger(t testing.TB, s *situation) *Merger {
 	}
 	m := New(Config{
 		Node: "a", Root: root, FS: vfs.OS, Log: log, Tree: s.tree, AliveWindow: time.Hour, MaxLinks: 1000,
-		Proofs:  signing.Open(signing.Config{Node: "a", FS: vfs.OS, Log: log, Tree: s.tree}),
-		Ages:    elapsed.OpenLinks(elapsed.File{FS: vfs.OS, Path: filepath.Join(t.TempDir(), "ages"), Now: time.Now}),
-		Replica: func(symlinktree.Resource) Replica { return s }, HasOpenDisk: s.Open,
+		Signatures: signing.Open(signing.Config{Node: "a", FS: vfs.OS, Log: log, Tree: s.tree}),
+		Ages:       elapsed.OpenLinks(elapsed.File{FS: vfs.OS, Path: filepath.Join(t.TempDir(), "ages"), Now: time.Now}),
+		Replica:    func(symlinktree.Resource) Replica { return s }, HasOpenDisk: s.Open,
 	})
 	m.Start()
 	return m

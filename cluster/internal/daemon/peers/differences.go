@@ -43,7 +43,7 @@ func (d *differences) dirsToFetch(s *Set, gap bool, root [16]byte, theirs map[st
 	if rights := [2][16]byte{mine[schema.OrdersDir.Path], mine[schema.AddressDir.Path]}; gap || rights != d.rights {
 		d.rights = rights
 		d.fetched = nil
-		list = s.proofs.DirsWithout(links)
+		list = s.signatures.DirsWithout(links)
 	}
 	if root == links.RootDigest() {
 		return list

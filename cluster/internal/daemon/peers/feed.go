@@ -123,5 +123,5 @@ func (s *Set) toWire(peer string, list []symlinktree.Entry) []transport.TreeEntr
 			return revoked && !trust.RevokedMaySee(node, peer, e, at)
 		})
 	}
-	return s.proofs.Attach(s.id, list)
+	return s.signatures.Attach(s.id, list)
 }

@@ -67,7 +67,7 @@ func (s *Set) merged(uuid string) bool { return schema.MergedUUID.Of(uuid).Exist
 func (s *Set) Hello(ctx context.Context, peer string, in transport.Hello) (transport.Hello, error) {
 	caller := transport.CredentialOf(ctx)
 	_, follows := s.followers.followingSince(peer)
-	if err := s.gate.AdmitGreeting(caller, in, follows && s.sendsHeartbeats(peer)); err != nil {
+	if err := s.authenticator.AdmitGreeting(caller, in, follows && s.sendsHeartbeats(peer)); err != nil {
 		if errors.Is(err, transport.ErrDuplicate) {
 			s.reportDuplicate(peer, in.Addr)
 		}
@@ -89,7 +89,7 @@ func (s *Set) Hello(ctx context.Context, peer string, in transport.Hello) (trans
 		return transport.Hello{}, err
 	}
 	if in.Proves {
-		if err := s.gate.PinFirst(peer, caller.Key); err != nil {
+		if err := s.authenticator.PinFirst(peer, caller.Key); err != nil {
 			s.log.Error("cannot pin the key of a node", logkey.Peer, peer, logkey.Err, err)
 		}
 	}
@@ -121,14 +121,14 @@ func (s *Set) learnAddress(caller transport.Credential, in transport.Hello) erro
 		if _, err := DataAddr(in.Addr); err != nil {
 			return fmt.Errorf("address of node %s: %w", in.Node, err)
 		}
-		if err := s.gate.Join(caller, in.Proves); err != nil {
+		if err := s.authenticator.Join(caller, in.Proves); err != nil {
 			return err
 		}
 		err := s.tree.SetAt(path, in.Addr, max(PreliminaryStamp, e.Stamp+1))
 		if !errors.Is(err, symlinktree.ErrStale) { // stale: the link has just arrived from another peer
 			return err
 		}
-	case !s.gate.HasValidKey(caller), e.IsDeleted() && in.AddrStamp != int64(e.Stamp)+1: // +1: it has refused the deletion, see package merge
+	case !s.authenticator.HasValidKey(caller), e.IsDeleted() && in.AddrStamp != int64(e.Stamp)+1: // +1: it has refused the deletion, see package merge
 		s.quiet.Warn("left "+in.Node,
 			"a node that has left the cluster still runs: it gets no data, and its changes are ignored; "+
 				"stop it, or let it join again with an empty root", logkey.Peer, in.Node, logkey.Addr, in.Addr)

@@ -50,16 +50,16 @@ type Config struct {
 // Set is the peers of a node: all other nodes of its cluster. Call Attach and NewServer before Start; until then
 // it has no peers.
 type Set struct {
-	cfg      Config
-	log      *slog.Logger
-	quiet    *quietlog.Logger
-	tree     *symlinktree.Tree
-	merger   *merge.Merger
-	proofs   *signing.Keeper
-	gate     *auth.Gate
-	messages message.Board // about the node
-	id       *transport.Identity
-	server   *transport.Server
+	cfg           Config
+	log           *slog.Logger
+	quiet         *quietlog.Logger
+	tree          *symlinktree.Tree
+	merger        *merge.Merger
+	signatures    *signing.Keeper
+	authenticator *auth.Authenticator
+	messages      message.Board // about the node
+	id            *transport.Identity
+	server        *transport.Server
 
 	started          time.Time     // when Start began to contact the peers
 	heartbeatPhase   int           // see SharesHeartbeat
@@ -83,18 +83,18 @@ func New(cfg Config) *Set {
 
 // Attach sets the tree of the node, the merger through which the links of peers get into it, their proofs, and the gate
 // that admits peers.
-func (s *Set) Attach(tree *symlinktree.Tree, merger *merge.Merger, proofs *signing.Keeper, g *auth.Gate) {
+func (s *Set) Attach(tree *symlinktree.Tree, merger *merge.Merger, signatures *signing.Keeper, g *auth.Authenticator) {
 	s.tree = tree
 	s.merger = merger
-	s.proofs = proofs
-	s.gate = g
+	s.signatures = signatures
+	s.authenticator = g
 	s.messages = message.Board{Source: message.OfNode(s.cfg.Node), Tree: tree, Log: s.log, Now: s.cfg.Now}
 }
 
 // NewServer sets the identity of the node, and returns the server for its peers. h passes Hello and the requests for
 // the tree on to s.
 func (s *Set) NewServer(id *transport.Identity, h transport.Handler) *transport.Server {
-	id = id.WithGate(s.gate)
+	id = id.WithGate(s.authenticator)
 	s.id, s.server = id, transport.NewServer(id, h, s.cfg.Transport)
 	return s.server
 }

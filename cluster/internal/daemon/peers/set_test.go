@@ -37,9 +37,9 @@ func newSet(t *testing.T, peers ...string) *Set {
 		Node: "a", AliveWindow: time.Hour, RetryMax: time.Hour, Now: time.Now, Log: log, Transport: transport.Config{Log: log},
 		Links: tree.Snapshot, CopiesFrom: func(string) bool { return false }, Wake: func() {}, Spawn: func(f func()) { f() },
 	})
-	proofs := signing.Open(signing.Config{Node: "a", FS: vfs.OS, Log: log, Tree: tree})
-	merger := merge.New(merge.Config{Node: "a", Tree: tree, Log: log, Proofs: proofs, MaxLinks: 1000})
-	s.Attach(tree, merger, proofs, &auth.Gate{Node: "a", Tree: tree, Now: time.Now, Log: log})
+	signatures := signing.Open(signing.Config{Node: "a", FS: vfs.OS, Log: log, Tree: tree})
+	merger := merge.New(merge.Config{Node: "a", Tree: tree, Log: log, Signatures: signatures, MaxLinks: 1000})
+	s.Attach(tree, merger, signatures, &auth.Authenticator{Node: "a", Tree: tree, Now: time.Now, Log: log})
 	s.id = identity(t, "a")
 	t.Cleanup(s.Stop)
 	for _, name := range peers {

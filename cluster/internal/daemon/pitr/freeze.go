@@ -22,28 +22,28 @@ import (
 // disk changes: if the answer is the same after the command as before, the copy is good, even if marsd was restarted
 // meanwhile.
 
-// holdPollInterval is how often marsd checks a request, and how often it tries to hold a disk that is not ready.
-const holdPollInterval = 100 * time.Millisecond
+// freezePollInterval is how often marsd checks a request, and how often it tries to hold a disk that is not ready.
+const freezePollInterval = 100 * time.Millisecond
 
-var errHoldDone = errors.New("the command has ended")
+var errFreezeDone = errors.New("the command has ended")
 
 // msgHeld is published while the disk is held.
 const msgHeld = "inf-disk-held"
 
-// Holder holds the disk of one resource for marsadm consistent. Its methods can be called from any goroutine.
-type Holder struct {
+// Freezer holds the disk of one resource for marsadm consistent. Its methods can be called from any goroutine.
+type Freezer struct {
 	*local.Replica
 	holding atomic.Bool
 }
 
 // Claim reports whether no request is being served. Serve has to follow then.
-func (h *Holder) Claim() bool { return h.holding.CompareAndSwap(false, true) }
+func (h *Freezer) Claim() bool { return h.holding.CompareAndSwap(false, true) }
 
 // Serve serves one request until marsadm has withdrawn it, it has expired, or the disk cannot be held any longer.
-func (h *Holder) Serve(ctx context.Context, request symlinktree.Entry) {
+func (h *Freezer) Serve(ctx context.Context, request symlinktree.Entry) {
 	defer h.holding.Store(false)
 	token := request.Value
-	if hold := h.answerLink().Get(h.Tree); hold.Token == token && hold.Verdict != schema.HoldWaits { // marsd was restarted meanwhile
+	if freeze := h.answerLink().Get(h.Tree); freeze.Token == token && freeze.Verdict != schema.HoldWaits { // marsd was restarted meanwhile
 		h.EndStale()
 		h.remove(request.Path)
 		return
@@ -55,38 +55,38 @@ func (h *Holder) Serve(ctx context.Context, request symlinktree.Entry) {
 		cancel(h.watch(ctx, request))
 	}()
 	defer func() { <-watched }()
-	hold, err := h.start(ctx, token, cancel)
+	freeze, err := h.start(ctx, token, cancel)
 	if err != nil {
 		h.answer(schema.HoldRefused, token, err.Error())
 		cancel(err)
 		h.remove(request.Path)
 		return
 	}
-	h.Log.Info("the disk is held for marsadm consistent", logkey.Pos, hold.At.String())
+	h.Log.Info("the disk is held for marsadm consistent", logkey.Pos, freeze.At.String())
 	h.Wake()
 	defer h.Wake()
 	<-ctx.Done()
 	err = context.Cause(ctx)
-	if h.answerLink().Get(h.Tree).Verdict == schema.HoldStands && err != errHoldDone {
+	if h.answerLink().Get(h.Tree).Verdict == schema.HoldStands && err != errFreezeDone {
 		h.answer(schema.HoldEnded, token, err.Error())
 	}
-	hold.Release()
+	freeze.Release()
 	h.Log.Info("the disk is not held any longer", "reason", err)
-	if err == errHoldDone {
+	if err == errFreezeDone {
 		h.remove(h.answerLink().Path)
 	}
 	h.remove(request.Path)
 }
 
 // watch returns the reason when marsadm has withdrawn its request, or has not renewed it for HoldLease.
-func (h *Holder) watch(ctx context.Context, request symlinktree.Entry) error {
+func (h *Freezer) watch(ctx context.Context, request symlinktree.Entry) error {
 	for l := job.BeginLease(request.Stamp, time.Now()); !l.Expired(time.Now(), symlinktree.HoldLease); {
-		if err := wait.Sleep(ctx, holdPollInterval); err != nil {
+		if err := wait.Sleep(ctx, freezePollInterval); err != nil {
 			return err
 		}
 		now, ok := h.Tree.Entry(request.Path)
 		if !ok || now.Value != request.Value {
-			return errHoldDone
+			return errFreezeDone
 		}
 		l.Observe(now.Stamp, time.Now())
 	}
@@ -94,7 +94,7 @@ func (h *Holder) watch(ctx context.Context, request symlinktree.Entry) error {
 }
 
 // start brings the disk to a log position. While the disk is not ready it tries again, and answers with the reason.
-func (h *Holder) start(ctx context.Context, token string, ended func(error)) (*device.Hold, error) {
+func (h *Freezer) start(ctx context.Context, token string, ended func(error)) (*device.Hold, error) {
 	answered := ""
 	for {
 		in := h.Intent()
@@ -105,13 +105,13 @@ func (h *Holder) start(ctx context.Context, token string, ended func(error)) (*d
 		case !in.Consistent():
 			return nil, fmt.Errorf("the disk of %s on %s is not consistent: its full sync has not finished", h.Res, h.Node)
 		case eng != nil:
-			hold, err := eng.Hold(ctx, func(why error) {
+			freeze, err := eng.Hold(ctx, func(why error) {
 				h.answer(schema.HoldEnded, token, why.Error())
 				ended(why)
 			})
 			if err == nil {
-				h.answer(schema.HoldStands, token, hold.At.String())
-				return hold, nil
+				h.answer(schema.HoldStands, token, freeze.At.String())
+				return freeze, nil
 			}
 			if !errors.Is(err, device.ErrState) {
 				return nil, err
@@ -122,22 +122,22 @@ func (h *Holder) start(ctx context.Context, token string, ended func(error)) (*d
 			answered = why.Error()
 			h.answer(schema.HoldWaits, token, answered)
 		}
-		if err := wait.Sleep(ctx, holdPollInterval); err != nil {
+		if err := wait.Sleep(ctx, freezePollInterval); err != nil {
 			return nil, err
 		}
 	}
 }
 
-func (h *Holder) answerLink() *schema.Link[schema.Hold] { return schema.HoldAnswer.Of(h.Node, h.Res) }
+func (h *Freezer) answerLink() *schema.Link[schema.Hold] { return schema.HoldAnswer.Of(h.Node, h.Res) }
 
 // Report reports why the disk falls behind.
-func (h *Holder) Report(msgs message.Set) {
-	if hold := h.answerLink().Get(h.Tree); hold.Verdict == schema.HoldStands && h.holding.Load() {
-		msgs.Say(msgHeld, fmt.Sprintf("the disk of %s on %s stays at %s while marsadm consistent runs a command", h.Res, h.Node, hold.Text))
+func (h *Freezer) Report(msgs message.Set) {
+	if freeze := h.answerLink().Get(h.Tree); freeze.Verdict == schema.HoldStands && h.holding.Load() {
+		msgs.Say(msgHeld, fmt.Sprintf("the disk of %s on %s stays at %s while marsadm consistent runs a command", h.Res, h.Node, freeze.Text))
 	}
 }
 
-func (h *Holder) answer(verdict schema.Verdict, token, text string) {
+func (h *Freezer) answer(verdict schema.Verdict, token, text string) {
 	if err := h.Tree.Touch(h.answerLink().To(schema.Hold{Verdict: verdict, Token: token, Text: text})); err != nil {
 		h.Log.Error("cannot answer marsadm", logkey.Err, err)
 		h.remove(h.answerLink().Path) // the old answer is false now, and removing it needs no space
@@ -145,13 +145,13 @@ func (h *Holder) answer(verdict schema.Verdict, token, text string) {
 }
 
 // EndStale answers that the hold of an earlier marsd has ended. It is called before the disk is written.
-func (h *Holder) EndStale() {
-	if hold := h.answerLink().Get(h.Tree); hold.Verdict == schema.HoldStands {
-		h.answer(schema.HoldEnded, hold.Token, "marsd was restarted")
+func (h *Freezer) EndStale() {
+	if freeze := h.answerLink().Get(h.Tree); freeze.Verdict == schema.HoldStands {
+		h.answer(schema.HoldEnded, freeze.Token, "marsd was restarted")
 	}
 }
 
-func (h *Holder) remove(path string) {
+func (h *Freezer) remove(path string) {
 	if _, ok := h.Tree.Get(path); !ok {
 		return
 	}

@@ -25,12 +25,12 @@ type Local struct {
 	// Confirmed reports whether all members have sent their links or are silent, and the disk still counts as the replica.
 	Confirmed func(*symlinktree.Snapshot) bool
 	Closing   atomic.Bool // marsd is stopping
-	Guard     fencing.Guard
+	Fencing   fencing.Enforcer
 }
 
 // Space returns an engine as clients and openers use it.
 func (r *Local) Space(e *device.Engine) device.Space {
-	return r.Guard.Around(ControlsOf(e))
+	return r.Fencing.Around(ControlsOf(e))
 }
 
 // Transition is a step that waits for the disk or the log. apply runs in the goroutine of the worker, also after an

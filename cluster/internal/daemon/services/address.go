@@ -17,7 +17,7 @@ const renewInterval = 500 * time.Millisecond
 // at the end of the lease, also if marsd is frozen or dead.
 type addressKeeper struct {
 	network      Network
-	guard        *fencing.Guard
+	guard        *fencing.Enforcer
 	restartLease func() time.Time // see PartConfig
 	endRestart   func()           // likewise
 	changed      func()           // wakes the worker
@@ -29,7 +29,7 @@ type addressKeeper struct {
 	fault     string
 }
 
-func newAddressKeeper(n Network, g *fencing.Guard, restartLease func() time.Time, endRestart, changed func()) *addressKeeper {
+func newAddressKeeper(n Network, g *fencing.Enforcer, restartLease func() time.Time, endRestart, changed func()) *addressKeeper {
 	return &addressKeeper{
 		network: n, guard: g, restartLease: restartLease, endRestart: sync.OnceFunc(endRestart),
 		changed: changed, due: make(chan struct{}, 1),

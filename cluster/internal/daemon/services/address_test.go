@@ -58,7 +58,7 @@ func leaseOf(d time.Duration) fencing.Rules {
 func TestAddressFollowsTheLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := new(fakeNetwork)
-		g := &fencing.Guard{Now: time.Now}
+		g := &fencing.Enforcer{Now: time.Now}
 		k := newAddressKeeper(n, g, func() time.Time { return time.Time{} }, func() {}, func() {})
 		go k.run(t.Context())
 		k.hold(testAddress)
@@ -88,7 +88,7 @@ func TestAddressFollowsTheLease(t *testing.T) {
 func TestAddressOutlastsRestartButNotFence(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := new(fakeNetwork)
-		g := &fencing.Guard{Now: time.Now}
+		g := &fencing.Enforcer{Now: time.Now}
 		g.Set(leaseOf(4 * time.Second))
 		k := newAddressKeeper(n, g, func() time.Time { return time.Now().Add(54 * time.Second) }, func() {}, func() {})
 		k.hold(testAddress)
@@ -105,7 +105,7 @@ func TestAddressOutlastsRestartButNotFence(t *testing.T) {
 }
 
 func TestRestartEndsWithFirstLifetime(t *testing.T) {
-	g := &fencing.Guard{Now: time.Now}
+	g := &fencing.Enforcer{Now: time.Now}
 	g.Set(fencing.Rules{NeedsLease: true})
 	ended := false
 	k := newAddressKeeper(new(fakeNetwork), g, func() time.Time { return time.Time{} }, func() { ended = true }, func() {})

@@ -88,7 +88,7 @@ func (p *Part) begin() {
 	ctx, cancel := context.WithCancel(context.Background())
 	p.cancel = cancel
 	p.runner = newRunner(p.machine, p.target, p.Log, p.Wake)
-	p.address = newAddressKeeper(p.machine, &p.Guard, p.RestartLease, p.EndRestart, p.Wake)
+	p.address = newAddressKeeper(p.machine, &p.Fencing, p.RestartLease, p.EndRestart, p.Wake)
 	p.wg.Go(func() { p.runner.run(ctx) })
 	p.wg.Go(func() { p.address.run(ctx) })
 }

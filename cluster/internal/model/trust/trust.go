@@ -59,8 +59,8 @@ func Author(e symlinktree.Entry, at schema.Place) string {
 	return at.Host
 }
 
-// CanProve reports whether a host is a node of the cluster with a key, so that its links can be checked.
-func CanProve(t schema.Getter, host string) bool {
+// CanSign reports whether a host is a node of the cluster with a key, so that its links can be checked.
+func CanSign(t schema.Getter, host string) bool {
 	return schema.Address.Of(host).Exists(t) && schema.Key.Of(host).Exists(t)
 }
 

@@ -12,10 +12,10 @@ import (
 type (
 	// ForgetUsers notes that a node without a device has no hidden user.
 	ForgetUsers struct{ planning.Preliminary }
-	// OpenGate admits the requests of openings, with the present layout.
-	OpenGate struct{ planning.Preliminary }
-	// CloseGate ends their sessions.
-	CloseGate struct{ planning.Preliminary }
+	// OpenWriterLock admits the requests of openings, with the present layout.
+	OpenWriterLock struct{ planning.Preliminary }
+	// CloseWriterLock ends their sessions.
+	CloseWriterLock struct{ planning.Preliminary }
 	// BeginAttachment leads the requests of this node to an opening.
 	BeginAttachment struct {
 		planning.Preliminary
@@ -117,9 +117,9 @@ type (
 	}
 )
 
-func (ForgetUsers) String() string { return "forget users" }
-func (OpenGate) String() string    { return "open gate" }
-func (CloseGate) String() string   { return "close gate" }
+func (ForgetUsers) String() string     { return "forget users" }
+func (OpenWriterLock) String() string  { return "open gate" }
+func (CloseWriterLock) String() string { return "close gate" }
 func (a BeginAttachment) String() string {
 	return fmt.Sprintf("begin opening %d read-only=%t", a.ID, a.ReadOnly)
 }

@@ -24,7 +24,7 @@ func ChangeRoute(d *planning.Decision) planning.PreliminaryAction {
 		return nil
 	}
 	r := router{newPlanner(d), d.Parts.Route}
-	if change := r.changeGate(); change != nil {
+	if change := r.changeWriterLock(); change != nil {
 		return change
 	}
 	switch {
@@ -44,19 +44,19 @@ func MayServe(s *symlinktree.Snapshot, r symlinktree.Resource, f *planning.Facts
 	return f.Mode == planning.ModeLogging && !lostRole && !hidden
 }
 
-// changeGate opens the gate of a designated primary. During a handover it stays open until the demotion closes it.
-func (r *router) changeGate() planning.PreliminaryAction {
+// changeWriterLock opens the gate of a designated primary. During a handover it stays open until the demotion closes it.
+func (r *router) changeWriterLock() planning.PreliminaryAction {
 	mayServe := MayServe(r.Tree, r.Res, &r.Facts)
-	upToDate := r.GateOpen && !r.LayoutChanged
+	upToDate := r.WriterLockOpen && !r.LayoutChanged
 	switch {
 	case r.Busy:
 		return nil
 	case r.Unused && !r.HasDevice && !r.Claimed:
 		return ForgetUsers{}
-	case !mayServe && r.GateOpen:
-		return CloseGate{}
+	case !mayServe && r.WriterLockOpen:
+		return CloseWriterLock{}
 	case mayServe && r.leads() && !upToDate:
-		return OpenGate{}
+		return OpenWriterLock{}
 	}
 	return nil
 }

@@ -17,12 +17,12 @@ const directoryLimit = time.Minute
 type timed struct {
 	backend
 	limit time.Duration
-	guard stuck.Guard
+	calls stuck.CallTimeout
 }
 
 func (t *timed) do(f func() error) error {
 	var err error
-	if !t.guard.Do(t.limit, func() { err = f() }) {
+	if !t.calls.Do(t.limit, func() { err = f() }) {
 		return fmt.Errorf("its storage has not answered for %v", t.limit)
 	}
 	return err

@@ -22,13 +22,13 @@ type timedFS struct {
 	vfs.FS
 	dir   string
 	limit time.Duration
-	guard stuck.Guard
+	calls stuck.CallTimeout
 }
 
 // New returns a file layer whose operations on dir, on its parent and below dir fail after a time limit. While expires
 // returns false, they wait longer.
 func New(fsys vfs.FS, dir string, limit time.Duration, expires func() bool) vfs.FS {
-	return &timedFS{FS: fsys, dir: filepath.Clean(dir), limit: limit, guard: stuck.Guard{Expires: expires}}
+	return &timedFS{FS: fsys, dir: filepath.Clean(dir), limit: limit, calls: stuck.CallTimeout{Expires: expires}}
 }
 
 func (t *timedFS) covers(name string) bool {
@@ -46,7 +46,7 @@ func call[T any](t *timedFS, name string, op func() (T, error)) (T, error) {
 	}
 	var zero, result T
 	var err error
-	returned := t.guard.Do(t.limit, func() { result, err = op() })
+	returned := t.calls.Do(t.limit, func() { result, err = op() })
 	if !returned {
 		return zero, t.errTimeout()
 	}

@@ -76,7 +76,7 @@ func Invite(ctx context.Context, s *control.Session, host string, o InviteOption
 		return "", err
 	}
 	if s.DryRun {
-		s.Journal.NoteChange()
+		s.ChangeSet.NoteChange()
 		role := "a member"
 		if o.Backup {
 			role = "a backup node, restricted to the resources: " + cmp.Or(strings.Join(o.Resources, ", "), "none")
@@ -155,7 +155,7 @@ func redeemToken(ctx context.Context, s *control.Session, in admissionrules.Join
 	if err := s.NeedDaemon(ctx); err != nil {
 		return err
 	}
-	s.Journal.NoteChange()
+	s.ChangeSet.NoteChange()
 	if s.DryRun {
 		s.Plan("would present the token to %s", in.Peer)
 		return nil

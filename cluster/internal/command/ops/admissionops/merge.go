@@ -50,7 +50,7 @@ func MergeCluster(ctx context.Context, s *control.Session, peer string, o MergeO
 	}
 	if s.DryRun {
 		if !o.OnlyCheck && !schema.Address.Of(peer).Exists(s.Tree) {
-			s.Journal.NoteChange()
+			s.ChangeSet.NoteChange()
 		}
 		s.Plan("would look at the cluster of %s at %s, and go on if it can be merged", peer, addr)
 		return nil

@@ -96,7 +96,7 @@ func MakeKey(s *control.Session, dir string) error {
 			return err
 		}
 	}
-	s.Journal.NoteChange()
+	s.ChangeSet.NoteChange()
 	if s.DryRun {
 		s.Plan("would write %s and %s", paths[0], paths[1])
 		return nil

@@ -119,7 +119,7 @@ func askOther(ctx context.Context, s *control.Session, host string) (archive.Sto
 		}
 		return nil
 	})
-	s.Journal = nil // a question is no change
+	s.ChangeSet = nil // a question is no change
 	for {
 		asked := max(s.Tree.Clock().Now(), order.Get(s.Tree)+1, link.Get(s.Tree).Asked+1)
 		if err := s.Apply([]change.Op{change.Set(order.To(asked))}); err != nil {

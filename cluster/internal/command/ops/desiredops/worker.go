@@ -58,7 +58,7 @@ func begin(ctx context.Context, s *control.Session) (w worker, err error) {
 
 // end passes the changes to the other nodes, and lists the wishes of the file that are not met yet.
 func (w worker) end(ctx context.Context, err error) {
-	changed := w.told.Load() || (w.Journal != nil && w.Journal.Changed(true))
+	changed := w.told.Load() || (w.ChangeSet != nil && w.ChangeSet.Changed(true))
 	if changed {
 		w.AskRunning(ctx)
 	}
@@ -90,7 +90,7 @@ func (w worker) tell(verb, what string, differences []desiredrules.Difference) {
 		what += ": " + strings.Join(lists.Map(differences, desiredrules.Difference.String), ", ")
 	}
 	w.told.Store(true)
-	w.Journal.NoteChange()
+	w.ChangeSet.NoteChange()
 	if w.DryRun {
 		w.command.Plan("would %s %s", verb, what)
 	}

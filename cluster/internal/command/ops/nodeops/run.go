@@ -123,7 +123,7 @@ func (r *Run) runStep(ctx context.Context, n *notes, step *noderules.Step, do ac
 	s.Observer, s.Force = n, step.Forced
 	s.Env.Poll *= time.Duration(1 + min(len(r.Rows), maxParallel)/stepsPerPoll)
 	if s.DryRun {
-		s.Journal = nil // the rows tell the effects
+		s.ChangeSet = nil // the rows tell the effects
 	}
 	if step.Target != "" {
 		s = s.On(step.Target)
@@ -179,8 +179,8 @@ func (r *Run) end(errs ...error) error {
 		errs = append(errs, refusal.Titled(err, titleOf(r.title, row.Step)))
 	}
 	if len(r.Rows) > 0 {
-		r.s.Journal.NoteChange()
-		r.s.Journal.NoteStatement()
+		r.s.ChangeSet.NoteChange()
+		r.s.ChangeSet.NoteStatement()
 	}
 	return refusal.Join(errs)
 }

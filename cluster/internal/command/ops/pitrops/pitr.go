@@ -224,7 +224,7 @@ func SetRestorePoint(ctx context.Context, s *control.Session, name string) error
 		s.Warn("no member keeps the past of %s, so the mark cannot be opened: marsadm set-retention %s 24h", s.Res, s.Res)
 	}
 	if s.DryRun {
-		s.Journal.NoteChange()
+		s.ChangeSet.NoteChange()
 		s.Plan("would give the present position of %s on %s the name %s", s.Res, primary, name)
 		return nil
 	}

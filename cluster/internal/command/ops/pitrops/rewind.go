@@ -52,7 +52,7 @@ func Rewind(ctx context.Context, s *control.Session, to string) (result schema.R
 	if err := checkRewindSource(s, result.Source, at); err != nil {
 		return result, err
 	}
-	s.Journal.NoteChange()
+	s.ChangeSet.NoteChange()
 	if s.DryRun {
 		s.Plan("would rewind %s to %s", s.Res, result.At)
 		return result, nil
@@ -181,14 +181,14 @@ func KeepMixture(ctx context.Context, s *control.Session) error {
 			fmt.Sprintf("marsadm rewind %s --to MOMENT gives an exact state; --force keeps the mixture", s.Res),
 			"the device is a mixture of two moments")
 	case s.DryRun:
-		s.Journal.NoteChange()
+		s.ChangeSet.NoteChange()
 		s.Plan("would end the rewind of %s as it is", s.Res)
 		return nil
 	}
 	if _, err := control.RunJob(ctx, s, "the rewind has ended", job.EndRewind, job.EndRewindArgs{Force: s.Force}, jobAdvice(s)); err != nil {
 		return err
 	}
-	s.Journal.NoteChange()
+	s.ChangeSet.NoteChange()
 	s.Done("the rewind of %s has ended, and the content is unchanged", s.Res)
 	return awaitRewound(ctx, s)
 }

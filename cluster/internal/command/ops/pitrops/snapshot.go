@@ -34,7 +34,7 @@ type SnapshotOptions struct {
 
 // TakeSnapshot takes a named snapshot on this node, and waits until it can be used. In a dry run the report is zero.
 func TakeSnapshot(ctx context.Context, s *control.Session, name string, o SnapshotOptions) (status.SnapshotReport, error) {
-	s.Journal.NoteChange()
+	s.ChangeSet.NoteChange()
 	r, taken, err := takeSnapshot(ctx, s, schema.SnapshotRequest{Order: schema.OrderTake, Name: name, Writable: o.Writable, PointInTime: o.At})
 	if r == nil {
 		return taken, err
@@ -191,7 +191,7 @@ func DeleteSnapshot(ctx context.Context, s *control.Session, name string) error 
 		return inUse(cmp.Or(state.Users, "its command runs"))
 	}
 	if exists {
-		s.Journal.NoteChange()
+		s.ChangeSet.NoteChange()
 	}
 	if state.Users != "" && !s.Force {
 		recountUsers(s)

@@ -67,7 +67,7 @@ func Move(ctx context.Context, s *control.Session, m poolrules.Move) error {
 	case err != nil:
 		return err
 	case s.DryRun:
-		s.Journal.NoteChange()
+		s.ChangeSet.NoteChange()
 		s.Plan("would remove the replica of %s on %s as soon as %s has a complete one", s.Res, m.From, m.To)
 		planSettings(s, m)
 		return nil

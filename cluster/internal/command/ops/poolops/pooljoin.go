@@ -100,7 +100,7 @@ func leaveWithLostDisk(ctx context.Context, s *control.Session, poolName string)
 		return refusal.WouldLoseData.New("--force accepts the loss", "it would lose %v", lost)
 	}
 	if s.DryRun {
-		s.Journal.NoteChange()
+		s.ChangeSet.NoteChange()
 		s.Plan("would take %s out of %s, and let it join with new disks", s.Host, s.Res)
 		return nil
 	}

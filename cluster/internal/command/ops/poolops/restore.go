@@ -58,7 +58,7 @@ func restorePlace(ctx context.Context, s *control.Session, p *archive.Place, q p
 			err = Provision(ctx, s, q)
 		}
 		if err == nil {
-			s.Journal.NoteChange()
+			s.ChangeSet.NoteChange()
 			s.Plan("would restore %s", archiveops.Describe(s, p))
 			tellUnrestored(s, q)
 		}

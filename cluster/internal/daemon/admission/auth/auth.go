@@ -19,8 +19,8 @@ import (
 	"mars/transport"
 )
 
-// Gate is the transport.Gate of a node. Its methods may be called concurrently.
-type Gate struct {
+// Authenticator is the transport.Gate of a node. Its methods may be called concurrently.
+type Authenticator struct {
 	Node    string
 	Tree    *symlinktree.Tree
 	Now     func() time.Time
@@ -34,18 +34,18 @@ type Gate struct {
 var ErrTokenRequired = fmt.Errorf("%w: this cluster admits only invited nodes; on a member: marsadm invite NODE", fs.ErrPermission)
 
 // Knows reports whether the key of a node is pinned, or the node is invited.
-func (g *Gate) Knows(c transport.Credential) bool {
+func (g *Authenticator) Knows(c transport.Credential) bool {
 	_, invited := g.invitation(c.Node)
 	return invited || (schema.Key.Of(c.Node).Get(g.Tree).Key == c.Key && g.needsNoSecret(c.Node))
 }
 
 // needsNoSecret reports whether one side of a connection with peer is a backup node.
-func (g *Gate) needsNoSecret(peer string) bool {
+func (g *Authenticator) needsNoSecret(peer string) bool {
 	return trust.IsBackup(g.Tree, peer) || trust.IsBackup(g.Tree, g.Node)
 }
 
 // Admit returns why this node does not talk to another one. A removed node is admitted, because it has to learn that.
-func (g *Gate) Admit(c transport.Credential) error {
+func (g *Authenticator) Admit(c transport.Credential) error {
 	s := g.Tree.Snapshot()
 	pinned, inCluster := schema.Key.Of(c.Node).Get(s).Key, schema.Address.Of(c.Node).Exists(s)
 	switch {
@@ -63,7 +63,7 @@ func (g *Gate) Admit(c transport.Credential) error {
 
 // AdmitGreeting is Admit for the greeting of a node. A machine is told to stop if its key has been replaced, or if it is a
 // copy of one that runs. pinnedRuns: the machine with the pinned key is connected.
-func (g *Gate) AdmitGreeting(c transport.Credential, in transport.Hello, pinnedRuns bool) error {
+func (g *Authenticator) AdmitGreeting(c transport.Credential, in transport.Hello, pinnedRuns bool) error {
 	err := g.Admit(c)
 	replaced := in.KeyStamp != 0 && in.KeyStamp < int64(schema.Key.Of(c.Node).Read(g.Tree).Stamp)
 	copied := in.KeyStamp == 0 && in.UUID != symlinktree.AnyUUID && pinnedRuns
@@ -75,13 +75,13 @@ func (g *Gate) AdmitGreeting(c transport.Credential, in transport.Hello, pinnedR
 }
 
 // HasValidKey reports whether a node has the pinned key, and that is not revoked. It also does if no key is pinned.
-func (g *Gate) HasValidKey(c transport.Credential) bool {
+func (g *Authenticator) HasValidKey(c transport.Credential) bool {
 	pinned, exists := schema.Key.Of(c.Node).Lookup(g.Tree)
 	return !exists || pinned == schema.NodeKey{Key: c.Key}
 }
 
 // Join pins the key of a node that enters the cluster, or returns why it must not. proves: see transport.Hello.
-func (g *Gate) Join(c transport.Credential, proves bool) error {
+func (g *Authenticator) Join(c transport.Credential, proves bool) error {
 	link := schema.Key.Of(c.Node)
 	switch pinned := link.Read(g.Tree); {
 	case pinned.V == schema.NodeKey{Key: c.Key}:
@@ -97,7 +97,7 @@ func (g *Gate) Join(c transport.Credential, proves bool) error {
 }
 
 // PinFirst pins a key for a node of the cluster that has none: it has run an older release until now.
-func (g *Gate) PinFirst(node, key string) error {
+func (g *Authenticator) PinFirst(node, key string) error {
 	if schema.Key.Of(node).Exists(g.Tree) || !schema.Address.Of(node).Exists(g.Tree) {
 		return nil
 	}
@@ -109,7 +109,7 @@ const firstStamp = symlinktree.Stamp(1e9)
 
 // pin sets a key with the oldest stamp that replaces the link here. So it loses against a decision of an administrator
 // that this node does not know yet.
-func (g *Gate) pin(node, key string) error {
+func (g *Authenticator) pin(node, key string) error {
 	link := schema.Key.Of(node)
 	path, text := link.To(schema.NodeKey{Key: key})
 	err := g.Tree.SetAt(path, text, max(firstStamp, link.Read(g.Tree).Stamp+1))

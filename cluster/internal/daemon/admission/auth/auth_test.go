@@ -15,8 +15,8 @@ import (
 
 var right, wrong = strings.Repeat("a", 52), strings.Repeat("b", 52)
 
-// newGate returns the gate of node a in a cluster with each kind of node.
-func newGate(t *testing.T) (g *Gate, set func(path, value string)) {
+// newAuthenticator returns the gate of node a in a cluster with each kind of node.
+func newAuthenticator(t *testing.T) (g *Authenticator, set func(path, value string)) {
 	tree, err := symlinktree.Open(t.TempDir(), symlinktree.Options{Node: "a"})
 	if err != nil {
 		t.Fatal(err)
@@ -35,12 +35,12 @@ func newGate(t *testing.T) (g *Gate, set func(path, value string)) {
 	set(schema.Address.Of("left").Path, symlinktree.Deleted)
 	set(schema.Backup.Of("backup").To(nil))
 	secrets := []transport.Secret{transport.NewSecret()}
-	return &Gate{Node: "a", Tree: tree, Now: time.Now, Log: slog.New(slog.DiscardHandler),
+	return &Authenticator{Node: "a", Tree: tree, Now: time.Now, Log: slog.New(slog.DiscardHandler),
 		Secrets: func() ([]transport.Secret, error) { return secrets, nil }}, set
 }
 
 func TestAdmit(t *testing.T) {
-	g, set := newGate(t)
+	g, set := newAuthenticator(t)
 	for _, c := range []struct {
 		node, key           string
 		secret, tokenNeeded bool
@@ -73,7 +73,7 @@ func TestAdmit(t *testing.T) {
 }
 
 func TestJoinAgain(t *testing.T) {
-	g, set := newGate(t)
+	g, set := newAuthenticator(t)
 	left := transport.Credential{Node: "left", Key: right}
 	if err := g.Join(left, true); err == nil {
 		t.Error("a revoked key joins without the secret")
@@ -91,7 +91,7 @@ func TestJoinAgain(t *testing.T) {
 
 // Only a machine whose key was pinned before the present one is told to stop.
 func TestReplacedMachine(t *testing.T) {
-	g, _ := newGate(t)
+	g, _ := newAuthenticator(t)
 	pinned := int64(schema.Key.Of("member").Read(g.Tree).Stamp)
 	for stamp, want := range map[int64]error{0: transport.ErrKey, pinned - 1: transport.ErrDuplicate, pinned + 1: transport.ErrKey} {
 		if err := g.AdmitGreeting(transport.Credential{Node: "member", Key: wrong, Certified: true}, transport.Hello{KeyStamp: stamp}, false); !errors.Is(err, want) {
@@ -101,7 +101,7 @@ func TestReplacedMachine(t *testing.T) {
 }
 
 func TestRedeem(t *testing.T) {
-	g, set := newGate(t)
+	g, set := newAuthenticator(t)
 	now := time.Now()
 	g.Now = func() time.Time { return now }
 	for _, node := range []string{"c", "d", "late", "member"} {

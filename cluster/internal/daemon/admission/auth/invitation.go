@@ -15,7 +15,7 @@ import (
 )
 
 // invitation returns the invitation of a node, unless it has expired.
-func (g *Gate) invitation(node string) (schema.Invitation, bool) {
+func (g *Authenticator) invitation(node string) (schema.Invitation, bool) {
 	in, ok := schema.Invited.Of(g.Node, node).Lookup(g.Tree)
 	return in, ok && g.Now().Before(in.Expires.Time())
 }
@@ -25,7 +25,7 @@ var errToken = fmt.Errorf("%w: the token is wrong, used or expired, or it was ma
 
 // Redeem pins the key of an invited node. That node can repeat its request, because the answer can get lost, but not
 // after its key was revoked or replaced.
-func (g *Gate) Redeem(c transport.Credential, password string) (out transport.Admission, err error) {
+func (g *Authenticator) Redeem(c transport.Credential, password string) (out transport.Admission, err error) {
 	g.redeeming.Lock()
 	defer g.redeeming.Unlock()
 	in, valid := g.invitation(c.Node)
@@ -64,7 +64,7 @@ func (g *Gate) Redeem(c transport.Credential, password string) (out transport.Ad
 }
 
 // Present redeems a token at the member that has made it. addr is the data port of the member.
-func (g *Gate) Present(
+func (g *Authenticator) Present(
 	ctx context.Context, id *transport.Identity, cfg transport.Config, member, addr string, token trust.Token,
 ) (transport.Admission, error) {
 	peer := transport.NewPeer(id.WithGate(inviter{token.Key}), member, addr, cfg)

@@ -77,7 +77,7 @@ func (k *Keeper) load() {
 			if known, _ := k.cfg.Tree.Entry(e.Path); e.Stamp > int64(known.Stamp) {
 				continue // a power cut has taken the link, so the proof of the value before counts
 			}
-			k.proven[e.Path] = provenEntry{TreeEntry: transport.TreeEntry{Path: e.Path, Value: e.Value, Stamp: e.Stamp,
+			k.signed[e.Path] = signedEntry{TreeEntry: transport.TreeEntry{Path: e.Path, Value: e.Value, Stamp: e.Stamp,
 				Proof: r.Proof}, key: r.Key}
 		}
 	}
@@ -87,7 +87,7 @@ func (k *Keeper) load() {
 
 // enqueue makes Run store a proof; mu is held. Without the links of a log or a membership, a third node cannot follow a
 // history whose writer is dead, so their proofs do not wait.
-func (k *Keeper) enqueue(p provenEntry) {
+func (k *Keeper) enqueue(p signedEntry) {
 	k.queue = append(k.queue, p)
 	if len(k.queue) > maxQueue {
 		k.queue, k.file.overrun = nil, true
@@ -124,7 +124,7 @@ func (k *Keeper) Run(ctx context.Context) {
 func (k *Keeper) Close() error {
 	k.mu.Lock()
 	for _, host := range symlinktree.Hosts(k.cfg.Tree.Snapshot()) {
-		if p, has := k.proven[schema.Time.Of(host).Path]; has && host != k.cfg.Node {
+		if p, has := k.signed[schema.Time.Of(host).Path]; has && host != k.cfg.Node {
 			k.queue = append(k.queue, p)
 		}
 	}
@@ -170,7 +170,7 @@ func (k *Keeper) rewrite() error {
 	k.mu.Lock()
 	s, old := k.cfg.Tree.Snapshot(), k.file.lacking
 	k.file.lacking = make(map[string]int64)
-	maps.DeleteFunc(k.proven, func(path string, p provenEntry) bool {
+	maps.DeleteFunc(k.signed, func(path string, p signedEntry) bool {
 		e, known := s.Entry(path)
 		if !known && old[path] != p.Stamp { // a proof is kept before its link is merged
 			k.file.lacking[path] = p.Stamp
@@ -178,10 +178,10 @@ func (k *Keeper) rewrite() error {
 		}
 		return !known || (e.IsDeleted() && int64(e.Stamp) >= p.Stamp)
 	})
-	list := slices.Collect(maps.Values(k.proven))
+	list := slices.Collect(maps.Values(k.signed))
 	k.mu.Unlock()
-	list = slices.DeleteFunc(list, func(p provenEntry) bool { return schema.Find(p.Path).Host == k.cfg.Node })
-	slices.SortFunc(list, func(a, b provenEntry) int {
+	list = slices.DeleteFunc(list, func(p signedEntry) bool { return schema.Find(p.Path).Host == k.cfg.Node })
+	slices.SortFunc(list, func(a, b signedEntry) int {
 		return cmp.Or(bytes.Compare(a.Proof.Signature, b.Proof.Signature), cmp.Compare(a.Path, b.Path))
 	})
 	text := encode(list)
@@ -193,7 +193,7 @@ func (k *Keeper) rewrite() error {
 }
 
 // encode returns the lines for entries. Neighbours with the same proof share a line.
-func encode(list []provenEntry) []byte {
+func encode(list []signedEntry) []byte {
 	var text bytes.Buffer
 	for enc := json.NewEncoder(&text); len(list) > 0; {
 		r := record{Version: fileVersion, Key: list[0].key, Proof: list[0].Proof}

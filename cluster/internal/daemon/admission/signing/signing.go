@@ -38,12 +38,12 @@ type Keeper struct {
 	signatures signatures
 
 	mu     sync.Mutex
-	proven map[string]provenEntry // by path
-	queue  []provenEntry          // not stored yet
+	signed map[string]signedEntry // by path
+	queue  []signedEntry          // not stored yet
 }
 
-// provenEntry is an entry with its proof.
-type provenEntry struct {
+// signedEntry is an entry with its proof.
+type signedEntry struct {
 	transport.TreeEntry
 	key string // that has made the proof; "" if no key was pinned when it arrived
 
@@ -54,7 +54,7 @@ type provenEntry struct {
 
 // Open returns a Keeper with the stored proofs. Run stores new ones.
 func Open(cfg Config) *Keeper {
-	k := &Keeper{cfg: cfg, proven: make(map[string]provenEntry)}
+	k := &Keeper{cfg: cfg, signed: make(map[string]signedEntry)}
 	k.load()
 	return k
 }
@@ -71,7 +71,7 @@ func (k *Keeper) Attach(id *transport.Identity, list []symlinktree.Entry) []tran
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for _, e := range list {
-		p, has := k.proven[e.Path]
+		p, has := k.signed[e.Path]
 		switch {
 		case has && EntryOf(p.TreeEntry) == e:
 			out = append(out, p.TreeEntry)
@@ -94,7 +94,7 @@ func (k *Keeper) Attach(id *transport.Identity, list []symlinktree.Entry) []tran
 		signed := id.Prove(entries)
 		for _, at := range some {
 			out[at].Proof = signed
-			k.proven[out[at].Path] = provenEntry{TreeEntry: out[at]}
+			k.signed[out[at].Path] = signedEntry{TreeEntry: out[at]}
 		}
 	}
 	return out
@@ -105,7 +105,7 @@ func (k *Keeper) Attach(id *transport.Identity, list []symlinktree.Entry) []tran
 func (k *Keeper) Check(sender, author string, e transport.TreeEntry) bool {
 	key, direct := schema.Key.Of(author).Get(k.cfg.Tree).Key, author == sender
 	k.mu.Lock()
-	was := k.proven[e.Path]
+	was := k.signed[e.Path]
 	k.mu.Unlock()
 	switch {
 	case key != "" && was.key == key && EntryOf(was.TreeEntry) == EntryOf(e):
@@ -115,21 +115,21 @@ func (k *Keeper) Check(sender, author string, e transport.TreeEntry) bool {
 	case !direct && key != "" && !k.signatures.valid(e.Proof, key):
 		return false
 	case author != k.cfg.Node:
-		k.keep(provenEntry{TreeEntry: e, key: key})
+		k.keep(signedEntry{TreeEntry: e, key: key})
 	}
 	return direct || key != ""
 }
 
 // keep notes a proof, unless a newer entry has one by the same key.
-func (k *Keeper) keep(p provenEntry) {
+func (k *Keeper) keep(p signedEntry) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	was, has := k.proven[p.Path]
+	was, has := k.signed[p.Path]
 	if has && was.key == p.key && was.Stamp >= p.Stamp {
 		return
 	}
 	p.before = was.TreeEntry
-	k.proven[p.Path] = p
+	k.signed[p.Path] = p
 	if !schema.Time.Row.Matches(p.Path) { // an idle node writes nothing
 		k.enqueue(p)
 	}
@@ -139,18 +139,18 @@ func (k *Keeper) keep(p provenEntry) {
 func (k *Keeper) Newest(path string) symlinktree.Entry {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return EntryOf(k.proven[path].TreeEntry)
+	return EntryOf(k.signed[path].TreeEntry)
 }
 
 // DirsWithout returns the directories with links of other nodes that have a key, for which there is no proof by it.
 func (k *Keeper) DirsWithout(s *symlinktree.Snapshot) []string {
 	lacks := func(e symlinktree.Entry) bool {
 		author := trust.Author(e, schema.Find(e.Path))
-		if author == "" || author == k.cfg.Node || !trust.CanProve(s, author) || schema.Time.Row.Matches(e.Path) {
+		if author == "" || author == k.cfg.Node || !trust.CanSign(s, author) || schema.Time.Row.Matches(e.Path) {
 			return false
 		}
 		k.mu.Lock()
-		p := k.proven[e.Path]
+		p := k.signed[e.Path]
 		k.mu.Unlock()
 		return EntryOf(p.TreeEntry) != e || p.key != schema.Key.Of(author).Get(s).Key
 	}

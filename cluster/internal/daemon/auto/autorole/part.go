@@ -49,7 +49,7 @@ type Part struct {
 
 // NewPart returns the part of a resource.
 func (s *Service) NewPart(cfg PartConfig) *Part {
-	cfg.Guard.Now = s.now
+	cfg.Fencing.Now = s.now
 	return &Part{PartConfig: cfg, service: s}
 }
 
@@ -201,7 +201,7 @@ func (p *Part) take(seen observation) {
 	p.term.written.Add(device.LogEnd(seen.engine), now)
 	p.term.written.Merge(now.Add(-p.record().Limits.MaxLoss))
 	if !last.Logging && len(p.enrolled()) > 0 {
-		p.Guard.Inherit(device.LogEnd(seen.engine))
+		p.Fencing.Inherit(device.LogEnd(seen.engine))
 	}
 }
 
@@ -282,7 +282,7 @@ func (p *Part) Alone() bool {
 
 // Close ends the part with its worker.
 func (p *Part) Close() {
-	p.Guard.Abandon()
+	p.Fencing.Abandon()
 	p.service.enter()
 	defer p.service.leave()
 	p.unregister()

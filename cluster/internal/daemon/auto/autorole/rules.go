@@ -31,14 +31,14 @@ func (p *Part) enforce() {
 	case p.rules.Deposed:
 		p.rules = fencing.Rules{}
 	}
-	p.Guard.Set(p.rules)
+	p.Fencing.Set(p.rules)
 }
 
 // liftRules ends the rules of a record that no longer applies, unless another one has come since the plan.
 func (p *Part) liftRules() {
 	if !p.record().Active() && !p.deposed {
 		p.rules = fencing.Rules{}
-		p.Guard.Set(p.rules)
+		p.Fencing.Set(p.rules)
 		p.Wake()
 	}
 }

@@ -9,7 +9,7 @@ import (
 
 // AwaitConfirmed waits until the rules would allow the answer to a FLUSH of the log up to end. It is for the records that
 // marsd writes itself.
-func (g *Guard) AwaitConfirmed(ctx context.Context, end logfile.Position) error {
+func (g *Enforcer) AwaitConfirmed(ctx context.Context, end logfile.Position) error {
 	for {
 		changed := g.changed.Wait()
 		allowed, err := g.allowsFlush(end)
@@ -23,7 +23,7 @@ func (g *Guard) AwaitConfirmed(ctx context.Context, end logfile.Position) error 
 }
 
 // allowsFlush reports whether the present rules allow the answer to a FLUSH of the log up to end, or why it fails.
-func (g *Guard) allowsFlush(end logfile.Position) (allowed bool, err error) {
+func (g *Enforcer) allowsFlush(end logfile.Position) (allowed bool, err error) {
 	switch r := g.rules.Load(); {
 	case r != nil && r.Deposed:
 		return false, errDeposed

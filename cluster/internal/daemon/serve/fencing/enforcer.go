@@ -56,8 +56,8 @@ func (r *Rules) confirms(end logfile.Position, now time.Time) bool {
 	return r.Leased(now) && (!r.Sync || position.Reached(r.Confirmed, end))
 }
 
-// Guard belongs to one resource. The zero value admits all requests, and is safe for concurrent use.
-type Guard struct {
+// Enforcer belongs to one resource. The zero value admits all requests, and is safe for concurrent use.
+type Enforcer struct {
 	Now   func() time.Time // set it before the first rules
 	Fence Fence
 
@@ -72,7 +72,7 @@ type Guard struct {
 }
 
 // Set replaces the rules, also for the requests that wait. It does not block.
-func (g *Guard) Set(r Rules) {
+func (g *Enforcer) Set(r Rules) {
 	g.mu.Lock()
 	before := g.Rules()
 	if r == (Rules{}) {
@@ -91,7 +91,7 @@ func (g *Guard) Set(r Rules) {
 }
 
 // Rules returns the present rules.
-func (g *Guard) Rules() Rules {
+func (g *Enforcer) Rules() Rules {
 	if r := g.rules.Load(); r != nil {
 		return *r
 	}
@@ -99,10 +99,10 @@ func (g *Guard) Rules() Rules {
 }
 
 // RightChanged returns a channel that the next change of Deposed or NeedsLease closes.
-func (g *Guard) RightChanged() <-chan struct{} { return g.right.Wait() }
+func (g *Enforcer) RightChanged() <-chan struct{} { return g.right.Wait() }
 
 // Inherit notes that the log has writes of unknown age up to end, from before this node began to serve. Call it after Set.
-func (g *Guard) Inherit(end logfile.Position) {
+func (g *Enforcer) Inherit(end logfile.Position) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.writes = Ages{}
@@ -110,25 +110,25 @@ func (g *Guard) Inherit(end logfile.Position) {
 }
 
 // Abandon fails all requests that wait, now and later, because marsd stops.
-func (g *Guard) Abandon() {
+func (g *Enforcer) Abandon() {
 	g.abandoned.Store(true)
 	g.resume()
 }
 
 // Fenced reports whether the role record lets this node answer no request now. It does not look at Fence.
-func (g *Guard) Fenced() bool {
+func (g *Enforcer) Fenced() bool {
 	r := g.rules.Load()
 	return r != nil && (r.Deposed || !r.Leased(g.Now()))
 }
 
 // AwaitsStandbys reports whether the rules make a FLUSH wait for other members.
-func (g *Guard) AwaitsStandbys() bool {
+func (g *Enforcer) AwaitsStandbys() bool {
 	r := g.rules.Load()
 	return r != nil && r.Sync
 }
 
 // resume lets the waiting requests check the rules again.
-func (g *Guard) resume() {
+func (g *Enforcer) resume() {
 	g.changed.Fire()
 	g.mu.Lock()
 	waiting := g.waiting
@@ -141,7 +141,7 @@ func (g *Guard) resume() {
 
 // judgeFlush reports whether an engine may answer a FLUSH of its log up to end, or why that FLUSH fails. If it has to
 // wait, the engine is told of the next change.
-func (g *Guard) judgeFlush(e Engine, end logfile.Position) (allowed bool, err error) {
+func (g *Enforcer) judgeFlush(e Engine, end logfile.Position) (allowed bool, err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	allowed, err = g.allowsFlush(end)
@@ -155,13 +155,13 @@ func (g *Guard) judgeFlush(e Engine, end logfile.Position) (allowed bool, err er
 }
 
 // delaysFlush reports whether the rules can make a FLUSH wait or fail.
-func (g *Guard) delaysFlush() bool {
+func (g *Enforcer) delaysFlush() bool {
 	r := g.rules.Load()
 	return r != nil && (r.Sync || g.Fenced())
 }
 
 // result returns the answer to a request that has ended with err.
-func (g *Guard) result(err error) error {
+func (g *Enforcer) result(err error) error {
 	if g.Fence.Raised() {
 		return errFenced
 	}
@@ -169,7 +169,7 @@ func (g *Guard) result(err error) error {
 }
 
 // admit waits until a read or write may begin. It returns that moment; zero if there are no rules.
-func (g *Guard) admit(write bool) (now time.Time, err error) {
+func (g *Enforcer) admit(write bool) (now time.Time, err error) {
 	for changed := (<-chan struct{})(nil); ; changed = g.changed.Wait() {
 		r := g.rules.Load()
 		if r == nil {
@@ -189,7 +189,7 @@ func (g *Guard) admit(write bool) (now time.Time, err error) {
 	}
 }
 
-func (g *Guard) withinBound(r *Rules, now time.Time) bool {
+func (g *Enforcer) withinBound(r *Rules, now time.Time) bool {
 	if r.MaxLoss == 0 {
 		return true
 	}
@@ -199,7 +199,7 @@ func (g *Guard) withinBound(r *Rules, now time.Time) bool {
 }
 
 // noteWrite records a write before it is answered.
-func (g *Guard) noteWrite(e Engine, began time.Time) {
+func (g *Enforcer) noteWrite(e Engine, began time.Time) {
 	if r := g.rules.Load(); r != nil && r.MaxLoss > 0 {
 		end := e.LogEnd()
 		g.mu.Lock()

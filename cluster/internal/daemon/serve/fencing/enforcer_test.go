@@ -118,7 +118,7 @@ func TestRules(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				g, e := &Guard{Now: time.Now}, new(engine)
+				g, e := &Enforcer{Now: time.Now}, new(engine)
 				defer g.Abandon()
 				g.Set(c.first)
 				if err := g.Around(e).Submit(nil); err != nil {
@@ -138,7 +138,7 @@ func TestRules(t *testing.T) {
 
 func TestInheritedWritesCountAsTooOld(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g, e := &Guard{Now: time.Now}, new(engine)
+		g, e := &Enforcer{Now: time.Now}, new(engine)
 		g.Set(Rules{MaxLoss: time.Hour, Confirmed: at(4)})
 		g.Inherit(at(5))
 		r := send(g.Around(e))
@@ -152,7 +152,7 @@ func TestInheritedWritesCountAsTooOld(t *testing.T) {
 
 func TestWaitingFlushFailsWhenDaemonStops(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g, e := &Guard{Now: time.Now}, new(engine)
+		g, e := &Enforcer{Now: time.Now}, new(engine)
 		g.Set(Rules{Sync: true})
 		r := send(g.Around(e))
 		g.Set(Rules{Sync: true}) // the FLUSH goes on waiting

@@ -38,7 +38,7 @@ func TestNoRequestSucceeds(t *testing.T) {
 			return flush(s)
 		},
 	} {
-		var g Guard
+		var g Enforcer
 		before := request(g.Around(&hookedEngine{during: func() {}}))
 		during := request(g.Around(&hookedEngine{during: func() { _ = g.Fence.Raise(1) }}))
 		after := request(g.Around(&hookedEngine{during: func() { t.Errorf("a %s passes the fence", name) }}))
@@ -49,7 +49,7 @@ func TestNoRequestSucceeds(t *testing.T) {
 }
 
 func TestNoReadInPlaceBehindFence(t *testing.T) {
-	var g Guard
+	var g Enforcer
 	s := g.Around(&engine{})
 	_, before := inplace.Locate(s, 0, 1)
 	_ = g.Fence.Raise(1)

@@ -19,83 +19,83 @@ type Engine interface {
 }
 
 // Around wraps e so that its requests obey the fence and the rules. Two wrappers of one engine compare equal.
-func (g *Guard) Around(e Engine) device.Space { return space{e, g} }
+func (g *Enforcer) Around(e Engine) device.Space { return space{e, g} }
 
 type space struct {
 	Engine
-	guard *Guard
+	enforcer *Enforcer
 }
 
 func (s space) Submit(ops []nbd.Op) error {
-	if s.guard.Fence.Raised() {
+	if s.enforcer.Fence.Raised() {
 		return errFenced
 	}
-	began, err := s.guard.admit(true)
+	began, err := s.enforcer.admit(true)
 	if err == nil {
 		err = s.Engine.Submit(ops)
-		s.guard.noteWrite(s.Engine, began)
+		s.enforcer.noteWrite(s.Engine, began)
 	}
-	if r := s.guard.rules.Load(); r != nil && r.Deposed {
+	if r := s.enforcer.rules.Load(); r != nil && r.Deposed {
 		err = errDeposed // the log has stalled for longer than the takeover
 	}
-	return s.guard.result(err)
+	return s.enforcer.result(err)
 }
 
 func (s space) ReadAt(p []byte, off int64) error {
-	if s.guard.Fence.Raised() {
+	if s.enforcer.Fence.Raised() {
 		return errFenced
 	}
-	_, err := s.guard.admit(false)
+	_, err := s.enforcer.admit(false)
 	if err == nil {
 		err = s.Engine.ReadAt(p, off)
 	}
-	return s.guard.result(err)
+	return s.enforcer.result(err)
 }
 
 func (s space) Extents(dst []nbd.Extent, off, end int64, limit int) ([]nbd.Extent, error) {
-	if _, err := s.guard.admit(false); err != nil {
+	if _, err := s.enforcer.admit(false); err != nil {
 		return dst, err
 	}
 	return s.Engine.Extents(dst, off, end, limit)
 }
 
 func (s space) TryReadAt(p []byte, off int64) (done bool, err error) {
-	if s.guard.Fenced() {
+	if s.enforcer.Fenced() {
 		return false, nil
 	}
 	done, err = s.Engine.TryReadAt(p, off)
-	return done && !s.guard.Fence.Raised(), err
+	return done && !s.enforcer.Fence.Raised(), err
 }
 
 // Locate implements inplace.Locator. A front end calls it again after the read.
 func (s space) Locate(off, length int64) (inplace.Place, bool) {
-	if s.guard.Fenced() || s.guard.Fence.Raised() {
+	if s.enforcer.Fenced() || s.enforcer.Fence.Raised() {
 		return inplace.Place{}, false
 	}
 	return inplace.Locate(s.Engine, off, length)
 }
 
 func (s space) Sync(done func(error)) {
-	if s.guard.Fence.Raised() {
+	if s.enforcer.Fence.Raised() {
 		done(errFenced)
 		return
 	}
 	end := s.LogEnd()
-	allowed := func() (bool, error) { return s.guard.judgeFlush(s.Engine, end) }
-	s.SyncWhen(allowed, func(err error) { done(s.guard.result(err)) })
+	allowed := func() (bool, error) { return s.enforcer.judgeFlush(s.Engine, end) }
+	s.SyncWhen(allowed, func(err error) { done(s.enforcer.result(err)) })
 }
 
 // SyncNow leaves a FLUSH to Sync if it may have to wait.
 func (s space) SyncNow() (done bool, err error) {
-	if s.guard.Fence.Raised() || s.guard.delaysFlush() {
+	if s.enforcer.Fence.Raised() || s.enforcer.delaysFlush() {
 		return false, nil
 	}
 	done, err = s.Engine.SyncNow()
 	if !done {
 		return false, err
 	}
-	if err == nil && s.guard.delaysFlush() {
+	if err == nil && s.enforcer.delaysFlush() {
 		return false, nil
 	}
-	return true, s.guard.result(err)
+	return true, s.enforcer.result(err)
 }

@@ -22,11 +22,11 @@ type Config struct {
 	Attachment uint64
 	ReadOnly   bool          // it never gets the right
 	Again      bool          // an earlier marsd of this node has had the opening
-	Gate       *Gate         // of this node
+	WriterLock *WriterLock   // of this node
 	Layout     volume.Layout // until a primary has answered
 	FS         vfs.FS
 	Path       string // of the memory
-	// Connect calls use with a connection to the Gate of another node, and closes it when ctx ends.
+	// Connect calls use with a connection to the WriterLock of another node, and closes it when ctx ends.
 	Connect func(ctx context.Context, node string, use func(io.ReadWriteCloser) error) error
 	Timeout time.Duration // the deadline of a request; after so long without a primary, all fail until there is one
 	Wake    func()        // State has changed
@@ -81,7 +81,7 @@ type call struct {
 
 // NewClient returns a client whose requests wait until Steer names a primary.
 func NewClient(cfg Config) (*Client, error) {
-	file, m, err := openMemory(cfg.FS, cfg.Path, memory{attachment: cfg.Attachment, boot: BootOf(cfg.Gate.node), rebooted: cfg.Again})
+	file, m, err := openMemory(cfg.FS, cfg.Path, memory{attachment: cfg.Attachment, boot: BootOf(cfg.WriterLock.node), rebooted: cfg.Again})
 	if err != nil {
 		return nil, err
 	}

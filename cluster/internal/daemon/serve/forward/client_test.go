@@ -81,7 +81,7 @@ func TestTimeout(t *testing.T) {
 	inWorld(t, func(w *world) {
 		c := w.open("b", false)
 		w.want(w.submit(c, writeOp(0, 1)), nil)
-		w.gate().Close()
+		w.writerLock().Close()
 		since := time.Now()
 		w.want(w.submit(c, writeOp(1, 2)), syscall.EIO)
 		w.want(w.flush(c), syscall.EIO)
@@ -99,7 +99,7 @@ func TestRevoke(t *testing.T) {
 	inWorld(t, func(w *world) {
 		c := w.open("b", false)
 		w.want(w.submit(c, writeOp(0, 1)), nil)
-		w.gate().SetAttachments(nil, false)
+		w.writerLock().SetAttachments(nil, false)
 		result := beginSubmit(c, writeOp(0, 2))
 		w.idle()
 		if !strings.Contains(fmt.Sprint(c.State().Problem), "no order") {
@@ -130,7 +130,7 @@ func TestManyLogs(t *testing.T) {
 // The device of the primary writes only while no opening has the right. A waiting request follows the route.
 func TestRoute(t *testing.T) {
 	inWorld(t, func(w *world) {
-		r := &Route{Gate: w.gate()}
+		r := &Route{WriterLock: w.writerLock()}
 		r.UseEngine(w.engine)
 		w.want(w.submit(r, writeOp(0, 1)), nil)
 		c := w.open("a", false)
@@ -141,7 +141,7 @@ func TestRoute(t *testing.T) {
 		c.Steer("")
 		synctest.Wait()
 		result := beginSubmit(r, writeOp(2, 3))
-		w.gate().Inherit(c.cfg.Attachment)
+		w.writerLock().Inherit(c.cfg.Attachment)
 		r.UseEngine(w.engine)
 		w.close(c)
 		w.want(<-result, nil)
@@ -156,7 +156,7 @@ func TestPauseAndThrottle(t *testing.T) {
 		w.idle()
 		w.disk.Store(true)
 		first := beginSubmit(c, writeOp(0, 1))
-		resume, err := w.gate().Pause(w.t.Context())
+		resume, err := w.writerLock().Pause(w.t.Context())
 		w.want(errors.Join(err, w.read(w.engine, 1), <-first), nil)
 		second := beginSubmit(c, writeOp(0, 2))
 		w.idle()
@@ -164,7 +164,7 @@ func TestPauseAndThrottle(t *testing.T) {
 		resume()
 		w.want(<-second, nil)
 		for rate, want := range map[float64]time.Duration{0: 0, 8: time.Second / 8, 1: maxDelay} {
-			w.gate().Throttle(rate)
+			w.writerLock().Throttle(rate)
 			since := time.Now()
 			if err := w.submit(c, writeOp(0, 3)); err != nil || time.Since(since) != want {
 				w.t.Errorf("a byte at %v bytes/s: %v after %v, want %v", rate, err, time.Since(since), want)

@@ -79,7 +79,7 @@ func (c *Client) expire(k *call) {
 
 // stall returns why the requests do not advance; nil if they do. mu is held.
 func (c *Client) stall() error {
-	if l := c.link; l != nil && l.local != nil && c.cfg.Gate.awaitsRight(l.local, slowAge) {
+	if l := c.link; l != nil && l.local != nil && c.cfg.WriterLock.awaitsRight(l.local, slowAge) {
 		return errors.New("a write waits for the right to write")
 	}
 	return cmp.Or(c.health.expired, c.health.slow)

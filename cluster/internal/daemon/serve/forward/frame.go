@@ -1,7 +1,7 @@
 // Package forward carries the requests of a device to the engine of the primary, on this node or on another one.
 //
 // The exports of a resource use a Route. On an opener that leads through a Client, which keeps the unflushed writes and
-// checks the history of each primary. The Gate of the primary lets one opening write. The package does not know the tree.
+// checks the history of each primary. The WriterLock of the primary lets one opening write. The package does not know the tree.
 package forward
 
 import (
@@ -132,7 +132,7 @@ type resumption struct {
 	FromEpoch int64  `json:"from_epoch,string"` // its epoch before the present one; the present one if there was none
 }
 
-// welcome is the reply to a hello. When any of it changes, except the end of History, the Gate ends the connection.
+// welcome is the reply to a hello. When any of it changes, except the end of History, the WriterLock ends the connection.
 type welcome struct {
 	Writer     uint64   `json:"writer,string"`
 	History    []Point  `json:"history"` // the ends of the latest logs, the newest first

@@ -11,7 +11,7 @@ func TestFrozenPrimary(t *testing.T) {
 		c := w.open("b", false)
 		w.want(w.submit(c, writeOp(0, 1)), nil)
 		w.idle()
-		old, before, due := w.gate().sessions["b"], w.engine.length(), time.Now().Add(-2*Silence)
+		old, before, due := w.writerLock().sessions["b"], w.engine.length(), time.Now().Add(-2*Silence)
 		old.pulse.due.Store(&due)
 		if err := old.execute(frame{kind: kindFlush}); err != errEnded {
 			w.t.Errorf("a request of the old connection: %v", err)

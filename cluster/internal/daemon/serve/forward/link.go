@@ -72,11 +72,11 @@ func (c *Client) nextTarget(abort context.CancelFunc) string {
 
 // connect returns why the connection has ended.
 func (c *Client) connect(ctx context.Context, l *link) error {
-	if l.node != c.cfg.Gate.node {
+	if l.node != c.cfg.WriterLock.node {
 		return c.cfg.Connect(ctx, l.node, func(conn io.ReadWriteCloser) error { return c.use(l, conn) })
 	}
 	near, far := net.Pipe()
-	l.local = c.cfg.Gate.newSession(l.node)
+	l.local = c.cfg.WriterLock.newSession(l.node)
 	defer l.local.end()
 	defer context.AfterFunc(ctx, l.local.end)()
 	go l.local.serve(far) // near gets its errors
@@ -113,7 +113,7 @@ func (c *Client) use(l *link, conn io.ReadWriteCloser) (err error) {
 	return err
 }
 
-// Reaches reports whether the Gate of another node answers. It asks for no opening, so the answer is a refusal.
+// Reaches reports whether the WriterLock of another node answers. It asks for no opening, so the answer is a refusal.
 func (c *Client) Reaches(ctx context.Context, node string) (answers bool) {
 	_ = c.cfg.Connect(ctx, node, func(conn io.ReadWriteCloser) error {
 		defer conn.Close()

@@ -11,7 +11,7 @@ import (
 type rights struct {
 	orders    map[string]schema.Attachment // by node
 	writer    uint64                       // as in the current log
-	inherited bool                         // see Gate.Inherit
+	inherited bool                         // see WriterLock.Inherit
 	unused    bool                         // the device of the primary provably has no users that can write
 	outdated  bool                         // its users may have cached what another node has replaced since, so they never write again
 }

@@ -13,8 +13,8 @@ import (
 // Route is the device.Space of all exports of a resource, so all volumes switch together. It leads to a Client, or else
 // to the engine of this node. It must lead to one of them while an export exists.
 type Route struct {
-	Gate *Gate
-	to   atomic.Pointer[destination]
+	WriterLock *WriterLock
+	to         atomic.Pointer[destination]
 }
 
 type destination struct {
@@ -42,10 +42,10 @@ func (r *Route) moved(from *destination, err error) bool {
 
 // Submit executes ops, if this device may write.
 func (r *Route) Submit(ops []nbd.Op) (err error) {
-	r.Gate.noteUse()
+	r.WriterLock.noteUse()
 	d := r.to.Load()
 	if d.engine {
-		err = r.Gate.submit(nil, d.Space, ops)
+		err = r.WriterLock.submit(nil, d.Space, ops)
 	} else {
 		err = d.Submit(ops)
 	}
@@ -57,7 +57,7 @@ func (r *Route) Submit(ops []nbd.Op) (err error) {
 
 // ReadAt fills p from off.
 func (r *Route) ReadAt(p []byte, off int64) error {
-	r.Gate.noteUse()
+	r.WriterLock.noteUse()
 	d := r.to.Load()
 	if err := d.ReadAt(p, off); !r.moved(d, err) {
 		return err
@@ -68,7 +68,7 @@ func (r *Route) ReadAt(p []byte, off int64) error {
 // Locate implements inplace.Locator. A Client is none: its connections outlast a failover, after which the disk of this
 // node can go back in time.
 func (r *Route) Locate(off, length int64) (inplace.Place, bool) {
-	r.Gate.noteUse()
+	r.WriterLock.noteUse()
 	return inplace.Locate(r.to.Load().Space, off, length)
 }
 
@@ -91,11 +91,11 @@ func (r *Route) Sync(done func(error)) {
 // The remaining methods of device.Space are those of the destination.
 
 func (r *Route) Extents(dst []nbd.Extent, off, end int64, limit int) ([]nbd.Extent, error) {
-	r.Gate.noteUse()
+	r.WriterLock.noteUse()
 	return r.to.Load().Extents(dst, off, end, limit)
 }
 func (r *Route) TryReadAt(p []byte, off int64) (bool, error) {
-	r.Gate.noteUse()
+	r.WriterLock.noteUse()
 	return r.to.Load().TryReadAt(p, off)
 }
 func (r *Route) SyncNow() (bool, error)            { return r.to.Load().SyncNow() }

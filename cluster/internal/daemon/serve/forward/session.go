@@ -23,39 +23,39 @@ const (
 // maxWaiting is the number of reads and flushes of a session that wait for a disk or for members.
 const maxWaiting = 64
 
-// session is the connection of an opening to a Gate.
+// session is the connection of an opening to a WriterLock.
 type session struct {
 	Primary
 	claim
-	writingSince time.Time // guarded by Gate.mu, like the claim
+	writingSince time.Time // guarded by WriterLock.mu, like the claim
 
-	gate    *Gate
-	ctx     context.Context
-	cancel  context.CancelFunc
-	pulse   pulse
-	waiting chan struct{}
-	failed  bool   // a write in a frame has failed
-	scratch []byte // for reads that do not wait
+	writerLock *WriterLock
+	ctx        context.Context
+	cancel     context.CancelFunc
+	pulse      pulse
+	waiting    chan struct{}
+	failed     bool   // a write in a frame has failed
+	scratch    []byte // for reads that do not wait
 
 	sending wait.Mutex
 	w       *bufio.Writer
 }
 
 // Serve executes the requests of a node until the connection or the session ends. It closes conn.
-func (g *Gate) Serve(node string, conn io.ReadWriteCloser) error {
+func (g *WriterLock) Serve(node string, conn io.ReadWriteCloser) error {
 	return g.newSession(node).serve(conn)
 }
 
-func (g *Gate) newSession(node string) *session {
-	s := &session{gate: g, claim: claim{node: node, local: node == g.node}, waiting: make(chan struct{}, maxWaiting)}
+func (g *WriterLock) newSession(node string) *session {
+	s := &session{writerLock: g, claim: claim{node: node, local: node == g.node}, waiting: make(chan struct{}, maxWaiting)}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	return s
 }
 
 func (s *session) end() {
-	s.gate.mu.Lock()
-	defer s.gate.mu.Unlock()
-	s.gate.end(s)
+	s.writerLock.mu.Lock()
+	defer s.writerLock.mu.Unlock()
+	s.writerLock.end(s)
 }
 
 func (s *session) serve(conn io.ReadWriteCloser) error {
@@ -92,14 +92,14 @@ func (s *session) greet(r *bufio.Reader, w *bufio.Writer) error {
 	s.attachment = h.Opening
 	s.held = h.Held
 	s.regrant = h.Regrant
-	answer, err := s.gate.admit(s)
+	answer, err := s.writerLock.admit(s)
 	if err != nil {
 		refusal := failure(0, err)
 		refusal.write(w)
 		return errors.Join(err, w.Flush())
 	}
 	layout := s.Layout()
-	answer.Boot = BootOf(s.gate.node)
+	answer.Boot = BootOf(s.writerLock.node)
 	answer.Layout = layout.String()
 	answer.MinBlock = s.MinBlock()
 	answer.FastZeroes = s.FastZeroes()
@@ -113,7 +113,7 @@ func (s *session) greet(r *bufio.Reader, w *bufio.Writer) error {
 		return errEnded
 	}
 	if h.Version < version {
-		s.gate.resume(s, answer.Epoch)
+		s.writerLock.resume(s, answer.Epoch)
 	}
 	return writeJSON(w, kindReply, answer)
 }
@@ -148,7 +148,7 @@ func (s *session) execute(f frame) error {
 		s.reply(answer, err)
 	case f.kind == kindResumed:
 		if !s.failed {
-			s.gate.resume(s, f.off)
+			s.writerLock.resume(s, f.off)
 		}
 	case f.kind == kindFlush:
 		s.later(answer, s.flush)
@@ -175,7 +175,7 @@ func (s *session) execute(f frame) error {
 }
 
 func (s *session) write(ops []nbd.Op) (Point, error) {
-	err := s.gate.submit(s, s.Primary, ops)
+	err := s.writerLock.submit(s, s.Primary, ops)
 	return s.End(), s.outcome(err)
 }
 

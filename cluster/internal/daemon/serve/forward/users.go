@@ -1,9 +1,9 @@
 package forward
 
-// The count of a device's users is polled, and lacks a file system after umount -l. So a Gate takes each request for
+// The count of a device's users is polled, and lacks a file system after umount -l. So a WriterLock takes each request for
 // the sign of a user, until an exclusive claim has proved that the device has none.
 
-// The values of Gate.use.
+// The values of WriterLock.use.
 const (
 	used     int32 = iota // also in a new marsd, because users outlast the previous one
 	claiming              // no request has come since a claim began
@@ -11,7 +11,7 @@ const (
 )
 
 // noteUse is called before each read and write of this node's device.
-func (g *Gate) noteUse() {
+func (g *WriterLock) noteUse() {
 	if g.use.Load() != used {
 		g.use.Store(used)
 		g.wake()
@@ -19,10 +19,10 @@ func (g *Gate) noteUse() {
 }
 
 // Claimed reports whether the device of this node has had no request since a successful Claim.
-func (g *Gate) Claimed() bool { return g.use.Load() == claimed }
+func (g *WriterLock) Claimed() bool { return g.use.Load() == claimed }
 
 // Claim forgets the users of this node's device if prove, which fails for any user, succeeds.
-func (g *Gate) Claim(prove func() error) error {
+func (g *WriterLock) Claim(prove func() error) error {
 	g.use.Store(claiming)
 	err := prove()
 	g.mu.Lock()
@@ -34,14 +34,14 @@ func (g *Gate) Claim(prove func() error) error {
 }
 
 // Outdated reports whether this node's device may have users that have missed the writes of another node.
-func (g *Gate) Outdated() bool {
+func (g *WriterLock) Outdated() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.rights.outdated
 }
 
 // noteForeignWrite is called after each write of another node. mu is held.
-func (g *Gate) noteForeignWrite() {
+func (g *WriterLock) noteForeignWrite() {
 	if !g.Claimed() {
 		g.rights.outdated = true
 	}

@@ -20,12 +20,12 @@ func TestReturnOfTheRight(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			inWorld(t, func(w *world) {
-				route, writer := &Route{Gate: w.gate()}, w.open("b", false)
+				route, writer := &Route{WriterLock: w.writerLock()}, w.open("b", false)
 				route.UseEngine(w.engine)
 				w.want(w.submit(writer, writeOp(0, 1)), nil)
 				w.want(w.read(route, 1), nil)
 				if c.prove != nil {
-					_ = w.gate().Claim(func() error { return c.prove(w, route) })
+					_ = w.writerLock().Claim(func() error { return c.prove(w, route) })
 				}
 				w.want(w.submit(writer, writeOp(0, 2)), nil)
 				w.orders["b"] = schema.Attachment{ID: writer.cfg.Attachment, Auto: true}

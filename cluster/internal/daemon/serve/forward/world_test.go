@@ -115,7 +115,7 @@ func (e *engine) History() (ends []Point, epoch int64) {
 type world struct {
 	t       *testing.T
 	dir     string
-	gates   map[string]*Gate
+	gates   map[string]*WriterLock
 	orders  map[string]schema.Attachment
 	clients []*Client
 	primary string
@@ -133,16 +133,16 @@ type world struct {
 // inWorld runs a test in a world whose primary is a.
 func inWorld(t *testing.T, test func(*world)) {
 	synctest.Test(t, func(t *testing.T) {
-		w := &world{t: t, dir: t.TempDir(), gates: map[string]*Gate{}, orders: map[string]schema.Attachment{}, primary: "a",
+		w := &world{t: t, dir: t.TempDir(), gates: map[string]*WriterLock{}, orders: map[string]schema.Attachment{}, primary: "a",
 			engine: &engine{records: []record{{end: Point{1, 1, 0}}}}, ids: 1, wake: make(chan struct{}, 1)}
 		for _, node := range nodes {
-			w.gates[node] = NewGate(node, timeout, func() { wait.TrySend(w.wake) })
+			w.gates[node] = NewWriterLock(node, timeout, func() { wait.TrySend(w.wake) })
 		}
 		defer func() {
 			for _, c := range w.clients {
 				c.Close()
 			}
-			w.gate().Close()
+			w.writerLock().Close()
 			time.Sleep(Silence) // delayed goroutines end
 		}()
 		w.promote("a", 1, 0)
@@ -150,7 +150,7 @@ func inWorld(t *testing.T, test func(*world)) {
 	})
 }
 
-func (w *world) gate() *Gate { return w.gates[w.primary] }
+func (w *world) writerLock() *WriterLock { return w.gates[w.primary] }
 
 // want ends the test unless err is target, which can be nil.
 func (w *world) want(err, target error) {
@@ -162,14 +162,14 @@ func (w *world) want(err, target error) {
 
 // promote makes a node primary with the first keep records. It steers no client.
 func (w *world) promote(node string, keep int, epoch int64) {
-	w.gate().Close()
+	w.writerLock().Close()
 	e := &engine{Memory: nbd.NewMemory(deviceSize), epoch: epoch, disk: &w.disk, records: slices.Clone(w.engine.list()[:keep])}
 	for _, r := range e.records {
 		w.want(e.Memory.Submit(r.ops), nil)
 	}
 	w.primary, w.engine = node, e
 	w.beginLog(e.last().writer)
-	w.gate().Open(e)
+	w.writerLock().Open(e)
 }
 
 func (w *world) beginLog(writer uint64) {
@@ -179,7 +179,7 @@ func (w *world) beginLog(writer uint64) {
 	e.mu.Lock()
 	e.records = append(e.records, start)
 	e.mu.Unlock()
-	w.gate().SetWriter(writer)
+	w.writerLock().SetWriter(writer)
 }
 
 // open orders an opening and starts its client.
@@ -196,7 +196,7 @@ func (w *world) close(c *Client) {
 	w.publishOrders()
 }
 
-func nodeOf(c *Client) string { return c.cfg.Gate.node }
+func nodeOf(c *Client) string { return c.cfg.WriterLock.node }
 
 func (w *world) publishOrders() {
 	for _, g := range w.gates {
@@ -220,7 +220,7 @@ func (w *world) start(node string, attachment uint64) *Client {
 		go w.gates[to].Serve(node, farEnd{far, w})
 		return use(near)
 	}
-	c, err := NewClient(Config{Attachment: attachment, Gate: w.gates[node], FS: vfs.OS, Path: filepath.Join(w.dir, node),
+	c, err := NewClient(Config{Attachment: attachment, WriterLock: w.gates[node], FS: vfs.OS, Path: filepath.Join(w.dir, node),
 		Connect: connect, Timeout: timeout, Wake: func() {}})
 	w.want(err, nil)
 	w.clients = append(w.clients, c)
@@ -277,8 +277,8 @@ func (w *world) await(result <-chan error) error {
 		case <-limit:
 			w.t.Fatal("a request hangs")
 		case <-w.wake:
-			if writer, due := w.gate().NextWriter(); due {
-				resume, err := w.gate().Pause(w.t.Context())
+			if writer, due := w.writerLock().NextWriter(); due {
+				resume, err := w.writerLock().Pause(w.t.Context())
 				w.want(err, nil)
 				w.beginLog(writer)
 				resume()

@@ -14,7 +14,7 @@ import (
 	"mars/internal/format/volume"
 )
 
-// Primary is the engine behind a Gate.
+// Primary is the engine behind a WriterLock.
 type Primary interface {
 	device.Space
 	// End returns a point that is not before any write whose Submit has returned.
@@ -33,8 +33,8 @@ var errNoGrant = &deviceError{"the device has not got the right to write in time
 // returnTimeout is how long a write on the primary waits for an opening to notice that its users have ended.
 const returnTimeout = 10 * time.Second
 
-// Gate admits the requests of openings on a primary, and lets one of them write. It is safe for concurrent use.
-type Gate struct {
+// WriterLock admits the requests of openings on a primary, and lets one of them write. It is safe for concurrent use.
+type WriterLock struct {
 	node    string
 	timeout time.Duration
 	wake    func()
@@ -54,17 +54,17 @@ type Gate struct {
 	due      time.Time // when that rate allows the next write
 }
 
-// NewGate returns a closed gate. A write waits at most for patience until its opening gets the right. The gate calls wake
+// NewWriterLock returns a closed gate. A write waits at most for patience until its opening gets the right. The gate calls wake
 // when NextWriter may have a new result.
-func NewGate(node string, timeout time.Duration, wake func()) *Gate {
-	g := &Gate{node: node, timeout: timeout, wake: wake, sessions: map[string]*session{}, greeted: map[string]time.Time{},
+func NewWriterLock(node string, timeout time.Duration, wake func()) *WriterLock {
+	g := &WriterLock{node: node, timeout: timeout, wake: wake, sessions: map[string]*session{}, greeted: map[string]time.Time{},
 		rights: rights{outdated: true}}
 	g.changed.L = &g.mu
 	return g
 }
 
 // Open admits sessions.
-func (g *Gate) Open(p Primary) {
+func (g *WriterLock) Open(p Primary) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if l := p.Layout(); g.primary == nil || !l.Same(g.layout) {
@@ -74,14 +74,14 @@ func (g *Gate) Open(p Primary) {
 }
 
 // Layout returns the layout with which the gate was opened, and whether it is still open.
-func (g *Gate) Layout() (l volume.Layout, open bool) {
+func (g *WriterLock) Layout() (l volume.Layout, open bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.layout, g.primary != nil
 }
 
 // Close ends all sessions, so that none gets an error of an engine that stops. It does not affect a Route without a Client.
-func (g *Gate) Close() {
+func (g *WriterLock) Close() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.primary, g.resumed = nil, resumption{}
@@ -90,21 +90,21 @@ func (g *Gate) Close() {
 }
 
 // Greeted returns when a node has last connected to this primary; zero if it has not.
-func (g *Gate) Greeted(node string) time.Time {
+func (g *WriterLock) Greeted(node string) time.Time {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.greeted[node]
 }
 
 // awaitsRight reports whether a write of a session has waited for the right for so long.
-func (g *Gate) awaitsRight(s *session, age time.Duration) bool {
+func (g *WriterLock) awaitsRight(s *session, age time.Duration) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return s.writing && time.Since(s.writingSince) >= age
 }
 
 // SetAttachments replaces the orders, by node. unused: the device of this node provably has no users that can write.
-func (g *Gate) SetAttachments(orders map[string]schema.Attachment, unused bool) {
+func (g *WriterLock) SetAttachments(orders map[string]schema.Attachment, unused bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.rights.orders, g.rights.unused = orders, unused
@@ -117,7 +117,7 @@ func (g *Gate) SetAttachments(orders map[string]schema.Attachment, unused bool) 
 }
 
 // SetWriter sets the opening that the current log names. The caller has paused the writes, unless the gate is closed.
-func (g *Gate) SetWriter(attachment uint64) {
+func (g *WriterLock) SetWriter(attachment uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.rights.outdated = g.rights.outdated && attachment != 0
@@ -128,7 +128,7 @@ func (g *Gate) SetWriter(attachment uint64) {
 }
 
 // Writer returns the opening that may write; 0: the device of this node may.
-func (g *Gate) Writer() uint64 {
+func (g *WriterLock) Writer() uint64 {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.rights.withPrimary() {
@@ -138,7 +138,7 @@ func (g *Gate) Writer() uint64 {
 }
 
 // Inherit passes the right of a closed opening, if it has that, to the device of this node before a log says so.
-func (g *Gate) Inherit(attachment uint64) {
+func (g *WriterLock) Inherit(attachment uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.rights.inherited = g.rights.inherited || g.rights.writer == attachment
@@ -147,7 +147,7 @@ func (g *Gate) Inherit(attachment uint64) {
 }
 
 // NextWriter returns the opening that the next log has to name; due is false if the writer stays.
-func (g *Gate) NextWriter() (attachment uint64, due bool) {
+func (g *WriterLock) NextWriter() (attachment uint64, due bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	var claims []claim
@@ -159,7 +159,7 @@ func (g *Gate) NextWriter() (attachment uint64, due bool) {
 }
 
 // Pause holds writes back until resume, which has to be called also after an error. It returns when no write runs.
-func (g *Gate) Pause(ctx context.Context) (resume func(), err error) {
+func (g *WriterLock) Pause(ctx context.Context) (resume func(), err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.pauses++
@@ -172,14 +172,14 @@ func (g *Gate) Pause(ctx context.Context) (resume func(), err error) {
 }
 
 // Throttle limits writes to a rate in bytes/s; 0 ends that.
-func (g *Gate) Throttle(rate float64) {
+func (g *WriterLock) Throttle(rate float64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.rate = rate
 }
 
 // awaitWrites waits until no write runs. mu is held.
-func (g *Gate) awaitWrites(ctx context.Context) error {
+func (g *WriterLock) awaitWrites(ctx context.Context) error {
 	defer context.AfterFunc(ctx, g.broadcast)()
 	for g.running > 0 && ctx.Err() == nil {
 		g.changed.Wait()
@@ -187,7 +187,7 @@ func (g *Gate) awaitWrites(ctx context.Context) error {
 	return context.Cause(ctx)
 }
 
-func (g *Gate) broadcast() {
+func (g *WriterLock) broadcast() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.changed.Broadcast()
@@ -195,7 +195,7 @@ func (g *Gate) broadcast() {
 
 // admit replaces the session of a node. It returns when the previous one can write nothing any more.
 // The welcome has the fields about the writer.
-func (g *Gate) admit(s *session) (w welcome, err error) {
+func (g *WriterLock) admit(s *session) (w welcome, err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	switch {
@@ -220,7 +220,7 @@ func (g *Gate) admit(s *session) (w welcome, err error) {
 }
 
 // resume notes that the primary has all answered writes of a session, if that is the writer.
-func (g *Gate) resume(s *session, fromEpoch int64) {
+func (g *WriterLock) resume(s *session, fromEpoch int64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if s.ctx.Err() == nil && s.attachment == g.rights.writer {
@@ -229,7 +229,7 @@ func (g *Gate) resume(s *session, fromEpoch int64) {
 }
 
 // end ends a session. mu is held.
-func (g *Gate) end(s *session) {
+func (g *WriterLock) end(s *session) {
 	s.cancel()
 	if g.sessions[s.node] == s {
 		delete(g.sessions, s.node)
@@ -237,7 +237,7 @@ func (g *Gate) end(s *session) {
 	g.changed.Broadcast()
 }
 
-func (g *Gate) endSessions() {
+func (g *WriterLock) endSessions() {
 	for _, s := range g.sessions {
 		g.end(s)
 	}
@@ -245,7 +245,7 @@ func (g *Gate) endSessions() {
 }
 
 // submit passes the writes of a session to an engine. s is nil for a Route without a Client.
-func (g *Gate) submit(s *session, to device.Space, ops []nbd.Op) error {
+func (g *WriterLock) submit(s *session, to device.Space, ops []nbd.Op) error {
 	if err := g.enter(s); err != nil {
 		return err
 	}
@@ -257,7 +257,7 @@ func (g *Gate) submit(s *session, to device.Space, ops []nbd.Op) error {
 }
 
 // enter waits until a write may run, and counts it.
-func (g *Gate) enter(s *session) error {
+func (g *WriterLock) enter(s *session) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for deadline := (time.Time{}); ; g.changed.Wait() {
@@ -295,7 +295,7 @@ func (g *Gate) enter(s *session) error {
 const maxDelay = 250 * time.Millisecond
 
 // leave ends a write, and returns how long Throttle delays its answer.
-func (g *Gate) leave(s *session, ops []nbd.Op) (delay time.Duration) {
+func (g *WriterLock) leave(s *session, ops []nbd.Op) (delay time.Duration) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if s != nil && !s.local {

@@ -75,7 +75,7 @@ func (p *Part) status(engine device.ConfirmStatus) device.ConfirmStatus {
 		return device.ConfirmStatus{
 			Confirm:  device.Confirm{Members: p.standbys},
 			Since:    p.tooFewSince,
-			Degraded: !p.tooFewSince.IsZero() && !p.Guard.AwaitsStandbys(),
+			Degraded: !p.tooFewSince.IsZero() && !p.Fencing.AwaitsStandbys(),
 			Waiting:  engine.Waiting,
 			Oldest:   engine.Oldest,
 		}

@@ -24,7 +24,7 @@ type directory struct {
 	fs      vfs.FS
 	root    string
 	now     func() time.Time
-	guard   stuck.Guard
+	calls   stuck.CallTimeout
 	bound   atomic.Pointer[string] // see Bind
 	writing sync.Map               // the names of the running calls of Put
 }
@@ -36,7 +36,7 @@ const maxStuck = 32
 func call[T any](ctx context.Context, d *directory, bytes int, operations func() (T, error)) (none T, _ error) {
 	var result T
 	var err error
-	returned := d.guard.DoContext(ctx, timeLimit(bytes), func() { result, err = operations() })
+	returned := d.calls.DoContext(ctx, timeLimit(bytes), func() { result, err = operations() })
 	if !returned {
 		if ctx.Err() != nil {
 			return none, context.Cause(ctx)

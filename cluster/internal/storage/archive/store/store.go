@@ -169,5 +169,5 @@ func Open(target string, c Credentials, fsys vfs.FS, now func() time.Time) (Stor
 	if IsS3(target) {
 		return openBucket(target, c)
 	}
-	return &directory{fs: fsys, root: target, now: now, guard: stuck.Guard{MaxLate: maxStuck}}, nil
+	return &directory{fs: fsys, root: target, now: now, calls: stuck.CallTimeout{MaxLate: maxStuck}}, nil
 }
