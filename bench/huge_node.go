@@ -22,7 +22,7 @@ import (
 
 const (
 	smallBlock = 4096
-	hotPeriods = 64   // so many periods overwrite each hot block once, on average
+	hotDeltas  = 64   // so many periods overwrite each hot block once, on average
 	fileBlocks = 16   // the data lies in extents of this length
 	sampleSize = 4096 // blocks that a measurement reads
 	changeSize = 1024 // blocks that change before a backup or a rewind
@@ -44,7 +44,7 @@ type agedNode struct {
 
 func newAgedNode(o options, size int64) *agedNode {
 	n := &agedNode{o: o, size: size &^ (1<<20 - 1), random: rand.New(rand.NewPCG(1, 1)), versions: make(map[int64]uint64)}
-	used := n.scattered(0, sampleSize+max(hotPeriods*o.hugeWrites, sampleSize), fileBlocks)
+	used := n.scattered(0, sampleSize+max(hotDeltas*o.hugeWrites, sampleSize), fileBlocks)
 	n.cold = used[:sampleSize]
 	n.hot = used[sampleSize:]
 	n.free = n.scattered(n.size/2, sampleSize, 1)

@@ -71,7 +71,7 @@ func (w *worker) attach(ctx context.Context) (func(), error) {
 	}
 	w.preResync.Vouch(in, disk)
 	changed := w.disk.changedBeforeSync(in, disk, snapshot.RecoveryWindowOf(w.snapshots.Store)) // before check discards the evidence
-	evidence, other, adopted, err := w.disk.check(s, in, disk)
+	fingerprint, other, adopted, err := w.disk.check(s, in, disk)
 	if err != nil {
 		return func() { w.disk.other = other }, errors.Join(err, chain.Close(), disk.Close(), w.own.publishClosedEnd(ctx))
 	}
@@ -109,9 +109,9 @@ func (w *worker) attach(ctx context.Context) (func(), error) {
 		Resource: string(w.Res), Host: w.Node, Disk: disk, Chain: chain, Size: size,
 		Journal: checkpointer{w.Replica}, Now: w.cfg.Now, RecordAge: w.ages.recordAge, Log: w.Log,
 		Written:        written,
-		Evidence:       evidence,
+		Evidence:       fingerprint,
 		Empty:          w.disk.emptyMapConfig(s, in, adopted),
-		Agreed:         scrubsums.For(w.ledger),
+		Agreed:         scrubsums.For(w.scrubSums),
 		Lineage:        tracker,
 		Transfers:      w.n.transfers,
 		PageCache:      w.n.pageCache,

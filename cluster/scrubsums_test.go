@@ -269,15 +269,15 @@ func TestCloneChecksSource(t *testing.T) {
 	})
 }
 
-// TestAgreedMutants is the negative control of the tests above, and of TestSingleFaults.
-func TestAgreedMutants(t *testing.T) {
+// TestScrubSumsMutants is the negative control of the tests above, and of TestSingleFaults.
+func TestScrubSumsMutants(t *testing.T) {
 	testutil.Soak(t)
 	const daemon = "cluster/internal/daemon/"
 	for test, p := range map[string]overlay.Patch{
 		"TestSingleFaults":       {File: daemon + "verifier/steps.go", Old: "if e.digestsDecide(", New: "if !e.digestsDecide("},
-		"TestEditedPrimaryWins":  {File: daemon + "verifier/remember.go", Old: " && !e.cfg.Ledger.Edited()", New: ""},
+		"TestEditedPrimaryWins":  {File: daemon + "verifier/remember.go", Old: " && !e.cfg.ScrubSums.Edited()", New: ""},
 		"TestEditedImageWins":    {File: "internal/storage/scrubsums/store.go", Old: ", l.imagesEdited():", New: ":"},
-		"TestBackupChecksSource": {File: daemon + "archiver/image.go", Old: "w.cfg.Ledger.CheckSnapshot(ctx, snap)", New: "snap"},
+		"TestBackupChecksSource": {File: daemon + "archiver/image.go", Old: "w.cfg.ScrubSums.CheckSnapshot(ctx, snap)", New: "snap"},
 		"TestCloneChecksSource":  {File: "internal/storage/snapshot/shared.go", Old: "shared := false", New: "shared := true"},
 	} {
 		t.Run(test, func(t *testing.T) { testutil.DetectsIn(t, testutil.TierAll, p, "-run=^"+test+"$") })

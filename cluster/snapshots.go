@@ -49,7 +49,7 @@ func (w *worker) openSnapshots(left map[schema.SnapshotPart]snapshots.Leftover) 
 		Store: w.snapshots.Store, Now: n.cfg.Now, Peer: n.peers.Client, Alive: n.peers.Alive, BeforeRewind: w.clients.NewEpoch,
 		Room: w.snapshots.CheckRoom, ReadRate: n.verifiers.Share, Poll: n.cfg.Scan, Timeout: pitrTimeoutScans * n.cfg.Scan,
 		Transfers: n.transfers, LogsShort: w.logsShort, Ends: w.Closing.Load, ListenFeed: w.listenFeed, Fenced: w.Fencing.Fenced,
-		AwaitStandbys: w.Fencing.AwaitConfirmed, Ledger: w.ledger,
+		AwaitStandbys: w.Fencing.AwaitConfirmed, ScrubSums: w.scrubSums,
 		Other: func(r symlinktree.Resource) *pitr.Controller {
 			if other := n.worker(r); other != nil && other.Engine() != nil {
 				return other.pitr
@@ -59,7 +59,7 @@ func (w *worker) openSnapshots(left map[schema.SnapshotPart]snapshots.Leftover) 
 	})
 	w.archiver = archiver.New(w.Replica, archiver.Config{
 		Store: w.snapshots.Store, PITR: w.pitr, Now: n.cfg.Now, Peer: n.peers.Client, Turns: n.archiveTurns, Poll: n.cfg.Scan,
-		SecretDir: filepath.Dir(n.cfg.SecretFile), ReadRate: n.verifiers.Share, FirstImages: n.firstImages, Ledger: w.ledger,
+		SecretDir: filepath.Dir(n.cfg.SecretFile), ReadRate: n.verifiers.Share, FirstImages: n.firstImages, ScrubSums: w.scrubSums,
 	})
 	w.policyController = &policyctl.Controller{Local: w.Local, Storage: w.snapshots, Archiver: w.archiver, Silences: n.peers.Silences, Scan: n.cfg.Scan}
 	w.keeper = snapshots.New(w.Replica, snapshots.Config{

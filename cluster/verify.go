@@ -21,7 +21,7 @@ const (
 func (w *worker) newVerifier() *verifier.Verifier {
 	n := w.n
 	return verifier.New(w.ctx, w.Replica, verifier.Config{
-		Snapshots: w.snapshots.Store, Ledger: w.ledger, Shared: &n.verifiers, Transfers: n.transfers,
+		Snapshots: w.snapshots.Store, ScrubSums: w.scrubSums, Shared: &n.verifiers, Transfers: n.transfers,
 		Grace: verifyGraceScans * n.cfg.Scan, Timeout: verifyTimeoutScans * n.cfg.Scan, Publish: n.cfg.Scan,
 		RetryMin: n.cfg.RetryMin, RetryMax: n.cfg.RetryMax,
 		Peer: n.peers.Client, Alive: n.peers.Alive, Room: w.roomForRepair, KeptWrites: w.pitr.KeptWrites,

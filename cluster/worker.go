@@ -78,10 +78,10 @@ type worker struct {
 	preResync        *preresync.Keeper
 	resizer          *resizer.Resizer
 	verify           *verifier.Verifier
-	ledger           *scrubsums.Ledger
+	scrubSums        *scrubsums.Store
 	replicas         *readrepair.Replicas
 	syncMode         *syncmode.Part
-	recorder         *changetracking.Recorder
+	changeTracking   *changetracking.Part
 	service          *services.Part
 
 	damagedEnd *damagedEndPart

@@ -28,7 +28,7 @@ func (w *worker) buildParts() {
 	w.buildDevices(leftVolumes)
 	w.auto = w.newAutoPart()
 	w.service = w.newServicePart()
-	w.ledger = verifier.NewLedger(w.Replica, w.n.peers)
+	w.scrubSums = verifier.NewScrubSums(w.Replica, w.n.peers)
 	w.openSnapshots(leftSnapshots)
 	w.freeze = &pitr.Freezer{Replica: w.Replica}
 	w.buildLogs()
@@ -36,7 +36,7 @@ func (w *worker) buildParts() {
 	w.syncMode = w.newSyncMode()
 	w.verify = w.newVerifier()
 	w.replicas = w.newReplicas()
-	w.recorder = changetracking.New(w.Local, changetracking.Config{
+	w.changeTracking = changetracking.New(w.Local, changetracking.Config{
 		Reserves: w.cfg.Reserves,
 		Scan:     w.cfg.Scan,
 		Retry:    local.Backoff{Min: w.cfg.RetryMax, Max: maxHoldoff},

@@ -51,7 +51,7 @@ func (w *worker) listParts() []replica.Part {
 		syncPart{syncer: w.sync, limit: w.n.syncLimit},
 		readRepairPart{replicas: w.replicas},
 		badblockrepair.New(w.ctx, w.Local, w.cfg.RetryMax),
-		w.recorder,
+		w.changeTracking,
 		blankcheck.New(w.ctx, w.Local),
 	}
 }

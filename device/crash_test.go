@@ -232,7 +232,7 @@ func TestPowerCutMutants(t *testing.T) {
 			return &mutant{journal: func(j *memCheckpointer) Journal { return silentCheckpointer{j} }}
 		},
 		"data before its region is marked": func() *mutant { return &mutant{lazy: writtenPath} },
-		"evidence of what is overwritten":  func() *mutant { return &mutant{second: evidencePath} },
+		"evidence of what is overwritten":  func() *mutant { return &mutant{second: fingerprintPath} },
 		"position before the data": func() *mutant {
 			return &mutant{journal: func(j *memCheckpointer) Journal { return hastyCheckpointer{j} }}
 		},

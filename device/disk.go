@@ -36,31 +36,31 @@ func OpenDiskWithin(fsys vfs.FS, path string, deadline time.Duration) (*Disk, er
 }
 
 // Evidence recognises the disk of a resource when it is opened again, by digests of sampled blocks.
-type Evidence = disk.Evidence
+type Evidence = disk.Fingerprint
 
-// Comparison is the result of Evidence.Check.
+// Comparison is the result of Fingerprint.Check.
 type Comparison = disk.Comparison
 
 // OpenEvidence reads the samples of a disk that should be at a log position, with a dirty zone up to dirtyEnd.
 func OpenEvidence(fsys vfs.FS, path string, at logfile.Position, dirtyEnd int64) *Evidence {
-	return disk.OpenEvidence(fsys, path, at, dirtyEnd)
+	return disk.OpenFingerprint(fsys, path, at, dirtyEnd)
 }
 
 // RegionTracker records for each region of a device in which log, and in which gap (emergency mode), it was last
 // written. An incremental sync needs it for logs that are gone, and for gaps.
-type RegionTracker = disk.RegionTracker
+type RegionTracker = disk.ChangeTracker
 
 // ReadRegionTracker reads the file of a device of size bytes that is not attached. Its position is in log at. If the
 // file cannot be used, nothing is known.
 func ReadRegionTracker(fsys vfs.FS, path string, size int64, at logfile.Name) *RegionTracker {
-	return disk.ReadRegionTracker(fsys, path, size, at)
+	return disk.ReadChangeTracker(fsys, path, size, at)
 }
 
 // OpenRegionTracker is ReadRegionTracker for an engine whose dirty zone ends at end. If the file cannot be used, or
 // distrust gives a reason not to use it, a new file records all writes from now on. region is the smallest size of a
 // region in bytes; 0 is the default, 4 MiB.
 func OpenRegionTracker(fsys vfs.FS, path string, size, region int64, end logfile.Position, distrust error) *RegionTracker {
-	return disk.OpenRegionTracker(fsys, path, size, region, end, distrust)
+	return disk.OpenChangeTracker(fsys, path, size, region, end, distrust)
 }
 
 // DirtyBitmap marks the parts of a device that may have changed. It may mark too much, never too little.

@@ -100,13 +100,13 @@ func openEngine(ctx context.Context, cfg EngineConfig, from logfile.Position, di
 		e.cancel(err)
 		return nil, fmt.Errorf("open engine: resource %s: %w", cfg.Resource, err)
 	}
-	beforeOverwrite = e.connectLedger(beforeOverwrite)
+	beforeOverwrite = e.connectScrubSums(beforeOverwrite)
 	e.assemble(from, dirtyEnd, beforeOverwrite)
-	e.attachLedger(from, dirtyEnd)
+	e.attachScrubSums(from, dirtyEnd)
 	// The probe changes the times that the ledger has just compared. If the disk hangs, its status reports that.
 	_ = disk.ProbeImages(e.disk)
 	e.noteIdle(from.Offset, dirtyEnd)
-	follower{e}.limitLayers()
+	follower{e}.limitMemtables()
 	for _, loop := range []func(){e.writes.Run, e.replay.Run, e.wb.Run, e.prober.run} {
 		e.wg.Go(loop)
 	}
@@ -209,7 +209,7 @@ func (e *Engine) stop(clean bool) {
 	e.confirm.Close(report.ErrClosed)
 	e.diskWriter.CloseEmpty(clean) // first, so that the snapshots sample the same blocks as at their next Attach
 	e.detachSnapshots()
-	e.detachLedger(clean)
+	e.detachScrubSums(clean)
 	if clean {
 		e.diskWriter.SaveSectors()
 	}

@@ -17,7 +17,7 @@ import (
 	"mars/internal/testkit/testutil"
 )
 
-const evidencePath = logDir + "/local-a/disk"
+const fingerprintPath = logDir + "/local-a/disk"
 
 // compareDisk compares the disk with the evidence that is stored on fsys.
 func compareDisk(fsys vfs.FS, jour *memCheckpointer) (Comparison, error) {
@@ -27,7 +27,7 @@ func compareDisk(fsys vfs.FS, jour *memCheckpointer) (Comparison, error) {
 	}
 	defer disk.Close()
 	at, end := jour.get()
-	return OpenEvidence(fsys, evidencePath, at, end).Check(disk), nil
+	return OpenEvidence(fsys, fingerprintPath, at, end).Check(disk), nil
 }
 
 // recognised checks that after a crash the disk matches its evidence, and that the evidence belongs to the position of
@@ -40,7 +40,7 @@ func recognised(s crashState) error {
 		return err
 	case c.Differ > 0:
 		return fmt.Errorf("%d of %d places of the disk differ from the evidence", c.Differ, c.Places)
-	case end == at.Offset && disk.Outdated(OpenEvidence(s.fs.KillState(), evidencePath, at, end)):
+	case end == at.Offset && disk.Outdated(OpenEvidence(s.fs.KillState(), fingerprintPath, at, end)):
 		return fmt.Errorf("the evidence belongs to another position than that of the disk, %v", at)
 	}
 	return nil
@@ -57,7 +57,7 @@ func (w *world) rewriteDisk(p []byte) {
 }
 
 // Evidence detects another disk, an empty one and an older state of the same disk, and accepts the disk that was left.
-func TestEvidence(t *testing.T) {
+func TestFingerprint(t *testing.T) {
 	seed := testutil.Seed(t)
 	r := rand.New(rand.NewPCG(seed, 3))
 	base := make([]byte, crashSize)
@@ -105,7 +105,7 @@ func TestEvidence(t *testing.T) {
 
 // Emergency mode discards the evidence before the first write to the disk. After it evidence is collected again,
 // without further writes.
-func TestEvidenceIsDiscarded(t *testing.T) {
+func TestFingerprintIsDiscarded(t *testing.T) {
 	seed := testutil.Seed(t)
 	w := newWorld(t, seed, crashSize, bytes.Repeat([]byte("mars"), crashSize/4), nil)
 	known := func() int {
@@ -130,7 +130,7 @@ func TestEvidenceIsDiscarded(t *testing.T) {
 
 // The part that an interrupted full sync has compared is recognised, also if the sync had nothing to copy. A resumed sync
 // keeps these samples, and one that starts over drops them.
-func TestEvidenceOfUnfinishedSync(t *testing.T) {
+func TestFingerprintOfUnfinishedSync(t *testing.T) {
 	seed := testutil.Seed(t)
 	r := rand.New(rand.NewPCG(seed, 4))
 	const size, step = 1 << 20, 64 << 10
@@ -181,7 +181,7 @@ func TestEvidenceOfUnfinishedSync(t *testing.T) {
 }
 
 // If clients keep writing to the same places, enough evidence of the other places remains.
-func TestEvidenceBesideHotPlaces(t *testing.T) {
+func TestFingerprintBesideHotPlaces(t *testing.T) {
 	w := newWorld(t, testutil.Seed(t), crashSize, bytes.Repeat([]byte("mars"), crashSize/4), nil)
 	w.primary()
 	known := func() int {

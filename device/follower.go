@@ -22,22 +22,22 @@ func (f follower) window() *snapshot.RecoveryWindow {
 	return snapshot.RecoveryWindowOf(f.e.cfg.Snapshots)
 }
 
-// limitLayers makes writeback reach a position as often as retention needs one.
-func (f follower) limitLayers() {
+// limitMemtables makes writeback reach a position as often as retention needs one.
+func (f follower) limitMemtables() {
 	if window := f.window(); window != nil {
-		f.e.idx.LimitLayers(window.CycleBytes())
+		f.e.idx.LimitMemtables(window.CycleBytes())
 	}
 }
 
-func (f follower) BeforeLayer(l *extent.Layer) error {
-	f.e.readRepair.BeforeLayer(l)
-	if ledger := f.e.ledger(); ledger != nil {
-		ledger.Writing(l.Extents.Ranges())
+func (f follower) BeforeMemtable(l *extent.Memtable) error {
+	f.e.readRepair.BeforeMemtable(l)
+	if scrubSums := f.e.scrubSums(); scrubSums != nil {
+		scrubSums.Writing(l.Extents.Ranges())
 	}
 	if f.window() == nil {
 		return nil
 	}
-	f.limitLayers()
+	f.limitMemtables()
 	if f.window().On() && f.e.readRepair != nil {
 		// The scan mends damaged records before the past copies them. Writeback and the past notice those that remain.
 		_ = f.e.reader.Logs.Scan(f.e.ctx, l.Log.Name, l.Start, l.End, f.e.Size(), func(*logfile.Record) error { return nil })
@@ -100,8 +100,8 @@ func (f follower) AtBarrier(token string, at logfile.Position, exact bool) error
 	if !wanted {
 		return nil
 	}
-	if ledger := e.ledger(); ledger != nil {
-		ledger.Barrier(token, e.onBranch(at.Log, at.Offset), e.Size())
+	if scrubSums := e.scrubSums(); scrubSums != nil {
+		scrubSums.Barrier(token, e.onBranch(at.Log, at.Offset), e.Size())
 	}
 	err := disk.Truncated(e.disk)
 	if err == nil {

@@ -37,7 +37,7 @@ func (e *Engine) assemble(from logfile.Position, dirtyEnd int64, beforeOverwrite
 	e.syncReader = logio.Reader{Index: e.idx, Logs: repairedLogs, Base: cfg.Disk}
 	e.warmBytes = min(cmp.Or(pagecache.Window(cfg.PageCache), maxWarmBytes), maxWarmBytes)
 	e.diskWriter = disk.NewWriter(disk.WriterConfig{
-		Disk: cfg.Disk, Regions: cfg.Written, Evidence: cfg.Evidence, BeforeOverwrite: beforeOverwrite,
+		Disk: cfg.Disk, Regions: cfg.Written, Fingerprint: cfg.Evidence, BeforeOverwrite: beforeOverwrite,
 		Size:     e.Size,
 		Unlogged: func() bool { return e.inMode(Draining, Bypassing) },
 		Dirty:    func() bool { return e.wb.HasDirtyZone() },

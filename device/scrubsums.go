@@ -15,8 +15,8 @@ import (
 
 // This file tells the ledger of remembered digests what changes the disk, and lets it check the source of a sync.
 
-// ledger returns nil if the engine has none.
-func (e *Engine) ledger() *scrubsums.Ledger { return scrubsums.LedgerOf(e.cfg.Agreed) }
+// scrubSums returns nil if the engine has none.
+func (e *Engine) scrubSums() *scrubsums.Store { return scrubsums.StoreOf(e.cfg.Agreed) }
 
 // onBranch returns a position with the identity of its log. An empty log has none yet.
 func (e *Engine) onBranch(log logfile.Name, offset int64) lineage.LogPoint {
@@ -28,16 +28,16 @@ func (e *Engine) onBranch(log logfile.Name, offset int64) lineage.LogPoint {
 	return at
 }
 
-// connectLedger lets the ledger see each position of the disk. It returns the hook that tells it of unlogged writes and
+// connectScrubSums lets the ledger see each position of the disk. It returns the hook that tells it of unlogged writes and
 // then calls next, which may be nil.
-func (e *Engine) connectLedger(next disk.Hook) disk.Hook {
-	if e.ledger() == nil {
+func (e *Engine) connectScrubSums(next disk.Hook) disk.Hook {
+	if e.scrubSums() == nil {
 		return next
 	}
-	e.cfg.Journal = ledgerCheckpointer{e.cfg.Journal, e}
+	e.cfg.Journal = scrubSumsCheckpointer{e.cfg.Journal, e}
 	return func(why disk.Cause, ranges iter.Seq2[int64, int64]) error {
 		if why == disk.ByEmergency || why == disk.ByFullSync {
-			e.ledger().WritingUnlogged(ranges)
+			e.scrubSums().WritingUnlogged(ranges)
 		}
 		if next == nil {
 			return nil
@@ -46,64 +46,66 @@ func (e *Engine) connectLedger(next disk.Hook) disk.Hook {
 	}
 }
 
-// attachLedger is called when the parts exist, and before they run.
-func (e *Engine) attachLedger(from logfile.Position, dirtyEnd int64) {
-	if l := e.ledger(); l != nil {
+// attachScrubSums is called when the parts exist, and before they run.
+func (e *Engine) attachScrubSums(from logfile.Position, dirtyEnd int64) {
+	if l := e.scrubSums(); l != nil {
 		owner := emptymap.OwnerOf(e.cfg.Empty)
-		l.Attach(ledgerDisk{e}, e.onBranch(from.Log, max(from.Offset, dirtyEnd)), owner.Unlogged || owner.Replaced)
+		l.Attach(scrubSumsDisk{e}, e.onBranch(from.Log, max(from.Offset, dirtyEnd)), owner.Unlogged || owner.Replaced)
 	}
 }
 
 // noteIdle lets the ledger store the times of the image files, unless writeback has yet to finish a dirty zone.
 func (e *Engine) noteIdle(offset, dirtyEnd int64) {
-	if l := e.ledger(); l != nil && dirtyEnd <= offset {
+	if l := e.scrubSums(); l != nil && dirtyEnd <= offset {
 		l.Idle()
 	}
 }
 
-// detachLedger is called when nothing writes to the disk. clean: the disk has everything.
-func (e *Engine) detachLedger(clean bool) {
-	if l := e.ledger(); l != nil {
+// detachScrubSums is called when nothing writes to the disk. clean: the disk has everything.
+func (e *Engine) detachScrubSums(clean bool) {
+	if l := e.scrubSums(); l != nil {
 		l.Detach(clean)
 	}
 }
 
-// ledgerCheckpointer lets the ledger store its record of writes before a position is published.
-type ledgerCheckpointer struct {
+// scrubSumsCheckpointer lets the ledger store its record of writes before a position is published.
+type scrubSumsCheckpointer struct {
 	Journal
 	e *Engine
 }
 
-func (j ledgerCheckpointer) Dirty(log logfile.Name, min, end int64) error {
-	j.e.ledger().Move(j.e.onBranch(log, end))
+func (j scrubSumsCheckpointer) Dirty(log logfile.Name, min, end int64) error {
+	j.e.scrubSums().Move(j.e.onBranch(log, end))
 	return j.Journal.Dirty(log, min, end)
 }
 
-func (j ledgerCheckpointer) Checkpoint(log logfile.Name, min, end int64) error {
-	j.e.ledger().Move(j.e.onBranch(log, end))
-	j.e.ledger().Settle()
+func (j scrubSumsCheckpointer) Checkpoint(log logfile.Name, min, end int64) error {
+	j.e.scrubSums().Move(j.e.onBranch(log, end))
+	j.e.scrubSums().Settle()
 	j.e.noteIdle(min, end)
 	return j.Journal.Checkpoint(log, min, end)
 }
 
-// ledgerDisk is the scrubsums.Disk of an engine.
-type ledgerDisk struct{ e *Engine }
+// scrubSumsDisk is the scrubsums.Disk of an engine.
+type scrubSumsDisk struct{ e *Engine }
 
-func (d ledgerDisk) Identity() string {
+func (d scrubSumsDisk) Identity() string {
 	return disk.Identity(d.e.disk, emptymap.OwnerOf(d.e.cfg.Empty))
 }
 
-func (d ledgerDisk) Seal() (emptymap.Seal, error) { return disk.SealAll(d.e.disk) }
+func (d scrubSumsDisk) OfflineFingerprint() (emptymap.OfflineFingerprint, error) {
+	return disk.OfflineFingerprints(d.e.disk)
+}
 
-func (d ledgerDisk) Images() ([]scrubsums.ImageTimes, error) { return disk.ImageTimes(d.e.disk) }
+func (d scrubSumsDisk) Images() ([]scrubsums.ImageTimes, error) { return disk.ImageTimes(d.e.disk) }
 
-func (d ledgerDisk) FinalImages() ([]scrubsums.ImageTimes, error) {
+func (d scrubSumsDisk) FinalImages() ([]scrubsums.ImageTimes, error) {
 	return disk.FinalImageTimes(d.e.disk)
 }
 
-func (d ledgerDisk) Heads() extent.Ranges { return disk.Heads(LayoutOf(d.e)) }
+func (d scrubSumsDisk) Heads() extent.Ranges { return disk.Heads(LayoutOf(d.e)) }
 
-func (d ledgerDisk) HasPresent(r extent.Range) bool {
+func (d scrubSumsDisk) HasPresent(r extent.Range) bool {
 	for piece := range LayoutOf(d.e).Pieces(r.Off, r.Len) {
 		if piece.Hole {
 			return false
@@ -122,7 +124,7 @@ func (c presentContent) Extent(off, end int64) (length int64, zero bool, err err
 
 // syncSource returns the device as the full sync of another member reads it.
 func (e *Engine) syncSource(ctx context.Context) syncer.Content {
-	checked := e.ledger().CheckDevice(ctx, presentContent{e})
+	checked := e.scrubSums().CheckDevice(ctx, presentContent{e})
 	return syncer.Content{
 		ReadAt:        checked.ReadAt,
 		FindBadBlocks: e.findBadBlocks,

@@ -18,8 +18,8 @@ const agreedSize = 6 * scrubsums.MinChunk
 // agreedWorld is a primary with a ledger. It is the scrubsums.Cluster of that, with a member that stays at the last verify.
 type agreedWorld struct {
 	*world
-	ledger   *scrubsums.Ledger
-	verified []byte
+	scrubSums *scrubsums.Store
+	verified  []byte
 }
 
 func newAgreedWorld(t *testing.T) *agreedWorld {
@@ -29,12 +29,12 @@ func newAgreedWorld(t *testing.T) *agreedWorld {
 	log := slog.New(slog.DiscardHandler)
 	store := snapshot.Open(snapshot.Config{FS: w.fs, StateDir: dir, Log: log})
 	t.Cleanup(func() { store.Close() })
-	w.ledger = scrubsums.New(scrubsums.Config{FS: w.fs, Log: log, Cluster: w,
+	w.scrubSums = scrubsums.New(scrubsums.Config{FS: w.fs, Log: log, Cluster: w,
 		Record: dir + "/writes", Remembered: dir + "/agreed", Scanned: dir + "/scan", Temporary: dir + "/new"})
 	w.tune = func(c *EngineConfig) {
 		lazyWriteback(c)
 		c.Snapshots = store
-		c.Agreed = scrubsums.For(w.ledger)
+		c.Agreed = scrubsums.For(w.scrubSums)
 		c.AtMark = func(token string) (snapshot.Spec, bool) { return snapshot.Spec{Name: token}, true }
 	}
 	w.open()
@@ -55,11 +55,11 @@ func (w *agreedWorld) verify() {
 	_, err := w.e.Mark(w.t.Context(), "m")
 	must(w.t, errors.Join(err, w.e.WriteBack(w.t.Context())))
 	w.verified = w.diskContent()
-	sums := w.ledger.Scan("m", 1, agreedSize)
+	sums := w.scrubSums.Scan("m", 1, agreedSize)
 	for r := range (extent.Ranges{{Len: agreedSize}}).Pieces(scrubsums.MinChunk) {
 		sums.Add(r, scrubsums.NewHasher(1).SumOf(w.verified[r.Off:r.End()], r.Off))
 	}
-	must(w.t, errors.Join(sums.Close(), w.ledger.Adopt("m", nil, false)))
+	must(w.t, errors.Join(sums.Close(), w.scrubSums.Adopt("m", nil, false)))
 }
 
 func (w *agreedWorld) synced() []byte {
@@ -146,6 +146,6 @@ func TestSnapshotIsChecked(t *testing.T) {
 	w.verify()
 	w.flip(agreedSize - 1)
 	got := make([]byte, agreedSize)
-	must(t, w.ledger.CheckSnapshot(t.Context(), snap).ReadAt(got, 0))
+	must(t, w.scrubSums.CheckSnapshot(t.Context(), snap).ReadAt(got, 0))
 	must(t, diff(got, want))
 }

@@ -30,7 +30,7 @@ func (e *Engine) TakeSnapshot(ctx context.Context, spec snapshot.Spec) (snap *sn
 		if snap, err = e.cfg.Snapshots.Take(spec, at, e.Size()); errors.Is(err, snapshot.ErrRepeating) {
 			return e.rep.StateErr(op, err.Error())
 		}
-		follower{e}.limitLayers()
+		follower{e}.limitMemtables()
 		return err
 	})
 	return snap, err

@@ -161,7 +161,7 @@ func (w *world) config() EngineConfig {
 		cfg.Journal = w.m.journal(w.jour)
 	}
 	cfg.Written = OpenRegionTracker(w.files(), writtenPath, w.size, testRegion, logfile.Position{Log: at.Log, Offset: end}, nil)
-	cfg.Evidence = OpenEvidence(w.files(), evidencePath, at, end)
+	cfg.Evidence = OpenEvidence(w.files(), fingerprintPath, at, end)
 	cfg.Empty = emptymap.For(emptymap.Owner{FS: w.files(), Path: emptyPath})
 	if w.tune != nil {
 		w.tune(&cfg)

@@ -174,11 +174,11 @@ func (r *run) execute(t testing.TB) {
 	if r.w.secondary {
 		r.makeSource(t)
 	}
-	var layer vfs.FS = r.fs
+	var memtable vfs.FS = r.fs
 	if r.mutant != nil {
-		layer = r.mutant.wrap(r.fs)
+		memtable = r.mutant.wrap(r.fs)
 	}
-	r.n, err = open(layer, r.w.firstLayout(), r.w.tune(r.mode))
+	r.n, err = open(memtable, r.w.firstLayout(), r.w.tune(r.mode))
 	must(t, err)
 	if r.mutant != nil {
 		r.n.onDirty = r.mutant.dirty

@@ -19,7 +19,7 @@ import (
 // is not safe for concurrent use. After an error the file can lack marks.
 //
 // Sector 0 has version, device size and granule as 64-bit integers, little endian. The other sectors have the bits of
-// DirtyBitmap.Encode. Each sector is sealed like those of a RegionTracker.
+// DirtyBitmap.Encode. Each sector is sealed like those of a ChangeTracker.
 //
 // The 64 bits of a word can be marked ahead: all are set in the file, and the true ones are in memory. Further writes
 // there need no sync. Each version of a sector has all true bits, so a power cut may keep any of them.

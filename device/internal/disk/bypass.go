@@ -14,7 +14,7 @@ import (
 // BeginBypass prepares emergency mode, in the gap between the logs of numbers left and next. It stores that the gap
 // begins, drops all samples and ends a hold. Its writes are also recorded in memory, in parts of granule bytes.
 func (w *Writer) BeginBypass(left, next int, granule int64) error {
-	if err := errors.Join(w.cfg.Regions.beginLogGap(next), w.cfg.Evidence.Discard(), w.dev.emptyTracker().forgetUnlogged()); err != nil {
+	if err := errors.Join(w.cfg.Regions.beginLogGap(next), w.cfg.Fingerprint.Discard(), w.dev.emptyTracker().forgetUnlogged()); err != nil {
 		return err
 	}
 	w.EndFreeze(report.ErrDirect)
@@ -35,7 +35,7 @@ func (w *Writer) RecordBypass(ops []request.Op) error {
 	return w.cfg.Regions.markBitmap(InGap, offsetsAndLengths(w.bypassed.takePending()))
 }
 
-// BitmapError returns, once, why the bitmap of the RegionTracker could not be written or read.
+// BitmapError returns, once, why the bitmap of the ChangeTracker could not be written or read.
 func (w *Writer) BitmapError() error {
 	if r := w.cfg.Regions; r != nil {
 		if err := r.bitmapErr.Swap(nil); err != nil {
@@ -90,7 +90,7 @@ func (w *Writer) ForgetGaps() error {
 func (w *Writer) AddBypassed(m *DirtyBitmap, after int) bool { return w.bypassed.addTo(m, after) }
 
 // bypassWrites records in memory which parts of the device were written in emergency mode, so that they are known even
-// if the files of the RegionTracker fail. One bitmap serves all gaps until ForgetGaps: a sync that needs only the
+// if the files of the ChangeTracker fail. One bitmap serves all gaps until ForgetGaps: a sync that needs only the
 // latest gap compares too much, but the number of gaps costs no memory.
 type bypassWrites struct {
 	storing wait.Mutex // held from takePending until these ranges are durable
@@ -98,7 +98,7 @@ type bypassWrites struct {
 	mu         sync.Mutex
 	firstAfter int            // number of the log before the first gap
 	bitmap     *DirtyBitmap   // nil: not known
-	pending    []extent.Range // not yet passed to the RegionTracker
+	pending    []extent.Range // not yet passed to the ChangeTracker
 }
 
 // start begins a gap that follows the log with the number after.

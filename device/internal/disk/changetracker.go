@@ -25,10 +25,10 @@ import (
 )
 
 // ErrChangesUnknown: the changes of a device since some log position are not known. A log is gone, or the device was
-// written in emergency mode, and the RegionTracker does not cover that. The whole device has to be compared.
+// written in emergency mode, and the ChangeTracker does not cover that. The whole device has to be compared.
 var ErrChangesUnknown = errors.New("not known what has changed")
 
-// RegionTracker records for each region of a device in which log it was last written, and in which gap (emergency
+// ChangeTracker records for each region of a device in which log it was last written, and in which gap (emergency
 // mode). An incremental sync needs it for logs that are gone, and for gaps. It may name too many regions, never too
 // few. A region is marked durably before a record of a log is written there; later records of the same log need no
 // other mark. Writes of emergency mode are marked when that ends. That a gap is not marked yet is stored before
@@ -36,23 +36,23 @@ var ErrChangesUnknown = errors.New("not known what has changed")
 // also after a crash (changetracker_bitmap.go).
 //
 // A file that cannot be written is removed, and then nothing is known. Only if that fails, too, an error is returned,
-// and the disk must not be written. A nil *RegionTracker knows nothing. All methods are safe for concurrent use.
+// and the disk must not be written. A nil *ChangeTracker knows nothing. All methods are safe for concurrent use.
 //
-// The file consists of sectors of 512 bytes, because a power cut tears none of these: first a writtenHead as JSON, then
+// The file consists of sectors of 512 bytes, because a power cut tears none of these: first a changeTableHeader as JSON, then
 // the marks, little endian. Each ends with its number and a CRC-32C. The whole file is written at the beginning, so
 // that marking needs no space: emergency mode comes when there is none.
-type RegionTracker struct {
+type ChangeTracker struct {
 	fs   vfs.FS
 	path string
 
-	mu            wait.Mutex    // also held while the file is written
-	table         *writtenTable // content of the file
-	invalidReason error         // why nothing is known; nil: table is valid
-	mustDelete    bool          // nothing is known, and the file still exists
-	preexisting   bool          // the file was made by an earlier engine
-	initialGap    int           // UnmarkedGap when the file was opened
+	mu            wait.Mutex   // also held while the file is written
+	table         *changeTable // content of the file
+	invalidReason error        // why nothing is known; nil: table is valid
+	mustDelete    bool         // nothing is known, and the file still exists
+	preexisting   bool         // the file was made by an earlier engine
+	initialGap    int          // UnmarkedGap when the file was opened
 
-	durable atomic.Pointer[writtenHead] // as it was last written; nil: nothing is known
+	durable atomic.Pointer[changeTableHeader] // as it was last written; nil: nothing is known
 
 	bitmap       bitmapFile
 	sectors      *sectorset.Set        // the writes of bitmap; nil: not known
@@ -61,13 +61,13 @@ type RegionTracker struct {
 	bitmapErr    atomic.Pointer[error] // of bitmap, until it is reported
 }
 
-// writtenTable is the content of the file.
-type writtenTable struct {
-	writtenHead
+// changeTable is the content of the file.
+type changeTable struct {
+	changeTableHeader
 	entries []dirtyEntry // of each region
 }
 
-type writtenHead struct {
+type changeTableHeader struct {
 	Version     int       `json:"version"`
 	Size        int64     `json:"size"`   // of the device, in bytes
 	Region      int64     `json:"region"` // bytes
@@ -105,10 +105,10 @@ const (
 	sectorEntries = sectorBody / 8 // marks in a sector
 )
 
-// ReadRegionTracker reads the file of a device of size bytes that is not attached. Its position is in log at. If the
+// ReadChangeTracker reads the file of a device of size bytes that is not attached. Its position is in log at. If the
 // file cannot be used, nothing is known.
-func ReadRegionTracker(fsys vfs.FS, path string, size int64, at logfile.Name) *RegionTracker {
-	w := &RegionTracker{fs: fsys, path: path, bitmap: bitmapFile{fs: fsys, path: path + bitmapSuffix}}
+func ReadChangeTracker(fsys vfs.FS, path string, size int64, at logfile.Name) *ChangeTracker {
+	w := &ChangeTracker{fs: fsys, path: path, bitmap: bitmapFile{fs: fsys, path: path + bitmapSuffix}}
 	t, err := readWritten(fsys, path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
@@ -126,11 +126,11 @@ func ReadRegionTracker(fsys vfs.FS, path string, size int64, at logfile.Name) *R
 	return w
 }
 
-// OpenRegionTracker is ReadRegionTracker for an engine whose dirty zone ends at end. If the file cannot be used, or
+// OpenChangeTracker is ReadChangeTracker for an engine whose dirty zone ends at end. If the file cannot be used, or
 // distrust gives a reason not to use it, a new file records all writes from now on. region is the smallest size of a
 // region in bytes; 0 is the default, 4 MiB.
-func OpenRegionTracker(fsys vfs.FS, path string, size, region int64, end logfile.Position, distrust error) *RegionTracker {
-	w := ReadRegionTracker(fsys, path, size, end.Log)
+func OpenChangeTracker(fsys vfs.FS, path string, size, region int64, end logfile.Position, distrust error) *ChangeTracker {
+	w := ReadChangeTracker(fsys, path, size, end.Log)
 	region = cmp.Or(region, granule.MinRegion)
 	w.minGranule = max(1, region/(granule.MinRegion/granule.MinFine))
 	if distrust != nil {
@@ -149,7 +149,7 @@ func OpenRegionTracker(fsys vfs.FS, path string, size, region int64, end logfile
 		return w
 	}
 	region = granule.Region(size, region)
-	t := &writtenTable{entries: make([]dirtyEntry, (size+region-1)/region), writtenHead: writtenHead{
+	t := &changeTable{entries: make([]dirtyEntry, (size+region-1)/region), changeTableHeader: changeTableHeader{
 		Version: writtenVersion, Size: size, Region: region, Logs: [2]string{end.Log.String(), end.Log.String()}, From: end.Log.Seq,
 	}}
 	t.Why = w.invalidReason.Error()
@@ -170,7 +170,7 @@ func OpenRegionTracker(fsys vfs.FS, path string, size, region int64, end logfile
 
 // resize prepares both files for a device of size bytes, and keeps their marks. It invalidates a file that it cannot
 // write before the disk is written.
-func (w *RegionTracker) resize(size int64) {
+func (w *ChangeTracker) resize(size int64) {
 	if w == nil {
 		return
 	}
@@ -188,7 +188,7 @@ func (w *RegionTracker) resize(size int64) {
 }
 
 // growTable replaces the table and its file if the device is larger. mu is held.
-func (w *RegionTracker) growTable(size int64) error {
+func (w *ChangeTracker) growTable(size int64) error {
 	t, old := w.table, *w.table
 	if size <= t.Size {
 		// The file is new, or a killed marsd may have left its name unsynced.
@@ -213,13 +213,13 @@ func (w *RegionTracker) growTable(size int64) error {
 
 // mark stores durably that ranges of the device (offset and length in bytes, in order) are going to be written from log
 // seq (InLog), or were written in the gap before it (InGap).
-func (w *RegionTracker) mark(kind WriteKind, seq int, ranges iter.Seq2[int64, int64]) error {
+func (w *ChangeTracker) mark(kind WriteKind, seq int, ranges iter.Seq2[int64, int64]) error {
 	if kind == InLog {
 		if err := w.markBitmap(InLog, ranges); err != nil {
 			return err
 		}
 	}
-	return w.update(func(t *writtenTable) (sectors []int) {
+	return w.update(func(t *changeTable) (sectors []int) {
 		for off, length := range ranges {
 			for r := off / t.Region; r*t.Region < off+length; r++ {
 				if t.entries[r][kind] >= uint32(seq) {
@@ -236,8 +236,8 @@ func (w *RegionTracker) mark(kind WriteKind, seq int, ranges iter.Seq2[int64, in
 }
 
 // setLog stores durably that the position moves to log to, and that the disk has all of log from.
-func (w *RegionTracker) setLog(from, to logfile.Name) error {
-	return w.update(func(t *writtenTable) []int {
+func (w *ChangeTracker) setLog(from, to logfile.Name) error {
+	return w.update(func(t *changeTable) []int {
 		t.Logs = [2]string{from.String(), to.String()}
 		return []int{0}
 	})
@@ -245,8 +245,8 @@ func (w *RegionTracker) setLog(from, to logfile.Name) error {
 
 // beginLogGap stores durably that emergency mode begins. Until endLogGap, only the bitmap has the writes in
 // the gap before log seq.
-func (w *RegionTracker) beginLogGap(seq int) error {
-	return w.update(func(t *writtenTable) []int {
+func (w *ChangeTracker) beginLogGap(seq int) error {
+	return w.update(func(t *changeTable) []int {
 		w.beginBitmap(seq)
 		t.UnmarkedGap = seq
 		return []int{0}
@@ -254,21 +254,21 @@ func (w *RegionTracker) beginLogGap(seq int) error {
 }
 
 // endLogGap marks what was written in that gap. ranges has at least these writes.
-func (w *RegionTracker) endLogGap(seq int, ranges iter.Seq2[int64, int64]) error {
+func (w *ChangeTracker) endLogGap(seq int, ranges iter.Seq2[int64, int64]) error {
 	if err := w.updateBitmap(func() error { return w.bitmap.dropAhead() }); err != nil {
 		return err
 	}
 	if err := w.mark(InGap, seq, ranges); err != nil {
 		return err
 	}
-	return w.update(func(t *writtenTable) []int { // after the marks: a power cut must not leave this alone
+	return w.update(func(t *changeTable) []int { // after the marks: a power cut must not leave this alone
 		t.UnmarkedGap = w.initialGap
 		return []int{0}
 	})
 }
 
 // invalidateForFullSync is called before a full sync writes to the disk. It drops marks that are older than the engine.
-func (w *RegionTracker) invalidateForFullSync() error {
+func (w *ChangeTracker) invalidateForFullSync() error {
 	if w == nil {
 		return nil
 	}
@@ -281,7 +281,7 @@ func (w *RegionTracker) invalidateForFullSync() error {
 }
 
 // update calls f to change the table, and writes the sectors that f returns.
-func (w *RegionTracker) update(f func(*writtenTable) (sectors []int)) error {
+func (w *ChangeTracker) update(f func(*changeTable) (sectors []int)) error {
 	if w == nil {
 		return nil
 	}
@@ -294,7 +294,7 @@ func (w *RegionTracker) update(f func(*writtenTable) (sectors []int)) error {
 }
 
 // invalidate drops the table. mu is held.
-func (w *RegionTracker) invalidate(why error) {
+func (w *ChangeTracker) invalidate(why error) {
 	if w.invalidReason == nil {
 		w.invalidReason = why
 		w.mustDelete = true
@@ -305,7 +305,7 @@ func (w *RegionTracker) invalidate(why error) {
 }
 
 // remove deletes the file of a dropped table durably. mu is held.
-func (w *RegionTracker) remove() error {
+func (w *ChangeTracker) remove() error {
 	if !w.mustDelete {
 		return nil
 	}
@@ -318,7 +318,7 @@ func (w *RegionTracker) remove() error {
 
 // AddSince marks in m everything that w knows as written in log seq (InLog), or in the gap before it (InGap), or
 // later. ErrChangesUnknown: that is not known.
-func AddSince(w *RegionTracker, kind WriteKind, seq int, m *DirtyBitmap) error {
+func AddSince(w *ChangeTracker, kind WriteKind, seq int, m *DirtyBitmap) error {
 	if w == nil {
 		return fmt.Errorf("%w: there is no record of older writes", ErrChangesUnknown)
 	}
@@ -372,7 +372,7 @@ func (w *Writer) UnwrittenFrom(r extent.Range) int {
 }
 
 // allSectors are the numbers of all sectors of the file.
-func (t *writtenTable) allSectors() (sectors []int) {
+func (t *changeTable) allSectors() (sectors []int) {
 	for n := range 1 + (len(t.entries)+sectorEntries-1)/sectorEntries {
 		sectors = append(sectors, n)
 	}
@@ -380,10 +380,10 @@ func (t *writtenTable) allSectors() (sectors []int) {
 }
 
 // sector encodes sector n of the file.
-func (t *writtenTable) sector(n int) ([]byte, error) {
+func (t *changeTable) sector(n int) ([]byte, error) {
 	b := make([]byte, 0, sectorSize)
 	if n == 0 {
-		head, err := json.Marshal(t.writtenHead)
+		head, err := json.Marshal(t.changeTableHeader)
 		if err != nil || len(head) > sectorBody {
 			return nil, errors.Join(err, fmt.Errorf("%d bytes do not fit into a sector", len(head)))
 		}
@@ -417,13 +417,13 @@ func isSector(b []byte, n int) bool {
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // write writes sectors of the file durably. On failure it removes the file. flag is for OpenFile. mu is held.
-func (w *RegionTracker) write(flag int, sectors []int) error {
+func (w *ChangeTracker) write(flag int, sectors []int) error {
 	if len(sectors) == 0 {
 		return nil
 	}
 	err := w.tryWrite(flag, sectors)
 	if err == nil {
-		head := w.table.writtenHead
+		head := w.table.changeTableHeader
 		w.durable.Store(&head)
 		return nil
 	}
@@ -431,7 +431,7 @@ func (w *RegionTracker) write(flag int, sectors []int) error {
 	return w.remove()
 }
 
-func (w *RegionTracker) tryWrite(flag int, sectors []int) error {
+func (w *ChangeTracker) tryWrite(flag int, sectors []int) error {
 	f, err := w.fs.OpenFile(w.path, os.O_RDWR|flag, 0o600)
 	if err != nil {
 		return err
@@ -451,7 +451,7 @@ func (w *RegionTracker) tryWrite(flag int, sectors []int) error {
 	return errors.Join(err, f.Close())
 }
 
-func readWritten(fsys vfs.FS, path string) (*writtenTable, error) {
+func readWritten(fsys vfs.FS, path string) (*changeTable, error) {
 	const limit = (granule.MaxRegions/sectorEntries + 2) * sectorSize
 	b, err := vfs.ReadFile(fsys, path, limit+1)
 	if err != nil {
@@ -461,14 +461,14 @@ func readWritten(fsys vfs.FS, path string) (*writtenTable, error) {
 	if size < sectorSize || size > limit {
 		return nil, fmt.Errorf("%s has %d bytes", path, size)
 	}
-	t := &writtenTable{}
+	t := &changeTable{}
 	for n := 0; len(b) >= sectorSize; n, b = n+1, b[sectorSize:] {
 		s := b[:sectorSize]
 		if !isSector(s, n) {
 			return nil, fmt.Errorf("%s is damaged in sector %d", path, n)
 		}
 		if n == 0 {
-			if err := json.Unmarshal(s[:sectorBody], &t.writtenHead); err != nil {
+			if err := json.Unmarshal(s[:sectorBody], &t.changeTableHeader); err != nil {
 				return nil, fmt.Errorf("%s: %w", path, err)
 			}
 			if t.Version != writtenVersion || t.Size < 1 || t.Region < 1 {

@@ -8,21 +8,21 @@ import (
 	"mars/internal/storage/extent"
 )
 
-// The bitmap of a RegionTracker is a bitmapFile with all writes, logged or not, that some member may have to get by a
+// The bitmap of a ChangeTracker is a bitmapFile with all writes, logged or not, that some member may have to get by a
 // sync. It begins with emergency mode, or for a member that is far behind (changetracker_extend.go). It outlasts a change of
 // the primary, and ends when every member has these writes.
 //
-// The bitmap counts only while writtenHead.BitmapLogs is set. Version 0.4 does not maintain it, and drops that field
+// The bitmap counts only while changeTableHeader.BitmapLogs is set. Version 0.4 does not maintain it, and drops that field
 // when it opens the disk. Unless a method takes mu itself, mu is held and the table is valid.
 
 // bitmapSuffix follows the path of the table in that of the bitmap.
 const bitmapSuffix = "-fine"
 
-func (w *RegionTracker) bitmapGranule() int64 { return granule.Fine(w.table.Size, w.minGranule) }
+func (w *ChangeTracker) bitmapGranule() int64 { return granule.Fine(w.table.Size, w.minGranule) }
 
 // openBitmap adapts the bitmap to the size of the device. If it is in use, its marks become durable: after a kill of
 // marsd they may be in the page cache only. Otherwise only its space is reserved.
-func (w *RegionTracker) openBitmap() error {
+func (w *ChangeTracker) openBitmap() error {
 	size, unit := w.table.Size, w.bitmapGranule()
 	if w.table.BitmapLogs == 0 {
 		if !w.bitmap.fits(size, unit) {
@@ -38,7 +38,7 @@ func (w *RegionTracker) openBitmap() error {
 }
 
 // beginBitmap makes the bitmap get all writes from the gap before log seq on. The caller writes the head.
-func (w *RegionTracker) beginBitmap(seq int) {
+func (w *ChangeTracker) beginBitmap(seq int) {
 	t := w.table
 	if t.BitmapLogs > 0 {
 		t.BitmapLogs = min(t.BitmapLogs, seq)
@@ -59,7 +59,7 @@ func (w *RegionTracker) beginBitmap(seq int) {
 
 // updateBitmap takes mu, and calls change if the bitmap is in use. After an error the disk must not be
 // written.
-func (w *RegionTracker) updateBitmap(change func() error) error {
+func (w *ChangeTracker) updateBitmap(change func() error) error {
 	if w == nil {
 		return nil
 	}
@@ -75,7 +75,7 @@ func (w *RegionTracker) updateBitmap(change func() error) error {
 }
 
 // markBitmap takes mu, and stores durably that ranges are going to be written.
-func (w *RegionTracker) markBitmap(kind WriteKind, ranges iter.Seq2[int64, int64]) error {
+func (w *ChangeTracker) markBitmap(kind WriteKind, ranges iter.Seq2[int64, int64]) error {
 	return w.updateBitmap(func() error {
 		for off, length := range ranges {
 			w.sectors.Add(extent.Range{Off: off, Len: length})
@@ -85,7 +85,7 @@ func (w *RegionTracker) markBitmap(kind WriteKind, ranges iter.Seq2[int64, int64
 }
 
 // dropBitmapAfter ends the bitmap durably if err is not nil.
-func (w *RegionTracker) dropBitmapAfter(err error) error {
+func (w *ChangeTracker) dropBitmapAfter(err error) error {
 	if err == nil {
 		return nil
 	}
@@ -94,7 +94,7 @@ func (w *RegionTracker) dropBitmapAfter(err error) error {
 }
 
 // endBitmap marks the bitmap as unused, and returns the sectors to write.
-func (w *RegionTracker) endBitmap(t *writtenTable) (sectors []int) {
+func (w *ChangeTracker) endBitmap(t *changeTable) (sectors []int) {
 	w.sectors = nil
 	if t.BitmapLogs == 0 {
 		return nil
@@ -104,7 +104,7 @@ func (w *RegionTracker) endBitmap(t *writtenTable) (sectors []int) {
 }
 
 // loadBitmap returns the bitmap if it has all writes for AddSince, and nil otherwise.
-func (w *RegionTracker) loadBitmap(kind WriteKind, seq int) *DirtyBitmap {
+func (w *ChangeTracker) loadBitmap(kind WriteKind, seq int) *DirtyBitmap {
 	t := w.table
 	beganLater := (kind == InLog && seq < t.BitmapLogs) || (kind == InGap && seq < t.BitmapGaps)
 	if t.BitmapLogs == 0 || beganLater {
@@ -120,4 +120,4 @@ func (w *RegionTracker) loadBitmap(kind WriteKind, seq int) *DirtyBitmap {
 }
 
 // reportBitmapError stores an error of the bitmap for Writer.BitmapError.
-func (w *RegionTracker) reportBitmapError(err error) { w.bitmapErr.Store(&err) }
+func (w *ChangeTracker) reportBitmapError(err error) { w.bitmapErr.Store(&err) }

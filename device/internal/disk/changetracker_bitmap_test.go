@@ -14,9 +14,9 @@ import (
 
 const bitmapPath = writtenPath + bitmapSuffix
 
-// gapRecord is a RegionTracker in the gap between logs 1 and 10.
+// gapRecord is a ChangeTracker in the gap between logs 1 and 10.
 type gapRecord struct {
-	*RegionTracker
+	*ChangeTracker
 	t       *testing.T
 	files   *crashfs.FS
 	written *DirtyBitmap // the model
@@ -25,7 +25,7 @@ type gapRecord struct {
 func newGapRecord(t *testing.T, size int64) *gapRecord {
 	g := &gapRecord{t: t, files: crashfs.New(1), written: NewDirtyBitmap(size, 0)}
 	must(t, g.files.MkdirAll(logDir))
-	g.RegionTracker = OpenRegionTracker(g.files, writtenPath, size, 0, logfile.Position{Log: name(1, "a")}, nil)
+	g.ChangeTracker = OpenChangeTracker(g.files, writtenPath, size, 0, logfile.Position{Log: name(1, "a")}, nil)
 	must(t, g.setLog(name(1, "a"), name(10, "a")))
 	must(t, g.beginLogGap(10))
 	return g
@@ -44,14 +44,14 @@ func (g *gapRecord) put(offsets ...int64) {
 }
 
 func (g *gapRecord) reopen() {
-	g.RegionTracker = OpenRegionTracker(g.files, writtenPath, g.written.size, 0, logfile.Position{Log: name(10, "a")}, nil)
+	g.ChangeTracker = OpenChangeTracker(g.files, writtenPath, g.written.size, 0, logfile.Position{Log: name(10, "a")}, nil)
 }
 
 // want checks that the files in fs cover the model, and at most surplus bytes more.
 func (g *gapRecord) want(fs *crashfs.FS, kind WriteKind, seq int, surplus int64) {
 	g.t.Helper()
 	m := NewDirtyBitmap(g.written.size, 0)
-	must(g.t, AddSince(ReadRegionTracker(fs, writtenPath, m.size, name(10, "a")), kind, seq, m))
+	must(g.t, AddSince(ReadChangeTracker(fs, writtenPath, m.size, name(10, "a")), kind, seq, m))
 	n, least := m.Bytes(), g.written.Bytes()
 	m.addAll(g.written)
 	if m.Bytes() != n || n > least+surplus {
@@ -172,7 +172,7 @@ func TestFineRecordIsLost(t *testing.T) {
 			g.put(0)
 			lose(g)
 			g.put(8 << 20)
-			killed := OpenRegionTracker(g.files.KillState(), writtenPath, 1<<30, 0, logfile.Position{Log: name(10, "a")}, nil)
+			killed := OpenChangeTracker(g.files.KillState(), writtenPath, 1<<30, 0, logfile.Position{Log: name(10, "a")}, nil)
 			must(t, killed.beginLogGap(20))
 			wantErr(t, AddSince(killed, InGap, 2, NewDirtyBitmap(1<<30, 0)), ErrChangesUnknown, "was killed")
 			must(t, g.endLogGap(10, g.written.ranges()))

@@ -6,7 +6,7 @@ import (
 	"math"
 )
 
-// noLog is above the number of each log. As writtenHead.BitmapLogs it says that the bitmap gets all further writes, but
+// noLog is above the number of each log. As changeTableHeader.BitmapLogs it says that the bitmap gets all further writes, but
 // has no log completely.
 const noLog = math.MaxInt32
 
@@ -15,7 +15,7 @@ var errBitmapEnded = errors.New("the bitmap of changed blocks has ended")
 
 // Coverage returns the numbers of the first logs from which on the regions and the bitmap have all writes. It returns 0
 // for one that is not in use. It does not block.
-func Coverage(w *RegionTracker) (regions, bitmap int) {
+func Coverage(w *ChangeTracker) (regions, bitmap int) {
 	if w == nil {
 		return 0, 0
 	}
@@ -29,13 +29,13 @@ func Coverage(w *RegionTracker) (regions, bitmap int) {
 // ExtendBitmap makes the bitmap cover the logs from number first on, durably. The bitmap gets all writes that follow the
 // start of scan. scan marks the earlier ones in m; it may leave out the logs from number covered on. Writeback goes on
 // meanwhile.
-func ExtendBitmap(w *RegionTracker, first int, scan func(m *DirtyBitmap, covered int) error) error {
+func ExtendBitmap(w *ChangeTracker, first int, scan func(m *DirtyBitmap, covered int) error) error {
 	var (
 		earlier *DirtyBitmap
 		covered int
 		begun   int
 	)
-	err := w.update(func(t *writtenTable) []int {
+	err := w.update(func(t *changeTable) []int {
 		w.beginBitmap(noLog)
 		earlier = NewDirtyBitmap(t.Size, w.bitmapGranule())
 		covered = t.BitmapLogs
@@ -58,7 +58,7 @@ func ExtendBitmap(w *RegionTracker, first int, scan func(m *DirtyBitmap, covered
 
 // addEarlier stores the writes of the logs from number first on that the bitmap lacks. begun is bitmapsBegun from before
 // these logs were read.
-func (w *RegionTracker) addEarlier(earlier *DirtyBitmap, first, begun int) error {
+func (w *ChangeTracker) addEarlier(earlier *DirtyBitmap, first, begun int) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.invalidReason != nil || w.table.BitmapLogs == 0 || w.bitmapsBegun != begun {

@@ -7,10 +7,10 @@ import (
 	"mars/internal/sys/vfs"
 )
 
-// A RegionTracker also knows the writes of its bitmap by sectors; see DirtyBitmap. It keeps them in memory, so they cost
+// A ChangeTracker also knows the writes of its bitmap by sectors; see DirtyBitmap. It keeps them in memory, so they cost
 // a write no I/O. A file has them from an orderly stop to the next start. After a crash only the granules are known.
 //
-// The file counts only while writtenHead.SectorsSaved is set. Version 0.5 drops that field when it opens the disk.
+// The file counts only while changeTableHeader.SectorsSaved is set. Version 0.5 drops that field when it opens the disk.
 
 const (
 	// sectorsSuffix follows the path of the table in that of the file.
@@ -22,7 +22,7 @@ const (
 // SaveSectors is called when nothing writes to the disk any more. A failure costs as much as a crash.
 func (w *Writer) SaveSectors() {
 	regions := w.cfg.Regions
-	_ = regions.update(func(t *writtenTable) []int {
+	_ = regions.update(func(t *changeTable) []int {
 		if regions.sectors == nil || !regions.writeSectors() {
 			return nil
 		}
@@ -32,7 +32,7 @@ func (w *Writer) SaveSectors() {
 }
 
 // writeSectors reports whether the file is durable. mu is held.
-func (w *RegionTracker) writeSectors() bool {
+func (w *ChangeTracker) writeSectors() bool {
 	content := w.sectors.Encode()
 	free, _, err := w.fs.FreeSpace(filepath.Dir(w.path))
 	if err != nil || free < sectorsShare*int64(len(content)) {
@@ -42,7 +42,7 @@ func (w *RegionTracker) writeSectors() bool {
 }
 
 // loadSectors is called after the table was read.
-func (w *RegionTracker) loadSectors() {
+func (w *ChangeTracker) loadSectors() {
 	if w.table.SectorsSaved {
 		content, _ := vfs.ReadFile(w.fs, w.path+sectorsSuffix, sectorset.MaxEncoded) // Decode notices a missing part
 		w.sectors = sectorset.Decode(content)
@@ -51,8 +51,8 @@ func (w *RegionTracker) loadSectors() {
 
 // dropSavedSectors is called before the first write, which the file would lack. A table that cannot be written is removed
 // before that write.
-func (w *RegionTracker) dropSavedSectors() {
-	_ = w.update(func(t *writtenTable) []int {
+func (w *ChangeTracker) dropSavedSectors() {
+	_ = w.update(func(t *changeTable) []int {
 		if !t.SectorsSaved {
 			return nil
 		}

@@ -22,11 +22,11 @@ func ranges(list ...int64) iter.Seq2[int64, int64] {
 	}
 }
 
-// The RegionTracker's file of a device with 70 regions has its golden format.
-func TestGoldenRegionTracker(t *testing.T) {
+// The ChangeTracker's file of a device with 70 regions has its golden format.
+func TestGoldenChangeTracker(t *testing.T) {
 	fs := crashfs.New(1)
 	must(t, fs.MkdirAll(logDir))
-	w := OpenRegionTracker(fs, writtenPath, 70*testRegion-512, testRegion, logfile.Position{Log: name(7, "host-a"), Offset: 1}, nil)
+	w := OpenChangeTracker(fs, writtenPath, 70*testRegion-512, testRegion, logfile.Position{Log: name(7, "host-a"), Offset: 1}, nil)
 	must(t, w.setLog(name(7, "host-a"), name(8, "host-b")))
 	must(t, w.mark(InLog, 8, ranges(testRegion-512, 1024, 68*testRegion, 512)))
 	must(t, w.mark(InGap, 0x01020304, ranges(69*testRegion, 512)))
@@ -47,7 +47,7 @@ var update = flag.Bool("update", false, "rewrite the golden files")
 
 // A file that is damaged, missing, or of another version, device or history does not cover earlier writes, and the error
 // names the reason. The new file that replaces it covers later writes.
-func TestRegionTrackerRejectsFile(t *testing.T) {
+func TestChangeTrackerRejectsFile(t *testing.T) {
 	const size = 4 << 20
 	at := logfile.Position{Log: name(5, "a"), Offset: 512}
 	half := func(yield func(int64, int64) bool) { yield(0, size/2) }
@@ -71,7 +71,7 @@ func TestRegionTrackerRejectsFile(t *testing.T) {
 		{"marks of", size, at.Log, nil, func(fs vfs.FS) { must(t, file(fs).Truncate(1024)) }},
 		{"has 7 bytes", size, at.Log, nil, func(fs vfs.FS) { must(t, file(fs).Truncate(7)) }},
 		{"version 2", size, at.Log, nil, func(fs vfs.FS) {
-			b, err := (&writtenTable{writtenHead: writtenHead{Version: 2, Size: size, Region: size}}).sector(0)
+			b, err := (&changeTable{changeTableHeader: changeTableHeader{Version: 2, Size: size, Region: size}}).sector(0)
 			must(t, err)
 			file(fs).WriteAt(b, 0)
 		}},
@@ -82,19 +82,19 @@ func TestRegionTrackerRejectsFile(t *testing.T) {
 		t.Run(c.why, func(t *testing.T) {
 			fs := crashfs.New(1)
 			must(t, fs.MkdirAll(logDir))
-			w := OpenRegionTracker(fs, writtenPath, size, 8<<10, logfile.Position{Log: name(1, "a")}, nil)
+			w := OpenChangeTracker(fs, writtenPath, size, 8<<10, logfile.Position{Log: name(1, "a")}, nil)
 			must(t, w.setLog(name(4, "a"), at.Log))
 			must(t, w.mark(InLog, 5, half))
 			must(t, w.setLog(at.Log, name(6, "b")))
 			c.spoil(fs)
 			m := NewDirtyBitmap(c.size, 0)
 			if c.distrust == nil {
-				err := AddSince(ReadRegionTracker(fs, writtenPath, c.size, c.at), InLog, 5, m)
+				err := AddSince(ReadChangeTracker(fs, writtenPath, c.size, c.at), InLog, 5, m)
 				if (err == nil) != (c.why == "") || c.why != "" {
 					wantErr(t, err, ErrChangesUnknown, c.why)
 				}
 			}
-			w = OpenRegionTracker(fs, writtenPath, c.size, 8<<10, logfile.Position{Log: c.at, Offset: 512}, c.distrust)
+			w = OpenChangeTracker(fs, writtenPath, c.size, 8<<10, logfile.Position{Log: c.at, Offset: 512}, c.distrust)
 			if c.why == "" {
 				must(t, AddSince(w, InLog, 5, m))
 				return
@@ -105,7 +105,7 @@ func TestRegionTrackerRejectsFile(t *testing.T) {
 				t.Errorf("%d bytes are marked in a new file, want 0", m.Bytes())
 			}
 			must(t, w.mark(InLog, c.at.Seq+1, half))
-			must(t, AddSince(ReadRegionTracker(fs, writtenPath, c.size, c.at), InLog, c.at.Seq+1, m))
+			must(t, AddSince(ReadChangeTracker(fs, writtenPath, c.size, c.at), InLog, c.at.Seq+1, m))
 			if m.Bytes() != size/2 {
 				t.Errorf("%d bytes are marked, want half of the device", m.Bytes())
 			}
@@ -114,17 +114,17 @@ func TestRegionTrackerRejectsFile(t *testing.T) {
 }
 
 // The file takes about 1 MiB at most, however large the device is.
-func TestRegionTrackerFileSize(t *testing.T) {
+func TestChangeTrackerFileSize(t *testing.T) {
 	fs := crashfs.New(1)
 	must(t, fs.MkdirAll(logDir))
 	for size, region := range map[int64]int64{1 << 20: 4 << 20, 1 << 39: 4 << 20, 1<<39 + 1: 8 << 20, 1 << 50: 8 << 30} {
-		w := OpenRegionTracker(fs, writtenPath, size, 0, logfile.Position{Log: name(1, "a")}, nil)
+		w := OpenChangeTracker(fs, writtenPath, size, 0, logfile.Position{Log: name(1, "a")}, nil)
 		st, err := fs.Lstat(writtenPath)
 		must(t, err)
 		if w.table.Region != region || st.Size() > 1<<20+32<<10 {
 			t.Errorf("device of %d bytes: regions of %d bytes, want %d; file of %d bytes, want about 1 MiB at most", size, w.table.Region, region, st.Size())
 		}
-		must(t, AddSince(ReadRegionTracker(fs, writtenPath, size, name(1, "a")), InLog, 1, NewDirtyBitmap(size, 0)))
+		must(t, AddSince(ReadChangeTracker(fs, writtenPath, size, name(1, "a")), InLog, 1, NewDirtyBitmap(size, 0)))
 	}
 }
 
@@ -134,8 +134,8 @@ func TestPowerCutWhileFileIsReplaced(t *testing.T) {
 	for seed := range uint64(30) {
 		fs, r := crashfs.New(seed), rand.New(rand.NewPCG(seed, 17))
 		must(t, fs.MkdirAll(logDir))
-		open := func() *RegionTracker {
-			return OpenRegionTracker(fs, writtenPath, size, testRegion, logfile.Position{Log: name(1, "a")}, nil)
+		open := func() *ChangeTracker {
+			return OpenChangeTracker(fs, writtenPath, size, testRegion, logfile.Position{Log: name(1, "a")}, nil)
 		}
 		must(t, open().mark(InLog, 1, ranges(0, size)))
 		f, err := fs.OpenFile(writtenPath, os.O_RDWR, 0)
@@ -144,7 +144,7 @@ func TestPowerCutWhileFileIsReplaced(t *testing.T) {
 		must(t, errors.Join(err, f.Datasync(), f.Close()))
 		fs.OnOp(func(c *crashfs.Cut) {
 			m := NewDirtyBitmap(size, testRegion)
-			left := ReadRegionTracker(c.Crash(crashfs.Policies[r.IntN(len(crashfs.Policies))], r), writtenPath, size, name(1, "a"))
+			left := ReadChangeTracker(c.Crash(crashfs.Policies[r.IntN(len(crashfs.Policies))], r), writtenPath, size, name(1, "a"))
 			if err := AddSince(left, InLog, 1, m); err == nil && m.Bytes() > 0 && m.Bytes() < size {
 				t.Errorf("seed %d, before %v: a mixture of both files marks %d bytes", seed, c.Op.Kind, m.Bytes())
 			}

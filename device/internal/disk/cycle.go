@@ -31,7 +31,7 @@ func (w *Writer) BeginCycle(ranges iter.Seq2[int64, int64], dirtyEnd logfile.Pos
 	if err := w.cfg.Regions.mark(InLog, dirtyEnd.Log.Seq, ranges); err != nil {
 		return Cycle{}, err
 	}
-	if err := w.cfg.Evidence.dropWritten(ranges, dirtyEnd); err != nil {
+	if err := w.cfg.Fingerprint.dropWritten(ranges, dirtyEnd); err != nil {
 		return Cycle{}, err
 	}
 	if hook := w.cfg.BeforeOverwrite; hook != nil {
@@ -116,7 +116,7 @@ func (c Cycle) Finish(epoch uint64, offsets []int64, exact bool) error {
 	if err := empty.learn(func() error { return c.w.dev.FlushSince(epoch) }); err != nil {
 		return err
 	}
-	c.w.cfg.Evidence.collect(c.w.dev, offsets, c.w.stableEnd)
+	c.w.cfg.Fingerprint.collect(c.w.dev, offsets, c.w.stableEnd)
 	return nil
 }
 
@@ -131,5 +131,5 @@ func (w *Writer) Move(from, to logfile.Position) error {
 	if err := w.dev.emptyTracker().move(to); err != nil {
 		return err
 	}
-	return w.cfg.Evidence.setPosition(from, to)
+	return w.cfg.Fingerprint.setPosition(from, to)
 }

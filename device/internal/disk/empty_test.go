@@ -83,7 +83,7 @@ func TestOrderOfZeroingWritingAndFlushing(t *testing.T) {
 }
 
 // The kernel's counters prove that a detached disk is unchanged, and reveal a single write.
-func TestSealOfBlockDevice(t *testing.T) {
+func TestOfflineFingerprintOfBlockDevice(t *testing.T) {
 	dev, _ := testutil.LoopDevice(t, 8<<20)
 	owner := emptymap.Owner{FS: vfs.OS, Path: filepath.Join(t.TempDir(), "empty"), Unlogged: true}
 	c, detach := trackedDisk(t, dev, owner)

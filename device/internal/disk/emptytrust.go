@@ -55,8 +55,8 @@ func (t *emptyTracker) doubt(stored emptymap.Label, size int64) error {
 		return errors.New("the disk or its content was replaced")
 	}
 	counted := false // the kernel would have seen a write
-	if was := stored.Seal; was != (emptymap.Seal{}) {
-		now, err := sealOf(t.dev, (*backing).hidesHoles)
+	if was := stored.OfflineFingerprint; was != (emptymap.OfflineFingerprint{}) {
+		now, err := offlineFingerprintOf(t.dev, (*backing).hidesHoles)
 		if err != nil {
 			return err
 		}
@@ -96,24 +96,24 @@ func (t *emptyTracker) probe(size int64) error {
 }
 
 // CloseEmpty closes the map of empty ranges. With seal it first stores what reveals later writes to the disk.
-func (w *Writer) CloseEmpty(seal bool) {
+func (w *Writer) CloseEmpty(fingerprint bool) {
 	t := w.dev.empty.Load()
 	if t == nil {
 		return
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if seal && t.known.Stored() {
-		_ = t.seal() // the disk is not written any more
+	if fingerprint && t.known.Stored() {
+		_ = t.offlineFingerprint() // the disk is not written any more
 	}
 	t.known.Close()
 	t.closed = true
 }
 
-// seal requires mu.
-func (t *emptyTracker) seal() (err error) {
+// offlineFingerprint requires mu.
+func (t *emptyTracker) offlineFingerprint() (err error) {
 	label := t.label()
-	if label.Seal, err = sealOf(t.dev, (*backing).hidesHoles); err != nil {
+	if label.OfflineFingerprint, err = offlineFingerprintOf(t.dev, (*backing).hidesHoles); err != nil {
 		return t.known.Drop(err)
 	}
 	return t.known.Update(label, noChanges)
@@ -157,10 +157,12 @@ func digestOf(parts ...string) (d emptymap.Digest) {
 	return emptymap.Digest(sum[:len(d)])
 }
 
-// SealAll flushes the disks, and returns what reveals a later write to any of them.
-func SealAll(d *Disk) (emptymap.Seal, error) { return sealOf(d, func(*backing) bool { return true }) }
+// OfflineFingerprints flushes the disks, and returns what reveals a later write to any of them.
+func OfflineFingerprints(d *Disk) (emptymap.OfflineFingerprint, error) {
+	return offlineFingerprintOf(d, func(*backing) bool { return true })
+}
 
-// Heads returns the ranges of a device whose content SealAll covers.
+// Heads returns the ranges of a device whose content OfflineFingerprints covers.
 func Heads(l volume.Layout) (heads extent.Ranges) {
 	for p := range l.Pieces(0, l.Size()) {
 		if !p.Hole && p.Off < headBytes {
@@ -170,8 +172,8 @@ func Heads(l volume.Layout) (heads extent.Ranges) {
 	return heads
 }
 
-// sealOf flushes the disks, and describes some of them.
-func sealOf(d *Disk, wanted func(*backing) bool) (s emptymap.Seal, err error) {
+// offlineFingerprintOf flushes the disks, and describes some of them.
+func offlineFingerprintOf(d *Disk, wanted func(*backing) bool) (s emptymap.OfflineFingerprint, err error) {
 	if err := errors.Join(Truncated(d), d.Flush()); err != nil {
 		return s, err
 	}

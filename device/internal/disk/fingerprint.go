@@ -21,7 +21,7 @@ import (
 	"mars/logfile"
 )
 
-// Evidence recognises the disk of a resource when it is opened again. It keeps digests of sampled blocks. Before a
+// Fingerprint recognises the disk of a resource when it is opened again. It keeps digests of sampled blocks. Before a
 // sampled block is overwritten, its sample is removed durably, so the other samples stay valid after a crash, and
 // without the logs. Half of the samples come from the last records that reached the disk: they reveal an older state of
 // the same disk, too. The others come from the whole device: they stay when clients write to the same places all the
@@ -36,7 +36,7 @@ import (
 //
 // The file has two slots with a number and a checksum. The slot that was synced last stays until the other one is
 // synced.
-type Evidence struct {
+type Fingerprint struct {
 	fs   vfs.FS
 	path string
 
@@ -64,8 +64,8 @@ func digestPosition(at logfile.Position) positionDigest {
 
 type sample = blocksample.Sample
 
-// evidenceSlot is a slot of the file, little endian; a CRC-32C follows.
-type evidenceSlot struct {
+// fingerprintSlot is a slot of the file, little endian; a CRC-32C follows.
+type fingerprintSlot struct {
 	Magic   [8]byte
 	Version uint32
 	Count   uint32 // of Samples
@@ -85,16 +85,16 @@ const (
 
 	wideInterval = time.Minute // between two samplings of the whole device
 
-	evidenceVersion = 1
-	evidenceStride  = 2048 // distance of the slots, in bytes
+	fingerprintVersion = 1
+	fingerprintStride  = 2048 // distance of the slots, in bytes
 )
 
-var evidenceMagic = [8]byte{'M', 'A', 'R', 'S', 'd', 'i', 's', 'k'}
+var fingerprintMagic = [8]byte{'M', 'A', 'R', 'S', 'd', 'i', 's', 'k'}
 
-// OpenEvidence reads the samples of a disk that should be at a log position, with a dirty zone up to dirtyEnd.
-func OpenEvidence(fsys vfs.FS, path string, at logfile.Position, dirtyEnd int64) *Evidence {
+// OpenFingerprint reads the samples of a disk that should be at a log position, with a dirty zone up to dirtyEnd.
+func OpenFingerprint(fsys vfs.FS, path string, at logfile.Position, dirtyEnd int64) *Fingerprint {
 	here, dirty := digestPosition(at), digestPosition(logfile.Position{Log: at.Log, Offset: dirtyEnd})
-	v := &Evidence{fs: fsys, path: path, positions: [2]positionDigest{here, here}, dirtyEnd: dirty}
+	v := &Fingerprint{fs: fsys, path: path, positions: [2]positionDigest{here, here}, dirtyEnd: dirty}
 	f, err := fsys.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
 		v.fileExists = !errors.Is(err, fs.ErrNotExist)
@@ -118,9 +118,9 @@ func OpenEvidence(fsys vfs.FS, path string, at logfile.Position, dirtyEnd int64)
 	return v
 }
 
-func readSlot(f vfs.File, i int) (s evidenceSlot, ok bool) {
+func readSlot(f vfs.File, i int) (s fingerprintSlot, ok bool) {
 	p := make([]byte, binary.Size(s)+crc32.Size)
-	if n, _ := f.ReadAt(p, int64(i*evidenceStride)); n < len(p) {
+	if n, _ := f.ReadAt(p, int64(i*fingerprintStride)); n < len(p) {
 		return s, false
 	}
 	body, sum := p[:len(p)-crc32.Size], p[len(p)-crc32.Size:]
@@ -130,12 +130,12 @@ func readSlot(f vfs.File, i int) (s evidenceSlot, ok bool) {
 	if _, err := binary.Decode(body, binary.LittleEndian, &s); err != nil {
 		return s, false
 	}
-	knownFormat := s.Magic == evidenceMagic && s.Version == evidenceVersion
+	knownFormat := s.Magic == fingerprintMagic && s.Version == fingerprintVersion
 	return s, knownFormat && s.Wide <= s.Count && s.Count <= maxSamples
 }
 
 // save writes the samples. durable: it also syncs them, because the disk is written next.
-func (v *Evidence) save(durable bool) error {
+func (v *Fingerprint) save(durable bool) error {
 	if !v.fileExists {
 		if len(v.samples) == 0 {
 			return nil
@@ -143,7 +143,7 @@ func (v *Evidence) save(durable bool) error {
 		_ = v.fs.Mkdir(filepath.Dir(v.path), 0o700) // an error shows when the file is written
 	}
 	v.number++
-	s := evidenceSlot{Magic: evidenceMagic, Version: evidenceVersion, Number: v.number, Count: uint32(len(v.samples)),
+	s := fingerprintSlot{Magic: fingerprintMagic, Version: fingerprintVersion, Number: v.number, Count: uint32(len(v.samples)),
 		Wide: uint32(v.wideCount), At: v.positions, Dirty: v.dirtyEnd}
 	copy(s.Samples[:], v.samples)
 	p, err := binary.Append(nil, binary.LittleEndian, &s)
@@ -155,7 +155,7 @@ func (v *Evidence) save(durable bool) error {
 	if err != nil {
 		return v.dropAll()
 	}
-	_, err = f.WriteAt(p, int64(v.nextSlot*evidenceStride))
+	_, err = f.WriteAt(p, int64(v.nextSlot*fingerprintStride))
 	if err == nil && durable {
 		err = f.Datasync()
 		v.nextSlot = 1 - v.nextSlot
@@ -172,7 +172,7 @@ func (v *Evidence) save(durable bool) error {
 }
 
 // dropAll removes all samples durably.
-func (v *Evidence) dropAll() error {
+func (v *Fingerprint) dropAll() error {
 	v.samples = nil
 	v.wideCount = 0
 	v.wideTaken = time.Time{}
@@ -192,7 +192,7 @@ func (v *Evidence) dropAll() error {
 
 // Discard removes all samples, because the disk is going to be written by other means than its logs, or was declared up
 // to date.
-func (v *Evidence) Discard() error {
+func (v *Fingerprint) Discard() error {
 	if v == nil {
 		return nil
 	}
@@ -202,7 +202,7 @@ func (v *Evidence) Discard() error {
 }
 
 // dropFrom durably removes the samples that end after an offset, in bytes.
-func (v *Evidence) dropFrom(off int64) error {
+func (v *Fingerprint) dropFrom(off int64) error {
 	if v == nil {
 		return nil
 	}
@@ -217,14 +217,14 @@ func (v *Evidence) dropFrom(off int64) error {
 }
 
 // drop removes the samples that match from memory.
-func (v *Evidence) drop(match func(sample) bool) {
+func (v *Fingerprint) drop(match func(sample) bool) {
 	wide := slices.DeleteFunc(slices.Clone(v.samples[:v.wideCount]), match)
 	v.samples, v.wideCount = append(wide, slices.DeleteFunc(v.samples[v.wideCount:], match)...), len(wide)
 }
 
 // dropWritten removes the samples in ranges that are written next (offset and length in bytes, in order). dirtyEnd is
 // the new end of the dirty zone.
-func (v *Evidence) dropWritten(ranges iter.Seq2[int64, int64], dirtyEnd logfile.Position) error {
+func (v *Fingerprint) dropWritten(ranges iter.Seq2[int64, int64], dirtyEnd logfile.Position) error {
 	if v == nil {
 		return nil
 	}
@@ -256,7 +256,7 @@ func (v *Evidence) dropWritten(ranges iter.Seq2[int64, int64], dirtyEnd logfile.
 }
 
 // setPosition stores durably that the disk is going to be at another position, with the samples collected so far.
-func (v *Evidence) setPosition(from, to logfile.Position) error {
+func (v *Fingerprint) setPosition(from, to logfile.Position) error {
 	if v == nil {
 		return nil
 	}
@@ -268,7 +268,7 @@ func (v *Evidence) setPosition(from, to logfile.Position) error {
 
 // collect samples the blocks at the given offsets, in bytes, if they are before the end that stableEnd returns.
 // setPosition saves the samples.
-func (v *Evidence) collect(d *Disk, offsets []int64, stableEnd func() int64) {
+func (v *Fingerprint) collect(d *Disk, offsets []int64, stableEnd func() int64) {
 	if v == nil || len(offsets) == 0 {
 		return
 	}
@@ -283,7 +283,7 @@ func (v *Evidence) collect(d *Disk, offsets []int64, stableEnd func() int64) {
 }
 
 // collectSynced samples a step of a full sync in the same way, and saves the samples. It skips blocks of zeros.
-func (v *Evidence) collectSynced(d *Disk, step extent.Range, stableEnd func() int64) error {
+func (v *Fingerprint) collectSynced(d *Disk, step extent.Range, stableEnd func() int64) error {
 	if v == nil {
 		return nil
 	}
@@ -304,7 +304,7 @@ func (v *Evidence) collectSynced(d *Disk, step extent.Range, stableEnd func() in
 
 // add adds a sample of a recent write. If there are too many, an older one is removed, but not the last
 // one of a volume.
-func (v *Evidence) add(d *Disk, s sample) {
+func (v *Fingerprint) add(d *Disk, s sample) {
 	v.samples = append(v.samples, s)
 	for len(v.samples)-v.wideCount > maxSamples-wideSamples {
 		i := v.wideCount + rand.IntN(len(v.samples)-v.wideCount-recentSamples)
@@ -316,7 +316,7 @@ func (v *Evidence) add(d *Disk, s sample) {
 }
 
 // collectWide samples the whole device in the same way. It skips blocks of zeros, which each empty disk has.
-func (v *Evidence) collectWide(d *Disk, size int64, quiet func() bool) {
+func (v *Fingerprint) collectWide(d *Disk, size int64, quiet func() bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if !quiet() {
@@ -347,7 +347,7 @@ func (v *Evidence) collectWide(d *Disk, size int64, quiet func() bool) {
 }
 
 // allowWide lets the whole device be sampled at once, if that is needed: a new volume has no samples.
-func (v *Evidence) allowWide() {
+func (v *Fingerprint) allowWide() {
 	if v != nil {
 		v.mu.Lock()
 		defer v.mu.Unlock()
@@ -356,7 +356,7 @@ func (v *Evidence) allowWide() {
 }
 
 // needsWide reports whether too few samples of the whole device are left, or a volume has none.
-func (v *Evidence) needsWide(d *Disk) bool {
+func (v *Fingerprint) needsWide(d *Disk) bool {
 	if v == nil {
 		return false
 	}
@@ -366,7 +366,7 @@ func (v *Evidence) needsWide(d *Disk) bool {
 }
 
 // sample reads the block around off, unless there is a sample of it.
-func (v *Evidence) sample(d *Disk, size, off int64) (s sample, zero, ok bool) {
+func (v *Fingerprint) sample(d *Disk, size, off int64) (s sample, zero, ok bool) {
 	off -= off % sampleSize
 	if off < 0 || off+sampleSize > size || d.isHole(off) || slices.ContainsFunc(v.samples, func(s sample) bool { return s.Off == off }) {
 		return s, false, false
@@ -378,7 +378,7 @@ func (v *Evidence) sample(d *Disk, size, off int64) (s sample, zero, ok bool) {
 	return blocksample.Of(off, block), extent.AllZero(block), true
 }
 
-// Comparison is the result of Evidence.Check.
+// Comparison is the result of Fingerprint.Check.
 type Comparison struct {
 	Places int // sampled blocks that were compared
 	Differ int // those with other content
@@ -386,7 +386,7 @@ type Comparison struct {
 
 // Check compares the disk, which must not be written meanwhile, with the samples. It takes milliseconds, or on a
 // spindle as long as 4 random reads.
-func (v *Evidence) Check(disk *Disk) (c Comparison) {
+func (v *Fingerprint) Check(disk *Disk) (c Comparison) {
 	if v == nil {
 		return c
 	}
@@ -400,4 +400,4 @@ func (v *Evidence) Check(disk *Disk) (c Comparison) {
 }
 
 // Outdated reports whether the file of v had samples when it was opened, but for another position.
-func Outdated(v *Evidence) bool { return v.otherPosition }
+func Outdated(v *Fingerprint) bool { return v.otherPosition }

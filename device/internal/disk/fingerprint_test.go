@@ -13,15 +13,15 @@ import (
 )
 
 // A power cut while the file is written leaves the old or the new evidence.
-func TestTornEvidence(t *testing.T) {
+func TestTornFingerprint(t *testing.T) {
 	seed := testutil.Seed(t)
 	r := rand.New(rand.NewPCG(seed, 5))
 	fsys := crashfs.New(seed)
 	must(t, fsys.MkdirAll(logDir+"/local-a"))
-	v := OpenEvidence(fsys, evidencePath, logfile.Position{}, 0)
+	v := OpenFingerprint(fsys, fingerprintPath, logfile.Position{}, 0)
 	sizes := map[int]bool{0: true}
 	fsys.OnOp(func(c *crashfs.Cut) {
-		left := OpenEvidence(c.Crash(crashfs.Policies[r.IntN(len(crashfs.Policies))], r), evidencePath, logfile.Position{}, 0)
+		left := OpenFingerprint(c.Crash(crashfs.Policies[r.IntN(len(crashfs.Policies))], r), fingerprintPath, logfile.Position{}, 0)
 		if n := len(left.samples); !sizes[n] {
 			t.Errorf("a power cut before %v leaves %d places, which no version had", c.Op.Kind, n)
 		}
@@ -34,14 +34,14 @@ func TestTornEvidence(t *testing.T) {
 }
 
 // The evidence file has its golden format after two changes.
-func TestGoldenEvidence(t *testing.T) {
+func TestGoldenFingerprint(t *testing.T) {
 	fsys := crashfs.New(1)
 	must(t, fsys.MkdirAll(logDir+"/local-a"))
-	v := OpenEvidence(fsys, evidencePath, logfile.Position{}, 0)
+	v := OpenFingerprint(fsys, fingerprintPath, logfile.Position{}, 0)
 	v.samples, v.wideCount = []sample{blocksample.Of(4096, []byte("whole device")), blocksample.Of(1<<40, []byte("last record"))}, 1
 	must(t, v.save(true))
 	must(t, v.dropWritten(ranges(4096, 512), logfile.Position{Log: name(1, "a"), Offset: 512}))
-	got, err := fsys.ReadFile(evidencePath)
+	got, err := fsys.ReadFile(fingerprintPath)
 	must(t, err)
 	const golden = "testdata/evidence"
 	if *update {
@@ -52,7 +52,7 @@ func TestGoldenEvidence(t *testing.T) {
 	if !bytes.Equal(got, want) {
 		t.Errorf("the file differs from %s; a new format needs a new version number", golden)
 	}
-	if v := OpenEvidence(fsys, evidencePath, logfile.Position{}, 0); len(v.samples) != 1 || v.samples[0].Off != 1<<40 || v.wideCount != 0 {
+	if v := OpenFingerprint(fsys, fingerprintPath, logfile.Position{}, 0); len(v.samples) != 1 || v.samples[0].Off != 1<<40 || v.wideCount != 0 {
 		t.Errorf("samples %+v, want only that at 1 TiB", v.samples)
 	}
 }

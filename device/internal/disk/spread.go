@@ -7,7 +7,7 @@ import (
 	"mars/internal/format/volume"
 )
 
-// Each volume has a disk of its own, which can be exchanged alone. So Evidence spreads its samples over all volumes,
+// Each volume has a disk of its own, which can be exchanged alone. So Fingerprint spreads its samples over all volumes,
 // however small or quiet they are.
 
 // pieceAt returns the piece of a layout that begins at an address; a hole beyond its end.

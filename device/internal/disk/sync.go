@@ -14,7 +14,7 @@ func (w *Writer) BeginSync(first int64) error {
 	w.EndFreeze(errors.New("a full sync begins"))
 	w.CancelMendings()
 	w.dev.revokeSplices()
-	return errors.Join(w.cfg.Regions.invalidateForFullSync(), w.cfg.Evidence.dropFrom(first))
+	return errors.Join(w.cfg.Regions.invalidateForFullSync(), w.cfg.Fingerprint.dropFrom(first))
 }
 
 // ForgetEmpty removes a range from the map of empty ranges, because a full sync assumes nothing about it.
@@ -43,7 +43,7 @@ func (w *Writer) StepSynced(off, length int64) error {
 	if empty := w.dev.emptyTracker(); empty.hasUnflushed() {
 		_ = empty.learn(w.dev.Flush) // the next flush of the sync fails, too
 	}
-	return w.cfg.Evidence.collectSynced(w.dev, extent.Range{Off: off, Len: length}, w.stableEnd)
+	return w.cfg.Fingerprint.collectSynced(w.dev, extent.Range{Off: off, Len: length}, w.stableEnd)
 }
 
 // Synced is called when a full sync has copied everything between two addresses. If that covers a part that was lost by

@@ -13,10 +13,10 @@ import (
 )
 
 const (
-	logDir       = "/mars/resource-r"
-	writtenPath  = logDir + "/local-a/written"
-	evidencePath = logDir + "/local-a/disk"
-	diskPath     = "/dev/disk"
+	logDir          = "/mars/resource-r"
+	writtenPath     = logDir + "/local-a/written"
+	fingerprintPath = logDir + "/local-a/disk"
+	diskPath        = "/dev/disk"
 
 	testRegion = 8 << 10
 )

@@ -31,8 +31,8 @@ type Hook func(why Cause, ranges iter.Seq2[int64, int64]) error
 // WriterConfig has the parts of a Writer, and what it needs to know about its engine. No function may block.
 type WriterConfig struct {
 	Disk            *Disk
-	Regions         *RegionTracker // may be nil
-	Evidence        *Evidence      // may be nil
+	Regions         *ChangeTracker // may be nil
+	Fingerprint     *Fingerprint   // may be nil
 	BeforeOverwrite Hook           // may be nil
 
 	Size     func() int64 // of the device
@@ -94,7 +94,7 @@ func (w *Writer) announceAll(why Cause, ranges extent.Ranges) error {
 	return w.cfg.BeforeOverwrite(why, offsetsAndLengths(ranges))
 }
 
-// offsetsAndLengths yields ranges as the hook and the RegionTracker take them.
+// offsetsAndLengths yields ranges as the hook and the ChangeTracker take them.
 func offsetsAndLengths(ranges []extent.Range) iter.Seq2[int64, int64] {
 	return func(yield func(int64, int64) bool) {
 		for _, r := range ranges {
@@ -119,7 +119,7 @@ func (w *Writer) stableEnd() int64 {
 
 // SampleWide samples the whole device if too few samples are left and the disk has everything. Turn is held.
 func (w *Writer) SampleWide() {
-	v := w.cfg.Evidence
+	v := w.cfg.Fingerprint
 	if !v.needsWide(w.dev) {
 		return
 	}
@@ -162,6 +162,6 @@ func (w *Writer) Resize(size, zeroed int64, change func()) {
 	w.dev.emptyTracker().grown(extent.Between(w.cfg.Size(), min(size, zeroed)), w.zeroedWith.Swap(nil))
 	w.dev.forgetBadBlocksInHoles(size)
 	change()
-	w.cfg.Evidence.allowWide()
+	w.cfg.Fingerprint.allowWide()
 	w.dev.setDeviceSize(size)
 }

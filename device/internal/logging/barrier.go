@@ -15,7 +15,7 @@ func (l *Log) Barrier(ctx context.Context, token string) (logfile.Position, erro
 	const op = "mark the log"
 	entry, err := extent.BarrierEntry(token)
 	if err == nil {
-		err = l.awaitLayers(ctx) // the mark ends a layer
+		err = l.awaitMemtables(ctx) // the mark ends a layer
 	}
 	if err != nil {
 		return logfile.Position{}, fmt.Errorf("%s: %w", op, err)

@@ -8,8 +8,8 @@ import (
 	"mars/logfile"
 )
 
-// maxLayers is the number of layers at which Rotate and Barrier wait for writeback: each one makes every read slower.
-const maxLayers = 64
+// maxMemtables is the number of layers at which Rotate and Barrier wait for writeback: each one makes every read slower.
+const maxMemtables = 64
 
 // Rotate continues in log name; see device.Engine.Rotate. Errors begin with op.
 func (l *Log) Rotate(op string, name logfile.Name) error {
@@ -19,7 +19,7 @@ func (l *Log) Rotate(op string, name logfile.Name) error {
 	if err := l.MayWrite(name); err != nil {
 		return fmt.Errorf("%s: %w", op, err)
 	}
-	if err := l.awaitLayers(l.ctx); err != nil {
+	if err := l.awaitMemtables(l.ctx); err != nil {
 		return fmt.Errorf("%s: %w", op, err)
 	}
 	old, oldRef := l.writer, l.ref
@@ -51,13 +51,13 @@ func (l *Log) Rotate(op string, name logfile.Name) error {
 	return nil
 }
 
-// awaitLayers waits until there are fewer than maxLayers, or the disk has failed.
-func (l *Log) awaitLayers(ctx context.Context) error {
+// awaitMemtables waits until there are fewer than maxMemtables, or the disk has failed.
+func (l *Log) awaitMemtables(ctx context.Context) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, l.cfg.RotateTimeout,
-		fmt.Errorf("%d parts of the log wait for writeback to %s", maxLayers, l.cfg.Disk.Path()))
+		fmt.Errorf("%d parts of the log wait for writeback to %s", maxMemtables, l.cfg.Disk.Path()))
 	defer cancel()
 	defer l.wb.Force()()
 	return l.rep.Await(ctx, func() (bool, error) {
-		return l.idx.Stats().Layers < maxLayers || l.rep.Failure() != nil, nil
+		return l.idx.Stats().Memtables < maxMemtables || l.rep.Failure() != nil, nil
 	})
 }

@@ -99,8 +99,8 @@ func (s *soundRanges) add(found *replicaread.Defects, more extent.Ranges) error 
 	return vfs.WriteFile(s.file.FS, s.file.Path, l.encode(), true)
 }
 
-// BeforeLayer is called before writeback writes a layer whose records are durable. A nil Reader ignores it.
-func (r *Reader) BeforeLayer(l *extent.Layer) {
+// BeforeMemtable is called before writeback writes a layer whose records are durable. A nil Reader ignores it.
+func (r *Reader) BeforeMemtable(l *extent.Memtable) {
 	if r == nil {
 		return
 	}

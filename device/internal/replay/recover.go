@@ -114,7 +114,7 @@ func (r *recovery) run(ctx context.Context) (torn int64, err error) {
 			return torn, r.damageError(end, err)
 		}
 		r.closeReader()
-		r.openLayer(&extent.Log{Name: next})
+		r.openMemtable(&extent.Log{Name: next})
 	}
 }
 

@@ -245,12 +245,12 @@ func (r *Replayer) NextLog(name logfile.Name) error {
 		return err
 	}
 	r.closeReader()
-	r.openLayer(&extent.Log{Name: name})
+	r.openMemtable(&extent.Log{Name: name})
 	return nil
 }
 
-// openLayer starts a layer for another log.
-func (r *Replayer) openLayer(ref *extent.Log) {
+// openMemtable starts a layer for another log.
+func (r *Replayer) openMemtable(ref *extent.Log) {
 	r.idx.BeginLog(ref)
 	r.Retry()
 	r.wb.Wake()

@@ -15,10 +15,10 @@ import (
 	"mars/logfile"
 )
 
-// nextLayer returns the oldest layer, frozen, if it is time to write it. Otherwise
+// nextMemtable returns the oldest layer, frozen, if it is time to write it. Otherwise
 // due says when it will be, 0 if nothing is dirty.
-func (w *Writeback) nextLayer() (l *extent.Layer, due time.Duration) {
-	l = w.idx.Oldest(func(l *extent.Layer) bool {
+func (w *Writeback) nextMemtable() (l *extent.Memtable, due time.Duration) {
+	l = w.idx.Oldest(func(l *extent.Memtable) bool {
 		hurried := w.hurried.Swap(false)
 		if l.Empty() {
 			return false
@@ -37,7 +37,7 @@ func (w *Writeback) RunCycle() (did, ok bool, due time.Duration) {
 	if held, due := w.checkFreeze(); held {
 		return false, false, due
 	}
-	l, due := w.nextLayer()
+	l, due := w.nextMemtable()
 	if l == nil {
 		w.cfg.Writer.SampleWide()
 		return false, false, due
@@ -46,7 +46,7 @@ func (w *Writeback) RunCycle() (did, ok bool, due time.Duration) {
 	if full {
 		w.idx.JoinTrims(l, w.cfg.Snapshots.Needs)
 	}
-	journal, err := w.writeLayer(l, full)
+	journal, err := w.writeMemtable(l, full)
 	journal = journal && !errors.Is(err, snapshot.ErrDiskAway)
 	if !journal {
 		err = disk.DetectFullPool(w.cfg.Disk, err)
@@ -92,9 +92,9 @@ func (w *Writeback) RunCycle() (did, ok bool, due time.Duration) {
 	return true, err == nil, 0
 }
 
-// writeLayer is one writeback cycle. The order of its steps guarantees P3, P4 and P6. journal: the error comes from
+// writeMemtable is one writeback cycle. The order of its steps guarantees P3, P4 and P6. journal: the error comes from
 // the Checkpointer, the region marks, the samples or the hook. full: the disk had no space in the last cycle. The caller holds Writer.Turn.
-func (w *Writeback) writeLayer(l *extent.Layer, full bool) (journal bool, err error) {
+func (w *Writeback) writeMemtable(l *extent.Memtable, full bool) (journal bool, err error) {
 	applied, dirtyEnd := w.Position()
 	if err := w.cfg.Lineage.Save(applied.Log); err != nil {
 		w.rep.Log.Warn("cannot store which log the disk has; after a restart one log is checked less strictly", "error", err)
@@ -107,7 +107,7 @@ func (w *Writeback) writeLayer(l *extent.Layer, full bool) (journal bool, err er
 		if err := w.makeDurable(l); err != nil {
 			return false, err
 		}
-		if err := w.cfg.Snapshots.BeforeLayer(l); err != nil {
+		if err := w.cfg.Snapshots.BeforeMemtable(l); err != nil {
 			return true, err
 		}
 		published := logfile.Position{Log: applied.Log, Offset: w.announced}
@@ -157,7 +157,7 @@ func (w *Writeback) writeLayer(l *extent.Layer, full bool) (journal bool, err er
 }
 
 // filledRanges yields the offset and length of each run of a layer that is not discarded.
-func filledRanges(l *extent.Layer) iter.Seq2[int64, int64] {
+func filledRanges(l *extent.Memtable) iter.Seq2[int64, int64] {
 	return func(yield func(int64, int64) bool) {
 		for c := l.Extents.First(); l.Extents.At(c) != nil; {
 			var r run
@@ -170,7 +170,7 @@ func filledRanges(l *extent.Layer) iter.Seq2[int64, int64] {
 }
 
 // makeDurable syncs the log of a layer up to its end.
-func (w *Writeback) makeDurable(l *extent.Layer) error {
+func (w *Writeback) makeDurable(l *extent.Memtable) error {
 	if log := logio.WriterOf(l.Log); log != nil {
 		if err := log.SyncTo(l.End); err != nil {
 			return w.cfg.LogFailed(log, err)
@@ -214,7 +214,7 @@ const cycleSamples = 8
 
 // sampleOffsets chooses the blocks of a layer to sample: that of the last record, which an older state of the disk
 // lacks, and some others.
-func sampleOffsets(l *extent.Layer) (offsets []int64) {
+func sampleOffsets(l *extent.Memtable) (offsets []int64) {
 	n, newest := 0, extent.Extent{Pos: -1}
 	for c := l.Extents.First(); l.Extents.At(c) != nil; c = l.Extents.Next(c) {
 		x := *l.Extents.At(c)

@@ -54,7 +54,7 @@ func (w *Writeback) HurryOrFail() error {
 
 // discardFirst frees the discarded ranges of a layer before its data is written. It only makes room: afterwards the
 // whole layer is written, whether this worked or not.
-func (w *Writeback) discardFirst(out disk.Cycle, l *extent.Layer) {
+func (w *Writeback) discardFirst(out disk.Cycle, l *extent.Memtable) {
 	for c := l.Extents.First(); l.Extents.At(c) != nil; {
 		var r run
 		r, c = nextRun(&l.Extents, c)

@@ -23,7 +23,7 @@ type pacer struct {
 // paceFraction is the part of the time in which a layer filled that its writeback may take. The rest is a reserve.
 const paceFraction = 3.0 / 4
 
-func (w *Writeback) newPacer(l *extent.Layer) *pacer {
+func (w *Writeback) newPacer(l *extent.Memtable) *pacer {
 	p := &pacer{w: w, start: time.Now(), total: l.Extents.Count}
 	if l.Barrier != "" {
 		return p // verify waits for this layer
@@ -62,7 +62,7 @@ func (p *pacer) urgent() bool {
 	if w.forced.Load() > 0 || w.hurried.Load() || w.idx.Idle() >= w.idleAge() {
 		return true
 	}
-	return w.idx.Stats().Layers > 2
+	return w.idx.Stats().Memtables > 2
 }
 
 // Under load a primary delays writeback: clients get the processors and the disk, and data that is overwritten meanwhile
@@ -73,7 +73,7 @@ const (
 )
 
 // dirtyAge is the age at which a layer is written back.
-func (w *Writeback) dirtyAge(l *extent.Layer) time.Duration {
+func (w *Writeback) dirtyAge(l *extent.Memtable) time.Duration {
 	if logio.WriterOf(l.Log) == nil {
 		return w.cfg.Age // a secondary stays close to its primary
 	}

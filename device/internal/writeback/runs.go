@@ -51,7 +51,7 @@ const maxWindow = 1 << 30
 
 // writeExtents writes a frozen layer part by part, so that only a window of its log has to be in the page cache. It
 // returns when the device has all of the layer; a flush has to follow.
-func (w *Writeback) writeExtents(out disk.Cycle, l *extent.Layer) error {
+func (w *Writeback) writeExtents(out disk.Cycle, l *extent.Memtable) error {
 	w.idx.BeginWriteback()
 	pace := w.newPacer(l)
 	for part := range l.Parts(min(cmp.Or(w.cfg.Window, maxWindow), maxWindow)) {

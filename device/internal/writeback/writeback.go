@@ -57,8 +57,8 @@ type Config struct {
 // Snapshots follow the cycles of writeback. Writer.Turn is held during each call, and after an error the cycle is
 // repeated. After a crash a call can be repeated, too.
 type Snapshots interface {
-	// BeforeLayer is called when the records of a layer are durable, before the disk is changed.
-	BeforeLayer(l *extent.Layer) error
+	// BeforeMemtable is called when the records of a layer are durable, before the disk is changed.
+	BeforeMemtable(l *extent.Memtable) error
 	// AtBarrier is called when the disk is flushed at a mark, before that position is published. Unless exact, a crash has
 	// left later writes on the disk.
 	AtBarrier(token string, at logfile.Position, exact bool) error

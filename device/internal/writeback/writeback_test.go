@@ -15,7 +15,7 @@ import (
 // A replica does not delay the writeback of a large layer, as a primary does.
 func TestReplicaDoesNotWait(t *testing.T) {
 	w := &Writeback{cfg: Config{Age: 2 * time.Second}}
-	replayed := &extent.Layer{Log: &extent.Log{}, Extents: extent.Map{Count: 2 * CheapExtents}}
+	replayed := &extent.Memtable{Log: &extent.Log{}, Extents: extent.Map{Count: 2 * CheapExtents}}
 	if age := w.dirtyAge(replayed); age != w.cfg.Age {
 		t.Errorf("a replica waits %v, want %v", age, w.cfg.Age)
 	}

@@ -30,23 +30,25 @@ type Digest [16]byte
 
 // Label says to which state of which disks a map belongs. The zero Label fits none.
 type Label struct {
-	Disks Digest    // the membership and the names of the disks
-	Ends  [2]Digest // the dirty zone ends at the second log position, or still at the first
-	Seal  Seal      // zero while the disks are open, and after a crash
+	Disks              Digest             // the membership and the names of the disks
+	Ends               [2]Digest          // the dirty zone ends at the second log position, or still at the first
+	OfflineFingerprint OfflineFingerprint // zero while the disks are open, and after a crash
 }
 
-// Seal describes closed disks, and changes if another program writes to them.
-type Seal struct {
+// OfflineFingerprint describes closed disks, and changes if another program writes to them.
+type OfflineFingerprint struct {
 	Heads   Digest // their first bytes, where file systems note a mount
 	Devices Digest // the boot, and the kernel's instances of the block devices
 	Writes  Digest // the kernel's counts of their written and discarded sectors
 }
 
 // Counts reports whether the kernel has counted all writes between s and a later seal.
-func (s Seal) Counts(now Seal) bool { return now.Devices == s.Devices && now.Devices != Digest{} }
+func (s OfflineFingerprint) Counts(now OfflineFingerprint) bool {
+	return now.Devices == s.Devices && now.Devices != Digest{}
+}
 
 // BrokenBy reports whether a later seal shows a write.
-func (s Seal) BrokenBy(now Seal) bool {
+func (s OfflineFingerprint) BrokenBy(now OfflineFingerprint) bool {
 	return now.Heads != s.Heads || (s.Counts(now) && now.Writes != s.Writes)
 }
 

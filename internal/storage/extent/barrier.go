@@ -59,5 +59,5 @@ func (x *Index) endAtBarrier(token string) bool {
 func (x *Index) HasBarrier(match func(token string) bool) bool {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
-	return slices.ContainsFunc(x.list, func(l *Layer) bool { return match(l.Barrier) })
+	return slices.ContainsFunc(x.list, func(l *Memtable) bool { return match(l.Barrier) })
 }

@@ -18,10 +18,10 @@ type Log struct {
 	Index  *Index       // gets its new records
 }
 
-// Layer indexes the records [start, end) of one log. The newest layer grows. The others are frozen: writeback reads
+// Memtable indexes the records [start, end) of one log. The newest layer grows. The others are frozen: writeback reads
 // them without a lock. A writeback cycle writes exactly one layer, so afterwards the disk is exactly the log up to the
 // end of that layer, whatever clients have written since.
-type Layer struct {
+type Memtable struct {
 	Log        *Log
 	Start, End int64
 	DirtySince time.Time // when it got its first record
@@ -31,10 +31,10 @@ type Layer struct {
 }
 
 // Empty reports whether the layer has no records.
-func (l *Layer) Empty() bool { return l.Start == l.End }
+func (l *Memtable) Empty() bool { return l.Start == l.End }
 
 // EndPos is the position after the last record of the layer.
-func (l *Layer) EndPos() logrecord.Position {
+func (l *Memtable) EndPos() logrecord.Position {
 	return logrecord.Position{Log: l.Log.Name, Offset: l.End}
 }
 
@@ -48,7 +48,7 @@ type Piece struct {
 // no layer is on the disk.
 type Index struct {
 	mu      sync.RWMutex
-	list    []*Layer // at least one
+	list    []*Memtable // at least one
 	outline outline
 
 	limit         int64
@@ -70,7 +70,7 @@ type Index struct {
 	wakeBulk    int64 // see Limits
 	wakeExtents int   // extents in it at which writeback starts
 
-	layerBytes atomic.Int64 // see LimitLayers
+	memtableBytes atomic.Int64 // see LimitMemtables
 }
 
 // Limits bound an Index. An index that is only built and read needs none.
@@ -89,11 +89,11 @@ const bulkExtent = 16 << 10
 func NewIndex(from logrecord.Position, lim Limits) *Index {
 	x := &Index{created: time.Now(), limit: int64(lim.Extents), ThrottleStart: int64(lim.Extents) * ThrottleStartPercent / 100,
 		wakeBytes: lim.WakeBytes, wakeBulk: lim.WakeBulk, wakeExtents: lim.Extents / 8}
-	x.list = []*Layer{{Log: &Log{Name: from.Log}, Start: from.Offset, End: from.Offset}}
+	x.list = []*Memtable{{Log: &Log{Name: from.Log}, Start: from.Offset, End: from.Offset}}
 	return x
 }
 
-func (x *Index) newest() *Layer { return x.list[len(x.list)-1] }
+func (x *Index) newest() *Memtable { return x.list[len(x.list)-1] }
 
 // End is the position after the newest record in the index.
 func (x *Index) End() logrecord.Position {
@@ -135,12 +135,12 @@ func (x *Index) add(e Extent, end int64) (wake bool) {
 // freeze ends the newest layer and starts another one at offset start of log. mu is held.
 func (x *Index) freeze(log *Log, start int64) {
 	x.newest().FrozenAt = time.Now()
-	x.list = append(x.list, &Layer{Log: log, Start: start, End: start})
+	x.list = append(x.list, &Memtable{Log: log, Start: start, End: start})
 }
 
 // FreeOldest removes the extents of the oldest layer, l, which are on the disk now. This comes before the new position
 // is published: after that the log of l may be removed.
-func (x *Index) FreeOldest(l *Layer) {
+func (x *Index) FreeOldest(l *Memtable) {
 	x.mu.Lock()
 	x.count.Add(-int64(l.Extents.Count))
 	x.writtenBack.Add(oneExtent * max(0, int64(l.Extents.Count)-x.oldestWritten.Swap(0)))
@@ -178,7 +178,7 @@ func (x *Index) Replace(other *Index) {
 // JoinTrims joins newer layers to the oldest one, l, up to the last one that has discarded ranges. Layers of a later
 // log stay, because a dirty zone lies in one log. Marks inside the joined layer are dropped: the disk never is at their
 // positions. So the joined layer ends at the first mark that must stay.
-func (x *Index) JoinTrims(l *Layer, stays func(barrier string) bool) {
+func (x *Index) JoinTrims(l *Memtable, stays func(barrier string) bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	n := 1 // length of the joined part of the list
@@ -207,7 +207,7 @@ func (x *Index) JoinTrims(l *Layer, stays func(barrier string) bool) {
 		l.Barrier = y.Barrier
 		y.Extents.reset()
 	}
-	x.list = append([]*Layer{l}, x.list[n:]...)
+	x.list = append([]*Memtable{l}, x.list[n:]...)
 }
 
 // LogAfter is the log that follows name in the index, zero if there is none.
@@ -231,13 +231,13 @@ func (x *Index) Add(e Extent, barrier string, end int64) (wake bool) {
 	return x.endAtBarrier(barrier) || x.endIfLong() || wake
 }
 
-// LimitLayers makes a layer end when it has so many bytes of log; 0: it does not. The disk is at a log position only
+// LimitMemtables makes a layer end when it has so many bytes of log; 0: it does not. The disk is at a log position only
 // between two layers.
-func (x *Index) LimitLayers(bytes int64) { x.layerBytes.Store(bytes) }
+func (x *Index) LimitMemtables(bytes int64) { x.memtableBytes.Store(bytes) }
 
-// endIfLong ends the newest layer at the limit of LimitLayers, and reports that. mu is held.
+// endIfLong ends the newest layer at the limit of LimitMemtables, and reports that. mu is held.
 func (x *Index) endIfLong() bool {
-	l, limit := x.newest(), x.layerBytes.Load()
+	l, limit := x.newest(), x.memtableBytes.Load()
 	if limit == 0 || l.End-l.Start < limit {
 		return false
 	}
@@ -245,9 +245,9 @@ func (x *Index) endIfLong() bool {
 	return true
 }
 
-// servedLayers is the number of layers from which on AddPlaced ignores LimitLayers: each one makes the reads of clients
+// servedMemtables is the number of layers from which on AddPlaced ignores LimitMemtables: each one makes the reads of clients
 // slower.
-const servedLayers = 16
+const servedMemtables = 16
 
 // AddPlaced is Add for records that a logfile.Writer has appended. It also returns their length in the log.
 func (x *Index) AddPlaced(placed []logrecord.Placed) (logged int64, wake bool) {
@@ -260,7 +260,7 @@ func (x *Index) AddPlaced(placed []logrecord.Placed) (logged int64, wake bool) {
 		}
 	}
 	to := x.newest().End
-	if len(x.list) < servedLayers {
+	if len(x.list) < servedMemtables {
 		wake = x.endIfLong() || wake
 	}
 	x.mu.Unlock()
@@ -288,7 +288,7 @@ func (x *Index) ContinueIn(log *Log) {
 
 // Oldest returns the oldest layer, frozen. If that is the newest one, too, due decides whether it is frozen now; if
 // not, Oldest returns nil. due runs under the lock of the index.
-func (x *Index) Oldest(due func(*Layer) bool) *Layer {
+func (x *Index) Oldest(due func(*Memtable) bool) *Memtable {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	l := x.list[0]
@@ -302,7 +302,7 @@ func (x *Index) Oldest(due func(*Layer) bool) *Layer {
 }
 
 // Large reports whether a layer has reached the size at which writeback starts.
-func (x *Index) Large(l *Layer) bool {
+func (x *Index) Large(l *Memtable) bool {
 	bulk := x.wakeBulk > 0 && l.Extents.Bytes >= max(x.wakeBulk, int64(l.Extents.Count)*bulkExtent)
 	return bulk || l.End-l.Start >= x.wakeBytes || l.Extents.Count >= x.wakeExtents
 }
@@ -322,7 +322,7 @@ func (x *Index) AfterOldest() logrecord.Position {
 // Stats describe an Index at one moment.
 type Stats struct {
 	End       logrecord.Position // after the newest record
-	Layers    int
+	Memtables int
 	Extents   int
 	DataBytes int64 // device bytes of the extents that have data
 	LogBytes  int64 // length of the indexed records in their logs
@@ -332,7 +332,7 @@ type Stats struct {
 func (x *Index) Stats() Stats {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
-	s := Stats{End: x.newest().EndPos(), Layers: len(x.list)}
+	s := Stats{End: x.newest().EndPos(), Memtables: len(x.list)}
 	for _, l := range x.list {
 		s.Extents += l.Extents.Count
 		s.DataBytes += l.Extents.Bytes

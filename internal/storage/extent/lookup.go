@@ -93,7 +93,7 @@ type Part struct {
 
 // Parts divides a frozen layer into parts of at most window bytes of log, oldest first. Extents without a payload are
 // in the first part. A part is valid until the next one is yielded.
-func (l *Layer) Parts(window int64) iter.Seq[Part] {
+func (l *Memtable) Parts(window int64) iter.Seq[Part] {
 	return func(yield func(Part) bool) {
 		if l.End-l.Start <= window {
 			yield(Part{l.Start, l.End, &l.Extents})

@@ -8,7 +8,7 @@ import (
 	"mars/internal/storage/snapshot"
 )
 
-// Cluster is what a Ledger needs of the other members. Its methods can be called concurrently.
+// Cluster is what a Store needs of the other members. Its methods can be called concurrently.
 type Cluster interface {
 	// Replace reports the chunk at an offset as changed, and fills p from one member after the other until isRight returns
 	// true. It returns whether that has happened, and blocks for a limited time.
@@ -27,26 +27,26 @@ type Content interface {
 }
 
 // CheckDevice returns the present content of the device as the source of a sync. A chunk that contradicts its digest
-// comes from a member that has it right, or else stays as it is. A nil Ledger checks nothing.
-func (l *Ledger) CheckDevice(ctx context.Context, device Content) Content {
+// comes from a member that has it right, or else stays as it is. A nil Store checks nothing.
+func (l *Store) CheckDevice(ctx context.Context, device Content) Content {
 	if l == nil {
 		return device
 	}
-	return checked{Ledger: l, ctx: ctx, source: device, forSync: true, sharesDisk: func(extent.Range) bool { return true }}
+	return checked{Store: l, ctx: ctx, source: device, forSync: true, sharesDisk: func(extent.Range) bool { return true }}
 }
 
 // CheckSnapshot is CheckDevice for the source of a clone or a backup.
-func (l *Ledger) CheckSnapshot(ctx context.Context, snap *snapshot.Snapshot) Content {
+func (l *Store) CheckSnapshot(ctx context.Context, snap *snapshot.Snapshot) Content {
 	if l == nil {
 		return snap
 	}
 	sharesDisk := func(chunk extent.Range) bool { return snapshot.SharesDisk(ctx, snap, chunk) }
-	return checked{Ledger: l, ctx: ctx, source: snap, sharesDisk: sharesDisk}
+	return checked{Store: l, ctx: ctx, source: snap, sharesDisk: sharesDisk}
 }
 
 // checked is a Content that compares its source with the remembered digests.
 type checked struct {
-	*Ledger
+	*Store
 	ctx        context.Context
 	source     Content
 	sharesDisk func(extent.Range) bool // the source has no content of its own there

@@ -53,7 +53,7 @@ func TestOverruledDigestIsForgotten(t *testing.T) {
 // A write between the lookup of a digest and the read of its chunk is no corruption.
 func TestWriteDuringCheck(t *testing.T) {
 	w := newWorld(t)
-	c := w.ledger.CheckDevice(t.Context(), w).(checked)
+	c := w.store.CheckDevice(t.Context(), w).(checked)
 	d, _ := c.nextDigest(gridOf(testSize).rangeOf(0), false)
 	w.write(0)
 	if c.rightContent(d) != nil || w.asked > 0 {

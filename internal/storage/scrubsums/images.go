@@ -19,14 +19,14 @@ func (now ImageTimes) showsWriteSince(was ImageTimes) bool {
 	return now.Modified != was.Modified || (now.Changed != was.Changed && now.Inode == was.Inode)
 }
 
-// imageSeal has the times of the image files after the last write of marsd. The zero value reveals nothing.
-type imageSeal struct {
+// imageFingerprint has the times of the image files after the last write of marsd. The zero value reveals nothing.
+type imageFingerprint struct {
 	Times  []ImageTimes `json:"times,omitempty"`  // missing while writeback runs
 	Closed bool         `json:"closed,omitempty"` // the disk was closed, and the times are durable
 }
 
 // brokenBy reports whether the present times of the same images show a write.
-func (s imageSeal) brokenBy(images []ImageTimes) bool {
+func (s imageFingerprint) brokenBy(images []ImageTimes) bool {
 	for i, now := range images[:min(len(images), len(s.Times))] {
 		was := s.Times[i]
 		lostInPowerCut := !s.Closed && now.Changed < was.Changed
@@ -43,13 +43,13 @@ func modifiedAfter(images []ImageTimes, t time.Time) bool {
 }
 
 // imagesEdited reports whether another program can have written to an image file since the record was stored. mu is held.
-func (l *Ledger) imagesEdited() bool {
+func (l *Store) imagesEdited() bool {
 	images, err := l.disk.Images()
 	if err != nil {
 		return true
 	}
-	if seal := l.record.Images; seal != nil {
-		return seal.brokenBy(images)
+	if fingerprint := l.record.Images; fingerprint != nil {
+		return fingerprint.brokenBy(images)
 	}
 	// Version 0.6 stores no times. It writes the record after it has closed the disk, but not at a reload.
 	file, err := l.cfg.FS.Lstat(l.cfg.Record)
@@ -58,21 +58,21 @@ func (l *Ledger) imagesEdited() bool {
 
 // Idle is called when the dirty zone is empty, so that writeback calls Move before its next write. It stores the times of
 // the image files, which reveal an edit after a crash. That needs no fsync: without the times, no edit is assumed.
-func (l *Ledger) Idle() {
+func (l *Store) Idle() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.record.newest() == nil {
 		return
 	}
 	if images, err := l.disk.Images(); err == nil && len(images) > 0 {
-		l.record.Images = &imageSeal{Times: images}
+		l.record.Images = &imageFingerprint{Times: images}
 		l.store(l.record.appendWithoutSync)
 	}
 }
 
-// sealImages notes the times of the image files of a disk that is not written any more. mu is held.
-func (l *Ledger) sealImages() {
+// fingerprintImages notes the times of the image files of a disk that is not written any more. mu is held.
+func (l *Store) fingerprintImages() {
 	if images, err := l.disk.FinalImages(); err == nil {
-		l.record.Images = &imageSeal{Times: images, Closed: true}
+		l.record.Images = &imageFingerprint{Times: images, Closed: true}
 	}
 }

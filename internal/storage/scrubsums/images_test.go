@@ -9,13 +9,13 @@ import (
 func newWorldWithImages(t *testing.T) *world {
 	w := newWorld(t)
 	w.images = []ImageTimes{{Modified: 10, Changed: 10, Inode: "first"}, {Modified: 20, Changed: 20, Inode: "second"}}
-	w.ledger.Idle()
+	w.store.Idle()
 	return w
 }
 
 func (w *world) wantEdited(edited bool) {
 	w.t.Helper()
-	if got := w.ledger.Edited(); got != edited {
+	if got := w.store.Edited(); got != edited {
 		w.t.Errorf("the disk counts as edited: %v", got)
 	}
 	if hasDigests := w.known() != ""; hasDigests == edited {
@@ -40,7 +40,7 @@ func TestTimesRevealEdit(t *testing.T) {
 			t.Run(name+" after "+stop, func(t *testing.T) {
 				w := newWorldWithImages(t)
 				if stop == "detach" {
-					w.ledger.Detach(true)
+					w.store.Detach(true)
 				}
 				w.images[1] = c.now
 				w.start()
@@ -66,8 +66,8 @@ func TestOwnWritesAreNoEdit(t *testing.T) {
 func TestRecordWithoutTimes(t *testing.T) {
 	for modified, edited := range map[int64]bool{math.MinInt64: false, math.MaxInt64: true} {
 		w := newWorldWithImages(t)
-		w.ledger.record.Images = nil
-		must(t, w.ledger.record.replaceFile(w.fs, w.ledger.cfg.Record))
+		w.store.record.Images = nil
+		must(t, w.store.record.replaceFile(w.fs, w.store.cfg.Record))
 		w.images[1].Modified = modified
 		w.start()
 		w.wantEdited(edited)

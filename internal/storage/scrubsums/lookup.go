@@ -28,7 +28,7 @@ type soundChunk struct {
 }
 
 // replaceTable renames the temporary table while no check reads the remembered one.
-func (l *Ledger) replaceTable() error {
+func (l *Store) replaceTable() error {
 	l.checks.mu.Lock()
 	defer l.checks.mu.Unlock()
 	l.checks.table = nil
@@ -47,7 +47,7 @@ func (d digest) matches(chunk []byte) bool { return d.hasher.SumOf(chunk, d.Off)
 
 // nextDigest returns the first known digest of a chunk that a range touches, with onlyData the first of other content
 // than zeroes. It can be outdated; see holds.
-func (l *Ledger) nextDigest(r extent.Range, onlyData bool) (digest, bool) {
+func (l *Store) nextDigest(r extent.Range, onlyData bool) (digest, bool) {
 	c := &l.checks
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -72,7 +72,7 @@ func (l *Ledger) nextDigest(r extent.Range, onlyData bool) (digest, bool) {
 
 // holds reports whether the device has had no write to the chunk of a digest since its mark. Writeback records a write
 // before the disk has it, so the disk is asked first.
-func (l *Ledger) holds(d digest) bool {
+func (l *Store) holds(d digest) bool {
 	l.mu.Lock()
 	disk := l.disk
 	l.mu.Unlock()
@@ -81,12 +81,12 @@ func (l *Ledger) holds(d digest) bool {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	periods := l.record.since(d.barrier)
-	return periods != nil && !slices.ContainsFunc(periods, func(p *period) bool { return p.written.overlaps(d.Range) })
+	intervals := l.record.since(d.barrier)
+	return intervals != nil && !slices.ContainsFunc(intervals, func(p *interval) bool { return p.written.overlaps(d.Range) })
 }
 
 // forget makes a chunk count as written. That is stored with the next change of the record.
-func (l *Ledger) forget(chunk extent.Range) {
+func (l *Store) forget(chunk extent.Range) {
 	l.Writing(func(yield func(int64, int64) bool) { yield(chunk.Off, chunk.Len) })
 }
 

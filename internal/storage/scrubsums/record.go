@@ -16,7 +16,7 @@ import (
 
 const (
 	recordVersion = 1
-	maxPeriods    = 4
+	maxIntervals  = 4
 	maxRecord     = 256 << 20 // bytes that are read of the file
 	minAppended   = 16 << 10  // bytes that are appended before the file is replaced, or its length if that is more
 )
@@ -25,7 +25,7 @@ const (
 // further line for each change.
 type record struct {
 	label
-	periods []*period // the oldest first
+	intervals []*interval // the oldest first
 
 	firstLine, length int64 // bytes in the file
 }
@@ -35,27 +35,27 @@ type label struct {
 	Identity string `json:"identity"`
 	Era      int64  `json:"era"`
 	// Ends are the last two ends of the dirty zone, with the identities of their logs. One of them is published.
-	Ends [2]string     `json:"ends"`
-	Seal emptymap.Seal `json:"seal,omitzero"` // only its heads while the disk is open
+	Ends [2]string                   `json:"ends"`
+	Seal emptymap.OfflineFingerprint `json:"seal,omitzero"` // only its heads while the disk is open
 	// Images is nil if version 0.6 has written the line.
-	Images *imageSeal `json:"images,omitempty"`
+	Images *imageFingerprint `json:"images,omitempty"`
 	// Edited tells that another program has written the disk, and that the copies have not been equal since.
 	Edited bool `json:"edited,omitempty"`
 }
 
-// period has the writes from a mark up to the next one.
-type period struct {
+// interval has the writes from a mark up to the next one.
+type interval struct {
 	barrier string
 	at      string // the position of the mark, with the identity of its log
 	written chunkSet
 	unsaved chunkSet // the part of written that the file lacks
 }
 
-func newPeriod(barrier, at string, size int64) *period {
-	return &period{barrier, at, newChunkSet(size), newChunkSet(size)}
+func newInterval(barrier, at string, size int64) *interval {
+	return &interval{barrier, at, newChunkSet(size), newChunkSet(size)}
 }
 
-func (p *period) add(r extent.Range) {
+func (p *interval) add(r extent.Range) {
 	for i := range p.written.touched(r) {
 		if !p.written.has(i) {
 			p.written.add(i)
@@ -68,10 +68,10 @@ func (p *period) add(r extent.Range) {
 type line struct {
 	Version int `json:"version"`
 	label
-	Periods []storedPeriod `json:"periods"`
+	Periods []storedInterval `json:"periods"`
 }
 
-type storedPeriod struct {
+type storedInterval struct {
 	Mark    string `json:"mark"`
 	At      string `json:"at"`
 	Size    int64  `json:"size"`
@@ -79,49 +79,49 @@ type storedPeriod struct {
 }
 
 // since returns the periods from a mark on; nil if the record does not reach back to it.
-func (r *record) since(barrier string) []*period {
-	first := slices.IndexFunc(r.periods, func(p *period) bool { return p.barrier == barrier })
+func (r *record) since(barrier string) []*interval {
+	first := slices.IndexFunc(r.intervals, func(p *interval) bool { return p.barrier == barrier })
 	if first < 0 {
 		return nil
 	}
-	return r.periods[first:]
+	return r.intervals[first:]
 }
 
 // dropBefore drops the periods before a mark, and reports whether the record has that mark.
 func (r *record) dropBefore(barrier string) bool {
 	needed := r.since(barrier)
 	if needed != nil {
-		r.periods = slices.Clone(needed)
+		r.intervals = slices.Clone(needed)
 	}
 	return needed != nil
 }
 
 // newest returns nil if there is no period.
-func (r *record) newest() *period {
-	if len(r.periods) == 0 {
+func (r *record) newest() *interval {
+	if len(r.intervals) == 0 {
 		return nil
 	}
-	return r.periods[len(r.periods)-1]
+	return r.intervals[len(r.intervals)-1]
 }
 
 // begin adds a period. The oldest one stays, because the remembered digests belong to its mark.
-func (r *record) begin(p *period) {
-	if len(r.periods) == maxPeriods {
-		r.periods[0].written.addSet(r.periods[1].written)
-		r.periods = slices.Delete(r.periods, 1, 2)
+func (r *record) begin(p *interval) {
+	if len(r.intervals) == maxIntervals {
+		r.intervals[0].written.addSet(r.intervals[1].written)
+		r.intervals = slices.Delete(r.intervals, 1, 2)
 	}
-	r.periods = append(r.periods, p)
+	r.intervals = append(r.intervals, p)
 }
 
 // takeLine returns a line with all written chunks, or only with the unsaved ones. These count as saved afterwards.
 func (r *record) takeLine(all bool) []byte {
 	l := line{Version: recordVersion, label: r.label}
-	for _, p := range r.periods {
+	for _, p := range r.intervals {
 		chunks := p.unsaved
 		if all {
 			chunks = p.written
 		}
-		l.Periods = append(l.Periods, storedPeriod{p.barrier, p.at, chunks.size, chunks.encode()})
+		l.Periods = append(l.Periods, storedInterval{p.barrier, p.at, chunks.size, chunks.encode()})
 		clear(p.unsaved.pages)
 	}
 	text, _ := json.Marshal(l) // it has only texts, numbers and bytes
@@ -189,7 +189,7 @@ func (r *record) apply(text []byte) bool {
 			return false
 		}
 		if r.since(p.Mark) == nil {
-			r.begin(newPeriod(p.Mark, p.At, p.Size))
+			r.begin(newInterval(p.Mark, p.At, p.Size))
 		}
 		if !r.since(p.Mark)[0].written.addEncoded(p.Written) {
 			return false

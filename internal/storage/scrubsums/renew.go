@@ -14,13 +14,13 @@ import (
 // A verify calls Scan, Review and Adopt on each member, in this order. Each call can be repeated.
 
 // Scan returns the Writer for the sums that this member reads at a mark. It continues an interrupted scan.
-func (l *Ledger) Scan(barrier string, key Key, size int64) *Writer {
+func (l *Store) Scan(barrier string, key Key, size int64) *Writer {
 	return openWriter(l.cfg.FS, l.cfg.Scanned, 0, header{gridOf(size), barrier, key})
 }
 
 // Review moves the remembered digests to the mark of a scan. It drops those of the chunks that were written before the
 // barrier, or that touch removed volumes. It calls changed for each chunk in which the scan contradicts its digest.
-func (l *Ledger) Review(barrier string, removed extent.Ranges, changed func(extent.Range)) error {
+func (l *Store) Review(barrier string, removed extent.Ranges, changed func(extent.Range)) error {
 	return l.renew(barrier, func(chunk extent.Range, remembered, scanned Sum) Sum {
 		if removed.Overlaps(chunk) {
 			return Unknown
@@ -34,7 +34,7 @@ func (l *Ledger) Review(barrier string, removed extent.Ranges, changed func(exte
 
 // Adopt remembers the sums of the scan at a mark, because all copies have agreed outside of the disputed ranges. A digest
 // that the scan contradicts is replaced only with accept.
-func (l *Ledger) Adopt(barrier string, disputed extent.Ranges, accept bool) error {
+func (l *Store) Adopt(barrier string, disputed extent.Ranges, accept bool) error {
 	if len(disputed) == 0 {
 		l.clearEdited(barrier)
 	}
@@ -48,13 +48,13 @@ func (l *Ledger) Adopt(barrier string, disputed extent.Ranges, accept bool) erro
 }
 
 // Edited reports whether another program can have written the closed disk since the copies were last equal.
-func (l *Ledger) Edited() bool {
+func (l *Store) Edited() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.record.Edited
 }
 
-func (l *Ledger) clearEdited(barrier string) {
+func (l *Store) clearEdited(barrier string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.record.since(barrier) != nil { // else the edit has come after the mark
@@ -64,7 +64,7 @@ func (l *Ledger) clearEdited(barrier string) {
 
 // renew replaces the remembered digests by a table for a mark, with the sums that choose returns. It does nothing without
 // the scan at that mark, or if the record of writes has had a gap since.
-func (l *Ledger) renew(barrier string, choose func(chunk extent.Range, remembered, scanned Sum) Sum) error {
+func (l *Store) renew(barrier string, choose func(chunk extent.Range, remembered, scanned Sum) Sum) error {
 	l.renewing.Lock()
 	defer l.renewing.Unlock()
 	scanned, closeScanned := openTable(l.cfg.FS, l.cfg.Scanned)
@@ -90,14 +90,14 @@ func (l *Ledger) renew(barrier string, choose func(chunk extent.Range, remembere
 	return l.install(barrier)
 }
 
-func (l *Ledger) reachesBackTo(barrier string) bool {
+func (l *Store) reachesBackTo(barrier string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.record.since(barrier) != nil
 }
 
 // writtenBetween returns the chunks that were written between the marks of two tables, and whether that is recorded.
-func (l *Ledger) writtenBetween(old *Reader, next header) (written chunkSet, recorded bool) {
+func (l *Store) writtenBetween(old *Reader, next header) (written chunkSet, recorded bool) {
 	if old == nil {
 		return written, false
 	}
@@ -114,7 +114,7 @@ func (l *Ledger) writtenBetween(old *Reader, next header) (written chunkSet, rec
 }
 
 // install makes the temporary table the remembered one, and then drops the writes before its mark.
-func (l *Ledger) install(barrier string) error {
+func (l *Store) install(barrier string) error {
 	if err := l.replaceTable(); err != nil {
 		return err
 	}
@@ -140,7 +140,7 @@ const (
 
 // ReadTable fills p from the file of a table, and returns the length of the file. The error is fs.ErrNotExist unless the
 // table belongs to the mark.
-func (l *Ledger) ReadTable(table Table, barrier string, p []byte, off int64) (length int64, err error) {
+func (l *Store) ReadTable(table Table, barrier string, p []byte, off int64) (length int64, err error) {
 	missing := fmt.Errorf("table %q at the mark %s: %w", table, barrier, fs.ErrNotExist)
 	path, known := map[Table]string{Remembered: l.cfg.Remembered, Scanned: l.cfg.Scanned}[table]
 	if !known {

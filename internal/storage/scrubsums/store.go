@@ -17,7 +17,7 @@ import (
 	"mars/internal/sys/wait"
 )
 
-// Config describes the member that keeps a Ledger.
+// Config describes the member that keeps a Store.
 type Config struct {
 	FS  vfs.FS
 	Log *slog.Logger
@@ -34,12 +34,12 @@ type Config struct {
 	LastWriteback time.Time // when the previous marsd has last published the position of the disk
 }
 
-// Disk is what a Ledger needs of an open disk. Only Seal, Images and FinalImages block.
+// Disk is what a Store needs of an open disk. Only OfflineFingerprint, Images and FinalImages block.
 type Disk interface {
 	// Identity changes when the disk, its content or its position is replaced.
 	Identity() string
-	// Seal returns what reveals writes of other programs.
-	Seal() (emptymap.Seal, error)
+	// OfflineFingerprint returns what reveals writes of other programs.
+	OfflineFingerprint() (emptymap.OfflineFingerprint, error)
 	// Images returns the times of the volumes that are image files.
 	Images() ([]ImageTimes, error)
 	// FinalImages is Images for a disk that is not written any more. The times are durable, and each later write changes
@@ -51,9 +51,9 @@ type Disk interface {
 	HasPresent(extent.Range) bool
 }
 
-// Ledger has the remembered digests of one member. It is safe for concurrent use. Its engine calls the methods in this
+// Store has the remembered digests of one member. It is safe for concurrent use. Its engine calls the methods in this
 // file, and Idle.
-type Ledger struct {
+type Store struct {
 	cfg Config
 
 	renewing wait.Mutex // held while the next table is written
@@ -66,17 +66,17 @@ type Ledger struct {
 	headsOf string // the identity of the disk whose present heads the record has; "": they are outdated
 }
 
-// New returns a Ledger that knows nothing before Attach.
-func New(cfg Config) *Ledger { return &Ledger{cfg: cfg} }
+// New returns a Store that knows nothing before Attach.
+func New(cfg Config) *Store { return &Store{cfg: cfg} }
 
-// Handle carries a Ledger through a public package, without making its methods public.
-type Handle struct{ ledger *Ledger }
+// Handle carries a Store through a public package, without making its methods public.
+type Handle struct{ store *Store }
 
-// For returns the Handle of a Ledger.
-func For(l *Ledger) Handle { return Handle{l} }
+// For returns the Handle of a Store.
+func For(l *Store) Handle { return Handle{l} }
 
-// LedgerOf is the inverse of For. It returns nil for the zero Handle.
-func LedgerOf(h Handle) *Ledger { return h.ledger }
+// StoreOf is the inverse of For. It returns nil for the zero Handle.
+func StoreOf(h Handle) *Store { return h.store }
 
 var (
 	errReplaced = errors.New("the disk or its content was replaced")
@@ -86,7 +86,7 @@ var (
 )
 
 // Attach reads the record of a disk whose dirty zone has an end. unlogged: the disk can have changed at that position.
-func (l *Ledger) Attach(disk Disk, end lineage.LogPoint, unlogged bool) {
+func (l *Store) Attach(disk Disk, end lineage.LogPoint, unlogged bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.disk = disk
@@ -101,7 +101,7 @@ func (l *Ledger) Attach(disk Disk, end lineage.LogPoint, unlogged bool) {
 	if table != nil {
 		l.record.dropBefore(table.barrier) // a crash can have interrupted install
 	}
-	now, _ := disk.Seal() // the zero Seal proves nothing
+	now, _ := disk.OfflineFingerprint() // the zero fingerprint proves nothing
 	why := l.findGap(end, now, unlogged)
 	if why == errEdited || why == errReplaced {
 		l.record.Edited = why == errEdited
@@ -118,12 +118,12 @@ func (l *Ledger) Attach(disk Disk, end lineage.LogPoint, unlogged bool) {
 
 // findGap returns why the stored record can lack writes. An edit counts beside any other gap of the same disk, because
 // it also outdates the digests of other members. mu is held.
-func (l *Ledger) findGap(end lineage.LogPoint, now emptymap.Seal, unlogged bool) error {
+func (l *Store) findGap(end lineage.LogPoint, now emptymap.OfflineFingerprint, unlogged bool) error {
 	stored := l.record.label
 	switch {
 	case stored.Identity != l.disk.Identity():
 		return errReplaced
-	case now == emptymap.Seal{}, stored.Seal.BrokenBy(now), l.imagesEdited():
+	case now == emptymap.OfflineFingerprint{}, stored.Seal.BrokenBy(now), l.imagesEdited():
 		return errEdited
 	case stored.Era != l.cfg.Era:
 		return errRelease
@@ -137,38 +137,38 @@ func (l *Ledger) findGap(end lineage.LogPoint, now emptymap.Seal, unlogged bool)
 
 // expectWrites notes the last two ends of the dirty zone. It drops the times of the images, which writeback is going to
 // change. mu is held.
-func (l *Ledger) expectWrites(previous string, end lineage.LogPoint) {
+func (l *Store) expectWrites(previous string, end lineage.LogPoint) {
 	l.record.Ends = [2]string{previous, end.String()}
-	l.record.Images = new(imageSeal)
+	l.record.Images = new(imageFingerprint)
 }
 
 // noteHeads keeps the part of a seal that outlasts other writes, so it reveals an fsck after a crash. mu is held.
-func (l *Ledger) noteHeads(now emptymap.Seal) {
-	l.record.Seal = emptymap.Seal{Heads: now.Heads}
+func (l *Store) noteHeads(now emptymap.OfflineFingerprint) {
+	l.record.Seal = emptymap.OfflineFingerprint{Heads: now.Heads}
 	l.headsOf = l.disk.Identity()
 }
 
 // Settle is called after each cycle of writeback. It renews the seal if the heads of the disk have changed. After a crash
 // before that, the disk counts as edited.
-func (l *Ledger) Settle() {
+func (l *Store) Settle() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.record.newest() == nil || l.headsOf == l.disk.Identity() {
 		return
 	}
-	now, _ := l.disk.Seal() // the zero Seal proves nothing
+	now, _ := l.disk.OfflineFingerprint() // the zero fingerprint proves nothing
 	l.noteHeads(now)
 	l.store(l.record.appendToFile)
 }
 
 // Detach is called when the disk is not written any more. With seal, the next Attach also gets the count of its writes,
 // or the final times of its image files.
-func (l *Ledger) Detach(seal bool) {
+func (l *Store) Detach(fingerprint bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if seal && l.record.newest() != nil {
-		l.record.Seal, _ = l.disk.Seal() // the zero Seal proves nothing
-		l.sealImages()
+	if fingerprint && l.record.newest() != nil {
+		l.record.Seal, _ = l.disk.OfflineFingerprint() // the zero fingerprint proves nothing
+		l.fingerprintImages()
 		l.store(l.record.appendToFile)
 	}
 	l.disk = nil
@@ -177,21 +177,21 @@ func (l *Ledger) Detach(seal bool) {
 }
 
 // Barrier is called when the disk of a device of size bytes is exactly at a mark of verify.
-func (l *Ledger) Barrier(barrier string, at lineage.LogPoint, size int64) {
+func (l *Store) Barrier(barrier string, at lineage.LogPoint, size int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.record.since(barrier) != nil { // a crash has come before the checkpoint
 		return
 	}
-	now, _ := l.disk.Seal() // the zero Seal proves nothing
+	now, _ := l.disk.OfflineFingerprint() // the zero fingerprint proves nothing
 	l.noteHeads(now)
-	l.record.begin(newPeriod(barrier, at.String(), size))
+	l.record.begin(newInterval(barrier, at.String(), size))
 	l.expectWrites(at.String(), at)
 	l.store(l.record.replaceFile)
 }
 
 // Writing notes the ranges (offset and length) of the next cycle of writeback. Move makes that durable.
-func (l *Ledger) Writing(ranges iter.Seq2[int64, int64]) {
+func (l *Store) Writing(ranges iter.Seq2[int64, int64]) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	p := l.record.newest()
@@ -209,7 +209,7 @@ func (l *Ledger) Writing(ranges iter.Seq2[int64, int64]) {
 }
 
 // Move is called before an end of the dirty zone is published.
-func (l *Ledger) Move(end lineage.LogPoint) {
+func (l *Store) Move(end lineage.LogPoint) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.record.newest() == nil || l.record.Ends[1] == end.String() {
@@ -221,7 +221,7 @@ func (l *Ledger) Move(end lineage.LogPoint) {
 
 // WritingUnlogged is called before emergency mode or a sync writes ranges. That voids the digests, unless the ranges were
 // added to the device after the last mark.
-func (l *Ledger) WritingUnlogged(ranges iter.Seq2[int64, int64]) {
+func (l *Store) WritingUnlogged(ranges iter.Seq2[int64, int64]) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for off := range ranges {
@@ -232,7 +232,7 @@ func (l *Ledger) WritingUnlogged(ranges iter.Seq2[int64, int64]) {
 }
 
 // store writes the record in one of its two ways, or else voids it. mu is held.
-func (l *Ledger) store(write func(vfs.FS, string) error) {
+func (l *Store) store(write func(vfs.FS, string) error) {
 	l.record.Identity = l.disk.Identity()
 	l.record.Era = l.cfg.Era
 	if err := write(l.cfg.FS, l.cfg.Record); err != nil {
@@ -241,11 +241,11 @@ func (l *Ledger) store(write func(vfs.FS, string) error) {
 }
 
 // void forgets all digests. If the files stay, the next Attach finds the gap by their label. mu is held.
-func (l *Ledger) void(why error) {
+func (l *Store) void(why error) {
 	if l.record.newest() != nil {
 		l.cfg.Log.Info("the remembered digests are void until the next verify", logkey.Err, why)
 	}
-	l.record.periods = nil
+	l.record.intervals = nil
 	for _, path := range []string{l.cfg.Record, l.cfg.Remembered} {
 		if err := vfs.RemoveDurably(l.cfg.FS, path); err != nil {
 			l.cfg.Log.Warn("cannot remove a file", logkey.Path, path, logkey.Err, err)

@@ -16,7 +16,7 @@ import (
 func TestWritesVoidTheirChunks(t *testing.T) {
 	w := newWorld(t)
 	w.wantKnown("012345")
-	for i := range int64(maxPeriods + 1) {
+	for i := range int64(maxIntervals + 1) {
 		w.scan()
 		w.write(i * MinChunk)
 	}
@@ -53,7 +53,7 @@ func TestDisputedAndRemovedChunks(t *testing.T) {
 	w.own[MinChunk] ^= 1
 	w.conclude(w.scan(), extent.Ranges{{Len: 2 * MinChunk}}, true)
 	w.wantKnown("12345")
-	must(t, w.ledger.Review(w.scan(), extent.Ranges{{Off: MinChunk, Len: 4096}}, func(r extent.Range) {
+	must(t, w.store.Review(w.scan(), extent.Ranges{{Off: MinChunk, Len: 4096}}, func(r extent.Range) {
 		t.Errorf("the removed volume at %v counts as changed", r)
 	}))
 	w.wantKnown("2345")
@@ -72,7 +72,7 @@ func TestGrowth(t *testing.T) {
 	w := newWorld(t)
 	w.own = append(w.own, make([]byte, MinChunk)...)
 	w.other = append(w.other, make([]byte, MinChunk)...)
-	w.ledger.WritingUnlogged(oneByte(testSize))
+	w.store.WritingUnlogged(oneByte(testSize))
 	w.write(testSize)
 	w.wantKnown("012345")
 	if changed := w.verify(false); changed != "" {
@@ -84,7 +84,7 @@ func TestGrowth(t *testing.T) {
 func TestGapsVoidAll(t *testing.T) {
 	closed := func(change func(*world)) func(*world) {
 		return func(w *world) {
-			w.ledger.Detach(true)
+			w.store.Detach(true)
 			change(w)
 			w.start()
 		}
@@ -95,16 +95,16 @@ func TestGapsVoidAll(t *testing.T) {
 		"fake-sync":        closed(func(w *world) { w.identity = "other" }),
 		"another release":  closed(func(w *world) { w.era++ }),
 		"unfinished sync":  closed(func(w *world) { w.unlogged = true }),
-		"fsck":             closed(func(w *world) { w.seal.Heads[0]++ }),
+		"fsck":             closed(func(w *world) { w.offlineFingerprint.Heads[0]++ }),
 		"fsck in an upgrade": closed(func(w *world) {
 			w.era++
-			w.seal.Heads[0]++
+			w.offlineFingerprint.Heads[0]++
 		}),
 		"fsck after a crash": func(w *world) {
-			w.seal.Heads[0]++
+			w.offlineFingerprint.Heads[0]++
 			w.start()
 		},
-		"emergency mode": func(w *world) { w.ledger.WritingUnlogged(oneByte(0)) },
+		"emergency mode": func(w *world) { w.store.WritingUnlogged(oneByte(0)) },
 		"no space": func(w *world) {
 			w.fs.SetCapacity(1)
 			for range 100 { // until the file needs another block
@@ -124,12 +124,12 @@ func TestGapsVoidAll(t *testing.T) {
 			w.write(0)
 			w.start()
 			w.wantKnown("")
-			if edited := w.ledger.Edited(); edited != strings.HasPrefix(name, "fsck") {
+			if edited := w.store.Edited(); edited != strings.HasPrefix(name, "fsck") {
 				t.Errorf("the disk counts as edited: %v", edited)
 			}
 			w.verify(false)
 			w.wantKnown("012345")
-			if w.ledger.Edited() {
+			if w.store.Edited() {
 				t.Error("the disk counts as edited after an agreement")
 			}
 		})
@@ -140,15 +140,15 @@ func TestGapsVoidAll(t *testing.T) {
 func TestClosedWithoutRecord(t *testing.T) {
 	w := newWorld(t)
 	w.judges = true
-	w.ledger.WritingUnlogged(oneByte(0))
+	w.store.WritingUnlogged(oneByte(0))
 	w.start()
 	w.conclude(w.scan(), extent.Ranges{{Len: 1}}, false)
 	w.start()
-	if !w.ledger.Edited() {
+	if !w.store.Edited() {
 		t.Error("the disk does not count as edited while the copies differ")
 	}
 	w.verify(false)
-	if w.ledger.Edited() {
+	if w.store.Edited() {
 		t.Error("the disk counts as edited after an agreement")
 	}
 }
@@ -182,7 +182,7 @@ func TestPowerCutInVerify(t *testing.T) {
 		wasCut = w.fs.Frozen()
 		w.fs = w.fs.Crash(crashfs.LoseAll, rand.New(rand.NewPCG(step, 0)))
 		w.start()
-		for range maxPeriods {
+		for range maxIntervals {
 			w.scan()
 		}
 		w.wantKnown("012345")
@@ -194,7 +194,7 @@ func TestFlippedBitsGiveNoWrongDigest(t *testing.T) {
 	w.write(0)
 	w.write(MinChunk)
 	sound := w.fs
-	for _, path := range []string{w.ledger.cfg.Record, w.ledger.cfg.Remembered} {
+	for _, path := range []string{w.store.cfg.Record, w.store.cfg.Remembered} {
 		file, err := sound.ReadFile(path)
 		must(t, err)
 		for i := range file {
@@ -214,7 +214,7 @@ func TestRecordStaysSmall(t *testing.T) {
 	for range 500 {
 		w.write(0)
 	}
-	if file, err := w.fs.ReadFile(w.ledger.cfg.Record); err != nil || len(file) > 2*minAppended {
+	if file, err := w.fs.ReadFile(w.store.cfg.Record); err != nil || len(file) > 2*minAppended {
 		t.Errorf("the record has %d bytes: %v", len(file), err)
 	}
 	w.start()
@@ -225,9 +225,9 @@ func TestMutants(t *testing.T) {
 	testutil.Long(t)
 	for name, m := range map[string]overlay.Patch{
 		"the record is not synced":    {File: "record.go", Old: "vfs.File.Datasync", New: "func(vfs.File) error { return nil }"},
-		"a dropped mark loses writes": {File: "record.go", Old: "r.periods[0].written.addSet(r.periods[1].written)", New: ""},
+		"a dropped mark loses writes": {File: "record.go", Old: "r.intervals[0].written.addSet(r.intervals[1].written)", New: ""},
 		"the position does not count": {File: "store.go", Old: "!slices.Contains(stored.Ends[:], end.String())", New: `slices.Contains(stored.Ends[:], "")`},
-		"writeback is an edit":        {File: "store.go", Old: "l.record.Images = new(imageSeal)", New: ""},
+		"writeback is an edit":        {File: "store.go", Old: "l.record.Images = new(imageFingerprint)", New: ""},
 		"a difference is remembered":  {File: "renew.go", Old: " && !disputed.Overlaps(chunk)", New: ""},
 		"a sync is not corrected":     {File: "check.go", Old: "copy(part, right[common.Off-d.Off:])", New: ""},
 	} {

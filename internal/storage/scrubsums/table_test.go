@@ -90,7 +90,7 @@ func TestSizeOfTenTiB(t *testing.T) {
 	h := header{gridOf(10 << 40), "7", 5}
 	path := filepath.Join(t.TempDir(), "table")
 	w := openWriter(vfs.OS, path, 0, h)
-	p := newPeriod(h.barrier, "", h.size)
+	p := newInterval(h.barrier, "", h.size)
 	for i := range h.count() {
 		w.Add(h.rangeOf(i), Sum(i))
 		if i%2 == 0 {
@@ -100,8 +100,8 @@ func TestSizeOfTenTiB(t *testing.T) {
 	must(t, w.Close())
 	table, err := os.Stat(path)
 	must(t, err)
-	r := record{periods: []*period{p}}
-	total := tables*table.Size() + int64(records*maxPeriods*len(r.takeLine(true)))
+	r := record{intervals: []*interval{p}}
+	total := tables*table.Size() + int64(records*maxIntervals*len(r.takeLine(true)))
 	t.Logf("a table has %d bytes, all files at most %d", table.Size(), total)
 	if total > 128<<20 {
 		t.Error("the files are too large")

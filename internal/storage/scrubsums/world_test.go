@@ -32,19 +32,19 @@ func must(t testing.TB, err error) {
 // world is a member with its disk, and a second one whose copy stays right. It is the Disk, Content and Cluster of its
 // Ledger.
 type world struct {
-	t      *testing.T
-	fs     *crashfs.FS
-	ledger *Ledger
+	t     *testing.T
+	fs    *crashfs.FS
+	store *Store
 
-	own, other []byte
-	at         lineage.LogPoint // as published
-	logged     extent.Ranges
-	key        Key
-	identity   string
-	era        int64
-	seal       emptymap.Seal
-	images     []ImageTimes
-	unlogged   bool
+	own, other         []byte
+	at                 lineage.LogPoint // as published
+	logged             extent.Ranges
+	key                Key
+	identity           string
+	era                int64
+	offlineFingerprint emptymap.OfflineFingerprint
+	images             []ImageTimes
+	unlogged           bool
 
 	judges    bool
 	overrules bool
@@ -53,7 +53,7 @@ type world struct {
 
 // newWorld returns a member whose copy was verified.
 func newWorld(t *testing.T) *world {
-	w := &world{t: t, fs: crashfs.New(1), own: make([]byte, testSize), seal: emptymap.Seal{Heads: emptymap.Digest{1}}}
+	w := &world{t: t, fs: crashfs.New(1), own: make([]byte, testSize), offlineFingerprint: emptymap.OfflineFingerprint{Heads: emptymap.Digest{1}}}
 	rand.NewChaCha8([32]byte{}).Read(w.own)
 	w.other = bytes.Clone(w.own)
 	w.at.Log = logrecord.Name{Seq: 1, Host: "a"}
@@ -65,13 +65,15 @@ func newWorld(t *testing.T) *world {
 
 func (w *world) start() {
 	const dir = "/resource/local/"
-	w.ledger = New(Config{FS: w.fs, Log: slog.New(slog.DiscardHandler), Cluster: w, Era: w.era,
+	w.store = New(Config{FS: w.fs, Log: slog.New(slog.DiscardHandler), Cluster: w, Era: w.era,
 		Record: dir + "writes", Remembered: dir + "agreed", Scanned: dir + "scan", Temporary: dir + "new"})
-	w.ledger.Attach(w, w.at, w.unlogged)
+	w.store.Attach(w, w.at, w.unlogged)
 }
 
-func (w *world) Identity() string               { return w.identity }
-func (w *world) Seal() (emptymap.Seal, error)   { return w.seal, nil }
+func (w *world) Identity() string { return w.identity }
+func (w *world) OfflineFingerprint() (emptymap.OfflineFingerprint, error) {
+	return w.offlineFingerprint, nil
+}
 func (w *world) Heads() extent.Ranges           { return extent.Ranges{{Off: 1024, Len: 512}} }
 func (w *world) HasPresent(r extent.Range) bool { return !w.logged.Overlaps(r) }
 func (w *world) MayJudge() bool                 { return w.judges }
@@ -103,7 +105,7 @@ func oneByte(off int64) iter.Seq2[int64, int64] {
 func (w *world) publish() bool {
 	next := w.at
 	next.Offset++
-	w.ledger.Move(next)
+	w.store.Move(next)
 	if !w.fs.Frozen() {
 		w.at = next
 	}
@@ -112,7 +114,7 @@ func (w *world) publish() bool {
 
 // write changes a byte on both members.
 func (w *world) write(off int64) {
-	w.ledger.Writing(oneByte(off))
+	w.store.Writing(oneByte(off))
 	if w.publish() {
 		w.other[off]++
 		w.own[off] = w.other[off]
@@ -124,8 +126,8 @@ func (w *world) scan() (barrier string) {
 	w.publish()
 	barrier = fmt.Sprint(w.at.Offset)
 	g := gridOf(int64(len(w.own)))
-	w.ledger.Barrier(barrier, w.at, g.size)
-	sums := w.ledger.Scan(barrier, w.key, g.size)
+	w.store.Barrier(barrier, w.at, g.size)
+	sums := w.store.Scan(barrier, w.key, g.size)
 	for i := range g.count() {
 		r := g.rangeOf(i)
 		sums.Add(r, NewHasher(w.key).SumOf(w.own[r.Off:r.End()], r.Off))
@@ -143,8 +145,8 @@ func (w *world) check(err error) {
 
 // conclude reviews and adopts a scan, and returns the numbers of the changed chunks as digits.
 func (w *world) conclude(barrier string, disputed extent.Ranges, accept bool) (changed string) {
-	w.check(w.ledger.Review(barrier, nil, func(r extent.Range) { changed += fmt.Sprint(r.Off / MinChunk) }))
-	w.check(w.ledger.Adopt(barrier, disputed, accept))
+	w.check(w.store.Review(barrier, nil, func(r extent.Range) { changed += fmt.Sprint(r.Off / MinChunk) }))
+	w.check(w.store.Adopt(barrier, disputed, accept))
 	return changed
 }
 
@@ -153,7 +155,7 @@ func (w *world) verify(accept bool) (changed string) { return w.conclude(w.scan(
 // known returns the numbers of the chunks that have a digest, as digits. Each has to be that of the right content.
 func (w *world) known() (chunks string) {
 	w.t.Helper()
-	for d := range (checked{Ledger: w.ledger}).digests(extent.Range{Len: int64(len(w.own))}, false) {
+	for d := range (checked{Store: w.store}).digests(extent.Range{Len: int64(len(w.own))}, false) {
 		if !d.matches(w.other[d.Off:d.End()]) {
 			w.t.Fatalf("the digest of %v is wrong", d.Range)
 		}
@@ -184,5 +186,5 @@ func (w *world) copyOf(source Content, piece int64) []byte {
 }
 
 func (w *world) synced(piece int64) []byte {
-	return w.copyOf(w.ledger.CheckDevice(w.t.Context(), w), piece)
+	return w.copyOf(w.store.CheckDevice(w.t.Context(), w), piece)
 }

@@ -162,8 +162,8 @@ func TestMergeWithoutRoom(t *testing.T) {
 	must(t, w.Delete("newer"))
 	w.awaitMerge()
 	must(t, hasContent(older, want))
-	if len(w.periods) != 1 && older.own.canFreeSlots() {
-		t.Errorf("%d periods are left, want 1", len(w.periods))
+	if len(w.deltas) != 1 && older.own.canFreeSlots() {
+		t.Errorf("%d periods are left, want 1", len(w.deltas))
 	}
 }
 

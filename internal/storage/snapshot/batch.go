@@ -14,13 +14,13 @@ const (
 	batchUpdates = 8 << 10
 )
 
-// errPeriodEnded: the snapshots of the period that a batch writes have ended to make room.
-var errPeriodEnded = errors.New("the period has ended")
+// errDeltaEnded: the snapshots of the period that a batch writes have ended to make room.
+var errDeltaEnded = errors.New("the period has ended")
 
 // batch adds blocks to a period. Store.change is held.
 type batch struct {
 	store   *Store
-	to      *period
+	to      *delta
 	buf     []byte   // blocks without a slot yet
 	updates []update // not in the map yet; those of buf have slotNone
 	placed  int      // so many of the first updates are complete
@@ -29,7 +29,7 @@ type batch struct {
 	forSync bool     // a full sync overwrites the blocks
 }
 
-func (s *Store) newBatch(to *period) *batch {
+func (s *Store) newBatch(to *delta) *batch {
 	if s.buf == nil {
 		s.buf = make([]byte, 0, batchBuffer)
 	}

@@ -55,7 +55,7 @@ type update struct {
 
 // blockMap is the part of a blockFile that says where its blocks are.
 type blockMap interface {
-	layer
+	blockSource
 	// load reads what the file uses, after its header was checked.
 	load(fsys vfs.FS, length int64) error
 	// commit adds updates, durably and after their slots. It may reorder them. It holds readers while a lookup would fail.
@@ -175,14 +175,14 @@ func (f *blockFile) load(fsys vfs.FS) error {
 // joinIndex adds a new file to the index, unless it has a table.
 func (f *blockFile) joinIndex() {
 	if f.list != nil {
-		f.list.index.Add(&f.list.period)
+		f.list.index.Add(&f.list.delta)
 	}
 }
 
 // leaveIndex makes sure that no later lookup finds the file.
 func (f *blockFile) leaveIndex() {
 	if f.list != nil {
-		f.list.index.Drop(&f.list.period)
+		f.list.index.Drop(&f.list.delta)
 	}
 }
 

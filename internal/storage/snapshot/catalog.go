@@ -44,7 +44,7 @@ const (
 // catalog is the stored list of periods and snapshots, both oldest first.
 type catalog struct {
 	Version   int      `json:"version"`
-	Periods   []period `json:"periods"`
+	Periods   []delta  `json:"periods"`
 	Snapshots []record `json:"snapshots"`
 
 	Retention timeline.Policy `json:"retention,omitzero"`
@@ -91,10 +91,10 @@ func (c *catalog) timeline() timeline.Timeline {
 	return t
 }
 
-func (s *Store) dir(p *period) string { return cmp.Or(p.Dir, s.cfg.StateDir) }
+func (s *Store) dir(p *delta) string { return cmp.Or(p.Dir, s.cfg.StateDir) }
 
 // path returns a file in the directory of a period.
-func (s *Store) path(p *period, id uint64, suffix string) string {
+func (s *Store) path(p *delta, id uint64, suffix string) string {
 	return filepath.Join(s.dir(p), fileName(id, suffix))
 }
 
@@ -138,7 +138,7 @@ func (s *Store) catalog() catalog {
 		c.Version = windowVersion
 		c.Clock = s.window.clock.wall
 	}
-	for _, p := range s.periods {
+	for _, p := range s.deltas {
 		c.Periods = append(c.Periods, *p)
 		if p.Format == listFormat {
 			c.Version = listVersion
@@ -147,8 +147,8 @@ func (s *Store) catalog() catalog {
 	for _, snap := range s.all() {
 		r := record{Info: *snap.info.Load(), Released: snap.released, Mixture: snap.insideRewind, windowFields: snap.window}
 		r.Position = r.At.String()
-		if snap.period != nil {
-			r.Period = snap.period.ID
+		if snap.delta != nil {
+			r.Period = snap.delta.ID
 		}
 		if snap.overlaid() {
 			r.ID = snap.id
@@ -241,7 +241,7 @@ func readCatalog(fsys vfs.FS, dir string) (catalog, error) {
 		return c, nil // if there is a spare copy, version 0.3 has left it
 	}
 	spare, spareErr := readCatalogFile(fsys, filepath.Join(dir, spareName))
-	usable := spare.Version != 0 && spare.namesAllPeriods(fsys, dir)
+	usable := spare.Version != 0 && spare.namesAllDeltas(fsys, dir)
 	ofLaterRelease := err != nil && errors.Is(spareErr, errVersion)
 	if usable || ofLaterRelease {
 		return spare, spareErr
@@ -249,9 +249,9 @@ func readCatalog(fsys vfs.FS, dir string) (catalog, error) {
 	return c, err
 }
 
-// namesAllPeriods reports whether the directories of the catalog have no further period. Version 0.3 adds periods
+// namesAllDeltas reports whether the directories of the catalog have no further period. Version 0.3 adds periods
 // without writing the spare copy.
-func (c *catalog) namesAllPeriods(fsys vfs.FS, stateDir string) bool {
+func (c *catalog) namesAllDeltas(fsys vfs.FS, stateDir string) bool {
 	dirs, named := map[string]bool{stateDir: true}, make(map[string]bool)
 	for _, p := range c.Periods {
 		dirs[cmp.Or(p.Dir, stateDir)], named[fileName(p.ID, oldSuffix)] = true, true
@@ -315,7 +315,7 @@ func (c *catalog) check() (err error) {
 		if r.Ended != "" {
 			continue
 		}
-		k, found := slices.BinarySearchFunc(c.Periods, r.Period, func(p period, id uint64) int { return cmp.Compare(p.ID, id) })
+		k, found := slices.BinarySearchFunc(c.Periods, r.Period, func(p delta, id uint64) int { return cmp.Compare(p.ID, id) })
 		fits := found && r.Period >= last && r.Size >= c.Periods[k].Size
 		if fits && r.ID == 0 { // it does not share the period of another snapshot
 			fits = r.Period != last && r.Size == c.Periods[k].Size

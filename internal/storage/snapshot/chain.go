@@ -22,8 +22,8 @@ const (
 
 func contentOf(slot uint32) content { return content(min(slot, slotFirst)) }
 
-// layer is a set of saved blocks. Its methods read files, and take a bounded time.
-type layer interface {
+// blockSource is a set of saved blocks. Its methods read files, and take a bounded time.
+type blockSource interface {
 	// locate fills in those places that are still zero and whose blocks the layer has. The places are those of the blocks
 	// from first on, within one region.
 	locate(first int64, places []place) error
@@ -32,13 +32,13 @@ type layer interface {
 }
 
 // placesOf returns the places of blocks of one region, in buf.
-func placesOf(l layer, blocks span, buf []place) ([]place, error) {
+func placesOf(l blockSource, blocks span, buf []place) ([]place, error) {
 	clear(buf[:blocks.n])
 	return buf[:blocks.n], l.locate(blocks.first, buf[:blocks.n])
 }
 
 // stretchInRegion is stretch by means of locate.
-func stretchInRegion(l layer, blocks span) (n int64, has content, err error) {
+func stretchInRegion(l blockSource, blocks span) (n int64, has content, err error) {
 	places := make([]place, blocks.inRegion().n)
 	err = l.locate(blocks.first, places)
 	for has = contentOf(places[0].slot); n < int64(len(places)) && contentOf(places[n].slot) == has; {
@@ -48,42 +48,42 @@ func stretchInRegion(l layer, blocks span) (n int64, has content, err error) {
 }
 
 // chain is a list of layers in which the first one that has a block counts.
-type chain []layer
+type chain []blockSource
 
-// periodsFrom selects p and all newer periods.
-func periodsFrom(p *period) blockindex.Range {
+// deltasFrom selects p and all newer periods.
+func deltasFrom(p *delta) blockindex.Range {
 	return blockindex.Range{From: p.ID, Before: math.MaxUint64}
 }
 
 // chainFrom returns the layers of p and of all newer periods. change is held.
-func (s *Store) chainFrom(p *period) chain { return s.chainOf(periodsFrom(p), false) }
+func (s *Store) chainFrom(p *delta) chain { return s.chainOf(deltasFrom(p), false) }
 
 // chainOf returns the layers of some periods; see indexed.hasty. change or view is held.
-func (s *Store) chainOf(periods blockindex.Range, hasty bool) (c chain) {
+func (s *Store) chainOf(deltas blockindex.Range, hasty bool) (c chain) {
 	for _, t := range s.tables {
-		if t.id < periods.From || t.id >= periods.Before {
+		if t.id < deltas.From || t.id >= deltas.Before {
 			continue
 		}
 		if t.followsList {
-			c = append(c, &indexed{s.index, blockindex.Range{From: periods.From, Before: t.id}, hasty})
+			c = append(c, &indexed{s.index, blockindex.Range{From: deltas.From, Before: t.id}, hasty})
 		}
-		c, periods.From = append(c, t.table), t.id
+		c, deltas.From = append(c, t.table), t.id
 	}
-	return append(c, &indexed{s.index, periods, hasty})
+	return append(c, &indexed{s.index, deltas, hasty})
 }
 
-// tablePeriod is a period of tableFormat.
-type tablePeriod struct {
+// tableDelta is a period of tableFormat.
+type tableDelta struct {
 	table
 	followsList bool // the period before it has listFormat
 }
 
-// setPeriods replaces the list of periods. change and view are held.
-func (s *Store) setPeriods(periods []*period) {
-	s.periods, s.tables = periods, nil
-	for i, p := range periods {
+// setDeltas replaces the list of periods. change and view are held.
+func (s *Store) setDeltas(deltas []*delta) {
+	s.deltas, s.tables = deltas, nil
+	for i, p := range deltas {
 		if p.file.list == nil {
-			s.tables = append(s.tables, tablePeriod{table{p.file}, i > 0 && periods[i-1].file.list != nil})
+			s.tables = append(s.tables, tableDelta{table{p.file}, i > 0 && deltas[i-1].file.list != nil})
 		}
 	}
 }

@@ -57,22 +57,22 @@ func (snap *Snapshot) appendSaved(found []byteRange, until *Snapshot, at int64, 
 	if err := snap.check(at, 0); err != nil {
 		return found, at, err
 	}
-	periods, end := periodsFrom(snap.period), snap.Size()
+	deltas, end := deltasFrom(snap.delta), snap.Size()
 	if until != nil {
-		if until.period == nil || until.period.ID < snap.period.ID {
+		if until.delta == nil || until.delta.ID < snap.delta.ID {
 			return found, at, fmt.Errorf("snapshot %s: %w", until.Info().Name, ErrEnded)
 		}
-		periods.Before = until.period.ID
+		deltas.Before = until.delta.ID
 	}
-	if base := snap.period.Size; base < end {
+	if base := snap.delta.Size; base < end {
 		end = base - base%blockSize
 	}
-	layers, lookups := snap.store.chainOf(periods, true), 0
-	for i, l := range layers {
-		layers[i] = &remembering{layer: l, end: spanOf(0, end).n, lookups: &lookups}
+	sources, lookups := snap.store.chainOf(deltas, true), 0
+	for i, l := range sources {
+		sources[i] = &remembering{blockSource: l, end: spanOf(0, end).n, lookups: &lookups}
 	}
-	for at < end && lookups < changeLookups+2*len(layers) {
-		to, has, err := layers.stretchEnd(at, end)
+	for at < end && lookups < changeLookups+2*len(sources) {
+		to, has, err := sources.stretchEnd(at, end)
 		if err != nil {
 			return found, at, err
 		}
@@ -93,7 +93,7 @@ func (snap *Snapshot) appendSaved(found []byteRange, until *Snapshot, at int64, 
 // remembering is a layer for ascending calls of stretch. It keeps its last answer, so that a chain of many layers asks
 // each one only at the borders of its own blocks.
 type remembering struct {
-	layer
+	blockSource
 	end     int64 // block
 	lookups *int
 
@@ -103,7 +103,7 @@ type remembering struct {
 
 func (r *remembering) stretch(blocks span) (n int64, has content, err error) {
 	if blocks.first >= r.known.end() {
-		n, r.has, err = r.layer.stretch(span{blocks.first, r.end - blocks.first})
+		n, r.has, err = r.blockSource.stretch(span{blocks.first, r.end - blocks.first})
 		r.known = span{blocks.first, n}
 		*r.lookups++
 	}
@@ -119,16 +119,16 @@ func Anchor(s *Store, name string, point timeline.Point) (*Snapshot, error) {
 	return s.window.insert(Spec{Name: name}, point.Start())
 }
 
-// PeriodOf returns the number of the period of a snapshot, which can be compared with timeline.Point.ID; 0 if the
+// DeltaOf returns the number of the period of a snapshot, which can be compared with timeline.Point.ID; 0 if the
 // snapshot is nil or has ended.
-func PeriodOf(snap *Snapshot) uint64 {
+func DeltaOf(snap *Snapshot) uint64 {
 	if snap == nil {
 		return 0
 	}
 	snap.store.view.RLock()
 	defer snap.store.view.RUnlock()
-	if snap.period == nil {
+	if snap.delta == nil {
 		return 0
 	}
-	return snap.period.ID
+	return snap.delta.ID
 }

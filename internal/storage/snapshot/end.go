@@ -28,7 +28,7 @@ func (s *Store) MakeRoom() {
 	}
 	s.startMerging() // a merge can have waited for room
 	checked := make(map[string]bool)
-	for _, p := range slices.Backward(s.periods) {
+	for _, p := range slices.Backward(s.deltas) {
 		if !checked[p.Dir] {
 			checked[p.Dir] = true
 			_ = s.makeRoomFor(p, 0) // end has logged why
@@ -36,10 +36,10 @@ func (s *Store) MakeRoom() {
 	}
 }
 
-// makeRoomFor ends snapshots, oldest first, until a period may grow by so many bytes. It returns errPeriodEnded if the
+// makeRoomFor ends snapshots, oldest first, until a period may grow by so many bytes. It returns errDeltaEnded if the
 // period is gone by then. change is held.
-func (s *Store) makeRoomFor(p *period, bytes int64) error {
-	for slices.Contains(s.periods, p) {
+func (s *Store) makeRoomFor(p *delta, bytes int64) error {
+	for slices.Contains(s.deltas, p) {
 		short := s.cfg.Room(s.dir(p), bytes)
 		if short != nil && s.index.CancelMerges() {
 			short = s.cfg.Room(s.dir(p), bytes)
@@ -56,7 +56,7 @@ func (s *Store) makeRoomFor(p *period, bytes int64) error {
 		}
 		_ = s.end(s.live()[:1], BySpace, short.Error()) // after an error the catalog is stale, and Save stores it again
 	}
-	return errPeriodEnded
+	return errDeltaEnded
 }
 
 // end ends snapshots durably. They stay on the list, except points and marks. change is held.
@@ -78,7 +78,7 @@ func (s *Store) markEnded(snaps []*Snapshot, why Cause, detail string) []*blockF
 			s.cfg.Log.Warn("snapshot has ended", "snapshot", info.Name, "cause", string(why), "reason", detail)
 		}
 	}
-	defer s.unlist(func(snap *Snapshot) bool { return snap.retained() && snap.period == nil })
+	defer s.unlist(func(snap *Snapshot) bool { return snap.retained() && snap.delta == nil })
 	return s.release(snaps)
 }
 
@@ -86,22 +86,22 @@ func (s *Store) markEnded(snaps []*Snapshot, why Cause, detail string) []*blockF
 // has returned. change is held.
 func (s *Store) release(snaps []*Snapshot) (unused []*blockFile) {
 	for _, snap := range snaps {
-		if snap.period != nil && snap.scratch != nil {
+		if snap.delta != nil && snap.scratch != nil {
 			unused = append(unused, snap.scratch.close())
 		}
 	}
 	s.view.Lock()
 	defer s.view.Unlock()
 	for _, snap := range snaps {
-		snap.period, snap.window.Log = nil, nil
+		snap.delta, snap.window.Log = nil, nil
 		snap.overlay.close()
 	}
 	live := s.live()
-	for len(s.periods) > 0 && (len(live) == 0 || s.periods[0] != live[0].period) {
-		unused, s.periods = append(unused, s.periods[0].file), s.periods[1:]
+	for len(s.deltas) > 0 && (len(live) == 0 || s.deltas[0] != live[0].delta) {
+		unused, s.deltas = append(unused, s.deltas[0].file), s.deltas[1:]
 	}
-	s.setPeriods(s.periods)
-	if len(s.periods) == 0 {
+	s.setDeltas(s.deltas)
+	if len(s.deltas) == 0 {
 		s.buf = nil
 		s.missing.Store(nil)
 	}

@@ -30,9 +30,9 @@ var errEntriesLost = fmt.Errorf("its list of blocks is damaged: %w", syscall.EIO
 // the file, and continue in slots. The last record of each such page has the slot of the next page. Lookups use the index.
 type entryList struct {
 	indexed
-	file   *blockFile
-	period blockindex.Period
-	end    int64 // position; it includes entries that are not committed yet
+	file  *blockFile
+	delta blockindex.Delta
+	end   int64 // position; it includes entries that are not committed yet
 
 	// syncLoaded makes the loaded header durable. It keeps its error, because the kernel reports a lost page once.
 	syncLoaded func() error
@@ -41,8 +41,8 @@ type entryList struct {
 // newListFile returns a file of listFormat, which is neither open nor in the index yet.
 func newListFile(path string, id uint64, size int64, index *blockindex.Index) *blockFile {
 	f := &blockFile{path: path, id: id, size: size, dataStart: blockSize}
-	f.list = &entryList{indexed: indexed{index: index, periods: blockindex.Range{From: id, Before: id + 1}}, file: f}
-	f.list.period = blockindex.Period{ID: id, Dir: filepath.Dir(path), List: f.list}
+	f.list = &entryList{indexed: indexed{index: index, deltas: blockindex.Range{From: id, Before: id + 1}}, file: f}
+	f.list.delta = blockindex.Delta{ID: id, Dir: filepath.Dir(path), List: f.list}
 	f.list.syncLoaded = func() error { return nil }
 	return f
 }
@@ -51,7 +51,7 @@ func newListFile(path string, id uint64, size int64, index *blockindex.Index) *b
 func (l *entryList) begin(header []byte) []byte {
 	var tag [8]byte
 	rand.Read(tag[:])
-	l.period.Tag = binary.LittleEndian.Uint64(tag[:])
+	l.delta.Tag = binary.LittleEndian.Uint64(tag[:])
 	return append(append(header, tag[:]...), l.state()...)
 }
 
@@ -74,7 +74,7 @@ func (l *entryList) load(_ vfs.FS, length int64) error {
 		f.slots.Store(0)
 		return fmt.Errorf("%s is truncated or damaged", f.path)
 	}
-	l.period.Tag, l.period.End = binary.LittleEndian.Uint64(b[tagAt:]), l.end
+	l.delta.Tag, l.delta.End = binary.LittleEndian.Uint64(b[tagAt:]), l.end
 	l.syncLoaded = sync.OnceValue(f.file.Datasync)
 	return nil
 }
@@ -136,7 +136,7 @@ func (l *entryList) commit(updates []update, _ sync.Locker) error {
 	if err := l.seal(); err != nil {
 		return err
 	}
-	return l.index.Extend(&l.period, l.end)
+	return l.index.Extend(&l.delta, l.end)
 }
 
 // Entries makes entryList a blockindex.List.

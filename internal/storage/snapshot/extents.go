@@ -48,7 +48,7 @@ func (x *zeroRun) scan(snap *Snapshot) error {
 		}
 	}
 	x.disk, x.diskEnd = snap.store.disk, 0
-	return x.follow(snap.layers(), func(to int64, has content) bool {
+	return x.follow(snap.sources(), func(to int64, has content) bool {
 		if has == absent {
 			return x.extendByDisk(to)
 		}
@@ -90,7 +90,7 @@ func (snap *Snapshot) ChangedSince(older *Snapshot, off, end int64) (length int6
 			x.extend(end, true)
 			return nil
 		}
-		between := snap.store.chainOf(blockindex.Range{From: older.period.ID, Before: snap.period.ID}, true)
+		between := snap.store.chainOf(blockindex.Range{From: older.delta.ID, Before: snap.delta.ID}, true)
 		return x.follow(snap.over(older.over(between)), func(to int64, has content) bool { return x.extend(to, has != absent) })
 	})
 	if err != nil {
@@ -115,9 +115,9 @@ func (x *stateRun) extend(to int64, state bool) bool {
 }
 
 // follow passes the next stretches of some layers to extend, until that returns false.
-func (x *stateRun) follow(layers chain, extend func(to int64, has content) bool) error {
+func (x *stateRun) follow(sources chain, extend func(to int64, has content) bool) error {
 	for i := 0; i < extentSteps && x.at < x.end; i++ {
-		if to, has, err := layers.stretchEnd(x.at, x.end); err != nil || !extend(to, has) {
+		if to, has, err := sources.stretchEnd(x.at, x.end); err != nil || !extend(to, has) {
 			return err
 		}
 	}

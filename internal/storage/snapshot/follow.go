@@ -57,11 +57,11 @@ func (p *RecoveryWindow) keep(r Records) error {
 		return p.interrupt(timeline.HoleLostLog)
 	case !p.knowsSize(point, r.Size):
 		return p.interrupt(timeline.HoleResize)
-	case s.checkLastRoom(point.period, r.End-last.End) != nil:
+	case s.checkLastRoom(point.delta, r.End-last.End) != nil:
 		return errNoRoom
 	}
 	err := p.append(point, r)
-	if err == nil || point.period == nil {
+	if err == nil || point.delta == nil {
 		p.publish()
 		return s.storeIfStale()
 	}
@@ -80,7 +80,7 @@ func (p *RecoveryWindow) knowsSize(point *Snapshot, size int64) bool {
 func (p *RecoveryWindow) append(point *Snapshot, r Records) error {
 	s, log := p.s, slices.Clone(point.window.Log) // timelines share the old list
 	last := log[len(log)-1]
-	if err := s.makeRoomFor(point.period, r.End-last.End); err != nil || point.period == nil {
+	if err := s.makeRoomFor(point.delta, r.End-last.End); err != nil || point.delta == nil {
 		return err
 	}
 	if last.ID != 0 && r.Size > last.Size {
@@ -88,7 +88,7 @@ func (p *RecoveryWindow) append(point *Snapshot, r Records) error {
 		log = append(log, last)
 	}
 	isNew := last.ID == 0
-	if err := p.openSegment(last, point.period, r.Size); err != nil {
+	if err := p.openSegment(last, point.delta, r.Size); err != nil {
 		return err
 	}
 	if s.buf == nil {
@@ -101,7 +101,7 @@ func (p *RecoveryWindow) append(point *Snapshot, r Records) error {
 		log[len(log)-1], point.window.Log = p.open.Segment, log
 		return nil
 	}
-	if err := s.cfg.FS.SyncDir(s.dir(point.period)); err != nil {
+	if err := s.cfg.FS.SyncDir(s.dir(point.delta)); err != nil {
 		return err
 	}
 	// A member that lags has taken its point at a later time than the primary had that content.
@@ -126,7 +126,7 @@ func (p *RecoveryWindow) newestFollowsWindowHole() bool {
 }
 
 // openSegment makes seg the open segment. An empty one gets a file beside a period, for a device of size bytes.
-func (p *RecoveryWindow) openSegment(seg timeline.Segment, beside *period, size int64) (err error) {
+func (p *RecoveryWindow) openSegment(seg timeline.Segment, beside *delta, size int64) (err error) {
 	if p.open != nil && p.open.ID == seg.ID {
 		return nil
 	}

@@ -11,19 +11,19 @@ const stretchParts = 1024
 
 // indexed is the layer of all periods of listFormat in a range.
 type indexed struct {
-	index   *blockindex.Index
-	periods blockindex.Range
-	hasty   bool // lookups fail with blockindex.ErrBehind instead of waiting
+	index  *blockindex.Index
+	deltas blockindex.Range
+	hasty  bool // lookups fail with blockindex.ErrBehind instead of waiting
 }
 
 // lookup is Index.Lookup that continues after the index has caught up.
 func (x *indexed) lookup(blocks span, visit func(blockindex.Hit) bool) error {
 	for at := blocks.first; ; {
-		err := x.index.Lookup(x.periods, at, blocks.end(), func(hit blockindex.Hit) bool { at = hit.End; return visit(hit) })
+		err := x.index.Lookup(x.deltas, at, blocks.end(), func(hit blockindex.Hit) bool { at = hit.End; return visit(hit) })
 		if err != blockindex.ErrBehind || x.hasty {
 			return err
 		}
-		if err := x.index.CatchUp(context.Background(), x.periods); err != nil {
+		if err := x.index.CatchUp(context.Background(), x.deltas); err != nil {
 			return err
 		}
 	}
@@ -31,9 +31,9 @@ func (x *indexed) lookup(blocks span, visit func(blockindex.Hit) bool) error {
 
 func (x *indexed) locate(first int64, places []place) error {
 	return x.lookup(span{first, int64(len(places))}, func(hit blockindex.Hit) bool {
-		for block := hit.First; block < hit.End && hit.Period != nil; block++ {
+		for block := hit.First; block < hit.End && hit.Delta != nil; block++ {
 			if at := &places[block-first]; at.file == nil {
-				*at = hit.Period.List.(*entryList).file.placeOf(block, entry{hit.Slot, hit.Sum})
+				*at = hit.Delta.List.(*entryList).file.placeOf(block, entry{hit.Slot, hit.Sum})
 			}
 		}
 		return true

@@ -35,8 +35,8 @@ func (s *Store) load() error {
 	s.window.loss = c.Loss
 	s.window.samples = c.Samples
 	s.window.clock = clockReading{wall: c.Clock, stored: true}
-	periods, list := s.buildLists(c)
-	s.setPeriods(periods)
+	deltas, list := s.buildLists(c)
+	s.setDeltas(deltas)
 	s.lastID = slices.Max(append(c.ids(), 0))
 	s.list.Store(&list)
 	if s.spareDiffers() {
@@ -53,10 +53,10 @@ func (s *Store) load() error {
 }
 
 // buildLists returns the periods and snapshots of a catalog. It opens no file.
-func (s *Store) buildLists(c catalog) (periods []*period, list []*Snapshot) {
-	byID := make(map[uint64]*period)
+func (s *Store) buildLists(c catalog) (deltas []*delta, list []*Snapshot) {
+	byID := make(map[uint64]*delta)
 	for _, p := range c.Periods {
-		periods = append(periods, &p)
+		deltas = append(deltas, &p)
 		byID[p.ID] = &p
 		p.file = s.fileOf(&p)
 	}
@@ -67,9 +67,9 @@ func (s *Store) buildLists(c catalog) (periods []*period, list []*Snapshot) {
 		if r.Ended != "" {
 			continue
 		}
-		snap.period = byID[r.Period]
+		snap.delta = byID[r.Period]
 		if r.ID == 0 {
-			snap.own = snap.period.file
+			snap.own = snap.delta.file
 		} else {
 			snap.overlay = new(logIndex)
 		}
@@ -77,11 +77,11 @@ func (s *Store) buildLists(c catalog) (periods []*period, list []*Snapshot) {
 			snap.scratch = newScratch(s.scratchFileOf(snap))
 		}
 	}
-	return periods, list
+	return deltas, list
 }
 
 // fileOf returns the file of a period, which is not open yet.
-func (s *Store) fileOf(p *period) *blockFile {
+func (s *Store) fileOf(p *delta) *blockFile {
 	if p.Format == listFormat {
 		return newListFile(s.path(p, p.ID, oldSuffix), p.ID, p.Size, s.index)
 	}
@@ -90,8 +90,8 @@ func (s *Store) fileOf(p *period) *blockFile {
 
 // scratchFileOf returns the file of a writable snapshot, which is not open yet.
 func (s *Store) scratchFileOf(snap *Snapshot) *blockFile {
-	f := newTableFile(s.path(snap.period, snap.id, newSuffix), snap.id, snap.Size(), true)
-	f.sums = &sumFile{cfg: &s.cfg, of: f, path: s.path(snap.period, snap.id, sumSuffix)}
+	f := newTableFile(s.path(snap.delta, snap.id, newSuffix), snap.id, snap.Size(), true)
+	f.sums = &sumFile{cfg: &s.cfg, of: f, path: s.path(snap.delta, snap.id, sumSuffix)}
 	return f
 }
 
@@ -124,20 +124,20 @@ func (s *Store) openFiles() error {
 func (s *Store) openBlockFiles() map[*Snapshot]error {
 	var bad uint64 // the newest period that cannot be opened
 	var cause error
-	var lists []*blockindex.Period
-	for _, p := range s.periods {
+	var lists []*blockindex.Delta
+	for _, p := range s.deltas {
 		if err := p.file.open(s.cfg.FS); err != nil {
 			bad = p.ID
 			cause = err
 			lists = nil
 		} else if p.file.list != nil {
-			lists = append(lists, &p.file.list.period)
+			lists = append(lists, &p.file.list.delta)
 		}
 	}
 	s.openIndex(lists)
 	broken := make(map[*Snapshot]error)
 	for _, snap := range s.live() {
-		if snap.period.ID <= bad { // it reads that period
+		if snap.delta.ID <= bad { // it reads that period
 			broken[snap] = cause
 		} else if snap.scratch != nil {
 			broken[snap] = snap.scratch.file.open(s.cfg.FS)
@@ -158,9 +158,9 @@ func (s *Store) ownDirs() []string {
 }
 
 // openIndex opens the index of the periods with these lists.
-func (s *Store) openIndex(lists []*blockindex.Period) {
+func (s *Store) openIndex(lists []*blockindex.Delta) {
 	dirs := s.ownDirs()
-	for _, p := range s.periods {
+	for _, p := range s.deltas {
 		if !slices.Contains(dirs, s.dir(p)) {
 			dirs = append(dirs, s.dir(p))
 		}
@@ -171,12 +171,12 @@ func (s *Store) openIndex(lists []*blockindex.Period) {
 // removeOrphans removes files of snapshots that the catalog does not name. A crash leaves them.
 func (s *Store) removeOrphans() {
 	used := make(map[string]bool)
-	for _, p := range s.periods {
+	for _, p := range s.deltas {
 		used[p.file.path] = true
 	}
 	for _, snap := range s.live() {
-		used[s.path(snap.period, snap.id, newSuffix)] = true
-		used[s.path(snap.period, snap.id, sumSuffix)] = true
+		used[s.path(snap.delta, snap.id, newSuffix)] = true
+		used[s.path(snap.delta, snap.id, sumSuffix)] = true
 	}
 	maps.Copy(used, s.window.segmentFiles)
 	for _, dir := range s.ownDirs() {

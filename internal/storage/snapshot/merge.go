@@ -13,7 +13,7 @@ const mergeLookups = 4096
 // merge is the progress of the merge of a period. It has passed all blocks except those of todo and of the rest of the
 // list.
 type merge struct {
-	into   *period
+	into   *delta
 	todo   []span
 	next   int64 // position in the list of the period
 	listed bool  // the list has no rest
@@ -39,11 +39,11 @@ func (s *Store) startMerging() {
 // unowned returns the index of the oldest period without a snapshot, -1 if there is none. It is not 0, because the
 // oldest period is removed with its snapshot.
 func (s *Store) unowned() int {
-	owned := make(map[*period]bool, len(s.periods))
+	owned := make(map[*delta]bool, len(s.deltas))
 	for _, snap := range s.all() {
-		owned[snap.period] = true
+		owned[snap.delta] = true
 	}
-	return slices.IndexFunc(s.periods, func(p *period) bool { return !owned[p] })
+	return slices.IndexFunc(s.deltas, func(p *delta) bool { return !owned[p] })
 }
 
 // mergeStep copies some blocks of a period without a snapshot to its predecessor, and removes the period after the last
@@ -58,7 +58,7 @@ func (s *Store) mergeStep() bool {
 	if !s.merging {
 		return false
 	}
-	from, to := s.periods[i], s.periods[i-1]
+	from, to := s.deltas[i], s.deltas[i-1]
 	if from.merge.into != to {
 		from.merge = merge{into: to}
 	}
@@ -68,18 +68,18 @@ func (s *Store) mergeStep() bool {
 	}
 	err := s.copyStep(from, to)
 	switch {
-	case err == errPeriodEnded:
+	case err == errDeltaEnded:
 		return true
 	case err == errNoRoom:
 		s.merging = false
 		return false // MakeRoom tries again
 	case err != nil:
-		older := slices.DeleteFunc(s.live(), func(snap *Snapshot) bool { return snap.period.ID > from.ID })
+		older := slices.DeleteFunc(s.live(), func(snap *Snapshot) bool { return snap.delta.ID > from.ID })
 		err = s.end(older, causeOf(err), err.Error())
 	case from.merge.done():
 		from.file.leaveIndex()
 		s.view.Lock()
-		s.setPeriods(slices.DeleteFunc(slices.Clone(s.periods), func(p *period) bool { return p == from }))
+		s.setDeltas(slices.DeleteFunc(slices.Clone(s.deltas), func(p *delta) bool { return p == from }))
 		s.view.Unlock()
 		err = s.store(from.file)
 	}
@@ -91,7 +91,7 @@ func (s *Store) mergeStep() bool {
 
 // prepareRoom reports whether the next step of a merge fits without ending a snapshot. If a copy of the whole period
 // does not fit, the period shrinks from now on, in short steps.
-func (s *Store) prepareRoom(from, to *period) bool {
+func (s *Store) prepareRoom(from, to *delta) bool {
 	if !from.shrinks {
 		if s.cfg.Room(s.dir(to), from.file.bytes()) == nil {
 			return true
@@ -105,7 +105,7 @@ func (s *Store) prepareRoom(from, to *period) bool {
 }
 
 // free frees the slots of merged blocks, of one region each. All readers find these blocks in an older period.
-func (p *period) free(merged []span) {
+func (p *delta) free(merged []span) {
 	var all [regionBlocks]place
 	for _, blocks := range merged {
 		places, err := placesOf(p.file.blockMap(), blocks, all[:])
@@ -121,7 +121,7 @@ func (p *period) free(merged []span) {
 }
 
 // copyStep copies the next blocks that from has and to lacks, durably.
-func (s *Store) copyStep(from, to *period) error {
+func (s *Store) copyStep(from, to *delta) error {
 	m := merger{batch: s.newBatch(to), from: from, merge: from.merge}
 	limit := int64(batchUpdates)
 	m.todo = slices.Clone(m.todo)
@@ -153,7 +153,7 @@ func (s *Store) copyStep(from, to *period) error {
 type merger struct {
 	*batch
 	merge
-	from   *period
+	from   *delta
 	copied int64  // blocks
 	passed []span // with data
 }

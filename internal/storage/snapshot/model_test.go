@@ -232,8 +232,8 @@ func TestModel(t *testing.T) {
 		m.fs.OnOp(nil)
 		m.awaitMerge()
 		m.check()
-		if len(m.periods) != len(m.snaps) {
-			t.Fatalf("%d periods for %d snapshots after the merge", len(m.periods), len(m.snaps))
+		if len(m.deltas) != len(m.snaps) {
+			t.Fatalf("%d periods for %d snapshots after the merge", len(m.deltas), len(m.snaps))
 		}
 		for name := range m.snaps {
 			must(t, m.Delete(name))

@@ -35,13 +35,13 @@ func MissingDir(s *Store) error {
 // point. change is held.
 func (s *Store) checkDirs() error {
 	found := map[string]bool{"": true} // the directory of the catalog
-	for _, p := range s.periods {
+	for _, p := range s.deltas {
 		if !found[p.Dir] {
 			_, err := s.cfg.FS.Lstat(p.file.path)
 			found[p.Dir] = err == nil
 		}
 	}
-	for _, p := range s.periods {
+	for _, p := range s.deltas {
 		if !found[p.Dir] {
 			return fmt.Errorf("the content of %s is missing; mount its file system (%w)", p.Dir, syscall.EIO)
 		}

@@ -69,13 +69,13 @@ func (p *RecoveryWindow) insertAfter(spec Spec, from *Snapshot) (*Snapshot, erro
 	s.change.Lock()
 	defer s.change.Unlock()
 	info := from.info.Load()
-	if from.period == nil {
+	if from.delta == nil {
 		return nil, fmt.Errorf("snapshot %s: %w", info.Name, ErrEnded)
 	}
 	snap := s.newSnapshot(Info{Spec: spec, At: info.At, Time: info.Time, Size: info.Size})
 	snap.overlay = new(logIndex)
 	snap.window.Log = slices.Clone(from.window.Log)
-	snap.period = from.period
+	snap.delta = from.delta
 	snap.insideRewind = from.insideRewind
 	if err := s.admit(snap); err != nil {
 		return nil, fmt.Errorf("take snapshot %s: %w", spec.Name, err)
@@ -107,15 +107,15 @@ func (p *RecoveryWindow) insert(spec Spec, place timeline.Place) (*Snapshot, err
 	}
 	after := 0
 	for i, other := range s.all() {
-		if other.period != nil && other.period.ID == place.Point {
+		if other.delta != nil && other.delta.ID == place.Point {
 			after = i + 1
 			reachesPlace := timeline.Point{Log: other.window.Log}.Length() >= timeline.Point{Log: place.Log}.Length()
 			if other.retained() && reachesPlace {
-				snap.period = other.period
+				snap.delta = other.delta
 			}
 		}
 	}
-	if snap.period == nil {
+	if snap.delta == nil {
 		return nil, fmt.Errorf("%v %w: it has just expired", place.At, timeline.ErrOutside)
 	}
 	if err := s.createScratch(snap); err != nil {
@@ -155,7 +155,7 @@ func (snap *Snapshot) loadOverlay(ctx context.Context) error {
 	defer s.view.Unlock()
 	o.index = built.index
 	o.files = built.files
-	if snap.period == nil {
+	if snap.delta == nil {
 		o.close()
 	}
 	o.loaded.Store(true)

@@ -85,7 +85,7 @@ func (s *Store) Attach(d Disk, at Zone) error {
 	s.position = positions{at, at}
 	var unknown []*Snapshot
 	detail := fmt.Sprintf("the disk is at %v, and has got there without saving old data", at)
-	if len(s.periods) > 0 {
+	if len(s.deltas) > 0 {
 		sampledPreResyncSnapshot := s.preResyncSnapshot() != nil && s.window.samples != nil && MissingDir(s) == nil
 		switch stored, err := vfs.ReadFile(s.cfg.FS, s.positionPath(), 2*sha256.Size); {
 		case errors.Is(err, fs.ErrNotExist):
@@ -148,7 +148,7 @@ func (s *Store) Move(at Zone, publish func() error) error {
 
 // recordPosition stores the positions if there are snapshots, or else ends these. change is held.
 func (s *Store) recordPosition() error {
-	if len(s.periods) == 0 {
+	if len(s.deltas) == 0 {
 		return nil
 	}
 	if err := s.writePosition(); err != nil {

@@ -15,7 +15,7 @@ const PreResyncSnapshotName = ".kept-state"
 
 // preResyncSnapshot returns the snapshot PreResyncSnapshotName; nil if it is missing or has ended. change is held.
 func (s *Store) preResyncSnapshot() *Snapshot {
-	if snap := s.Get(PreResyncSnapshotName); snap != nil && snap.period != nil {
+	if snap := s.Get(PreResyncSnapshotName); snap != nil && snap.delta != nil {
 		return snap
 	}
 	return nil
@@ -46,7 +46,7 @@ func (s *Store) endUnrestorable(off, length int64) error {
 	if snap == nil {
 		return nil
 	}
-	lacks, err := s.chainFrom(snap.period).contains(off, min(off+length, snap.Size()), unreadable)
+	lacks, err := s.chainFrom(snap.delta).contains(off, min(off+length, snap.Size()), unreadable)
 	switch {
 	case err != nil:
 		return s.end([]*Snapshot{snap}, causeOf(err), err.Error())
@@ -135,7 +135,7 @@ func (p *RecoveryWindow) SetDiscarded(times map[uint64]time.Time) error {
 	defer p.s.change.Unlock()
 	changed := false
 	for _, snap := range p.points() {
-		if at := times[snap.period.ID]; !at.Equal(snap.window.Discarded) {
+		if at := times[snap.delta.ID]; !at.Equal(snap.window.Discarded) {
 			snap.window.Discarded, changed = at, true
 		}
 	}

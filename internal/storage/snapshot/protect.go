@@ -16,7 +16,7 @@ const lastRoom = 2 << 20
 var errNoRoom = errors.New("the file system of the snapshots has no space for the next old data")
 
 // checkLastRoom returns errNoRoom if a protected or spared period must not grow by so many bytes. change is held.
-func (s *Store) checkLastRoom(p *period, bytes int64) error {
+func (s *Store) checkLastRoom(p *delta, bytes int64) error {
 	mustStay := s.cfg.Protected() || s.sparesPreResyncSnapshot()
 	if bytes == 0 || !mustStay || s.leavesLastRoom(s.dir(p), bytes) {
 		return nil

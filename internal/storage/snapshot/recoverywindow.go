@@ -71,7 +71,7 @@ func (p *RecoveryWindow) points() []*Snapshot {
 // growing returns the newest point if new writes extend its log; else nil. change is held.
 func (p *RecoveryWindow) growing() *Snapshot {
 	for _, snap := range slices.Backward(p.s.all()) {
-		if snap.isPoint() && snap.period != nil && snap.window.Gap == "" {
+		if snap.isPoint() && snap.delta != nil && snap.window.Gap == "" {
 			return snap
 		}
 		if snap.isPoint() {
@@ -107,21 +107,21 @@ func (p *RecoveryWindow) On() bool { return p.timeline.Load().Policy.Keep > 0 }
 func (p *RecoveryWindow) publish() {
 	t := timeline.Timeline{Files: p.files(), Policy: p.policy, Loss: p.loss}
 	for _, snap := range p.s.live() {
-		addToTimeline(&t, snap.period.ID, *snap.info.Load(), snap.window)
+		addToTimeline(&t, snap.delta.ID, *snap.info.Load(), snap.window)
 	}
 	t.Bytes = p.bytesFrom(0)
 	p.timeline.Store(&t)
 }
 
 // addToTimeline adds a snapshot to a timeline if it is a point or a mark.
-func addToTimeline(t *timeline.Timeline, period uint64, info Info, f windowFields) {
+func addToTimeline(t *timeline.Timeline, delta uint64, info Info, f windowFields) {
 	if strings.HasPrefix(info.Name, pointPrefix) {
-		t.Points = append(t.Points, timeline.Point{ID: period, At: info.At, Time: info.Time, Taken: f.Taken,
+		t.Points = append(t.Points, timeline.Point{ID: delta, At: info.At, Time: info.Time, Taken: f.Taken,
 			Size: info.Size, Log: f.Log, Hole: f.Gap, Discarded: f.Discarded})
 	} else if rest, ok := strings.CutPrefix(info.Name, restorePointPrefix); ok {
 		name, _, _ := strings.Cut(rest, "@")
 		t.RestorePoints = append(t.RestorePoints, timeline.RestorePoint{Name: name,
-			Place: timeline.Place{Point: period, Log: f.Log, At: info.At, Time: info.Time, Size: info.Size}})
+			Place: timeline.Place{Point: delta, Log: f.Log, At: info.At, Time: info.Time, Size: info.Size}})
 	}
 }
 
@@ -129,13 +129,13 @@ func addToTimeline(t *timeline.Timeline, period uint64, info Info, f windowField
 // oldest one on. A period that is being merged does not count. change is held.
 func (p *RecoveryWindow) bytesFrom(first uint64) (n int64) {
 	logs := make(map[uint64]int64)
-	var last *period
+	var last *delta
 	for _, snap := range p.s.live() {
-		if snap.period.ID < first {
+		if snap.delta.ID < first {
 			continue
 		}
-		if snap.period != last && (last != nil || snap.retained()) {
-			n, last = n+snap.period.file.bytes(), snap.period
+		if snap.delta != last && (last != nil || snap.retained()) {
+			n, last = n+snap.delta.file.bytes(), snap.delta
 		}
 		for _, seg := range snap.window.Log {
 			if more := seg.Length() - logs[seg.ID]; more > 0 && snap.retained() {

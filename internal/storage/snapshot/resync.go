@@ -57,8 +57,8 @@ func sample(d Disk, size int64) map[int64]string {
 
 // sampleDisk stores the samples of the disk. exact: it is being detached. change is held.
 func (p *RecoveryWindow) sampleDisk(exact bool) {
-	if s := p.s; s.disk != nil && p.outlastsSync() && len(s.periods) > 0 {
-		p.samples = &samples{sample(s.disk, s.periods[len(s.periods)-1].Size), exact, s.position.published}
+	if s := p.s; s.disk != nil && p.outlastsSync() && len(s.deltas) > 0 {
+		p.samples = &samples{sample(s.disk, s.deltas[len(s.deltas)-1].Size), exact, s.position.published}
 		_ = s.store() // after an error the catalog is stale, and Attach stores it again
 	}
 }
@@ -75,7 +75,7 @@ func (p *RecoveryWindow) recognises(d Disk) bool {
 	if p.samples == nil {
 		return false
 	}
-	size := p.s.periods[len(p.s.periods)-1].Size
+	size := p.s.deltas[len(p.s.deltas)-1].Size
 	read := func(block []byte, off int64) bool { return readSample(d, block, off, size) }
 	var list []blocksample.Sample
 	hadData := make(map[int64]bool) // by part
@@ -142,7 +142,7 @@ func (s *Store) savedAt(off int64) place {
 	}
 	since := cmp.Or(s.preResyncSnapshot(), live[0])
 	var at [1]place
-	if s.chainFrom(since.period).locate(off/blockSize, at[:]) != nil {
+	if s.chainFrom(since.delta).locate(off/blockSize, at[:]) != nil {
 		return place{}
 	}
 	return at[0]
@@ -170,7 +170,7 @@ func (s *Store) allSaved() bool {
 	if len(live) == 0 {
 		return true
 	}
-	newest := live[len(live)-1].period
+	newest := live[len(live)-1].delta
 	found, err := s.chainFrom(newest).contains(0, newest.Size, absent)
 	return !found && err == nil
 }

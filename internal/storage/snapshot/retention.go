@@ -203,10 +203,10 @@ func (p *RecoveryWindow) applyLimits(changed bool, expired []*Snapshot) (err err
 func (p *RecoveryWindow) CheckMaxSize(snap *Snapshot, growth int64) error {
 	p.s.change.Lock()
 	defer p.s.change.Unlock()
-	if snap.period == nil || p.policy.MaxSize == 0 {
+	if snap.delta == nil || p.policy.MaxSize == 0 {
 		return nil
 	}
-	if need := p.bytesFrom(snap.period.ID) + growth; need > p.policy.MaxSize {
+	if need := p.bytesFrom(snap.delta.ID) + growth; need > p.policy.MaxSize {
 		return fmt.Errorf("it needs a --max-size of %dM", need>>20+1)
 	}
 	return nil

@@ -103,7 +103,7 @@ func (p *RecoveryWindow) checkRewindLog(r Records) error {
 
 // loseUndo ends the snapshot of an unfinished rewind, if there is one. change is held.
 func (p *RecoveryWindow) loseUndo(why Cause, detail string) error {
-	if open := p.s.Get(rewindName); open != nil && open.period != nil {
+	if open := p.s.Get(rewindName); open != nil && open.delta != nil {
 		return p.s.end([]*Snapshot{open}, why, detail)
 	}
 	return nil

@@ -57,7 +57,7 @@ var errStepEnded = errors.New("the save has further steps")
 
 // saveProgress says that a period, or a newer one, has the ranges of a Save up to an offset.
 type saveProgress struct {
-	to        *period
+	to        *delta
 	at, steps int64
 	forSync   bool // see batch
 }
@@ -71,7 +71,7 @@ func (s *Store) save(ctx context.Context, ranges iter.Seq2[int64, int64], done *
 	if len(owned) == 0 {
 		return s.beforeUnsavedWrite()
 	}
-	to := owned[len(owned)-1].period
+	to := owned[len(owned)-1].delta
 	w := saver{batch: s.newBatch(to), disk: s.disk, newer: s.chainFrom(to), floor: math.MaxInt64}
 	w.forSync = done.forSync
 	for _, snap := range owned {

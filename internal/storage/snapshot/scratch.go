@@ -126,7 +126,7 @@ func (snap *Snapshot) withScratch(f func() error) error {
 	if ok {
 		s.change.Lock()
 		defer s.change.Unlock()
-		if snap.period != nil {
+		if snap.delta != nil {
 			err = errors.Join(err, s.end([]*Snapshot{snap}, causeOf(lost.error), lost.Error()))
 		}
 	}

@@ -14,12 +14,12 @@ func SharesDisk(ctx context.Context, snap *Snapshot, r extent.Range) bool {
 		if err := snap.check(r.Off, r.Len); err != nil {
 			return err
 		}
-		if r.End() > snap.period.Size {
+		if r.End() > snap.delta.Size {
 			return nil
 		}
-		layers := snap.layers()
+		sources := snap.sources()
 		for at := r.Off; at < r.End(); {
-			end, has, err := layers.stretchEnd(at, r.End())
+			end, has, err := sources.stretchEnd(at, r.End())
 			if err != nil || has != absent {
 				return err
 			}

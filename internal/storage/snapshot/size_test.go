@@ -87,8 +87,8 @@ func (s *largeStore) Extent(off, end int64) (int64, bool) {
 	return end - off, true
 }
 
-// period takes a snapshot, and saves ranges with a length.
-func (s *largeStore) period(length int64, offsets ...int64) *Snapshot {
+// delta takes a snapshot, and saves ranges with a length.
+func (s *largeStore) delta(length int64, offsets ...int64) *Snapshot {
 	s.taken++
 	snap, err := s.Take(Spec{Name: fmt.Sprint(s.taken)}, s.at, largeSize)
 	must(s.t, err)
@@ -101,9 +101,9 @@ func (s *largeStore) period(length int64, offsets ...int64) *Snapshot {
 }
 
 // scatter adds periods with random blocks, and returns the first period of each block.
-func (s *largeStore) scatter(periods, blocks int) map[int64]uint64 {
+func (s *largeStore) scatter(deltas, blocks int) map[int64]uint64 {
 	first := make(map[int64]uint64)
-	for range periods {
+	for range deltas {
 		var offsets []int64
 		for len(offsets) < blocks {
 			if off := s.rng.Int64N(s.dataEnd/blockSize) * blockSize; first[off] == 0 {
@@ -111,7 +111,7 @@ func (s *largeStore) scatter(periods, blocks int) map[int64]uint64 {
 			}
 		}
 		slices.Sort(offsets)
-		s.period(blockSize, offsets...)
+		s.delta(blockSize, offsets...)
 	}
 	return first
 }
@@ -119,10 +119,10 @@ func (s *largeStore) scatter(periods, blocks int) map[int64]uint64 {
 // checkOldest reads the blocks of scatter from the oldest snapshot.
 func (s *largeStore) checkOldest(first map[int64]uint64) {
 	snap, p := s.Get("1"), make([]byte, blockSize)
-	for off, period := range first {
+	for off, delta := range first {
 		must(s.t, snap.ReadAt(p, off))
-		if binary.LittleEndian.Uint64(p) != uint64(off)+period {
-			s.t.Fatalf("the block at %d is not that of period %d", off, period)
+		if binary.LittleEndian.Uint64(p) != uint64(off)+delta {
+			s.t.Fatalf("the block at %d is not that of period %d", off, delta)
 		}
 	}
 }
@@ -150,14 +150,14 @@ func (s *largeStore) space() (bytes int64) {
 
 // Space, a start, a read, the list of changes and a merge cost what was saved, whatever the size and the periods are.
 func TestCostFollowsSavedBlocks(t *testing.T) {
-	const periods, blocks = 120, 100
+	const deltas, blocks = 120, 100
 	s := newLargeStore(t, largeSize, largeSize)
-	first := s.scatter(periods, blocks)
+	first := s.scatter(deltas, blocks)
 	if saved := int64(len(first)) * blockSize; s.space() > saved*103/100 {
 		t.Errorf("%d bytes take %d", saved, s.space())
 	}
 	must(t, s.Close())
-	s.within("start", 2*periods+40, func() { s.open(); must(t, s.Get("1").ReadAt(make([]byte, blockSize), 0)) })
+	s.within("start", 2*deltas+40, func() { s.open(); must(t, s.Get("1").ReadAt(make([]byte, blockSize), 0)) })
 	s.within("reads", len(first)*11/10, func() { s.checkOldest(first) })
 	s.within("changes", len(first)/10, func() {
 		var changed []int64
@@ -197,7 +197,7 @@ func TestCostOfTables(t *testing.T) {
 		must(t, Changes(t.Context(), s.Get("1"), func(_, _ int64) error { return nil }))
 	})
 	s.format = listFormat
-	s.period(largeSize-s.holes, s.holes)
+	s.delta(largeSize-s.holes, s.holes)
 	s.within("merge", 3000, func() { must(t, s.Delete("31")); s.awaitMerge() })
 	s.checkOldest(first)
 }
@@ -206,8 +206,8 @@ func TestCostOfTables(t *testing.T) {
 func TestTrimOfTerabytes(t *testing.T) {
 	const data, unknown = 4 * blockSize, 1100 << 20
 	s := newLargeStore(t, data, unknown)
-	snap := s.period(0)
-	s.within("TRIM", 12, func() { s.period(largeSize, 0) })
+	snap := s.delta(0)
+	s.within("TRIM", 12, func() { s.delta(largeSize, 0) })
 	if s.diskBytes.Load() != unknown || s.space() > 12*blockSize {
 		t.Errorf("it has read %d bytes, and the store takes %d", s.diskBytes.Load(), s.space())
 	}
@@ -225,7 +225,7 @@ func TestTrimOfTerabytes(t *testing.T) {
 // A TRIM that has to read terabytes lets the user delete the snapshot, and ends then.
 func TestLongSaveCanBeGivenUp(t *testing.T) {
 	s := newLargeStore(t, 0, largeSize)
-	s.period(0)
+	s.delta(0)
 	var deleting sync.WaitGroup
 	deleting.Go(func() {
 		testutil.WaitFor(t, testutil.Timeout, "the first read", func() bool { return s.diskBytes.Load() > 0 })
@@ -270,7 +270,7 @@ func TestMemoryOfManyEntries(t *testing.T) {
 		runtime.ReadMemStats(&m)
 		return m.HeapAlloc
 	}
-	before, snap := heap(), s.period(0)
+	before, snap := heap(), s.delta(0)
 	must(t, s.Save(t.Context(), func(yield func(int64, int64) bool) {
 		for i := int64(1); i <= entries && yield(i*regionSize, 2*blockSize); i++ {
 			if i%(entries/8) == 0 && heap() > before+most {
@@ -283,8 +283,8 @@ func TestMemoryOfManyEntries(t *testing.T) {
 	}
 }
 
-// FuzzPeriod overwrites a part of the file of a period. Its snapshot is exact, or gives errors.
-func FuzzPeriod(f *testing.F) {
+// FuzzDelta overwrites a part of the file of a period. Its snapshot is exact, or gives errors.
+func FuzzDelta(f *testing.F) {
 	for _, off := range []uint32{8, tagAt, stateAt, stateAt + 8, listStart, blockSize - recordSize, 201*blockSize + pageStart} {
 		f.Add(off, []byte{0xff, 1})
 		f.Add(off, make([]byte, 512))

@@ -26,8 +26,8 @@ type Snapshot struct {
 	insideRewind bool
 
 	// Changed under Store.change and Store.view.
-	period   *period // nil: it has ended or was deleted
-	released int64   // see Release
+	delta    *delta // nil: it has ended or was deleted
+	released int64  // see Release
 }
 
 // Info describes the snapshot.
@@ -60,7 +60,7 @@ func (snap *Snapshot) Release(before int64) {
 	s.change.Lock()
 	defer s.change.Unlock()
 	before -= before % blockSize
-	if snap.period == nil || before <= snap.released {
+	if snap.delta == nil || before <= snap.released {
 		return
 	}
 	s.view.Lock()
@@ -105,7 +105,7 @@ func (snap *Snapshot) lockAndRead(p []byte, off int64, read diskReader) error {
 func (snap *Snapshot) check(off, length int64) error {
 	info := snap.info.Load()
 	switch {
-	case snap.period == nil || (snap.scratch != nil && snap.scratch.closed):
+	case snap.delta == nil || (snap.scratch != nil && snap.scratch.closed):
 		return fmt.Errorf("snapshot %s: %w", info.Name, ErrEnded)
 	case snap.store.disk == nil:
 		return fmt.Errorf("snapshot %s: %w", info.Name, ErrDetached)
@@ -123,10 +123,10 @@ func (snap *Snapshot) viewed(ctx context.Context, look func() error) error {
 	for {
 		s.view.RLock()
 		err := look()
-		p := snap.period
+		p := snap.delta
 		s.view.RUnlock()
 		if err == blockindex.ErrBehind {
-			if err = s.index.CatchUp(ctx, periodsFrom(p)); err == nil {
+			if err = s.index.CatchUp(ctx, deltasFrom(p)); err == nil {
 				continue
 			}
 		}
@@ -145,9 +145,9 @@ func (snap *Snapshot) over(below chain) chain {
 	return append(chain{snap.scratch}, below...)
 }
 
-// layers returns all that the snapshot reads before the disk, for viewed.
-func (snap *Snapshot) layers() chain {
-	return snap.over(snap.store.chainOf(periodsFrom(snap.period), true))
+// sources returns all that the snapshot reads before the disk, for viewed.
+func (snap *Snapshot) sources() chain {
+	return snap.over(snap.store.chainOf(deltasFrom(snap.delta), true))
 }
 
 // read fills p from off. scratch.mu is held.
@@ -164,11 +164,11 @@ func (snap *Snapshot) readViewed(p []byte, off int64, read diskReader) error {
 		whole = AlignedBuffer(int(roundUp(off+int64(len(p))) - start))
 		defer func() { copy(p, whole[off-start:]) }()
 	}
-	layers := snap.layers()
+	sources := snap.sources()
 	buf := make([]place, min(len(whole)/blockSize, regionBlocks))
 	fromDisk := func(p []byte, off int64) error { return read(snap.store.disk, p, off) }
 	for blocks := range regionSpans(start, start+int64(len(whole))) {
-		places, err := placesOf(layers, blocks, buf)
+		places, err := placesOf(sources, blocks, buf)
 		if err != nil {
 			return err
 		}
@@ -176,17 +176,17 @@ func (snap *Snapshot) readViewed(p []byte, off int64, read diskReader) error {
 			first := blocks.first + int64(i)
 			part := whole[first*blockSize-start:][:len(run)*blockSize]
 			if run[0].file == nil {
-				err = readDisk(fromDisk, part, first*blockSize, snap.period.Size)
+				err = readDisk(fromDisk, part, first*blockSize, snap.delta.Size)
 			} else {
 				err = readSaved(part, first, run)
 			}
 			logged := snap.overlaid() && (snap.scratch == nil || run[0].file != snap.scratch.file)
 			unreadable := errors.Is(err, ErrUnreadable)
-			if logged && unreadable && snap.overlay.replaces(part, first*blockSize, snap.period.Size) {
+			if logged && unreadable && snap.overlay.replaces(part, first*blockSize, snap.delta.Size) {
 				err = nil
 			}
 			if logged && err == nil {
-				err = snap.overlay.apply(part, first*blockSize, snap.period.Size)
+				err = snap.overlay.apply(part, first*blockSize, snap.delta.Size)
 			}
 			if err != nil {
 				return err

@@ -15,7 +15,7 @@ func (s *Store) sparesPreResyncSnapshot() bool {
 }
 
 // noteShortage makes PreResyncSnapshotLacksRoom watch the directory of a period.
-func (s *Store) noteShortage(p *period) {
+func (s *Store) noteShortage(p *delta) {
 	dir := s.dir(p)
 	s.shortDir.Store(&dir)
 }

@@ -79,14 +79,14 @@ type Store struct {
 
 	// view is held for reading from a lookup to the end of its read. It is held for writing, together with change, to
 	// write map entries and to change the fields below.
-	view    wait.RWMutex
-	periods []*period     // oldest first
-	tables  []tablePeriod // those of them that the index lacks
-	disk    Disk          // nil: detached
+	view   wait.RWMutex
+	deltas []*delta     // oldest first
+	tables []tableDelta // those of them that the index lacks
+	disk   Disk         // nil: detached
 }
 
-// period holds the old content of the blocks that were first overwritten between one snapshot and the next.
-type period struct {
+// delta holds the old content of the blocks that were first overwritten between one snapshot and the next.
+type delta struct {
 	ID     uint64 `json:"id"`
 	Dir    string `json:"dir,omitempty"`    // "": Config.StateDir
 	Size   int64  `json:"size"`             // of the device at its start
@@ -172,7 +172,7 @@ func (s *Store) all() []*Snapshot { return *s.list.Load() }
 
 // live returns the snapshots that have not ended, oldest first. change or view is held.
 func (s *Store) live() []*Snapshot {
-	return slices.DeleteFunc(slices.Clone(s.all()), func(snap *Snapshot) bool { return snap.period == nil })
+	return slices.DeleteFunc(slices.Clone(s.all()), func(snap *Snapshot) bool { return snap.delta == nil })
 }
 
 // List describes all snapshots, oldest first, except the points and marks of the past.
@@ -206,7 +206,7 @@ func (s *Store) Take(spec Spec, at logrecord.Position, size int64) (*Snapshot, e
 	}
 	if spec.limit > 0 {
 		size, spec.limit = min(size, spec.limit), 0
-		if n := len(s.periods); n > 0 && size < s.periods[n-1].Size {
+		if n := len(s.deltas); n > 0 && size < s.deltas[n-1].Size {
 			return nil, fmt.Errorf("take snapshot %s: an older snapshot has a volume that the disk lacks now", spec.Name)
 		}
 	}
@@ -252,15 +252,15 @@ func (s *Store) take(snap *Snapshot) error {
 	if err := s.admit(snap); err != nil {
 		return err
 	}
-	p := &period{ID: snap.id, Dir: s.cfg.DataDir, Size: snap.Size(), Format: s.format}
-	snap.period = p
+	p := &delta{ID: snap.id, Dir: s.cfg.DataDir, Size: snap.Size(), Format: s.format}
+	snap.delta = p
 	if err := s.createFiles(snap); err != nil {
 		return err
 	}
 	snap.own = p.file
 	p.file.joinIndex()
 	s.view.Lock()
-	s.setPeriods(append(slices.Clone(s.periods), p))
+	s.setDeltas(append(slices.Clone(s.deltas), p))
 	s.view.Unlock()
 	return s.insert(snap, len(s.all()))
 }
@@ -270,7 +270,7 @@ func (s *Store) insert(snap *Snapshot, index int) error {
 	list := slices.Insert(slices.Clone(s.all()), index, snap)
 	s.list.Store(&list)
 	err := s.store()
-	if snap.period == nil { // the catalog could not be written
+	if snap.delta == nil { // the catalog could not be written
 		return errors.Join(errors.New(snap.Info().Detail), err, s.remove(snap))
 	}
 	return nil
@@ -278,7 +278,7 @@ func (s *Store) insert(snap *Snapshot, index int) error {
 
 // createFiles creates the files of a new snapshot and records the position of the disk, durably.
 func (s *Store) createFiles(snap *Snapshot) error {
-	p, dir := snap.period, s.dir(snap.period)
+	p, dir := snap.delta, s.dir(snap.delta)
 	stateErr := s.makeDir(s.cfg.StateDir)
 	dataErr := s.makeDir(dir)
 	if err := cmp.Or(stateErr, dataErr); err != nil {
@@ -287,7 +287,7 @@ func (s *Store) createFiles(snap *Snapshot) error {
 	if err := s.cfg.Room(dir, batchBuffer); err != nil {
 		return fmt.Errorf("%w: %w", syscall.ENOSPC, err)
 	}
-	if len(s.periods) == 0 {
+	if len(s.deltas) == 0 {
 		if err := s.createPositionFile(); err != nil {
 			return err
 		}
@@ -315,7 +315,7 @@ func (s *Store) createScratch(snap *Snapshot) error {
 		files = append(files, f)
 		snap.scratch = newScratch(f)
 	}
-	err := s.cfg.FS.SyncDir(s.dir(snap.period))
+	err := s.cfg.FS.SyncDir(s.dir(snap.delta))
 	if err != nil {
 		s.removeFiles(files)
 	}
@@ -341,7 +341,7 @@ func (s *Store) remove(snaps ...*Snapshot) error {
 		return fs.ErrClosed
 	}
 	unused := s.release(snaps)
-	s.unlist(func(snap *Snapshot) bool { return snap.period == nil && slices.Contains(snaps, snap) })
+	s.unlist(func(snap *Snapshot) bool { return snap.delta == nil && slices.Contains(snaps, snap) })
 	return s.store(unused...)
 }
 

@@ -53,7 +53,7 @@ func (s *Store) covers(ranges iter.Seq2[int64, int64]) bool {
 	s.view.RLock()
 	defer s.view.RUnlock()
 	for off := range ranges {
-		return len(s.periods) > 0 && off < s.periods[len(s.periods)-1].Size
+		return len(s.deltas) > 0 && off < s.deltas[len(s.deltas)-1].Size
 	}
 	return false
 }

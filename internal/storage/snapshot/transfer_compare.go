@@ -25,19 +25,19 @@ var unreadableDigest = blockDigest{1}
 
 // readStart calls read with the content at the start of a period, which need not have a snapshot.
 func (s *Store) readStart(id uint64, read func(*Snapshot) error) error {
-	find := func() *period {
+	find := func() *delta {
 		s.view.RLock()
 		defer s.view.RUnlock()
-		if i := slices.IndexFunc(s.periods, func(p *period) bool { return p.ID == id }); i >= 0 {
-			return s.periods[i]
+		if i := slices.IndexFunc(s.deltas, func(p *delta) bool { return p.ID == id }); i >= 0 {
+			return s.deltas[i]
 		}
 		return nil
 	}
-	start := &Snapshot{store: s, period: find()}
-	if start.period == nil {
+	start := &Snapshot{store: s, delta: find()}
+	if start.delta == nil {
 		return errChanged
 	}
-	start.info.Store(&Info{Spec: TransferSpec, Size: roundUp(start.period.Size)})
+	start.info.Store(&Info{Spec: TransferSpec, Size: roundUp(start.delta.Size)})
 	if err := read(start); err != nil || find() != nil {
 		return err
 	}
@@ -60,7 +60,7 @@ func (s *Store) blocksAt(id uint64, ranges []byteRange) ([]byte, error) {
 func (s *Store) regionsAt(ctx context.Context, id uint64, r byteRange) ([]int64, error) {
 	regions := []int64{}
 	err := s.readStart(id, func(start *Snapshot) error {
-		for off, end := r[0], min(r[0]+r[1], start.period.Size); off < end && len(regions) < maxRegions && ctx.Err() == nil; {
+		for off, end := r[0], min(r[0]+r[1], start.delta.Size); off < end && len(regions) < maxRegions && ctx.Err() == nil; {
 			n, zero, err := start.Extent(off, end)
 			if err != nil {
 				n = 1 // the digests of the region tell more
@@ -118,8 +118,8 @@ type digester struct {
 func (d *digester) addRegion(blocks span) error {
 	start, end := blocks.first*blockSize, (blocks.first+blocks.n)*blockSize
 	for off := start; off < end; {
-		n, zero, err := d.snap.Extent(off, min(end, d.snap.period.Size))
-		if err != nil || off+n >= d.snap.period.Size {
+		n, zero, err := d.snap.Extent(off, min(end, d.snap.delta.Size))
+		if err != nil || off+n >= d.snap.delta.Size {
 			n = end - off
 		}
 		if zero && n == end-start {

@@ -28,8 +28,8 @@ type fileCopy struct {
 }
 
 // copyAll makes all new files durable. The copy needs the network and the comparison the disks, so both run at once.
-func (t *transfer) copyAll(ctx context.Context, periods []*period, list []*Snapshot, segments map[uint64]timeline.Segment) error {
-	copied, last := periods[:len(periods)-1], periods[len(periods)-1]
+func (t *transfer) copyAll(ctx context.Context, deltas []*delta, list []*Snapshot, segments map[uint64]timeline.Segment) error {
+	copied, last := deltas[:len(deltas)-1], deltas[len(deltas)-1]
 	var files []fileCopy
 	add := func(f fileCopy) {
 		f.end = max(f.dataStart, t.offer.Lengths[fileName(t.former[f.id], f.suffix)])

@@ -56,14 +56,14 @@ func (r Receiver) Run(ctx context.Context) error {
 			_ = s.cfg.FS.Remove(path) // the next Open tries again
 		}
 	}()
-	periods, list := s.buildLists(c)
-	if err := t.copyAll(ctx, periods, list, c.segments()); err != nil {
+	deltas, list := s.buildLists(c)
+	if err := t.copyAll(ctx, deltas, list, c.segments()); err != nil {
 		return err
 	}
 	if err := s.cfg.FS.SyncDir(t.dir); err != nil {
 		return err
 	}
-	return t.commit(periods, list)
+	return t.commit(deltas, list)
 }
 
 // plan returns what has to be copied, with the numbers that it gets here.
@@ -140,16 +140,16 @@ func (t *transfer) complete(ctx context.Context, f *blockFile) error {
 		return err
 	}
 	f.joinIndex()
-	return t.Store.index.CatchUp(ctx, f.list.periods)
+	return t.Store.index.CatchUp(ctx, f.list.deltas)
 }
 
 // commit puts the copies before the periods and snapshots of the Store.
-func (t *transfer) commit(periods []*period, list []*Snapshot) error {
+func (t *transfer) commit(deltas []*delta, list []*Snapshot) error {
 	s := t.Store
 	s.change.Lock()
 	defer s.change.Unlock()
 	points := s.window.points()
-	sameOldest := len(s.periods) > 0 && s.periods[0].ID == t.oldest
+	sameOldest := len(s.deltas) > 0 && s.deltas[0].ID == t.oldest
 	pitrEnded := len(points) == 0 && slices.ContainsFunc(list, (*Snapshot).retained)
 	if s.closed || !sameOldest || pitrEnded {
 		return errChanged
@@ -161,7 +161,7 @@ func (t *transfer) commit(periods []*period, list []*Snapshot) error {
 		case snap.isPoint():
 			lastPoint = snap
 		case own == nil:
-		case own.isRestorePoint() || own.period == nil:
+		case own.isRestorePoint() || own.delta == nil:
 			replaced = append(replaced, own)
 		default:
 			return errChanged
@@ -174,11 +174,11 @@ func (t *transfer) commit(periods []*period, list []*Snapshot) error {
 	}
 	all := slices.Concat(list, s.all())
 	s.view.Lock()
-	s.setPeriods(slices.Concat(periods, s.periods))
+	s.setDeltas(slices.Concat(deltas, s.deltas))
 	s.list.Store(&all)
 	s.view.Unlock()
 	t.files, t.segments = nil, nil
-	if err := s.remove(replaced...); err != nil || list[0].period == nil { // the catalog could not be written
+	if err := s.remove(replaced...); err != nil || list[0].delta == nil { // the catalog could not be written
 		return errors.Join(errors.New(list[0].Info().Detail), err)
 	}
 	return nil

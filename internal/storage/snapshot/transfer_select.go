@@ -153,15 +153,15 @@ func hasWindowHoleIn(t timeline.Timeline, p timeline.Point) bool {
 // the one that connects them with the receiver.
 func selection(o offer, records []record) (catalog, error) {
 	index := func(r record) int {
-		return slices.IndexFunc(o.Periods, func(p period) bool { return p.ID == r.Period })
+		return slices.IndexFunc(o.Periods, func(p delta) bool { return p.ID == r.Period })
 	}
 	first, next := index(records[0]), index(records[len(records)-1])+1
 	if o.Token == "" || next == len(o.Periods) {
 		return catalog{}, fmt.Errorf("the old replica cannot read its snapshots: %s", o.Problem)
 	}
-	periods := slices.Clone(o.Periods[first : next+1])
-	periods[len(periods)-1].Size, periods[len(periods)-1].Format = o.Periods[next-1].Size, listFormat
-	return catalog{Periods: periods, Snapshots: records}, nil
+	deltas := slices.Clone(o.Periods[first : next+1])
+	deltas[len(deltas)-1].Size, deltas[len(deltas)-1].Format = o.Periods[next-1].Size, listFormat
+	return catalog{Periods: deltas, Snapshots: records}, nil
 }
 
 // renumber gives the files of a catalog a directory, and numbers below a limit. It returns the former numbers by the
@@ -177,7 +177,7 @@ func (c *catalog) renumber(limit uint64, dir string) (map[uint64]uint64, error) 
 		former[next[id]] = id
 	}
 	for i, p := range c.Periods {
-		c.Periods[i] = period{ID: next[p.ID], Dir: dir, Size: p.Size, Format: p.Format}
+		c.Periods[i] = delta{ID: next[p.ID], Dir: dir, Size: p.Size, Format: p.Format}
 	}
 	for i := range c.Snapshots {
 		r := &c.Snapshots[i]

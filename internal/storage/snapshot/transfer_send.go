@@ -66,9 +66,9 @@ func (s *Store) offer(format int) ([]byte, error) {
 	s.change.Lock()
 	defer s.change.Unlock()
 	o := offer{Now: s.window.expiryTime(), Scratch: scratch, Lengths: make(map[string]int64), Regions: true}
-	if n := len(s.periods); n > 0 {
+	if n := len(s.deltas); n > 0 {
 		// Writeback can be in the middle of a cycle. The older periods have all blocks that it is writing.
-		info := Info{Spec: TransferSpec, At: s.position.published.start(), Time: s.cfg.Now(), Size: s.periods[n-1].Size}
+		info := Info{Spec: TransferSpec, At: s.position.published.start(), Time: s.cfg.Now(), Size: s.deltas[n-1].Size}
 		info.Token = rand.Text()
 		if err := s.take(s.newSnapshot(info)); err != nil {
 			o.Problem = err.Error()
@@ -89,7 +89,7 @@ func (s *Store) offer(format int) ([]byte, error) {
 // blockFiles returns the periods and scratch files by name. change or view is held.
 func (s *Store) blockFiles() map[string]*blockFile {
 	files := make(map[string]*blockFile)
-	for _, p := range s.periods {
+	for _, p := range s.deltas {
 		files[filepath.Base(p.file.path)] = p.file
 	}
 	for _, snap := range s.live() {

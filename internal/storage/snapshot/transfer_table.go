@@ -38,7 +38,7 @@ func readAsTable(f *blockFile, ranges []byteRange) (all []byte, err error) {
 }
 
 // mapPageOf returns the page of the map for a region of a layer.
-func mapPageOf(l layer, region int64) ([]byte, error) {
+func mapPageOf(l blockSource, region int64) ([]byte, error) {
 	page, places := make([]byte, blockSize), make([]place, regionBlocks)
 	err := l.locate(region*regionBlocks, places)
 	for i, at := range places {
@@ -48,7 +48,7 @@ func mapPageOf(l layer, region int64) ([]byte, error) {
 }
 
 // flagsOf returns the part of the table for n regions of a layer.
-func flagsOf(l layer, region, n int64) ([]byte, error) {
+func flagsOf(l blockSource, region, n int64) ([]byte, error) {
 	flags := make([]byte, n)
 	for blocks := (span{region * regionBlocks, n * regionBlocks}); blocks.n > 0; {
 		n, has, err := l.stretch(blocks)

@@ -81,6 +81,8 @@ var joined = strings.NewReplacer(
 	"/lineage.Mark", "/lineage.LogPoint",
 	"/planning.Intent", "/planning.MemberState",
 	"/disk.Hold", "/disk.Freeze",
+	"/disk.Evidence", "/disk.Fingerprint",
+	"/disk.RegionTracker", "/disk.ChangeTracker",
 )
 
 // withoutPlace removes the directories of internal packages from a text. No program can name them, so they may move.

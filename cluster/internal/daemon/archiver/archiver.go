@@ -28,7 +28,7 @@ import (
 // Config connects an Archiver with its node.
 type Config struct {
 	Store       *snapshot.Store
-	Ledger      *scrubsums.Ledger // checks the source of an image; may be nil
+	ScrubSums   *scrubsums.Store // checks the source of an image; may be nil
 	PITR        *pitr.Controller
 	Now         func() time.Time
 	Peer        func(name string) *transport.Peer // nil: it is not known

@@ -144,7 +144,7 @@ func (a *Archiver) differenceToDisk(ctx context.Context, t target, v schema.Veri
 		return digests{}, errors.New("the disk was not compared with another one")
 	case len(t.Step.Lost) > 0:
 		return digests{}, errors.New(archivestate.LacksSectors)
-	case snapshot.PeriodOf(snap) == 0 || eng == nil:
+	case snapshot.DeltaOf(snap) == 0 || eng == nil:
 		return digests{}, errors.New("it has no image with a hidden snapshot")
 	}
 	size := t.Step.Layout.Size()

@@ -161,7 +161,7 @@ func (w *writer) digestUpTo(ctx context.Context, end int64) (err error) {
 		err = h.add(ctx, snap, d.End, end)
 	case len(w.Step.Lost) > 0:
 		d.Origin = img.ID
-	case last == nil || snapshot.PeriodOf(last) > snapshot.PeriodOf(snap) || !leadsTo(w.Step.Layout, img.Layout):
+	case last == nil || snapshot.DeltaOf(last) > snapshot.DeltaOf(snap) || !leadsTo(w.Step.Layout, img.Layout):
 		d.Origin = img.ID
 	case d.Origin == "" && h.addChanges(ctx, last, snap, d.End, end) != nil:
 		d.Origin, err = img.ID, context.Cause(ctx) // old blocks that cannot be read must not stop an image

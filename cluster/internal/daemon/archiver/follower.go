@@ -308,7 +308,7 @@ func (f *follower) bridge(ctx context.Context, gap string) error {
 	}
 	for _, p := range line.Points {
 		s := stateOf(p.At, p.Size)
-		passed := p.ID <= f.Cursor.Point || p.ID < snapshot.PeriodOf(f.anchor(f.Step.ID))
+		passed := p.ID <= f.Cursor.Point || p.ID < snapshot.DeltaOf(f.anchor(f.Step.ID))
 		if passed || len(p.Log) == 0 || f.checkSource(s) != nil {
 			continue
 		}

@@ -33,7 +33,7 @@ const (
 
 // anchor returns the snapshot of an image; nil if it has ended.
 func (w *writer) anchor(id string) *snapshot.Snapshot {
-	if snap := w.cfg.Store.Get(w.anchorName(id)); snapshot.PeriodOf(snap) != 0 {
+	if snap := w.cfg.Store.Get(w.anchorName(id)); snapshot.DeltaOf(snap) != 0 {
 		return snap
 	}
 	return nil
@@ -47,8 +47,8 @@ func (a *Archiver) older(at time.Time, span time.Duration) bool {
 // begin makes an image, whose anchor exists, the pending one. It returns why that is a base; "" if it is none.
 func (w *writer) begin(next image) (full string, err error) {
 	supports := func(below image) bool {
-		period := snapshot.PeriodOf(w.anchor(below.ID))
-		return period != 0 && period <= snapshot.PeriodOf(w.anchor(next.ID)) && leadsTo(below.Layout, next.Layout)
+		period := snapshot.DeltaOf(w.anchor(below.ID))
+		return period != 0 && period <= snapshot.DeltaOf(w.anchor(next.ID)) && leadsTo(below.Layout, next.Layout)
 	}
 	next.Kind = cmp.Or(next.Kind, archive.Day)
 	switch {
@@ -145,7 +145,7 @@ func (w *writer) readPart(ctx context.Context, b *archive.Builder, start int64) 
 	if snap == nil || (below == nil && img.Below != "") {
 		return 0, fmt.Errorf("%w: its hidden snapshot has ended, as snapshots do when space is short", errUnusable)
 	}
-	return w.fillPart(ctx, b, w.cfg.Ledger.CheckSnapshot(ctx, snap), func(visit func(addr, end int64) error) error {
+	return w.fillPart(ctx, b, w.cfg.ScrubSums.CheckSnapshot(ctx, snap), func(visit func(addr, end int64) error) error {
 		inVolumes := func(addr, length int64) error {
 			for piece := range img.Layout.Pieces(addr, length) {
 				if piece.Hole {

@@ -18,7 +18,7 @@ type gauge struct {
 }
 
 // addSpace adds the facts about the file system of the logs.
-func (c *Recorder) addSpace(facts *planning.AbsenceFacts, free int64) {
+func (c *Part) addSpace(facts *planning.AbsenceFacts, free int64) {
 	g := &c.gauge
 	if age := time.Since(g.began); age >= gaugePeriod {
 		g.last = g.present

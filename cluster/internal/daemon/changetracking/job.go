@@ -24,7 +24,7 @@ type job struct {
 	err    error
 }
 
-func (c *Recorder) start(a planning.Action, run func(context.Context, *device.Engine) (apply func(), err error)) {
+func (c *Part) start(a planning.Action, run func(context.Context, *device.Engine) (apply func(), err error)) {
 	eng := c.r.Engine()
 	ctx, cancel := context.WithCancel(context.Background())
 	j := &job{action: a, cancel: cancel, done: make(chan struct{})}
@@ -38,7 +38,7 @@ func (c *Recorder) start(a planning.Action, run func(context.Context, *device.En
 }
 
 // finishJob takes the result of a job that has ended.
-func (c *Recorder) finishJob() {
+func (c *Part) finishJob() {
 	j := c.job
 	if j == nil {
 		return
@@ -69,7 +69,7 @@ const (
 )
 
 // extend adds the logs from first on to the record.
-func (c *Recorder) extend(ctx context.Context, eng *device.Engine, first logfile.Name) error {
+func (c *Part) extend(ctx context.Context, eng *device.Engine, first logfile.Name) error {
 	return replica.ControlsOf(eng).RecordFrom(ctx, first.Seq, func(last logfile.Name) ([]device.LogPart, error) {
 		for try := 1; ; try++ {
 			logs, err := c.r.History().Since(c.r.Node, last, logfile.Position{Log: first})
@@ -97,7 +97,7 @@ func (m *measurement) isDue(eng *device.Engine) bool {
 	return len(m.changed) > 0 && !time.Now().Before(m.next) && eng.Status().Applied != m.disk
 }
 
-func (c *Recorder) measure(eng *device.Engine, firstLogs absenceplan.Measure) (apply func(), err error) {
+func (c *Part) measure(eng *device.Engine, firstLogs absenceplan.Measure) (apply func(), err error) {
 	began := time.Now()
 	m := measurement{changed: map[string]int64{}, disk: eng.Status().Applied}
 	for member, first := range firstLogs {

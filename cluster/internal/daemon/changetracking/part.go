@@ -21,15 +21,15 @@ import (
 	"mars/symlinktree"
 )
 
-// Config has the settings of the node that a Recorder needs.
+// Config has the settings of the node that a Part needs.
 type Config struct {
 	Reserves space.Reserves
 	Scan     time.Duration // the least time between two measurements
 	Retry    local.Backoff // after a failed job
 }
 
-// Recorder is a replica.Part. It runs one job at a time, beside the transitions of the worker.
-type Recorder struct {
+// Part is a replica.Part. It runs one job at a time, beside the transitions of the worker.
+type Part struct {
 	r   *replica.Local
 	cfg Config
 
@@ -43,17 +43,17 @@ type Recorder struct {
 	measured measurement
 }
 
-// New returns the Recorder of a resource.
-func New(r *replica.Local, cfg Config) *Recorder { return &Recorder{r: r, cfg: cfg} }
+// New returns the Part of a resource.
+func New(r *replica.Local, cfg Config) *Part { return &Part{r: r, cfg: cfg} }
 
 // Prepare takes the result of a job that has ended.
-func (c *Recorder) Prepare(*symlinktree.Snapshot) {
+func (c *Part) Prepare(*symlinktree.Snapshot) {
 	c.planned = absenceplan.Watch{}
 	c.finishJob()
 }
 
 // Collect adds the facts for package absenceplan while the disk is open.
-func (c *Recorder) Collect(_ *symlinktree.Snapshot, f *planning.Facts) {
+func (c *Part) Collect(_ *symlinktree.Snapshot, f *planning.Facts) {
 	eng := c.r.Engine()
 	if eng == nil {
 		return
@@ -72,7 +72,7 @@ func (c *Recorder) Collect(_ *symlinktree.Snapshot, f *planning.Facts) {
 }
 
 // Execute carries out the actions of package absenceplan.
-func (c *Recorder) Execute(s *symlinktree.Snapshot, a planning.Action) (background replica.Transition, handled bool) {
+func (c *Part) Execute(s *symlinktree.Snapshot, a planning.Action) (background replica.Transition, handled bool) {
 	switch a := a.(type) {
 	case absenceplan.Record:
 		c.start(a, func(ctx context.Context, eng *device.Engine) (func(), error) { return nil, c.extend(ctx, eng, a.From) })
@@ -91,7 +91,7 @@ func (c *Recorder) Execute(s *symlinktree.Snapshot, a planning.Action) (backgrou
 }
 
 // publishVerdict writes the link durably, because the next round deletes logs by it.
-func (c *Recorder) publishVerdict(s *symlinktree.Snapshot, a absenceplan.Judge) {
+func (c *Part) publishVerdict(s *symlinktree.Snapshot, a absenceplan.Judge) {
 	link := schema.Overdue.Of(c.r.Res, a.Member)
 	if a.Verdict == (schema.OverdueCopy{}) {
 		c.r.Delete(link.Path)
@@ -109,7 +109,7 @@ func (c *Recorder) publishVerdict(s *symlinktree.Snapshot, a absenceplan.Judge) 
 }
 
 // Finish remembers and publishes which members the plan has named.
-func (c *Recorder) Finish(s *symlinktree.Snapshot, f *planning.Facts, _ message.Set) {
+func (c *Part) Finish(s *symlinktree.Snapshot, f *planning.Facts, _ message.Set) {
 	if slices.ContainsFunc(c.planned.Skipping, func(m string) bool { return !slices.Contains(c.watch.Skipping, m) }) {
 		c.skipped = logfile.Position{Log: f.Current, Offset: f.LogSize}
 		c.r.Wake()
@@ -127,12 +127,12 @@ func (c *Recorder) Finish(s *symlinktree.Snapshot, f *planning.Facts, _ message.
 }
 
 // Busy reports whether a job runs, or a measurement waits for its time.
-func (c *Recorder) Busy() bool {
+func (c *Part) Busy() bool {
 	return c.job != nil || (len(c.measured.changed) > 0 && time.Now().Before(c.measured.next))
 }
 
 // Close ends the running job.
-func (c *Recorder) Close() {
+func (c *Part) Close() {
 	if c.job != nil {
 		c.job.cancel()
 		<-c.job.done

@@ -32,8 +32,8 @@ import (
 type Config struct {
 	// BeforeRewind is called before a rewind changes the content. An error ends the rewind.
 	BeforeRewind func() error
-	// Ledger checks the source of a clone. It may be nil.
-	Ledger *scrubsums.Ledger
+	// ScrubSums checks the source of a clone. It may be nil.
+	ScrubSums *scrubsums.Store
 
 	Store *snapshot.Store
 	Now   func() time.Time

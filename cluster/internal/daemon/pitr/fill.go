@@ -102,7 +102,7 @@ func (f *filler) copyVolumes(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	f.from = source.cfg.Ledger.CheckSnapshot(ctx, snap)
+	f.from = source.cfg.ScrubSums.CheckSnapshot(ctx, snap)
 	f.read = source.readerOf(ctx, f.from)
 	if err := f.skipCopy(); err != nil {
 		return err

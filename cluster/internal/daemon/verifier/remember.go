@@ -37,22 +37,22 @@ func (e *env) scanAndReview(ctx context.Context, run schema.VerifyRun, scan veri
 		return verify.Scan(ctx, scan)
 	}
 	scan.SumsSuffice = run.KeyOnly
-	scan.Sums = e.cfg.Ledger.Scan(scan.Token, scrubsums.Key(run.Key), scan.Snapshot.Size())
+	scan.Sums = e.cfg.ScrubSums.Scan(scan.Token, scrubsums.Key(run.Key), scan.Snapshot.Size())
 	summary, err := verify.Scan(ctx, scan)
 	closeErr := scan.Sums.Close()
 	if err != nil {
 		return summary, err
 	}
 	var change defectBuilder
-	reviewErr := e.cfg.Ledger.Review(scan.Token, scan.Holes, func(r extent.Range) { change.add(schema.DefectChanged, run.Mark, r) })
-	e.warnOfLedger(errors.Join(closeErr, reviewErr))
+	reviewErr := e.cfg.ScrubSums.Review(scan.Token, scan.Holes, func(r extent.Range) { change.add(schema.DefectChanged, run.Mark, r) })
+	e.warnOfScrubSums(errors.Join(closeErr, reviewErr))
 	if len(run.Only) == 0 {
 		publishChange(e.r, change.Defect)
 	}
 	return summary, nil
 }
 
-func (e *env) warnOfLedger(err error) {
+func (e *env) warnOfScrubSums(err error) {
 	if err != nil {
 		e.r.Log.Warn("verify: cannot remember the digests; the next verify tries again", logkey.Err, err)
 	}
@@ -97,7 +97,7 @@ func (e *env) adopt() {
 		return
 	}
 	if slices.Contains(a.Members, e.r.Node) {
-		e.warnOfLedger(e.cfg.Ledger.Adopt(a.Mark.String(), extent.Ranges(a.Disputed), a.Accepts))
+		e.warnOfScrubSums(e.cfg.ScrubSums.Adopt(a.Mark.String(), extent.Ranges(a.Disputed), a.Accepts))
 	}
 	if verifystate.Changed(e.r.Tree, e.r.Res, e.r.Node).Kind == "" {
 		publishChange(e.r, schema.Defect{})
@@ -134,7 +134,7 @@ const tableSeparator = "-"
 // given it other content.
 func (e *env) digestsDecide(own schema.VerifyVerdict) bool {
 	isFaked := schema.Faked.Of(e.r.Res, e.r.Node).Get(e.r.Tree).All && own.Equal == 0
-	return !isFaked && !e.cfg.Ledger.Edited()
+	return !isFaked && !e.cfg.ScrubSums.Edited()
 }
 
 // fetchTable returns a table of a participant; nil if that has none. It notes an error in failed, also a later one.

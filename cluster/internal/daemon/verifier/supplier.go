@@ -27,8 +27,8 @@ type Peers interface {
 	Alive() map[string]bool
 }
 
-// NewLedger returns the remembered digests of a resource on this node.
-func NewLedger(r *local.Replica, peers Peers) *scrubsums.Ledger {
+// NewScrubSums returns the remembered digests of a resource on this node.
+func NewScrubSums(r *local.Replica, peers Peers) *scrubsums.Store {
 	return scrubsums.New(scrubsums.Config{
 		FS:         r.FS,
 		Log:        r.Log,

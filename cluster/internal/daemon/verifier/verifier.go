@@ -28,7 +28,7 @@ import (
 // Config connects a Verifier with its node.
 type Config struct {
 	Snapshots *snapshot.Store
-	Ledger    *scrubsums.Ledger
+	ScrubSums *scrubsums.Store
 	Shared    *Shared
 	Transfers *window.Budget // bounds the memory of all transfers of the node
 
@@ -154,7 +154,7 @@ func (v *Verifier) ReadDigests(token string, p []byte, off int64) (length int64,
 // readDigests reads a table of the ledger instead of the digest file if its name follows the mark in the token.
 func (e *env) readDigests(token string, p []byte, off int64) (length int64, err error) {
 	if barrier, table, found := strings.Cut(token, tableSeparator); found {
-		return e.cfg.Ledger.ReadTable(scrubsums.Table(table), barrier, p, off)
+		return e.cfg.ScrubSums.ReadTable(scrubsums.Table(table), barrier, p, off)
 	}
 	return verify.ReadAt(e.r.FS, e.digestFile(), token, p, off)
 }

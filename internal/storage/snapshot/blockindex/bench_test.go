@@ -30,21 +30,21 @@ func BenchmarkMonth(b *testing.B) {
 	cfg := Config{FS: vfs.OS, Room: func(string, int64) error { return nil }, Log: slog.Default()}
 	x, dir, rng := New(cfg), b.TempDir(), rand.New(rand.NewPCG(1, 1))
 	defer func() { x.Close() }()
-	var periods []*Period
+	var deltas []*Delta
 	for id := range uint64(count) {
-		p := &Period{ID: id, Dir: dir, List: scattered(1 + rng.Int64N(largeDevice-1))}
+		p := &Delta{ID: id, Dir: dir, List: scattered(1 + rng.Int64N(largeDevice-1))}
 		x.Add(p)
 		if err := x.Extend(p, entries); err != nil {
 			b.Fatal(err)
 		}
-		periods = append(periods, p)
+		deltas = append(deltas, p)
 	}
 	x.background.Wait()
 	b.Run("open", func(b *testing.B) {
 		for b.Loop() {
 			x.Close()
 			x = New(cfg)
-			x.Open([]string{dir}, periods)
+			x.Open([]string{dir}, deltas)
 			x.background.Wait()
 		}
 		b.ReportMetric(float64(x.files()), "files")

@@ -101,13 +101,13 @@ func (b *builder) finish() error {
 
 // joinRows returns the rows of the merge of consecutive runs.
 func joinRows(parts []*run) (rows []row) {
-	index := make(map[*Period]int)
+	index := make(map[*Delta]int)
 	for _, r := range parts {
 		for _, w := range r.rows {
-			if i, known := index[w.period]; known {
+			if i, known := index[w.delta]; known {
 				rows[i].to, rows[i].entries = w.to, rows[i].entries+w.entries
 			} else if w.live() {
-				index[w.period], rows = len(rows), append(rows, w)
+				index[w.delta], rows = len(rows), append(rows, w)
 			}
 		}
 	}
@@ -117,9 +117,9 @@ func joinRows(parts []*run) (rows []row) {
 
 // fill gives a new run, which has the result of joinRows, the entries of its parts.
 func (r *run) fill(ctx context.Context, parts []*run) error {
-	rowOf := make(map[*Period]uint32, len(r.rows))
+	rowOf := make(map[*Delta]uint32, len(r.rows))
 	for i, w := range r.rows {
-		rowOf[w.period] = uint32(i)
+		rowOf[w.delta] = uint32(i)
 	}
 	b := builder{run: r}
 	s := newScanner(parts, All, 0, math.MaxInt64)
@@ -131,7 +131,7 @@ func (r *run) fill(ctx context.Context, parts []*run) error {
 	}
 	for s.least != nil && b.err == nil && s.err == nil && ctx.Err() == nil {
 		if hit, ok := s.step(); ok {
-			i := rowOf[hit.Period]
+			i := rowOf[hit.Delta]
 			b.add(0, item{hit.Entry, i, i})
 		}
 	}

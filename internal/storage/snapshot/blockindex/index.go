@@ -31,8 +31,8 @@ type List interface {
 	Entries(from, to int64) (entries []Entry, next int64, err error)
 }
 
-// Period is a List in an Index.
-type Period struct {
+// Delta is a List in an Index.
+type Delta struct {
 	ID   uint64 // an older period has a smaller one
 	Tag  uint64 // differs between lists with the same ID
 	Dir  string // may get files of the index
@@ -49,7 +49,7 @@ type Range struct{ From, Before uint64 }
 // All selects all periods.
 var All = Range{0, math.MaxUint64}
 
-func (r Range) has(p *Period) bool { return r.From <= p.ID && p.ID < r.Before }
+func (r Range) has(p *Delta) bool { return r.From <= p.ID && p.ID < r.Before }
 
 // Config has the parts of an Index.
 type Config struct {
@@ -68,15 +68,15 @@ type Index struct {
 	lastFile   atomic.Uint64
 
 	writing     sync.Mutex // held while runs are added or replaced; guards the fields below
-	periods     []*Period
+	deltas      []*Delta
 	memoryLimit int64    // entries
 	merges      []*merge // in the background
 	discards    int      // of damaged files, since the last new period
 
 	// reading is held for reading during a lookup, and for writing, after writing, to change the fields below.
 	reading sync.RWMutex
-	runs    []*run    // each continues the lists where the ones before it end; those in memory come last
-	behind  []*Period // lookups must not use these
+	runs    []*run   // each continues the lists where the ones before it end; those in memory come last
+	behind  []*Delta // lookups must not use these
 }
 
 // New returns an empty Index.
@@ -106,32 +106,32 @@ func (x *Index) Close() {
 	for _, r := range x.runs {
 		r.close()
 	}
-	x.runs, x.behind = nil, slices.Clone(x.periods)
+	x.runs, x.behind = nil, slices.Clone(x.deltas)
 }
 
 // Add adds a new period. If its list has entries, CatchUp has to follow.
-func (x *Index) Add(p *Period) {
+func (x *Index) Add(p *Delta) {
 	x.writing.Lock()
 	defer x.writing.Unlock()
-	x.periods, x.discards = append(x.periods, p), 0
+	x.deltas, x.discards = append(x.deltas, p), 0
 	x.setBehind(p, p.End > 0)
 }
 
 // Drop removes a period. Its entries leave the files with the next merge.
-func (x *Index) Drop(p *Period) {
+func (x *Index) Drop(p *Delta) {
 	x.writing.Lock()
 	defer x.writing.Unlock()
 	if p.dropped.Swap(true) {
 		return
 	}
-	x.periods = slices.DeleteFunc(x.periods, func(q *Period) bool { return q == p })
+	x.deltas = slices.DeleteFunc(x.deltas, func(q *Delta) bool { return q == p })
 	x.setBehind(p, false)
 	x.setRuns(slices.DeleteFunc(slices.Clone(x.runs), (*run).obsolete), x.behind)
 	x.startMerge()
 }
 
 // Extend adds the entries by which the list of a period has grown up to a position.
-func (x *Index) Extend(p *Period, end int64) (err error) {
+func (x *Index) Extend(p *Delta, end int64) (err error) {
 	x.writing.Lock()
 	defer x.writing.Unlock()
 	p.End = end
@@ -142,12 +142,12 @@ func (x *Index) Extend(p *Period, end int64) (err error) {
 }
 
 // CatchUp reads the entries that the index lacks for some periods. Lookups and changes can run meanwhile.
-func (x *Index) CatchUp(ctx context.Context, periods Range) error {
+func (x *Index) CatchUp(ctx context.Context, deltas Range) error {
 	step := func() (done bool, err error) {
 		x.writing.Lock()
 		defer x.writing.Unlock()
 		for _, p := range slices.Backward(x.behind) { // more lookups need the newer ones
-			if periods.has(p) {
+			if deltas.has(p) {
 				return false, x.readList(p)
 			}
 		}
@@ -162,7 +162,7 @@ func (x *Index) CatchUp(ctx context.Context, periods Range) error {
 }
 
 // readList adds the next entries of a period. writing is held.
-func (x *Index) readList(p *Period) error {
+func (x *Index) readList(p *Delta) error {
 	if err := context.Cause(x.ctx); err != nil {
 		return err
 	}
@@ -178,7 +178,7 @@ func (x *Index) readList(p *Period) error {
 		return err
 	}
 	slices.SortFunc(entries, func(a, b Entry) int { return cmp.Compare(a.First, b.First) })
-	x.addToMemory(newMemoryRun(row{period: p, id: p.ID, from: p.indexed, to: next, entries: int64(len(entries))}, entries))
+	x.addToMemory(newMemoryRun(row{delta: p, id: p.ID, from: p.indexed, to: next, entries: int64(len(entries))}, entries))
 	p.indexed = next
 	if next == p.End {
 		x.setBehind(p, false)
@@ -187,7 +187,7 @@ func (x *Index) readList(p *Period) error {
 }
 
 // setBehind notes whether lookups have to wait for a period. writing is held.
-func (x *Index) setBehind(p *Period, behind bool) {
+func (x *Index) setBehind(p *Delta, behind bool) {
 	switch i := slices.Index(x.behind, p); {
 	case behind && i < 0:
 		x.setRuns(x.runs, append(slices.Clone(x.behind), p))
@@ -197,7 +197,7 @@ func (x *Index) setBehind(p *Period, behind bool) {
 }
 
 // setRuns replaces what lookups use, and removes the files of the runs that have left. writing is held.
-func (x *Index) setRuns(runs []*run, behind []*Period) {
+func (x *Index) setRuns(runs []*run, behind []*Delta) {
 	x.reading.Lock()
 	before := x.runs
 	x.runs, x.behind = runs, behind

@@ -39,7 +39,7 @@ type model struct {
 	t    *testing.T
 	rng  *rand.Rand
 	fs   *crashfs.FS
-	live []*Period
+	live []*Delta
 }
 
 func newModel(t *testing.T, seed uint64) *model {
@@ -63,15 +63,15 @@ func (m *model) open(fs *crashfs.FS) {
 	}
 	m.fs, m.Index = fs, New(Config{FS: fs, Room: func(string, int64) error { return nil }, Log: slog.New(slog.DiscardHandler)})
 	for i, p := range m.live {
-		m.live[i] = &Period{ID: p.ID, Tag: p.Tag, Dir: dir, List: p.List, End: p.End}
+		m.live[i] = &Delta{ID: p.ID, Tag: p.Tag, Dir: dir, List: p.List, End: p.End}
 	}
 	m.SetMemoryLimit(8 + m.rng.Int64N(60))
 	m.Open([]string{dir}, slices.Clone(m.live))
 }
 
 // add adds a period. It can get the ID of a dropped one.
-func (m *model) add() *Period {
-	p := &Period{ID: 1, Tag: m.rng.Uint64(), Dir: dir, List: new(list)}
+func (m *model) add() *Delta {
+	p := &Delta{ID: 1, Tag: m.rng.Uint64(), Dir: dir, List: new(list)}
 	if len(m.live) > 0 {
 		p.ID = m.live[len(m.live)-1].ID + 1
 	}
@@ -81,7 +81,7 @@ func (m *model) add() *Period {
 }
 
 // grow adds up to n entries, of which few are long.
-func (m *model) grow(p *Period, n int) {
+func (m *model) grow(p *Delta, n int) {
 	l := p.List.(*list)
 	l.mu.Lock()
 	for range n {
@@ -145,25 +145,25 @@ func (m *model) growWithPowerCut() {
 	m.open(state)
 }
 
-func (m *model) check(periods Range, at, end int64) {
+func (m *model) check(deltas Range, at, end int64) {
 	visit := func(hit Hit) bool {
 		if hit.First != at || hit.End <= at || hit.End > end {
 			m.t.Fatalf("%+v does not continue at %d", hit, at)
 		}
 		for ; at < hit.End; at++ {
 			var want Hit
-			if i := slices.IndexFunc(m.live, func(p *Period) bool { return periods.has(p) && p.List.(*list).slots[at] != 0 }); i >= 0 {
-				want.Period, want.Slot = m.live[i], m.live[i].List.(*list).slots[at]
+			if i := slices.IndexFunc(m.live, func(p *Delta) bool { return deltas.has(p) && p.List.(*list).slots[at] != 0 }); i >= 0 {
+				want.Delta, want.Slot = m.live[i], m.live[i].List.(*list).slots[at]
 			}
-			if hit.Period != want.Period || hit.Slot != want.Slot {
-				m.t.Fatalf("block %d of the periods %v: got %+v, want %+v", at, periods, hit, want)
+			if hit.Delta != want.Delta || hit.Slot != want.Slot {
+				m.t.Fatalf("block %d of the periods %v: got %+v, want %+v", at, deltas, hit, want)
 			}
 		}
 		return true
 	}
-	err := m.Lookup(periods, at, end, visit)
-	for ; err == ErrBehind; err = m.Lookup(periods, at, end, visit) {
-		m.must(m.CatchUp(m.t.Context(), periods))
+	err := m.Lookup(deltas, at, end, visit)
+	for ; err == ErrBehind; err = m.Lookup(deltas, at, end, visit) {
+		m.must(m.CatchUp(m.t.Context(), deltas))
 	}
 	m.must(err)
 	if at != end {
@@ -235,10 +235,10 @@ func TestModelFindsMistakes(t *testing.T) {
 	testutil.Long(t)
 	const dir = "internal/storage/snapshot/blockindex/"
 	for name, mistake := range map[string]overlay.Patch{
-		"a file after a gap counts":    {File: dir + "recover.go", Old: "w.from != w.period.indexed || ", New: ""},
+		"a file after a gap counts":    {File: dir + "recover.go", Old: "w.from != w.delta.indexed || ", New: ""},
 		"the tag is ignored":           {File: dir + "run.go", Old: " && p.Tag == le.Uint64(b[8:])", New: ""},
 		"a long entry hides in a page": {File: dir + "build.go", Old: "max(bounds.End, it.End)", New: "it.End"},
-		"lookups do not wait":          {File: dir + "lookup.go", Old: "slices.ContainsFunc(x.behind, periods.has)", New: "false"},
+		"lookups do not wait":          {File: dir + "lookup.go", Old: "slices.ContainsFunc(x.behind, deltas.has)", New: "false"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			testutil.DetectsIn(t, testutil.TierAll, mistake, "-run", "^TestModel$", "-failfast")

@@ -5,17 +5,17 @@ import (
 	"slices"
 )
 
-// Hit is a part of an entry of a period. Without a Period it is a range of blocks that no period has.
+// Hit is a part of an entry of a period. Without a Delta it is a range of blocks that no period has.
 type Hit struct {
 	Entry
-	Period *Period
+	Delta *Delta
 }
 
 // Lookup divides the blocks [first, end) by the oldest of some periods that has them. It calls visit for each part in
 // order, until that returns false. It reads few pages between two calls, so consecutive parts can be alike. visit must
 // not call the Index. The parts before an error are right.
-func (x *Index) Lookup(periods Range, first, end int64, visit func(Hit) bool) error {
-	err := x.lookup(periods, first, end, visit)
+func (x *Index) Lookup(deltas Range, first, end int64, visit func(Hit) bool) error {
+	err := x.lookup(deltas, first, end, visit)
 	if err == nil || err == ErrBehind {
 		return err
 	}
@@ -27,13 +27,13 @@ func (x *Index) Lookup(periods Range, first, end int64, visit func(Hit) bool) er
 	return err
 }
 
-func (x *Index) lookup(periods Range, at, end int64, visit func(Hit) bool) error {
+func (x *Index) lookup(deltas Range, at, end int64, visit func(Hit) bool) error {
 	x.reading.RLock()
 	defer x.reading.RUnlock()
-	if slices.ContainsFunc(x.behind, periods.has) {
+	if slices.ContainsFunc(x.behind, deltas.has) {
 		return ErrBehind
 	}
-	s := newScanner(x.runs, periods, at, end)
+	s := newScanner(x.runs, deltas, at, end)
 	defer s.close()
 	covering := make([]Hit, 0, 4) // entries that have the block at, oldest first
 	for at < end {
@@ -61,7 +61,7 @@ func (x *Index) lookup(periods Range, at, end int64, visit func(Hit) bool) error
 
 // insert adds an entry to a list in the order of the periods, unless the one before it hides the rest of it.
 func insert(list []Hit, hit Hit) []Hit {
-	i, _ := slices.BinarySearchFunc(list, hit.Period.ID, func(h Hit, id uint64) int { return cmp.Compare(h.Period.ID, id) })
+	i, _ := slices.BinarySearchFunc(list, hit.Delta.ID, func(h Hit, id uint64) int { return cmp.Compare(h.Delta.ID, id) })
 	if i > 0 && list[i-1].End >= hit.End {
 		return list
 	}

@@ -16,7 +16,7 @@ const (
 
 	// The runs in memory become a file at so many entries or periods. Open reads that much from the lists.
 	memoryEntries = 8 << 10
-	memoryPeriods = 16
+	memoryDeltas  = 16
 	// overflowEntries is how many entries stay in memory while no file can be written.
 	overflowEntries = 256 << 10
 
@@ -66,7 +66,7 @@ func (x *Index) addToMemory(r *run) {
 func (x *Index) limitMemory() error {
 	files := x.files()
 	all := run{rows: joinRows(x.runs[files:])}
-	if all.liveEntries() < x.memoryLimit && len(all.rows) < memoryPeriods {
+	if all.liveEntries() < x.memoryLimit && len(all.rows) < memoryDeltas {
 		return nil
 	}
 	from := dueFrom(x.runs, x.memoryLimit, func(n int64) bool {
@@ -90,7 +90,7 @@ func (x *Index) limitMemory() error {
 }
 
 // dir returns the directory for new files: that of the last period. writing is held, and a period exists.
-func (x *Index) dir() string { return x.periods[len(x.periods)-1].Dir }
+func (x *Index) dir() string { return x.deltas[len(x.deltas)-1].Dir }
 
 func (x *Index) hasRoom(entries int64) bool { return x.cfg.Room(x.dir(), entries*(itemSize+1)) == nil }
 

@@ -16,12 +16,12 @@ var errRearranged = errors.New("the index has discarded a damaged file")
 
 // Open gives an empty Index its periods, oldest first, and the files in some directories that fit them. It removes the
 // other files, and reads the missing entries in the background.
-func (x *Index) Open(dirs []string, periods []*Period) {
+func (x *Index) Open(dirs []string, deltas []*Delta) {
 	x.writing.Lock()
 	defer x.writing.Unlock()
-	x.periods = periods
-	byID := make(map[uint64]*Period, len(periods))
-	for _, p := range periods {
+	x.deltas = deltas
+	byID := make(map[uint64]*Delta, len(deltas))
+	for _, p := range deltas {
 		byID[p.ID] = p
 	}
 	var found []*run
@@ -40,14 +40,14 @@ func (x *Index) Open(dirs []string, periods []*Period) {
 			}
 		}
 	}
-	x.setRuns(found, slices.Clone(periods))
+	x.setRuns(found, slices.Clone(deltas))
 	x.arrange(slices.Clone(found))
 }
 
 // arrange keeps those of some files that cover the lists from their start without a gap or an overlap. The result of a
 // merge is larger than each of its parts, and so replaces them. writing is held.
 func (x *Index) arrange(files []*run) {
-	for _, p := range x.periods {
+	for _, p := range x.deltas {
 		p.indexed = 0
 	}
 	slices.SortStableFunc(files, func(a, b *run) int { return cmp.Compare(b.liveEntries(), a.liveEntries()) })
@@ -59,13 +59,13 @@ func (x *Index) arrange(files []*run) {
 		}
 		for _, w := range files[i].rows {
 			if w.live() {
-				w.period.indexed = w.to
+				w.delta.indexed = w.to
 			}
 		}
 		kept = append(kept, files[i])
 		files = slices.Delete(files, i, i+1)
 	}
-	x.setRuns(kept, slices.DeleteFunc(slices.Clone(x.periods), func(p *Period) bool { return p.indexed == p.End }))
+	x.setRuns(kept, slices.DeleteFunc(slices.Clone(x.deltas), func(p *Delta) bool { return p.indexed == p.End }))
 	if len(x.behind) > 0 && x.ctx.Err() == nil {
 		x.background.Go(func() { _ = x.CatchUp(x.ctx, All) }) // the next lookup gets the error
 	}
@@ -74,7 +74,7 @@ func (x *Index) arrange(files []*run) {
 // continuesLists reports whether the run begins where the index ends, for each of its periods.
 func (r *run) continuesLists() bool {
 	return !r.obsolete() && !slices.ContainsFunc(r.rows, func(w row) bool {
-		return w.live() && (w.from != w.period.indexed || w.to > w.period.End)
+		return w.live() && (w.from != w.delta.indexed || w.to > w.delta.End)
 	})
 }
 

@@ -64,13 +64,13 @@ func (p *page) add(it item) {
 
 // row says that a run has the positions [from, to) of the list of a period.
 type row struct {
-	period   *Period // nil: it was dropped before Open
+	delta    *Delta // nil: it was dropped before Open
 	id       uint64
 	from, to int64
 	entries  int64
 }
 
-func (w row) live() bool { return w.period != nil && !w.period.dropped.Load() }
+func (w row) live() bool { return w.delta != nil && !w.delta.dropped.Load() }
 
 // run is a sorted set of entries that never changes.
 type run struct {
@@ -162,7 +162,7 @@ func (r *run) header(rows []byte) []byte {
 
 func (r *run) encodeRows() (b []byte) {
 	for _, w := range r.rows {
-		for _, n := range []uint64{w.id, w.period.Tag, uint64(w.from), uint64(w.to), uint64(w.entries)} {
+		for _, n := range []uint64{w.id, w.delta.Tag, uint64(w.from), uint64(w.to), uint64(w.entries)} {
 			b = le.AppendUint64(b, n)
 		}
 	}
@@ -170,7 +170,7 @@ func (r *run) encodeRows() (b []byte) {
 }
 
 // open reads the header and the rows of the file.
-func (r *run) open(fsys vfs.FS, periods map[uint64]*Period) error {
+func (r *run) open(fsys vfs.FS, deltas map[uint64]*Delta) error {
 	file, err := fsys.OpenFile(r.path, os.O_RDONLY, 0)
 	if err != nil {
 		return err
@@ -192,8 +192,8 @@ func (r *run) open(fsys vfs.FS, periods map[uint64]*Period) error {
 	}
 	for b := range slices.Chunk(rows, rowSize) {
 		w := row{id: le.Uint64(b), from: int64(le.Uint64(b[16:])), to: int64(le.Uint64(b[24:])), entries: int64(le.Uint64(b[32:]))}
-		if p := periods[w.id]; p != nil && p.Tag == le.Uint64(b[8:]) {
-			w.period = p
+		if p := deltas[w.id]; p != nil && p.Tag == le.Uint64(b[8:]) {
+			w.delta = p
 		}
 		r.rows = append(r.rows, w)
 	}

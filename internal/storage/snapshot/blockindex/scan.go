@@ -13,10 +13,10 @@ type cursor struct {
 	first, end     int64
 	minRow, endRow uint32
 
-	head   item    // an entry, or a page that is not read yet
-	period *Period // of the entry; nil for a page
-	path   []frame // from the root down
-	leaf   *page   // see run.read
+	head  item    // an entry, or a page that is not read yet
+	delta *Delta  // of the entry; nil for a page
+	path  []frame // from the root down
+	leaf  *page   // see run.read
 }
 
 // frame is a page, and the index of its next item.
@@ -39,12 +39,12 @@ func (c *cursor) advance() bool {
 			case it.maxRow < c.minRow || it.minRow >= c.endRow:
 			case p.level() > 0:
 				c.head = it
-				c.period = nil
+				c.delta = nil
 				f.next = i + 1
 				return true
 			case c.run.rows[it.minRow].live():
 				c.head = it
-				c.period = c.run.rows[it.minRow].period
+				c.delta = c.run.rows[it.minRow].delta
 				f.next = i + 1
 				return true
 			}
@@ -58,7 +58,7 @@ func (c *cursor) before(d *cursor) bool {
 	if c.head.First != d.head.First {
 		return c.head.First < d.head.First
 	}
-	return d.period != nil && (c.period == nil || c.period.ID < d.period.ID)
+	return d.delta != nil && (c.delta == nil || c.delta.ID < d.delta.ID)
 }
 
 // cursors holds values of type *cursor.
@@ -72,10 +72,10 @@ type scanner struct {
 	err   error
 }
 
-func newScanner(runs []*run, periods Range, first, end int64) scanner {
+func newScanner(runs []*run, deltas Range, first, end int64) scanner {
 	s := scanner{open: make([]*cursor, 0, len(runs))}
 	for _, r := range runs {
-		if from, to := r.rowOf(periods.From), r.rowOf(periods.Before); from < to && r.root > 0 {
+		if from, to := r.rowOf(deltas.From), r.rowOf(deltas.Before); from < to && r.root > 0 {
 			c := cursors.Get().(*cursor)
 			c.run = r
 			c.first = first
@@ -83,7 +83,7 @@ func newScanner(runs []*run, periods Range, first, end int64) scanner {
 			c.minRow = from
 			c.endRow = to
 			c.head = item{Entry: Entry{Slot: r.root}}
-			c.period = nil
+			c.delta = nil
 			c.path = c.path[:0]
 			c.leaf = nil
 			s.open = append(s.open, c)
@@ -110,8 +110,8 @@ func (s *scanner) next() int64 {
 // step returns the next entry, or reads a page. least is not nil.
 func (s *scanner) step() (hit Hit, ok bool) {
 	c := s.least
-	hit = Hit{c.head.Entry, c.period}
-	ok = c.period != nil
+	hit = Hit{c.head.Entry, c.delta}
+	ok = c.delta != nil
 	if !ok {
 		p, err := c.run.read(c.head.Slot, c.leaf)
 		if err != nil {

@@ -52,22 +52,22 @@ type Client struct {
 	cfg   Config
 	shape atomic.Pointer[shape]
 
-	mu      sync.Mutex
-	changed sync.Cond
-	ledger  ledger
-	file    *memoryFile
-	target  string             // the node to connect to
-	abort   context.CancelFunc // ends the connection, or the attempt
-	link    *link              // nil: requests wait
-	problem error              // of the last attempt
-	overdue error              // there has been no link for Timeout
-	final   error              // the client is stale or closed
-	timer   *time.Timer        // sets overdue
-	calls   map[uint64]*call   // without an answer, by tag
-	tags    uint64
-	writes  int // among calls
-	direct  int // running writes that bypass the link
-	health  health
+	mu           sync.Mutex
+	changed      sync.Cond
+	writeHistory writeHistory
+	file         *memoryFile
+	target       string             // the node to connect to
+	abort        context.CancelFunc // ends the connection, or the attempt
+	link         *link              // nil: requests wait
+	problem      error              // of the last attempt
+	overdue      error              // there has been no link for Timeout
+	final        error              // the client is stale or closed
+	timer        *time.Timer        // sets overdue
+	calls        map[uint64]*call   // without an answer, by tag
+	tags         uint64
+	writes       int // among calls
+	direct       int // running writes that bypass the link
+	health       health
 }
 
 // call is a request in a frame.
@@ -86,7 +86,7 @@ func NewClient(cfg Config) (*Client, error) {
 		return nil, err
 	}
 	m.held = m.held || cfg.ReadOnly
-	c := &Client{cfg: cfg, ledger: restore(m), file: file, abort: func() {}, calls: map[uint64]*call{}}
+	c := &Client{cfg: cfg, writeHistory: restore(m), file: file, abort: func() {}, calls: map[uint64]*call{}}
 	c.changed.L = &c.mu
 	c.shape.Store(&shape{welcome: welcome{MinBlock: 1}, layout: cfg.Layout})
 	c.timer = time.AfterFunc(cfg.Timeout, c.giveUp)
@@ -113,13 +113,13 @@ func (c *Client) State() State {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	stall := c.stall()
-	s := State{Stale: c.ledger.stale, Epoch: c.ledger.epoch, HasEpoch: c.ledger.primaryBoot != 0,
-		Rebooted: c.ledger.rebooted, Overdue: c.overdue != nil, Stalled: stall != nil, Refuses: c.health.refused,
+	s := State{Stale: c.writeHistory.stale, Epoch: c.writeHistory.epoch, HasEpoch: c.writeHistory.primaryBoot != 0,
+		Rebooted: c.writeHistory.rebooted, Overdue: c.overdue != nil, Stalled: stall != nil, Refuses: c.health.refused,
 		Problem: cmp.Or(c.final, c.overdue, c.problem, stall)}
 	if c.link != nil && c.final == nil {
 		s.Primary = c.link.node
 		s.Writes = c.shape.Load().Writer == c.cfg.Attachment
-		s.Superseded = c.ledger.superseded
+		s.Superseded = c.writeHistory.superseded
 	}
 	return s
 }
@@ -128,13 +128,13 @@ func (c *Client) State() State {
 func (c *Client) Flushed() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return len(c.calls) == 0 && len(c.ledger.kept) == 0
+	return len(c.calls) == 0 && len(c.writeHistory.kept) == 0
 }
 
 // Drained reports whether Close would lose no write. Otherwise it flushes them.
 func (c *Client) Drained() bool {
 	c.mu.Lock()
-	idle, flushed := len(c.calls) == 0, len(c.ledger.kept) == 0
+	idle, flushed := len(c.calls) == 0, len(c.writeHistory.kept) == 0
 	c.mu.Unlock()
 	if idle && !flushed {
 		c.Sync(func(err error) {
@@ -163,8 +163,8 @@ func (c *Client) Close() {
 // makeStale is Revoke with mu held.
 func (c *Client) makeStale(why error) {
 	if c.final == nil {
-		c.ledger.stale = true
-		why = errors.Join(why, c.file.store(c.ledger.summary()))
+		c.writeHistory.stale = true
+		why = errors.Join(why, c.file.store(c.writeHistory.summary()))
 		c.finish(&deviceError{why.Error(), syscall.EIO})
 	}
 }
@@ -172,7 +172,7 @@ func (c *Client) makeStale(why error) {
 // finish ends the client. mu is held.
 func (c *Client) finish(err error) {
 	if c.final == nil {
-		c.final, c.ledger.kept = err, nil
+		c.final, c.writeHistory.kept = err, nil
 		c.timer.Stop()
 		c.file.close()
 		c.abort()
@@ -255,10 +255,10 @@ func (c *Client) complete(f *frame) error {
 		k.resent.at = f.at
 		err = c.remember(f.at)
 	case k.kind == kindWrite:
-		c.ledger.keep(k.payload, f.at)
+		c.writeHistory.keep(k.payload, f.at)
 		err = c.remember(f.at)
 	case k.kind == kindFlush:
-		c.ledger.release(k.covers)
+		c.writeHistory.release(k.covers)
 	}
 	k.done(f.payload, err)
 	return nil
@@ -269,6 +269,6 @@ func (c *Client) remember(at Point) error {
 	if c.final != nil {
 		return c.final
 	}
-	c.ledger.see(at)
-	return c.file.store(c.ledger.summary())
+	c.writeHistory.see(at)
+	return c.file.store(c.writeHistory.summary())
 }

@@ -34,8 +34,8 @@ func TestKeptLimit(t *testing.T) {
 			w.t.Error("drained with an unflushed write")
 		}
 		synctest.Wait()
-		if !c.Drained() || c.ledger.keptBytes != 0 {
-			w.t.Errorf("%d bytes are kept after a flush", c.ledger.keptBytes)
+		if !c.Drained() || c.writeHistory.keptBytes != 0 {
+			w.t.Errorf("%d bytes are kept after a flush", c.writeHistory.keptBytes)
 		}
 	})
 }

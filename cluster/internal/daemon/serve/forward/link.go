@@ -130,7 +130,7 @@ func (c *Client) Reaches(ctx context.Context, node string) (answers bool) {
 func (c *Client) hello() hello {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return hello{c.cfg.Attachment, c.ledger.held, c.ledger.regrant, version}
+	return hello{c.cfg.Attachment, c.writeHistory.held, c.writeHistory.regrant, version}
 }
 
 // errRegrant ends a connection whose hello has not asked for the lost right to write.
@@ -143,17 +143,17 @@ var ErrAwaitsWriter = errors.New("the source of the migration has not reached th
 func (c *Client) resume(l *link, sent hello, s *shape) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.ledger.awaitsWriter(&s.welcome) {
+	if c.writeHistory.awaitsWriter(&s.welcome) {
 		return ErrAwaitsWriter
 	}
-	lacking, err := c.ledger.continueWith(&s.welcome)
+	lacking, err := c.writeHistory.continueWith(&s.welcome)
 	if err != nil {
 		c.makeStale(err)
 	}
 	if err := c.remember(Point{}); err != nil {
 		return err
 	}
-	if c.ledger.regrant && !sent.Regrant {
+	if c.writeHistory.regrant && !sent.Regrant {
 		return errRegrant
 	}
 	if c.shape.Swap(s).Boot != s.Boot || c.overdue != nil {
@@ -168,7 +168,7 @@ func (c *Client) resume(l *link, sent hello, s *shape) error {
 		c.post(&call{frame: frame{kind: kindWrite, payload: k.payload}, resent: k, done: func([]byte, error) {}})
 	}
 	if s.Version >= version && s.Writer == c.cfg.Attachment {
-		l.enqueue(frame{kind: kindResumed, off: c.ledger.fromEpoch})
+		l.enqueue(frame{kind: kindResumed, off: c.writeHistory.fromEpoch})
 	}
 	for _, k := range open {
 		c.post(k)

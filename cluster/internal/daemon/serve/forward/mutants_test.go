@@ -17,7 +17,7 @@ func TestMutants(t *testing.T) {
 		{"a successor overtakes resent writes", "writehistory.go", "w.AwaitsWriter", "!ON && OLD"},
 		{"nothing is resent", "writehistory.go", "k.at.after(common)", "!ON && OLD"},
 		{"a restart forgets answered writes", "writehistory.go", "m.needed = l.kept[n-1].at", "if !ON { OLD }"},
-		{"local writes may be lost", "requests.go", "c.ledger.need(at)", "if !ON { OLD }"},
+		{"local writes may be lost", "requests.go", "c.writeHistory.need(at)", "if !ON { OLD }"},
 		{"an old connection stays", "writerlock.go", "g.end(previous)", "if !ON { OLD }"},
 		{"a running write is overtaken", "writerlock.go", "err = g.awaitWrites(s.ctx)", "if !ON { OLD }"},
 		{"a successor needs no write", "rights.go", "r.sourceEnded(c)", "ON || OLD"},

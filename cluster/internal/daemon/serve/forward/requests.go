@@ -43,7 +43,7 @@ func (c *Client) ask(f frame, current func() error, use func([]byte) error) erro
 			return err
 		}
 	}
-	k.covers = c.ledger.answered
+	k.covers = c.writeHistory.answered
 	c.post(k)
 	c.mu.Unlock()
 	return <-result
@@ -87,15 +87,15 @@ func (c *Client) submitHere(ops []nbd.Op) error {
 	if err != nil {
 		return err
 	}
-	c.ledger.release(c.ledger.answered)
-	c.ledger.need(at)
+	c.writeHistory.release(c.writeHistory.answered)
+	c.writeHistory.need(at)
 	return c.remember(at)
 }
 
 // makeRoom flushes if the kept writes have reached their limit.
 func (c *Client) makeRoom() error {
 	c.mu.Lock()
-	full := c.ledger.keptBytes >= maxKept
+	full := c.writeHistory.keptBytes >= maxKept
 	c.mu.Unlock()
 	if !full {
 		return nil
@@ -107,7 +107,7 @@ func (c *Client) makeRoom() error {
 func (c *Client) Sync(done func(error)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.post(&call{frame: frame{kind: kindFlush}, covers: c.ledger.answered, done: func(_ []byte, err error) { go done(err) }})
+	c.post(&call{frame: frame{kind: kindFlush}, covers: c.writeHistory.answered, done: func(_ []byte, err error) { go done(err) }})
 }
 
 // SyncNow is done only on the primary.

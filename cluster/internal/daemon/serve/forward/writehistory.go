@@ -35,8 +35,8 @@ type keptWrite struct {
 	at      Point // a history that reaches this point has the write
 }
 
-// ledger knows what the history of a primary must have, so that the device does not go back in time. It has no I/O.
-type ledger struct {
+// writeHistory knows what the history of a primary must have, so that the device does not go back in time. It has no I/O.
+type writeHistory struct {
 	memory
 	seen      []uint64 // the latest logs of the history that the device has seen
 	kept      []*keptWrite
@@ -47,12 +47,12 @@ type ledger struct {
 }
 
 // restore returns the ledger of a marsd that has started again, and so has no kept writes.
-func restore(m memory) ledger {
-	return ledger{memory: m, fromEpoch: m.epoch, seen: []uint64{m.needed.Log, m.newest.Log}}
+func restore(m memory) writeHistory {
+	return writeHistory{memory: m, fromEpoch: m.epoch, seen: []uint64{m.needed.Log, m.newest.Log}}
 }
 
 // summary is the argument for restore.
-func (l *ledger) summary() memory {
+func (l *writeHistory) summary() memory {
 	m := l.memory
 	if n := len(l.kept); n > 0 {
 		m.needed = l.kept[n-1].at
@@ -61,7 +61,7 @@ func (l *ledger) summary() memory {
 }
 
 // see notes a point of the present primary.
-func (l *ledger) see(at Point) {
+func (l *writeHistory) see(at Point) {
 	identifiesLog := at.Seq == l.newest.Seq && l.newest.Log == 0 && at.Log != 0
 	if at.Seq > l.newest.Seq || identifiesLog {
 		l.newest = at
@@ -69,13 +69,13 @@ func (l *ledger) see(at Point) {
 	}
 }
 
-func (l *ledger) keep(payload []byte, at Point) {
+func (l *writeHistory) keep(payload []byte, at Point) {
 	l.answered++
 	l.kept, l.keptBytes = append(l.kept, &keptWrite{l.answered, payload, at}), l.keptBytes+cap(payload)+keptOverhead
 }
 
 // release forgets the kept writes up to a number. From now on each history has to have them.
-func (l *ledger) release(number uint64) {
+func (l *writeHistory) release(number uint64) {
 	for len(l.kept) > 0 && l.kept[0].number <= number {
 		l.need(l.kept[0].at)
 		l.keptBytes -= cap(l.kept[0].payload) + keptOverhead
@@ -83,14 +83,14 @@ func (l *ledger) release(number uint64) {
 	}
 }
 
-func (l *ledger) need(at Point) {
+func (l *writeHistory) need(at Point) {
 	if at.after(l.needed) {
 		l.needed = at
 	}
 }
 
 // common returns how far a primary has the history that the device has seen; zero if nothing proves that.
-func (l *ledger) common(w *welcome) Point {
+func (l *writeHistory) common(w *welcome) Point {
 	for _, end := range w.History {
 		if end.Log != 0 && slices.Contains(l.seen, end.Log) {
 			return end
@@ -115,12 +115,12 @@ func endsAt(history []Point, p Point) bool {
 }
 
 // awaitsWriter reports whether a successor has to wait, because the primary can still lack answered writes of the source.
-func (l *ledger) awaitsWriter(w *welcome) bool {
+func (l *writeHistory) awaitsWriter(w *welcome) bool {
 	return w.AwaitsWriter && w.Writer < l.attachment && !l.held && l.primaryBoot != 0
 }
 
 // continueWith checks a primary. It returns the kept writes that this primary lacks, or why the device is stale.
-func (l *ledger) continueWith(w *welcome) (lacking []*keptWrite, err error) {
+func (l *writeHistory) continueWith(w *welcome) (lacking []*keptWrite, err error) {
 	common := l.common(w)
 	// A primary can lack the log of the grant. The opening gets the right again if no other device has written meanwhile.
 	regrant := l.held && !l.superseded && w.Writer < l.attachment && endsAt(w.History, l.needed)
@@ -138,7 +138,7 @@ func (l *ledger) continueWith(w *welcome) (lacking []*keptWrite, err error) {
 }
 
 // checkPrimary returns why the device cannot continue with a primary that has its history up to common.
-func (l *ledger) checkPrimary(w *welcome, common Point, regrant bool) error {
+func (l *writeHistory) checkPrimary(w *welcome, common Point, regrant bool) error {
 	writes := w.Writer == l.attachment
 	// Only the writer knows all flushed writes, so a successor accepts a new epoch only after the writer has accepted it.
 	staysWriter := (l.held && writes) || regrant
@@ -158,7 +158,7 @@ func (l *ledger) checkPrimary(w *welcome, common Point, regrant bool) error {
 }
 
 // follow takes the history, the epoch and the writer of a primary that checkPrimary has accepted.
-func (l *ledger) follow(w *welcome, regrant bool) {
+func (l *writeHistory) follow(w *welcome, regrant bool) {
 	writes := w.Writer == l.attachment
 	l.seen = l.seen[:0]
 	for _, end := range slices.Backward(w.History) {
