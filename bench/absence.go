@@ -117,15 +117,15 @@ func (n *marsNode) decode(ctx context.Context, result any, args ...string) error
 
 // measureReturn starts the absent member behind a long line, and waits until it has the bytes that differ.
 func (c *smallCluster) measureReturn(ctx context.Context, name, goal string, differ int64) error {
-	c.line.Set(packetpath.Shape{RoundTrip: packetpath.Distant, Rate: c.o.distanceMbit * packetpath.Mbit, Queue: time.Second})
-	defer c.line.Set(packetpath.Shape{})
-	c.line.Reset()
+	c.path.Set(packetpath.Shape{RoundTrip: packetpath.Distant, Rate: c.o.distanceMbit * packetpath.Mbit, Queue: time.Second})
+	defer c.path.Set(packetpath.Shape{})
+	c.path.Reset()
 	began := time.Now()
 	var samples, withState int
 	if err := inOrder(ctx, c.far.daemon, c.samplePreResyncSnapshot(&samples, &withState), c.far.reaches(c.a)); err != nil {
 		return err
 	}
-	sent := c.line.Carried(packetpath.East, packetpath.West).Bytes
+	sent := c.path.Carried(packetpath.East, packetpath.West).Bytes
 	c.row(name, goal+", always a kept state", "%.0f s; %.1f MiB of packets for %.1f MiB: **%.2f** times; a kept state in %d of %d samples",
 		time.Since(began).Seconds(), inMiB(sent), inMiB(differ), float64(sent)/float64(differ), withState, samples)
 	return realnode.CompareDisks(c.a.disk, c.far.disk)

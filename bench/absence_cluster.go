@@ -22,7 +22,7 @@ type smallCluster struct {
 	table     *table
 	size      int64 // of the device
 	dir       string
-	line      *packetpath.Line
+	path      *packetpath.Path
 	a, b, far *marsNode
 	mounts    []string
 	lastSeed  byte // of the last burst
@@ -31,7 +31,7 @@ type smallCluster struct {
 // prepare creates the machines. Call remove also after an error.
 func (c *smallCluster) prepare(bin string) (err error) {
 	c.size = 8 * c.o.absenceRoot
-	c.line = packetpath.New("cubic")
+	c.path = packetpath.New("cubic")
 	c.dir, err = tempIn(c.o, "absence")
 	if err != nil {
 		return err
@@ -44,7 +44,7 @@ func (c *smallCluster) prepare(bin string) (err error) {
 }
 
 func (c *smallCluster) newNode(bin, name string, site packetpath.Site) (*marsNode, error) {
-	host, err := c.line.Add(site)
+	host, err := c.path.Add(site)
 	if err != nil {
 		return nil, err
 	}
@@ -63,7 +63,7 @@ func (c *smallCluster) remove() (err error) {
 			n.proc.Kill()
 		}
 	}
-	c.line.Close()
+	c.path.Close()
 	for _, dir := range c.mounts {
 		err = errors.Join(err, syscall.Unmount(dir, syscall.MNT_DETACH))
 	}

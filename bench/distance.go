@@ -95,7 +95,7 @@ type distantPair struct {
 	o         options
 	bin, name string
 	shape     packetpath.Shape
-	line      *packetpath.Line
+	path      *packetpath.Path
 	hosts     map[*marsNode]*packetpath.Host
 }
 
@@ -106,7 +106,7 @@ func newDistantPair(o options, bin, name string, mbit int64) *distantPair {
 
 // start forms a cluster without a resource. Each node has a pool. Call stop also after an error.
 func (p *distantPair) start(ctx context.Context) (err error) {
-	p.line = packetpath.New(p.o.distanceTCP)
+	p.path = packetpath.New(p.o.distanceTCP)
 	if p.dir, err = tempIn(p.o, "distance"); err != nil {
 		return err
 	}
@@ -121,7 +121,7 @@ func (p *distantPair) start(ctx context.Context) (err error) {
 }
 
 func (p *distantPair) newNode(name string, site packetpath.Site) (*marsNode, error) {
-	host, err := p.line.Add(site)
+	host, err := p.path.Add(site)
 	if err != nil {
 		return nil, err
 	}
@@ -141,7 +141,7 @@ func (p *distantPair) newNode(name string, site packetpath.Site) (*marsNode, err
 
 func (p *distantPair) stop() {
 	p.pair.stop()
-	p.line.Close()
+	p.path.Close()
 }
 
 // amount returns the bytes that the line carries in the time of one transfer, in whole MiB.
@@ -152,9 +152,9 @@ func (p *distantPair) amount() int64 {
 // timed runs steps while the line is long, and stores their cost.
 func (p *distantPair) timed(cost *transfer, steps ...step) step {
 	return func(ctx context.Context) error {
-		p.line.Set(p.shape)
-		defer p.line.Set(packetpath.Shape{})
-		p.line.Reset()
+		p.path.Set(p.shape)
+		defer p.path.Set(packetpath.Shape{})
+		p.path.Reset()
 		begin := time.Now()
 		var early atomic.Int64
 		timer := time.AfterFunc(rampUp, func() { early.Store(p.carried()) })
@@ -166,7 +166,7 @@ func (p *distantPair) timed(cost *transfer, steps ...step) step {
 }
 
 func (p *distantPair) carried() int64 {
-	return p.line.Carried(packetpath.East, packetpath.West).Bytes + p.line.Carried(packetpath.West, packetpath.East).Bytes
+	return p.path.Carried(packetpath.East, packetpath.West).Bytes + p.path.Carried(packetpath.West, packetpath.East).Bytes
 }
 
 // profiled runs a step, and with -profile records both nodes for the time of one transfer.

@@ -48,7 +48,7 @@ func distantFlushTable(ctx context.Context, o options, bin string, rep *report) 
 
 // synchronous makes the line long for good, and then replicates r0 in mode sync.
 func (p *distantPair) synchronous(ctx context.Context) error {
-	p.line.Set(p.shape)
+	p.path.Set(p.shape)
 	return inOrder(ctx, p.replicate("r0"), p.a.command("set-sync-mode", "r0", "sync", "1"), p.a.command("wait-cluster"),
 		p.a.writeAtRate("r0", 4096, unlimited))
 }

@@ -159,7 +159,7 @@ func run(ctx context.Context, o options) error {
 		func() error { return costTables(ctx, o, bin, rep) },
 		func() error { return flushTable(ctx, o, bin, rep) },
 		func() error { return databaseTable(ctx, o, bin, rep) },
-		func() error { return lineTable(ctx, o, bin, rep) },
+		func() error { return pathTable(ctx, o, bin, rep) },
 		func() error { return restartTable(ctx, o, rep) },
 		func() error { return spindleTable(ctx, o, rep) },
 		func() error { return replicationTable(ctx, o, bin, rep) },

@@ -13,8 +13,8 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// lineTable measures the bytes of pgbench on the line and in the past. It counts all traffic of the loopback interface.
-func lineTable(ctx context.Context, o options, bin string, rep *report) (err error) {
+// pathTable measures the bytes of pgbench on the line and in the past. It counts all traffic of the loopback interface.
+func pathTable(ctx context.Context, o options, bin string, rep *report) (err error) {
 	if !o.rows.MatchString("line") {
 		return nil
 	}

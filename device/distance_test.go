@@ -62,7 +62,7 @@ func syncOverLine(t *testing.T, from, to *Engine, start int64, maxRounds int, ma
 }
 
 // A full sync needs few round trips, sends little more than the blocks that differ, and continues after an outage.
-func TestSyncOverLongLine(t *testing.T) {
+func TestSyncOverWAN(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const size, half = 40 << 20, 21 << 20
 		r := rand.New(rand.NewPCG(1, 1))

@@ -34,8 +34,8 @@ const (
 	// assumedCompressRate is the rate of the compressor before it has been measured, in bytes per second.
 	assumedCompressRate = 300e6
 	assumedZstdRate     = 150e6
-	// slowLine is the rate of a network below which zstd is used even if a busy processor makes it seem too slow.
-	slowLine = 12.5e6
+	// slowPath is the rate of a network below which zstd is used even if a busy processor makes it seem too slow.
+	slowPath = 12.5e6
 	// rateSample is the least amount of data from which a rate is computed, in bytes.
 	rateSample      = minPiece
 	tcpRateInterval = 250 * time.Millisecond // interval at which the delivery rate of TCP is read
@@ -76,7 +76,7 @@ func (c *compressor) choose(n int, accepted method, limit float64) method {
 	link := min(limit, cmp.Or(c.sendRate, limit), cmp.Or(c.tcpRate, limit))
 	best := withLZ4
 	switch {
-	case c.always, link <= max(slowLine, cmp.Or(c.zstdRate, assumedZstdRate)/rateMargin):
+	case c.always, link <= max(slowPath, cmp.Or(c.zstdRate, assumedZstdRate)/rateMargin):
 		best = accepted
 	case link > cmp.Or(c.compressRate, assumedCompressRate)/rateMargin:
 		return uncompressed
@@ -106,8 +106,8 @@ func (c *compressor) recordSend(n int, took time.Duration, g *timeoutConn) {
 	if now := time.Now(); now.Sub(c.tcpReadAt) >= tcpRateInterval {
 		c.tcpReadAt = now
 		c.tcpRate = deliveryRate(g.Conn)
-		if g.line != nil { // the connection can be one of many
-			c.tcpRate = max(c.tcpRate, g.line.Rate())
+		if g.path != nil { // the connection can be one of many
+			c.tcpRate = max(c.tcpRate, g.path.Rate())
 		}
 	}
 }

@@ -122,7 +122,7 @@ func DefaultConfig() Config {
 		MaxPeerConns:      4096,
 		MaxHandshakes:     1024,
 		MaxRequests:       64,
-		LogConnections:    maxLanes,
+		LogConnections:    maxSubstreams,
 		LogInterval:       10 * time.Second,
 	}
 }
@@ -154,8 +154,8 @@ func (c Config) Validate() error {
 			return fmt.Errorf("transport config: %s is %d, want at least 1", n.name, n.v)
 		}
 	}
-	if c.LogConnections > maxLanes {
-		return fmt.Errorf("transport config: LogConnections is %d, at most %d", c.LogConnections, maxLanes)
+	if c.LogConnections > maxSubstreams {
+		return fmt.Errorf("transport config: LogConnections is %d, at most %d", c.LogConnections, maxSubstreams)
 	}
 	if err := (&Traffic{Limits: c.Limits}).Validate(); err != nil {
 		return fmt.Errorf("transport config: %w", err)

@@ -28,8 +28,8 @@ type timeoutConn struct {
 
 	class Class // class of the latest request; on the server only
 
-	// The line to the client, and this connection as a part of it; on the server only, from the first request on.
-	line   *netpath.Line
+	// The path to the client, and this connection as a part of it; on the server only, from the first request on.
+	path   *netpath.Path
 	socket *netpath.Socket
 
 	in  inBuffer

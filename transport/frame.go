@@ -61,10 +61,10 @@ const (
 	flagsKnown = flagSealed | flagHeartbeat | flagError | flagCompressed | flagIdle | flagZstd | flagHistory | flagBundle | flagHeaderSum
 )
 
-// roomOnLine, as the durable length in a frame of a copy, says that more requests at a time would carry more. Clients
+// roomOnPath, as the durable length in a frame of a copy, says that more requests at a time would carry more. Clients
 // before version 0.6 ignore that field. A reply says so at most once for roomInterval bytes.
 const (
-	roomOnLine   = 1
+	roomOnPath   = 1
 	roomInterval = 64 << 10
 )
 
@@ -116,7 +116,7 @@ type frameReader struct {
 	arrived  arrival.Observer
 	place    arrival.Placer // may be nil
 
-	lineHasRoom func() // is told of roomOnLine; may be nil
+	pathHasRoom func() // is told of roomOnPath; may be nil
 }
 
 // next returns a frame with its content decompressed. It returns io.EOF only between frames, ErrTruncated if the stream

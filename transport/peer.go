@@ -41,7 +41,7 @@ type Peer struct {
 	rtt              atomic.Int64 // duration of the latest TCP handshake, which is one round trip, in nanoseconds
 	minStripeBacklog int64        // bytes; stripeBacklog except in tests
 
-	bundleEnded atomic.Pointer[time.Time] // when a bundle has last completed its log; see claimLane
+	bundleEnded atomic.Pointer[time.Time] // when a bundle has last completed its log; see claimSubstream
 
 	mu     sync.Mutex
 	closed bool
@@ -49,7 +49,7 @@ type Peer struct {
 	idle   map[*timeoutConn]bool // idle log subscriptions, see expireIdleLogs
 
 	// Each class has its own pool, so that classes never share a TCP connection. A stream uses a connection of its own,
-	// which is closed with it. That is a new one, except after claimLane.
+	// which is closed with it. That is a new one, except after claimSubstream.
 	pools   [numClasses]*http.Transport
 	dials   chan struct{} // a token for each connection being made
 	streams *http.Transport
@@ -68,8 +68,8 @@ func NewPeer(id *Identity, name, addr string, cfg Config) *Peer {
 	p.ctx, p.cancel = context.WithCancelCause(context.Background())
 	p.dials = make(chan struct{}, maxDials)
 	p.pools[ClassTree] = p.pool(ClassTree, p.dials)
-	p.pools[ClassLog] = p.pool(ClassLog, make(chan struct{}, maxLanes)) // lanes come together, and must delay no other call
-	p.pools[ClassLog].MaxIdleConnsPerHost = maxLanes
+	p.pools[ClassLog] = p.pool(ClassLog, make(chan struct{}, maxSubstreams)) // lanes come together, and must delay no other call
+	p.pools[ClassLog].MaxIdleConnsPerHost = maxSubstreams
 	p.pools[ClassSync] = p.pool(ClassSync, p.dials)
 	p.pools[ClassSync].MaxIdleConnsPerHost = p.cfg.MaxRequests // a new connection costs a transfer many round trips
 	p.streams = p.pool(ClassLog, p.dials)

@@ -43,11 +43,11 @@ func (p *Peer) Log(ctx context.Context, resource, log string, off int64,
 	defer fr.release()
 	defer p.setIdle(x, false)
 	fr.place = arrival.PlacerOf(ctx)
-	var lanes *bundle.Reader
+	var substreams *bundle.Reader
 	defer func() {
-		if lanes != nil {
+		if substreams != nil {
 			cancel()
-			lanes.Close()
+			substreams.Close()
 		}
 	}()
 	durable := int64(0)
@@ -59,7 +59,7 @@ func (p *Peer) Log(ctx context.Context, resource, log string, off int64,
 		p.setIdle(x, f.flags&flagIdle != 0)
 		durable = f.durable
 		sealed := f.flags&flagSealed != 0
-		if sealed && lanes != nil { // before deliver, which can end the subscription with its last piece
+		if sealed && substreams != nil { // before deliver, which can end the subscription with its last piece
 			now := time.Now()
 			p.bundleEnded.Store(&now)
 		}
@@ -72,13 +72,13 @@ func (p *Peer) Log(ctx context.Context, resource, log string, off int64,
 		if sealed {
 			return nil
 		}
-		if first && x.Header.Get(lanesHeader) == "" && p.worthStriping(durable-e.Offset) {
+		if first && x.Header.Get(substreamsHeader) == "" && p.worthStriping(durable-e.Offset) {
 			x.done()
 			return p.logStriped(ctx, e, deliver)
 		}
-		if f.flags&flagBundle != 0 && lanes == nil {
-			lanes = p.readBundle(subscription, x, number)
-			fr.r = lanes
+		if f.flags&flagBundle != 0 && substreams == nil {
+			substreams = p.readBundle(subscription, x, number)
+			fr.r = substreams
 		}
 	}
 }
@@ -89,7 +89,7 @@ func (p *Peer) subscribe(ctx context.Context, e Error, query url.Values) (*excha
 	query.Set("sum", sumOfHeader)
 	decoders := p.acceptCompressed(query)
 	x, err := p.start(ctx, request{
-		class: ClassLog, stream: !p.claimLane(), method: "GET", path: "/v1/log/" + e.Resource + "/" + e.Log, query: query,
+		class: ClassLog, stream: !p.claimSubstream(), method: "GET", path: "/v1/log/" + e.Resource + "/" + e.Log, query: query,
 	})
 	if err != nil {
 		return nil, nil, err
@@ -98,9 +98,9 @@ func (p *Peer) subscribe(ctx context.Context, e Error, query url.Values) (*excha
 	return x, &frameReader{r: x.Body, decoders: decoders, arrived: arrival.ObserverOf(ctx)}, nil
 }
 
-// claimLane reports whether a subscription may take the connection of a former lane, which saves two round trips between
+// claimSubstream reports whether a subscription may take the connection of a former lane, which saves two round trips between
 // two logs. One may after each bundle, and only at once: a kept connection to a dead peer fails later than a new one.
-func (p *Peer) claimLane() bool {
+func (p *Peer) claimSubstream() bool {
 	ended := p.bundleEnded.Swap(nil)
 	return ended != nil && time.Since(*ended) < silentHeartbeats*p.cfg.HeartbeatInterval
 }
@@ -115,17 +115,17 @@ func (p *Peer) readBundle(ctx context.Context, first *exchange, number string) *
 		}
 		// A lane has no heartbeats. The server ends an idle one with a heartbeat of the subscription.
 		x.setReadTimeout(idleIntervals * silence)
-		return laneBody{x.Body, x.done}, nil
+		return substreamBody{x.Body, x.done}, nil
 	})
 }
 
-// laneBody is the reply to a request for a lane.
-type laneBody struct {
+// substreamBody is the reply to a request for a lane.
+type substreamBody struct {
 	io.Reader
 	done func()
 }
 
-func (b laneBody) Close() error {
+func (b substreamBody) Close() error {
 	b.done()
 	return nil
 }

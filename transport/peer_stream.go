@@ -290,7 +290,7 @@ func (p *Peer) frames(ctx context.Context, e Error, q request, read func(*frameR
 	}
 	defer x.done()
 	x.setReadTimeout(silentHeartbeats * p.cfg.HeartbeatInterval)
-	pos, err := read(&frameReader{r: x.Body, decoders: decoders, lineHasRoom: func() { window.Widen(ctx) }})
+	pos, err := read(&frameReader{r: x.Body, decoders: decoders, pathHasRoom: func() { window.Widen(ctx) }})
 	if err != nil {
 		return Position{}, p.wrapError(ctx, e, err)
 	}
@@ -336,8 +336,8 @@ func readReply(fr *frameReader, off int64, take func([]byte) error) (pos Positio
 			}
 			return pos, nil
 		}
-		if f.durable == roomOnLine && fr.lineHasRoom != nil {
-			fr.lineHasRoom()
+		if f.durable == roomOnPath && fr.pathHasRoom != nil {
+			fr.pathHasRoom()
 		}
 		if err := take(f.payload); err != nil {
 			return pos, err

@@ -80,7 +80,7 @@ func (w *world) endlessSync(t *testing.T) (arrived *atomic.Int64, stop func()) {
 func TestLogGoesFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const size = 48 << 20
-		w := lossyWorld(t, maxLanes, 75*time.Millisecond)
+		w := lossyWorld(t, maxSubstreams, 75*time.Millisecond)
 		l := w.h.log(randomBytes(2, size))
 		l.sealed = true
 		arrived, stop := w.endlessSync(t)

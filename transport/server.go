@@ -226,7 +226,7 @@ func (s *Server) routes() http.Handler {
 	handle("GET /v1/tree/digests", ClassTree, true, (*call).treeDigests)
 	handle("POST /v1/tree/dirs", ClassTree, true, (*call).treeDirs)
 	handle("GET /v1/log/{resource}/{log}", ClassLog, false, (*call).log)
-	handle("GET /v1/lane/{bundle}", ClassLog, false, (*call).lane)
+	handle("GET /v1/lane/{bundle}", ClassLog, false, (*call).substream)
 	handle("POST /v1/received/{resource}/{log}", ClassTree, true, (*call).received)
 	handle("POST /v1/query/{resource}", ClassSync, true, (*call).query)
 	handle("GET /v1/range/{resource}", ClassSync, true, (*call).readRange)
@@ -271,8 +271,8 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request, class Class, boun
 		}
 	}
 	c.peerSend = s.sending.peer(c.peer)
-	if c.conn.line != c.peerSend.line {
-		c.conn.line = c.peerSend.line
+	if c.conn.path != c.peerSend.line {
+		c.conn.path = c.peerSend.line
 		c.conn.socket = netpath.NewSocket(gaugeOf(c.conn.Conn))
 	}
 	c.limits = append(c.limits, s.sending.bucket(bucketKey{class: class, peer: c.peer}))

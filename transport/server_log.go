@@ -61,7 +61,7 @@ func (c *call) log() error {
 	if err != nil {
 		return err
 	}
-	offer, err := c.acceptLanes()
+	offer, err := c.acceptSubstreams()
 	if err != nil {
 		return err
 	}
@@ -113,18 +113,18 @@ type frameWriter struct {
 	sentAt        time.Time // when the latest frame was sent
 	header        [frameHeader]byte
 
-	flow        *netpath.Flow
-	rank        netpath.Rank
-	throttled   bool           // a limit of traffic has delayed the latest frame
-	sinceRoom   int            // bytes since the latest chance for roomOnLine
-	bundle      *bundle.Writer // nil while the reply has one connection
-	askForLanes func(left int) // is called with the unsent bytes of a frame; nil without a bundle
+	flow             *netpath.Flow
+	rank             netpath.Rank
+	throttled        bool           // a limit of traffic has delayed the latest frame
+	sinceRoom        int            // bytes since the latest chance for roomOnPath
+	bundle           *bundle.Writer // nil while the reply has one connection
+	askForSubstreams func(left int) // is called with the unsent bytes of a frame; nil without a bundle
 }
 
 func (c *call) newFrameWriter(ctx context.Context) *frameWriter {
 	fw := &frameWriter{c: c, ctx: ctx, conn: c.conn, piece: 64 << 10}
 	fw.compressor = &c.peerSend.compressors[c.class]
-	fw.flow = c.conn.line.NewFlow(c.conn.socket, c.s.cfg.HeartbeatInterval)
+	fw.flow = c.conn.path.NewFlow(c.conn.socket, c.s.cfg.HeartbeatInterval)
 	fw.rank = ranks[c.class]
 	fw.history.pool = c.s.sending.histories
 	if accept := strings.Split(c.r.URL.Query().Get("accept"), ","); slices.Contains(accept, acceptLZ4) {
@@ -182,8 +182,8 @@ func (fw *frameWriter) sendData(f frame) error {
 	}
 	limited := time.Since(begin)
 	fw.throttled = limited > time.Millisecond
-	if fw.c.class == ClassSync && fw.lineHasRoom(size) {
-		f.durable = roomOnLine
+	if fw.c.class == ClassSync && fw.pathHasRoom(size) {
+		f.durable = roomOnPath
 	}
 	fw.reviewHistory()
 	f.flags |= fw.history.flag()
@@ -243,7 +243,7 @@ type logStream struct {
 	durable int64
 	sealed  bool
 	idle    idleState
-	offer   laneOffer
+	offer   substreamOffer
 	fail    context.CancelCauseFunc // ends ctx
 }
 

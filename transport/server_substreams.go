@@ -14,16 +14,16 @@ import (
 // falls behind becomes a bundle: the client opens further connections, the lanes, and the frames are spread over them.
 
 const (
-	// maxLanes is the most connections of one log subscription.
-	maxLanes = 64
-	// laneIdleIntervals is the number of heartbeat intervals without data after which a lane ends. Its connection remains
+	// maxSubstreams is the most connections of one log subscription.
+	maxSubstreams = 64
+	// substreamIdleIntervals is the number of heartbeat intervals without data after which a lane ends. Its connection remains
 	// for the next lane of any log.
-	laneIdleIntervals = 5
-	// lanesHeader, in the reply to a subscription, says that the server will ask for lanes when it needs them.
-	lanesHeader = "Mars-Lanes"
+	substreamIdleIntervals = 5
+	// substreamsHeader, in the reply to a subscription, says that the server will ask for lanes when it needs them.
+	substreamsHeader = "Mars-Lanes"
 )
 
-var errLaneBroken = errors.New("one of the connections of the subscription is broken")
+var errSubstreamBroken = errors.New("one of the connections of the subscription is broken")
 
 // bundleKey names a bundle. The client has drawn the number.
 type bundleKey struct {
@@ -37,39 +37,39 @@ type openBundle struct {
 	fail context.CancelCauseFunc // ends the subscription
 }
 
-// laneOffer is the offer of a client to open lanes. The zero value is no offer.
-type laneOffer struct {
-	key   bundleKey
-	lanes int
+// substreamOffer is the offer of a client to open lanes. The zero value is no offer.
+type substreamOffer struct {
+	key        bundleKey
+	substreams int
 }
 
-// acceptLanes returns the offer in a request, and confirms it in the reply.
-func (c *call) acceptLanes() (laneOffer, error) {
+// acceptSubstreams returns the offer in a request, and confirms it in the reply.
+func (c *call) acceptSubstreams() (substreamOffer, error) {
 	_, measurable := gaugeOf(c.conn.Conn)()
 	if !measurable || !c.r.URL.Query().Has("bundle") {
-		return laneOffer{}, nil
+		return substreamOffer{}, nil
 	}
 	number, err := c.number("bundle")
 	if err != nil {
-		return laneOffer{}, err
+		return substreamOffer{}, err
 	}
-	c.w.Header().Set(lanesHeader, "1")
-	lanes, err := c.number("lanes")
-	return laneOffer{bundleKey{c.peer, number}, int(min(lanes, maxLanes))}, err
+	c.w.Header().Set(substreamsHeader, "1")
+	substreams, err := c.number("lanes")
+	return substreamOffer{bundleKey{c.peer, number}, int(min(substreams, maxSubstreams))}, err
 }
 
-// neededLanes returns how many lanes a log needs, of whose present frame so many bytes are left; 0 if it has enough.
-func (ls *logStream) neededLanes(left int) int {
+// neededSubstreams returns how many lanes a log needs, of whose present frame so many bytes are left; 0 if it has enough.
+func (ls *logStream) neededSubstreams(left int) int {
 	durable, _, err := ls.src.Wait(ls.ctx, -1)
 	if err != nil || ls.throttled { // the next wait for the log returns the error
 		return 0
 	}
-	return min(ls.flow.Needs(durable-ls.off+int64(left)), ls.offer.lanes)
+	return min(ls.flow.Needs(durable-ls.off+int64(left)), ls.offer.substreams)
 }
 
 // considerBundle turns the subscription into a bundle if it needs lanes. That is only possible between two frames.
 func (ls *logStream) considerBundle() error {
-	mayBegin := ls.bundle == nil && ls.offer.lanes > 1
+	mayBegin := ls.bundle == nil && ls.offer.substreams > 1
 	if !mayBegin || !ls.flow.MayNeedMore(ls.durable-ls.off) {
 		return nil
 	}
@@ -77,8 +77,8 @@ func (ls *logStream) considerBundle() error {
 	if err := ls.sendRaw(ls.header[:]); err != nil {
 		return err
 	}
-	ls.bundle = bundle.NewWriter(ls.flow, ls.c.asLane(), laneIdleIntervals*ls.c.s.cfg.HeartbeatInterval, ls.fail)
-	ls.askForLanes = func(left int) { ls.bundle.Ask(ls.neededLanes(left)) }
+	ls.bundle = bundle.NewWriter(ls.flow, ls.c.asSubstream(), substreamIdleIntervals*ls.c.s.cfg.HeartbeatInterval, ls.fail)
+	ls.askForSubstreams = func(left int) { ls.bundle.Ask(ls.neededSubstreams(left)) }
 	ls.c.s.bundles.Store(ls.offer.key, openBundle{ls.bundle, ls.fail})
 	return nil
 }
@@ -91,10 +91,12 @@ func (ls *logStream) endBundle() {
 	}
 }
 
-func (c *call) asLane() bundle.Lane { return bundle.Lane{Socket: c.conn.socket, Send: c.send} }
+func (c *call) asSubstream() bundle.Substream {
+	return bundle.Substream{Socket: c.conn.socket, Send: c.send}
+}
 
-// lane lends the connection to a subscription of the same peer.
-func (c *call) lane() error {
+// substream lends the connection to a subscription of the same peer.
+func (c *call) substream() error {
 	number, err := strconv.ParseUint(c.r.PathValue("bundle"), 10, 64)
 	if err != nil {
 		return fmt.Errorf("%w: number of the bundle: %v", ErrRefused, err)
@@ -108,8 +110,8 @@ func (c *call) lane() error {
 		return err
 	}
 	b := found.(openBundle)
-	stop := context.AfterFunc(c.ctx, func() { b.fail(errLaneBroken) })
+	stop := context.AfterFunc(c.ctx, func() { b.fail(errSubstreamBroken) })
 	defer stop()
-	b.Serve(c.asLane())
+	b.Serve(c.asSubstream())
 	return nil
 }

@@ -25,8 +25,8 @@ func rankOf(src LogSource) netpath.Rank {
 	return netpath.Log
 }
 
-// lineHasRoom reports whether the next frame of a copy, of so many bytes, should have roomOnLine.
-func (fw *frameWriter) lineHasRoom(bytes int) bool {
+// pathHasRoom reports whether the next frame of a copy, of so many bytes, should have roomOnPath.
+func (fw *frameWriter) pathHasRoom(bytes int) bool {
 	fw.sinceRoom += bytes
 	if fw.sinceRoom < roomInterval {
 		return false
@@ -85,7 +85,7 @@ func (fw *frameWriter) sendInTurns(b frameBytes, behind int64) error {
 	}
 	for b.len() > 0 {
 		if fw.bundle != nil {
-			fw.askForLanes(b.len())
+			fw.askForSubstreams(b.len())
 		}
 		grant, err := fw.flow.Acquire(fw.ctx, b.len(), int64(b.len())+behind)
 		if err != nil {

@@ -70,7 +70,7 @@ func (w *world) connections() int {
 }
 
 // Four connections are about four times as fast on a long line.
-func TestLogLanesAreFasterWithLongDelay(t *testing.T) {
+func TestLogSubstreamsAreFasterWithLongDelay(t *testing.T) {
 	content := randomBytes(21, 32*portion)
 	took := map[int]time.Duration{}
 	for _, n := range []int{1, 4} {
@@ -96,7 +96,7 @@ func TestLogLanesAreFasterWithLongDelay(t *testing.T) {
 }
 
 // The log that follows a bundle at once needs no new connection. A later one does not rely on a kept connection.
-func TestNextLogTakesLane(t *testing.T) {
+func TestNextLogTakesSubstream(t *testing.T) {
 	const roundTrip = 100 * time.Millisecond
 	errComplete := errors.New("the copy has its final length") // a replica ends its subscription in this way
 	for pause, wantKept := range map[time.Duration]bool{roundTrip: true, 4 * time.Second: false} {
@@ -132,7 +132,7 @@ func TestNextLogTakesLane(t *testing.T) {
 
 // A subscription that is only a little behind, or whose server is near, uses one connection. A running one gets more,
 // and they end when it has caught up.
-func TestLogLanesOnlyWhenFarBehind(t *testing.T) {
+func TestLogSubstreamsOnlyWhenFarBehind(t *testing.T) {
 	const far = 4 * portion
 	for _, c := range []struct {
 		delay time.Duration
@@ -167,7 +167,7 @@ func TestLogLanesOnlyWhenFarBehind(t *testing.T) {
 }
 
 // A log that is fetched over lanes grows by steps of various sizes with long pauses, and ends at any offset.
-func TestLogLanesFollowGrowth(t *testing.T) {
+func TestLogSubstreamsFollowGrowth(t *testing.T) {
 	const s = portion
 	content := randomBytes(22, 9*s+5)
 	for i, end := range []int64{1, s + 1, 4 * s, 9*s + 5} {
@@ -202,7 +202,7 @@ func TestLogLanesFollowGrowth(t *testing.T) {
 }
 
 // Lanes that get no data do not time out, although new data arrives on the first connection all the time.
-func TestLogLanesOfSlowWriter(t *testing.T) {
+func TestLogSubstreamsOfSlowWriter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := lossyWorld(t, 4, 20*time.Millisecond)
 		l := w.h.log(randomBytes(24, 4*portion))
@@ -228,7 +228,7 @@ func TestLogLanesOfSlowWriter(t *testing.T) {
 }
 
 // Cut connections and bit flips lose, duplicate and damage nothing, and the error has the offset at which to continue.
-func TestLogLanesResume(t *testing.T) {
+func TestLogSubstreamsResume(t *testing.T) {
 	content := randomBytes(25, 12*portion+77)
 	for name, link := range map[string]faultnet.Link{
 		"cuts":  {Delay: 20 * time.Millisecond, BreakEvery: 600_000},
@@ -262,7 +262,7 @@ func TestLogLanesResume(t *testing.T) {
 }
 
 // When a new subscription begins, the server ends the half-open old one with all its connections.
-func TestLogLanesAreSuperseded(t *testing.T) {
+func TestLogSubstreamsAreSuperseded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := lossyWorld(t, 4, 20*time.Millisecond)
 		l := w.h.log(randomBytes(26, 3*portion))
@@ -297,7 +297,7 @@ func TestLogLanesAreSuperseded(t *testing.T) {
 }
 
 // An idle bundle has few heartbeats, and does not time out. The history of its compression spans all lanes.
-func TestLogLanesWithHistoryAndIdleTime(t *testing.T) {
+func TestLogSubstreamsWithHistoryAndIdleTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := lossyWorld(t, 4, 20*time.Millisecond)
 		w.server.sending.compression.always = true

@@ -80,7 +80,7 @@ type sendState struct {
 type peerSendState struct {
 	compressors  [numClasses]compressor
 	syncRequests chan struct{} // a token for each running one
-	line         *netpath.Line
+	line         *netpath.Path
 }
 
 // maxSendStates is the maximum size of the maps. Peers are authenticated and resources known, so the maps are small

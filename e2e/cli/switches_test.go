@@ -183,10 +183,10 @@ func makeCombinations(a, b *rig.Node, list []*combination) {
 	t := a.T
 	t.Helper()
 	var wg sync.WaitGroup
-	lane := make(chan *combination)
+	substream := make(chan *combination)
 	for range 4 {
 		wg.Go(func() {
-			for k := range lane {
+			for k := range substream {
 				k.disk = b.Disk("disk-"+k.res, rig.MiB)
 				first, second := a, b
 				diskA := a.Disk("disk-"+k.res, rig.MiB)
@@ -204,9 +204,9 @@ func makeCombinations(a, b *rig.Node, list []*combination) {
 		})
 	}
 	for _, k := range list {
-		lane <- k
+		substream <- k
 	}
-	close(lane)
+	close(substream)
 	wg.Wait()
 	if t.Failed() {
 		t.FailNow()

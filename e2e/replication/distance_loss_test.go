@@ -13,7 +13,7 @@ func TestDistantLogOnLossyLine(t *testing.T) {
 	testutil.Long(t)
 	const size, written = 64 * rig.MiB, 24 * rig.MiB
 	p := startPair(t, twoSites)
-	lossy := longLine
+	lossy := wan
 	lossy.Loss = 0.001
 	p.Packets.Set(lossy)
 	p.a.CreateResource(p.a.Disk("disk", size))

@@ -22,7 +22,7 @@ func TestDistantSyncThroughOutage(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			p := startPair(t, twoSites)
 			p.a.CreateResource(p.a.RandomDisk("disk", size))
-			p.Packets.Set(longLine)
+			p.Packets.Set(wan)
 			p.b.Adm("join-resource", "r0", p.b.Disk("disk", size))
 			p.b.WaitFor("has two thirds", func() bool { return p.carried() > size*2/3 })
 			if silent.target {

@@ -15,13 +15,13 @@ type distantPair struct {
 }
 
 // newDistantPair starts a parallel test with the proxy that counts round trips.
-func newDistantPair(t *testing.T) distantPair { return startPair(t, rig.WithLine()) }
+func newDistantPair(t *testing.T) distantPair { return startPair(t, rig.WithPath()) }
 
 // twoSites is a line of packets, with a in the east and b in the west.
 var twoSites = rig.AtSites(packetpath.East, packetpath.West)
 
-// longLine is a line between continents.
-var longLine = packetpath.Shape{RoundTrip: packetpath.Distant, Rate: 100 * packetpath.Mbit}
+// wan is a line between continents.
+var wan = packetpath.Shape{RoundTrip: packetpath.Distant, Rate: 100 * packetpath.Mbit}
 
 // startPair starts a parallel test. prepare can change the nodes before they start.
 func startPair(t *testing.T, line rig.Option, prepare ...func(distantPair)) distantPair {

@@ -27,7 +27,7 @@ func TestDistantPostgreSQL(t *testing.T) {
 	}
 
 	p.StartLoad()
-	c.Packets.Set(longLine)
+	c.Packets.Set(wan)
 	b.Adm("join-resource", "r0", b.Disk("data", postgres.DataSize), "wal="+b.Disk("wal", postgres.WALSize))
 	replicated := follows(a, b)
 	b.Adm("attach-fuse", "r0")

@@ -16,9 +16,9 @@ import (
 	"mars/internal/testkit/testutil"
 )
 
-// TestAutoPostgreSQLOnALongLine runs pgbench in mode sync for MARS_SOAK, with the spans of the shipped example. Checkpoints
+// TestAutoPostgreSQLOnWAN runs pgbench in mode sync for MARS_SOAK, with the spans of the shipped example. Checkpoints
 // exceed the line, which also stalls. The role record must not change, and the death of the primary must lose no commit.
-func TestAutoPostgreSQLOnALongLine(t *testing.T) {
+func TestAutoPostgreSQLOnWAN(t *testing.T) {
 	testutil.Soak(t)
 	// The line is thin, so that a small load exceeds it for longer than the primary would wait for a silent standby.
 	shape := packetpath.Shape{RoundTrip: packetpath.Distant, Rate: 2 * packetpath.Mbit, Queue: 300 * time.Millisecond, Loss: 0.001}

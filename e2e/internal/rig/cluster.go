@@ -38,11 +38,11 @@ type Cluster struct {
 	T     testing.TB
 	Dir   string
 	Nodes []*Node
-	Net   *Network           // nil with loopback addresses
-	Line  *faultnet.LongLine // nil without WithLine
+	Net   *Network      // nil with loopback addresses
+	Line  *faultnet.WAN // nil without WithPath
 	opt   clusterOptions
 
-	Packets *packetpath.Line   // nil without AtSites
+	Packets *packetpath.Path   // nil without AtSites
 	hosts   []*packetpath.Host // by node
 
 	Cure   func() // removes the cause of a trouble; an operator does so after a command that why advises has shown it
@@ -51,7 +51,7 @@ type Cluster struct {
 
 type clusterOptions struct {
 	netns bool
-	line  bool
+	path  bool
 	sites []packetpath.Site // by node
 	args  []string          // further arguments of every marsd
 	apart bool              // only directories, no cluster and no marsd
@@ -89,7 +89,7 @@ func NewCluster(t testing.TB, n int, opts ...Option) *Cluster {
 	var addrs []string
 	switch {
 	case c.opt.sites != nil:
-		addrs = c.layPacketLine(n)
+		addrs = c.layPacketPath(n)
 	case c.opt.netns:
 		c.Net = NewNetwork(t, n)
 		addrs = c.Net.addrs
@@ -103,8 +103,8 @@ func NewCluster(t testing.TB, n int, opts ...Option) *Cluster {
 			SmallFS(t, node.Root(), c.opt.mars[i])
 		}
 	}
-	if c.opt.line {
-		c.layLine()
+	if c.opt.path {
+		c.layPath()
 	}
 	t.Cleanup(c.end)
 	if !c.opt.apart {

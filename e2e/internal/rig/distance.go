@@ -15,8 +15,8 @@ const TiB = 1 << 40
 // one. The nodes do not know their sites.
 func AtSites(sites ...packetpath.Site) Option { return func(o *clusterOptions) { o.sites = sites } }
 
-// layPacketLine creates the hosts of n nodes, and returns their addresses.
-func (c *Cluster) layPacketLine(n int) (addrs []string) {
+// layPacketPath creates the hosts of n nodes, and returns their addresses.
+func (c *Cluster) layPacketPath(n int) (addrs []string) {
 	c.Packets, c.hosts = packetpath.ForTest(c.T, c.opt.sites[:n]...)
 	for _, h := range c.hosts {
 		addrs = append(addrs, h.Addr)
@@ -24,9 +24,9 @@ func (c *Cluster) layPacketLine(n int) (addrs []string) {
 	return addrs
 }
 
-// WithLine lets all connections between the nodes cross the proxy Cluster.Line, which has no delay until the test sets
+// WithPath lets all connections between the nodes cross the proxy Cluster.Line, which has no delay until the test sets
 // one. It is for tests that count round trips; others use AtSites.
-func WithLine() Option { return func(o *clusterOptions) { o.line = true } }
+func WithPath() Option { return func(o *clusterOptions) { o.path = true } }
 
 // Site returns the node's end of Cluster.Line: East for hosta, and West for the others.
 func (n *Node) Site() faultnet.Site {
@@ -36,9 +36,9 @@ func (n *Node) Site() faultnet.Site {
 	return faultnet.West
 }
 
-// layLine puts a new line between the nodes.
-func (c *Cluster) layLine() {
-	c.Line = faultnet.NewLongLine()
+// layPath puts a new line between the nodes.
+func (c *Cluster) layPath() {
+	c.Line = faultnet.NewWAN()
 	c.T.Cleanup(c.Line.Close)
 	for _, n := range c.Nodes {
 		if err := n.PlaceAt(c.Line, n.Site()); err != nil {

@@ -1,7 +1,7 @@
 // Package faultnet is a network that delays, throttles, cuts, loses and lies,
 // on a seed. Network lives in memory and works inside testing/synctest; Wrap puts
 // the same faults onto any net.Conn, and Forward a Network between real processes.
-// Faults may change while connections are open. LongLine is a long and fast line
+// Faults may change while connections are open. WAN is a long and fast line
 // between real processes that counts round trips and bytes.
 //
 // # Guarantees
@@ -99,18 +99,18 @@ type path struct {
 	nextFlip int64
 	// nextBreak is the number of the byte that is the last one (BreakEvery).
 	nextBreak int64
-	own       line
-	shared    *line // with other streams; nil: own
+	own       rateLimit
+	shared    *rateLimit // with other streams; nil: own
 }
 
-// line is what Rate limits.
-type line struct {
+// rateLimit is what Rate limits.
+type rateLimit struct {
 	mu   sync.Mutex
 	free time.Time // when it has sent what it was given
 }
 
 // send is when n more bytes have been sent.
-func (ln *line) send(n int, rate int64) time.Time {
+func (ln *rateLimit) send(n int, rate int64) time.Time {
 	ln.mu.Lock()
 	defer ln.mu.Unlock()
 	if now := time.Now(); ln.free.Before(now) {
@@ -123,7 +123,7 @@ func (ln *line) send(n int, rate int64) time.Time {
 }
 
 // backlog is how long it takes to send what it was given.
-func (ln *line) backlog() time.Duration {
+func (ln *rateLimit) backlog() time.Duration {
 	ln.mu.Lock()
 	defer ln.mu.Unlock()
 	return max(0, time.Until(ln.free))

@@ -123,15 +123,15 @@ func (f *Forwarder) accept() {
 func (f *Forwarder) out() Link  { return f.n.link(f.from, f.to) }
 func (f *Forwarder) back() Link { return f.n.link(f.to, f.from) }
 
-// line is what all that goes from one host to another shares.
-func (n *Network) line(from, to string) *line {
+// rateLimit is what all that goes from one host to another shares.
+func (n *Network) rateLimit(from, to string) *rateLimit {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	k := [2]string{from, to}
-	if n.lines[k] == nil {
-		n.lines[k] = &line{}
+	if n.rateLimits[k] == nil {
+		n.rateLimits[k] = &rateLimit{}
 	}
-	return n.lines[k]
+	return n.rateLimits[k]
 }
 
 func refuse(c *net.TCPConn) {
@@ -146,7 +146,7 @@ func (f *Forwarder) serve(c *net.TCPConn) {
 		return
 	}
 	near, far := pair(f.n.dice, fakeAddr(f.from, c.RemoteAddr()), fakeAddr(f.to, u.RemoteAddr()), f.out, f.back)
-	near.out.path.shared, far.out.path.shared = f.n.line(f.from, f.to), f.n.line(f.to, f.from)
+	near.out.path.shared, far.out.path.shared = f.n.rateLimit(f.from, f.to), f.n.rateLimit(f.to, f.from)
 	f.n.mu.Lock()
 	f.n.dials++
 	f.n.streams[near] = f.n.dials
@@ -284,7 +284,7 @@ func emit(to *net.TCPConn, from *conn) {
 
 func (f *Forwarder) receive(dst *net.UDPAddr) {
 	buf := make([]byte, 64<<10)
-	shared := f.n.line(f.from, f.to)
+	shared := f.n.rateLimit(f.from, f.to)
 	for {
 		k, _, err := f.packets.ReadFromUDP(buf)
 		if f.ctx.Err() != nil {

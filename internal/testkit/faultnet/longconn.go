@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	maxPiece   = 256 << 10             // bytes that a LongLine moves at once
+	maxPiece   = 256 << 10             // bytes that a WAN moves at once
 	pieceTime  = 5 * time.Millisecond  // for which one piece occupies a line with a rate, at most
 	queueTime  = 50 * time.Millisecond // length of the queue before such a line
 	flowBytes  = 32 << 20              // on their way in one direction of a connection, at most
@@ -21,7 +21,7 @@ const (
 
 var pieceBuffers = sync.Pool{New: func() any { return new([maxPiece]byte) }}
 
-// piece is a part of a stream on its way over a LongLine.
+// piece is a part of a stream on its way over a WAN.
 type piece struct {
 	data  []byte
 	end   error // of the stream, instead of data
@@ -29,9 +29,9 @@ type piece struct {
 	chain int // number of its round trip
 }
 
-// longConn is a connection over a LongLine.
+// longConn is a connection over a WAN.
 type longConn struct {
-	line   *LongLine
+	path   *WAN
 	ctx    context.Context // ends when the connection breaks
 	cancel context.CancelFunc
 	server Site
@@ -48,9 +48,9 @@ type flow struct {
 }
 
 // carry connects a client with the server at target, until both directions have ended.
-func (l *LongLine) carry(client *net.TCPConn, at Site, target string) {
+func (l *WAN) carry(client *net.TCPConn, at Site, target string) {
 	defer client.Close()
-	c := &longConn{line: l, server: at}
+	c := &longConn{path: l, server: at}
 	c.ctx, c.cancel = context.WithCancel(l.ctx)
 	defer c.cancel()
 	c.pause(l.await(c.ctx, func() bool { return l.held == [2]bool{} }).RoundTrip)
@@ -86,7 +86,7 @@ func (c *longConn) pause(d time.Duration) {
 // send puts what the source writes onto the line, as fast as the queue has room.
 func (f *flow) send() {
 	defer close(f.pieces)
-	l := f.line
+	l := f.path
 	maySend := func() bool { return !l.held[f.from] && f.inFlight < flowBytes }
 	for shape := l.await(f.ctx, maySend); ; {
 		p := readPiece(f.src, shape.Rate)
@@ -118,7 +118,7 @@ func readPiece(src io.Reader, rate int64) piece {
 
 // deliver hands each piece to the destination when it is due.
 func (f *flow) deliver() {
-	l := f.line
+	l := f.path
 	for p := range f.pieces {
 		f.pause(time.Until(p.due))
 		l.await(f.ctx, func() bool { return !l.held[f.from] })
@@ -140,7 +140,7 @@ func (f *flow) deliver() {
 
 // countSent counts a piece of n bytes that enters the line, and returns the number of its round trip.
 func (f *flow) countSent(n int64) (chain int) {
-	l := f.line
+	l := f.path
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	f.inFlight += n
@@ -154,7 +154,7 @@ func (f *flow) countSent(n int64) (chain int) {
 
 // countArrived counts a piece that leaves the line.
 func (f *flow) countArrived(p piece) {
-	l, n := f.line, int64(len(p.data))
+	l, n := f.path, int64(len(p.data))
 	l.change(func() {
 		f.inFlight -= n
 		l.inFlight -= n

@@ -18,22 +18,22 @@ import (
 type Network struct {
 	dice *dice
 
-	mu        sync.Mutex
-	all       Link
-	links     map[[2]string]Link
-	lines     map[[2]string]*line // of Forward
-	listeners map[string]*listener
-	packets   map[string]*packetConn
-	streams   map[*conn]int // one end of each, by number
-	changed   chan struct{}
-	port      int
-	dials     int
+	mu         sync.Mutex
+	all        Link
+	links      map[[2]string]Link
+	rateLimits map[[2]string]*rateLimit // of Forward
+	listeners  map[string]*listener
+	packets    map[string]*packetConn
+	streams    map[*conn]int // one end of each, by number
+	changed    chan struct{}
+	port       int
+	dials      int
 }
 
 // New returns a perfect network.
 func New(seed uint64) *Network {
 	return &Network{
-		dice: newDice(seed), links: map[[2]string]Link{}, lines: map[[2]string]*line{}, listeners: map[string]*listener{},
+		dice: newDice(seed), links: map[[2]string]Link{}, rateLimits: map[[2]string]*rateLimit{}, listeners: map[string]*listener{},
 		packets: map[string]*packetConn{}, streams: map[*conn]int{}, changed: make(chan struct{}), port: 40000,
 	}
 }
@@ -400,7 +400,7 @@ func (p *packetConn) WriteTo(b []byte, to net.Addr) (int, error) {
 }
 
 // packet sends a copy of one packet, or two, or none.
-func (n *Network) packet(l Link, shared *line, b []byte, deliver func([]byte)) {
+func (n *Network) packet(l Link, shared *rateLimit, b []byte, deliver func([]byte)) {
 	if l.Hold || l.Silent || (l.Loss > 0 && n.dice.float() < l.Loss) {
 		return
 	}

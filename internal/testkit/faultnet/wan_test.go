@@ -14,15 +14,15 @@ import (
 	"mars/internal/testkit/testutil"
 )
 
-func newTestLine(t *testing.T, s Shape) *LongLine {
-	ignore, l := goleak.IgnoreCurrent(), NewLongLine()
+func newTestPath(t *testing.T, s Shape) *WAN {
+	ignore, l := goleak.IgnoreCurrent(), NewWAN()
 	t.Cleanup(func() { l.Close(); goleak.VerifyNone(t, ignore) })
 	l.Set(s)
 	return l
 }
 
 // connectOver connects a client in the east with a server in the west.
-func connectOver(t *testing.T, l *LongLine) (client, server net.Conn) {
+func connectOver(t *testing.T, l *WAN) (client, server net.Conn) {
 	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -53,9 +53,9 @@ func passNoise(t *testing.T, from, to net.Conn, size int) {
 	}
 }
 
-func TestLongLineCountsRoundTrips(t *testing.T) {
+func TestWANCountsRoundTrips(t *testing.T) {
 	const roundTrip = 20 * time.Millisecond
-	l := newTestLine(t, Shape{RoundTrip: roundTrip})
+	l := newTestPath(t, Shape{RoundTrip: roundTrip})
 	var clients, servers [3]net.Conn
 	for i := range clients {
 		clients[i], servers[i] = connectOver(t, l)
@@ -80,9 +80,9 @@ func TestLongLineCountsRoundTrips(t *testing.T) {
 	}
 }
 
-func TestLongLineSharesRate(t *testing.T) {
+func TestWANSharesRate(t *testing.T) {
 	const rate, connections = 80 * Mbit, 4
-	l := newTestLine(t, Shape{Rate: rate})
+	l := newTestPath(t, Shape{Rate: rate})
 	begin := time.Now()
 	var transfers sync.WaitGroup
 	for range connections {
@@ -101,8 +101,8 @@ func TestLongLineSharesRate(t *testing.T) {
 	}
 }
 
-func TestLongLineHoldsOneDirection(t *testing.T) {
-	l := newTestLine(t, Shape{RoundTrip: 20 * time.Millisecond})
+func TestWANHoldsOneDirection(t *testing.T) {
+	l := newTestPath(t, Shape{RoundTrip: 20 * time.Millisecond})
 	client, server := connectOver(t, l)
 	l.Hold(West)
 	server.Write([]byte("held"))
@@ -118,8 +118,8 @@ func TestLongLineHoldsOneDirection(t *testing.T) {
 	}
 }
 
-func TestLongLineClosesWithBytesInFlight(t *testing.T) {
-	l := newTestLine(t, Shape{})
+func TestWANClosesWithBytesInFlight(t *testing.T) {
+	l := newTestPath(t, Shape{})
 	client, server := connectOver(t, l)
 	l.Set(Shape{RoundTrip: time.Hour})
 	go server.Write(make([]byte, 2*flowBytes))

@@ -16,7 +16,7 @@ import (
 
 const threadNamespace = "/proc/thread-self/ns/net"
 
-// Host is a network namespace whose only way out is a Line.
+// Host is a network namespace whose only way out is a Path.
 type Host struct {
 	Site Site
 	Addr string
@@ -26,7 +26,7 @@ type Host struct {
 }
 
 // Add creates a host at a site.
-func (l *Line) Add(site Site) (*Host, error) {
+func (l *Path) Add(site Site) (*Host, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	addr := netip.AddrFrom4([4]byte{198, 51, 100, byte(len(l.hosts) + 1)})

@@ -46,8 +46,8 @@ type Counts struct {
 	LongestWait time.Duration // of a packet in the queue
 }
 
-// Line connects hosts. It is safe for concurrent use.
-type Line struct {
+// Path connects hosts. It is safe for concurrent use.
+type Path struct {
 	congestion string
 	directions [numSites][numSites]*direction // by sender and receiver; nil within a site
 	closed     chan struct{}
@@ -59,8 +59,8 @@ type Line struct {
 
 // New returns a line with the zero Shape. TCP on its hosts has the buffers of Debian 12, and the given congestion
 // control, such as "cubic". A program cannot choose another one.
-func New(congestion string) *Line {
-	l := &Line{congestion: congestion, closed: make(chan struct{}), hosts: map[netip.Addr]*Host{}}
+func New(congestion string) *Path {
+	l := &Path{congestion: congestion, closed: make(chan struct{}), hosts: map[netip.Addr]*Host{}}
 	for from := range numSites {
 		for to := range numSites {
 			if from != to {
@@ -74,7 +74,7 @@ func New(congestion string) *Line {
 }
 
 // Close removes the hosts.
-func (l *Line) Close() {
+func (l *Path) Close() {
 	close(l.closed)
 	l.mu.Lock()
 	for _, h := range l.hosts {
@@ -85,21 +85,21 @@ func (l *Line) Close() {
 }
 
 // Set changes the shape between all sites, for the packets that are sent from now on.
-func (l *Line) Set(s Shape) { l.changeAll(func(d *direction) { d.shape = s }) }
+func (l *Path) Set(s Shape) { l.changeAll(func(d *direction) { d.shape = s }) }
 
 // SetBetween is Set for both directions between two sites.
-func (l *Line) SetBetween(a, b Site, s Shape) {
+func (l *Path) SetBetween(a, b Site, s Shape) {
 	l.directions[a][b].change(func(d *direction) { d.shape = s })
 	l.directions[b][a].change(func(d *direction) { d.shape = s })
 }
 
 // Stall drops all packets from one site to another until Resume.
-func (l *Line) Stall(from, to Site) {
+func (l *Path) Stall(from, to Site) {
 	l.directions[from][to].change(func(d *direction) { d.stalled = true })
 }
 
 // Isolate stalls all directions from and to a site.
-func (l *Line) Isolate(site Site) {
+func (l *Path) Isolate(site Site) {
 	for other := range numSites {
 		if other != site {
 			l.Stall(site, other)
@@ -109,12 +109,12 @@ func (l *Line) Isolate(site Site) {
 }
 
 // BlockCalls drops the attempts of one site to begin a TCP connection to another until Resume, as a firewall does.
-func (l *Line) BlockCalls(from, to Site) {
+func (l *Path) BlockCalls(from, to Site) {
 	l.directions[from][to].change(func(d *direction) { d.blocksCalls = true })
 }
 
 // Resume ends Stall, Isolate and BlockCalls everywhere.
-func (l *Line) Resume() {
+func (l *Path) Resume() {
 	l.changeAll(func(d *direction) {
 		d.stalled = false
 		d.blocksCalls = false
@@ -122,7 +122,7 @@ func (l *Line) Resume() {
 }
 
 // Carried returns the traffic from one site to another since the last Reset.
-func (l *Line) Carried(from, to Site) Counts {
+func (l *Path) Carried(from, to Site) Counts {
 	d := l.directions[from][to]
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -130,9 +130,9 @@ func (l *Line) Carried(from, to Site) Counts {
 }
 
 // Reset clears the counters.
-func (l *Line) Reset() { l.changeAll(func(d *direction) { d.counts = Counts{} }) }
+func (l *Path) Reset() { l.changeAll(func(d *direction) { d.counts = Counts{} }) }
 
-func (l *Line) changeAll(f func(*direction)) {
+func (l *Path) changeAll(f func(*direction)) {
 	for _, from := range l.directions {
 		for _, d := range from {
 			if d != nil {
@@ -143,7 +143,7 @@ func (l *Line) changeAll(f func(*direction)) {
 }
 
 // forward passes on the packets of a host until it is closed.
-func (l *Line) forward(from *Host) {
+func (l *Path) forward(from *Host) {
 	buf := make([]byte, maxPacket)
 	for {
 		n, err := from.device.Read(buf)

@@ -10,7 +10,7 @@ import (
 
 // ForTest returns a line with cubic and a host at each of the sites, until the test ends. It skips the test on a machine
 // that does not allow that.
-func ForTest(t testing.TB, sites ...Site) (*Line, []*Host) {
+func ForTest(t testing.TB, sites ...Site) (*Path, []*Host) {
 	t.Helper()
 	testutil.Program(t, "ip")
 	l := New("cubic")

@@ -14,7 +14,7 @@ import (
 
 // PlaceAt puts a node at one end of a line, before its marsd starts. The line takes over the data port of Addr, which
 // must have no port. Gossip is switched off, so that all traffic to the node crosses the line.
-func (n *Node) PlaceAt(line *faultnet.LongLine, site faultnet.Site) error {
+func (n *Node) PlaceAt(line *faultnet.WAN, site faultnet.Site) error {
 	const publicPort, hiddenPort = 7777, 7787 // data uses the port after each
 	at := func(port int) string { return net.JoinHostPort(n.Addr, strconv.Itoa(port)) }
 	n.Args = append(slices.Clone(n.Args), "--bind", at(hiddenPort), "--gossip=false")

@@ -45,7 +45,7 @@ var (
 
 	// concurrentFeatures adds to concurrent in make test-all. make soak runs all other tests with the race detector.
 	concurrentFeatures = []string{
-		"device:TestSyncOverLongLine", "device:TestSyncFlushError",
+		"device:TestSyncOverWAN", "device:TestSyncFlushError",
 		"transport:TestGossip*", "internal/storage/snapshot:TestReadersDuringSavesAndMerges",
 		"cluster:TestSplitBrainByLinks", "cluster:TestResizeByLinks", "cluster:TestBlockDeviceHandover", "cluster:TestSlowStart",
 		"cluster:TestEmergencyByFullLog", "cluster:TestRewind", "cluster:TestVerifyVolumes",
@@ -198,9 +198,9 @@ var soakParts = slices.Concat([]part{
 		tests: []string{"e2e/power:TestPrimaryKilled", "e2e/power:TestSecondaryKilled", "e2e/replication:TestCutAndHeal"}},
 
 	{name: "takeovers", about: "automatic failover: PostgreSQL in 28 outages, 12 losses over a long line, restarts", budget: 10 * minute,
-		tests: auto, except: []string{"e2e/role:TestAutoStaysUnderLoad", "e2e/role:TestAutoPostgreSQLOnALongLine"}, waits: true},
+		tests: auto, except: []string{"e2e/role:TestAutoStaysUnderLoad", "e2e/role:TestAutoPostgreSQLOnWAN"}, waits: true},
 	{name: "standby-stays", about: "automatic failover: 20 minutes of pgbench in mode sync on a long line that stalls", budget: 25 * minute,
-		tests: []string{"e2e/role:TestAutoPostgreSQLOnALongLine"}, env: []string{"MARS_SOAK=20m"}, waits: true},
+		tests: []string{"e2e/role:TestAutoPostgreSQLOnWAN"}, env: []string{"MARS_SOAK=20m"}, waits: true},
 	{name: "sites", about: "two sites with 20 busy resources are patched, fail over and back, and are restored", budget: 6 * minute,
 		tests: sites, alone: true},
 	{name: "no-takeover", about: "automatic failover: 20 minutes of full load beside four busy processes", budget: 22 * minute,

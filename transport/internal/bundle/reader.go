@@ -11,22 +11,22 @@ import (
 	"time"
 )
 
-// laneBuffer is how many bytes a lane reads ahead, so that it continues while another one repeats a lost packet.
-const laneBuffer = 512 << 10
+// substreamBuffer is how many bytes a lane reads ahead, so that it continues while another one repeats a lost packet.
+const substreamBuffer = 512 << 10
 
 // Reader is the receiving end of a bundle. One goroutine calls its methods.
 type Reader struct {
-	ctx      context.Context
-	cancel   context.CancelFunc
-	open     func(context.Context) (io.ReadCloser, error)
-	maxLanes int
-	silence  time.Duration
-	work     sync.WaitGroup
-	unread   []byte // of the current segment
+	ctx           context.Context
+	cancel        context.CancelFunc
+	open          func(context.Context) (io.ReadCloser, error)
+	maxSubstreams int
+	silence       time.Duration
+	work          sync.WaitGroup
+	unread        []byte // of the current segment
 
 	mu         sync.Mutex
 	arrived    *sync.Cond // a segment has arrived, or a lane has ended
-	lanes      []*inbox
+	substreams []*inbox
 	stallTimer *time.Timer // runs while next waits before a later segment
 	position   uint64      // of the next segment
 	err        error       // of the first lane that has failed
@@ -51,12 +51,12 @@ func (in *inbox) Write(p []byte) (int, error) {
 // does without that lane if open fails. Reads of such a lane have to fail when its context ends. A gap in the
 // stream for which no byte arrives in the time silence is an error.
 func NewReader(
-	ctx context.Context, first io.Reader, maxLanes int, silence time.Duration, open func(context.Context) (io.ReadCloser, error),
+	ctx context.Context, first io.Reader, maxSubstreams int, silence time.Duration, open func(context.Context) (io.ReadCloser, error),
 ) *Reader {
-	r := &Reader{open: open, maxLanes: maxLanes, silence: silence}
+	r := &Reader{open: open, maxSubstreams: maxSubstreams, silence: silence}
 	r.ctx, r.cancel = context.WithCancel(ctx)
 	r.arrived = sync.NewCond(&r.mu)
-	r.addLane(func(context.Context) (io.ReadCloser, error) { return io.NopCloser(first), nil })
+	r.addSubstream(func(context.Context) (io.ReadCloser, error) { return io.NopCloser(first), nil })
 	return r
 }
 
@@ -64,28 +64,28 @@ func NewReader(
 func (r *Reader) Close() {
 	r.cancel()
 	r.mu.Lock()
-	for _, in := range r.lanes {
+	for _, in := range r.substreams {
 		in.taken.Signal()
 	}
 	r.mu.Unlock()
 	r.work.Wait()
 }
 
-func (r *Reader) addLane(open func(context.Context) (io.ReadCloser, error)) {
+func (r *Reader) addSubstream(open func(context.Context) (io.ReadCloser, error)) {
 	in := &inbox{taken: sync.NewCond(&r.mu)}
-	r.lanes = append(r.lanes, in)
+	r.substreams = append(r.substreams, in)
 	r.work.Go(func() {
-		lane, err := open(r.ctx)
+		substream, err := open(r.ctx)
 		if err != nil {
-			r.endLane(in, io.EOF)
+			r.endSubstream(in, io.EOF)
 			return
 		}
-		defer lane.Close()
-		r.endLane(in, r.receive(io.TeeReader(lane, in), in))
+		defer substream.Close()
+		r.endSubstream(in, r.receive(io.TeeReader(substream, in), in))
 	})
 }
 
-func (r *Reader) endLane(in *inbox, err error) {
+func (r *Reader) endSubstream(in *inbox, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	in.ended = true
@@ -96,9 +96,9 @@ func (r *Reader) endLane(in *inbox, err error) {
 }
 
 // receive reads a lane, and returns why it has ended.
-func (r *Reader) receive(lane io.Reader, in *inbox) error {
+func (r *Reader) receive(substream io.Reader, in *inbox) error {
 	for r.ctx.Err() == nil {
-		s, err := readSegment(lane)
+		s, err := readSegment(substream)
 		if err != nil {
 			return err
 		}
@@ -111,8 +111,8 @@ func (r *Reader) receive(lane io.Reader, in *inbox) error {
 func (r *Reader) store(s segment, in *inbox) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for len(r.lanes) < min(int(s.lanes), r.maxLanes) {
-		r.addLane(r.open)
+	for len(r.substreams) < min(int(s.substreams), r.maxSubstreams) {
+		r.addSubstream(r.open)
 	}
 	if len(s.data) == 0 {
 		return
@@ -122,7 +122,7 @@ func (r *Reader) store(s segment, in *inbox) {
 	if len(in.segments) == 1 {
 		r.arrived.Signal()
 	}
-	for in.bytes >= laneBuffer && r.ctx.Err() == nil {
+	for in.bytes >= substreamBuffer && r.ctx.Err() == nil {
 		in.taken.Wait()
 	}
 }
@@ -143,10 +143,10 @@ func (r *Reader) next() ([]byte, error) {
 	defer r.mu.Unlock()
 	defer r.endStall()
 	for {
-		r.lanes = slices.DeleteFunc(r.lanes, func(in *inbox) bool { return in.ended && len(in.segments) == 0 })
+		r.substreams = slices.DeleteFunc(r.substreams, func(in *inbox) bool { return in.ended && len(in.segments) == 0 })
 		mayArrive := false
 		hasGap := false
-		for _, in := range r.lanes {
+		for _, in := range r.substreams {
 			switch {
 			case len(in.segments) == 0:
 				mayArrive = true
@@ -176,7 +176,7 @@ func (r *Reader) next() ([]byte, error) {
 // watchStall ends the stream if it stays at its position while the lanes that could continue it are silent. Those have no
 // heartbeats. The caller holds the lock.
 func (r *Reader) watchStall() {
-	for _, in := range r.lanes {
+	for _, in := range r.substreams {
 		in.moved.Store(false)
 	}
 	gap := r.position
@@ -188,7 +188,7 @@ func (r *Reader) watchStall() {
 		}
 		switch {
 		case r.position != gap || r.err != nil:
-		case slices.ContainsFunc(r.lanes, mayContinue):
+		case slices.ContainsFunc(r.substreams, mayContinue):
 			r.watchStall()
 		default:
 			r.err = fmt.Errorf("one connection of the stream is silent: %w", os.ErrDeadlineExceeded)

@@ -21,7 +21,7 @@ func readAll(ctx context.Context, first, second []byte) (string, error) {
 	further := make(chan []byte, 1)
 	further <- second
 	close(further)
-	ask := segment{lanes: 1 << 30}.encode()
+	ask := segment{substreams: 1 << 30}.encode()
 	r := NewReader(ctx, bytes.NewReader(append(ask, first...)), 3, time.Minute, func(context.Context) (io.ReadCloser, error) {
 		content, ok := <-further
 		if !ok {
@@ -65,7 +65,7 @@ func TestStallWaitsWhileBytesMove(t *testing.T) {
 					feed.Write(one)
 				}
 			}()
-			first := bytes.NewReader(segment{position: 1, lanes: 2, data: []byte("b")}.encode())
+			first := bytes.NewReader(segment{position: 1, substreams: 2, data: []byte("b")}.encode())
 			r := NewReader(t.Context(), first, 2, 3*time.Second, func(context.Context) (io.ReadCloser, error) { return slow, nil })
 			defer r.Close()
 			if _, err := io.ReadFull(r, make([]byte, 2)); !errors.Is(err, want) {

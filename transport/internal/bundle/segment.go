@@ -3,7 +3,7 @@
 //
 // # Guarantees
 //
-// The reader returns the bytes in order, without a gap, or an error. It holds at most laneBuffer bytes and one segment
+// The reader returns the bytes in order, without a gap, or an error. It holds at most substreamBuffer bytes and one segment
 // for each lane.
 //
 // # Non-guarantees
@@ -32,15 +32,15 @@ const (
 var ErrMalformed = errors.New("malformed segment")
 
 type segment struct {
-	position uint64
-	lanes    uint32
-	data     []byte
+	position   uint64
+	substreams uint32
+	data       []byte
 }
 
 func (s segment) encode() []byte {
 	b := binary.LittleEndian.AppendUint64(make([]byte, 0, headerSize+len(s.data)), s.position)
 	b = binary.LittleEndian.AppendUint32(b, uint32(len(s.data)))
-	b = binary.LittleEndian.AppendUint32(b, s.lanes)
+	b = binary.LittleEndian.AppendUint32(b, s.substreams)
 	return append(b, s.data...)
 }
 
@@ -55,7 +55,7 @@ func readSegment(r io.Reader) (segment, error) {
 	if length > maxSegment {
 		return segment{}, fmt.Errorf("%w: %d bytes, at most %d are allowed", ErrMalformed, length, maxSegment)
 	}
-	s := segment{position: le.Uint64(header[:]), lanes: le.Uint32(header[12:]), data: make([]byte, length)}
+	s := segment{position: le.Uint64(header[:]), substreams: le.Uint32(header[12:]), data: make([]byte, length)}
 	_, err := io.ReadFull(r, s.data)
 	if err == io.EOF {
 		err = io.ErrUnexpectedEOF

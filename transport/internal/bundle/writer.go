@@ -15,8 +15,8 @@ const (
 	maxQueued = 16
 )
 
-// Lane is one connection of a bundle.
-type Lane struct {
+// Substream is one connection of a bundle.
+type Substream struct {
 	Socket *netpath.Socket
 	// Send blocks until the connection has taken the bytes.
 	Send func([]byte) error
@@ -24,7 +24,7 @@ type Lane struct {
 
 // outbox has the segments for one lane. Each lane has its own goroutine, so that a full socket delays no other.
 type outbox struct {
-	Lane
+	Substream
 	queue  chan parcel
 	usedAt time.Time
 }
@@ -35,8 +35,8 @@ type parcel struct {
 	grant   netpath.Grant // zero if it is sent out of turn
 }
 
-func newOutbox(l Lane) *outbox {
-	return &outbox{Lane: l, queue: make(chan parcel, maxQueued), usedAt: time.Now()}
+func newOutbox(l Substream) *outbox {
+	return &outbox{Substream: l, queue: make(chan parcel, maxQueued), usedAt: time.Now()}
 }
 
 // Writer is the sending end of a bundle. One goroutine calls its methods, except for Serve.
@@ -57,14 +57,14 @@ type Writer struct {
 
 // NewWriter begins a bundle on the first socket of a flow. Further lanes are released after maxIdle without use. fail
 // gets the error of each lane that breaks, and has to end the stream.
-func NewWriter(flow *netpath.Flow, first Lane, maxIdle time.Duration, fail func(error)) *Writer {
+func NewWriter(flow *netpath.Flow, first Substream, maxIdle time.Duration, fail func(error)) *Writer {
 	w := &Writer{flow: flow, first: newOutbox(first), maxIdle: maxIdle, fail: fail}
 	w.firstDone.Go(func() { w.drain(w.first) })
 	return w
 }
 
 // Serve lends a further lane to the writer. It returns when that is released, which can be at once.
-func (w *Writer) Serve(l Lane) {
+func (w *Writer) Serve(l Substream) {
 	out := newOutbox(l)
 	if w.join(out) {
 		w.drain(out)
@@ -98,17 +98,17 @@ func (w *Writer) drain(out *outbox) {
 }
 
 // Ask asks the reader to have so many lanes, unless it has them or is opening them.
-func (w *Writer) Ask(lanes int) {
+func (w *Writer) Ask(substreams int) {
 	w.mu.Lock()
 	present := 1 + len(w.further)
 	w.mu.Unlock()
-	opening := lanes <= w.asked && time.Since(w.askedAt) < askAgain
-	if lanes <= present || opening {
+	opening := substreams <= w.asked && time.Since(w.askedAt) < askAgain
+	if substreams <= present || opening {
 		return
 	}
-	w.asked = lanes
+	w.asked = substreams
 	w.askedAt = time.Now()
-	w.first.queue <- parcel{encoded: segment{position: w.position, lanes: uint32(lanes)}.encode()}
+	w.first.queue <- parcel{encoded: segment{position: w.position, substreams: uint32(substreams)}.encode()}
 }
 
 // SendOutOfTurn queues the next bytes of the stream for the first lane.

@@ -19,7 +19,7 @@ const (
 
 // Starved reports whether the flow has waited for its own connection since the last call, although the line has room.
 func (f *Flow) Starved() bool {
-	l := f.line
+	l := f.path
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	starved := f.starved
@@ -42,7 +42,7 @@ func (f *Flow) Needs(backlog int64) int {
 	if backlog < minBacklog {
 		return 0
 	}
-	l := f.line
+	l := f.path
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := time.Now()
@@ -66,7 +66,7 @@ func (f *Flow) Needs(backlog int64) int {
 }
 
 // holdsBack reports whether the line is full of traffic that a rank cannot displace.
-func (l *Line) holdsBack(rank Rank, now time.Time) bool {
+func (l *Path) holdsBack(rank Rank, now time.Time) bool {
 	for later := rank + 1; later < numRanks; later++ {
 		if now.Sub(l.ranks[later].activeAt) < recent {
 			return false
@@ -76,7 +76,7 @@ func (l *Line) holdsBack(rank Rank, now time.Time) bool {
 }
 
 // fairShare returns how many connections each flow may have.
-func (l *Line) fairShare(now time.Time) int {
+func (l *Path) fairShare(now time.Time) int {
 	maps.DeleteFunc(l.needy, func(_ *Flow, at time.Time) bool { return now.Sub(at) > recent })
 	useful := int(l.control.window/firstFlight) / max(len(l.needy), 1)
 	available := maxFurther / (len(l.needy) + 1) // one share remains for the next flow
@@ -85,14 +85,14 @@ func (l *Line) fairShare(now time.Time) int {
 
 // Share returns how many connections the flow may keep, while other flows need some.
 func (f *Flow) Share() int {
-	f.line.mu.Lock()
-	defer f.line.mu.Unlock()
-	return f.line.fairShare(time.Now())
+	f.path.mu.Lock()
+	defer f.path.mu.Unlock()
+	return f.path.fairShare(time.Now())
 }
 
 // Add gives the flow a further socket, until Remove. It returns false if the line has too many.
 func (f *Flow) Add(s *Socket) bool {
-	l := f.line
+	l := f.path
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.further >= maxFurther {
@@ -106,7 +106,7 @@ func (f *Flow) Add(s *Socket) bool {
 
 // Remove takes a further socket from the flow.
 func (f *Flow) Remove(s *Socket) {
-	l := f.line
+	l := f.path
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.further--

@@ -11,8 +11,8 @@ const (
 	distant = 150 * time.Millisecond
 )
 
-// path is a line with an endless queue, on which a sender always fills the window of a controller.
-type path struct {
+// route is a line with an endless queue, on which a sender always fills the window of a controller.
+type route struct {
 	controller
 	now, busyUntil time.Duration
 	flight         []burst
@@ -45,7 +45,7 @@ type shape struct {
 }
 
 // run returns the share of the line that was used, and the longest wait in its queue.
-func (p *path) run(line shape, span time.Duration) (used float64, queue time.Duration) {
+func (p *route) run(path shape, span time.Duration) (used float64, queue time.Duration) {
 	for end := p.now + span; p.now < end; p.now += minTick {
 		s := sample{elapsed: minTick, underWay: p.underWay, limited: true}
 		for len(p.flight) > 0 && p.flight[0].ackedAt <= p.now {
@@ -54,12 +54,12 @@ func (p *path) run(line shape, span time.Duration) (used float64, queue time.Dur
 			p.flight = p.flight[1:]
 		}
 		p.underWay -= s.delivered
-		used += float64(s.delivered) / line.rate / span.Seconds()
+		used += float64(s.delivered) / path.rate / span.Seconds()
 		p.observe(s)
 		for p.underWay < p.allowed() {
-			bytes := int64(line.rate / 500)
+			bytes := int64(path.rate / 500)
 			p.busyUntil = max(p.busyUntil, p.now) + time.Second/500
-			p.flight = append(p.flight, burst{bytes, p.now, p.busyUntil + line.roundTrip + p.jitter.at(p.busyUntil)})
+			p.flight = append(p.flight, burst{bytes, p.now, p.busyUntil + path.roundTrip + p.jitter.at(p.busyUntil)})
 			p.underWay += bytes
 		}
 		queue = max(queue, p.busyUntil-p.now)
@@ -68,7 +68,7 @@ func (p *path) run(line shape, span time.Duration) (used float64, queue time.Dur
 }
 
 // The controller fills each line with a short queue, also after the line has changed.
-func TestControllerFollowsLine(t *testing.T) {
+func TestControllerFollowsPath(t *testing.T) {
 	for name, shapes := range map[string][]shape{
 		"thin":            {{2 * mbit, distant}},
 		"wide":            {{10000 * mbit, distant}},
@@ -78,12 +78,12 @@ func TestControllerFollowsLine(t *testing.T) {
 		"longer route":    {{100 * mbit, time.Millisecond}, {100 * mbit, distant}},
 		"queue of others": {{100 * mbit, distant}, {100 * mbit, 2 * distant}},
 	} {
-		p := &path{controller: newController()}
-		for _, line := range shapes {
-			p.run(line, 15*time.Second)
-			used, queue := p.run(line, time.Minute)
-			if used < 0.97 || queue > max(line.roundTrip/2, 2*minQueue) {
-				t.Errorf("%s, %+v: %.2f of the line with a queue of %v", name, line, used, queue)
+		p := &route{controller: newController()}
+		for _, path := range shapes {
+			p.run(path, 15*time.Second)
+			used, queue := p.run(path, time.Minute)
+			if used < 0.97 || queue > max(path.roundTrip/2, 2*minQueue) {
+				t.Errorf("%s, %+v: %.2f of the line with a queue of %v", name, path, used, queue)
 			}
 		}
 	}
@@ -94,10 +94,10 @@ func TestControllerToleratesJitter(t *testing.T) {
 	const seed = 1 // the share is a statistic, so a rare draw could miss any bound
 	for _, roundTrip := range []time.Duration{20 * time.Millisecond, distant} {
 		for _, lasts := range []time.Duration{time.Millisecond, 20 * time.Millisecond, 100 * time.Millisecond} {
-			line := shape{100 * mbit, roundTrip}
-			p := &path{controller: newController(), jitter: jitter{most: 30 * time.Millisecond, lasts: lasts, seed: seed}}
-			p.run(line, 30*time.Second)
-			if used, _ := p.run(line, 2*time.Minute); used < 0.85 {
+			path := shape{100 * mbit, roundTrip}
+			p := &route{controller: newController(), jitter: jitter{most: 30 * time.Millisecond, lasts: lasts, seed: seed}}
+			p.run(path, 30*time.Second)
+			if used, _ := p.run(path, 2*time.Minute); used < 0.85 {
 				t.Errorf("%v, with a new delay every %v: %.2f of the line", roundTrip, lasts, used)
 			}
 		}
@@ -106,7 +106,7 @@ func TestControllerToleratesJitter(t *testing.T) {
 
 // A line that has become much wider is full within seconds.
 func TestControllerDoublesAgain(t *testing.T) {
-	p := &path{controller: newController()}
+	p := &route{controller: newController()}
 	p.run(shape{6 * mbit, distant}, 15*time.Second)
 	p.run(shape{10000 * mbit, distant}, 2*time.Second)
 	if used, _ := p.run(shape{10000 * mbit, distant}, time.Second); used < 0.9 {
@@ -116,7 +116,7 @@ func TestControllerDoublesAgain(t *testing.T) {
 
 // The first burst on a thin line causes no queue in which votes would time out.
 func TestControllerBeginsCarefully(t *testing.T) {
-	p := &path{controller: newController()}
+	p := &route{controller: newController()}
 	if _, queue := p.run(shape{6 * mbit, distant}, 5*time.Second); queue > 3*distant {
 		t.Errorf("a queue of %v", queue)
 	}
@@ -124,7 +124,7 @@ func TestControllerBeginsCarefully(t *testing.T) {
 
 // When the queue of other senders is gone, that of the controller does not take its place for ever.
 func TestControllerForgetsForeignQueue(t *testing.T) {
-	p := &path{controller: newController()}
+	p := &route{controller: newController()}
 	p.run(shape{100 * mbit, 2 * distant}, 10*time.Second)
 	p.run(shape{100 * mbit, distant}, 2*time.Minute)
 	if _, queue := p.run(shape{100 * mbit, distant}, 10*time.Second); queue > distant/2 {

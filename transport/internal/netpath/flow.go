@@ -15,12 +15,12 @@ const (
 
 // Flow is a stream of bytes over one or more sockets. One goroutine calls its methods, except for Add and Written.
 type Flow struct {
-	line    *Line
+	path    *Path
 	first   *Socket
 	maxWait time.Duration
 	grants  chan Grant
 
-	// The Line guards these fields.
+	// The Path guards these fields.
 	sockets []*Socket
 	place   int64 // in the queue of its rank; the lowest one is first
 	rank    Rank
@@ -37,11 +37,11 @@ type Grant struct {
 
 // NewFlow begins a flow. After maxWait without a turn it may send a few bytes on its first socket, so that the receiver
 // does not take it for dead.
-func (l *Line) NewFlow(first *Socket, maxWait time.Duration) *Flow {
+func (l *Path) NewFlow(first *Socket, maxWait time.Duration) *Flow {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.places++
-	return &Flow{line: l, first: first, place: l.places, maxWait: maxWait, grants: make(chan Grant, 1), sockets: []*Socket{first}}
+	return &Flow{path: l, first: first, place: l.places, maxWait: maxWait, grants: make(chan Grant, 1), sockets: []*Socket{first}}
 }
 
 // Begin sets the rank of the next bytes, and reports whether they have to be acquired. They need not on a short line
@@ -51,7 +51,7 @@ func (f *Flow) Begin(rank Rank) (inTurns bool) {
 	if !ok {
 		return false
 	}
-	l := f.line
+	l := f.path
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := time.Now()
@@ -86,7 +86,7 @@ func (f *Flow) Acquire(ctx context.Context, bytes int, backlog int64) (Grant, er
 }
 
 func (f *Flow) request(bytes int, backlog int64) {
-	l := f.line
+	l := f.path
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := time.Now()
@@ -101,7 +101,7 @@ func (f *Flow) request(bytes int, backlog int64) {
 
 // endWait returns the grant that has just been made, or else one for a sign of life.
 func (f *Flow) endWait() Grant {
-	l := f.line
+	l := f.path
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.dequeue(f) {
@@ -112,7 +112,7 @@ func (f *Flow) endWait() Grant {
 
 // Written ends a grant, also if the write has failed.
 func (f *Flow) Written(g Grant) {
-	l := f.line
+	l := f.path
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := time.Now()
@@ -124,7 +124,7 @@ func (f *Flow) Written(g Grant) {
 
 // freeSocket returns the first socket with room, or nil. So the last ones become idle if the flow has too many.
 func (f *Flow) freeSocket() (*Socket, int64) {
-	tick := f.line.interval()
+	tick := f.path.interval()
 	for _, s := range f.sockets {
 		if room := s.room(tick); room > 0 {
 			return s, room

@@ -22,8 +22,8 @@ import (
 
 const minTick = 4 * time.Millisecond
 
-// Line is the way to one peer. It is safe for concurrent use, and has a timer only while bytes are under way or wait.
-type Line struct {
+// Path is the way to one peer. It is safe for concurrent use, and has a timer only while bytes are under way or wait.
+type Path struct {
 	mu       sync.Mutex
 	control  controller
 	ranks    [numRanks]rankState
@@ -39,11 +39,11 @@ type Line struct {
 	needy   map[*Flow]time.Time // when a flow last had too few connections
 }
 
-// New returns a Line about which nothing is known.
-func New() *Line { return &Line{control: newController(), needy: map[*Flow]time.Time{}} }
+// New returns a Path about which nothing is known.
+func New() *Path { return &Path{control: newController(), needy: map[*Flow]time.Time{}} }
 
 // Rate returns what all connections have delivered in the latest round trip, in bytes a second; 0 on an idle line.
-func (l *Line) Rate() float64 {
+func (l *Path) Rate() float64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	latest := l.control.previous
@@ -54,10 +54,10 @@ func (l *Line) Rate() float64 {
 }
 
 // interval returns the time between two ticks.
-func (l *Line) interval() time.Duration { return min(max(l.control.base/20, minTick), minQueue) }
+func (l *Path) interval() time.Duration { return min(max(l.control.base/20, minTick), minQueue) }
 
 // watch includes a socket in the measurements.
-func (l *Line) watch(s *Socket, now time.Time) {
+func (l *Path) watch(s *Socket, now time.Time) {
 	if s.watched {
 		return
 	}
@@ -74,7 +74,7 @@ func (l *Line) watch(s *Socket, now time.Time) {
 }
 
 // update reads the state of a watched socket, after so many granted bytes were written.
-func (l *Line) update(s *Socket, written int64, now time.Time) {
+func (l *Path) update(s *Socket, written int64, now time.Time) {
 	alone := l.underWay-written < minGrant
 	l.underWay -= s.underWay()
 	s.granted -= written
@@ -83,7 +83,7 @@ func (l *Line) update(s *Socket, written int64, now time.Time) {
 }
 
 // tick passes a sample to the controller, and hands out the room that has become free.
-func (l *Line) tick() {
+func (l *Path) tick() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := time.Now()
@@ -113,7 +113,7 @@ func (l *Line) tick() {
 }
 
 // forgetIdle stops watching the sockets that have nothing under way, unless their flow waits.
-func (l *Line) forgetIdle() {
+func (l *Path) forgetIdle() {
 	for _, s := range l.watched {
 		s.watched = s.underWay() > 0 || s.granted > 0
 	}

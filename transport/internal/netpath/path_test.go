@@ -20,15 +20,15 @@ const (
 
 // world has flows on one line, in fake time.
 type world struct {
-	ctx  context.Context
-	line *netpath.Line
-	path *netpathtest.Path
-	work sync.WaitGroup
+	ctx   context.Context
+	path  *netpath.Path
+	route *netpathtest.Path
+	work  sync.WaitGroup
 }
 
 func inWorld(t *testing.T, roundTrip time.Duration, window int64, test func(*world)) {
 	synctest.Test(t, func(t *testing.T) {
-		w := &world{ctx: t.Context(), line: netpath.New(), path: &netpathtest.Path{RoundTrip: roundTrip, Rate: rate, Window: window}}
+		w := &world{ctx: t.Context(), path: netpath.New(), route: &netpathtest.Path{RoundTrip: roundTrip, Rate: rate, Window: window}}
 		t.Cleanup(w.work.Wait)
 		test(w)
 	})
@@ -42,8 +42,8 @@ type sender struct {
 }
 
 func (w *world) newSender() *sender {
-	conn := &netpathtest.Conn{Path: w.path}
-	return &sender{Flow: w.line.NewFlow(netpath.NewSocket(conn.State), time.Second), conn: conn}
+	conn := &netpathtest.Conn{Path: w.route}
+	return &sender{Flow: w.path.NewFlow(netpath.NewSocket(conn.State), time.Second), conn: conn}
 }
 
 func (s *sender) send(ctx context.Context, rank netpath.Rank, bytes int) {
@@ -96,7 +96,7 @@ func wantShares(t *testing.T, got []float64, want ...float64) {
 	}
 }
 
-func TestRanksShareFullLine(t *testing.T) {
+func TestRanksShareFullPath(t *testing.T) {
 	for _, roundTrip := range []time.Duration{time.Millisecond, distant} {
 		inWorld(t, roundTrip, wide, func(w *world) {
 			wantShares(t, shares(w.endless(netpath.Copy, 20), w.endless(netpath.Log, 3), w.endless(netpath.Awaited, 1)), 0.1, 0.09, 0.81)
@@ -113,7 +113,7 @@ func TestCopiesGetWhatSlowLogLeaves(t *testing.T) {
 func TestStuckReceiversStopNoOther(t *testing.T) {
 	inWorld(t, distant, wide, func(w *world) {
 		for _, s := range w.endless(netpath.Log, 100) {
-			w.path.Change(func() { s.conn.Stuck = true })
+			w.route.Change(func() { s.conn.Stuck = true })
 		}
 		wantShares(t, shares(w.endless(netpath.Copy, 1)), 1)
 	})
@@ -129,7 +129,7 @@ func TestSmallFlushPassesManyLogs(t *testing.T) {
 			for range 10 {
 				begin := time.Now()
 				database.send(w.ctx, netpath.Awaited, 16<<10)
-				if delay := time.Since(begin) + w.path.Queue(); delay > distant*2/3 {
+				if delay := time.Since(begin) + w.route.Queue(); delay > distant*2/3 {
 					t.Errorf("beside logs of rank %d, a FLUSH is delayed by %v", others, delay)
 				}
 				time.Sleep(2 * distant)
@@ -148,7 +148,7 @@ func TestWaitingFlowShowsLife(t *testing.T) {
 }
 
 // More connections are wanted only if they would carry more.
-func TestConnectionsOnlyWhileLineHasRoom(t *testing.T) {
+func TestConnectionsOnlyWhilePathHasRoom(t *testing.T) {
 	for window, want := range map[int64]bool{20 << 10: true, wide: false} {
 		inWorld(t, distant, window, func(w *world) {
 			s := w.newSender()

@@ -29,14 +29,14 @@ func (s State) far() bool { return s.MinRoundTrip >= longTrip || s.RoundTrip >= 
 // A Gauge returns the state of a connection without blocking; false if it is closed, or has no such state.
 type Gauge func() (State, bool)
 
-// Socket is a connection that carries one Flow at a time. Its Line guards its fields.
+// Socket is a connection that carries one Flow at a time. Its Path guards its fields.
 type Socket struct {
 	gauge   Gauge
 	state   State
 	readAt  time.Time // of state
 	granted int64     // bytes that are being written
 	rank    Rank      // of the latest grant
-	watched bool      // it is in Line.watched
+	watched bool      // it is in Path.watched
 	probes  []probe
 }
 

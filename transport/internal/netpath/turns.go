@@ -35,14 +35,14 @@ type rankState struct {
 }
 
 // enqueue lets a flow wait.
-func (l *Line) enqueue(f *Flow) {
+func (l *Path) enqueue(f *Flow) {
 	rank := &l.ranks[f.rank]
 	at, _ := slices.BinarySearchFunc(rank.waiting, f, func(a, b *Flow) int { return cmp.Compare(a.place, b.place) })
 	rank.waiting = slices.Insert(rank.waiting, at, f)
 }
 
 // dequeue reports whether the flow was waiting.
-func (l *Line) dequeue(f *Flow) bool {
+func (l *Path) dequeue(f *Flow) bool {
 	rank := &l.ranks[f.rank]
 	at := slices.Index(rank.waiting, f)
 	if at >= 0 {
@@ -52,7 +52,7 @@ func (l *Line) dequeue(f *Flow) bool {
 }
 
 // dispatch serves waiting flows: first the ranks with credit, and then all in their order.
-func (l *Line) dispatch(now time.Time) {
+func (l *Path) dispatch(now time.Time) {
 	for rank := range numRanks {
 		for l.ranks[rank].credit > 0 && l.serveNext(rank, now) {
 		}
@@ -68,7 +68,7 @@ func (l *Line) dispatch(now time.Time) {
 }
 
 // serveNext serves the first flow of a rank that can send, and reports whether there was one.
-func (l *Line) serveNext(rank Rank, now time.Time) bool {
+func (l *Path) serveNext(rank Rank, now time.Time) bool {
 	allowed := l.control.allowed()
 	allowedOutOfTurn := l.control.window*9/8 + smallFlush
 	for _, f := range l.ranks[rank].waiting {
@@ -101,7 +101,7 @@ func (l *Line) serveNext(rank Rank, now time.Time) bool {
 }
 
 // grant lets a flow write about so many bytes to a socket.
-func (l *Line) grant(f *Flow, s *Socket, bytes int64) Grant {
+func (l *Path) grant(f *Flow, s *Socket, bytes int64) Grant {
 	if f.wanted < bytes+bytes/4 { // a small rest would cost a packet of its own
 		bytes = f.wanted
 	}

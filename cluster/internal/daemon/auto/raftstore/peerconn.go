@@ -16,12 +16,12 @@ const (
 	silence = 2500 * time.Millisecond
 	// The time between two dials doubles from minRedial to keepAlive.
 	minRedial = 100 * time.Millisecond
-	// lineLife is how long a line to a node that is no voter stays unused.
-	lineLife = 10 * time.Second
+	// connLifetime is how long a line to a node that is no voter stays unused.
+	connLifetime = 10 * time.Second
 )
 
-// line keeps a connection to another node.
-type line struct {
+// peerConn keeps a connection to another node.
+type peerConn struct {
 	queue  chan frame
 	redial chan struct{} // the node has connected, so it runs
 	unused *time.Timer
@@ -56,18 +56,18 @@ func (a *Store) queueTo(node string) chan<- frame {
 	if node == "" || node == a.cfg.Node || a.ctx.Err() != nil {
 		return nil
 	}
-	l := a.lines[node]
+	l := a.conns[node]
 	if l == nil || l.ctx.Err() != nil {
 		ctx, cancel := context.WithCancel(a.ctx)
-		l = &line{make(chan frame, queueLength), make(chan struct{}, 1), time.AfterFunc(lineLife, cancel), ctx}
-		a.lines[node] = l
+		l = &peerConn{make(chan frame, queueLength), make(chan struct{}, 1), time.AfterFunc(connLifetime, cancel), ctx}
+		a.conns[node] = l
 		a.dialers.Go(func() { a.dial(node, l) })
 	}
-	l.unused.Reset(lineLife)
+	l.unused.Reset(connLifetime)
 	return l.queue
 }
 
-func (a *Store) dial(node string, l *line) {
+func (a *Store) dial(node string, l *peerConn) {
 	defer l.unused.Stop()
 	for pause := minRedial; l.ctx.Err() == nil; pause = min(2*pause, keepAlive) {
 		ctx, cancel := context.WithCancel(l.ctx)
@@ -134,7 +134,7 @@ func (a *Store) exchange(peer string, conn io.ReadWriteCloser, queue chan frame,
 func (a *Store) redial(node string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if l := a.lines[node]; l != nil {
+	if l := a.conns[node]; l != nil {
 		wait.TrySend(l.redial)
 	}
 }

@@ -70,7 +70,7 @@ type Store struct {
 
 	mu      sync.Mutex
 	group   schema.VoterGroup
-	lines   map[string]*line
+	conns   map[string]*peerConn
 	dialers sync.WaitGroup
 }
 
@@ -78,7 +78,7 @@ type Store struct {
 func New(cfg Config) *Store {
 	a := &Store{cfg: cfg, turn: make(chan struct{}, 1), last: call{Node: cfg.Node, Start: newID()},
 		answers: make(chan frame, queueLength), inbox: make(chan delivery, queueLength), changed: make(chan struct{}, 1),
-		lines: map[string]*line{}, timing: timing{peers: map[string]peerTiming{}}}
+		conns: map[string]*peerConn{}, timing: timing{peers: map[string]peerTiming{}}}
 	a.ctx, a.cancel = context.WithCancel(context.Background())
 	return a
 }
