@@ -107,7 +107,7 @@ func TestEmergencyPage(t *testing.T) {
 			b.Start()
 		}, []typed{{on: b, step: 2}, {on: b, step: 4, disk: b.Disk("new", size)}}, nil, a, '0'},
 		{"All nodes were off", func() { a.Kill(); b.Kill() }, nil, func() { b.Start(); a.Start() }, a, '0'},
-		{"A takeover on the wrong node", func() { client = both() }, []typed{{on: a, step: 2}, {on: b, step: 4}}, func() { client.Close() }, a, 'A'},
+		{"A failover to the wrong node", func() { client = both() }, []typed{{on: a, step: 2}, {on: b, step: 4}}, func() { client.Close() }, a, 'A'},
 	} {
 		if !t.Run(s.situation, func(t *testing.T) {
 			rig.WriteAt(t, a, 0, '0')
