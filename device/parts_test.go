@@ -10,8 +10,8 @@ import (
 	"testing"
 )
 
-// memtables lists the internal packages from the clients down to the disk. Each may import only those after it.
-var memtables = []string{"rescue", "logging", "admit", "confirm", "syncer", "replay", "writeback", "disk", "watchdog", "logio", "report"}
+// layers lists the internal packages from the clients down to the disk. Each may import only those after it.
+var layers = []string{"readrepair", "logging", "admit", "confirm", "syncer", "replay", "writeback", "disk", "watchdog", "logio", "report"}
 
 // parseProduct parses the files of a directory that are no tests.
 func parseProduct(t *testing.T, dir string) map[string]*ast.File {
@@ -33,12 +33,12 @@ func parseProduct(t *testing.T, dir string) map[string]*ast.File {
 // The parts import only parts below them, and only export.go knows a front end. space.go names the public aliases of
 // the request layer, which are in package nbd.
 func TestImportsPointDown(t *testing.T) {
-	for i, part := range append([]string{".."}, memtables...) {
+	for i, part := range append([]string{".."}, layers...) {
 		for name, f := range parseProduct(t, filepath.Join("internal", part)) {
 			for _, spec := range f.Imports {
 				path := strings.Trim(spec.Path.Value, `"`)
 				to := strings.TrimPrefix(path, "mars/device/internal/")
-				if strings.HasPrefix(path, "mars/device") && name != "export.go" && name != "space.go" && to != "request" && !slices.Contains(memtables[i:], to) {
+				if strings.HasPrefix(path, "mars/device") && name != "export.go" && name != "space.go" && to != "request" && !slices.Contains(layers[i:], to) {
 					t.Errorf("%s imports %s, which is not below it", name, path)
 				}
 			}
