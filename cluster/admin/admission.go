@@ -15,7 +15,7 @@ import (
 type InviteOptions struct {
 	Options
 	Valid     time.Duration // from one second to a day; default: 15 minutes
-	Backup    bool          // the node gets no cluster secret, and can give no orders
+	Backup    bool          // the node gets no cluster secret, and cannot administer the cluster
 	Resources []string      // that a backup node may store
 }
 

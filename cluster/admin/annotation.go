@@ -57,7 +57,7 @@ func (c *Client) Annotations(ctx context.Context) (map[string]string, error) {
 
 func anyKey(string) bool { return true }
 
-// SelectAnnotations is Annotations for the keys that match. It does not read the other texts.
+// SelectAnnotations returns the annotations whose keys match. It does not read the other texts.
 func (c *Client) SelectAnnotations(ctx context.Context, match func(key string) bool) (map[string]string, error) {
 	all := make(map[string]string)
 	_, err := c.onCluster(ctx, "get-link", rules.Access{ReadOnly: true}, Options{}, func(_ context.Context, s *control.Session) error {
@@ -87,7 +87,7 @@ func (c *Client) WatchAnnotations(ctx context.Context, done func(map[string]stri
 	return c.WatchSelectedAnnotations(ctx, anyKey, done)
 }
 
-// WatchSelectedAnnotations is WatchAnnotations for the keys that match.
+// WatchSelectedAnnotations works like WatchAnnotations, but watches and passes only the keys that match.
 func (c *Client) WatchSelectedAnnotations(ctx context.Context, match func(key string) bool, done func(map[string]string) bool) error {
 	s, err := c.open("get-link", rules.Access{ReadOnly: true}, Options{})
 	if err != nil {

@@ -13,19 +13,20 @@ import (
 // AutoFailoverOptions are the options of SetAutoFailover. A nil value keeps the present one.
 type AutoFailoverOptions struct {
 	Options
-	Switch    string         // "on", "off", or "pause", which keeps the fence and starts no takeover
-	MaxLoss   *time.Duration // span of the writes that a takeover may lose; the modes async and near need it
-	After     *time.Duration // silence of the primary before a takeover; at first five seconds
-	To        []string       // the members that may take over; empty, but not nil: all
-	MinCopies *int           // in mode sync a FLUSH waits for so many copies, with that of the primary; at first 1
+	Switch    string         // "on", "off", or "pause", which keeps the fence and starts no failover
+	MaxLoss   *time.Duration // RPO limit: the time of writes that a failover may lose; the modes async and near need it
+	After     *time.Duration // how long the primary must be unreachable before a failover; initially five seconds
+	To        []string       // the members that may be promoted; empty, but not nil: all
+	MinCopies *int           // in synchronous mode a FLUSH waits for this many copies, including that of the primary; initially 1
 
-	// DropAfter is the silence of a standby, or its standstill in mode sync, before the primary drops it. At first it is
-	// zero, which stands for two fifths of After.
+	// DropAfter is how long a standby may be unreachable, or stall in synchronous mode, before the primary drops it.
+	// Initially it is zero, which stands for two fifths of After.
 	DropAfter *time.Duration
 }
 
-// SetAutoFailover sets whether a standby takes over from a failed primary. The cluster needs voters. It waits until a
-// primary that answers has applied the settings, but not for a standby. Force turns it on although a member is silent.
+// SetAutoFailover sets whether a standby is promoted automatically when the primary fails. The cluster needs voters. It
+// waits until a primary that answers has applied the settings, but not for a standby. Force turns it on although a
+// member is unreachable.
 func (c *Client) SetAutoFailover(ctx context.Context, res string, o AutoFailoverOptions) (Result, error) {
 	return c.set(ctx, setting.AutoFailover.Row, res, o.Options, func(ctx context.Context, s *control.Session) error {
 		sw, err := setting.AutoFailover.Parse([]string{o.Switch})

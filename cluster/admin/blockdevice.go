@@ -14,8 +14,8 @@ import (
 )
 
 // BlockDevice waits until the block devices of a resource can be opened, and returns that of the first volume. This
-// node has to be the designated primary, or an opener. If its kernel has no driver, marsd makes the devices by way of FUSE from now
-// on, as after marsadm attach-fuse.
+// node has to be the designated primary, or a diskless client. If its kernel has no driver, marsd makes the devices by
+// way of FUSE from now on, as after marsadm attach-fuse.
 func (c *Client) BlockDevice(ctx context.Context, res string) (path string, err error) {
 	_, err = c.onResource(ctx, "attach-fuse", res, rules.Access{AnyResource: true}, Options{}, func(ctx context.Context, s *control.Session) error {
 		if schema.Primary.Of(s.Res).Get(s.Tree) != s.Node && !remote.IsDisklessClient(s.Tree, s.Res, s.Node) {

@@ -17,12 +17,12 @@ type Config struct {
 	Root       string        // root of the tree; default: MARS_ROOT, else /mars
 	Node       string        // name of this node; default: MARS_NODE, else the host name
 	SecretFile string        // default: MARS_SECRET, else /etc/mars/secret
-	Window     time.Duration // a host that was silent for longer counts as unreachable; default: one minute
+	Window     time.Duration // a host without contact for longer counts as unreachable; default: one minute
 	// Observer gets progress and warnings, in the goroutine of the operation. It may be nil.
 	Observer func(Event)
 }
 
-// Client carries out operations on one node.
+// Client administers the cluster from one node. Its methods are the commands of marsadm.
 type Client struct {
 	config  Config
 	session *control.Session // of marsadm; nil: each operation opens its own

@@ -21,9 +21,10 @@ type CloneOptions struct {
 	Spread string
 }
 
-// Clone makes an independent resource in pools, with all volumes of a moment that this node has. This node needs a pool,
-// and becomes the primary. The clone has no device until all its replicas have the data. A repetition continues an
-// interrupted call, and refuses a complete clone with CodeExists. With CodeSalvaged the clone exists, and has lost sectors.
+// Clone makes an independent resource in pools, with all volumes as of a recovery point that this node has. This node
+// needs a pool, and becomes the primary. The clone has no device until all its replicas have the data. A repetition
+// continues an interrupted call, and refuses a complete clone with CodeExists. With CodeSalvaged the clone exists, and
+// has lost sectors.
 func (c *Client) Clone(ctx context.Context, res, clone string, o CloneOptions) (Result, error) {
 	q := pool.Request{Copies: cmp.Or(o.Copies, len(o.Nodes), 2), Pool: o.Pool, Spread: o.Spread, Nodes: o.Nodes}
 	return c.onResource(ctx, "clone", res, rules.Access{Mounted: true}, o.Options, func(ctx context.Context, s *control.Session) error {
@@ -31,9 +32,9 @@ func (c *Client) Clone(ctx context.Context, res, clone string, o CloneOptions) (
 	})
 }
 
-// CopySnapshot is the copy of Clone, for a caller that takes the snapshot and calls Provision itself. This node has the
-// snapshot, and is the primary of the target, whose volumes can be larger. Unless the target is an incomplete clone, it
-// needs Force, and the caller keeps users away from its device.
+// CopySnapshot copies a snapshot into another resource, as Clone does. It is for a caller that takes the snapshot and
+// calls Provision itself. This node has the snapshot, and is the primary of the target, whose volumes can be larger.
+// Unless the target is an incomplete clone, it needs Force, and the caller keeps users away from its device.
 func (c *Client) CopySnapshot(ctx context.Context, from Snapshot, target string, o Options) (Result, error) {
 	return c.onResource(ctx, "clone", target, rules.Access{}, o, func(ctx context.Context, s *control.Session) error {
 		return poolops.CopySnapshot(ctx, s, from.Resource, from.Name)

@@ -15,17 +15,18 @@ import (
 	"mars/internal/format/schema"
 )
 
-// CopiesOptions are the options of SetCopies. One that is nil keeps its value. Force stores a policy that the pools cannot
-// meet now.
+// CopiesOptions are the options of SetCopies. One that is nil keeps its value. Force stores a policy that the pools
+// cannot satisfy now.
 type CopiesOptions struct {
 	Options
 	Pool, Spread *string // as in ProvisionOptions
-	// ReplaceAfter makes the primary add a replica when a copy has been silent or lost for so long; 0: it adds none.
+	// ReplaceAfter makes the primary add a replica when a copy has been unreachable or lost for so long; 0: it adds
+	// none.
 	ReplaceAfter *time.Duration
 }
 
-// SetCopies stores how many copies a resource has to have, and returns when the missing replicas are ordered. It removes
-// no replica.
+// SetCopies stores how many copies a resource has to have, and returns when the missing replicas are requested. It
+// removes no replica.
 func (c *Client) SetCopies(ctx context.Context, res string, copies int, o CopiesOptions) (Result, error) {
 	edit := func(w *schema.CopyPolicy) {
 		w.Copies = copies
@@ -43,7 +44,7 @@ func (c *Client) SetCopies(ctx context.Context, res string, copies int, o Copies
 	return c.set(ctx, setting.Copies.Row, res, o.Options, run)
 }
 
-// SoundCopies returns the running members that can take over, for each resource of which this node is a member.
+// SoundCopies returns the running members that can be promoted, for each resource of which this node is a member.
 func (c *Client) SoundCopies(ctx context.Context) (map[string][]string, error) {
 	hosts := make(map[string][]string)
 	_, err := c.onCluster(ctx, "status", rules.Access{ReadOnly: true}, Options{}, func(_ context.Context, s *control.Session) error {

@@ -17,7 +17,7 @@ type ApplyResult struct {
 	Differences []Difference
 }
 
-// Difference is a key of the file that has another value in the cluster.
+// Difference is a key of cluster.yaml that has another value in the cluster.
 type Difference struct {
 	Resource string // empty for the voters and the defaults
 	Key      string // like size, volumes.wal or defaults.copies; content for a restore
@@ -25,15 +25,17 @@ type Difference struct {
 	Failed   bool   // the resource has had an error, so the difference can remain; lost sectors alone are none
 }
 
-// Apply creates, enlarges and sets what a file in YAML describes: voters, defaults and resources. It runs on any node, checks
-// the whole file first, and deletes nothing. Force only allows a shorter retention or archive. The timeout counts for each
-// resource, and a failure of one does not stop the others. Several goroutines call the observer, one at a time.
+// Apply creates, enlarges and sets what a cluster.yaml describes: voters, defaults and resources. It runs on any node,
+// checks the whole file first, and deletes nothing. Force only allows a shorter retention or archive. The timeout
+// counts for each resource, and a failure of one does not stop the others. Several goroutines call the observer, one at
+// a time.
 func (c *Client) Apply(ctx context.Context, file []byte, o Options) (ApplyResult, error) {
 	return c.converge(ctx, "apply", o, func(s *control.Session) ([]desiredops.Outcome, error) { return desiredops.Apply(ctx, s, file) })
 }
 
-// AwaitWishes waits until the voters and the resources of an applied file have all their wishes in fact. It fails early if
-// a wish needs a command. It returns those that are not met, with NoWait at once and without an error.
+// AwaitWishes waits until the voters and the resources of an applied cluster.yaml have reached their desired state. It
+// fails early if a setting needs a command. It returns the settings that are not satisfied; with NoWait it does so at
+// once and without an error.
 func (c *Client) AwaitWishes(ctx context.Context, file []byte, o Options) (unmet []status.WishReport, err error) {
 	_, err = c.onCluster(ctx, "apply", rules.Access{ReadOnly: true}, o, func(ctx context.Context, s *control.Session) (err error) {
 		unmet, err = desiredops.AwaitPolicies(ctx, s, file)
@@ -42,7 +44,7 @@ func (c *Client) AwaitWishes(ctx context.Context, file []byte, o Options) (unmet
 	return unmet, err
 }
 
-// Export returns the file for which Apply changes nothing. marsd need not run.
+// Export returns the cluster.yaml for which Apply changes nothing. marsd need not run.
 func (c *Client) Export(ctx context.Context) (file []byte, err error) {
 	_, err = c.onCluster(ctx, "export", rules.Access{ReadOnly: true}, Options{}, func(_ context.Context, s *control.Session) error {
 		if err := rules.CheckCluster(s.Tree, s.Node, rules.Access{}); err != nil {
@@ -74,18 +76,18 @@ func (c *Client) ApplyDefaults(ctx context.Context, res string, except []string,
 // RestoreAllOptions are the options of RestoreAll. The timeout counts for each wait, but not for the copy.
 type RestoreAllOptions struct {
 	Options
-	Rehearsal       bool   // the resources are only a test, so a later RestoreAll passes over their archives
-	KeyFile         string // the restore key of an encrypted target
+	Rehearsal       bool   // this is a restore test, so a later RestoreAll skips the archives of these resources
+	KeyFile         string // the restore key of an encrypted backup target
 	CredentialsFile string // for a bucket; default: those of the named target, or the environment
 	Resource        string // only this resource or directory of the target, even if it was deleted
-	At              string // a time or a mark; default: the newest moment
+	At              string // a time or a named restore point; default: the newest recovery point
 	StoredBefore    string // a time after which uploads are ignored
-	StartServices   bool   // units and addresses do not wait for marsadm start-service
+	StartServices   bool   // units and virtual IPs do not wait for marsadm start-service
 }
 
-// RestoreAll makes each resource of a target that the cluster lacks, with its settings and a replica on this node.
-// It also fills those that were never written, and leaves out those that were deleted. A cluster that has never had
-// defaults or voters also gets these. Failures and the observer are as for Apply.
+// RestoreAll makes each resource of a backup target that the cluster lacks, with its settings and a replica on this
+// node. It also fills those that were never written, and leaves out those that were deleted. A cluster that has never
+// had defaults or voters also gets these. Failures and the observer are as for Apply.
 func (c *Client) RestoreAll(ctx context.Context, target string, o RestoreAllOptions) (ApplyResult, error) {
 	src := archiveops.Source{Target: archiveops.Target{Name: target, KeyFile: o.KeyFile, CredentialsFile: o.CredentialsFile},
 		Resource: o.Resource, At: o.At, StoredBefore: o.StoredBefore, Drill: o.Rehearsal}

@@ -12,13 +12,13 @@
 //     with a temporary snapshot start over each time, and [Client.TakeSnapshot] and [Client.Clone] refuse a name that exists.
 //   - With [Options.DryRun] an operation makes its checks, changes nothing, and returns the changes that it would make.
 //   - Every wait ends: at [Options.Timeout], with its context, or when marsd on this node stops.
-//   - A handover that fails before this node has all writes gives the role back to the old primary.
+//   - A handover that fails before this node has all writes gives the primary role back to the old primary.
 //   - A client can be used by several goroutines at once.
 //
 // # Non-guarantees
 //
 //   - Of two opposite operations at the same time on two nodes, the one with the higher Lamport time wins.
 //   - The texts of events, changes and hints are for people and can change. They name the commands of marsadm.
-//   - The hooks of marsadm do not run. Services that move with the primary follow a moment later, when marsd has
+//   - The hooks of marsadm do not run. Services that move with the primary follow shortly afterwards, when marsd has
 //     triggered systemd.
 package admin

@@ -17,8 +17,9 @@ func (c *Client) SetGuests(ctx context.Context, res string, guests []string) err
 	return err
 }
 
-// CheckResume tells whether the saved memory of a guest still fits a resource. It refuses with CodeWouldLoseData if a guest
-// on another node, a failover or a rewind has followed the last change by SetGuests here. It knows of no other writers.
+// CheckResume checks whether the saved memory of a guest still fits a resource. It refuses with CodeWouldLoseData if a
+// guest on another node, a failover or a rollback has followed the last change by SetGuests here. It knows of no other
+// writers.
 func (c *Client) CheckResume(ctx context.Context, res string, o Options) error {
 	_, err := c.onResource(ctx, "check", res, rules.Access{AnyResource: true}, o, func(ctx context.Context, s *control.Session) error {
 		if _, err := s.WaitCluster(ctx, res, control.ExchangeChanges); err != nil {

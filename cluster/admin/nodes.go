@@ -33,9 +33,9 @@ type NodeResult struct {
 // describe the discarded writes.
 type NodeReport struct {
 	Resource       string
-	From, Target   string // Target is empty if the role stays
+	From, Target   string // Target is empty if the primary stays
 	Method         Method // empty if the loss is not known
-	Done           bool   // the role has moved, and the replicas have rejoined; Err can still forbid to stop a node
+	Done           bool   // the primary role has moved, and the replicas have rejoined; Err can still forbid to stop a node
 	Rejoined       []string
 	LostBytes      int64
 	LostTime       time.Duration
@@ -45,31 +45,32 @@ type NodeReport struct {
 	Err            error
 }
 
-// FailoverFrom lets other members take over all roles of silent nodes, each with the least loss. nodes is a comma list
-// of names, or of labels of pools such as site=east. Not even Force passes over a primary that answers.
+// FailoverFrom fails over all resources whose primary is one of the unreachable nodes, each with the least loss. nodes
+// is a comma list of names, or of labels of pools such as site=east. Not even Force bypasses a primary that answers.
 //
-// Like Drain and Failback, it runs on any node, spreads the roles over the best copies, and continues after the failure
-// of a resource. A repetition does the rest.
+// Like Drain and Failback, it runs on any node, spreads the primary roles over the best copies, and continues after the
+// failure of a resource. A repetition does the rest.
 func (c *Client) FailoverFrom(ctx context.Context, nodes string, o NodeOptions) (NodeResult, error) {
 	return c.onNodes(ctx, "failover --from", nodes, o, (*nodeops.Run).Failover)
 }
 
-// Drain hands over all roles of nodes, and returns an error unless they may be switched off. Until Failback, also after
-// an error, they get no new replica, and their copies are not replaced.
+// Drain hands over all primary roles of nodes, and returns an error unless they may be switched off. Until Failback,
+// also after an error, they get no new replica, and their copies are not replaced.
 func (c *Client) Drain(ctx context.Context, nodes string, o NodeOptions) (NodeResult, error) {
 	return c.onNodes(ctx, "drain", nodes, o, (*nodeops.Run).Drain)
 }
 
-// Failback ends the drain of nodes, rejoins their replicas that cannot follow the primary, and returns the roles that a
-// takeover or a drain has taken from them. Only Force discards the writes that a takeover has lost; marsd saves them first.
+// Failback cancels the drain of nodes, rejoins their replicas that cannot follow the primary, and returns the primary
+// roles that a failover or a drain has taken from them. Only Force discards the writes that a failover has lost; marsd
+// saves them first.
 func (c *Client) Failback(ctx context.Context, nodes string, o NodeOptions) (NodeResult, error) {
 	return c.onNodes(ctx, "failback", nodes, o, (*nodeops.Run).Failback)
 }
 
-// PassRole hands the role of this node, if it has it, to the one of the targets that Drain would choose. It is for a
-// cluster manager that decides by itself which nodes stay, so it does not drain the node, and no Failback becomes due.
-// After a failure it tries the next target. Each gets an equal share of Timeout, or of the time that ctx has left if
-// that is less.
+// PassRole hands the primary role over to the one of the targets that Drain would choose, if this node is primary. It
+// is for a cluster manager that decides by itself which nodes stay, so it does not drain the node, and no Failback
+// becomes due. After a failure it tries the next target. Each gets an equal share of Timeout, or of the time that ctx
+// has left if that is less.
 func (c *Client) PassRole(ctx context.Context, res string, targets []string, o NodeOptions) (Result, error) {
 	return c.onResource(ctx, "drain", res, rules.Access{}, o.Options, func(ctx context.Context, s *control.Session) error {
 		return roleops.ForgetHome(s, nodeops.PassRole(ctx, s, targets, nodeops.Options{Live: o.Live, MaxPause: o.MaxPause}))

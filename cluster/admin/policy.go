@@ -13,24 +13,26 @@ import (
 	"mars/internal/format/schema"
 )
 
-// SetRetentionWish sets how much of the past one member has to keep; marsd chooses it. A shorter wish needs Force, and
-// shortens only the past of this node.
+// SetRetentionWish sets the retention that one member has to have; marsd chooses the member. A shorter retention needs
+// Force, and shortens only the recovery window of this node.
 func (c *Client) SetRetentionWish(ctx context.Context, res string, r Retention, o Options) (Result, error) {
 	return c.set(ctx, setting.WantedRetention.Row, res, o, func(ctx context.Context, s *control.Session) error {
 		return desiredops.SetRetention(ctx, s, schema.RetentionPolicy(r))
 	})
 }
 
-// ArchiveWish is the archive that a resource has to have. The zero value asks for none. Spans count in whole seconds.
+// ArchiveWish is the archive that a resource has to have. The zero value asks for none. Durations count in whole
+// seconds.
 type ArchiveWish struct {
 	Target   string        // a name of SetTarget
-	Keep     time.Duration // every write of so long
-	Daily    int           // one moment of each of so many days
-	Lock     time.Duration // the bucket refuses to delete a moment for so long
+	Keep     time.Duration // every write of this duration
+	Daily    int           // one recovery point per day for this many days
+	Lock     time.Duration // the bucket refuses to delete a recovery point for this long
 	Interval time.Duration // between two uploads; 0: ten seconds
 }
 
-// SetArchiveWish is SetRetentionWish for the archive.
+// SetArchiveWish sets the archive that a resource has to have; marsd chooses the member that writes it. A shorter
+// archive needs Force, as in SetRetentionWish.
 func (c *Client) SetArchiveWish(ctx context.Context, res string, w ArchiveWish, o Options) (Result, error) {
 	return c.set(ctx, setting.WantedArchive.Row, res, o, func(ctx context.Context, s *control.Session) error {
 		return desiredops.SetArchive(ctx, s, schema.ArchiveWish{Target: w.Target, Keep: policy.Seconds(w.Keep), Daily: w.Daily,
@@ -44,14 +46,14 @@ type TargetOptions struct {
 	KeyFile         string // only its writer key is stored
 	CredentialsFile string // of a bucket; "": the environment has them
 	NoEncryption    bool
-	Create          bool // accept an empty or another directory in the place of the known one
+	Create          bool // accept an empty or another directory as a replacement for the known one
 	Unshared        bool // other nodes have other directories on purpose; that lasts until Create or a new address
 
-	MaxLock *time.Duration // the longest lock that a wish can set; nil: it stays, and is 0 for a new address
+	MaxLock *time.Duration // the longest lock that a policy can set; nil: it stays, and is 0 for a new address
 }
 
-// SetTarget gives a directory or s3://BUCKET/PREFIX a name on this node. An empty address removes the name. Another
-// address or key for running archives needs Force.
+// SetTarget names a backup target, a directory or s3://BUCKET/PREFIX, on this node. An empty address removes the name.
+// Another address or key for running archives needs Force.
 func (c *Client) SetTarget(ctx context.Context, name, address string, o TargetOptions) (Result, error) {
 	return c.set(ctx, setting.Target.Row, "", o.Options, func(ctx context.Context, s *control.Session) error {
 		return archiveops.SetTarget(ctx, s, name, archiveops.Target{Name: address, KeyFile: o.KeyFile, CredentialsFile: o.CredentialsFile,

@@ -80,7 +80,8 @@ func (c *Client) Provision(ctx context.Context, res string, o ProvisionOptions) 
 	return c.onResource(ctx, "create-resource", res, rules.Access{NewResource: true, Mounted: true}, o.Options, run)
 }
 
-// JoinInPool is JoinResource with new disks in a pool of the host. Without a name it chooses the pool as Provision did.
+// JoinInPool joins a resource like JoinResource, but creates new disks in a pool of the host. Without a name it chooses
+// the pool as Provision did.
 func (c *Client) JoinInPool(ctx context.Context, res, name string, o Options) (Result, error) {
 	run := func(ctx context.Context, s *control.Session) error { return poolops.JoinInPool(ctx, s, name) }
 	return c.onResource(ctx, "join-resource", res, rules.Access{NewResource: true, Mounted: true}, o, run)
@@ -122,8 +123,8 @@ type MoveOptions struct {
 }
 
 // Move adds a replica in a pool, waits until it has caught up, and then removes the replica of From with its pool
-// disks. If From is the primary, To takes the role over, for which the device must be closed without Live. It runs on
-// any member of the cluster. The opposite of an unfinished move cancels it.
+// disks. If From is the primary, To becomes primary, for which the device must be closed without Live. It runs on any
+// member of the cluster. The opposite of an unfinished move cancels it.
 func (c *Client) Move(ctx context.Context, res string, o MoveOptions) (Result, error) {
 	run := func(ctx context.Context, s *control.Session) error {
 		return poolops.Move(ctx, s, poolrules.Move{From: o.From, To: o.To, Pool: o.Pool, Live: o.Live, MaxPause: o.MaxPause,
@@ -142,8 +143,8 @@ type EvacuateOptions struct {
 	MaxPause time.Duration // likewise
 }
 
-// Evacuate is Move for each resource with a replica on a node. After a failure it goes on with the other resources.
-// From then on the node gets a new replica only from a call that names it.
+// Evacuate moves each replica away from a node, as Move does. After a failure it goes on with the other resources. From
+// then on the node gets a new replica only from a call that names it.
 func (c *Client) Evacuate(ctx context.Context, node string, o EvacuateOptions) (Result, error) {
 	return c.onCluster(ctx, "evacuate", rules.Access{}, o.Options, func(ctx context.Context, s *control.Session) error {
 		if o.Lift {

@@ -15,7 +15,7 @@ type OpenDeviceOptions struct {
 	Options
 	// Migrate opens the device beside its present user. The first write here takes the right to write from that user.
 	Migrate bool
-	// Owner names the guest that migrates. Its writes then take nothing, but wait until the present user has ended.
+	// Owner names the guest that migrates. Its writes then take nothing, but wait until the present user has stopped.
 	Owner string
 	// ReadOnly opens the device beside any users on other nodes. It changes nothing if this node has the device in use.
 	ReadOnly bool
@@ -31,7 +31,8 @@ func (c *Client) OpenDevice(ctx context.Context, res string, o OpenDeviceOptions
 	})
 }
 
-// CloseDevice undoes OpenDevice, and succeeds if there is nothing to undo. A device in use, or on a silent node, needs Force.
+// CloseDevice undoes OpenDevice, and succeeds if there is nothing to undo. A device in use, or on an unreachable node,
+// needs Force.
 func (c *Client) CloseDevice(ctx context.Context, res string, o Options) (Result, error) {
 	return c.onResource(ctx, "close-device", res, rules.Access{AnyResource: true}, o, remoteops.Close)
 }

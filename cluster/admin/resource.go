@@ -53,18 +53,18 @@ func (c *Client) withDisk(ctx context.Context, name, res string, o DiskOptions,
 }
 
 // CreateResource makes a new resource of a disk, with its present content. This node becomes the primary. The device
-// appears a moment later: see Wait. The resource gets the defaults of the cluster that one copy allows: see Apply.
+// appears shortly afterwards: see Wait. The resource gets the defaults of the cluster that one copy allows: see Apply.
 func (c *Client) CreateResource(ctx context.Context, res string, o DiskOptions) (Result, error) {
 	return c.withDisk(ctx, "create-resource", res, o, desiredops.CreateResource)
 }
 
-// JoinResource makes a disk of this node a replica. The content of the disk is lost. It returns when the full sync has
-// been ordered: see Wait.
+// JoinResource makes a disk of this node a replica. The content of the disk is lost. It returns when the initial sync
+// has been requested: see Wait.
 func (c *Client) JoinResource(ctx context.Context, res string, o DiskOptions) (Result, error) {
 	return c.withDisk(ctx, "join-resource", res, o, replicaops.JoinResource)
 }
 
-// LeaveResource ends the membership of a host that is down: see Down. Its disk stays as it is.
+// LeaveResource removes a host from a resource. The host has to be down: see Down. Its disk stays as it is.
 func (c *Client) LeaveResource(ctx context.Context, res string, o Options) (Result, error) {
 	return c.onResource(ctx, "leave-resource", res, rules.Access{Ends: true}, o, replicaops.LeaveResource)
 }
@@ -77,7 +77,8 @@ type DeleteOptions struct {
 
 // DeleteResource deletes the links and logs of a resource without members. With Force it may have members.
 //
-// Members with replicas in pools need no Force, and their disks are deleted. A silent one deletes them when it returns.
+// Members with replicas in pools need no Force, and their disks are deleted. An unreachable one deletes them when it is
+// back.
 func (c *Client) DeleteResource(ctx context.Context, res string, o DeleteOptions) (Result, error) {
 	return c.onResource(ctx, "delete-resource", res, rules.Access{AnyResource: true, Ends: true, Deletes: true},
 		o.Options, func(ctx context.Context, s *control.Session) error {
@@ -92,7 +93,7 @@ type InvalidateOptions struct {
 }
 
 // Invalidate discards the replica of a secondary, and copies from the primary what differs. It returns when the full
-// sync has been ordered. Each call starts a new one.
+// resync has been requested. Each call starts a new one.
 func (c *Client) Invalidate(ctx context.Context, res string, o InvalidateOptions) (Result, error) {
 	return c.onResource(ctx, "invalidate", res, rules.Access{}, o.Options, func(ctx context.Context, s *control.Session) error {
 		return replicaops.Invalidate(ctx, s, o.Full)
@@ -121,11 +122,11 @@ func (c *Client) Resize(ctx context.Context, res string, o ResizeOptions) (Resul
 	})
 }
 
-// SyncModeOptions are the options of SetSyncMode. Their zero value is the mode async.
+// SyncModeOptions are the options of SetSyncMode. Their zero value is asynchronous mode.
 type SyncModeOptions struct {
 	Options
 	Members  int           // how many other members have to confirm a FLUSH
-	Patience time.Duration // whole milliseconds that a FLUSH waits for them (mode near); 0: for ever (mode sync)
+	Patience time.Duration // whole milliseconds that a FLUSH waits for them (semi-synchronous mode); 0: for ever (synchronous mode)
 }
 
 // SetSyncMode sets what a FLUSH on the primary waits for. Without Force the resource must have enough members.
@@ -134,7 +135,7 @@ func (c *Client) SetSyncMode(ctx context.Context, res string, o SyncModeOptions)
 		func(_ context.Context, s *control.Session) error {
 			want := symlinktree.SyncMode{Members: o.Members, Patience: o.Patience}
 			if schema.SyncMode.Of(s.Res).Parse(want.String()).V != want {
-				return refusal.Usage("there is no sync mode with %d members and a patience of %v", o.Members, o.Patience)
+				return refusal.Usage("there is no sync mode with %d members and a timeout of %v", o.Members, o.Patience)
 			}
 			return roleops.SetSyncMode(s, want)
 		})

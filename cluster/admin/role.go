@@ -15,15 +15,17 @@ import (
 // PrimaryOptions are the options of Primary.
 type PrimaryOptions struct {
 	Options
-	IgnoreSync bool // hand over although the full sync of another member would start again
+	IgnoreSync bool // hand over although the full resync of another member would start again
 	// Live hands over while the device is open. Requests pause for about MaxPause at most; 0: two seconds.
 	Live     bool
 	MaxPause time.Duration
 }
 
-// Primary hands the role over to this node without a loss. The old primary has to answer, and without Live its device must be closed.
+// Primary hands the primary role over to this node without a loss. The old primary has to answer, and without Live its
+// device must be closed.
 //
-// With Force, which needs ActivityFetch paused, this node takes over at once with the logs that it has. Failover loses less.
+// With Force, which needs ActivityFetch paused, this node is promoted at once with the logs that it has. Failover loses
+// less.
 func (c *Client) Primary(ctx context.Context, res string, o PrimaryOptions) (Result, error) {
 	return c.onResource(ctx, "primary", res, rules.Access{}, o.Options, func(ctx context.Context, s *control.Session) error {
 		if o.Live {
@@ -33,28 +35,30 @@ func (c *Client) Primary(ctx context.Context, res string, o PrimaryOptions) (Res
 	})
 }
 
-// Secondary takes the role from this node, so that the resource has no primary. On a secondary it does nothing.
+// Secondary demotes this node, so that the resource has no primary. On a secondary it does nothing.
 func (c *Client) Secondary(ctx context.Context, res string, o Options) (Result, error) {
 	return c.onResource(ctx, "secondary", res, rules.Access{}, o, roleops.Secondary)
 }
 
-// AdmitClients makes all members forget the NBD clients that are not connected now. After a rewind, or a takeover that
-// can have lost writes, the primary refuses the clients that had the device open. Stop them first: one that still runs
-// would read older data. A process on a socket stays refused until it ends.
+// AdmitClients makes all members forget the NBD clients that are not connected now. After a rollback, or a forced
+// failover that can have lost writes, the primary refuses the clients that had the device open. Stop them first: one
+// that still runs would read older data. A process on a socket stays refused until it ends.
 func (c *Client) AdmitClients(ctx context.Context, res string, o Options) (Result, error) {
 	return c.onResource(ctx, "admit-clients", res, rules.Access{}, o, roleops.AdmitClients)
 }
 
-// FailoverOptions are the options of Failover. Force passes over a primary that answers, and over writes or volumes that
+// FailoverOptions are the options of Failover. Force bypasses a primary that answers, and writes or volumes that
 // another member has but cannot send. Timeout is for all resources together.
 type FailoverOptions struct {
 	Options
-	// MaxLoss refuses a takeover whose LostTime is longer, or unknown. Zero allows no known loss, and nil any. It also
-	// refuses if marsd did not run on this node during all of a Silence that is longer, and if this node lacks a volume.
+	// MaxLoss is the RPO limit. It refuses a forced failover whose LostTime is longer, or unknown. Zero allows no known
+	// loss, and nil any. It also refuses if marsd did not run on this node during all of a Silence that is longer, and
+	// if this node lacks a volume.
 	MaxLoss *time.Duration
-	// IgnoreSync has no effect: no full sync of another member blocks a failover.
+	// IgnoreSync has no effect: no full resync of another member blocks a failover.
 	IgnoreSync bool
-	// AdmitClients makes a takeover include Client.AdmitClients. The caller has stopped the clients of the old primary.
+	// AdmitClients makes a forced failover include Client.AdmitClients. The caller has stopped the clients of the old
+	// primary.
 	AdmitClients bool
 }
 
@@ -64,7 +68,7 @@ type FailoverResult struct {
 	Resources []FailoverReport
 }
 
-// Method is the way in which a failover moves the role.
+// Method is the way in which a failover moves the primary role.
 type Method string
 
 // The methods of a failover.
@@ -74,7 +78,7 @@ const (
 	MethodTakeover Method = "takeover" // the old primary takes no part
 )
 
-// FailoverReport tells how the role of one resource moves, and what that loses.
+// FailoverReport tells how the primary role of one resource moves, and what that loses.
 type FailoverReport struct {
 	Resource    string
 	OldPrimary  string // empty if none is known
@@ -89,22 +93,24 @@ type FailoverReport struct {
 	LostTime time.Duration
 	// LostVolumes names the volumes of which this node has no consistent copy. They leave the resource.
 	LostVolumes []string
-	// Silence is the time since the last contact with a silent old primary. What it has written since is not known.
+	// Silence is the time since the last contact with an unreachable old primary. What it has written since is not
+	// known.
 	Silence time.Duration
 	// Unknown describes, for people, the writes that may exist beside the known loss.
 	Unknown []string
-	// KeepsConfirmed is set if the sync mode guarantees that a takeover loses no write that a FLUSH has confirmed.
+	// KeepsConfirmed is set if the sync mode guarantees that a forced failover loses no write that a FLUSH has
+	// confirmed.
 	KeepsConfirmed bool
-	// KeptStateAge is the age of the last write of the state from before an unfinished sync, if this node returns to that
-	// state; else 0. That needs Force.
+	// KeptStateAge is the age of the last write in the pre-resync snapshot, if this node is promoted from that
+	// snapshot; else 0. That needs Force.
 	KeptStateAge time.Duration
 }
 
 // Failover makes this node primary of the resources, with the least loss.
 //
-// If the old primary answers, directly or through another member, the role is handed over as by Primary. If it has been
-// silent for ten seconds, this node first fetches all that the other members have, and then takes over. The caller has to
-// make sure that a silent primary does not serve clients any more, or accept a split brain.
+// If the old primary answers, directly or through another member, the primary role is handed over as by Primary. If it
+// has been unreachable for ten seconds, this node first fetches all that the other members have, and is then promoted.
+// The caller has to make sure that an unreachable primary does not serve clients any more, or accept a split brain.
 //
 // No role changes before all resources are checked. A replica on a branch that has lost an earlier failover is refused.
 // A dry run waits until it knows which members answer.

@@ -15,7 +15,7 @@ import (
 // Snapshot is the content that a resource had at one log position, kept by one member.
 type Snapshot struct {
 	Resource, Host, Name string
-	// State is "ready", "detached" while the disk is closed, "ended", or "unknown" while the host is silent.
+	// State is "ready", "detached" while the disk is closed, "ended", or "unknown" while the host is unreachable.
 	State     string
 	Position  string // in the log
 	Time      time.Time
@@ -59,8 +59,8 @@ func snapshotOf(r status.SnapshotReport) Snapshot {
 type SnapshotOptions struct {
 	Options
 	Writable bool // writes go to scratch space, and never reach the resource
-	// At is a moment of the past that this node keeps, as marsadm takes it: a time, a span of time before now, a mark, a
-	// snapshot, or a log position. Empty: the present.
+	// At is a point in time in the recovery window of this node, as marsadm takes it: a time, a duration before now, a
+	// named restore point, a snapshot, or a log position. Empty: the present.
 	At string
 }
 
@@ -92,9 +92,10 @@ func (c *Client) WithSnapshot(
 	})
 }
 
-// Rehearse is WithSnapshot with a writable snapshot, and records the result of test for the status of the cluster: nil
-// has passed. An error with a method ExitCode() int, like that of package os/exec, is recorded with this code. Nothing is
-// recorded if ctx has ended, or the snapshot has. Where a failover would be refused, it records a failure without calling test.
+// Rehearse runs a failover test. It calls test with a temporary, writable snapshot, and records the result for the
+// status of the cluster: nil has passed. An error with a method ExitCode() int, like that of package os/exec, is
+// recorded with this code. Nothing is recorded if ctx has ended, or the snapshot has. Where a failover would be
+// refused, it records a failure without calling test.
 func (c *Client) Rehearse(ctx context.Context, res string, o Options, test func(context.Context, Snapshot) error) (Result, error) {
 	return c.onResource(ctx, "rehearse", res, rules.Access{}, o, func(limited context.Context, s *control.Session) error {
 		var failed error

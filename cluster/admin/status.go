@@ -39,10 +39,10 @@ type Status struct {
 	GuestHosts  []string // the members on which SetGuests has recorded a guest
 
 	AutoFailover bool   // automatic failover is on or paused
-	Holder       string // with AutoFailover, the only member that the voters allow to serve; empty while the role moves
+	Holder       string // with AutoFailover, the only member that the voters allow to serve; empty while the primary role moves
 }
 
-// OpeningStatus is a device that OpenDevice or a live handover keeps open on a node.
+// OpeningStatus describes a remote attachment: a device that OpenDevice or a live handover keeps open on a node.
 type OpeningStatus struct {
 	Host      string
 	Writes    bool   // it has the right to write
@@ -53,7 +53,7 @@ type OpeningStatus struct {
 	Silent    bool   // marsd on Host does not answer, so the other fields can be out of date
 	OpenCount int64  // its users
 	Device    string // as in Status
-	Problem   string // why it is stale, waits or has no device, or why the role does not follow it
+	Problem   string // why it is stale, waits or has no device, or why the primary role does not follow it
 	ReadOnly  bool   // see OpenDeviceOptions
 	Owner     string // likewise
 	Stalled   bool   // a request waits for long, or has failed at its deadline

@@ -37,7 +37,7 @@ type Activity string
 const (
 	ActivityFetch  Activity = "fetch"  // copying logs from other members
 	ActivityReplay Activity = "replay" // applying logs to the disk
-	ActivitySync   Activity = "sync"   // the full sync
+	ActivitySync   Activity = "sync"   // the initial sync, or a resync
 )
 
 // switches has the link of each activity.

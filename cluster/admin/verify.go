@@ -27,7 +27,7 @@ type VerifyResult struct {
 	Copies []Copy // one for each member; nil if the operation has not waited until the end
 }
 
-// Copy is what verify has shown about the copy of one member.
+// Copy is what a scrub has shown about the copy of one member.
 type Copy struct {
 	Host string
 	// Outcome is "equal", "repaired", "different", "unproven" or "skipped". Reason is a code for the last three. Later
@@ -47,9 +47,9 @@ type Range struct {
 	Device string
 }
 
-// Verify compares the disks of all members at one log position while the device is in use. If a verify is running, it
-// waits for that one. The error has CodeDifferent if a copy differs or cannot be read, else CodeIncomplete if a member
-// has not taken part. After CodeTimeout the verify goes on.
+// Verify runs a scrub: it compares the disks of all members at one log position while the device is in use. If a scrub
+// is running, it waits for that one. The error has CodeDifferent if a copy differs or cannot be read, else
+// CodeIncomplete if a member has not taken part. After CodeTimeout the scrub goes on.
 func (c *Client) Verify(ctx context.Context, res string, o VerifyOptions) (r VerifyResult, err error) {
 	r.Result, err = c.onResource(ctx, "verify", res, rules.Access{}, o.Options, func(ctx context.Context, s *control.Session) error {
 		copies, err := verifyops.Verify(ctx, s, o.Repair, o.From)
@@ -72,12 +72,12 @@ func copyOf(c verifyreport.Copy) Copy {
 	return out
 }
 
-// StopVerify ends the verify that is running, if there is one.
+// StopVerify cancels the scrub that is running, if there is one.
 func (c *Client) StopVerify(ctx context.Context, res string, o Options) (Result, error) {
 	return c.onResource(ctx, "verify-stop", res, rules.Access{}, o, verifyops.StopVerify)
 }
 
-// SetVerifyInterval lets the primary start a verify whenever the last one is so old. 0 ends the schedule.
+// SetVerifyInterval lets the primary start a scrub whenever the last one is that old. 0 turns the schedule off.
 func (c *Client) SetVerifyInterval(ctx context.Context, res string, interval time.Duration, o Options) (Result, error) {
 	return c.set(ctx, setting.VerifyInterval.Row, res, o, func(_ context.Context, s *control.Session) error {
 		return verifyops.SetVerifyInterval(s, interval)

@@ -40,11 +40,11 @@ type VolumeOptions struct {
 	FromResource string
 }
 
-// AddVolume adds a volume that shares the log, the write order and the role of a resource.
+// AddVolume adds a volume that shares the log, the write order and the primary role of a resource.
 //
 // On the primary the volume begins with the content of the disk, and the call returns when its device is there. On each
 // other member a second call then makes a disk a replica of the volume. The content of that disk is lost, and the call
-// returns when the copy has been ordered: see Wait.
+// returns when the copy has been requested: see Wait.
 //
 // With a Size and no disk, one call on any member of the cluster adds a volume of zeroes to all replicas in pools.
 func (c *Client) AddVolume(ctx context.Context, res string, o VolumeOptions) (Result, error) {

@@ -31,7 +31,8 @@ type WaitClusterOptions struct {
 	WholeTrees bool     // fetch all links of the peers, not only the changed ones
 }
 
-// WaitCluster waits until each peer has sent its latest links or is known not to answer. It returns the silent peers.
+// WaitCluster waits until each peer has sent its latest links or is known not to answer. It returns the unreachable
+// peers.
 func (c *Client) WaitCluster(ctx context.Context, o WaitClusterOptions) (silent []string, err error) {
 	_, err = c.onCluster(ctx, "wait-cluster", rules.Access{AnyResource: true, Joining: true}, o.Options,
 		func(ctx context.Context, s *control.Session) (err error) {

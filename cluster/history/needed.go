@@ -36,9 +36,9 @@ func (n Needs) Oldest() (seq int) {
 	return seq
 }
 
-// Needs returns which logs each member still has to replay. A member before a gap needs the logs up to the gap
-// only: after it, only a full sync helps. A secondary that has diverged needs the logs from the fork on, for its rejoin.
-// A copy that the primary has given up needs none, except those with its lost writes.
+// Needs returns which logs each member still has to replay. A member before a gap needs the logs up to the gap only:
+// after it, only a full resync helps. A secondary that has diverged needs the logs from the fork on, for its rejoin. A
+// copy for which the primary keeps no logs needs none, except those with its lost writes.
 func (h *History) Needs() Needs {
 	head, _ := h.leader()
 	n := Needs{Known: true}
@@ -67,7 +67,7 @@ func (h *History) Needs() Needs {
 }
 
 // lostWrites returns the logs from the fork to the end of a member that has diverged, and is expected back. It saves
-// their writes at its return.
+// their writes when it rejoins.
 func (h *History) lostWrites(member, head string) []Need {
 	rel := h.Relate(member, head)
 	if rel.Kind != Diverged || rel.Common.Log.IsZero() || schema.Abandoned(h.tree, h.r, member) {
@@ -77,7 +77,8 @@ func (h *History) lostWrites(member, head string) []Need {
 	return []Need{{Member: member, From: min(h.positions[member].Seq, h.firstAfter(rel.Common)), To: end.Log.Seq}}
 }
 
-// failsOver reports whether a member has automatic failover. If it has died as primary, it saves its lost writes at its return.
+// failsOver reports whether a member has automatic failover. If it has died as primary, it saves its lost writes when
+// it rejoins.
 func (h *History) failsOver(member string) bool {
 	return h.tree != nil && schema.Role.Of(h.r, member).Get(h.tree).Active()
 }

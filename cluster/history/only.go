@@ -52,7 +52,7 @@ func (h *History) HasUnlogged(host, other string) bool {
 	return l.gapSeq > common || slices.ContainsFunc(l.sections, func(s section) bool { return s.afterGap && s.log.Seq > common })
 }
 
-// WrittenBeyond returns the bytes of log that host has and other lacks, without logs that have only marks of verify.
+// WrittenBeyond returns the bytes of log that host has and other lacks, without logs that have only barriers of scrubs.
 func (h *History) WrittenBeyond(host, other string) int64 {
 	rel := h.Relate(host, other)
 	if rel.ExtraA == 0 || h.tree == nil {

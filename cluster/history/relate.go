@@ -15,7 +15,7 @@ const (
 	Equal                 // same writes
 	Behind                // A lacks writes of B, and can replay them
 	Ahead                 // B lacks writes of A, and can replay them
-	BeforeGap             // A lacks writes that are in no log: only a full sync brings them
+	BeforeGap             // A lacks writes that are in no log: only a full resync brings them
 	AfterGap              // B lacks writes that are in no log
 	Diverged              // each has writes that the other one lacks
 )

@@ -16,7 +16,7 @@ import (
 )
 
 // farBehind returns the links and the facts of a primary b in the fifth of its logs of 10 MiB. a has kept up, and the
-// silent c stands in the first one. The record covers c, and half of 100 MiB is free.
+// unreachable c is in the first one. The dirty bitmap covers c, and half of 100 MiB is free.
 func farBehind() (map[string]string, Facts) {
 	const logSize = 10 << 20
 	links := with(base, "primary", "b", "actual-a/is-primary", "0", "actual-b/is-primary", "1",

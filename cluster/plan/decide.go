@@ -22,8 +22,8 @@ type Plan struct {
 	Left logfile.Position
 }
 
-// Decide compares the intent in the tree with the facts of this node. It has no I/O and no clock: the same arguments
-// give the same plan. Called after every change, it converges.
+// Decide compares the desired state in the tree with the facts of this node. It has no I/O and no clock: the same
+// arguments give the same plan. Called after every change, it converges.
 //
 // At most one action that changes the mode of the engine (attach, recover, start logging, ...) is returned per call,
 // because it changes the facts.

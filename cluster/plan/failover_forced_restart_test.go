@@ -2,7 +2,7 @@ package plan
 
 import "testing"
 
-// marsd has crashed in a takeover, after it has begun its log and before its position has named that log.
+// marsd has crashed in a forced failover, after it has begun its log and before its position has named that log.
 func TestInterruptedFailoverRows(t *testing.T) {
 	begun := func(accepted string) map[string]string {
 		return map[string]string{

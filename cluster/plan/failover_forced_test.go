@@ -46,7 +46,7 @@ func TestFailoverRows(t *testing.T) {
 	}
 }
 
-// TestRecentDesignationRows: without a handover, a designated member waits a moment for the other links of a takeover.
+// TestRecentDesignationRows: without a handover, a designated member waits briefly for the other links of a failover.
 func TestRecentDesignationRows(t *testing.T) {
 	alone := func(f *Facts) {
 		f.Mode, f.Fetch = ModeIdle, nil

@@ -42,7 +42,7 @@ func TestAutomaticFailover(t *testing.T) {
 	designated := map[string]string{"primary": "b"} // the links of a still show it as primary
 	released := with(designated, "actual-a/is-primary", "0")
 	switchedOn := leadingTree("defaults/auto-failover", `{"switch":"on"}`)
-	// standby returns the facts of b as the standby of a, which has been silent for a time.
+	// standby returns the facts of b as the standby of a, which has been unreachable for a time.
 	standby := func(silence time.Duration, changes ...func(*recordplan.Facts)) func(*Facts) {
 		end := logfile.Position{Log: logfile.Name{Seq: 1, Host: "a"}, Offset: 100}
 		choice := &recordplan.Facts{Node: "b", Record: heldByA, Confirmed: end, QuorumAge: time.Hour,
@@ -64,7 +64,7 @@ func TestAutomaticFailover(t *testing.T) {
 		f.Primary = "b"
 	}
 	runRows(t, []row{
-		// The steps of one takeover.
+		// The steps of one automatic failover.
 		{"standby", nil, standby(time.Second), "update record"},
 		{"the primary is silent", nil, standby(auto.DefaultAfter, oldAnswer), "update record: ask the voters"},
 		{"the voters have answered", nil, standby(auto.DefaultAfter, replayLags), "update record: stop confirming"},

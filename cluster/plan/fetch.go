@@ -62,15 +62,15 @@ func (d *decision) sayFetchError() {
 	d.Explain(ReasonFetchStalled, reason, "%s", d.Facts.FetchError)
 }
 
-// mayFetch reports whether logs are fetched. A takeover uses the logs that are here: an old primary that still writes
-// would delay it for ever.
+// mayFetch reports whether logs are fetched. A forced failover uses the logs that are here: an old primary that still
+// writes would delay it for ever.
 func (d *decision) mayFetch() bool { return d.FetchOn && !d.Forced }
 
 // fetchTarget returns the first log from the current one on that is incomplete here, or that still grows. It does not
 // matter how far replay is behind.
 func (d *decision) fetchTarget() *FetchFact {
 	if d.way.State == history.Stop && d.way.Relation.Kind == history.BeforeGap {
-		return nil // only a full sync helps
+		return nil // only a full resync helps
 	}
 	sizes := make(map[logfile.Name]int64, len(d.Facts.Logs))
 	for _, l := range d.Facts.Logs {
@@ -133,7 +133,7 @@ func (d *decision) relayOf(log logfile.Name, have int64) (peer string, relayed b
 }
 
 // changesSource reports whether the running subscription ends in favour of peer. It does not end only because peer has
-// more at the moment.
+// more at present.
 func (d *decision) changesSource(peer string) bool {
 	running := d.Facts.Fetch.Peer
 	if running == peer {

@@ -9,7 +9,7 @@ import (
 	"mars/symlinktree"
 )
 
-// ReadIntent reads the intent for node.
+// ReadIntent reads from the links what node has to do, and what it has.
 func ReadIntent(s *symlinktree.Snapshot, r symlinktree.Resource, node string) Intent {
 	return planning.ReadMemberState(s, r, node)
 }

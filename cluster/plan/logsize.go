@@ -90,7 +90,7 @@ func (d *decision) limitLog() {
 	}
 }
 
-// writesRewind reports whether a rewind can write. Its writes stay in the log that has its mark.
+// writesRewind reports whether a rollback can write. Its writes stay in the log that has its barrier.
 func (d *decision) writesRewind() bool { return d.Facts.Withheld && !d.Facts.Exported }
 
 // isLogLarge reports whether the log has reached log-rotate-size, or the size that fits the members.
@@ -101,7 +101,7 @@ func (d *decision) isLogLarge() bool {
 
 // makeRoom reports whether to rotate a smaller log so that it can be deleted. This helps if all members are in the
 // current log and if that is large enough. It also helps a member that keeps the log for another one, because only logs
-// that have ended can be given up. A clone or a restore waits for the members instead.
+// that have ended can be dropped. A clone or a restore waits for the members instead.
 func (d *decision) makeRoom() bool {
 	size := d.Facts.LogSize
 	if size < minRotate {
@@ -147,7 +147,7 @@ func (d *decision) purge() {
 	needs := d.History.Needs()
 	var list []logfile.Name
 	for _, l := range d.Facts.Logs {
-		onDisk := l.Name.Seq < min(d.Facts.Current.Seq, d.Intent.Pos.Seq) // needs lacks a copy that is given up
+		onDisk := l.Name.Seq < min(d.Facts.Current.Seq, d.Intent.Pos.Seq) // needs omits a copy for which no logs are kept
 		if onDisk && !needs.Has(l.Name.Seq) && (primary || l.Name.Host != d.Facts.Node) {
 			list = append(list, l.Name)
 		}

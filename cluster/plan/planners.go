@@ -69,7 +69,7 @@ func always(plan func(*decision)) planner {
 	}
 }
 
-// feature is always for a planner of another package.
+// feature adapts a planner of another package, which never skips the later ones.
 func feature(plan func(*planning.Decision)) planner {
 	return always(func(d *decision) { plan(d.Decision) })
 }
@@ -156,7 +156,7 @@ func (d *decision) reportMembership() {
 	switch {
 	case d.Expelled:
 		// This node may lack the changes that the cluster has made since, so its tree cannot be trusted.
-		d.Say(ReasonExpelled, "%s has left the cluster, or was taken out of it while it was away: it gives %s up; "+
+		d.Say(ReasonExpelled, "%s has left the cluster, or was taken out of it while it was away: it stops using %s; "+
 			"to come back, stop marsd, empty the root of its tree, start marsd and run marsadm join-cluster",
 			d.Facts.Node, d.Res)
 	case d.Facts.Unconfirmed:
@@ -166,7 +166,7 @@ func (d *decision) reportMembership() {
 	}
 }
 
-// protectRecoveryWindow stops a replica whose orders would end its protected past.
+// protectRecoveryWindow stops a replica if following the primary would destroy its protected recovery window.
 func (d *decision) protectRecoveryWindow() (done bool) {
 	threat := pitrplan.Threat(d.Decision)
 	if threat == "" || !d.shouldAttach() {

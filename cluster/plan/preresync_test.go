@@ -39,7 +39,7 @@ func TestPreResyncSnapshot(t *testing.T) {
 		{"nothing to keep", keep, all(detached, has(kept{Ordered: true})), "drop order of kept state"},
 		{"a later up", overruled, consistent, "drop order of kept state"},
 
-		// The steps of a failover to the kept state.
+		// The steps of a failover to the pre-resync snapshot.
 		{"the sync ends", restore, all(syncs, restorable), "stop-sync; stop-fetch; detach"},
 		{"restore", restore, all(detached, restorable), "restore-state"},
 		{"restored", nil, all(detached, has(kept{Exists: true, Superseded: true})), "attach"},

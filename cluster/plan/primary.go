@@ -34,7 +34,7 @@ func (d *decision) AwaitEndOfHistory() (reached bool) {
 			return false
 		}
 		if parted := way.Relation.Common.Log; d.lossAccepted() || (d.leadsBranch() && !parted.IsZero() && parted != cur) {
-			return true // the fork is in the past
+			return true // the fork is before this position
 		}
 		d.reportSplitBrain(&way)
 	default:
@@ -57,7 +57,8 @@ func (d *decision) AwaitEndOfHistory() (reached bool) {
 	return false
 }
 
-// leadsBranch reports whether this node has written its current log, or gets the role by a handover from that writer.
+// leadsBranch reports whether this node has written its current log, or gets the primary role by a handover from that
+// writer.
 func (d *decision) leadsBranch() bool {
 	writer := d.Facts.Current.Host
 	return writer == d.Facts.Node ||
@@ -74,7 +75,7 @@ func (d *decision) ownContinuation() (own logfile.Name, written bool) {
 }
 
 // StartOwnLog stops replay and starts a log of this node. If the disk has writes that are in no log, the others need a
-// full sync: it leaves a gap, as after emergency mode.
+// full resync: it leaves a gap, as after emergency mode.
 func (d *decision) StartOwnLog() {
 	cur := d.Facts.Current
 	_, begun := d.History.Lineage(cur)
@@ -108,8 +109,8 @@ func (d *decision) unusedLog() logfile.Name {
 	return logfile.Name{Seq: n + 1, Host: d.Facts.Node}
 }
 
-// lossAccepted reports whether the administrator accepts the loss of logs that are not here: the takeover is forced,
-// or this node is designated and the link give-up names the present position.
+// lossAccepted reports whether the administrator accepts the loss of logs that are not here: the failover is forced, or
+// this node is designated and the link give-up names the present position.
 func (d *decision) lossAccepted() bool {
 	here := logfile.Position{Log: d.Facts.Current, Offset: d.Facts.Ingested}
 	return d.Forced || (d.Primary == d.Facts.Node && d.Intent.GiveUp == here.String())
@@ -160,7 +161,7 @@ func (d *decision) Serve() {
 	}
 }
 
-// hidesFork reports whether this primary got its role back after a member had written a branch that begins exactly at
+// hidesFork reports whether this primary was promoted again after a member had written a branch that begins exactly at
 // the end of the current log. Until the next write here that member only seems to be ahead, although its writes never
 // reach the device. A new log shows the split brain at once.
 func (d *decision) hidesFork() bool {

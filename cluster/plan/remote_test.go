@@ -110,7 +110,7 @@ func TestLiveHandover(t *testing.T) {
 		{"the next primary begins", handed, idle, nil, "start logging log-000000002-b"},
 
 		// Obstacles.
-		{"silent member", ordered, all(leading, func(f *Facts) { f.Alive = nil }), nil, "fail handover: c is silent"},
+		{"silent member", ordered, all(leading, func(f *Facts) { f.Alive = nil }), nil, "fail handover: c is unreachable"},
 		{"refused", ordered, leading, func(r *remoteFacts) {
 			r.Live.Refusal = func(schema.LiveHandover) error { return errors.New("c syncs") }
 		}, "fail handover: c syncs"},
@@ -155,7 +155,7 @@ func TestLiveHandover(t *testing.T) {
 	}
 }
 
-// A read-only opening on the primary replaces its block devices, and ends when they are writable again.
+// A read-only attachment on the primary replaces its block devices, and ends when they are writable again.
 func TestReadOnlyAttachment(t *testing.T) {
 	type own = planning.OwnAttachment
 	open := []string{"open-b", `{"id":"5","read_only":true}`}

@@ -113,7 +113,7 @@ func (d *decision) caughtUpWithUnusedPrimary() bool {
 	return known && end.Log == d.Facts.Current && end.Offset <= d.Facts.Ingested
 }
 
-// servesAttachment reports whether an opening writes to a primary, which does not count its users.
+// servesAttachment reports whether a remote attachment writes to a primary, which does not count its users.
 func (d *decision) servesAttachment(primary string) bool {
 	return schema.Serving.Of(d.Res, primary).Get(d.Tree).Writer != 0
 }
@@ -173,7 +173,7 @@ func (d *decision) damageAdvice() string {
 	cur := d.Facts.Current
 	switch {
 	case d.DamagedAt >= 0 && cur.Host != d.Facts.Node && !d.FetchOn && d.Primary != d.Facts.Node:
-		return fmt.Sprintf("fetch is off: marsadm resume-fetch %s gets a sound copy", d.Res)
+		return fmt.Sprintf("fetch is off: marsadm resume-fetch %s gets an intact copy", d.Res)
 	case d.DamagedAt >= 0 && cur.Host != d.Facts.Node && d.mayFetch() && d.Facts.Refetches < MaxRefetches:
 		return "it is fetched again"
 	case d.Primary == d.Facts.Node:

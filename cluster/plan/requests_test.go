@@ -39,7 +39,7 @@ func TestRequests(t *testing.T) {
 		{"live handover", leadingTree(), all(serves, handsOver), fails + "cancel handover; admit clients"},
 		{"marsd stops", leadingTree(), all(serves, marsdStops, func(f *Facts) { f.Busy = "demote" }), fails + "admit clients"},
 		{"it leaves the device", leadingTree(), all(serves, marsdStops, func(f *Facts) { f.Busy = "leave" }), waits + "admit clients"},
-		{"rewind", leadingTree(), all(serves, rewindWaits), waits + "close-device; refuse clients: the device is being rewound"},
+		{"rewind", leadingTree(), all(serves, rewindWaits), waits + "close-device; refuse clients: the device is being rolled back"},
 		{"refused rewind", leadingTree(), all(serves, rewindWaits, func(f *Facts) { planning.PartsOf(f).Rewind.InUse = true }),
 			waits + "refuse rewind; admit clients"},
 

@@ -122,12 +122,12 @@ func (d *decision) laterGap() (host string, found bool) {
 	return host, host != ""
 }
 
-// reportGap reports that replay cannot cross a gap: only a full sync helps.
+// reportGap reports that replay cannot cross a gap: only a full resync helps.
 func (d *decision) reportGap() (found bool) {
 	h, found := d.laterGap()
 	syncsFromIt := d.Intent.Synced < d.Intent.Size && d.ConsistentSize == 0 && h == d.Primary
 	if !found || syncsFromIt {
-		return found // its full sync starts over: see startOver
+		return found // its full resync starts over: see startOver
 	}
 	d.sayGap(h)
 	return true

@@ -12,7 +12,7 @@ import (
 	"mars/symlinktree"
 )
 
-// sync starts or stops the full sync.
+// sync starts or stops the initial sync or resync.
 func (d *decision) sync() {
 	src := d.Primary
 	if from := volumeplan.InvalidTailStart(d.Decision); from < d.Intent.Synced {
@@ -39,7 +39,7 @@ func (d *decision) sync() {
 		}
 		if d.SyncOn {
 			d.Explain(ReasonSyncStart, otherReason,
-				"full sync of %s waits: %s has data that is in no log; it starts again when %s logs again", d.Res, src, src)
+				"full resync of %s waits: %s has data that is in no log; it starts again when %s logs again", d.Res, src, src)
 		}
 		return
 	}
@@ -54,12 +54,12 @@ func (d *decision) sync() {
 	case why != "":
 		d.StopSync()
 		if d.SyncOn {
-			d.Explain(ReasonSyncStart, otherReason, "full sync of %s waits: %s", d.Res, why)
+			d.Explain(ReasonSyncStart, otherReason, "full resync of %s waits: %s", d.Res, why)
 		}
 	case d.Facts.SyncQueued:
 		d.StopSync()
 		d.Explain(ReasonSyncStart, message.Reason{Code: message.Queued},
-			"full sync of %s waits for its turn: as many run on %s as its sync-limit allows", d.Res, d.Facts.Node)
+			"full resync of %s waits for its turn: as many run on %s as its sync-limit allows", d.Res, d.Facts.Node)
 	case d.Facts.Syncing == "":
 		if !d.Busy {
 			// Data that was copied from another member, or at an unknown position, does not count.
@@ -69,12 +69,12 @@ func (d *decision) sync() {
 	case d.Facts.Syncing != src:
 		d.Emit(StopSync{})
 	case d.Facts.SyncStalled:
-		d.Say(ReasonSyncStalled, "full sync of %s from %s makes no progress at %d of %d bytes", d.Res, src, d.Intent.Synced, d.Intent.Size)
+		d.Say(ReasonSyncStalled, "full resync of %s from %s makes no progress at %d of %d bytes", d.Res, src, d.Intent.Synced, d.Intent.Size)
 	}
 }
 
-// startOver restarts the full sync of an incomplete replica that is before a gap, as soon as its source is
-// available. A consistent replica stays as it is: it is an old state of the device that an operator may need.
+// startOver restarts the full resync of an incomplete replica that is before a gap, as soon as its source is available.
+// A consistent replica stays as it is: it is an old state of the device that an operator may need.
 func (d *decision) startOver() (done bool) {
 	src := d.Primary
 	rel := d.History.Relate(d.Facts.Node, src)
@@ -119,7 +119,7 @@ func (d *decision) wouldMissSyncEnd(next logfile.Name) (missed bool) {
 		return false
 	}
 	if d.sourceDiverged {
-		return true // the full sync starts over: RestartSync
+		return true // the full resync starts over: RestartSync
 	}
 	if next == end.Log || d.Facts.Current.Seq >= end.Log.Seq || d.History.Follows(next, end.Log) {
 		return false
@@ -139,7 +139,7 @@ func (d *decision) syncObstacle() string {
 	return d.Primary + " has other volumes"
 }
 
-// SyncObstacle tells why a full sync cannot run; empty if it can.
+// SyncObstacle tells why a resync cannot run; empty if it can.
 func SyncObstacle(s *symlinktree.Snapshot, r symlinktree.Resource, in Intent, node string, alive map[string]bool) string {
 	return planning.SyncObstacle(s, r, in, node, alive)
 }

@@ -359,7 +359,7 @@ func (c *Cluster) force(m *member) {
 	c.note("forced: %s goes on in %s", m.name, m.at.log)
 }
 
-// emergency lets m write in emergency mode for a moment, which leaves a gap.
+// emergency lets m write in emergency mode briefly, which leaves a gap.
 func (c *Cluster) emergency(m *member) {
 	c.gaps, c.gapped[m.name] = true, true
 	c.publish(m)

@@ -8,7 +8,7 @@ import (
 	"mars/symlinktree"
 )
 
-// Action is one step toward the intent. Repeating it does no harm.
+// Action is one step toward the desired state. Repeating it does no harm.
 type Action interface{ String() string }
 
 // Routine marks the actions that each plan can have even if nothing changes. They embed it.
@@ -109,11 +109,11 @@ type (
 		Restart bool
 	}
 	StopSync struct{}
-	// RestartSync sets the progress of a full sync back to 0, because its source was in emergency mode or has discarded
+	// RestartSync sets the progress of a resync back to 0, because its source was in emergency mode or has discarded
 	// writes that were copied.
 	RestartSync struct{}
-	// StartOver moves an incomplete replica before a gap to the start of the log that the source is in, and sets
-	// the progress of its full sync back to 0: replay cannot cross the gap.
+	// StartOver moves an incomplete replica before a gap to the start of the log that the source is in, and sets the
+	// progress of its resync back to 0: replay cannot cross the gap.
 	StartOver struct {
 		Source string
 		At     logfile.Name

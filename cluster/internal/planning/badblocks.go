@@ -1,6 +1,6 @@
 package planning
 
-// BadBlockFacts describes the attempts to heal the lost ranges of this node's disk.
+// BadBlockFacts describes the attempts to repair the bad blocks of this node's disk.
 type BadBlockFacts struct {
 	Repairing bool     // an attempt runs
 	Pausing   bool     // the pause after the last attempt has not ended

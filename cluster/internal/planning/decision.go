@@ -1,5 +1,6 @@
-// Package planning has what the planners share: facts, intent, actions, and the decision that collects the actions.
-// Package plan calls the planners. It has aliases of the types here, so an exported member of such a type is public.
+// Package planning has the types that the planners of a resource share: the facts of the node, the desired state, the
+// actions, and the decision that collects the actions. Package plan calls the planners. It has aliases of the types
+// here, so an exported member of such a type is public.
 package planning
 
 import (
@@ -97,7 +98,7 @@ func (d *Decision) StopFetch() {
 	}
 }
 
-// StopSync stops the full sync, if one runs.
+// StopSync stops the resync, if one runs.
 func (d *Decision) StopSync() {
 	if d.Facts.Syncing != "" && !Plans[StopSync](d) {
 		d.Emit(StopSync{})

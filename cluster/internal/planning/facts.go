@@ -47,7 +47,7 @@ type FetchFact struct {
 type ZeroingFact struct {
 	Ready       int64  // the disk is zero up to this offset, durably
 	Progress    int64  // the offset that zeroing has reached
-	Slow        bool   // it has been running for longer than a takeover should wait
+	Slow        bool   // it has been running for longer than a failover should wait
 	Failed      string // why the last attempt has failed
 	ReplayWaits bool   // the next record lies after the end of the device
 }
@@ -74,7 +74,7 @@ type Facts struct {
 	LayoutLogged logfile.Position
 
 	Disks      map[string]int64 // sizes of the open disks, by volume; only if Layout has further volumes
-	DiskFailed bool             // the disk of a further volume could not be opened a moment ago
+	DiskFailed bool             // the disk of a further volume could not be opened just now
 
 	Mode      Mode
 	Pausing   bool         // ModeIdle: replay is off, but the last records are still being written to the disk
@@ -107,7 +107,7 @@ type Facts struct {
 
 	Exported   bool
 	Unexported bool // a volume is not exported, although others are
-	Withheld   bool // a rewind is unfinished, so a primary must not export its device
+	Withheld   bool // a rollback is unfinished, so a primary must not export its device
 	Held       bool // an earlier marsd has left a block device in the kernel
 	HeldInUse  bool // ... and clients have had it open since then
 	OpenCount  int
@@ -118,7 +118,7 @@ type Facts struct {
 	FetchTimedOut bool            // ... because its connection has timed out
 	Avoid         map[string]bool // peers that failed recently as a source: not asked
 	Distrust      map[string]bool // peers that sent damaged data, or nothing, recently: asked last
-	Syncing       string          // source of the running full sync; empty: none runs
+	Syncing       string          // source of the running resync; empty: none runs
 	SyncStalled   bool            // ... and it has not made progress for a long time
 
 	Restored    symlinktree.Replay // position of this node before it was restored from an older state; zero: it was not
@@ -127,8 +127,8 @@ type Facts struct {
 	Heard         bool   // since the start, each member has answered once, or was found unreachable
 	Unheard       string // a member that has connected and whose changes have not arrived yet
 	Refused       string // a member whose changes are refused, because the clocks differ too much
-	Protected     bool   // no order of another node may end the past; see package pitrplan
-	PastLacksRoom string // why a protected past must not grow
+	Protected     bool   // no request of another node may destroy the recovery window; see package pitrplan
+	PastLacksRoom string // why a protected recovery window must not grow
 
 	Alive   map[string]bool // reachable peers
 	Awaited map[string]bool // peers that have to confirm the designation of this node
@@ -138,7 +138,7 @@ type Facts struct {
 	RotateSize int64 // bytes at which a log is rotated; 0: only on demand
 
 	Space      space.State
-	SyncQueued bool // the full sync waits, because the sync-limit of this node is reached
+	SyncQueued bool // the resync waits, because the sync-limit of this node is reached
 
 	parts PartFacts
 

@@ -11,15 +11,16 @@ type FailoverFacts struct {
 	Record schema.RoleRecord
 	// Choice has the facts from which the next record follows. It is nil until the voters have answered.
 	Choice *recordplan.Facts
-	// MayPromote is set if this node is not primary yet, holds the role with a lease, and its predecessor has stopped.
+	// MayPromote is set if this node is not primary yet, holds the primary role with a lease, and its predecessor has
+	// stopped.
 	MayPromote bool
-	ShutsDown  bool // the machine stops in order
+	ShutsDown  bool // the machine shuts down cleanly
 	NoQuorum   bool // the voters do not answer
-	Alone      bool // no member can take over by itself
+	Alone      bool // no member can be promoted automatically
 
-	HasRules        bool // the guard has rules of this record, or of an earlier one
-	FailoverWritten bool // this marsd has written the links of the last takeover in Record
-	DiskFailed      bool // the disk has failed, and no handover was ordered for that yet
+	HasRules        bool // the fencing enforcer has rules of this record, or of an earlier one
+	FailoverWritten bool // this marsd has written the links of the last failover in Record
+	DiskFailed      bool // the disk has failed, and no handover was requested for that yet
 }
 
 // RoleNeeds is what the planners need of the role record.
@@ -34,8 +35,8 @@ func (n RoleNeeds) AddTo(r *recordplan.Replica) {
 	r.NeedsAlone = r.NeedsAlone || n.Alone
 }
 
-// takesOver reports whether this node has claimed the role automatically, and is not primary yet. Then the role record
-// proves that no other member serves.
+// takesOver reports whether this node has claimed the primary role automatically, and is not primary yet. Then the role
+// record proves that no other member serves.
 func takesOver(f *Facts) bool {
 	if f.parts.Failover == nil || f.Mode == ModeLogging {
 		return false
@@ -52,7 +53,7 @@ type Peers struct {
 	Alive, Awaited map[string]bool
 }
 
-// PeersOf leaves out all members during an automatic takeover, which neither waits for them nor fetches from them.
+// PeersOf leaves out all members during an automatic failover, which neither waits for them nor fetches from them.
 func PeersOf(f *Facts) Peers {
 	if takesOver(f) {
 		return Peers{Heard: true}

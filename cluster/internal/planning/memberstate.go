@@ -33,13 +33,13 @@ type details struct {
 	otherVolumes              bool  // the volumes of the replica do not fit those of the resource
 	ConsistentSize            int64 // see growth.ConsistentSize
 	FetchOn, ReplayOn, SyncOn bool
-	Copied                    schema.Source // progress of the unfinished full sync
+	Copied                    schema.Source // progress of the unfinished resync
 	MaxNr                     int           // highest log number used
 	Members                   []string
 	Prefer                    []string // preferred sources of logs, most preferred first
 }
 
-// ReadMemberState reads the intent for node.
+// ReadMemberState reads from the links what node has to do, and what it has.
 func ReadMemberState(s *symlinktree.Snapshot, r symlinktree.Resource, node string) MemberState {
 	in := MemberState{
 		Disk:      schema.Disk.Of(r, node).Get(s),
@@ -76,8 +76,8 @@ func SyncEnd(in *MemberState) logfile.Position {
 	return position.End(in.SyncPos)
 }
 
-// Consistent reports whether the disk is a state that the device has had: the full sync is complete, and replay has
-// passed the sync end.
+// Consistent reports whether the disk is a state that the device has had: the initial sync or resync is complete, and
+// replay has passed the sync end.
 func (in *MemberState) Consistent() bool {
 	return in.Size > 0 && in.Synced >= in.Size && in.PosOK && !AwaitingSyncEnd(in)
 }
@@ -87,7 +87,7 @@ func (in *MemberState) Usable() bool {
 	return !in.more.otherVolumes && (in.Consistent() || in.more.ConsistentSize > 0)
 }
 
-// AwaitingSyncEnd reports whether a full sync was completed and replay has not reached the sync end yet. The device may
+// AwaitingSyncEnd reports whether a resync was completed and replay has not reached the sync end yet. The device may
 // have grown since.
 func AwaitingSyncEnd(in *MemberState) bool {
 	end := in.SyncPos
@@ -118,7 +118,7 @@ func HasLeft(s *symlinktree.Snapshot, r symlinktree.Resource, host string) bool 
 	return schema.Disk.Of(r, host).Read(s).Deleted
 }
 
-// SyncObstacle tells why a full sync cannot run; empty if it can.
+// SyncObstacle tells why a resync cannot run; empty if it can.
 func SyncObstacle(s *symlinktree.Snapshot, r symlinktree.Resource, in MemberState, node string, alive map[string]bool) string {
 	switch {
 	case !in.more.SyncOn:
@@ -126,7 +126,7 @@ func SyncObstacle(s *symlinktree.Snapshot, r symlinktree.Resource, in MemberStat
 	case in.Primary == "" || in.Primary == symlinktree.NoHost || in.Primary == node:
 		return "no other node is designated primary"
 	case !alive[in.Primary]:
-		return in.Primary + " is silent"
+		return in.Primary + " is unreachable"
 	case !schema.IsPrimary.Of(r, in.Primary).Get(s):
 		return in.Primary + " is not primary yet"
 	case schema.IsEmergency.Of(r, in.Primary).Get(s):

@@ -11,22 +11,23 @@ import (
 // With the zero value their planners add no action.
 type PartFacts struct {
 	Step      StepFacts
-	PreResync *PreResyncFacts // nil: there is neither an order nor a restored state, or no step can run
+	PreResync *PreResyncFacts // nil: there is neither a request nor a restored snapshot, or no step can run
 	Failover  *FailoverFacts  // nil: the resource needs no role record
 	Remote    *RemoteFacts    // nil: unknown
 	Absence   *AbsenceFacts   // nil: the disk is closed
-	BadBlocks *BadBlockFacts  // nil: the disk is closed, or has no lost range
+	BadBlocks *BadBlockFacts  // nil: the disk is closed, or has no bad blocks
 	Site      *SiteFacts      // nil: unknown
 	Service   *ServiceFacts   // nil: the resource has no service, and this node has nothing of a former one
 	Rewind    RewindFacts
 	LogLimit  *LimitLog // the one in force; nil: there is no engine
 
-	PreResyncReview *PreResyncReviewFacts // nil: there is no state, no step can run, or this round has acted on these facts
+	PreResyncReview *PreResyncReviewFacts // nil: there is no pre-resync snapshot, no step can run, or this round has acted on these facts
 	Route           *RouteFacts           // nil: unknown. Otherwise Remote is set, too
 	Requests        *RequestFacts         // nil: unknown
 	SyncMode        *SyncModeFacts        // nil: unknown
 
-	// PreResyncLacksRoom tells why an automatic sync must not overwrite more of its kept state; empty if it may.
+	// PreResyncLacksRoom tells why an automatic resync must not overwrite more of its pre-resync snapshot; empty if it
+	// may.
 	PreResyncLacksRoom string
 
 	// DamagedEnd is the end of the valid records in a copy that a fetch could not continue; zero: there is none.
@@ -51,24 +52,24 @@ type StepFacts struct {
 	Failed   string // the name of the last one, if that has failed
 }
 
-// RewindFacts describes a rewind that has not begun to write.
+// RewindFacts describes a rollback that has not begun to write.
 type RewindFacts struct {
 	Wanted      bool // it needs the device to be gone
 	AwaitsClose bool // it waits for the removal of the device, which refuses new clients already
-	InUse       bool // the device still has a client or an opening
+	InUse       bool // the device still has a client or a remote attachment
 }
 
-// PreResyncFacts describes the state from before an invalidation.
+// PreResyncFacts describes the pre-resync snapshot.
 type PreResyncFacts struct {
-	Ordered bool // the link kept-state has an order that is not carried out yet
+	Ordered bool // the link kept-state has a request that is not carried out yet
 	// Unfinished is set if a restore has written the content, and was not tried since the last up or start of marsd.
 	Unfinished bool
-	Exists     bool // the content of the state is there
-	Superseded bool // the replica is consistent, at least with the volumes of the state
+	Exists     bool // the content of the snapshot is there
+	Superseded bool // the replica is consistent, at least with the volumes of the snapshot
 	DiskOpen   bool
 }
 
-// PreResyncReviewFacts tells whether the state from before an invalidation is still of use.
+// PreResyncReviewFacts tells whether the pre-resync snapshot is still of use.
 type PreResyncReviewFacts struct {
 	HasSnapshot bool // also if that has ended
 	DiskOpen    bool // only then the following fields are valid
@@ -77,8 +78,8 @@ type PreResyncReviewFacts struct {
 	Superseded   bool // see PreResyncFacts
 	JustRestored bool // the replica has neither replayed nor logged anything since its restore
 
-	Size                  int64            // of the state, in bytes
-	PreResyncLayout       volume.Layout    // of the state
+	Size                  int64            // of the snapshot, in bytes
+	PreResyncLayout       volume.Layout    // of the snapshot
 	Layout                volume.Layout    // of the engine
 	Disks                 map[string]int64 // sizes of the open disks, by volume
 	RetainsRecoveryWindow bool
@@ -90,13 +91,13 @@ type RequestFacts struct {
 	HasDevice bool            // of this marsd or of an earlier one
 }
 
-// Fenced reports whether this node has lost the role while it could not write its tree.
+// Fenced reports whether this node has lost the primary role while it could not write its tree.
 func (p *PartFacts) Fenced() bool { return p.Requests != nil && p.Requests.Fence.Order != 0 }
 
 // SyncModeFacts describes what binds this node to a sync mode.
 type SyncModeFacts struct {
 	Promise      schema.Promise // to its clients
-	HasOwnDevice bool           // it has a device that belongs to no opening
+	HasOwnDevice bool           // it has a device that belongs to no remote attachment
 	// LeasedMembers is for how many members a FLUSH has to wait until a lease on idle clients expires; 0: there is none.
 	LeasedMembers int
 }

@@ -12,7 +12,7 @@ type ServiceFacts struct {
 	Spec     service.Local
 	Template string // the start unit of set-systemd-unit, if the resource has none of the keys
 
-	// Fresh is set if ServiceState is newer than the last step, and than the last change of the wish or of the devices.
+	// Fresh is set if ServiceState is newer than the last step, and than the last change of the spec or of the devices.
 	Fresh bool
 	ServiceState
 	StaysUp bool // AllUp has lasted long enough since the last start to show a program that ends at once
@@ -33,11 +33,11 @@ type ServiceFacts struct {
 
 // ServiceState is what the machine shows of a service.
 type ServiceState struct {
-	Prepared  bool // the generated units match the wish, as far as the node allows it
+	Prepared  bool // the generated units match the spec, as far as the node allows it
 	Obstacles []service.Obstacle
 
 	StartRecorded bool   // a start has begun since the last boot, and no stop has completed
-	AnyUp         bool   // a mount, a unit or the address is up
+	AnyUp         bool   // a mount, a unit or the virtual IP is up
 	Mounted       bool   // a mount of that start is up
 	AllUp         bool   // all mounts and units of that start are up
 	Died          string // tells which of them has ended
@@ -48,7 +48,7 @@ type ServiceState struct {
 
 	TakenAddress netip.Prefix // by any marsd, and not dropped since; it can have expired
 
-	DevicesReady bool     // each volume of the wish has its block device
+	DevicesReady bool     // each volume of the spec has its block device
 	Formatting   []string // volumes on which mkfs runs; it can have outlasted an earlier marsd
 	Unproven     []string // volumes without a mount that have not shown a file system since the start
 	GrowDue      []string // volumes whose file system can be smaller than their device

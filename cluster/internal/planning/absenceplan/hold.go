@@ -12,8 +12,8 @@ import (
 	"mars/logfile"
 )
 
-// Deletable returns those of the unneeded logs that no record of changed blocks has yet to read. When space is about to
-// run out it returns all: a record with whole regions costs less than emergency mode.
+// Deletable returns those of the unneeded logs that no dirty bitmap has yet to read. When space is about to run out it
+// returns all: a bitmap with whole regions costs less than emergency mode.
 func Deletable(d *planning.Decision, unneeded []logfile.Name) []logfile.Name {
 	if len(unneeded) == 0 {
 		return nil
@@ -37,8 +37,8 @@ func (p *planner) canHoldLogs() bool {
 	return outlastsBurst && !p.isUsedUp() && !otherIsFull
 }
 
-// hasUnreadLogs reports whether a node still has to record the logs that the given-up member m lacks. A primary deletes
-// logs on all nodes, so it also waits for the records of its secondaries.
+// hasUnreadLogs reports whether a node still has to read into its dirty bitmap the logs that m lacks, a member for
+// which no logs are kept. A primary deletes logs on all nodes, so it also waits for the bitmaps of its secondaries.
 func (p *planner) hasUnreadLogs(m member) bool {
 	if !m.givenUp || schema.Overdue.Of(p.Res, m.name).Get(p.Tree).Outdated {
 		return false
@@ -51,7 +51,7 @@ func (p *planner) hasUnreadLogs(m member) bool {
 	})
 }
 
-// keepsRecord reports whether the secondary m records the changed blocks for other members, and publishes its progress.
+// keepsRecord reports whether the secondary m tracks the changed blocks for other members, and publishes its progress.
 func (p *planner) keepsRecord(m member) bool {
 	follows := !m.mayNeedSync() && !m.givenUp && schema.IsAttached.Of(p.Res, m.name).Get(p.Tree)
 	return follows && buildtag.Has(p.Tree, m.name, buildtag.Level06)

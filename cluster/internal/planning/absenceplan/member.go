@@ -26,7 +26,7 @@ type member struct {
 
 	reachable bool
 	fetches   bool // it is reachable, and its switches let it fetch
-	absent    bool // it is silent or paused, or its disk fails
+	absent    bool // it is unreachable or paused, or its disk fails
 	slow      bool
 	delayed   bool // it stays behind on purpose
 	givenUp   bool

@@ -1,5 +1,6 @@
-// Package absenceplan decides when the record of changed blocks takes the place of the logs that a member lacks. Package
-// recorder collects its facts and executes its actions. The design is in model/absence.
+// Package absenceplan keeps an absent member from filling the space for logs. It decides when a dirty bitmap replaces
+// the logs that the member lacks. Package changetracking collects its facts and executes its actions. The design is in
+// model/absence.
 package absenceplan
 
 import (
@@ -17,9 +18,9 @@ import (
 
 // The actions. None of them is a transition: clients, replay and rotation go on.
 type (
-	// Record extends the record to the writes of all logs from one on, and keeps it up to date.
+	// Record extends the dirty bitmap to the writes of all logs from one on, and keeps it up to date.
 	Record struct{ From logfile.Name }
-	// EndRecord ends the exact record, which no member needs any more.
+	// EndRecord deletes the exact dirty bitmap, which no member needs any more.
 	EndRecord struct{}
 	// Measure finds how many bytes have changed since the logs with these numbers, by member.
 	Measure map[string]int
@@ -31,8 +32,8 @@ type (
 	// Watch names the members that are far behind. A plan without it names none.
 	Watch struct {
 		planning.Routine
-		Trailing []string // the record is kept for them
-		Skipping []string // they can be reached, and a sync is their only or their shorter way
+		Trailing []string // the dirty bitmap is kept for them
+		Skipping []string // they can be reached, and a resync is their only or their shorter way
 		Report   schema.TrailingMembers
 	}
 )
@@ -68,7 +69,7 @@ func newPlanner(d *planning.Decision) *planner {
 	}
 }
 
-// Plan keeps the record for the members that are far behind, and gives their logs up when space runs out.
+// Plan tracks changes for the members that are far behind, and stops keeping their logs when space runs out.
 func Plan(d *planning.Decision) {
 	p := newPlanner(d)
 	if p == nil {
@@ -92,8 +93,8 @@ func Plan(d *planning.Decision) {
 	}
 }
 
-// trails reports whether the record is kept for a member. That begins long before space runs out, because it has to read
-// the logs that the member lacks.
+// trails reports whether changes are tracked for a member. That begins long before space runs out, because the logs
+// that the member lacks have to be read first.
 func (p *planner) trails(m member) bool {
 	if m.givenUp {
 		return true
@@ -103,7 +104,7 @@ func (p *planner) trails(m member) bool {
 	return lacksMuch && (m.absent || fallsBack || slices.Contains(p.record.Trailing, m.name))
 }
 
-// steerRecord extends the record to the member that is furthest behind, or ends it.
+// steerRecord extends the dirty bitmap to the member that is furthest behind, or deletes it.
 func (p *planner) steerRecord(trailing []member) {
 	if p.record.Working {
 		return
@@ -120,19 +121,20 @@ func (p *planner) steerRecord(trailing []member) {
 	}
 }
 
-// covers reports whether a record that begins with the log of that number has all writes that a member lacks.
+// covers reports whether a dirty bitmap that begins with the log of that number has all writes that a member lacks.
 func covers(from int, m member) bool { return 0 < from && from <= m.base.Seq }
 
-// awaitsRecord reports whether the exact record has yet to be extended to a member. That is impossible if this disk
-// was copied after the member had stopped: its sync then compares everything.
+// awaitsRecord reports whether the exact dirty bitmap has yet to be extended to a member. That is impossible if this
+// disk was copied after the member had stopped: its resync then compares everything.
 func (p *planner) awaitsRecord(m member) bool {
 	return covers(p.record.RegionsFrom, m) && !covers(p.record.GranulesFrom, m)
 }
 
-// isRecorded reports whether the logs of a member can add nothing to the record. After a failure it has whole regions.
+// isRecorded reports whether the logs of a member can add nothing to the dirty bitmap. After a failure it has whole
+// regions.
 func (p *planner) isRecorded(m member) bool { return !p.awaitsRecord(m) || p.record.Failed }
 
-// measure returns the known amounts of change for the members that have the choice between the log and a sync, and
+// measure returns the known amounts of change for the members that have the choice between the log and a resync, and
 // renews them.
 func (p *planner) measure(trailing []member) map[string]int64 {
 	wanted := Measure{}
@@ -154,7 +156,7 @@ func (p *planner) measure(trailing []member) map[string]int64 {
 	return known
 }
 
-// skips reports whether a member can begin a sync now, in the place of the logs that it lacks.
+// skips reports whether a member can begin a resync now, instead of replaying the logs that it lacks.
 func (p *planner) skips(m member, found schema.TrailingMembers) bool {
 	changed, measured := found.Changed[m.name]
 	shorter := measured && absence.Ways{Log: m.lacks, Sync: changed}.SyncIsShorter()
@@ -162,10 +164,11 @@ func (p *planner) skips(m member, found schema.TrailingMembers) bool {
 	return shorter || (cannotReplay && !m.absent)
 }
 
-// minSkipped is the length, in bytes, from which on it pays to end a log before a sync.
+// minSkipped is the length, in bytes, from which on it pays to end a log before a resync.
 const minSkipped = 1 << 20
 
-// WantsRotation reports whether a primary has to begin a log for a sync, after which the member replays that whole log.
+// WantsRotation reports whether a primary has to begin a log for a resync, after which the member replays that whole
+// log.
 func WantsRotation(d *planning.Decision) bool {
 	record := d.Parts.Absence
 	return record != nil && record.Skipped.Log == d.Facts.Current && record.Skipped.Offset >= minSkipped

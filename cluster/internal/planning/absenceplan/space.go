@@ -21,10 +21,10 @@ const (
 	largePart = 4  // a quarter
 )
 
-// maxMargin limits the space, in bytes, that stays free for a sudden burst if a member gives way early.
+// maxMargin limits the space, in bytes, that stays free for a sudden burst if the logs of a member are dropped early.
 const maxMargin = 256 << 20
 
-// crowding returns the members whose logs have to give way now. Slow ones follow when no absent one is left.
+// crowding returns the members whose logs have to be dropped now. Slow ones follow when no absent one is left.
 func (p *planner) crowding() []member {
 	_, isFilled := schema.CloneOf(p.Tree, p.Res) // a clone or a restore waits for space
 	if !p.Facts.Space.Allowed || isFilled {
@@ -44,8 +44,9 @@ func (p *planner) crowding() []member {
 	return lists.Filter(candidates, crowds)
 }
 
-// cannotHoldLog reports whether this primary knows that a member has stopped in a finished log that exceeds its room, and
-// would get past it by a sync. A member that needs a command for that keeps its logs, because more space also helps it.
+// cannotHoldLog reports whether this primary knows that a member has stopped in a finished log that exceeds its room,
+// and would get past it by a resync. A member that needs a command for that keeps its logs, because more space also
+// helps it.
 func (p *planner) cannotHoldLog(m member) bool {
 	if !p.leads || m.absent || m.needsSync || m.seq >= p.Intent.Pos.Seq {
 		return false
@@ -76,12 +77,13 @@ func (p *planner) crowdsThisNode(m member, candidates []member) bool {
 	case p.isUsedUp() || p.givesWayEarly(m):
 		return kept > p.share()/smallPart
 	}
-	// A past can keep the space short for ever. It shrinks for a brief absence, so that the member needs no command.
+	// A recovery window can keep the space short for ever. It shrinks for a brief absence, so that the member needs no
+	// command.
 	return kept > p.record.Total/largePart
 }
 
-// givesWayEarly reports whether a sync costs a member little: it needs no command, and leaves no gap in a past or an
-// archive.
+// givesWayEarly reports whether a resync costs a member little: it needs no command, and leaves no gap in a recovery
+// window or an archive.
 func (p *planner) givesWayEarly(m member) bool {
 	retains := schema.Retained.Of(p.Res, m.name).Get(p.Tree).Policy().Keep > 0
 	archives := schema.Archived.Of(p.Res, m.name).Get(p.Tree).Keep > 0
@@ -143,7 +145,7 @@ func (p *planner) keptFor(m member, candidates []member) (bytes int64) {
 	return bytes
 }
 
-// needs returns which logs the members need. One that has fallen silent without a position needs all of them.
+// needs returns which logs the members need. One that has become unreachable without a position needs all of them.
 func (p *planner) needs() []history.Need {
 	list := p.History.Needs().List // empty while a member has no position
 	for _, m := range p.others {

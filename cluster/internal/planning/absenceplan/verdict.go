@@ -26,7 +26,7 @@ func (p *planner) judge(crowding []member) {
 		}
 	}
 	if schema.Overdue.Of(p.Res, p.Facts.Node).Get(p.Tree).ForSpace {
-		p.Emit(Judge{Member: p.Facts.Node}) // it has taken over by force
+		p.Emit(Judge{Member: p.Facts.Node}) // it was promoted by force
 	}
 }
 
@@ -37,7 +37,7 @@ func givenUp(m member) schema.OverdueCopy {
 // review returns the next verdict on a member whose logs no node keeps. A verdict lapses when the member moves to another log,
 // but the link stays until the member is known to get all further logs.
 func (p *planner) review(m member, old schema.OverdueCopy) schema.OverdueCopy {
-	// A member that begins a sync looks for a log that still exists, so the later ones must not go meanwhile.
+	// A member that begins a resync looks for a log that still exists, so the later ones must not go meanwhile.
 	beginsSync := m.reachable && schema.SyncStatus.Of(p.Res, m.name).Get(p.Tree) == 0
 	switch {
 	case m.givenUp && old.Outdated:

@@ -1,5 +1,5 @@
-// Package autoplan connects the role record with the other planners of a resource: what it orders and permits, and how
-// their needs change it. It has no I/O and no clock.
+// Package autoplan connects automatic failover with the other planners of a resource: what the role record demands and
+// permits, and how the needs of the planners change it. It has no I/O and no clock.
 package autoplan
 
 import (
@@ -26,7 +26,8 @@ type (
 		Needs planning.RoleNeeds
 		Plan  recordplan.Plan
 	}
-	// TakeOver writes the links of marsadm failover. Pause: the role moves so often that automatic failover pauses.
+	// TakeOver writes the links of marsadm failover. Pause: the primary role moves so often that automatic failover
+	// pauses.
 	TakeOver struct {
 		Event schema.Takeover
 		Pause bool
@@ -35,7 +36,7 @@ type (
 	DesignateHolder struct{}
 	// PassRole designates a standby, because the service has failed here.
 	PassRole struct{ To string }
-	// OrderHandover orders a live handover away from a failed disk.
+	// OrderHandover requests a live handover away from a failed disk.
 	OrderHandover struct{ Order schema.LiveHandover }
 )
 
@@ -88,7 +89,7 @@ func FollowRecord(d *planning.Decision) {
 	}
 }
 
-// flaps reports whether the role has moved too often since the settings were changed.
+// flaps reports whether the primary role has moved too often since the settings were changed.
 func flaps(d *planning.Decision, event schema.Takeover) bool {
 	settings := schema.AutoFailover.Of(d.Res).Read(d.Tree).Stamp
 	recent := 0
@@ -100,8 +101,8 @@ func flaps(d *planning.Decision, event schema.Takeover) bool {
 	return recent >= auto.FlapCount
 }
 
-// leaveFailedDisk hands the role to a standby, if possible to one that is not drained. The log has all writes, so the role
-// can move without a loss and under the application.
+// leaveFailedDisk hands the primary role to a standby, if possible to one that is not drained. The log has all writes,
+// so the role can move without a loss and under the application.
 func leaveFailedDisk(d *planning.Decision, standbys []schema.Standby) {
 	if len(standbys) == 0 || schema.AutoFailover.Of(d.Res).Get(d.Tree).Switch != schema.FailoverOn {
 		return
@@ -143,17 +144,17 @@ func whyWaiting(d *planning.Decision) string {
 	case d.Parts.Failover.NoQuorum:
 		return "the voters do not answer"
 	case r.HeldBy(d.Facts.Node) && r.Phase == schema.RoleClaimed:
-		return "the lease of " + r.Former + " has not ended yet"
+		return "the lease of " + r.Former + " has not expired yet"
 	case r.HeldBy(d.Facts.Node):
 		return "its standbys have not answered yet"
 	case r.HeldBy(r.Holder):
 		return fmt.Sprintf("%s holds the role record; if it is gone: marsadm failover --force %s", r.Holder, d.Res)
 	}
-	return "it asks the voters for the role"
+	return "it asks the voters for the primary role"
 }
 
-// ChooseRecord completes a plan with the next role record, such as the claim of a takeover. UpdateRecord precedes its
-// steps, because the link role-record has to be durable before this node serves.
+// ChooseRecord completes a plan with the next role record, such as the claim of an automatic failover. UpdateRecord
+// precedes its steps, because the link role-record has to be durable before this node serves.
 func ChooseRecord(d *planning.Decision) {
 	if d.Parts.Failover == nil {
 		return

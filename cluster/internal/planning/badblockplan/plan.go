@@ -1,4 +1,4 @@
-// Package badblockplan decides when a member tries to heal its lost ranges. internal/storage/badblocks has the design.
+// Package badblockplan decides when a member tries to repair its bad blocks. internal/storage/badblocks has the design.
 package badblockplan
 
 import (
@@ -11,7 +11,7 @@ import (
 	"mars/symlinktree"
 )
 
-// Repair reads the lost ranges again, from this disk and from the other members.
+// Repair reads the bad blocks again, from this disk and from the other members.
 type Repair struct {
 	Suppliers []string // the members that can supply data now
 	Changed   bool     // the last attempt had others, so the pauses begin again with the shortest one
@@ -19,13 +19,13 @@ type Repair struct {
 
 func (Repair) String() string { return "heal lost ranges" }
 
-// Inherit records the ranges that the source of a clone lacks as lost.
+// Inherit records the ranges that the source of a clone lacks as bad blocks.
 type Inherit struct{ Order schema.LossOrder }
 
 func (Inherit) String() string { return "record the lost ranges of the source" }
 
-// Plan orders an attempt after each pause, and at once if a member has come or gone. An incomplete clone
-// first gets the lost ranges of its source.
+// Plan requests an attempt after each pause, and at once if a member has come or gone. An incomplete clone first gets
+// the bad blocks of its source.
 func Plan(d *planning.Decision) {
 	facts := d.Parts.BadBlocks
 	if facts == nil || facts.Repairing || d.Facts.Closing || !d.Intent.Usable() {

@@ -1,4 +1,4 @@
-// Package pitrplan decides when a protected past or a rewind overrules the orders for a replica.
+// Package pitrplan decides when a protected recovery window or a rollback overrules the requests for a replica.
 package pitrplan
 
 import (
@@ -8,10 +8,10 @@ import (
 	"mars/internal/format/schema"
 )
 
-// A protected member keeps its past and its snapshots whatever other nodes order or write. Where following them would
-// end a moment, its replica stands still until its own administrator decides.
+// A protected member keeps its recovery window and its snapshots whatever other nodes request or write. Where following
+// them would destroy a recovery point, its replica stops until its own administrator decides.
 
-// Threat returns what would end the past of a protected member; "" if nothing does.
+// Threat returns what would destroy the recovery window of a protected member; "" if nothing does.
 func Threat(d *planning.Decision) string {
 	switch {
 	case !d.Facts.Protected || d.Facts.Mode == planning.ModeLogging:
@@ -27,7 +27,7 @@ func Threat(d *planning.Decision) string {
 // StandStill stops everything that writes. The disk stays open.
 func StandStill(d *planning.Decision, threat string) {
 	d.Explain(message.KeyProtected, message.Other.With(message.Cause, threat),
-		"%s protects its past of %s and stands still: %s", d.Facts.Node, d.Res, threat)
+		"%s has stopped replicating %s to protect its recovery window: %s", d.Facts.Node, d.Res, threat)
 	d.StopFetch()
 	d.StopSync()
 	if d.Facts.Mode == planning.ModeReplaying {
@@ -35,8 +35,8 @@ func StandStill(d *planning.Decision, threat string) {
 	}
 }
 
-// FinishesRewind reports whether replay goes on although it is paused: the disk is a mixture of two moments until it has
-// the end of a rewind, and that is on its way.
+// FinishesRewind reports whether replay goes on although it is paused. During a rollback the disk is a mixture of two
+// points in time, so replay continues while the rest of the rollback is pending.
 func FinishesRewind(d *planning.Decision) bool {
 	fetches := d.FetchOn && d.Peers.Alive[d.Primary]
 	replays := d.Facts.Mode == planning.ModeReplaying && d.Damaged == ""

@@ -6,21 +6,21 @@ import (
 	"mars/cluster/internal/planning/serviceplan"
 )
 
-// RewindReason is why a device refuses new clients before a rewind.
-const RewindReason = "the device is being rewound"
+// RewindReason is why a device refuses new clients before a rollback.
+const RewindReason = "the device is being rolled back"
 
-// The actions before a rewind.
+// The actions before a rollback.
 type (
 	// CloseDevice removes the unused device.
 	CloseDevice struct{}
-	// RefuseRewind tells the rewind that the device is in use.
+	// RefuseRewind tells the rollback that the device is in use.
 	RefuseRewind struct{}
 )
 
 func (CloseDevice) String() string  { return "close-device" }
 func (RefuseRewind) String() string { return "refuse rewind" }
 
-// PrepareRewind removes the device for a rewind, unless it is in use after the service has stopped.
+// PrepareRewind removes the device for a rollback, unless it is in use after the service has stopped.
 func PrepareRewind(d *planning.Decision) {
 	if !d.Parts.Rewind.AwaitsClose || d.Busy {
 		return

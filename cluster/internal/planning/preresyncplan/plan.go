@@ -1,5 +1,5 @@
-// Package preresyncplan decides when a replica keeps, restores or releases its state from before an invalidation. Package
-// preresync collects its facts and executes its actions.
+// Package preresyncplan decides when a replica takes, restores or releases its pre-resync snapshot, which allows a
+// failover while a resync leaves the disk inconsistent. Package preresync collects its facts and executes its actions.
 package preresyncplan
 
 import (
@@ -8,13 +8,14 @@ import (
 	"mars/internal/format/schema"
 )
 
-// The actions on the kept state. Keep and Restore need the disk closed.
+// The actions on the pre-resync snapshot. Keep and Restore need the disk closed.
 type (
-	// Keep keeps the state of a consistent replica. With Again the replica still syncs, so its older state stays.
+	// Keep takes the snapshot of a consistent replica. With Again the replica is still syncing, so its older snapshot
+	// stays.
 	Keep struct{ Again bool }
-	// Restore gives the sync up, and makes the replica as it was.
+	// Restore abandons the resync, and restores the snapshot.
 	Restore struct{}
-	// DropOrder deletes an order that cannot be carried out, or is overruled.
+	// DropOrder deletes a request that cannot be carried out, or is overruled.
 	DropOrder struct{}
 )
 
@@ -22,7 +23,7 @@ func (Keep) String() string      { return "keep-state" }
 func (Restore) String() string   { return "restore-state" }
 func (DropOrder) String() string { return "drop order of kept state" }
 
-// Plan carries out the orders of marsadm invalidate and failover --force.
+// Plan carries out the requests of marsadm invalidate and failover --force.
 func Plan(d *planning.Decision) {
 	kept := d.Parts.PreResync
 	if kept == nil || d.Busy || d.Facts.Closing {
@@ -30,7 +31,7 @@ func Plan(d *planning.Decision) {
 	}
 	restorable := kept.Exists && !kept.Superseded && !d.Facts.Protected
 	if !kept.Ordered {
-		// A sync cannot go on from the links of an unfinished restore.
+		// A resync cannot go on from the links of an unfinished restore.
 		if kept.Unfinished && restorable && d.Intent.Attach {
 			restore(d)
 		}
@@ -54,22 +55,22 @@ func Plan(d *planning.Decision) {
 	}
 }
 
-// PausesSync stops sync and fetch of a member that would otherwise lose its kept state. Replay goes on, because it frees
-// the space of logs.
+// PausesSync stops resync and fetch of a member that would otherwise lose its pre-resync snapshot. Replay goes on,
+// because it frees the space of logs.
 func PausesSync(d *planning.Decision) (paused bool) {
 	cause := d.Parts.PreResyncLacksRoom
 	if cause == "" || d.Intent.Consistent() {
 		return false
 	}
 	d.Explain(message.KeyPreResyncSnapshot, message.Other.With(message.Cause, cause),
-		"the automatic sync of %s on %s pauses for its kept state: %s; free space there, or run marsadm resume-sync %s",
+		"the automatic resync of %s on %s pauses to keep its pre-resync snapshot: %s; free space there, or run marsadm resume-sync %s",
 		d.Res, d.Facts.Node, cause, d.Res)
 	d.StopSync()
 	d.StopFetch()
 	return true
 }
 
-// restore closes the disk, and then restores the state. The failure of another transition does not delay that.
+// restore closes the disk, and then restores the snapshot. The failure of another transition does not delay that.
 func restore(d *planning.Decision) {
 	detachFailed := d.Facts.Holdoff != "" && d.Parts.Step.Failed == planning.Detach{}.String()
 	switch {

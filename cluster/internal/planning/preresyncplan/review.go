@@ -7,15 +7,15 @@ import (
 	"mars/internal/format/schema"
 )
 
-// The actions that end a kept state.
+// The actions that discard a pre-resync snapshot.
 type (
-	// Release ends a kept state that the replica does not need any more.
+	// Release deletes a pre-resync snapshot that the replica does not need any more.
 	Release struct {
 		planning.Preliminary
 		Snapshot bool // delete its content
 		Note     bool // delete its description
 	}
-	// End marks a state as lost, because its restore would give no usable replica.
+	// End marks a snapshot as lost, because its restore would give no usable replica.
 	End struct {
 		planning.Preliminary
 		Why          string
@@ -35,7 +35,8 @@ func (a End) String() string {
 	return "end kept state: " + a.Why
 }
 
-// Review returns the end of a state that the open replica does not need any more, or cannot return to; nil if it stays.
+// Review returns the action that discards a snapshot which the open replica does not need any more, or cannot restore;
+// nil if the snapshot stays.
 func Review(d *planning.Decision) planning.PreliminaryAction {
 	kept := d.Parts.PreResyncReview
 	switch {
@@ -55,7 +56,7 @@ func Review(d *planning.Decision) planning.PreliminaryAction {
 	return nil
 }
 
-// checkVolumes ends a state that does not fit the volumes and disks of the replica.
+// checkVolumes discards a snapshot that does not fit the volumes and disks of the replica.
 func checkVolumes(d *planning.Decision, kept *planning.PreResyncReviewFacts) planning.PreliminaryAction {
 	if !kept.Exists {
 		return nil

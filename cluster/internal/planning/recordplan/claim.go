@@ -16,11 +16,11 @@ const (
 	rankDelay = time.Second
 	// drainedDelay is the head start of the standbys that are not drained.
 	drainedDelay = 5 * time.Second
-	// keptFailovers is the number of takeovers that a record lists.
+	// keptFailovers is the number of failovers that a record lists.
 	keptFailovers = 5
 )
 
-// claim decides for a member that does not hold the role.
+// claim decides for a member that does not hold the primary role.
 func claim(f *Facts) Plan {
 	old := f.Record
 	next := schema.RoleRecord{Holder: f.Node, Phase: schema.RoleHeld, Term: old.Term + 1, Limits: old.Limits,
@@ -54,8 +54,8 @@ func claim(f *Facts) Plan {
 	return Plan{Next: &next}
 }
 
-// continuesRelease reports whether this member has the writes of the holder that has released the role. Its tree can be
-// too old to tell that.
+// continuesRelease reports whether this member has the writes of the holder that has released the primary role. Its
+// tree can be too old to tell that.
 func (f *Facts) continuesRelease() bool {
 	old, writer := f.Record, f.Replayed.Log.Host
 	end, err := logfile.ParsePosition(old.End)
@@ -64,7 +64,7 @@ func (f *Facts) continuesRelease() bool {
 	return hasAll || err != nil || wroteLast || f.HolderLeft
 }
 
-// takesBack reports whether this member has released the role for one that cannot take it.
+// takesBack reports whether this member has released the primary role for one that cannot take it.
 func (f *Facts) takesBack() bool {
 	target, isMember := f.member(f.Primary)
 	gone := isMember && f.automatic() && f.Designation >= f.Record.Designation && target.Unheard >= f.timeout(target)
@@ -72,7 +72,7 @@ func (f *Facts) takesBack() bool {
 	return couldServe && (f.refusesDesignation() || (gone && f.Unfit == ""))
 }
 
-// succeed decides whether this member takes the role from a holder that has not released it.
+// succeed decides whether this member takes the primary role from a holder that has not released it.
 func succeed(f *Facts, next schema.RoleRecord, ordered, promotes bool) Plan {
 	old := f.Record
 	holder, _ := f.member(old.Holder)
@@ -96,7 +96,7 @@ func succeed(f *Facts, next schema.RoleRecord, ordered, promotes bool) Plan {
 	return Plan{Next: &next, Claims: true, Suspects: true}
 }
 
-// withFailover returns the takeovers of the record, and that of this member after them.
+// withFailover returns the failovers of the record, and that of this member after them.
 func (f *Facts) withFailover(cause schema.TakeoverCause, maxLoss time.Duration) []schema.Takeover {
 	old := f.Record
 	return append(slices.Clone(old.Takeovers[max(0, len(old.Takeovers)-keptFailovers+1):]),
@@ -111,14 +111,14 @@ func (f *Facts) hasConfirmed() bool {
 	return end.Log.Host == f.Record.Holder && position.Reached(end, f.Confirmed)
 }
 
-// automatic reports whether the role may move without a command. After an outage of the voters the peers get time to
-// connect again, because the cause can have been the line of this node.
+// automatic reports whether the primary role may move without a command. After an outage of the voters the peers get
+// time to connect again, because the cause can have been the network of this node.
 func (f *Facts) automatic() bool {
 	return f.Settings.Switch == schema.FailoverOn && f.SettingsStamp >= f.Record.Settings && f.QuorumAge >= f.Record.Limits.After
 }
 
-// timeout returns after which silence a member has failed. One that has just reconnected gets time for its next beacon,
-// because its own vote can be what has restored the quorum.
+// timeout returns how long a member must be unreachable to count as failed. One that has just reconnected gets time for
+// its next heartbeat, because its own vote can be what has restored the quorum.
 func (f *Facts) timeout(m Member) time.Duration {
 	timeout := f.Record.Limits.After
 	if m.Restarts {
@@ -130,7 +130,7 @@ func (f *Facts) timeout(m Member) time.Duration {
 	return timeout
 }
 
-// cause returns why this standby has to take over now; "" if it must not.
+// cause returns why this standby has to be promoted now; "" if it must not.
 func (f *Facts) cause(holder Member) schema.TakeoverCause {
 	timeout := f.timeout(holder)
 	if slices.ContainsFunc(f.Members, f.precedes) {

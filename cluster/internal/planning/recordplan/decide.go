@@ -12,7 +12,7 @@ import (
 const (
 	// freshAnswer is how long an answer of the voters proves that this node receives messages.
 	freshAnswer = time.Second
-	// rereadInterval is how often a member that waits for the role reads the record.
+	// rereadInterval is how often a member that waits for the primary role reads the record.
 	rereadInterval = 3 * time.Second
 )
 
@@ -23,7 +23,7 @@ type Calls struct {
 	Undecided bool          // this member has proposed a record, and has no answer yet
 }
 
-// Decide compares the role record with the intent and the facts.
+// Decide compares the role record with the desired state and the facts.
 func Decide(f *Facts) Plan {
 	p := decideByRole(f)
 	if p.Next != nil {
@@ -52,8 +52,9 @@ func decideByRole(f *Facts) Plan {
 	return p
 }
 
-// dropsOnlyAnswering reports whether the next record enrols no standby, and drops none that is silent. Their promises then
-// prove that the holder receives messages, which saves the application the wait for a further sync of the voters.
+// dropsOnlyAnswering reports whether the next record enrols no standby, and drops none that is unreachable. Their lease
+// grants then prove that the holder receives messages, which saves the application the wait for a further fsync of the
+// voters.
 func (f *Facts) dropsOnlyAnswering(next *schema.RoleRecord) bool {
 	enrols := slices.ContainsFunc(next.Standbys, func(s schema.Standby) bool { return !slices.Contains(f.Record.Standbys, s) })
 	dropsSilent := slices.ContainsFunc(f.Record.Standbys, func(s schema.Standby) bool {

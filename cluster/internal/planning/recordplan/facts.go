@@ -1,4 +1,5 @@
-// Package recordplan decides how a member changes the role record of a resource. It has no I/O and no clock.
+// Package recordplan decides how a member changes the role record, in which the voters store the primary of a resource
+// and its standbys. These changes are the steps of automatic failover. The package has no I/O and no clock.
 package recordplan
 
 import (
@@ -18,12 +19,12 @@ type Facts struct {
 	Members []Member // the other ones
 	Calls   Calls
 	Stop    Stop
-	Deposed bool // this node has lost the role, and still has users
+	Deposed bool // this node has lost the primary role, and still has users
 	Claimed bool // Claims of the last Plan
 
 	Confirmed  logfile.Position // this member has confirmed the logs of the holder up to here
 	Waited     bool             // the lease of the predecessor has ended
-	Failed     bool             // this member asks for a takeover
+	Failed     bool             // this member asks for an automatic failover
 	QuorumAge  time.Duration    // for so long the voters have not failed to answer
 	Candidates []schema.Standby // of the last Plan
 
@@ -42,18 +43,18 @@ type TreeState struct {
 	LossAccepted  bool              // an administrator has forced that designation
 	OtherBranch   bool              // the designated member has diverged from this one
 	Claim         schema.Claim
-	ClaimStamp    symlinktree.Stamp // 0: there is no order
+	ClaimStamp    symlinktree.Stamp // 0: there is no request
 	HolderLeft    bool              // the holder is no member any more
 	Drained       []string          // the members that may be switched off
 
-	HolderDiskFails bool // the holder has released the role in a live handover, and its disk has failed
+	HolderDiskFails bool // the holder has released the primary role in a live handover, and its disk has failed
 	InUse           bool // the device of the holder has a user
 }
 
 // Replica is the state of this member.
 type Replica struct {
 	Instance   uint64
-	Unfit      string           // why it could not take over
+	Unfit      string           // why it could not be promoted
 	Replayed   logfile.Position // its engine has read or written the log up to here
 	Torn       int64            // the length of that log, if it ends inside the next record
 	Logging    bool
@@ -73,17 +74,17 @@ type Member struct {
 	Return
 	Unfit    string
 	Has      logfile.Position
-	Unheard  time.Duration        // since its last beacon
+	Unheard  time.Duration        // since its last heartbeat
 	Failure  schema.TakeoverCause // of a holder
 	Failing  time.Duration        // since when it has had a Failure
-	Silence  time.Duration        // since the beacon of its last promise
+	Silence  time.Duration        // since the heartbeat of its last lease grant
 	Reported bool                 // it has sent a report
 	Lag      time.Duration        // the age of the oldest durable write that the member lacks
-	WriteLag time.Duration        // Lag, with the time that the holder has needed to sync that write
+	WriteLag time.Duration        // Lag, with the time that the holder has needed to fsync that write
 	CaughtUp bool                 // it has all writes from before it became a candidate
 	HeldOff  bool                 // it has failed a short time ago
 
-	ChangesLog bool          // it has a complete log, which it syncs before it fetches the next one
+	ChangesLog bool          // it has a complete log, which it fsyncs before it fetches the next one
 	Standstill time.Duration // since it has last received a part of the log
 	Away       time.Duration // for so long it has been Unfit, or not Reported
 }
@@ -106,7 +107,7 @@ type Plan struct {
 	Asks bool
 	// SendsLog is set while a stopping holder has to stay, so that a member gets the rest of its log.
 	SendsLog bool
-	// Claims is set while the member is about to take over. It confirms no further writes.
+	// Claims is set while the member is about to be promoted. It confirms no further writes.
 	Claims bool
 	// Candidates are the members for which the holder waits as for standbys, so that they can be enrolled.
 	Candidates []schema.Standby

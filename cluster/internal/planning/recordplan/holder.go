@@ -7,7 +7,7 @@ func decideAsHolder(f *Facts) Plan {
 	next := f.Record
 	stays := f.Primary == f.Node || f.MayServe || f.ClaimStamp != 0 || f.Designation < next.Designation
 	switch {
-	case f.ClaimStamp > next.Claim: // proves to the command that this node still holds the role
+	case f.ClaimStamp > next.Claim: // proves to the command that this node still holds the primary role
 		next.Claim = f.ClaimStamp
 	case next.Phase == schema.RoleClaimed:
 		if !f.Waited || (stays && !f.Logging) {

@@ -79,8 +79,9 @@ func (f *Facts) rankedMembers() []Member {
 
 func (f *Facts) enrolled(m Member) bool { return slices.Contains(f.Record.Standbys, m.Standby) }
 
-// hasWholeLog reports whether a member has all writes of a holder that cannot serve. Its takeover loses nothing, so it need
-// not be a candidate first. That replaces a standby which the holder has dropped for a missing voter before its restart.
+// hasWholeLog reports whether a member has all writes of a holder that cannot serve. Its promotion loses nothing, so it
+// need not be a candidate first. That replaces a standby which the holder has dropped for a missing voter before its
+// restart.
 func (f *Facts) hasWholeLog(m Member) bool {
 	needsSuccessor := f.Failed && f.Record.Limits.Sync == 0
 	return needsSuccessor && f.Remembers && !f.RestingEnd.Log.IsZero() && m.Has == f.RestingEnd
@@ -92,16 +93,16 @@ func (f *Facts) awaited(m Member) bool {
 	return slices.ContainsFunc(f.Record.Standbys, sameNode) || slices.ContainsFunc(f.Candidates, sameNode)
 }
 
-// mayReturn reports whether an awaited member has been away for so short a time that mode sync still waits for it, as
-// during a reload of its marsd.
+// mayReturn reports whether an awaited member has been away for so short a time that synchronous mode still waits for
+// it, as during a reload of its marsd.
 func (f *Facts) mayReturn(m Member) bool {
 	away := m.Unfit != "" || !m.Reported
 	brief := max(m.Away, m.Silence) <= auto.DropAfter(f.Record.Limits, f.Settings)
 	return away && brief && f.awaited(m) && f.Logging && !f.NeedsAlone
 }
 
-// candidatesDuring returns the candidates while the holder proposes a record for another reason than its standbys. Mode
-// sync keeps waiting for the same members, also if new limits make the holder enrol them again.
+// candidatesDuring returns the candidates while the holder proposes a record for another reason than its standbys.
+// Synchronous mode keeps waiting for the same members, also if new limits make the holder enrol them again.
 func (f *Facts) candidatesDuring(next schema.RoleRecord) (list []schema.Standby) {
 	staysSync := f.Record.Limits.Sync > 0 && next.Limits.Sync > 0
 	if !staysSync || !f.Logging || !next.HeldBy(f.Node) {
@@ -144,7 +145,7 @@ func (f *Facts) exclusion(m Member) string {
 	case len(f.Settings.To) > 0 && !slices.Contains(f.Settings.To, m.Node):
 		return "--to does not name it"
 	case f.NeedsAlone:
-		return "the primary fills or rewinds the device, or writes without a log"
+		return "the primary fills or rolls back the device, or writes without a log"
 	case m.Unfit != "":
 		return m.Unfit
 	case m.Silence > auto.DropAfter(limits, f.Settings):
@@ -170,15 +171,16 @@ func (f *Facts) maxLag(m Member) time.Duration {
 	case !f.awaited(m):
 		return limit - limit/4
 	case f.enrolled(m) && f.Failed && f.Settings.Switch == schema.FailoverOn:
-		return limit + auto.RestartGrace // a standby stops confirming before it takes over
+		return limit + auto.RestartGrace // a standby stops confirming before it is promoted
 	case f.delaysWrites(m):
 		return limit / 4 // it gets only the time to fetch what has just become durable
 	}
 	return limit
 }
 
-// whyBehind returns why a member lacks too much of the log; "" if it does not. In mode sync, FLUSH slows the application
-// down to the speed of an awaited member, so only a standstill counts. The same holds once a stop has ended the log.
+// whyBehind returns why a member lacks too much of the log; "" if it does not. In synchronous mode, FLUSH slows the
+// application down to the speed of an awaited member, so only a stall counts. The same holds once a stop has ended the
+// log.
 func (f *Facts) whyBehind(m Member) string {
 	limit := f.maxLag(m)
 	setsPace := (f.Record.Limits.Sync > 0 || f.Stop.logEnded()) && f.awaited(m)
@@ -195,15 +197,16 @@ func (f *Facts) whyBehind(m Member) string {
 	return ""
 }
 
-// delaysWrites reports whether the application waits for a member, because slow syncs of the holder have used up --max-loss.
+// delaysWrites reports whether the application waits for a member, because slow fsyncs of the holder have used up
+// --max-loss.
 func (f *Facts) delaysWrites(m Member) bool {
 	bound := auto.WithMargin(f.Record.Limits.MaxLoss)
 	return f.Logging && bound > 0 && m.WriteLag > bound
 }
 
-// waitsInVain reports whether standbys would only tie the application to their lines, because no takeover could follow
-// the death of the holder. Mode sync needs them as copies. A holder whose storage fails needs a successor, and can vote
-// for it.
+// waitsInVain reports whether standbys would only tie the application to their networks, because no failover could
+// follow the death of the holder. Synchronous mode needs them as copies. A holder whose storage fails needs a
+// successor, and can vote for it.
 func (f *Facts) waitsInVain() bool {
 	timeout := max(auto.VoterSilence, auto.DropAfter(f.Record.Limits, f.Settings))
 	needsSuccessor := f.Failed || f.DiskFails

@@ -24,12 +24,12 @@ type Stop struct {
 	End       logfile.Position // of the log of this holder; zero while it can grow
 }
 
-// Return is what suggests that a silent member comes back.
+// Return has the signs that an unreachable member comes back.
 type Return struct {
 	Restarts    bool             // only its marsd stops, or reloads
-	Unsent      bool             // it has stopped in order, before it knew that each standby had its flushed writes
+	Unsent      bool             // it has stopped cleanly, before it knew that each standby had its flushed writes
 	End         logfile.Position // of its log, with Unsent; zero: unknown
-	Stopped     time.Duration    // since the last beacon of that stop
+	Stopped     time.Duration    // since the last heartbeat of that stop
 	Reconnected bool             // it has just got a new connection to a voter
 }
 
@@ -47,21 +47,21 @@ func (f *Facts) sendsLog() bool {
 	anyMember := f.Stop.ShutsDown && len(f.Record.Standbys) == 0
 	return slices.ContainsFunc(f.Members, func(m Member) bool {
 		lacks := m.Reported && m.Unfit == "" && !position.Reached(m.Has, f.Stop.End)
-		// A silent standby does not know of the stop, so the holder stays until it has dropped that one.
+		// An unreachable standby does not know of the stop, so the holder stays until it has dropped that one.
 		standby := slices.Contains(f.Record.Standbys, m.Standby)
 		return lacks && (standby || (anyMember && m.Silence < f.Record.Limits.After))
 	})
 }
 
-// OffersLog reports whether another member stops, and still sends the rest of its log. Only its beacons tell that, because
-// its heartbeats have ended.
+// OffersLog reports whether another member stops, and still sends the rest of its log. Only the heartbeats of automatic
+// failover tell that, because its heartbeats in the tree have stopped.
 func (f *Facts) OffersLog(node string) bool {
 	m, _ := f.member(node)
 	return m.Unsent && m.Stopped < f.Record.Limits.After
 }
 
-// AwaitsReboot reports whether a takeover by this member could lose flushed writes of a holder that has stopped in order,
-// and can still come back.
+// AwaitsReboot reports whether a failover to this member could lose flushed writes of a holder that has stopped
+// cleanly, and can still come back.
 func (f *Facts) AwaitsReboot() bool {
 	holder, _ := f.member(f.Record.Holder)
 	hasAll := !holder.End.Log.IsZero() && position.Reached(f.Confirmed, holder.End)

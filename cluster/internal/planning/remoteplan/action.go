@@ -8,41 +8,42 @@ import (
 	"mars/symlinktree"
 )
 
-// The actions on the gate and the route of the requests.
+// The actions on the writer lock and the route of the requests.
 type (
 	// ForgetUsers notes that a node without a device has no hidden user.
 	ForgetUsers struct{ planning.Preliminary }
-	// OpenWriterLock admits the requests of openings, with the present layout.
+	// OpenWriterLock admits the requests of remote attachments, with the present layout.
 	OpenWriterLock struct{ planning.Preliminary }
 	// CloseWriterLock ends their sessions.
 	CloseWriterLock struct{ planning.Preliminary }
-	// BeginAttachment leads the requests of this node to an opening.
+	// BeginAttachment routes the requests of this node to a remote attachment.
 	BeginAttachment struct {
 		planning.Preliminary
-		ID       uint64 // 0: a new one, which no order has
+		ID       uint64 // 0: a new one, which no request has
 		ReadOnly bool
 	}
-	// RevokeAttachment makes the opening of this node stale.
+	// RevokeAttachment makes the attachment of this node stale.
 	RevokeAttachment struct {
 		planning.Preliminary
 		Reason string
 	}
-	// DropOpenOrder deletes an order that was withdrawn before its opening has begun.
+	// DropOpenOrder deletes a request that was withdrawn before its attachment has begun.
 	DropOpenOrder struct{}
-	// UseEngine leads the requests of this node to its engine, if it has one.
+	// UseEngine routes the requests of this node to its engine, if it has one.
 	UseEngine struct{ planning.Routine }
-	// ForwardTo tells the opening of this node which member is primary.
+	// ForwardTo tells the attachment of this node which member is primary.
 	ForwardTo struct {
 		planning.Routine
 		Primary string
 	}
-	// ForgetFailures lets the next user of the opening begin without the failures of earlier ones.
+	// ForgetFailures lets the next user of the attachment begin without the failures of earlier ones.
 	ForgetFailures struct{ planning.Routine }
 )
 
 // The actions of a live handover.
 type (
-	// StartHandover announces a handover, and gives the clients of this node an opening, so that they can stay.
+	// StartHandover announces a handover, and gives the clients of this node a remote attachment, so that they can
+	// stay.
 	StartHandover struct{ Goal planning.HandoverGoal }
 	// CatchUp brings the disks of both nodes to the end of the log, and then pauses the writes.
 	CatchUp struct{}
@@ -56,7 +57,7 @@ type (
 	AbandonHandover struct{ planning.Preliminary }
 	// Hurry keeps the disk of the next primary close to its log, so that the pause is short.
 	Hurry struct{ On bool }
-	// StartProbe tests whether the opening of this node reaches the next primary.
+	// StartProbe tests whether the attachment of this node reaches the next primary.
 	StartProbe struct {
 		To       string
 		Handover symlinktree.Stamp // see schema.ServingState.Began
@@ -71,17 +72,17 @@ type (
 	}
 	// ForgetOutcome withdraws what this node has published about earlier handovers.
 	ForgetOutcome struct{}
-	// ResetRetry lets the next handover without an order begin at once.
+	// ResetRetry lets the next handover that no command has requested begin at once.
 	ResetRetry struct{}
 	// ReturnRole designates the old primary again.
 	ReturnRole struct{ To string }
-	// NoteReturn delays the next handover to a member that has returned the role.
+	// NoteReturn delays the next handover to a member that has returned the primary role.
 	NoteReturn struct{ From string }
 	// AllowStop tells a stopping marsd that it need not wait for this resource.
 	AllowStop struct{}
 )
 
-// The actions on the opening of this node.
+// The actions on the attachment of this node.
 type (
 	// ServeAttachment exports the volumes of the primary.
 	ServeAttachment struct{}
@@ -91,9 +92,9 @@ type (
 	CloseDevice struct{ Leftover bool }
 	// RemakeBlock replaces an unused block device with a read-only or a writable one.
 	RemakeBlock struct{ ReadOnly bool }
-	// FlushAttachment makes the writes of an ending opening durable.
+	// FlushAttachment makes the writes of an attachment durable before it is closed.
 	FlushAttachment struct{}
-	// EndAttachment deletes the opening, unless a request has come since the decision.
+	// EndAttachment deletes the attachment, unless a request has come since the decision.
 	EndAttachment struct{ NeedsClaim bool }
 	// Leave closes the devices because marsd stops, or leaves them to the next marsd.
 	Leave struct{ DeviceStays bool }

@@ -6,7 +6,7 @@ import (
 	"mars/cluster/internal/model/remote"
 )
 
-// steerAttachment makes the devices of this node's opening appear, follow the layout and disappear.
+// steerAttachment makes the devices of this node's remote attachment appear, follow the layout and disappear.
 func (p *planner) steerAttachment() {
 	if p.Own == nil {
 		return
@@ -30,13 +30,13 @@ func (p *planner) steerAttachment() {
 	}
 }
 
-// attachmentEnds reports whether the opening of this node ends as soon as its device has no users.
+// attachmentEnds reports whether the attachment of this node ends as soon as its device has no users.
 func (p *planner) attachmentEnds() bool {
 	if p.order.ID != p.Own.ID {
 		return true // it is revoked
 	}
 	if p.logging && !p.designated {
-		return false // without the opening a new client would prevent the demotion
+		return false // without the attachment a new client would prevent the demotion
 	}
 	hasNoRight := p.Own.Primary != "" && !p.Own.Writes
 	abandoned := p.order.Migrate && p.Own.Rebooted && hasNoRight // its user has ended with that boot
@@ -44,7 +44,7 @@ func (p *planner) attachmentEnds() bool {
 	return p.order.Closing || p.guestMigrates() || abandoned || handoverEnded
 }
 
-// guestMigrates reports whether the opening of a guest succeeds that of this node.
+// guestMigrates reports whether the attachment of a guest succeeds that of this node.
 func (p *planner) guestMigrates() bool {
 	if p.order.Auto || p.order.ReadOnly {
 		return false
@@ -64,7 +64,7 @@ func (p *planner) serve() {
 	if p.Own.EpochFailed || p.RetryWaits {
 		return
 	}
-	needsRemake := p.Own.LooksReadOnly && p.Own.WritableBlock // the opening has got the devices of the primary
+	needsRemake := p.Own.LooksReadOnly && p.Own.WritableBlock // the attachment has got the devices of the primary
 	switch {
 	case p.Own.LayoutChanged:
 		p.Preempt(CloseVolumes{})
@@ -73,7 +73,8 @@ func (p *planner) serve() {
 	}
 }
 
-// awaitsWritableBlocks reports whether the end of a read-only opening would leave the primary without a writable device.
+// awaitsWritableBlocks reports whether the end of a read-only attachment would leave the primary without a writable
+// device.
 func (p *planner) awaitsWritableBlocks() bool {
 	return p.Own.LooksReadOnly && (p.Facts.Held || p.Own.ReadOnlyBlock || p.Own.Attaching)
 }
@@ -88,8 +89,8 @@ func (p *planner) restoreWritableBlocks() {
 	}
 }
 
-// passDevicesToPrimary ends the opening of a primary. A hidden user passes to the device of the primary only together
-// with the right to write.
+// passDevicesToPrimary ends the attachment of a primary. A hidden user passes to the device of the primary only
+// together with the right to write.
 func (p *planner) passDevicesToPrimary() {
 	switch {
 	case !p.Own.Flushed:

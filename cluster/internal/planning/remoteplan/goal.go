@@ -11,9 +11,9 @@ import (
 	"mars/internal/format/schema"
 )
 
-// This file decides when marsd moves the role, and to which member.
+// This file decides when marsd moves the primary role, and to which member.
 
-// Timeout is how long the primary tries a handover that has no order.
+// Timeout is how long the primary tries a handover that no command has requested.
 const Timeout = 30 * time.Second
 
 // goal returns the handover that a designated primary should make.
@@ -40,18 +40,20 @@ func (p *planner) goal() planning.HandoverGoal {
 	return goal
 }
 
-// isStranded reports whether an opening has users, and does not reach this node.
+// isStranded reports whether a remote attachment has users, and does not reach this node.
 func (p *planner) isStranded(o remote.Attachment) bool {
 	cutOff := o.State.Primary == "" && o.State.Problem != "" && slices.Contains(p.Live.Absent, o.Host)
 	return cutOff && o.NeedsLineTo(p.node) && o.State.OpenCount > 0 && p.runs(o.Host)
 }
 
-// urgent returns a handover without which an application would stand still. So it may pause for long, and restart a sync.
+// urgent returns a handover without which an application would stall. So it may pause for a long time, and restart a
+// resync.
 func urgent(to string) schema.LiveHandover {
 	return schema.LiveHandover{To: to, MaxPause: Timeout / 2, Patience: Timeout, IgnoreSync: true}
 }
 
-// beforeStop returns the handover of a stopping primary; zero if none is needed or possible. It prefers the newest opener.
+// beforeStop returns the handover of a stopping primary; zero if none is needed or possible. It prefers the newest
+// diskless client.
 func (p *planner) beforeStop() (none schema.LiveHandover) {
 	var disklessClients []string
 	for _, o := range slices.Backward(p.Attachments) {
@@ -85,13 +87,13 @@ func (p *planner) beforeStop() (none schema.LiveHandover) {
 	return none
 }
 
-// replacesFailover reports whether the machine shuts down, so that a standby would take over afterwards.
+// replacesFailover reports whether the machine shuts down, so that a standby would be promoted afterwards.
 func (p *planner) replacesFailover() bool {
 	facts := p.Parts.Failover
 	return facts != nil && facts.ShutsDown && schema.AutoFailover.Of(p.Res).Get(p.Tree).Switch == schema.FailoverOn
 }
 
-// returnRole designates the old primary again if this node cannot take the role of a live handover.
+// returnRole designates the old primary again if this node cannot become primary in a live handover.
 func (p *planner) returnRole() {
 	if p.Busy || !p.Live.ReturnDue || !p.Live.MayReturn {
 		return

@@ -35,7 +35,7 @@ func (p *planner) steerHandover() {
 	}
 }
 
-// forgetHandovers removes the traces of earlier handovers. A command reads the outcome until it deletes its order.
+// forgetHandovers removes the traces of earlier handovers. A command reads the outcome until it deletes its request.
 func (p *planner) forgetHandovers() {
 	if p.Live.Retried {
 		p.Emit(ResetRetry{})
@@ -45,8 +45,8 @@ func (p *planner) forgetHandovers() {
 	}
 }
 
-// pursue adds the next step of a handover, or returns why it fails. After HandOver the role moves like after any other
-// designation.
+// pursue adds the next step of a handover, or returns why it fails. After HandOver the primary role moves like after
+// any other designation.
 func (p *planner) pursue(goal planning.HandoverGoal) error {
 	if err := p.check(goal.LiveHandover); err != nil {
 		return err
@@ -78,7 +78,7 @@ func (p *planner) check(h schema.LiveHandover) error {
 		return err
 	}
 	if !p.runs(h.To) {
-		return fmt.Errorf("%s is silent", h.To)
+		return fmt.Errorf("%s is unreachable", h.To)
 	}
 	return nil
 }
@@ -88,9 +88,9 @@ func (p *planner) readyToCatchUp(h *planning.RunningHandover) bool {
 	return forwards && !p.WriterDue && p.MayTransition() && !p.awaitsProbes(h)
 }
 
-// awaitsProbes reports whether an opener has yet to publish its probe. LiveFacts.Refusal judges the results.
+// awaitsProbes reports whether a diskless client has yet to publish its probe. LiveFacts.Refusal judges the results.
 func (p *planner) awaitsProbes(h *planning.RunningHandover) bool {
-	if h.ProbesOverdue && h.Goal.Cause != planning.DisklessClientStranded { // that cause needs the opener's answer
+	if h.ProbesOverdue && h.Goal.Cause != planning.DisklessClientStranded { // that cause needs the diskless client's answer
 		return false
 	}
 	return slices.ContainsFunc(p.Attachments, func(o remote.Attachment) bool {

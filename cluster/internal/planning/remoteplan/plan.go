@@ -1,5 +1,6 @@
-// Package remoteplan decides on the opening of a node, on the right to write, and on live handovers. Package diskless
-// collects its facts and executes its actions.
+// Package remoteplan decides on the remote attachment of a node, on the right to write, and on live handovers, so that
+// a device stays open on any node while the primary changes. Package diskless collects its facts and executes its
+// actions.
 package remoteplan
 
 import (
@@ -37,7 +38,7 @@ func newPlanner(d *planning.Decision) planner {
 // leads reports whether this node is actual and designated primary, and does not stop.
 func (p *planner) leads() bool { return p.logging && p.designated && !p.Facts.Closing }
 
-// Plan adds the actions for openings and live handovers.
+// Plan adds the actions for remote attachments and live handovers.
 func Plan(d *planning.Decision) {
 	if d.Parts.Remote == nil {
 		return
@@ -52,7 +53,7 @@ func Plan(d *planning.Decision) {
 		p.Emit(AllowStop{})
 	}
 	for _, step := range []func(){p.steerAttachment, p.grant, p.claim} {
-		if d.Busy || planning.Plans[EndAttachment](d) { // the end of an opening changes the facts about the right to write
+		if d.Busy || planning.Plans[EndAttachment](d) { // the end of a remote attachment changes the facts about the right to write
 			return
 		}
 		step()
@@ -64,8 +65,8 @@ func (p *planner) runs(host string) bool {
 	return host == p.node || (p.Peers.Alive[host] && !schema.Alive.Of(host).Is(p.Tree, false))
 }
 
-// delaysStop reports whether a stopping marsd has to wait. It may stop when the role stays, or when the next primary
-// serves and no opening of this node is in its way.
+// delaysStop reports whether a stopping marsd has to wait. It may stop when the primary role stays, or when the next
+// primary serves and no remote attachment of this node is in its way.
 func (p *planner) delaysStop() bool {
 	if p.logging && p.designated && p.goal().To != "" {
 		return true

@@ -20,7 +20,7 @@ func (p *planner) grant() {
 	}
 }
 
-// claim proves that a device has no hidden user. That makes a mount at the same moment fail, so marsd claims a device
+// claim proves that a device has no hidden user. That makes a mount at the same time fail, so marsd claims a device
 // only if a decision depends on it.
 func (p *planner) claim() {
 	usersKnown := !p.Unused || p.Claimed
@@ -58,7 +58,8 @@ func (p *planner) needsClaim() bool {
 	return p.Writer != 0 || slices.ContainsFunc(p.Attachments, p.takesRightFromPrimary)
 }
 
-// takesRightFromPrimary reports whether an opening would leave the users of the primary's device unable to write.
+// takesRightFromPrimary reports whether a remote attachment would leave the users of the primary's device unable to
+// write.
 func (p *planner) takesRightFromPrimary(o remote.Attachment) bool {
 	if o.Host == p.node {
 		return o.ReadOnly

@@ -12,13 +12,14 @@ import (
 
 // This file decides where the requests of this node go, and whether it admits those of other nodes.
 
-// router is a planner with the facts about gate and route.
+// router is a planner with the facts about the writer lock and the route.
 type router struct {
 	planner
 	*planning.RouteFacts
 }
 
-// ChangeRoute returns the next change of the gate or of this node's opening; nil if they fit the links and the role.
+// ChangeRoute returns the next change of the writer lock or of this node's remote attachment; nil if they fit the links
+// and the role of this node.
 func ChangeRoute(d *planning.Decision) planning.PreliminaryAction {
 	if d.Parts.Route == nil {
 		return nil
@@ -36,7 +37,7 @@ func ChangeRoute(d *planning.Decision) planning.PreliminaryAction {
 	return r.revokeAttachment()
 }
 
-// MayServe reports whether this node is an actual primary whose content openings may use.
+// MayServe reports whether this node is an actual primary whose content remote attachments may use.
 func MayServe(s *symlinktree.Snapshot, r symlinktree.Resource, f *planning.Facts) bool {
 	_, incomplete := schema.CloneOf(s, r)
 	hidden := (f.Withheld || incomplete) && !f.Exported
@@ -44,7 +45,8 @@ func MayServe(s *symlinktree.Snapshot, r symlinktree.Resource, f *planning.Facts
 	return f.Mode == planning.ModeLogging && !lostRole && !hidden
 }
 
-// changeWriterLock opens the gate of a designated primary. During a handover it stays open until the demotion closes it.
+// changeWriterLock opens the writer lock of a designated primary. During a handover it stays open until the demotion
+// closes it.
 func (r *router) changeWriterLock() planning.PreliminaryAction {
 	mayServe := MayServe(r.Tree, r.Res, &r.Facts)
 	upToDate := r.WriterLockOpen && !r.LayoutChanged
@@ -61,7 +63,7 @@ func (r *router) changeWriterLock() planning.PreliminaryAction {
 	return nil
 }
 
-// beginAttachment gives the devices of this node the opening that they need.
+// beginAttachment gives the devices of this node the attachment that they need.
 func (r *router) beginAttachment() planning.PreliminaryAction {
 	id, needed := r.neededAttachment()
 	if !needed || r.OpenTried || !r.mayOpen() || r.awaitsClaim() {
@@ -80,15 +82,15 @@ func (r *router) neededAttachment() (id uint64, needed bool) {
 	earlier := schema.Opened.Of(r.Res, r.node).Get(r.Tree).ID
 	switch {
 	case earlier != 0 && (r.HasDevice || !ordered):
-		return earlier, true // the users of a device that marsd has left belong to that opening
+		return earlier, true // the users of a device that marsd has left belong to that attachment
 	case r.Facts.Deposed && r.HasDevice:
-		return 0, true // an opening without an order is stale, and its users do not keep the role here
+		return 0, true // an attachment that was withdrawn is stale, and its users do not keep this node primary
 	}
 	return r.order.ID, ordered
 }
 
-// awaitsClaim reports whether a new opening on the primary would give the right to write to outdated users, or take it
-// from users that have it.
+// awaitsClaim reports whether a new attachment on the primary would give the right to write to outdated users, or take
+// it from users that have it.
 func (r *router) awaitsClaim() bool {
 	if !r.logging || r.Facts.Deposed || r.order.Auto || r.Opened {
 		return false
@@ -97,7 +99,7 @@ func (r *router) awaitsClaim() bool {
 	return r.Outdated || (r.order.ReadOnly && !provenUnused)
 }
 
-// revokeAttachment ends the requests of an opening that has lost its order, or the source of its migration.
+// revokeAttachment fails the I/O of an attachment that was withdrawn, or that has lost the source of its migration.
 func (r *router) revokeAttachment() planning.PreliminaryAction {
 	switch {
 	case r.Revoked:
@@ -112,7 +114,7 @@ func (r *router) revokeAttachment() planning.PreliminaryAction {
 	return nil
 }
 
-// FollowPrimary leads the requests of this node to the primary, and prepares for the live handover that it announces.
+// FollowPrimary routes the requests of this node to the primary, and prepares for the live handover that it announces.
 func FollowPrimary(d *planning.Decision) {
 	if d.Parts.Route == nil {
 		return

@@ -1,4 +1,4 @@
-// Package roleplan decides which member has to be primary, and when a node takes or gives up that role.
+// Package roleplan decides which member has to be primary, and when a node is promoted or demoted.
 package roleplan
 
 import (
@@ -13,7 +13,7 @@ import (
 	"mars/symlinktree"
 )
 
-// Logs adds the steps on the logs that a change of the role needs to the same decision.
+// Logs adds the steps on the logs that a change of the primary role needs to the same decision.
 type Logs interface {
 	CatchUp()                          // continues fetch and replay
 	AwaitEndOfHistory() (reached bool) // replays the logs that follow the current one
@@ -115,12 +115,12 @@ func reportInconsistent(d *planning.Decision, logs Logs) {
 	if !caughtUp(d) {
 		return
 	}
-	d.Say(message.KeyInconsistent, "%s cannot become primary of %s: its replay stands at %s but its full sync needs %s",
+	d.Say(message.KeyInconsistent, "%s cannot become primary of %s: its replay is at %s, but must reach %s to complete its resync",
 		d.Facts.Node, d.Res, d.Intent.Pos, d.Intent.SyncPos)
 }
 
-// awaitsMembers reports whether another member is primary, can still become that, or has not handed the role over. It
-// publishes the reason.
+// awaitsMembers reports whether another member is primary, can still become that, or has not handed the primary role
+// over. It publishes the reason.
 func awaitsMembers(d *planning.Decision) bool {
 	if p := otherPrimary(d); p != "" {
 		d.Say(message.KeyPrimary, "%s waits: %s is still actual primary of %s", d.Facts.Node, p, d.Res)
@@ -131,7 +131,7 @@ func awaitsMembers(d *planning.Decision) bool {
 		return true
 	}
 	if m := memberInPossibleFailover(d); m != "" {
-		d.Say(message.KeyPrimary, "%s waits a moment before it becomes primary of %s without the answer of %s", d.Facts.Node, d.Res, m)
+		d.Say(message.KeyPrimary, "%s waits briefly before it becomes primary of %s without the answer of %s", d.Facts.Node, d.Res, m)
 		return true
 	}
 	return false

@@ -33,8 +33,8 @@ func TakesOver(d *planning.Decision) bool {
 	return d.Facts.Ingested >= from.Offset || endsInRecord || wasCut
 }
 
-// passesOver reports whether a takeover does not wait for member m. With fetch on that is only the writer of the current
-// log: another primary is a survivor that has taken over at the same time.
+// passesOver reports whether a forced failover does not wait for member m. With fetch on that is only the writer of the
+// current log: another primary is a survivor that was promoted at the same time.
 func passesOver(d *planning.Decision, m string) bool {
 	return d.Forced && (!d.FetchOn || m == d.Facts.Current.Host)
 }
@@ -68,7 +68,8 @@ func ReplaceFormerMember(d *planning.Decision) {
 	}
 }
 
-// otherPrimary returns another reachable member that is actual primary, unless it is fenced or a takeover passes over it.
+// otherPrimary returns another reachable member that is actual primary, unless it is fenced or a forced failover
+// bypasses it.
 func otherPrimary(d *planning.Decision) string {
 	for _, m := range d.Members {
 		serves := m != d.Facts.Node && d.Peers.Alive[m] && d.IsPrimary(m)
@@ -79,8 +80,9 @@ func otherPrimary(d *planning.Decision) string {
 	return ""
 }
 
-// memberWithOldDesignation returns a reachable member that has not confirmed the designation of this node yet. It could still
-// follow an older designation and become primary at the same moment, if two administrators have designated two nodes.
+// memberWithOldDesignation returns a reachable member that has not confirmed the designation of this node yet. It could
+// still follow an older designation and become primary at the same time, if two administrators have designated two
+// nodes.
 func memberWithOldDesignation(d *planning.Decision) string {
 	order := schema.Primary.Of(d.Res).Read(d.Tree)
 	if byLiveHandover(d) {
@@ -97,8 +99,8 @@ func memberWithOldDesignation(d *planning.Decision) string {
 }
 
 // memberInPossibleFailover returns a former primary that has not confirmed a recent designation, or that a failover has
-// fenced. That designation can be the first link of a takeover. Its later links, of which accept-loss is the last, tell
-// which clients may continue.
+// fenced. That designation can be the first link of a forced failover. Its later links, of which accept-loss is the
+// last, tell which clients may continue.
 func memberInPossibleFailover(d *planning.Decision) string {
 	if !d.Parts.RecentDesignation || d.Forced || byLiveHandover(d) {
 		return ""
@@ -115,7 +117,7 @@ func memberInPossibleFailover(d *planning.Decision) string {
 	return ""
 }
 
-// byLiveHandover reports whether the role comes straight from the actual primary, while an application waits.
+// byLiveHandover reports whether the primary role comes straight from the actual primary, while an application waits.
 func byLiveHandover(d *planning.Decision) bool {
 	return slices.ContainsFunc(d.Members, func(m string) bool { return remote.HandedOver(d.Tree, d.Res, m) })
 }

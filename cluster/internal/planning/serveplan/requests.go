@@ -48,8 +48,8 @@ func SteerRequests(d *planning.Decision) {
 	d.Emit(ReserveDevice{Reason: refusal(d)})
 }
 
-// waitsForDisk lets requests wait for a failed disk, unless they would keep this node from giving up the role, or marsd
-// from stopping. The requests of a device with a known user get no error at a stop: it is left to the next marsd.
+// waitsForDisk lets requests wait for a failed disk, unless they would keep this node from being demoted, or marsd from
+// stopping. The requests of a device with a known user get no error at a stop: it is left to the next marsd.
 func waitsForDisk(d *planning.Decision) bool {
 	designated := d.Intent.Primary == d.Facts.Node
 	deviceEnds := d.Facts.Closing && d.Facts.Busy == planning.Demote{}.String()
@@ -88,7 +88,7 @@ func refusal(d *planning.Decision) string {
 	return ""
 }
 
-// staysDisklessClient reports whether the devices of this node belong to an opening after the plan.
+// staysDisklessClient reports whether the devices of this node belong to a remote attachment after the plan.
 func staysDisklessClient(d *planning.Decision) bool {
 	isDisklessClient := d.Parts.Remote != nil && d.Parts.Remote.Own != nil
 	return isDisklessClient && !planning.Plans[remoteplan.EndAttachment](d)

@@ -20,8 +20,8 @@ type (
 		Mode     symlinktree.SyncMode
 		Standbys Standbys
 		Promise  schema.Promise // to the clients of this node
-		// Successor is the member because of which each FLUSH fails; "": there is none. A FLUSH that waited instead would
-		// keep the device open for ever. An opener repeats it at the successor.
+		// Successor is the member because of which each FLUSH fails; "": there is none. A FLUSH that waited instead
+		// would keep the device open for ever. A diskless client repeats it at the successor.
 		Successor string
 		Reports   bool // this node tells the primary how much of the log it has
 	}
@@ -29,10 +29,10 @@ type (
 	LiftRules struct{}
 )
 
-// Standbys describes mode sync while a FLUSH waits for all standbys in place of a number of members.
+// Standbys describes synchronous mode while a FLUSH waits for all standbys instead of a number of members.
 type Standbys struct {
 	Wanted int  // 0: the number of members applies
-	TooFew bool // this node holds the role with fewer standbys
+	TooFew bool // this node holds the primary role with fewer standbys
 }
 
 func (a SetSyncMode) String() string {
@@ -55,7 +55,7 @@ func (a SetSyncMode) String() string {
 func (LiftRules) String() string { return "lift rules" }
 
 // SteerSyncMode completes a plan. SetSyncMode is its first action: the engine has to count the members before a device
-// appears, before the role record drops its standbys, and before the guard stops waiting for them.
+// appears, before the role record drops its standbys, and before the fencing enforcer stops waiting for them.
 func SteerSyncMode(d *planning.Decision) {
 	if d.Parts.SyncMode == nil {
 		return
@@ -74,8 +74,8 @@ func hasObsoleteRules(d *planning.Decision) bool {
 	return failover != nil && failover.HasRules && !failover.Record.Active() && !d.Facts.Deposed
 }
 
-// keepPromise returns the mode of this node, which in mode sync outlasts the designation of another member. A weaker
-// mode also waits for the end of the leases on idle clients.
+// keepPromise returns the mode of this node, which in synchronous mode outlasts the designation of another member. A
+// weaker mode also waits for the end of the leases on idle clients.
 func keepPromise(d *planning.Decision) SetSyncMode {
 	set := SetSyncMode{Mode: schema.SyncMode.Of(d.Res).Get(d.Tree)}
 	if mayAnswerFlush(d) {
@@ -96,7 +96,7 @@ func mayAnswerFlush(d *planning.Decision) bool {
 	return d.Intent.Primary == d.Facts.Node || d.Facts.Current.Host == d.Facts.Node || d.Parts.SyncMode.HasOwnDevice
 }
 
-// standbys lets the standbys replace the number of members while the role record has the ordered limits.
+// standbys lets the standbys replace the number of members while the role record has the requested limits.
 func standbys(d *planning.Decision) Standbys {
 	if d.Parts.Failover == nil {
 		return Standbys{}

@@ -6,7 +6,7 @@ import (
 	"mars/internal/format/schema"
 )
 
-// Prepare generates the units that the wish or the templates need, and removes all others.
+// Prepare generates the units that the spec or the templates need, and removes all others.
 type Prepare struct{}
 
 func (Prepare) String() string { return "prepare-service" }
@@ -26,7 +26,7 @@ type Probe struct{}
 
 func (Probe) String() string { return "probe-filesystems" }
 
-// Format spends the order to format a volume, and makes its file system if the volume is empty.
+// Format uses up the request to format a volume, and makes its file system if the volume is empty.
 type Format struct{ Volume string }
 
 func (Format) String() string { return "format" }
@@ -36,12 +36,12 @@ type Start struct{}
 
 func (Start) String() string { return "start-service" }
 
-// HoldAddress takes an address, and keeps it for as long as the lease permits.
+// HoldAddress takes a virtual IP, and keeps it for as long as the lease permits.
 type HoldAddress struct{ Address netip.Prefix }
 
 func (HoldAddress) String() string { return "hold-address" }
 
-// Stop drops the address, stops the units and unmounts the volumes. It cancels any other step.
+// Stop drops the virtual IP, stops the units and unmounts the volumes. It cancels any other step.
 type Stop struct {
 	Force bool // kills the units, and the other users of the mounts
 }

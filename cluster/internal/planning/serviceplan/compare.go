@@ -6,10 +6,10 @@ import (
 	"mars/cluster/internal/model/service"
 )
 
-// This file compares what has been started with the wish.
+// This file compares what has been started with the spec of the service.
 
-// keepsStart reports whether a started service stays as it is, because the node cannot meet the wish, as after a typing
-// error.
+// keepsStart reports whether a started service stays as it is, because the node cannot satisfy the spec, as after a
+// typing error.
 func (p *planner) keepsStart() bool { return p.StartRecorded && len(p.Obstacles) > 0 }
 
 func (p *planner) isPrepared() bool { return p.Prepared || p.keepsStart() }
@@ -17,7 +17,7 @@ func (p *planner) isPrepared() bool { return p.Prepared || p.keepsStart() }
 // runs reports whether no mount and no unit remains to be started.
 func (p *planner) runs() bool { return p.AllUp && (!p.SpecDiffers || p.keepsStart()) }
 
-// isOutdated reports whether what has been started has to stop before the wish can be met.
+// isOutdated reports whether what has been started has to stop before the spec can be satisfied.
 func (p *planner) isOutdated() bool {
 	if !p.StartRecorded || p.keepsStart() {
 		return p.DeviceLost

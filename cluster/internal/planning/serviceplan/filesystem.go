@@ -50,7 +50,7 @@ func (p *planner) filesystemProblem() string {
 		return p.Failure.Text
 	case len(p.PreResyncSmall) > 0:
 		return volume.DeviceName(p.Res, p.PreResyncSmall[0]) +
-			" has kept its size, because a program had it open. End that program, and hand the resource over or restart marsd"
+			" has kept its size, because a program had it open. Stop that program, and hand the resource over or restart marsd"
 	case len(unformatted) == 0:
 		return ""
 	}

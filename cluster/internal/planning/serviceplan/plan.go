@@ -5,13 +5,13 @@
 //
 //   - Only the designated primary starts the service, and only while it serves the device.
 //   - A volume is formatted only while it is reserved, and is not mounted while mkfs runs.
-//   - In a handover the service stops before the role moves.
-//   - The end of marsd stops the service only if the machine or the device ends, too.
+//   - In a handover the service stops before the primary role moves.
+//   - When marsd exits, the service stops only if the machine or the device goes down, too.
 //   - A failed service never moves by itself to a member on which its last start has failed.
 //
 // # Non-guarantees
 //
-//   - A takeover does not wait for the units of the old primary. Only automatic failover fences its device and address.
+//   - A forced failover does not wait for the units of the old primary. Only automatic failover fences its device and virtual IP.
 package serviceplan
 
 import (
@@ -76,7 +76,7 @@ func (p *planner) followKeys() {
 	p.ServiceHoldsRole = p.holdsRole()
 }
 
-// forgetOldFailures grants new attempts after each designation, and after a rewind has changed the content.
+// forgetOldFailures grants new attempts after each designation, and after a rollback has changed the content.
 func (p *planner) forgetOldFailures() {
 	canReport := p.Fresh && p.Intent.Member && !p.Parts.Fenced()
 	redesignated := canReport && p.last.Designation != p.report.Designation
@@ -112,7 +112,7 @@ func (p *planner) isUp() bool {
 	return p.AnyUp || p.Step.UsesDevice()
 }
 
-// isEmpty reports whether a wish has nothing to start.
+// isEmpty reports whether a spec has nothing to start.
 func isEmpty(spec service.Local) bool {
 	spec.Held = nil
 	return spec.IsZero()

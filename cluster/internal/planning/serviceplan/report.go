@@ -26,7 +26,7 @@ func shortened(text string) string {
 	return string(chars[:head]) + gap + string(chars[len(chars)-tail:])
 }
 
-// beginReport reads the last report, and fills the fields of the next one that do not depend on the role.
+// beginReport reads the last report, and fills the fields of the next one that do not depend on the role of this node.
 func (p *planner) beginReport() {
 	p.last = schema.Service.Of(p.Res, p.Facts.Node).Get(p.Tree)
 	p.report = schema.ServiceReport{

@@ -39,8 +39,8 @@ func (p *planner) run() {
 	}
 }
 
-// adoptAddress lets the address of an earlier marsd follow the lease again, also if the service has failed, or if the
-// wish has another address that the node cannot take.
+// adoptAddress lets the virtual IP of an earlier marsd follow the lease again, also if the service has failed, or if
+// the spec has another virtual IP that the node cannot take.
 func (p *planner) adoptAddress() {
 	isLeft := p.TakenAddress.IsValid() && !p.HeldAddress.IsValid()
 	if isLeft && p.Fresh && p.serves() {
@@ -109,8 +109,8 @@ func (p *planner) whyWaiting() string {
 	return ""
 }
 
-// predecessor returns another member that answers, and has yet to stop the service. A takeover waits for none, because
-// the units on a failed node may never end.
+// predecessor returns another member that answers, and has yet to stop the service. A forced failover waits for none,
+// because the units on a failed node may never stop.
 func (p *planner) predecessor() string {
 	tookOver := schema.AcceptLoss.Of(p.Res, p.Facts.Node).Read(p.Tree).Stamp > p.report.Designation
 	if tookOver || p.StartRecorded {
@@ -125,7 +125,7 @@ func (p *planner) predecessor() string {
 	return ""
 }
 
-// keepRunning adds the address to the mounts and units, and lets the file systems follow their volumes.
+// keepRunning adds the virtual IP to the mounts and units, and lets the file systems follow their volumes.
 func (p *planner) keepRunning() {
 	lacksAddress := p.lacksAddress()
 	if p.serves() && p.Fresh && p.isPrepared() {

@@ -15,7 +15,8 @@ import (
 
 // This file moves a service that has failed for good, by a handover that loses no write.
 
-// commandGrace is how long a failed service stays, so that the command that has moved it here can return the role.
+// commandGrace is how long a failed service stays, so that the command that has moved it here can return the primary
+// role.
 const commandGrace = 3 * time.Second
 
 // successor returns the member on which the service is tried next; "" if it stays. Drained members come last.
@@ -42,7 +43,8 @@ func (p *planner) isAlive(member string) bool {
 	return p.Facts.Alive[member] && !schema.Alive.Of(member).Is(p.Tree, false)
 }
 
-// candidates returns the standbys, and then the members that could replace them. Mode sync enrols only as many as it needs.
+// candidates returns the standbys, and then the members that could replace them. Synchronous mode enrols only as many
+// as it needs.
 func (p *planner) candidates() []string {
 	facts := p.Parts.Failover
 	list := auto.Names(facts.Record.Standbys)
@@ -67,7 +69,8 @@ func (p *planner) hasGivenUp() bool {
 	return p.last.State == schema.ServiceFailed && isCurrent && !recovered && !isRecent
 }
 
-// mayPassRole demands automatic failover. Only this replica may format a new volume, so that keeps the role here.
+// mayPassRole demands automatic failover. Only this replica may format a new volume, so that keeps the primary role
+// here.
 func (p *planner) mayPassRole() bool {
 	facts := p.Parts.Failover
 	holds := facts != nil && facts.Record.HeldBy(p.Facts.Node) && !facts.NoQuorum

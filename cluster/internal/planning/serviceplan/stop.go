@@ -18,7 +18,7 @@ func (p *planner) machineStops() bool {
 	return p.ShutsDown || (p.Parts.Failover != nil && p.Parts.Failover.ShutsDown)
 }
 
-// hasLostRole reports whether another member can have taken over, so that the device answers no request any more.
+// hasLostRole reports whether another member can have been promoted, so that the device answers no request any more.
 func (p *planner) hasLostRole() bool {
 	if p.Facts.Deposed || p.Parts.Fenced() {
 		return true
@@ -32,7 +32,7 @@ func (p *planner) hasLostRole() bool {
 	return hasSuccessor || schema.FailoverState.Of(p.Res, p.Facts.Node).Get(p.Tree).Fenced
 }
 
-// stop takes the service one step toward its end.
+// stop takes the next step in stopping the service.
 func (p *planner) stop() {
 	if !p.isUp() && !p.StartRecorded {
 		p.setState(schema.ServiceStopped, "")

@@ -14,19 +14,19 @@ import (
 	"mars/symlinktree"
 )
 
-// Supplier is a neighbour from which a full sync reads blocks.
+// Supplier is a neighbour from which a resync reads blocks.
 type Supplier struct {
 	Name   string
 	Synced int64            // it has the device up to this address
 	Disk   logfile.Position // of its replay; zero while it is not consistent
-	// Leads is set if it copies the device over the line at present, and this node waits for what it has not got yet.
+	// Leads is set if it copies the device over the WAN at present, and this node waits for what it has not got yet.
 	Leads bool
 }
 
 // maxLead is how many bytes a node can be ahead of a neighbour and still wait for it.
 const maxLead = 1 << 30
 
-// Suppliers returns the neighbours that the full sync of node reads, the most complete one first.
+// Suppliers returns the neighbours that the resync of node reads, the most complete one first.
 func Suppliers(t *symlinktree.Snapshot, r symlinktree.Resource, node, primary string, alive map[string]bool) (list []Supplier) {
 	for _, m := range Neighbours(t, r, node, primary) {
 		if !alive[m] || !maySupply(t, r, m, node, primary) {
@@ -53,7 +53,7 @@ func maySupply(t *symlinktree.Snapshot, r symlinktree.Resource, m, node, primary
 	return readable && hasVolumes && isSound(t, r, history.Read(t, r), m, primary)
 }
 
-// leads is Supplier.Leads. The order of the names rules out that two nodes wait for each other. An incremental sync
+// leads is Supplier.Leads. The order of the names rules out that two nodes wait for each other. An incremental resync
 // waits for no neighbour, which may have much more to copy.
 func leads(t *symlinktree.Snapshot, r symlinktree.Resource, m, node string) bool {
 	if m > node || !schema.IsSyncing.Of(r, m).Get(t) || schema.Resync.Of(r, node).Exists(t) {

@@ -2,14 +2,14 @@ package siteplan
 
 import "time"
 
-// clearGain is the factor by which the primary has to be faster than the suppliers to be worth the traffic on the line.
+// clearGain is the factor by which the primary has to be faster than the suppliers to be worth the traffic on the WAN.
 const clearGain = 1.5
 
-// Pace tells a sync whether to read from its suppliers or from the primary. Only a trial shows what the line would
+// Pace tells a resync whether to read from its suppliers or from the primary. Only a trial shows what the WAN would
 // carry, so it measures both in turn. Its clock runs only while a read is under way, so that comparing and writing do
 // not count. It is not safe for concurrent use.
 type Pace struct {
-	Unit time.Duration // of the spans Lag, Trial and TrialPause
+	Unit time.Duration // of the durations Lag, Trial and TrialPause
 
 	reads   int // under way
 	updated time.Time

@@ -13,13 +13,13 @@ import (
 	"mars/internal/sys/lists"
 )
 
-// The spans of planning.SiteFacts, in multiples of cluster.Config.Scan, which is a second.
+// The durations of planning.SiteFacts, in multiples of cluster.Config.Scan, which is a second.
 const (
 	Slack      = 2   // a member is behind another one if it lacks what that had so long ago
 	Standstill = 5   // a relay has failed if it lacks log, and has got none for so long
 	Lag        = 30  // a relay lags if it lacks what the primary had so long ago
 	Trial      = 10  // then this node fetches from the primary for so long
-	TrialPause = 300 // between two trials, which cost bandwidth if the line is the cause of the lag
+	TrialPause = 300 // between two trials, which cost bandwidth if the WAN is the cause of the lag
 )
 
 // SetRelay publishes the neighbour from which this node fetches the logs; "" for none.
@@ -88,7 +88,7 @@ func bestRelay(d *planning.Decision, present string) string {
 	return ""
 }
 
-// canRelay reports whether a neighbour gets the logs over the line, and can pass them on to this node.
+// canRelay reports whether a neighbour gets the logs over the WAN, and can pass them on to this node.
 func canRelay(d *planning.Decision, m string) bool {
 	node := d.Facts.Node
 	hasFailed := d.Facts.Avoid[m] || d.Facts.Distrust[m]
@@ -99,7 +99,7 @@ func canRelay(d *planning.Decision, m string) bool {
 	return keepsUp && asksPrimary(d, m) && canFetch(d, m) && isSound(d.Tree, d.Res, d.History, m, d.Primary)
 }
 
-// yieldsTo reports whether this node leaves the line to a neighbour that uses it, too. Of two members only one yields.
+// yieldsTo reports whether this node leaves the WAN to a neighbour that uses it, too. Of two members only one yields.
 func yieldsTo(d *planning.Decision, m string) bool {
 	node := d.Facts.Node
 	choosesNoRelay := !buildtag.Has(d.Tree, m, buildtag.Level06) || len(schema.PreferredSources.Of(d.Res, m).Get(d.Tree)) > 0
@@ -154,7 +154,7 @@ func lags(d *planning.Decision, m string) bool {
 }
 
 // ChangesSource reports whether the running subscription has to end in favour of another source: the relay, or the
-// writer in place of a neighbour that is no relay.
+// writer instead of a neighbour that is no relay.
 func ChangesSource(d *planning.Decision, to string) bool {
 	if to == d.Relay {
 		return true

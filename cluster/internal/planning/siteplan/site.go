@@ -1,4 +1,4 @@
-// Package siteplan chooses the members from which a node gets logs and blocks, so that these cross the line between two
+// Package siteplan chooses the members from which a node gets logs and blocks, so that these cross the WAN between two
 // sites once. DESIGN.md has the rules.
 package siteplan
 

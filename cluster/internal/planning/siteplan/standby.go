@@ -13,7 +13,7 @@ import (
 // has failed, and to catch up afterwards.
 const minStandbyLag = (Standstill + Trial) * time.Second
 
-// mayBeStandby reports whether automatic failover waits for a member, or can begin to do so at any moment.
+// mayBeStandby reports whether automatic failover waits for a member, or can begin to do so at any time.
 func mayBeStandby(d *planning.Decision, m string) bool {
 	if !auto.Applies(d.Tree, d.Res, d.Members) {
 		return false

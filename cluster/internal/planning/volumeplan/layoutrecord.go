@@ -32,7 +32,8 @@ func passLayoutRecord(d *planning.Decision) (done bool) {
 	case d.Facts.Mode == planning.ModeLogging || next.Same(own):
 		return false
 	case !next.LeadsTo(published):
-		// The writer can have failed before it has announced its change of the volumes. A member that takes over does that.
+		// The writer can have failed before it has announced its change of the volumes. A member that is promoted does
+		// that.
 		_, takesOver := failover.Accepted(d.Tree, d.Res, d.Facts.Node, d.Facts.Current)
 		return takesOver && d.Primary == d.Facts.Node && changesVolumes(d, next) && beginReshape(d, planning.Reshape{Layout: next.String()})
 	case next.Size() > d.Intent.Size && next.Size() <= d.Sizes.ZeroTo:

@@ -72,8 +72,8 @@ func AwaitsSize(d *planning.Decision) bool {
 
 // TailUnmarked reports whether only the part by which the device has grown is missing in the sync progress of this
 // node. marsadm resize --keep-content marks that part as synced on the node where it runs, but the new size can also
-// come from a node that was primary until this one took over. A log of its own proves that this node was complete when
-// it began the log. A running full sync has a source in its link.
+// come from a node that was primary until this one was promoted. A log of its own proves that this node was complete
+// when it began the log. A running full resync has a source in its link.
 func TailUnmarked(d *planning.Decision) bool {
 	complete := d.Facts.Mode == planning.ModeLogging || (d.Facts.Recovered && d.Facts.Current.Host == d.Facts.Node)
 	lacksTail := d.Intent.Synced > 0 && d.Intent.Synced < d.Intent.Size && d.Copied.From == ""
@@ -83,7 +83,7 @@ func TailUnmarked(d *planning.Decision) bool {
 
 // InvalidTailStart returns the offset up to which the sync progress of this replica is valid. The device can have grown
 // on two nodes, and each has declared its own new part to be right. A replica then compares the new part, unless its
-// sync progress is newer than that declaration. In a split brain, invalidate does this instead.
+// resync progress is newer than that declaration. In a split brain, invalidate does this instead.
 func InvalidTailStart(d *planning.Decision) int64 {
 	from := d.Intent.Synced
 	cursor := schema.SyncStatus.Of(d.Res, d.Facts.Node).Read(d.Tree)

@@ -50,8 +50,8 @@ func beginReshape(d *planning.Decision, a planning.Reshape) (due bool) {
 	return true
 }
 
-// leadLayout handles the primary. It overrules changes that another primary has published, and carries out the orders of
-// add-volume and remove-volume.
+// leadLayout handles the primary. It overrules changes that another primary has published, and carries out the requests
+// of add-volume and remove-volume.
 func leadLayout(d *planning.Decision) (done bool) {
 	own, published := layouts(d)
 	next := own.Keep(own.Size(), published)
@@ -77,7 +77,7 @@ func leadLayout(d *planning.Decision) (done bool) {
 	return false
 }
 
-// orderedLayout returns the layout that marsadm has ordered from this node; nil if there is no such order.
+// orderedLayout returns the layout that marsadm has requested from this node; nil if there is no such request.
 func orderedLayout(d *planning.Decision) volume.Layout {
 	return schema.Pending(d.Tree, schema.WantedLayout.Of(d.Res, d.Facts.Node), schema.Size.Of(d.Res))
 }
@@ -162,8 +162,8 @@ func ReleaseWithdrawnDisk(d *planning.Decision) (done bool) {
 	return false
 }
 
-// leadsAlone reports whether this designated node may become primary whatever volumes others have: it takes over, or it
-// was the last primary.
+// leadsAlone reports whether this designated node may become primary whatever volumes others have: it is promoted by a
+// failover, or it was the last primary.
 func leadsAlone(d *planning.Decision) bool {
 	return d.Primary == d.Facts.Node && (d.Forced || d.Facts.Current.Host == d.Facts.Node)
 }
@@ -176,7 +176,7 @@ func VolumesForbidPrimary(d *planning.Decision) bool {
 	}
 	names := lists.Map(growth.Lacks(d.Tree, d.Res, d.Facts.Node), func(v volume.Volume) string { return v.Name })
 	if len(names) > 0 {
-		d.Say(message.KeyInconsistent, "%s cannot become primary of %s: it has no copy of %s; marsadm failover %s takes over without",
+		d.Say(message.KeyInconsistent, "%s cannot become primary of %s: it has no copy of %s; marsadm failover %s promotes it without that volume",
 			d.Facts.Node, d.Res, strings.Join(names, ", "), d.Res)
 	}
 	own, published := layouts(d)
@@ -216,7 +216,7 @@ func MisreadsLog(d *planning.Decision) bool {
 	return true
 }
 
-// SyncLimit returns the address up to which a full sync can copy.
+// SyncLimit returns the address up to which a full resync can copy.
 func SyncLimit(d *planning.Decision) int64 {
 	if d.Facts.Layout.IsPlain() {
 		return d.Intent.Size
