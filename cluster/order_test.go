@@ -143,7 +143,7 @@ func testSlowFailoverOrder(t *testing.T) {
 	b.awaitLink("actual-a/alive", "0")
 	b.put("resource-r0/primary", "b")
 	b.await("has seen its designation", func() bool {
-		return serves(b) || strings.Contains(b.get("resource-r0/actual-b/msg-inf-primary"), "waits a moment")
+		return serves(b) || strings.Contains(b.get("resource-r0/actual-b/msg-inf-primary"), "waits briefly")
 	})
 	b.put("resource-r0/todo-b/accept-loss", "log-000000001-a,0")
 	b.await("serves", func() bool { return serves(b) })

@@ -227,7 +227,7 @@ func TestRewind(t *testing.T) {
 		client.Close()
 		r.a.awaitLink(d0+"actual-a/open-count", "0")
 		r.b.order(rewindTo(r.old), "no,b is not the primary")
-		r.a.order("measure,-,ro,at=missing", "no,(c) missing is outside the timeline")
+		r.a.order("measure,-,ro,at=missing", "no,(c) missing is outside the recovery window")
 		r.a.order(rewindTo(r.old), "done,")
 		if r.a.firstContent() != r.oldSum {
 			t.Fatal("the device lacks the old content")
@@ -266,7 +266,7 @@ func TestRewindAfterRepair(t *testing.T) {
 		onBoth := writePointInTime()
 		b.flip(off)
 		a.verify(schema.VerifyCompare, "a equal, b different odd, c equal")
-		const refused = "no,(b) verify has found the copy of b different"
+		const refused = "no,(b) a scrub has found the copy of b different"
 		a.order(rewindTo(onlyOnB), refused)
 		a.verify(schema.VerifyRepair, "a equal, b repaired, c equal")
 		repaired := writePointInTime()

@@ -319,7 +319,7 @@ func TestProtectedRecoveryWindowWithoutSpace(t *testing.T) {
 		}
 	}
 	operator.Finds(b, "protection-holds", nil)
-	rig.WantSaid(a, 1, "stands still to protect its past", "rewind", "r0", "--to", "good", "--dry-run")
+	rig.WantSaid(a, 1, "stopped replicating to protect its recovery window", "rewind", "r0", "--to", "good", "--dry-run")
 	b.HasSnapshot("without space", "kept", good)
 	b.Stop()
 	b.Start()
@@ -368,10 +368,10 @@ func TestProtectedRecoveryWindow(t *testing.T) {
 	want := b.TakeSnapshot("kept")
 	rig.WriteAt(t, a, 0, 'Q')
 	a.Adm("wait-cluster")
-	rig.WantSaid(a, 1, "protects its past", "--host=hostb", "invalidate", "r0")
-	rig.WantSaid(b, 1, "protects its past", "primary", "r0")
-	rig.WantSaid(b, 1, "protects its past", "set-retention", "r0", "0", "--force")
-	rig.WantSaid(a, 0, "hostb protects its past", "--no-wait", "--force", "remove-volume", "r0", "wal")
+	rig.WantSaid(a, 1, "protects its recovery window", "--host=hostb", "invalidate", "r0")
+	rig.WantSaid(b, 1, "protects its recovery window", "primary", "r0")
+	rig.WantSaid(b, 1, "protects its recovery window", "set-retention", "r0", "0", "--force")
+	rig.WantSaid(a, 0, "hostb protects its recovery window", "--no-wait", "--force", "remove-volume", "r0", "wal")
 	operator.Finds(a, "protection-holds", nil)
 	operator.Finds(b, "protection-holds", nil)
 

@@ -137,7 +137,7 @@ func TestAdviceLastCopy(t *testing.T) {
 	shows := func(text string) {
 		a.WaitFor("shows "+text, func() bool { out, _, _ := a.Try("status"); return strings.Contains(out, text) })
 	}
-	shows("hostb protects its past of r0")
+	shows("hostb protects its recovery window of r0")
 	a.Adm("delete-resource", "r0", "--force")
 	shows("hostb protects the last copy of the deleted r0")
 	a.Adm("create-resource", "r0", "--size=2M", "--on=hosta", "--copies=1")
@@ -184,7 +184,7 @@ func TestAdviceProtectedRemoved(t *testing.T) {
 	for _, args := range [][]string{{"invalidate", "r0", "--force"}, {"fake-sync", "r0"}, {"join-resource", "r0", disk}} {
 		rig.WantSaid(b, 1, "has removed hostb", args...)
 	}
-	rig.WantSaid(b, 1, "protects its past", "leave-resource", "r0")
+	rig.WantSaid(b, 1, "protects its recovery window", "leave-resource", "r0")
 	readable()
 
 	b.Adm("join-resource", "r0", disk, "--force")

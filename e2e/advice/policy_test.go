@@ -41,7 +41,7 @@ func TestAdvicePolicies(t *testing.T) {
 		}, a, []string{"wish-differs"}},
 		{"wish is shorter", func() {
 			rig.WantSaid(a, 1, "--force", "set-archive-wish", "r0", "t", "8d")
-			rig.WantSaid(b, 1, "would begin again", "set-archive", "r0", "off")
+			rig.WantSaid(b, 1, "would turn it on again", "set-archive", "r0", "off")
 			a.Adm("set-archive-wish", "r0", "t", "8d", "--force")
 			a.Adm("archive", "wait", "all")
 		}, a, []string{"wish-differs"}},

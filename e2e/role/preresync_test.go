@@ -35,7 +35,7 @@ func TestFailoverDuringSync(t *testing.T) {
 	})
 	a.Kill()
 	out, said, code := b.Try("failover", "r0", "--force")
-	if code != 0 || !strings.Contains(out+said, "hostb returns to the state from before its sync") {
+	if code != 0 || !strings.Contains(out+said, "hostb reverts to a pre-resync snapshot") {
 		t.Fatalf("failover: exit code %d: %s%s", code, out, said)
 	}
 	b.HasSnapshot("after the failover", "first", first)

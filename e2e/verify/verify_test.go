@@ -292,7 +292,7 @@ func TestRewindAfterRepair(t *testing.T) {
 	b.Adm("mark", "r0", "found")
 	b.Adm("invalidate", "r0", "--full", "--watch")
 	a.Adm("wait-cluster")
-	rig.WantSaid(a, 1, "its past before", "rewind", "r0", "--to", "found")
+	rig.WantSaid(a, 1, "its recovery points before", "rewind", "r0", "--to", "found")
 	rig.EqualDisks(t, image, a, disks)
 	b.Adm("down", "r0")
 	b.Adm("leave-resource", "r0", "--force")

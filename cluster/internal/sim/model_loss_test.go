@@ -132,14 +132,14 @@ func (m *model) noteNamedLosses(c *command) {
 	for _, n := range m.w.nodes {
 		m.excuse(n, func(a asset) bool {
 			if a.snapshot == "" {
-				return says("loses the past on "+n.name) || says("loses the discarded branch in the past on "+n.name) ||
-					(says("loses the marks") && slices.Contains(strings.Fields(c.text), m.assets[a].mark)) ||
+				return says("loses the recovery window on "+n.name) || says("loses the discarded branch in the recovery window on "+n.name) ||
+					(says("loses the restore points") && slices.Contains(strings.Fields(c.text), m.assets[a].mark)) ||
 					(n == c.on && ((c.args[0] == "set-retention" && c.has("0")) || (c.forcesPolicy() && (c.has("off") || c.has("off,")))))
 			}
 			if c.args[0] == "rewind" && c.code != adm.ExitDone && strings.HasPrefix(a.snapshot, "before-rewind-") && m.assets[a].seen >= c.began {
 				return true // marsd undoes the rewind after the command has ended, so the device has that content again
 			}
-			return (says(" "+a.snapshot) && (says("loses the snapshots on "+n.name) || (n == c.on && says("end with the replica")))) ||
+			return (says(" "+a.snapshot) && (says("loses the snapshots on "+n.name) || (n == c.on && says("are deleted with the replica")))) ||
 				(c.args[0] == "snapshot-delete" && c.has(a.snapshot))
 		})
 	}

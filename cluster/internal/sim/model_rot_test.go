@@ -96,7 +96,7 @@ func (m *model) copiesWith(c *corruption) []*node {
 }
 
 // namesLostBlocks matches the warning of a command that destroys the last right copy.
-var namesLostBlocks = regexp.MustCompile(`loses the (last right copy|copy on)`)
+var namesLostBlocks = regexp.MustCompile(`loses the (last correct copy|copy on)`)
 
 func (m *model) checkRightCopy() {
 	if m.corruption != nil && m.running() == 0 && len(m.rightCopies()) == 0 {

@@ -18,7 +18,8 @@ import (
 	"mars/symlinktree"
 )
 
-// Access tells what an operation needs. The zero value is a change by a member of an existing resource.
+// Access describes the preconditions of a command, so that one function can check them for all commands. The zero value
+// describes a command that changes an existing resource and runs on one of its members.
 type Access struct {
 	ReadOnly        bool // never writes
 	NoCluster       bool // works without a cluster
@@ -29,8 +30,8 @@ type Access struct {
 	Placed          bool // the host need not be a member if the resource has replicas in pools
 	Guests          bool // the host may be a guest
 	DisklessClients bool // the host need not be a member if it has the device open
-	Ends            bool // ends a membership or a resource; succeeds if that has ended before
-	Deletes         bool // with Ends: it ends the resource
+	Ends            bool // removes a membership or a resource; succeeds if that is gone already
+	Deletes         bool // with Ends: it deletes the resource
 }
 
 // AccessFor returns what the command of a setting needs.
@@ -81,7 +82,7 @@ func CheckMember(t status.Tree, r symlinktree.Resource, host string, a Access, f
 		members := slices.Clone(status.Members(t, string(r)))
 		for i, m := range members {
 			if schema.Retained.Of(r, m).Exists(t) {
-				members[i] += " (keeps the past)"
+				members[i] += " (has a recovery window)"
 			}
 		}
 		return refusal.NotFound.New("members: "+Words(members)+
@@ -127,7 +128,8 @@ func Deleted(t status.Tree, res string) bool {
 	return !Exists(t, res) && schema.MaxNr.Of(symlinktree.Resource(res)).Exists(t)
 }
 
-// AlreadyEnded returns why leave-resource, delete-resource or deactivate-guest has nothing to do, "" if it has.
+// AlreadyEnded returns why leave-resource, delete-resource or deactivate-guest has nothing to do; "" if there is work
+// left.
 func AlreadyEnded(t status.Tree, r symlinktree.Resource, host, node string, a Access) string {
 	switch {
 	case !a.Ends, a.Deletes && membership.Deletion(t, r).State == membership.Decided:
@@ -163,7 +165,8 @@ func CheckRunning(t status.Tree, r symlinktree.Resource, starts exclusion.Kind, 
 	return RefuseConflict(exclusion.Check(t, r, starts, ignore))
 }
 
-// CheckWritable refuses if one of the hosts cannot write its tree: it can neither store an order nor publish a result.
+// CheckWritable refuses if one of the hosts cannot write its tree, because that host can neither store a request nor
+// publish a result.
 func CheckWritable(c *status.Context, hosts ...string) error {
 	for _, h := range hosts {
 		cause := c.TreeFault(h)

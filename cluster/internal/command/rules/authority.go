@@ -53,14 +53,15 @@ func CheckAuthority(t status.Tree, node string, batch []change.Op) error {
 	return nil
 }
 
-// Order asks another node to set links of its own.
+// Order is a request to another node to write links that only that node may write.
 type Order struct {
 	Res   symlinktree.Resource
 	Host  string
 	Links []schema.LinkValue
 }
 
-// OrderFor returns the order that replaces the first changes of a batch. It has no links if the first change needs none.
+// OrderFor returns the request that replaces the first changes of a batch. The request has no links if this node may
+// make the first change itself.
 func OrderFor(t status.Tree, node string, batch []change.Op) (order Order) {
 	for _, o := range batch {
 		at := schema.Find(o.Path)
@@ -78,16 +79,17 @@ func OrderFor(t status.Tree, node string, batch []change.Op) (order Order) {
 	return order
 }
 
-// CheckUnprotected refuses what would end the past that host protects. what completes "HOST does not".
+// CheckUnprotected refuses an action that would destroy the protected recovery window of host. what completes "HOST
+// does not".
 func CheckUnprotected(t status.Tree, r symlinktree.Resource, host, what string) error {
 	if !setting.Protection.InForce(t, r, host) && !schema.Protected.Of(r, host).Get(t) {
 		return nil
 	}
 	return refusal.New(fmt.Sprintf("on %s: marsadm set-protection %s off", host, r),
-		"%s protects its past of %s, so it does not %s", host, r, what)
+		"%s protects its recovery window of %s, so it does not %s", host, r, what)
 }
 
-// CheckMayServe refuses a host that marsd would not make primary, before the old primary releases the role.
+// CheckMayServe refuses a host that marsd would not promote. It runs before the old primary is demoted.
 func CheckMayServe(t status.Tree, r symlinktree.Resource, host string) error {
 	if trust.IsBackup(t, host) {
 		return refusal.New("make a member primary", "%s is a backup node, which cannot be primary", host)

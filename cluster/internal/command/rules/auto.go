@@ -80,7 +80,8 @@ func (c FailoverChange) ApplyTo(set schema.FailoverSettings) (schema.FailoverSet
 	return set, checkDropAfter(set)
 }
 
-// checkDropAfter refuses a span that leaves the primary too little time to drop a standby before that takes over.
+// checkDropAfter refuses a timeout that leaves the primary too little time to drop a standby before the standby is
+// promoted.
 func checkDropAfter(set schema.FailoverSettings) error {
 	after := cmp.Or(set.After, auto.DefaultAfter)
 	inRange := set.DropAfter >= auto.MinDropAfter && set.DropAfter <= auto.MaxDropAfter(after)
@@ -103,7 +104,7 @@ func CheckFailoverMembers(c *status.Context, members, silent []string, force boo
 			return refusal.New("upgrade and start marsd on "+m, "the release on %s has no automatic failover", m)
 		case (c.Silent(m) || slices.Contains(silent, m)) && !force:
 			return refusal.New("bring it back; or use --force, and do not make it primary before it has contact again",
-				"%s is silent, so it would not learn of the setting", m)
+				"%s is unreachable, so it would not learn of the setting", m)
 		}
 	}
 	return nil

@@ -20,7 +20,7 @@ import (
 // MinDisk is the size in bytes that a disk must exceed.
 const MinDisk = 65536
 
-// Disk are the arguments of create-resource, join-resource and add-volume.
+// Disk has the arguments of create-resource, join-resource and add-volume.
 type Disk struct {
 	Path, Device string
 	Size         int64  // wanted, 0 = not given
@@ -86,7 +86,7 @@ func (u DiskUse) Refusal(path string) error {
 }
 
 // DisksOf returns the disks of host for a resource, in the order of the volumes. It includes those of a volume that has
-// been ordered, and of one that host keeps until its replay has reached the removal. Of a resource with one volume it
+// been requested, and of one that host keeps until its replay has reached the removal. Of a resource with one volume it
 // reads no subdirectory, because create-resource calls it for all resources.
 func DisksOf(t status.Tree, r symlinktree.Resource, host string) (list []DiskUse) {
 	volumes := []volume.Volume{{Name: volume.First}}

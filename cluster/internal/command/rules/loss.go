@@ -86,7 +86,8 @@ func OnlyUnpublished(c *status.Context, l Loss, host string) bool {
 	return log.Host == p && log.Seq <= at.Log.Seq+1 && h.Relate(host, p).Kind == history.Ahead
 }
 
-// AwaitedSplit is OpenSplit without the copies that are abandoned, such as a former primary that stays dead.
+// AwaitedSplit returns a split brain that an administrator has to resolve. Unlike OpenSplit it ignores abandoned
+// copies, such as that of a former primary that stays dead.
 func AwaitedSplit(t status.Tree, r symlinktree.Resource) status.Split {
 	return splitWithout(t, r, func(m string) bool { return schema.Abandoned(t, r, m) || rejoin.Expected(t, r, m) })
 }

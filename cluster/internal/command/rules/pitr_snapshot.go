@@ -20,7 +20,8 @@ func CheckSnapshotSupport(t status.Tree, node string) error {
 	return nil
 }
 
-// CheckSnapshot refuses unless host can take a snapshot with this name, of the past or of the present. marsd checks the same with its own state.
+// CheckSnapshot refuses unless host can take a snapshot with this name, of the present or of an earlier point in time.
+// marsd checks the same with its own state.
 func CheckSnapshot(t status.Tree, r symlinktree.Resource, host, name string, fromWindow bool) error {
 	if old, exists := schema.Snapshot.Of(r, host, name).Lookup(t); exists {
 		return SnapshotExists(r, name, old.Why)
@@ -43,7 +44,7 @@ func CheckDiskHasPosition(t status.Tree, r symlinktree.Resource, host string) er
 	case len(lacks) > 0:
 		return refusal.New(why, "%s lacks the volume %s", host, DeviceNames(r, lacks))
 	case NeedsSync(t, r, host):
-		return refusal.New(why, "the disk is not consistent: its full sync has not finished")
+		return refusal.New(why, "the disk is not consistent: its initial sync or resync has not finished")
 	case schema.IsEmergency.Of(r, host).Get(t):
 		return refusal.New(why, "%s is in emergency mode, so its disk has no log position", host)
 	}
@@ -58,7 +59,8 @@ func CheckComplete(t status.Tree, r symlinktree.Resource) error {
 	return nil
 }
 
-// CheckCopiesSnapshots refuses if one of the hosts has a release that can neither clone nor take a snapshot as a moment.
+// CheckCopiesSnapshots refuses if one of the hosts has a release that can neither clone nor take a snapshot as a point
+// in time.
 func CheckCopiesSnapshots(t status.Tree, hosts ...string) error {
 	for _, host := range hosts {
 		if !buildtag.Supports(t, host, schema.CopiesSnapshots) {
@@ -69,11 +71,11 @@ func CheckCopiesSnapshots(t status.Tree, hosts ...string) error {
 	return nil
 }
 
-// SnapshotExists returns the refusal of a name that is taken. ended is why that snapshot has ended, if it has.
+// SnapshotExists returns the refusal of a name that is taken. ended is why that snapshot is no longer valid, if so.
 func SnapshotExists(r symlinktree.Resource, name, ended string) error {
 	hint := fmt.Sprintf("choose another name, or: marsadm snapshot-delete %s %s", r, name)
 	if ended != "" {
 		return refusal.Exists.New(hint, "snapshot %s exists already, although it has ended: %s", name, ended)
 	}
-	return refusal.Exists.New("choose another name for a further moment", "snapshot %s exists already", name)
+	return refusal.Exists.New("choose another name for another point in time", "snapshot %s exists already", name)
 }

@@ -13,12 +13,12 @@ import (
 	"mars/symlinktree"
 )
 
-// ReadPolicies is policy.Read for a command.
+// ReadPolicies reads the retention and backup policies with the context of a command.
 func ReadPolicies(c *status.Context) policy.Resource {
 	return policy.Read(c.Tree, c.Resource(), func(host string) time.Duration { return c.Contact(host).Silence })
 }
 
-// CheckPolicyOff refuses to end a setting of this node that marsd would begin again.
+// CheckPolicyOff refuses to turn off a setting of this node that marsd would turn on again to satisfy a policy.
 func CheckPolicyOff(c *status.Context, k policy.Kind) error {
 	res := ReadPolicies(c)
 	own := res.Member(c.Node)
@@ -32,12 +32,12 @@ func CheckPolicyOff(c *status.Context, k policy.Kind) error {
 	} else if res.Choose(k) != c.Node { // the retention is the queue of an archive that has not begun
 		k = policy.Archive
 	}
-	return refusal.InUse.New(fmt.Sprintf("run set-%s on another member first, or end the wish: marsadm set-%[1]s-wish %s off --force", k, c.Res),
-		"%s has a wish for the %s %s, so %s would begin again", c.Res, k, res.Wanted.Words(k), c.Node)
+	return refusal.InUse.New(fmt.Sprintf("run set-%s on another member first, or remove the desired state: marsadm set-%[1]s-wish %s off --force", k, c.Res),
+		"%s has the %s %s as its desired state, so %s would turn it on again", c.Res, k, res.Wanted.Words(k), c.Node)
 }
 
-// NextArchiveWriter returns the member that writes the archive of host by the wish once host has left, with the settings
-// that marsd gives it. ok is false if the archive ends, or becomes shorter.
+// NextArchiveWriter returns the member that the policy makes the writer of the archive once host has left, with the
+// settings that marsd gives it. ok is false if the archive stops, or becomes shorter.
 func NextArchiveWriter(res policy.Resource, host string) (next policy.Member, ok bool) {
 	old := *res.Member(host)
 	if !old.Has(policy.Archive) || old.Backup || old.Archive.Target != res.Wanted.Archive.Target {
@@ -53,7 +53,8 @@ func NextArchiveWriter(res policy.Resource, host string) (next policy.Member, ok
 	return policy.Member{}, false
 }
 
-// PlanTypedSetting records that a command has decided about a setting of a member: it is not from a wish, and none has ended unnoticed.
+// PlanTypedSetting records that an administrator has made a setting of a member by a command. So it does not come from
+// a policy, and no such setting has been lost unnoticed.
 func PlanTypedSetting(t status.Tree, r symlinktree.Resource, host string, k policy.Kind) []change.Op {
 	batch, link := DeleteAll(t, policy.Ended(k, r).Path), schema.Wishes.Of(r, host)
 	state := link.Get(t)
@@ -69,7 +70,8 @@ func PlanTypedSetting(t status.Tree, r symlinktree.Resource, host string, k poli
 	return batch
 }
 
-// PlanEndedSettings records the typed settings that end when a member leaves, and that neither a member nor a wish continues.
+// PlanEndedSettings records the manual settings that are lost when a member leaves, because neither another member nor
+// a policy continues them.
 func PlanEndedSettings(c *status.Context, host string) (batch []change.Op) {
 	t := c.Tree
 	r := c.Resource()

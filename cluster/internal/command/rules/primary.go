@@ -46,8 +46,8 @@ func ForceHint(r symlinktree.Resource) string {
 	return fmt.Sprintf("marsadm pause-fetch %s; marsadm primary --force %s; marsadm resume-fetch %s", r, r, r)
 }
 
-// OldPrimary returns the last host with the role: the designated one, else the one in the link last-primary, else the writer of the
-// newest log if there is only one.
+// OldPrimary returns the last primary: the designated one, else the one in the link last-primary, else the writer of
+// the newest log if there is only one.
 func OldPrimary(t status.Tree, r symlinktree.Resource) string {
 	// A value that names no member will be overwritten.
 	if p := schema.Primary.Of(r).Get(t); p != "" && p != symlinktree.NoHost && status.IsMember(t, string(r), p) {
@@ -75,7 +75,7 @@ func OldPrimary(t status.Tree, r symlinktree.Resource) string {
 	return owner
 }
 
-// NoPrimaryHint returns the advice for a resource without a primary. The last primary can take the role again, except in
+// NoPrimaryHint returns the advice for a resource without a primary. The last primary can be promoted again, except in
 // a split brain.
 func NoPrimaryHint(t status.Tree, r symlinktree.Resource) string {
 	if last := OldPrimary(t, r); last != "" && !status.DetectSplit(t, string(r)).Found {
@@ -103,14 +103,15 @@ func DiskFails(t status.Tree, r symlinktree.Resource, host string) bool {
 	return diskstate.Fails(t, r, host) || status.DiskFault(t, r, host) != "" || status.AttachError(t, r, host) != ""
 }
 
-// SilentBeside reports whether the marsd of node has stopped, or has sent no heartbeat during the last ten of witness.
+// SilentBeside reports whether the marsd of node has stopped, or has sent no heartbeat during the last ten heartbeats
+// of the node witness.
 func SilentBeside(t status.Tree, node, witness string) bool {
 	return schema.Alive.Of(node).Is(t, false) || time.Duration(schema.Time.Of(witness).Get(t)-schema.Time.Of(node).Get(t)) > 2*status.FreshAge
 }
 
-// handoverSplit returns the split brain that forbids a handover. The branch of a silent third member does not: it cannot
-// be ended now, and the handover only continues the branch that the old primary has written. An older marsd
-// would not take the role.
+// handoverSplit returns the split brain that forbids a handover. The branch of an unreachable third member does not: it
+// cannot be resolved now, and the handover only continues the branch that the old primary has written. An older marsd
+// would not become primary.
 func handoverSplit(t status.Tree, r symlinktree.Resource, old, host string) status.Split {
 	s := status.DetectSplit(t, string(r))
 	if !s.Found || old == "" || schema.Replay.Of(r, old).Get(t).Origin != old || !buildtag.Supports(t, host, schema.Rejoins) {
@@ -124,8 +125,8 @@ func CheckNotOutdated(t status.Tree, r symlinktree.Resource, host string) error 
 	if !pool.Outdated(t, r, host) {
 		return nil
 	}
-	return refusal.WouldLoseData.New(fmt.Sprintf("on %s: marsadm invalidate %s; then again when its sync has ended", host, r),
-		"the copy on %s was given up, and the logs that it needs are deleted", host)
+	return refusal.WouldLoseData.New(fmt.Sprintf("on %s: marsadm invalidate %s; then repeat the command when its resync has finished", host, r),
+		"the copy on %s needs a resync, because the logs that it needs are deleted", host)
 }
 
 // CheckPositions returns nothing if a handover from old to host loses no write: both are at the same position of the same history.

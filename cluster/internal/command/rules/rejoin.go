@@ -8,8 +8,8 @@ import (
 	"mars/symlinktree"
 )
 
-// OpenSplit is status.DetectSplit without the members that rejoin by themselves. An automatic takeover has decided
-// against their branch already.
+// OpenSplit returns a split brain that is not decided yet. It ignores the members that rejoin by themselves, because an
+// automatic failover has already decided against their branch.
 func OpenSplit(t status.Tree, r symlinktree.Resource) status.Split {
 	if split := status.DetectSplit(t, string(r)); !split.Found {
 		return split

@@ -22,8 +22,8 @@ func PlanSwitches(r symlinktree.Resource, host string, on bool) []change.Op {
 	return lists.Map(order, func(sw schema.Flag) change.Op { return change.Set(sw.Of(r, host).To(on)) })
 }
 
-// PlanSetSwitch sets a switch, for host or for all hosts that have it. A switch that is on already stays as it is. One that is off gets a
-// new stamp, so that this command wins over an older opposite one that is still on its way.
+// PlanSetSwitch sets a switch, for host or for all hosts that have it. A switch that is on already stays as it is. One
+// that is off gets a new stamp, so that this command wins over an older opposite one that is still in transit.
 func PlanSetSwitch(t status.Tree, r symlinktree.Resource, host string, sw schema.Flag, on, global bool) (batch []change.Op, already bool) {
 	hosts := []string{host}
 	if global {
@@ -42,7 +42,7 @@ func PlanSetSwitch(t status.Tree, r symlinktree.Resource, host string, sw schema
 	return batch, len(batch) == 0
 }
 
-// CheckResumeSync refuses a sync without a primary, or from one in emergency mode.
+// CheckResumeSync refuses a resync without a primary, or from one in emergency mode.
 func CheckResumeSync(t status.Tree, r symlinktree.Resource, host string) error {
 	p := schema.Primary.Of(r).Get(t)
 	if p == "" || p == symlinktree.NoHost {
@@ -64,7 +64,7 @@ func CheckUnused(t status.Tree, r symlinktree.Resource, host string, force bool)
 		}
 		hint := fmt.Sprintf("umount it, disconnect its clients, wait with marsadm wait-umount %s", r)
 		if service.IsActive(t, r, host) {
-			hint = fmt.Sprintf("its service runs there. Move the role, or stop the service with marsadm secondary %s", r)
+			hint = fmt.Sprintf("its service runs there. Move the primary role, or stop the service with marsadm secondary %s", r)
 		}
 		if absent, ok := schema.AbsentClients.Of(r, host).Lookup(t); ok {
 			users += "; disconnected by marsd, and expected to reconnect: " + absent

@@ -82,7 +82,8 @@ func NeedsSync(t status.Tree, r symlinktree.Resource, host string) bool {
 	return schema.SyncStatus.Of(r, host).Get(t) < growth.Read(t, r, host).Replica
 }
 
-// PeersOf returns the members, guests and openers of a resource, or all hosts of the cluster if res is empty, without this node.
+// PeersOf returns the members, guests and diskless clients of a resource, or all hosts of the cluster if res is empty,
+// without this node.
 func PeersOf(t status.Tree, res, node string) []string {
 	list := status.Hosts(t)
 	if res != "" {
@@ -110,7 +111,7 @@ func ResourceDirs(t status.Tree, r symlinktree.Resource) []string {
 	return dirs
 }
 
-// LiveSnapshots returns the names of the snapshots of host that have not ended, and the users of the first one in use.
+// LiveSnapshots returns the names of the snapshots of host that are still valid, and the users of the first one in use.
 func LiveSnapshots(t status.Tree, r symlinktree.Resource, host string) (names []string, used string) {
 	for at := range schema.Snapshot.Row.In(t.List(schema.StatusDir.Of(r, host).Path)) {
 		s, ok := schema.Snapshot.Of(r, host, at.Key).Lookup(t)

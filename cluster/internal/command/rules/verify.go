@@ -13,7 +13,7 @@ import (
 	"mars/symlinktree"
 )
 
-// CheckVerifier returns an error unless the resource has a primary that can lead a verify now.
+// CheckVerifier returns an error unless the resource has a primary that can lead a scrub now.
 func CheckVerifier(c *status.Context) error {
 	r, p := c.Resource(), c.Designated()
 	why := fmt.Sprintf("marsadm why %s", r)
@@ -32,14 +32,15 @@ func CheckVerifier(c *status.Context) error {
 	return nil
 }
 
-// CanJoinVerify reports whether a verify that is active does all that an order asks for, so that it need not start over.
+// CanJoinVerify reports whether a scrub that is active does all that a request asks for, so that it need not start
+// over.
 func CanJoinVerify(s verifystate.State, wanted schema.VerifyOrder) bool {
 	active := s.Latest()
 	sameOrder := wanted.Mode == active.Mode && wanted.Host == active.Host
 	return s.Active() && (wanted.Mode == schema.VerifyCompare || sameOrder)
 }
 
-// PrimaryCannotResume reports whether the primary has gone back to a release that cannot continue the running verify,
+// PrimaryCannotResume reports whether the primary has gone back to a release that cannot continue the running scrub,
 // because it computes other digests.
 func PrimaryCannotResume(c *status.Context, s verifystate.State) bool {
 	p := c.Designated()
@@ -68,7 +69,8 @@ func CheckRepairSource(c *status.Context, from string, force bool) error {
 	return nil
 }
 
-// PlanCopyAsIs tells whether the next sync of a host overrules the remembered digests, as that of invalidate --full does.
+// PlanCopyAsIs tells whether the next resync of a host overrules the scrub checksums, as that of invalidate --full
+// does.
 func PlanCopyAsIs(t status.Tree, r symlinktree.Resource, host string, full bool) []change.Op {
 	link := schema.CopyAsIs.Of(r, host)
 	if full && schema.VerifyAgreed.Of(r).Exists(t) {

@@ -1,5 +1,5 @@
-// Package absence reads the links about members that get the changed blocks in the place of logs. DESIGN.md describes
-// the feature.
+// Package absence reads the links about members that catch up by a resync of the changed blocks instead of the logs.
+// DESIGN.md describes the feature.
 package absence
 
 import (
@@ -17,18 +17,19 @@ import (
 )
 
 const (
-	// FarBehind is the least amount of log, in bytes, for which the changed blocks are worth a look.
+	// FarBehind is the backlog, in bytes of log, from which a resync of the changed blocks is worth considering.
 	FarBehind = 8 << 20
-	// minGain is how many times larger the log has to be than a sync, which leaves the replica inconsistent meanwhile.
+	// minGain is how many times larger the log has to be than a resync, which leaves the replica inconsistent
+	// meanwhile.
 	minGain = 4
 )
 
-// ResyncsByItself reports whether marsd syncs a replica that cannot follow the log any more.
+// ReresyncsByItself reports whether marsd resyncs a replica that cannot follow the log any more.
 func ResyncsByItself(t schema.Getter, r symlinktree.Resource) bool {
 	return schema.AutoResync.Of(r).Get(t) || pool.GracePeriod(t, r) > 0
 }
 
-// ReturnsByItself reports whether marsd on a member would begin that sync without a command.
+// ReturnsByItself reports whether marsd on a member would begin that resync without a command.
 func ReturnsByItself(t schema.Getter, r symlinktree.Resource, member string) bool {
 	if trust.IsBackup(t, member) || StaysBehind(t, r, member) {
 		return false
@@ -44,7 +45,7 @@ func StaysBehind(t schema.Getter, r symlinktree.Resource, member string) bool {
 	return schema.Protected.Of(r, member).Get(t) || schema.ReplayDelay.Of(r, member).Get(t) > 0
 }
 
-// SyncPauses reports whether the automatic sync of a member waits for space for its kept state.
+// SyncPauses reports whether the automatic resync of a member waits for space for its pre-resync snapshot.
 func SyncPauses(t schema.Getter, r symlinktree.Resource, member string) bool {
 	return message.Of(r, member).Get(t, message.KeyPreResyncSnapshot).Text != ""
 }
@@ -77,10 +78,10 @@ func Unfetched(t history.Tree, r symlinktree.Resource, h *history.History, membe
 	return list
 }
 
-// Ways has the bytes that cross the line on each of the two ways to catch up.
+// Ways compares the two ways to catch up, by replay and by a resync, in bytes sent over the network.
 type Ways struct{ Log, Sync int64 }
 
-// SyncIsShorter reports whether a sync saves enough to be advised.
+// SyncIsShorter reports whether a resync saves enough to be advised.
 func (w Ways) SyncIsShorter() bool { return w.Log >= FarBehind && w.Log >= minGain*w.Sync }
 
 // WaysOf returns the ways of a member that is behind the designated primary; zero if that has not measured its changes.
@@ -106,14 +107,14 @@ func WaysOf(t history.Tree, r symlinktree.Resource, member string) (w Ways) {
 	return w
 }
 
-// CanSkipLog reports whether a sync of the changed blocks can replace the log that a member lacks: it was given up, or
-// that is its shorter way, and verify has no doubt about its disk.
+// CanSkipLog reports whether a resync of the changed blocks can replace the log that a member lacks. That requires that
+// no logs are kept for the member or that the resync is shorter, and that no scrub has cast doubt on its disk.
 func CanSkipLog(t history.Tree, r symlinktree.Resource, member string) bool {
 	if !schema.GivenUp(t, r, member) && !WaysOf(t, r, member).SyncIsShorter() {
 		return false
 	}
 	defect := verifystate.Verdicts(t, r, symlinktree.Members(t, r))[member].Defect
-	// Lost sectors heal without a sync, and a comparison of the whole disk would keep the member from supplying those that
-	// the others have lost meanwhile.
+	// Bad blocks are repaired without a resync, and a comparison of the whole disk would keep the member from supplying
+	// those that the others have lost meanwhile.
 	return defect.Kind == "" || badblockstate.Explains(badblockstate.Of(t, r, member).First, defect)
 }

@@ -1,4 +1,4 @@
-// Package archivestate reads and encodes the last backups of a member, one for each target.
+// Package archivestate reads and encodes the last backups of a member, one for each backup target.
 package archivestate
 
 import (

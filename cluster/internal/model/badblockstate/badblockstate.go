@@ -1,4 +1,5 @@
-// Package badblockstate reads from the links which ranges the copies of a resource have lost.
+// Package badblockstate reads from the links which bad blocks each copy of a resource has, so that commands and reports
+// can tell whether another member can still supply them.
 package badblockstate
 
 import (
@@ -33,7 +34,7 @@ func OnlyOn(t schema.Getter, r symlinktree.Resource, host string, others []strin
 	return ranges.Subtract(Of(t, r, host).First)
 }
 
-// Explains reports whether some lost ranges explain a defect that verify has found.
+// Explains reports whether some bad blocks explain a defect that a scrub has found.
 func Explains(ranges extent.Ranges, defect schema.Defect) bool {
 	for _, span := range defect.Spans {
 		if !ranges.Overlaps(span) {
@@ -43,8 +44,8 @@ func Explains(ranges extent.Ranges, defect schema.Defect) bool {
 	return len(ranges) > 0 && defect.Kind == schema.DefectUnreadable && defect.Unreadable == defect.Bytes
 }
 
-// BeyondRepair reports whether verify has found only sectors on host that the primary has lost, too. A repair has no source
-// for them.
+// BeyondRepair reports whether a scrub has found only sectors on host that the primary has lost, too. A repair has no
+// source for them.
 func BeyondRepair(t schema.Getter, r symlinktree.Resource, host string) bool {
 	primary := schema.DesignatedOrLast(t, r)
 	common := Of(t, r, host).First.Intersect(Of(t, r, primary).First)
@@ -62,7 +63,7 @@ func Inherited(t schema.Getter, r symlinktree.Resource) (schema.LossOrder, bool)
 	return order, incomplete && clone.Token == order.Token
 }
 
-// CheckInheritable fails if a clone cannot get so many lost ranges.
+// CheckInheritable fails if a clone cannot get so many bad blocks.
 func CheckInheritable(ranges extent.Ranges) error {
 	if len(ranges) > schema.MaxLostRanges || ranges.Bytes() > badblocks.MaxBytes {
 		return fmt.Errorf("the source has lost more than %d ranges or %d MiB, the first at %d", schema.MaxLostRanges, badblocks.MaxBytes>>20, ranges[0].Off)

@@ -1,5 +1,6 @@
-// Package branch relates the past that a member keeps to the history in the tree: which of its moments belong to a
-// discarded branch, and up to which time it knows that it has every write. marsd and marsadm use it, so that they agree.
+// Package branch relates the recovery window of a member to the history in the tree: which recovery points belong to a
+// discarded branch, and up to which time the member is known to have every write. marsd and marsadm both use it, so
+// that they agree.
 package branch
 
 import (
@@ -29,8 +30,8 @@ func Of(t *symlinktree.Snapshot, r symlinktree.Resource, head logfile.Name) time
 	}
 }
 
-// Current returns the timeline of a host, in which the moments count as discarded that the host has on its side of an
-// unresolved split brain with the designated primary.
+// Current returns the timeline of a host. If the host is in an unresolved split brain with the designated primary, the
+// recovery points on its own branch count as discarded.
 func Current(ctx context.Context, line timeline.Timeline, t *symlinktree.Snapshot, r symlinktree.Resource, host string) timeline.Timeline {
 	p, h := schema.Primary.Of(r).Get(t), history.Read(t, r)
 	if head := h.Newest(p).Log; p != host && !head.IsZero() && h.Relate(host, p).Kind == history.Diverged {

@@ -49,8 +49,8 @@ func Supports(t schema.Getter, host string, feature schema.Row1[string, string])
 	return ok && tag == schema.Buildtag.Of(host).Get(t)
 }
 
-// PreResyncSnapshot returns what host publishes about its kept state. It is zero for a host that went back to an earlier release,
-// which neither restores the state nor deletes the link.
+// PreResyncSnapshot returns what host publishes about its pre-resync snapshot. It is zero for a host that went back to
+// an earlier release, which neither restores the snapshot nor deletes the link.
 func PreResyncSnapshot(t schema.Getter, r value.Resource, host string) schema.Kept {
 	if v, ok := schema.KeptState.Of(r, host).Lookup(t); ok && Supports(t, host, schema.KeepsState) {
 		return v

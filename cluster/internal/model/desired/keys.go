@@ -15,7 +15,7 @@ import (
 	"mars/symlinktree"
 )
 
-// Key is a setting of a resource in the file.
+// Key is a setting of a resource in cluster.yaml.
 type Key struct {
 	Name   string
 	Link   *schema.Row
@@ -77,7 +77,7 @@ var (
 	Address    = keyOf(setting.ServiceAddress.Row, checkedWord(func(s *Spec) *string { return &s.Service.Address }, byRow(setting.ServiceAddress)))
 )
 
-// Off is the value that ends a setting.
+// Off is the value that turns off a setting.
 const Off = "off"
 
 // Path returns the name of a field in Settings.
@@ -120,7 +120,7 @@ func field[T any](name string, at func(*Spec) *T, parse func(string) (T, error),
 	}, func(s *Spec) string { return format(*at(s)) }}
 }
 
-// optional is field with a word for the zero value. The words that end a setting mean the same.
+// optional returns a field whose zero value is written as a word. The words that turn a setting off mean the same.
 func optional[T comparable](name, none string, at func(*Spec) *T, parse func(string) (T, error), format func(T) string) Field {
 	var zero T
 	return field(name, at, func(text string) (T, error) {
@@ -140,8 +140,8 @@ func checkedWord(at func(*Spec) *string, parse func(string) (string, error)) Fie
 	return optional("", Off, at, parse, strings.Clone)
 }
 
-// reference is a field with the name of a pool, a label or a target. These can be called no or none, which only the cluster
-// can tell. Programs for YAML 1.1 rewrite off as false.
+// reference is a field with the name of a pool, a label or a backup target. These can be called no or none, which only
+// the cluster can tell. Programs for YAML 1.1 rewrite off as false.
 func reference(name string, at func(*Spec) *string) Field {
 	return field(name, at, func(text string) (string, error) {
 		if word := input.Key(text); word == Off || word == "false" {
@@ -151,7 +151,8 @@ func reference(name string, at func(*Spec) *string) Field {
 	}, func(text string) string { return cmp.Or(text, Off) })
 }
 
-// span needs a unit, also where the command counts seconds: in a file 7 could mean days.
+// span returns a field for a duration. It needs a unit, also where the command counts seconds, because in cluster.yaml
+// 7 could mean days.
 func span(name string, at func(*Spec) *time.Duration) Field {
 	return optional(name, Off, at, input.Span, input.FormatSpan)
 }

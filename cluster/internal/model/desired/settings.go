@@ -44,7 +44,7 @@ func SpecOf(t schema.Getter, r symlinktree.Resource) Spec {
 	if s.BlockSize == 0 {
 		s.BlockSize = schema.Placed.Of(r).Get(t).Block
 	}
-	if s.Failover.Flapped { // the pause is no intent, and a scheduled apply must not end it
+	if s.Failover.Flapped { // the pause is not desired state, and a scheduled apply must not cancel it
 		s.Failover.Switch = schema.FailoverOn
 	} else if !s.Failover.Enabled() {
 		s.Failover = schema.FailoverSettings{}

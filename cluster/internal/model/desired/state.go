@@ -10,7 +10,7 @@ import (
 	"mars/symlinktree"
 )
 
-// State is the content of a file.
+// State is the desired state of a cluster, as cluster.yaml describes it.
 type State struct {
 	Voters    *Voters  // nil: they stay
 	Defaults  Settings // nil: they stay
@@ -44,7 +44,7 @@ func Defaults(t schema.Getter) Settings {
 	return Settings(schema.NewResources.Get(t)).Without((*Key).IsOfService)
 }
 
-// SizesOf returns the sizes of the volumes of a resource, also if it is only ordered; none if it does not exist.
+// SizesOf returns the sizes of the volumes of a resource, also if it is only requested; none if it does not exist.
 func SizesOf(t schema.Getter, r symlinktree.Resource) map[string]int64 {
 	sizes := map[string]int64{}
 	if size := schema.Placed.Of(r).Get(t).Size; size > 0 {

@@ -45,7 +45,7 @@ func RemovedVoters(t readonly.Tree) []string {
 	return lists.Filter(schema.Voters.Get(t).Nodes, func(node string) bool { return trust.StandingOf(t, node) == trust.Removed })
 }
 
-// ReplacedVoters returns the voters with other nodes in the place of the removed ones. It returns nil if none is removed,
+// ReplacedVoters returns the voters with the removed ones replaced by other nodes. It returns nil if none is removed,
 // if one of the others cannot vote now, or if too few nodes can.
 func ReplacedVoters(t readonly.Tree, silent func(node string) bool) []string {
 	voters := schema.Voters.Get(t).Nodes

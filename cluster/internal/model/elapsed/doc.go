@@ -1,9 +1,9 @@
 // Package elapsed tells how long ago a link or a log record was written, in real time.
 //
-// Stamps cannot tell that. A Lamport clock follows a clock that is ahead, and then stands still until real time has
-// reached it. The wall-clock time of a record is as wrong as the clock of its writer was. So marsd notes, with the
-// monotonic clock of its machine, when its Lamport clock (Links) and the end of each log (Log) have passed which value.
-// It stores that in files, for marsadm and for its next start.
+// Stamps cannot tell that. A Lamport clock follows a clock that is ahead, and then stops until real time has reached
+// it. The wall-clock time of a record is as wrong as the clock of its writer was. So marsd notes, with the monotonic
+// clock of its machine, when its Lamport clock (Links) and the end of each log (Log) have passed which value. It stores
+// that in files, for marsadm and for its next start.
 //
 // # Guarantees
 //

@@ -60,7 +60,7 @@ func (x reader) rewind() []Operation {
 	if s.Phase != schema.RewindRunning && s.Phase != schema.RewindUndoing {
 		return nil
 	}
-	return []Operation{{Kind: Rewind, Host: x.primary, Text: fmt.Sprintf("a rewind of %s has not finished", x.r), Progress: s.Text,
+	return []Operation{{Kind: Rewind, Host: x.primary, Text: fmt.Sprintf("a rollback of %s has not finished", x.r), Progress: s.Text,
 		Hint: x.waitHint()}}
 }
 
@@ -107,7 +107,7 @@ func (x reader) resizes() (list []Operation) {
 	return list
 }
 
-// OfVerify returns the kind of a verify with a mode.
+// OfVerify returns the kind of a scrub with a mode.
 func OfVerify(mode schema.VerifyMode) Kind {
 	if mode.Repairs() {
 		return Repair
@@ -120,10 +120,10 @@ func (x reader) verify() []Operation {
 	if !s.Active() {
 		return nil
 	}
-	op := Operation{Kind: Verify, Host: x.primary, Text: "a verify runs",
-		Hint: fmt.Sprintf("wait until it has ended, or: marsadm verify-stop %s", x.r)}
+	op := Operation{Kind: Verify, Host: x.primary, Text: "a scrub is running",
+		Hint: fmt.Sprintf("wait until it has finished, or: marsadm verify-stop %s", x.r)}
 	if s.Latest().Mode.Repairs() {
-		op.Kind, op.Text = Repair, "a verify with --repair runs"
+		op.Kind, op.Text = Repair, "a scrub with --repair is running"
 	}
 	return []Operation{op}
 }
@@ -142,12 +142,13 @@ func (x reader) moves() (list []Operation) {
 // moved returns the progress of a move.
 func (x reader) moved(to schema.PlacedReplica) string {
 	if report := schema.TransferTo(x.t, x.r, to); report.Text != "" {
-		return "snapshots and past: " + report.Text
+		return "snapshots and recovery window: " + report.Text
 	}
 	return x.copied(to.Host)
 }
 
-// MoveHint tells how an unfinished move to a replica ends. It names the cancellation first if the move would lose data.
+// MoveHint tells how an unfinished move to a replica can be finished or cancelled. It names the cancellation first if
+// the move would lose data.
 func MoveHint(t readonly.Tree, r symlinktree.Resource, to schema.PlacedReplica) string {
 	h, primary := history.Read(t, r), schema.Primary.Of(r).Get(t)
 	for _, m := range symlinktree.Members(t, r) {
@@ -179,7 +180,8 @@ func (x reader) copied(m string) string {
 	return fmt.Sprintf("%d %% are copied", int(100*min(1, float64(has)/float64(size))))
 }
 
-// Check is Find for the operations that run on a resource. It leaves out those that ignore accepts, which can be nil.
+// Check returns the conflict, if any, between an operation and those that run on a resource. It skips the running ones
+// that ignore accepts; ignore can be nil.
 func Check(t readonly.Tree, r symlinktree.Resource, starts Kind, ignore func(Operation) bool) *Conflict {
 	running := Running(t, r)
 	if ignore != nil {

@@ -1,10 +1,10 @@
 // Package exclusion decides which long operations on a resource may run together. marsadm asks it before an operation
-// starts, and the primary asks again, because two nodes can give orders at the same time. It has no I/O.
+// starts, and the primary asks again, because two nodes can send requests at the same time. It has no I/O.
 //
 // # Guarantees
 //
 //   - Each pair of operations has a rule, and each rule has a reason.
-//   - A failover, a cancellation and the repair of a stuck rewind are not in the table, so nothing blocks them.
+//   - A failover, a cancellation and the repair of a stuck rollback are not in the table, so nothing blocks them.
 package exclusion
 
 // Kind is the kind of an operation. Programs see these values.
@@ -51,11 +51,11 @@ func Decide(starts, runs Kind) Rule { return table[starts][runs] }
 var (
 	needsPrimary = Rule{Refuse, "only a primary can do this"}
 	anyPrimary   = Rule{Allow, "the next primary continues it"}
-	ownPosition  = Rule{Allow, "a verify compares the copies at one position of the log"}
+	ownPosition  = Rule{Allow, "a scrub compares the copies at one position of the log"}
 	followsLog   = Rule{Allow, "a new copy follows the log"}
 	oneChange    = Rule{Refuse, "the volumes and their sizes change one at a time"}
-	halfRewound  = Rule{Refuse, "the device is a mixture of two moments until then"}
-	fixedLayout  = Rule{Refuse, "the volumes and their sizes must not change during a rewind"}
+	halfRewound  = Rule{Refuse, "the device is a mixture of two points in time until then"}
+	fixedLayout  = Rule{Refuse, "the volumes and their sizes must not change during a rollback"}
 	diskSizes    = Rule{Refuse, "the disks of the new replica would be made for the old volumes"}
 )
 
@@ -64,27 +64,27 @@ var table = map[Kind]map[Kind]Rule{
 	Handover: {
 		Handover: {Allow, "the later designation wins"}, Resize: anyPrimary,
 		Rewind: {Refuse, "a handover would undo it"}, Verify: anyPrimary, Repair: anyPrimary, Move: anyPrimary,
-		AddVolume: {Wait, "the order is for the present primary"}, RemoveVolume: {Wait, "the order is for the present primary"},
-		Sync: {Refuse, "a handover would restart its sync"},
+		AddVolume: {Wait, "the request is for the present primary"}, RemoveVolume: {Wait, "the request is for the present primary"},
+		Sync: {Refuse, "a handover would restart its resync"},
 	},
 	Resize: {
 		Handover: needsPrimary, Resize: {Allow, "the later size counts"}, Rewind: halfRewound, Verify: ownPosition,
 		Repair: ownPosition, Move: followsLog, AddVolume: oneChange, RemoveVolume: oneChange, Sync: followsLog,
 	},
 	Rewind: {
-		Handover: needsPrimary, Resize: fixedLayout, Rewind: {Wait, "rewinds take turns"}, Verify: ownPosition,
-		Repair: {Refuse, "both would write the same blocks"}, Move: {Refuse, "a move can take the role or the past away"},
+		Handover: needsPrimary, Resize: fixedLayout, Rewind: {Wait, "rollbacks run one at a time"}, Verify: ownPosition,
+		Repair: {Refuse, "both would write the same blocks"}, Move: {Refuse, "a move can take the primary role or the recovery window away"},
 		AddVolume: fixedLayout, RemoveVolume: fixedLayout, Sync: followsLog,
 	},
 	Verify: {
-		Handover: anyPrimary, Resize: ownPosition, Rewind: ownPosition, Verify: {Allow, "the command follows that verify"},
-		Repair: {Allow, "the command follows that verify"}, Move: ownPosition, AddVolume: ownPosition,
-		RemoveVolume: ownPosition, Sync: {Allow, "a verify leaves that copy out"},
+		Handover: anyPrimary, Resize: ownPosition, Rewind: ownPosition, Verify: {Allow, "the command follows that scrub"},
+		Repair: {Allow, "the command follows that scrub"}, Move: ownPosition, AddVolume: ownPosition,
+		RemoveVolume: ownPosition, Sync: {Allow, "a scrub leaves that copy out"},
 	},
 	Repair: {
-		Handover: anyPrimary, Resize: ownPosition, Rewind: halfRewound, Verify: {Allow, "the repair replaces that verify"},
-		Repair: {Allow, "the command follows that verify"}, Move: ownPosition, AddVolume: ownPosition,
-		RemoveVolume: ownPosition, Sync: {Allow, "a verify leaves that copy out"},
+		Handover: anyPrimary, Resize: ownPosition, Rewind: halfRewound, Verify: {Allow, "the repair replaces that scrub"},
+		Repair: {Allow, "the command follows that scrub"}, Move: ownPosition, AddVolume: ownPosition,
+		RemoveVolume: ownPosition, Sync: {Allow, "a scrub leaves that copy out"},
 	},
 	Move: {
 		Handover: {Refuse, "the new replica needs a primary to copy from"}, Resize: diskSizes, Rewind: halfRewound,
@@ -101,7 +101,7 @@ var table = map[Kind]map[Kind]Rule{
 	},
 	Sync: {
 		Handover: anyPrimary, Resize: followsLog, Rewind: {Refuse, "the replica could not undo it any more"},
-		Verify: {Allow, "a verify leaves that copy out"}, Repair: {Allow, "a verify leaves that copy out"}, Move: followsLog,
+		Verify: {Allow, "a scrub leaves that copy out"}, Repair: {Allow, "a scrub leaves that copy out"}, Move: followsLog,
 		AddVolume: followsLog, RemoveVolume: followsLog, Sync: {Allow, "each member copies for itself"},
 	},
 }

@@ -1,8 +1,9 @@
-// Package failover defines the intent with which an administrator accepts a loss of writes. Without it a designated
-// member becomes primary only when it has the whole history that the tree knows. marsadm writes the intent, and marsd
-// reads it.
+// Package failover defines the link with which an administrator accepts a loss of writes. Without that link, a
+// designated member becomes primary only when it has the whole history that the tree knows. marsadm writes the link,
+// and marsd reads it.
 //
-// The package also reads which nodes are drained, and to which member failback returns a role after a takeover.
+// The package also reads which nodes are drained, and to which member failback returns the primary role after a
+// failover.
 package failover
 
 import (

@@ -10,9 +10,9 @@ import (
 	"mars/symlinktree"
 )
 
-// Fenced is what a primary that cannot write its tree publishes in place of a demotion. The zero value is no fence.
+// Fenced is what a primary that cannot write its tree publishes instead of a demotion. The zero value is no fence.
 type Fenced struct {
-	Order symlinktree.Stamp // of the link primary that has taken its role
+	Order symlinktree.Stamp // of the link primary that has designated another member
 	End   logfile.Position  // of its durable log; zero: unknown
 }
 
@@ -26,7 +26,7 @@ func (f Fenced) Message(r symlinktree.Resource, host string) message.Message {
 		reason = reason.With(message.End, f.End.String())
 	}
 	return message.Message{Reason: reason,
-		Text: fmt.Sprintf("%s has lost the role of %s while it could not write its tree, and its device gives errors; close it", host, r)}
+		Text: fmt.Sprintf("%s has lost the primary role of %s while it could not write its tree, and its device gives errors; close it", host, r)}
 }
 
 // FenceOf returns the fence of a host that cannot write its tree. After the repair its other links count again.

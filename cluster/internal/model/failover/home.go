@@ -8,13 +8,13 @@ import (
 	"mars/symlinktree"
 )
 
-// DrainLimit is how long a drained node can be silent until its absence is a problem.
+// DrainLimit is how long a drained node can be unreachable until its absence is a problem.
 const DrainLimit = 24 * time.Hour
 
 // Drained reports whether a node is drained. That lasts until its failback.
 func Drained(t schema.Getter, node string) bool { return schema.Drained.Of(node).Get(t) }
 
-// HomeOf returns the member from which a takeover or a drain has taken the role; "" if no failback is due.
+// HomeOf returns the member from which a failover or a drain has taken the primary role; "" if no failback is due.
 func HomeOf(t schema.Getter, r symlinktree.Resource) string {
 	h, ok := schema.Home.Of(r).Lookup(t)
 	if !ok {

@@ -24,7 +24,7 @@ func otherDesignated(s *symlinktree.Snapshot, r symlinktree.Resource, host strin
 }
 
 // Successor returns the member that goes on without the further writes of writer; "" if there is none. The target of a
-// handover is none while it waits for these writes.
+// handover does not count while it waits for these writes.
 func Successor(s *symlinktree.Snapshot, r symlinktree.Resource, writer string) string {
 	p := otherDesignated(s, r, writer)
 	if p == "" {
@@ -44,8 +44,8 @@ func Successor(s *symlinktree.Snapshot, r symlinktree.Resource, writer string) s
 	return ""
 }
 
-// ModeOf returns the sync mode of a primary, and its promise for the next call. A change of mode sync that is ordered
-// after the designation of another member is meant for that member, even if it has arrived first.
+// ModeOf returns the sync mode of a primary, and its promise for the next call. A change of synchronous mode that is
+// requested after the designation of another member is meant for that member, even if it has arrived first.
 func ModeOf(s *symlinktree.Snapshot, r symlinktree.Resource, host string, last schema.Promise) (symlinktree.SyncMode, schema.Promise) {
 	wanted := schema.SyncMode.Of(r).Read(s)
 	binds := last.Members > 0 && (last.Ended == 0 || symlinktree.Stamp(last.Ended) > schema.Primary.Of(r).Read(s).Stamp)

@@ -55,12 +55,12 @@ func ConsistentSize(t readonly.Links, r symlinktree.Resource, host string) int64
 	return size
 }
 
-// SyncUnfinished reports whether host copies, or its replay has not reached the end of its last sync.
+// SyncUnfinished reports whether host copies, or its replay has not reached the end of its last resync.
 func SyncUnfinished(t readonly.Links, r symlinktree.Resource, host string) bool {
 	at, known := schema.Replay.Of(r, host).Lookup(t)
 	end, ends := schema.SyncPos.Of(r, host).Lookup(t)
 	end.Min, end.Len = end.End(), 0
-	// A crash after the last step of a sync can leave its source behind, and so does fake-sync.
+	// A crash after the last step of a resync can leave its source behind, and so does fake-sync.
 	copies := schema.SyncSource.Of(r, host).Exists(t) && schema.SyncStatus.Of(r, host).Get(t) < Layout(t, r, host).Size()
 	return !known || copies || (ends && value.CompareReplay(at, end) < 0)
 }
@@ -84,7 +84,7 @@ func Lacks(t readonly.Links, r symlinktree.Resource, host string) (list []volume
 	return list
 }
 
-// LacksAtPosition is Lacks without the volumes that are added after the position of host.
+// LacksAtPosition returns the volumes that host lacks, except those that are added after its position.
 func LacksAtPosition(t readonly.Links, r symlinktree.Resource, host string) []volume.Volume {
 	list := Lacks(t, r, host)
 	if len(list) == 0 {

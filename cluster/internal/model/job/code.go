@@ -17,7 +17,7 @@ const (
 	NotReady      Code = "not-ready"   // the disk is detached, inconsistent or without a log position
 	Busy          Code = "busy"        // another operation is unfinished
 	InUse         Code = "in-use"      // the device has users
-	NoPointInTime Code = "no-moment"   // no member supplies the moment
+	NoPointInTime Code = "no-moment"   // no member can supply the point in time
 	NeedsForce    Code = "needs-force" // the text names the risk that --force accepts
 	Unconfirmed   Code = "unconfirmed" // the work is done, but can still be lost. The next marsd does not repeat it
 )

@@ -9,8 +9,8 @@ import (
 	"mars/internal/storage/extent"
 )
 
-// Filled is the result of Fill. In JSON it is a text: the lost ranges as OFFSET+LENGTH, and then the position. A marsadm
-// of an older release expects only the position, and so leaves a clone with lost ranges incomplete.
+// Filled is the result of Fill. In JSON it is a text: the bad blocks as OFFSET+LENGTH, and then the position. A marsadm
+// of an older release expects only the position, and so leaves a clone with bad blocks incomplete.
 type Filled struct {
 	End       logrecord.Position // after the copy
 	BadBlocks extent.Ranges      // of the clone; no member could read them in the source

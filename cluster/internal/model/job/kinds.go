@@ -11,13 +11,13 @@ import (
 const (
 	// WriteBack brings the disk of this member to a log position.
 	WriteBack Kind[None, Position] = "write-back"
-	// RestorePoint lets the primary log a mark.
+	// RestorePoint makes the primary log a named restore point.
 	RestorePoint Kind[RestorePointArgs, RestorePointResult] = "mark"
-	// Unmark deletes what this member keeps for a mark.
+	// Unmark deletes what this member keeps for a restore point.
 	Unmark Kind[RestorePointArgs, None] = "unmark"
-	// Rewind makes a moment the present.
+	// Rewind rolls the resource back to a point in time.
 	Rewind Kind[RewindArgs, schema.RewindResult] = "rewind"
-	// EndRewind ends the unfinished rewind of other members as it is.
+	// EndRewind makes other members accept their unfinished rollback as it is.
 	EndRewind Kind[EndRewindArgs, None] = "end-rewind"
 	// Fill copies a snapshot into a clone.
 	Fill Kind[FillArgs, Filled] = "fill"
@@ -33,7 +33,7 @@ type RestorePointArgs struct {
 	Name string `json:"name"`
 }
 
-// RestorePointResult is the position of a new mark.
+// RestorePointResult is the position of a new restore point.
 type RestorePointResult struct {
 	At    Position  `json:"at"`
 	Local bool      `json:"local,omitempty"` // no primary has answered, so it is the position of the member
@@ -49,7 +49,7 @@ type RewindArgs struct {
 
 // EndRewindArgs are the arguments of EndRewind.
 type EndRewindArgs struct {
-	Force bool `json:"force,omitempty"` // also end that of this primary, whose device stays a mixture
+	Force bool `json:"force,omitempty"` // also that of this primary, whose device stays a mixture of two points in time
 }
 
 // FillArgs are the arguments of Fill.

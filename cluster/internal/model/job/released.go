@@ -1,8 +1,8 @@
 package job
 
-// Versions 0.3 and 0.4 pass a job as an order in a snapshot request. This file translates in both directions: for their
-// marsadm, and for their marsd, which runs on between the upgrade of the package and the reload. A new job or option
-// needs no change here.
+// Versions 0.3 and 0.4 pass a job as a keyword (an "order") in a snapshot request. This file translates in both
+// directions: for their marsadm, and for their marsd, which keeps running between the upgrade of the package and the
+// reload. A new job or option needs no change here.
 
 import (
 	"cmp"
@@ -17,7 +17,7 @@ import (
 
 const (
 	archiveKind = "archive" // archive.Job
-	atPrimary   = "primary" // in the order mark, and in its result: the position is that of the primary
+	atPrimary   = "primary" // in the order "mark", and in its result: the position is that of the primary
 	noName      = "-"
 
 	verdictDone schema.SnapshotVerdict = "done"

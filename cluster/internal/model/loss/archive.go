@@ -10,13 +10,14 @@ import (
 	"mars/internal/storage/timeline"
 )
 
-// targetsOf returns the archive and the last backup of a member, as far as they have a moment.
+// targetsOf returns the archive and the last backup of a member, as far as they have a recovery point.
 func (x *counter) targetsOf(m string) []schema.ArchiveState {
 	both := []schema.ArchiveState{schema.Archived.Of(x.r, m).Get(x.t), schema.BackedUp.Of(x.r, m).Get(x.t)}
 	return slices.DeleteFunc(both, func(a schema.ArchiveState) bool { return a.At == "" })
 }
 
-// archived reports whether a target that outlasts the step has something. A directory can be on the disk of its member.
+// archived reports whether a backup target that outlasts the step has something. A directory can be on the disk of its
+// member.
 func (x *counter) archived(has func(schema.ArchiveState) bool) bool {
 	return slices.ContainsFunc(slices.Concat(x.gone, x.rest), func(m string) bool {
 		return slices.ContainsFunc(x.targetsOf(m), func(a schema.ArchiveState) bool {
@@ -25,7 +26,7 @@ func (x *counter) archived(has func(schema.ArchiveState) bool) bool {
 	})
 }
 
-// hasAllWrites reports whether a target ends where the disks and the logs of all affected members do.
+// hasAllWrites reports whether a backup target ends where the disks and the logs of all affected members do.
 func (x *counter) hasAllWrites(a schema.ArchiveState) bool {
 	return !slices.ContainsFunc(x.gone, func(m string) bool {
 		at := schema.Replay.Of(x.r, m).Get(x.t)
@@ -34,7 +35,7 @@ func (x *counter) hasAllWrites(a schema.ArchiveState) bool {
 	})
 }
 
-// newestArchived names the newest moment that a target has, as the end of a phrase; "" if none has any.
+// newestArchived names the newest recovery point that a backup target has, as the end of a phrase; "" if none has any.
 func (x *counter) newestArchived() (text string) {
 	var newest schema.ArchiveState
 	for _, m := range slices.Concat(x.gone, x.rest) {

@@ -1,5 +1,6 @@
-// Package loss tells what would exist on no member after a step that deletes or overwrites replicas. It has no I/O, and
-// knows what the members have published. Writes that only one log has are counted by package history.
+// Package loss tells which data would exist on no member after a step that deletes or overwrites replicas, so that
+// commands can refuse such a step. It has no I/O, and knows only what the members have published. Writes that only one
+// log has are counted by package history.
 package loss
 
 import (
@@ -30,11 +31,11 @@ type Kind int
 // The kinds.
 const (
 	Volumes     Kind = 1 << iota
-	RightBlocks      // ranges in which verify has found all remaining copies wrong
+	RightBlocks      // ranges in which a scrub has found all remaining copies wrong
 	TiedBlocks       // ranges in which the copies differ without a majority
 	Snapshots
-	RecoveryWindow // moments and marks
-	Retention      // no member keeps or archives future moments
+	RecoveryWindow // recovery points and named restore points
+	Retention      // no member keeps or archives future recovery points
 	KeptSectors    // that a repair without a majority has overwritten
 	BadBlocks      // that all remaining copies have lost
 
@@ -52,8 +53,8 @@ type Step struct {
 	Destroys Kind
 }
 
-// Replacement returns the step by which a move removes the old replica. The new one has all volumes by then, and gets the
-// retention. It also gets the snapshots and the past, unless their transfer is impossible or has failed.
+// Replacement returns the step by which a move removes the old replica. The new one has all volumes by then, and gets
+// the retention. It also gets the snapshots and the recovery window, unless their transfer is impossible or has failed.
 func Replacement(t readonly.Tree, r symlinktree.Resource, by schema.PlacedReplica) Step {
 	step := Step{[]string{by.Replaces}, Blocks}
 	if CheckTransfer(t, r, by) != nil || schema.TransferTo(t, r, by).Phase == schema.TransferFailed {
@@ -62,7 +63,7 @@ func Replacement(t readonly.Tree, r symlinktree.Resource, by schema.PlacedReplic
 	return step
 }
 
-// CheckTransfer returns why a new replica cannot get the snapshots and the past of the old one.
+// CheckTransfer returns why a new replica cannot get the snapshots and the recovery window of the old one.
 func CheckTransfer(t readonly.Tree, r symlinktree.Resource, to schema.PlacedReplica) error {
 	for _, host := range []string{to.Replaces, to.Host} {
 		if !buildtag.Supports(t, host, schema.LogsLayouts) {
@@ -169,10 +170,10 @@ func (x *counter) blocks(m string) {
 			case slices.ContainsFunc(x.rest, sound) || !schema.Layout.Of(x.r).Get(x.t).HasVolumeIn(span.Off, span.Len):
 			case sound(m):
 				kind := RightBlocks
-				if verdicts[other].Defect.Kind == schema.DefectChanged { // the administrator can overrule a digest
+				if verdicts[other].Defect.Kind == schema.DefectChanged { // the administrator can overrule a scrub checksum
 					kind = TiedBlocks
 				}
-				x.add(kind, "the last right copy, on %s, of ranges that verify has found wrong on %s", m, other)
+				x.add(kind, "the last correct copy, on %s, of ranges that a scrub has found wrong on %s", m, other)
 				return
 			case x.hasCopied(m, span.Off) && verdicts[m].Defect.Kind == schema.DefectTie:
 				x.add(TiedBlocks, "the copy on %s of ranges that differ from %s without a majority", m, other)
@@ -196,7 +197,7 @@ func (x *counter) badBlocks(m string) {
 	ranges := badblockstate.OnlyOn(x.t, x.r, m, copies)
 	ranges = slices.DeleteFunc(ranges, func(r extent.Range) bool { return verifystate.Touches(defect, r) })
 	if len(ranges) > 0 && x.hasCopied(m, ranges[0].Off) {
-		x.add(BadBlocks, "the last right copy, on %s, of %d bytes that the other members have lost", m, ranges.Bytes())
+		x.add(BadBlocks, "the last correct copy, on %s, of %d bytes that the other members have lost", m, ranges.Bytes())
 	}
 }
 
@@ -217,8 +218,8 @@ func (x *counter) snapshots(m string) {
 	}
 }
 
-// transferred reports whether a remaining member has confirmed all snapshots and moments of m after m had closed its
-// disk.
+// transferred reports whether a remaining member has confirmed all snapshots and recovery points of m after m had
+// closed its disk.
 func (x *counter) transferred(m string) bool {
 	to, _ := schema.Placed.Of(x.r).Get(x.t).Replacing(m)
 	attach := schema.Attach.Of(x.r, m).Read(x.t)
@@ -233,7 +234,7 @@ func (x *counter) transferred(m string) bool {
 func (x *counter) timeline(m string) schema.TimelineState { return schema.Retained.Of(x.r, m).Get(x.t) }
 func (x *counter) retains(m string) bool                  { return x.timeline(m).Keep > 0 }
 
-// window counts the moments of m that have not expired, unless a remaining member has all of them.
+// window counts the recovery points of m that have not expired, unless a remaining member has all of them.
 func (x *counter) window(m string) {
 	own := x.timeline(m)
 	exactSince := x.now.Add(-own.Policy().Keep)
@@ -250,14 +251,15 @@ func (x *counter) window(m string) {
 	switch {
 	case own.Oldest == 0 || x.transferred(m):
 	case !slices.ContainsFunc(x.rest, covers) && !x.archived(inArchive):
-		x.add(RecoveryWindow, "the past on %s since %s", m, timeline.TimeText(oldest.In(x.now.Location())))
+		x.add(RecoveryWindow, "the recovery window on %s since %s", m, timeline.TimeText(oldest.In(x.now.Location())))
 	case own.Discarded:
-		x.add(RecoveryWindow, "the discarded branch in the past on %s", m)
+		x.add(RecoveryWindow, "the discarded branch in the recovery window on %s", m)
 	}
 }
 
-// restorePoints counts the marks that no remaining member is known to keep. A member publishes only their number. If that is too
-// low, each mark between its oldest moment and its newest range can have been in a gap.
+// restorePoints counts the named restore points that no remaining member is known to keep. A member publishes only
+// their number. If that is too low, each restore point between its oldest recovery point and its newest range can have
+// been in a gap.
 func (x *counter) restorePoints() {
 	times := make(map[string]symlinktree.Stamp)
 	for at := range schema.Mark.Row.In(x.t.List(x.r.Dir())) {
@@ -282,6 +284,6 @@ func (x *counter) restorePoints() {
 		}
 	}
 	if len(lost) > 0 && !slices.ContainsFunc(x.gone, x.transferred) {
-		x.add(RecoveryWindow, "the marks %s", strings.Join(slices.Sorted(maps.Keys(lost)), " "))
+		x.add(RecoveryWindow, "the restore points %s", strings.Join(slices.Sorted(maps.Keys(lost)), " "))
 	}
 }

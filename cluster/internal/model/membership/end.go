@@ -28,7 +28,7 @@ const (
 	Decided                // only its links and logs are left
 )
 
-// Ends returns the unfinished ends in a resource, the deletion first.
+// Ends returns the unfinished deletion and leaves of a resource, the deletion first.
 func Ends(t readonly.Tree, r symlinktree.Resource) (list []End) {
 	if schema.Deleting.Of(r).Exists(t) {
 		list = append(list, Deletion(t, r))

@@ -1,5 +1,6 @@
-// Package membership reads from the tree the IDs of resources and memberships, and how far their beginning or end has
-// come. Its functions are pure. daemon/replica/DESIGN.md describes the steps.
+// Package membership reads from the tree the IDs of resources and memberships, and how far a join, a leave or a
+// deletion has come. So an interrupted command can be completed, and a new resource is not confused with a deleted one
+// of the same name. Its functions are pure. daemon/replica/DESIGN.md describes the steps.
 package membership
 
 import (

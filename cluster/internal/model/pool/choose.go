@@ -36,7 +36,7 @@ type Request struct {
 	Origin       *schema.ContentOrigin // nil: none is recorded
 	Unconfigured string                // the value of schema.Unconfigured, if the caller has settings for the resource
 
-	Format bool               // the first volume gets the order for a file system
+	Format bool               // the first volume is to be formatted
 	Hold   schema.ServiceHold // with which the service begins
 }
 

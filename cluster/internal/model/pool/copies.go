@@ -16,8 +16,8 @@ type CopyState string
 
 // The states of a copy.
 const (
-	Sound    CopyState = "sound"    // it can take over
-	Arriving CopyState = "arriving" // it is ordered, or its full sync has not ended
+	Sound    CopyState = "sound"    // it can be promoted
+	Arriving CopyState = "arriving" // it is requested, or its initial sync or full resync has not finished
 	Impaired CopyState = "impaired" // it needs a command, but no new disk
 	Silent   CopyState = "silent"   // its node does not answer
 	Failed   CopyState = "lost"     // its disk is gone, or cannot be made or filled
@@ -31,7 +31,7 @@ type Copy struct {
 	For   time.Duration // how long it has been Silent, Failed or Left
 	Label string        // its value of the label of the spread; "" if there is none
 
-	Drained bool // its node is expected back, so its silence causes no replacement
+	Drained bool // its node is expected back, so its absence causes no replacement
 }
 
 // Away reports whether the state is one in which the copy is replaced.
@@ -53,7 +53,7 @@ func (c Census) In(states ...CopyState) []Copy {
 	return slices.DeleteFunc(slices.Clone(c.List), func(x Copy) bool { return !slices.Contains(states, x.State) })
 }
 
-// Counted returns the copies that need no replacement. A copy needs one when it has been away for patience.
+// Counted returns the copies that need no replacement. A copy needs one when it has been away for the grace period.
 func (c Census) Counted(gracePeriod time.Duration) []Copy {
 	return slices.DeleteFunc(slices.Clone(c.List), func(x Copy) bool { return x.Away() && x.For >= gracePeriod && !(x.Drained && x.State == Silent) })
 }
@@ -83,13 +83,13 @@ func Labels(list []Copy) []string {
 	return lists.Map(list, func(x Copy) string { return x.Label })
 }
 
-// Spare reports whether the sound copies of the other hosts fulfil the policy.
+// Spare reports whether the healthy copies of the other hosts fulfil the policy.
 func (c Census) Spare(host string) bool {
 	return c.Copies > 0 && Domains(slices.DeleteFunc(c.In(Sound), func(x Copy) bool { return x.Host == host })) >= c.Copies
 }
 
-// HearsHalf reports whether at least half of the members of the cluster are not silent. An evacuated node that is silent
-// is out of service, and does not count.
+// HearsHalf reports whether at least half of the members of the cluster are reachable. An evacuated node that is
+// unreachable is out of service, and does not count.
 func HearsHalf(t readonly.Tree, silent func(host string) bool) bool {
 	hosts := slices.DeleteFunc(slices.Clone(symlinktree.Hosts(t)), func(h string) bool {
 		return trust.StandingOf(t, h) != trust.Member || (schema.Evacuated.Of(h).Get(t) && silent(h))

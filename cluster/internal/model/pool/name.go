@@ -11,7 +11,7 @@ import (
 	"mars/symlinktree"
 )
 
-// Name identifies a pool disk. No name is used twice, so an old order cannot apply to a newer disk.
+// Name identifies a pool disk. No name is used twice, so an old request cannot apply to a newer disk.
 type Name struct {
 	Res    symlinktree.Resource
 	ID     string // of the replica

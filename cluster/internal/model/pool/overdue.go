@@ -9,7 +9,8 @@ import (
 	"mars/symlinktree"
 )
 
-// Progress returns a text that changes with each step of a new replica: its join, its full sync, and the replay after that.
+// Progress returns a text that changes with each step of a new replica: its join, its initial sync, and the replay
+// after that.
 func Progress(t schema.Getter, r symlinktree.Resource, replica schema.PlacedReplica) string {
 	synced := schema.SyncStatus.Of(r, replica.Host)
 	if synced.Get(t) < schema.Size.Of(r).Get(t) {
@@ -23,7 +24,7 @@ func Stalled(t schema.Getter, r symlinktree.Resource, replica schema.PlacedRepli
 	return replica.Queued && schema.Overdue.Of(r, replica.Host).Get(t).Stalled == Progress(t, r, replica)
 }
 
-// MaxStalled is the number of stalled replacements of a resource at which marsd orders no further one: the cause is
+// MaxStalled is the number of stalled replacements of a resource at which marsd requests no further one: the cause is
 // probably at the primary then.
 const MaxStalled = 3
 
@@ -37,7 +38,7 @@ func StalledHosts(t schema.Getter, r symlinktree.Resource) (hosts []string) {
 	return hosts
 }
 
-// Outdated reports whether a copy that was given up needs a log that is deleted.
+// Outdated reports whether a copy for which no logs are kept needs a deleted log, and therefore a resync.
 func Outdated(t schema.Getter, r symlinktree.Resource, host string) bool {
 	return schema.GivenUp(t, r, host) && schema.Overdue.Of(r, host).Get(t).Outdated
 }
@@ -52,7 +53,7 @@ func AwaitedReplicas(t schema.Getter, r symlinktree.Resource) []schema.PlacedRep
 	return slices.DeleteFunc(Replicas(t, r), func(x schema.PlacedReplica) bool { return schema.Abandoned(t, r, x.Host) })
 }
 
-// replaced reports whether a replica was ordered in place of the copy of a host, by marsd or by set-copies.
+// replaced reports whether a replica was requested to replace the copy of a host, by marsd or by set-copies.
 func replaced(t schema.Getter, r symlinktree.Resource, host string) bool {
 	return slices.ContainsFunc(Replicas(t, r), func(x schema.PlacedReplica) bool { return x.Queued && x.Inherits == host && x.Host != host })
 }
@@ -62,7 +63,7 @@ func MayGiveUp(t schema.Getter, r symlinktree.Resource, host string) bool {
 	return GracePeriod(t, r) > 0 || replaced(t, r, host)
 }
 
-// ResyncRefused reports whether marsd on host has taken its invalidation back because of a loss. Only that node knows it.
+// ResyncRefused reports whether marsd on host has undone its invalidation because of a loss. Only that node knows it.
 func ResyncRefused(t schema.Getter, r symlinktree.Resource, host string) bool {
 	runs, exists := schema.Resyncing.Of(r, host).Lookup(t)
 	return exists && !runs

@@ -101,13 +101,13 @@ func Report(t schema.Getter, r symlinktree.Resource, replica schema.PlacedReplic
 	return schema.DiskReport{}, false
 }
 
-// Release is an order to delete the disks with a key.
+// Release is a request to delete the disks with a key.
 type Release struct {
 	Key string
 	schema.ReleasedDisks
 }
 
-// Releases returns the open orders to delete disks of a resource.
+// Releases returns the pending requests to delete disks of a resource.
 func Releases(t readonly.Tree, r symlinktree.Resource) (list []Release) {
 	for at := range schema.Release.Row.In(t.List(schema.ResourceDefaultsDir.Of(r).Path)) {
 		list = append(list, Release{at.Key, schema.Release.Of(r, at.Key).Get(t)})
@@ -115,13 +115,13 @@ func Releases(t readonly.Tree, r symlinktree.Resource) (list []Release) {
 	return list
 }
 
-// NewVolume returns the order for the disks of a volume that the resource does not have yet.
+// NewVolume returns the request for the disks of a volume that the resource does not have yet.
 func NewVolume(t schema.Getter, r symlinktree.Resource) (schema.OrderedDisk, bool) {
 	order := schema.DiskOrder.Of(r).Get(t)
 	return order, order.Start > 0 && order.Start == schema.Size.Of(r).Get(t)
 }
 
-// PolicyOf returns the intent for the copies of a resource. It has no copies if none were asked for.
+// PolicyOf returns the desired state for the copies of a resource. It has no copies if none were asked for.
 func PolicyOf(t schema.Getter, r symlinktree.Resource) schema.CopyPolicy {
 	if policy, ok := schema.WantedCopies.Of(r).Lookup(t); ok {
 		return policy

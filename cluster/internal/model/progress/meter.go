@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	window = 20 * time.Second       // the rate is the mean of this span
-	step   = 500 * time.Millisecond // between two samples; a shorter span gives no rate
+	window = 20 * time.Second       // the rate is the mean over this interval
+	step   = 500 * time.Millisecond // between two samples; a shorter interval gives no rate
 )
 
 // Meter measures one piece of work. Its zero value is ready. It is not safe for concurrent use.
@@ -41,7 +41,8 @@ func (m *Meter) Text(now time.Time, done, total int64) string {
 	return text
 }
 
-// Backlog is Text for work of which only the rest is known, and which can grow. The rate is that at which it shrinks.
+// Backlog describes work of which only the remaining amount is known, and which can grow. The rate is that at which the
+// backlog shrinks.
 func (m *Meter) Backlog(now time.Time, rest int64) string {
 	if rest > m.most {
 		m.most, m.samples = rest, nil

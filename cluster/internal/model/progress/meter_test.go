@@ -13,7 +13,7 @@ func TestText(t *testing.T) {
 	}{
 		{0, 40, 100, "40 % of 100 MiB"}, // resumed work has no rate yet
 		{2, 60, 100, "60 % of 100 MiB, 4.0 s left at 10 MiB/s"},
-		{30, 60, 100, "60 % of 100 MiB"}, // it stands still
+		{30, 60, 100, "60 % of 100 MiB"}, // it stalls
 		{31, 0, 0, "0 B"},                // it starts over
 		{32, 20, 0, "20 MiB at 20 MiB/s"},
 		{33, 120, 100, "100 % of 100 MiB"},

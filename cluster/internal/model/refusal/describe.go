@@ -131,5 +131,6 @@ func (l List) code() Code {
 	return result
 }
 
-// IsFinished reports whether an operation with this result has done all its work, although it may have left out lost ranges.
+// IsFinished reports whether an operation with this result has done all its work, although it may have left out bad
+// blocks.
 func IsFinished(err error) bool { return err == nil || CodeOf(err) == Salvaged }

@@ -1,5 +1,5 @@
 // Package refusal has the errors of administrative operations: refusals with a code and a hint, wrong arguments, and
-// waits that have ended early.
+// waits that have timed out or were interrupted.
 package refusal
 
 import (

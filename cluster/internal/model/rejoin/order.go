@@ -9,7 +9,7 @@ import (
 	"mars/symlinktree"
 )
 
-// OrderLife is how long the order of a failback counts after its last renewal.
+// OrderLife is how long the request of a failback is valid after its last renewal.
 const OrderLife = 15 * time.Second
 
 // Bytes returns the length of the lost log.
@@ -20,7 +20,8 @@ func (f Fork) Bytes() (n int64) {
 	return n
 }
 
-// Needed reports whether a member cannot follow the primary by replay: it is on another branch, or before a gap.
+// Needed reports whether a member cannot follow the primary by replay: it is on another branch, or lacks writes that
+// are in no log.
 func Needed(t readonly.Tree, r symlinktree.Resource, node string) (Fork, bool) {
 	h, fork := history.Read(t, r), Fork{Holder: schema.DesignatedOrLast(t, r)}
 	rel := h.Relate(node, fork.Holder)
@@ -34,7 +35,7 @@ func Needed(t readonly.Tree, r symlinktree.Resource, node string) (Fork, bool) {
 	return fork, true
 }
 
-// Ordered returns the fork that a running failback orders a member to leave. age returns the time since a stamp.
+// Ordered returns the fork that a running failback asks a member to leave. age returns the time since a stamp.
 func Ordered(t readonly.Tree, r symlinktree.Resource, node string, age func(symlinktree.Stamp) time.Duration) (Fork, bool) {
 	order := schema.RejoinOrder.Of(r, node).Read(t)
 	if order.State != schema.Present || age(order.Stamp) >= OrderLife || schema.RejoinRefused.Of(r, node).Get(t).ID == order.V.ID {
@@ -45,5 +46,5 @@ func Ordered(t readonly.Tree, r symlinktree.Resource, node string, age func(syml
 	return fork, needed && fork.Holder == order.V.Primary
 }
 
-// Exceeds reports whether the rejoin would discard writes that its order has not accepted, or that cannot be saved.
+// Exceeds reports whether the rejoin would discard writes that its request has not accepted, or that cannot be saved.
 func (f Fork) Exceeds() bool { return f.Order.ID != 0 && (f.Unlogged || f.Bytes() > f.Order.Bytes) }

@@ -1,4 +1,5 @@
-// Package rejoin decides when marsd discards the writes that a takeover has lost: after an automatic one, or for a failback.
+// Package rejoin decides when marsd discards the writes that an old primary has lost in a failover, so that it can
+// become a secondary: after an automatic failover, or for a failback.
 package rejoin
 
 import (
@@ -14,13 +15,13 @@ import (
 	"mars/symlinktree"
 )
 
-// Fork is the branch on which a takeover has left a member.
+// Fork is the branch on which a failover has left a member.
 type Fork struct {
-	Term      uint64            // that an automatic takeover has begun; else 0
+	Term      uint64            // that an automatic failover has begun; else 0
 	Holder    string            // serves the surviving branch
 	Divergent []history.Stretch // oldest first; each has its end
 
-	Unlogged bool                 // Lost does not have all lost writes
+	Unlogged bool                 // Divergent does not have all lost writes
 	Order    schema.OrderedRejoin // of a failback
 }
 
@@ -34,7 +35,7 @@ func Due(t readonly.Tree, r symlinktree.Resource, node string) (Fork, bool) {
 	return forkOf(t, r, record, node)
 }
 
-// Expected reports whether a member leaves its branch without a command, once it runs and has given up the role.
+// Expected reports whether a member leaves its branch without a command, once it runs and has been demoted.
 func Expected(t readonly.Tree, r symlinktree.Resource, node string) bool {
 	record := recordOf(t, r)
 	if len(record.Takeovers) == 0 || schema.Rejoin.Of(r, node).Get(t).Problem != "" {
@@ -46,7 +47,8 @@ func Expected(t readonly.Tree, r symlinktree.Resource, node string) bool {
 	return (forked && holderStays) || demotes
 }
 
-// Deposed reports whether an automatic takeover has taken the role from a member, and no command has moved it since.
+// Deposed reports whether an automatic failover has taken the primary role from a member, and no command has moved it
+// since.
 func Deposed(t readonly.Tree, r symlinktree.Resource, node string) bool {
 	record := recordOf(t, r)
 	for i, event := range slices.Backward(record.Takeovers) {
@@ -57,7 +59,7 @@ func Deposed(t readonly.Tree, r symlinktree.Resource, node string) bool {
 	return false
 }
 
-// onlyFailoversSince reports whether takeovers have begun all terms after that of record.Takeovers[i].
+// onlyFailoversSince reports whether automatic failovers have begun all terms after that of record.Takeovers[i].
 func onlyFailoversSince(record schema.RoleRecord, i int) bool {
 	return record.Term-record.Takeovers[i].Term == uint64(len(record.Takeovers)-1-i)
 }
@@ -67,7 +69,7 @@ func recordOf(t readonly.Tree, r symlinktree.Resource) schema.RoleRecord {
 	return auto.Record(t, r, full)
 }
 
-// forkOf returns the branch on which a takeover in the record has left a member.
+// forkOf returns the branch on which a failover in the record has left a member.
 func forkOf(t readonly.Tree, r symlinktree.Resource, record schema.RoleRecord, node string) (Fork, bool) {
 	holder := record.Holder
 	otherTookOver := len(record.Takeovers) > 0 && holder != node && record.HeldBy(holder)
@@ -91,10 +93,11 @@ func forkOf(t readonly.Tree, r symlinktree.Resource, record schema.RoleRecord, n
 	return Fork{}, false
 }
 
-// endsInOldTerm reports whether the fork, and all that a member has after it, belong to the term that a takeover has ended.
+// endsInOldTerm reports whether the fork, and all that a member has after it, belong to the term that a failover has
+// ended.
 //
-// A primary that is cut off can still rotate its log. But such a log can also come from primary --force, unless takeovers
-// have begun all later terms.
+// A primary that is cut off can still rotate its log. But such a log can also come from primary --force, unless
+// automatic failovers have begun all later terms.
 func endsInOldTerm(h *history.History, node string, fork logfile.Position, event schema.Takeover, onlyFailovers bool) bool {
 	end, err := logfile.ParsePosition(event.End)
 	if err != nil {

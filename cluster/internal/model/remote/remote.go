@@ -12,23 +12,25 @@ import (
 	"mars/symlinktree"
 )
 
-// DefaultMaxPause is how long a live handover may pause the writes, unless its order says otherwise.
+// DefaultMaxPause is how long a live handover may pause the writes, unless its request says otherwise.
 const DefaultMaxPause = 2 * time.Second
 
-// Attachment is the order to have the device on a node, with the state that this node has published for it.
+// Attachment is a remote attachment: the request to have the device on a node, with the state that this node has
+// published for it.
 type Attachment struct {
 	Host string
 	schema.Attachment
-	State schema.OpenedState // zero: its marsd has not seen the order
+	State schema.OpenedState // zero: its marsd has not seen the request
 }
 
-// NeedsLineTo reports whether the opening would send requests over the network if host were primary.
+// NeedsLineTo reports whether the attachment would send requests over the network if host were primary.
 func (o Attachment) NeedsLineTo(host string) bool {
 	ends := (o.Auto || o.Closing) && o.State.OpenCount == 0
 	return o.Host != host && !o.State.Stale && !ends
 }
 
-// Attachments returns the openings of a resource, the oldest first. Only those of full members of the cluster count.
+// Attachments returns the remote attachments of a resource, the oldest first. Only those of full members of the cluster
+// count.
 func Attachments(t readonly.Tree, r symlinktree.Resource) (list []Attachment) {
 	for at := range schema.OpenOrder.Row.In(t.List(r.Dir())) {
 		if o, ok := AttachmentOn(t, r, at.Host); ok {
@@ -39,7 +41,7 @@ func Attachments(t readonly.Tree, r symlinktree.Resource) (list []Attachment) {
 	return list
 }
 
-// AttachmentOn returns the opening on a node.
+// AttachmentOn returns the remote attachment on a node.
 func AttachmentOn(t readonly.Tree, r symlinktree.Resource, host string) (o Attachment, ok bool) {
 	order := schema.OpenOrder.Of(r, host).Get(t)
 	if order.ID == 0 || trust.StandingOf(t, host) != trust.Member {
@@ -52,7 +54,7 @@ func AttachmentOn(t readonly.Tree, r symlinktree.Resource, host string) (o Attac
 	return o, true
 }
 
-// Writer returns the opening that may write, as the designated primary has published it.
+// Writer returns the attachment that may write, as the designated primary has published it.
 func Writer(t readonly.Tree, r symlinktree.Resource) (o Attachment, ok bool) {
 	id := Serving(t, r).Writer
 	for _, o := range Attachments(t, r) {
@@ -63,7 +65,7 @@ func Writer(t readonly.Tree, r symlinktree.Resource) (o Attachment, ok bool) {
 	return o, false
 }
 
-// Serving returns what the designated primary has published about openings.
+// Serving returns what the designated primary has published about remote attachments.
 func Serving(t schema.Getter, r symlinktree.Resource) (state schema.ServingState) {
 	if primary, ok := schema.Primary.Of(r).Lookup(t); ok {
 		state = schema.Serving.Of(r, primary).Get(t)
@@ -85,17 +87,17 @@ func HandedBy(t *symlinktree.Snapshot, r symlinktree.Resource, host string) stri
 	return ""
 }
 
-// IsDisklessClient reports whether a node has an opening, or still has the device of a revoked one.
+// IsDisklessClient reports whether a node has a remote attachment, or still has the device of a revoked one.
 func IsDisklessClient(t schema.Getter, r symlinktree.Resource, host string) bool {
 	return schema.OpenOrder.Of(r, host).Exists(t) || schema.Opened.Of(r, host).Exists(t)
 }
 
-// MayHaveDevice reports whether a node is a member or an opener.
+// MayHaveDevice reports whether a node is a member or a diskless client.
 func MayHaveDevice(t schema.Getter, r symlinktree.Resource, host string) bool {
 	return schema.Disk.Of(r, host).Exists(t) || IsDisklessClient(t, r, host)
 }
 
-// IsDeviceLink reports whether an opener keeps a link of its status directory when it is no member.
+// IsDeviceLink reports whether a diskless client keeps a link of its status directory when it is no member.
 func IsDeviceLink(path string) bool {
 	switch schema.Find(path).Row {
 	case schema.Epoch.Row, schema.Client.Row, schema.AbsentClients.Row, schema.RefusedClients.Row, schema.DevicePause.Row:
@@ -104,7 +106,7 @@ func IsDeviceLink(path string) bool {
 	return false
 }
 
-// HasUser reports whether the device of a primary is in use, on that node or through an opening.
+// HasUser reports whether the device of a primary is in use, on that node or through a remote attachment.
 func HasUser(t readonly.Tree, r symlinktree.Resource, primary string) bool {
 	inUse := func(o Attachment) bool { return o.State.OpenCount > 0 && !o.State.Stale }
 	return schema.OpenCount.Of(r, primary).Get(t) > 0 || slices.ContainsFunc(Attachments(t, r), inUse)

@@ -1,8 +1,8 @@
 // Package trust reads from the tree what each node may do. Its functions are pure. docs/reference/TRUST.md has the rules as a
 // table.
 //
-// A member can give every order, and delete every link. The value of a link with the trait schema.Authored counts only
-// if the node that its path names has written it. A backup node can only report about itself.
+// A member can administer the whole cluster, and delete every link. The value of a link with the trait schema.Authored
+// counts only if the node that its path names has written it. A backup node can only report about itself.
 package trust
 
 import (
@@ -42,8 +42,8 @@ func StandingOf(t readonly.Tree, host string) Standing {
 // IsBackup reports whether a host was admitted as a backup node. It stays one after it has left.
 func IsBackup(t schema.Getter, host string) bool { return schema.Backup.Of(host).Exists(t) }
 
-// Unpinned returns the members that have no key, or run a release that does not prove its links. While there is one,
-// links need no proof, because such a node passes the links of others on without it.
+// Unpinned returns the members that have no key, or run a release that does not sign its links. While there is one,
+// links need no signature, because such a node passes the links of others on without it.
 func Unpinned(t readonly.Tree) []string {
 	return slices.DeleteFunc(symlinktree.Hosts(t), func(h string) bool {
 		key := schema.Key.Of(h).Get(t)

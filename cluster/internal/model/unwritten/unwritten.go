@@ -1,7 +1,8 @@
-// Package unwritten proves from the links that no client has ever written to a resource. Its functions are pure.
+// Package unwritten proves from the links that no client has ever written to a resource, so that restore --all can
+// replace it without a loss. Its functions are pure.
 //
-// A resource in pools begins with zeroes at the start of its first log. Its logs grow without any write by the marks of
-// verify and of new volumes, so the primary publishes up to which position they have only marks.
+// A resource in pools begins with zeroes at the start of its first log. Its logs grow without any write by the barriers
+// of scrubs and of new volumes, so the primary publishes up to which position they have only barriers.
 //
 // # Non-guarantees
 //

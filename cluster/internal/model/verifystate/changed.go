@@ -7,7 +7,7 @@ import (
 	"mars/symlinktree"
 )
 
-// Changed returns where a member has found that its copy contradicts the remembered digests. It is zero if a repair has
+// Changed returns where a member has found that its copy contradicts the scrub checksums. It is zero if a repair has
 // corrected or accepted that since.
 func Changed(t schema.Getter, r symlinktree.Resource, member string) schema.Defect {
 	change := schema.ContentChanged.Of(r, member).Get(t)

@@ -31,20 +31,20 @@ type Links interface {
 	symlinktree.Reader
 }
 
-// CheckRecoveryWindow returns an error if the moment at can have wrong content on a member. A repair corrects only the present,
-// because the member saves what the repair overwrites.
+// CheckRecoveryWindow returns an error if the point in time at can have wrong content on a member. A repair corrects
+// only the present, because the member saves what the repair overwrites.
 func CheckRecoveryWindow(s Links, r symlinktree.Resource, member string, at logfile.Position) error {
 	if HasWrongContent(Verdicts(s, r, symlinktree.Members(s, r))[member]) {
-		return fmt.Errorf("verify has found the copy of %s different, so its snapshots and its past can have wrong content", member)
+		return fmt.Errorf("a scrub has found the copy of %s different, so its snapshots and its recovery window can have wrong content", member)
 	}
 	if until := schema.Differed.Of(r, member).Get(s); extent.After(until, at) {
-		return fmt.Errorf("verify has found the copy of %s different, so its past before %v can have wrong content", member, until)
+		return fmt.Errorf("a scrub has found the copy of %s different, so its recovery points before %v can have wrong content", member, until)
 	}
 	return nil
 }
 
-// Obsolete returns the links about the copy of a member that lose their meaning when it leaves. What is known to be wrong
-// stays: the member can join again with its disk and its past.
+// Obsolete returns the links about the copy of a member that lose their meaning when it leaves. What is known to be
+// wrong stays: the member can join again with its disk and its recovery window.
 func Obsolete(t schema.Getter, r symlinktree.Resource, member string) []string {
 	paths := []string{schema.CopyAsIs.Of(r, member).Path}
 	if link := schema.Verified.Of(r, member); !HasWrongContent(link.Get(t)) {

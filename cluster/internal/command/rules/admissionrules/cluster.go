@@ -1,4 +1,5 @@
-// Package admissionrules has the checks and plans of package admissionops.
+// Package admissionrules decides whether a node may create, join, leave or merge a cluster, and plans the changes of
+// the tree. It does no I/O; package admissionops carries the plans out.
 package admissionrules
 
 import (
@@ -87,7 +88,7 @@ func CheckJoinCluster(t status.Tree, in JoinInput) error {
 		return refusal.Exists.New("leave it first (marsadm leave-cluster), stop marsd, empty its root and start it",
 			"%s is a member of a cluster already: uuid %s", in.Host, uuid)
 	}
-	if list := status.Resources(t); len(list) > 0 && !in.Force && !JoinPending(t) { // else they are arriving
+	if list := status.Resources(t); len(list) > 0 && !in.Force && !JoinPending(t) { // otherwise they come from the cluster that is being joined
 		return refusal.New("stop marsd, empty its root and start it; or --force to keep them", "there are resources here: %s", rules.Words(list))
 	}
 	known, ok := t.Get(schema.Address.Of(in.Peer).Path)
@@ -191,8 +192,8 @@ func PlanLeaveCluster(t status.Tree, host, node string) []change.Op {
 	return append(append(batch, PlanRevoke(t, host)...), change.Delete(schema.Address.Of(host).Path))
 }
 
-// planForgetAttachments deletes the links of an opener, which would count again if a node of that name joins. The records of
-// clients stay, as those of a member do.
+// planForgetAttachments deletes the links of a diskless client, because they would apply again if a node of that name
+// joins. Its client records stay, like those of a member.
 func planForgetAttachments(t status.Tree, host string) (batch []change.Op) {
 	for _, r := range symlinktree.Resources(t) {
 		batch = append(batch, rules.DeleteAll(t, schema.OpenOrder.Of(r, host).Path, schema.Opened.Of(r, host).Path, schema.Guests.Of(r, host).Path)...)

@@ -8,10 +8,10 @@ import (
 	"mars/symlinktree"
 )
 
-// A mistake is in the file, and ends the command before any change. An obstacle is in the present state of the cluster, and
-// holds back only its resource.
+// A mistake is an error in cluster.yaml, and aborts the command before any change. An obstacle lies in the present
+// state of the cluster, and blocks only its resource.
 
-// checkNow is check for an error that can end without a change of the file.
+// checkNow records an error that can go away without a change of cluster.yaml.
 func (p *planner) checkNow(r symlinktree.Resource, key string, err error) bool {
 	if err == nil || refusal.CodeOf(err) == refusal.Invalid {
 		return p.check(r, key, err)
@@ -20,7 +20,8 @@ func (p *planner) checkNow(r symlinktree.Resource, key string, err error) bool {
 	return false
 }
 
-// checkPlacement is checkNow for new copies. If they find no room although all nodes take copies, that is a mistake.
+// checkPlacement records an error in placing new copies as an obstacle. If all nodes accept copies and there still is
+// no room, it records a mistake.
 func (p *planner) checkPlacement(r symlinktree.Resource, key string, err error) {
 	isAway := func(host string) bool {
 		return slices.Contains(p.silent, host) || schema.Drained.Of(host).Get(p.Tree) || schema.Evacuated.Of(host).Get(p.Tree)

@@ -1,4 +1,5 @@
-// Package desiredrules compares a desired state with a cluster, and checks that the cluster can reach all of it.
+// Package desiredrules compares cluster.yaml with the cluster, and checks that the cluster can reach the whole desired
+// state. It does no I/O; package desiredops carries the plan out.
 package desiredrules
 
 import (
@@ -21,27 +22,28 @@ import (
 	"mars/symlinktree"
 )
 
-// Plan has what apply does.
+// Plan lists the changes that marsadm apply has to make. It is complete before the first change, so that a mistake in
+// cluster.yaml changes nothing.
 type Plan struct {
 	Voters    *desired.Voters  // with their names; nil: they stay
 	Defaults  desired.Settings // nil: they stay
 	Cluster   []Difference     // of these two
-	Resources []Goal           // in the order of the file
-	Unlisted  string           // names the resources and volumes that the file lacks
+	Resources []Goal           // in the order of cluster.yaml
+	Unlisted  string           // names the resources and volumes that cluster.yaml lacks
 }
 
-// Goal is a resource with its defaults.
+// Goal is the desired state of one resource, with the defaults filled in.
 type Goal struct {
 	desired.Resource
 	Request     *pool.Request // nil: it is created already
 	Differences []Difference
-	Archived    schema.ServiceHold // names the target that can have data of this new resource
+	Archived    schema.ServiceHold // names the backup target that can have data of this new resource
 
 	Err   error    // why the resource cannot be changed now
 	Notes []string // about values that were read otherwise than typed
 }
 
-// Difference is a key that changes. From is empty if the key is new, and To if a default ends.
+// Difference is a key that changes. From is empty if the key is new, and To if a default is removed.
 type Difference struct{ Key, From, To string }
 
 func (d Difference) String() string {
@@ -71,8 +73,8 @@ type planner struct {
 	obstacles []error // of the resource that is being planned
 }
 
-// NewPlan returns the plan for a file, or an error for each key that the cluster cannot reach. A resource that only
-// has to wait gets Goal.Err instead. With force a retention or an archive can become shorter.
+// NewPlan returns the plan for cluster.yaml, or an error for each key that the cluster cannot reach. A resource that
+// only has to wait gets Goal.Err instead. With force a retention or an archive can become shorter.
 func NewPlan(ctx context.Context, c *status.Context, file desired.State, silent []string, force bool) (plan Plan, err error) {
 	p := &planner{Context: *c, base: c.Tree, pools: map[string]change.Op{}, primaries: map[string]int{}, file: file, silent: silent, force: force}
 	p.services = NewServiceIndex(c.Tree)
@@ -193,7 +195,7 @@ func (p *planner) defaultsOf(isNew, unconfigured bool) desired.Settings {
 	return defaults.Without(func(k *desired.Key) bool { return k == desired.BlockSize && !isNew })
 }
 
-// IsUnconfigured reports whether the creation of a resource has ended before that had its defaults.
+// IsUnconfigured reports whether the creation of a resource was interrupted before its defaults were applied.
 func IsUnconfigured(t schema.Getter, r symlinktree.Resource) bool {
 	return schema.Unconfigured.Of(r).Exists(t) && !schema.Unconfigured.Of(r).Is(t, Restoring)
 }

@@ -132,7 +132,7 @@ func TestPlan(t *testing.T) {
 		{file: voting + "r: {auto-failover: on}", want: "max-loss"},
 		{file: voting + "r: {auto-failover: {max-loss: 1ms}}", want: "must be from"},
 		{file: voting + "r: {auto-failover: {max-loss: 5s, to: d}}", want: "d is no member"},
-		{file: voting + "r: {auto-failover: {max-loss: 5s}}", silent: "c", force: true, want: "c is silent"},
+		{file: voting + "r: {auto-failover: {max-loss: 5s}}", silent: "c", force: true, want: "c is unreachable"},
 		{file: "voters: 3", silent: "c", want: "[voters none -> a b d]"},
 		{file: "voters: 5", want: "only 4 can"},
 		{file: "voters: [a, b, x]", want: "line 1: voters: x is not"},

@@ -33,7 +33,7 @@ func (c ServiceChange) Check(t status.Tree, k *desired.Key, others *ServiceIndex
 		return nil
 	case c.Sizes[k.Volume] == 0:
 		return refusal.NotFound.New(fmt.Sprintf("marsadm list volumes %s", c.Res), "it has no volume %s", k.Volume)
-	case k == desired.Units, k == desired.Address: // a file may keep the other keys beside templates, see service.Wanted
+	case k == desired.Units, k == desired.Address: // cluster.yaml may keep the other keys beside templates, see service.Wanted
 		if err := CheckNoTemplates(t, c.Res); err != nil {
 			return err
 		}
@@ -105,8 +105,8 @@ func nodeAddress(t status.Tree, host string) netip.Addr {
 	return address
 }
 
-// Plan returns the links of some keys that have to change. marsd acts on each link at once, so units and addresses end
-// before the mounts change, and begin after that.
+// Plan returns the changes of the links of some keys. marsd acts on each link at once, so units and virtual IPs are
+// removed before the mounts change, and added afterwards.
 func (c ServiceChange) Plan(t status.Tree, keys []*desired.Key) []change.Op {
 	var ending, ofVolumes, beginning []change.Op
 	for _, k := range keys {
@@ -168,10 +168,10 @@ func CheckNoTemplates(t status.Tree, r symlinktree.Resource) error {
 	if schema.StartUnit.Of(r).Get(t) == "" {
 		return nil
 	}
-	return refusal.InUse.New(fmt.Sprintf("end those first: marsadm set-systemd-unit %s ''", r), "it has units from templates")
+	return refusal.InUse.New(fmt.Sprintf("remove those first: marsadm set-systemd-unit %s ''", r), "it has units from templates")
 }
 
-// LostMounts returns the mount points that a change takes from units that go on.
+// LostMounts returns the mount points that a change removes while their units keep running.
 func LostMounts(now, want desired.Service) (points []string) {
 	goesOn := func(unit string) bool { return slices.Contains(strings.Fields(want.Units), unit) }
 	if !slices.ContainsFunc(strings.Fields(now.Units), goesOn) {
@@ -186,7 +186,7 @@ func LostMounts(now, want desired.Service) (points []string) {
 	return points
 }
 
-// Formats reports whether a volume of the goal is created with the order for a file system.
+// Formats reports whether a volume of the goal is created with a request to format it.
 func (g *Goal) Formats(name string) bool {
 	return desired.Spec{}.With(g.Settings).Service.Volumes[name].Filesystem != ""
 }

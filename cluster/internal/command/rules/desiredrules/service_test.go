@@ -29,7 +29,7 @@ func TestPlanOfServices(t *testing.T) {
 		{"n: {size: 1M, mount: /srv/r2}", "mount /srv/r2]"},
 		{"n: {size: 1M, mount: /srv}", "r has the mount point /srv/r"},
 		{"n: {size: 1M, mount: /srv/r/n}", "r has the mount point /srv/r"},
-		{"n: {size: 1M, address: {east: 192.0.2.10/25}}", "r has the address 192.0.2.10"},
+		{"n: {size: 1M, address: {east: 192.0.2.10/25}}", "r has the virtual IP 192.0.2.10"},
 		{"n: {size: 1M, units: b}\n o: {size: 1M, units: [c, b]}", "line 3: units: n has the unit b.service"},
 	} {
 		if _, got := planOf(t, withService(), "resources:\n "+c.resources, false); !strings.Contains(got, c.want) {

@@ -12,8 +12,8 @@ import (
 	"mars/symlinktree"
 )
 
-// ServiceIndex tells which resources use a mount point, a unit or an address. With it, the check of one service takes the
-// same time however many others there are.
+// ServiceIndex tells which resources use a mount point, a unit or a virtual IP. With it, the check of one service takes
+// the same time however many others there are.
 type ServiceIndex struct {
 	uses map[servicePart][]use
 }
@@ -70,7 +70,7 @@ func (x *ServiceIndex) add(r symlinktree.Resource, s desired.Service) {
 		record(unitName, unit, "the unit "+unit)
 	}
 	for _, address := range addressesOf(s) {
-		record(virtualIP, address.String(), "the address "+address.String())
+		record(virtualIP, address.String(), "the virtual IP "+address.String())
 	}
 }
 

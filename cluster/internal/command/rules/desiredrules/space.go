@@ -31,10 +31,10 @@ func (p *planner) compareSizes(g *Goal, sizes map[string]int64) {
 	if _, given := g.Sizes[volume.First]; !given && len(sizes) == 0 {
 		p.check(g.Name, "size", refusal.NotFound.New("add one, like size: 20G", "the resource does not exist, so it needs a size"))
 	}
-	all := maps.Clone(sizes) // the volumes that the file lacks stay
+	all := maps.Clone(sizes) // the volumes that cluster.yaml lacks stay
 	maps.Copy(all, g.Sizes)
 	if err := volume.CheckNames(slices.Sorted(maps.Keys(all))); err != nil {
-		p.check(g.Name, "volumes", refusal.New("marsadm list volumes "+string(g.Name), "with its present volumes, %v", err))
+		p.check(g.Name, "volumes", refusal.New("marsadm list volumes "+p.Res, "with its present volumes, %v", err))
 	}
 	for _, name := range slices.Sorted(maps.Keys(g.Sizes)) {
 		g.roundSize(name, sizes[name])
@@ -69,7 +69,7 @@ func (p *planner) reserve(replicas []schema.PlacedReplica, size int64) {
 	p.Tree = change.After(p.base, slices.Collect(maps.Values(p.pools))...)
 }
 
-// place chooses the members of a new resource. Its primary is the node with the fewest roles that has room.
+// place chooses the members of a new resource. Its primary is the node with the fewest primary roles that has room.
 func (p *planner) place(g *Goal, want desired.Spec) (members []string) {
 	fewerRoles := func(a, b string) int { return cmp.Compare(p.primaries[a], p.primaries[b]) }
 	offers := poolrules.Offers(&p.Context)

@@ -13,8 +13,8 @@ import (
 	"mars/symlinktree"
 )
 
-// resolveOff reads no and none as off in the keys that take a name, unless a pool, a label, a target or a node has
-// that name.
+// resolveOff reads no and none as off in the keys that take a name, unless a pool, a label, a backup target or a node
+// has that name.
 func (p *planner) resolveOff(s desired.Settings) {
 	for _, k := range []*desired.Key{desired.Pool, desired.Spread, desired.Archive} {
 		if word := s[k.Name]; setting.IsOff(word) && !p.isName(k, word) {

@@ -61,7 +61,7 @@ func (p *planner) checkValue(k *desired.Key, want desired.Spec, members int) err
 	case k == desired.Retention:
 		return policy.CheckRetention(want.Retention)
 	case k == desired.Archive && want.Archive.Target != "" && want.Archive.Keep == 0:
-		return refusal.Usage("it needs a target and a span, as in {target: offsite, keep: 30d}")
+		return refusal.Usage("it needs a backup target and a duration, as in {target: offsite, keep: 30d}")
 	case k == desired.Archive && want.Archive.Target != "":
 		if err := policy.CheckArchive(want.Archive); err != nil {
 			return err

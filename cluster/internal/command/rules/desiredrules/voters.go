@@ -42,14 +42,14 @@ func (p *planner) planVoters(plan *Plan) {
 	if want.Count > 0 {
 		nodes, err = ChooseVoters(p.Tree, want.Count, old.Nodes, p.silent)
 	}
-	p.hasVoters = true // checkKeepsVoters is for their end
+	p.hasVoters = true // checkKeepsVoters checks their removal
 	if p.check("", "voters", err) {
 		plan.SetVoters(old.Nodes, nodes)
 	}
 }
 
-// replaceVoters replaces the voters that have left the cluster. If that is not possible now, the file has no mistake, and
-// the key is only not met.
+// replaceVoters replaces the voters that have left the cluster. If that is not possible now, cluster.yaml is still
+// valid, and the setting only remains unsatisfied.
 func (p *planner) replaceVoters(plan *Plan, old []string) {
 	away := func(node string) bool {
 		return slices.Contains(p.silent, node) || slices.Contains(desired.RemovedVoters(p.Tree), node)

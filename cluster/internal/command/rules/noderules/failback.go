@@ -40,12 +40,12 @@ func PlanFailback(c *status.Context, in Input) (steps []Step) {
 	return steps
 }
 
-// IsEmpty reports whether a step has nothing to do, and nothing to tell.
+// IsEmpty reports whether a step has nothing to do, and nothing to report.
 func (s Step) IsEmpty() bool {
 	return s.Target == "" && s.Rejoin == nil && s.Syncing == nil && s.Err == nil
 }
 
-// secondaries returns the nodes that have a replica of the resource, but not its role.
+// secondaries returns the members of the resource that are not its primary.
 func (in Input) secondaries(t status.Tree, r symlinktree.Resource) []string {
 	return lists.Filter(in.Nodes, func(node string) bool { return schema.Disk.Of(r, node).Exists(t) && node != rules.OldPrimary(t, r) })
 }
@@ -148,8 +148,8 @@ func (s *Step) checkRejoin(t status.Tree, node string, fork rejoin.Fork, in Inpu
 	return nil
 }
 
-// AdviseForce sets the hints of the steps that need force. Force counts for all resources, so it is not advised while it
-// would discard the only new writes of one, or decide a split brain that no failover has caused.
+// AdviseForce sets the hints of the steps that need --force. The option applies to all resources, so it is not advised
+// while it would discard the only new writes of one of them, or resolve a split brain that no failover has caused.
 func AdviseForce(steps []Step, in Input) {
 	hint := fmt.Sprintf("marsadm failback --force %s saves them as a log, and discards them", strings.Join(in.Nodes, ","))
 	if i := slices.IndexFunc(steps, func(s Step) bool { return s.disputed }); i >= 0 {

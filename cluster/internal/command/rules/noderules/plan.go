@@ -1,4 +1,4 @@
-// Package noderules plans the commands for a node or a site: which roles move to which members, which replicas rejoin,
+// Package noderules plans the commands for a whole node or site: which members become primary, which replicas rejoin,
 // and whether nodes may stop.
 package noderules
 
@@ -33,10 +33,10 @@ func (in Input) silent(node string) bool { return slices.Contains(in.Silent, nod
 type Step struct {
 	rolerules.Failover // the old primary, the method and the loss
 	Res                symlinktree.Resource
-	Target             string   // gets the role; "": it stays
-	Forced             bool     // the takeover needs force
+	Target             string   // the new primary; "": the primary stays
+	Forced             bool     // the failover needs --force
 	Rejoin             []string // the members that have to leave their branch first
-	Syncing            []string // the members whose running sync a failback waits for
+	Syncing            []string // the members whose running resync a failback waits for
 	Err                error    // why the step is refused, or has failed
 	Skipped            error    // why a failback goes on without one of the replicas
 
@@ -74,7 +74,7 @@ func about(c *status.Context, res, host string) *status.Context {
 	return &one
 }
 
-// hasRole reports whether node has the role, or has lost it in a change that was interrupted. A resource that an
+// hasRole reports whether node is primary, or was demoted by a role change that was interrupted. A resource that an
 // administrator has left without a primary stays so.
 func hasRole(t status.Tree, r symlinktree.Resource, node string, in Input) bool {
 	old := rules.OldPrimary(t, r)
@@ -86,14 +86,14 @@ func hasRole(t status.Tree, r symlinktree.Resource, node string, in Input) bool 
 	return had && waits && !in.silent(old)
 }
 
-// Served returns the resources whose roles the nodes have.
+// Served returns the resources whose primary is one of the nodes.
 func Served(t status.Tree, in Input) []string {
 	return lists.Filter(rules.Known(t), func(res string) bool {
 		return slices.ContainsFunc(in.Nodes, func(node string) bool { return hasRole(t, symlinktree.Resource(res), node, in) })
 	})
 }
 
-// NeedsLive reports whether a role can only move under its open device.
+// NeedsLive reports whether the device is open, so that only a live handover can move the primary role.
 func NeedsLive(t status.Tree, r symlinktree.Resource) bool {
 	return !rolerules.HasApplication(t, r) && rules.CheckUnused(t, r, rules.OldPrimary(t, r), false) != nil
 }

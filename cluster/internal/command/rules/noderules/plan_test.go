@@ -26,7 +26,7 @@ var (
 	// three has the primary a with 900 bytes of log, b with 600 and c with 300.
 	three = withLinks(rulestest.ThreeMembers, "actual-a/buildtag", tag, "actual-a/rejoins", tag, "actual-c/buildtag", tag, "actual-c/rejoins", tag,
 		"actual-d/time", "1000.000000000")
-	// drained is three after a handover to b, and forked after a takeover.
+	// drained is three after a handover to b, and forked after a forced failover.
 	drained, forked = movedToB(900), movedToB(600)
 	onlyA           = []string{"a"}
 )
@@ -188,7 +188,7 @@ func TestCheckStop(t *testing.T) {
 	}{
 		"safe":                 {voters.With("sync-mode", "sync,1"), "<nil> <nil>"},
 		"on a lost branch":     {forked, "<nil> <nil>"},
-		"a role":               {three, "still has the role"},
+		"a role":               {three, "is still primary"},
 		"users after --live":   {drained.With("opened-a", `{"id":"1","open_count":1}`), "still in use"},
 		"the newest copy":      {three.With("primary", symlinktree.NoHost, "actual-a/is-primary", "0"), "all writes of a"},
 		"a drained primary":    {withLinks(drained, "defaults-b/drained", "1"), "b is drained, too"},

@@ -23,20 +23,20 @@ import (
 // smallBacklog is the log, in bytes, that a member catches up on so quickly that the spread matters more.
 const smallBacklog = 64 << 20
 
-// PlanFailover gives each role of the nodes to a member that takes it over.
+// PlanFailover chooses a new primary for each resource whose primary is one of the nodes.
 func PlanFailover(c *status.Context, in Input) []Step {
 	return spread(c, in, Served(c.Tree, in), planFailover)
 }
 
-// PlanDrain gives the roles of resources to members that get them by a handover.
+// PlanDrain chooses for each resource the member that becomes primary by a handover.
 func PlanDrain(c *status.Context, in Input, resources []string) []Step {
 	return spread(c, in, resources, planHandover)
 }
 
-// planner plans the change of the role to the host of c.
+// planner plans the promotion of the host of c.
 type planner func(c *status.Context, in Input) Step
 
-// spread chooses for each resource, of its best members, the one with the fewest roles.
+// spread chooses for each resource, of its best members, the one with the fewest primary roles.
 func spread(c *status.Context, in Input, resources []string, plan planner) (steps []Step) {
 	roles := map[string]int{}
 	for _, r := range symlinktree.Resources(c.Tree) {
@@ -75,7 +75,7 @@ func bestSteps(c *status.Context, in Input, plan planner) (best []Step) {
 		}
 	}
 	if best == nil {
-		err := refusal.New("marsadm why "+c.Res, "no other member answers that could take the role from %s", old)
+		err := refusal.New("marsadm why "+c.Res, "no other member answers that could take the primary role from %s", old)
 		return []Step{{Res: r, Failover: rolerules.Failover{Old: old}, Err: err}}
 	}
 	return best
@@ -102,7 +102,7 @@ func rankOf(t status.Tree, s Step, old string) []int64 {
 	}
 }
 
-// planFailover uses force only where the takeover is refused without it.
+// planFailover uses --force only where the failover is refused without it.
 func planFailover(c *status.Context, in Input) (s Step) {
 	t, old := c.Tree, rules.OldPrimary(c.Tree, c.Resource())
 	q := rolerules.FailoverInput{Silent: in.Silent, MaxLoss: in.MaxLoss, SparesPrimary: true}
@@ -115,7 +115,7 @@ func planFailover(c *status.Context, in Input) (s Step) {
 	}
 	if s.Err == nil && buildtag.IsOlder(t, c.Host) {
 		s.Err = refusal.New(fmt.Sprintf("on %s: %s", c.Host, rules.ForceHint(c.Resource())),
-			"%s runs an older release, which takes over only by a command on that node", c.Host)
+			"%s runs an older release, which can be promoted only by a command on that node", c.Host)
 	}
 	return s
 }

@@ -36,7 +36,7 @@ func CheckQuorum(t status.Tree, in Input) error {
 		"the voters have no quorum without %s", rules.Words(q.Missing))
 }
 
-// CheckHeard refuses silent nodes that may still run: their links can be outdated.
+// CheckHeard refuses unreachable nodes that may still run: their links can be outdated.
 func CheckHeard(c *status.Context, in Input) error {
 	unknown := lists.Filter(in.Nodes, func(node string) bool { return in.silent(node) && !c.Contact(node).Ended })
 	if len(unknown) == 0 || in.Force {
@@ -46,7 +46,7 @@ func CheckHeard(c *status.Context, in Input) error {
 		"no answer from %s, so the roles and users there are unknown", rules.Words(unknown))
 }
 
-// checkArrival refuses a member to which another drain or a failback may be moving the role.
+// checkArrival refuses a member to which another drain or a failback may be moving the primary role.
 func checkArrival(c *status.Context, in Input, node string) error {
 	t, r := c.Tree, c.Resource()
 	p, live := schema.Primary.Of(r).Read(t), schema.LiveOrder.Of(r).Read(t)
@@ -57,7 +57,7 @@ func checkArrival(c *status.Context, in Input, node string) error {
 			"its primary %s is drained, too", p.V)
 	case p.V == symlinktree.NoHost && slices.Contains(schema.Home.Of(r).Get(t).Holders, node),
 		live.V.To == node && live.Stamp > p.Stamp && c.Age(live.Stamp) < live.V.Patience:
-		return refusal.New("repeat the command when the handover has ended: marsadm why "+c.Res, "the role may be moving to %s", node)
+		return refusal.New("repeat the command when the handover has ended: marsadm why "+c.Res, "the primary role may be moving to %s", node)
 	}
 	return nil
 }
@@ -67,7 +67,7 @@ func CheckStop(c *status.Context, in Input) error {
 	t, r := c.Tree, c.Resource()
 	for _, node := range in.Nodes {
 		if schema.Primary.Of(r).Is(t, node) {
-			return refusal.New("repeat the command", "%s still has the role", node)
+			return refusal.New("repeat the command", "%s is still primary", node)
 		}
 		if in.silent(node) {
 			continue
@@ -82,7 +82,7 @@ func CheckStop(c *status.Context, in Input) error {
 			return refusal.InUse.New("stop its users; then repeat the command", "a snapshot is in use on %s: %s", node, users)
 		}
 		if schema.Disk.Of(r, node).Exists(t) && rolerules.Usable(t, r, node) && !hasOtherCopy(c, in, node) {
-			return refusal.New("marsadm why "+c.Res, "no node that stays has a sound copy with all writes of %s", node)
+			return refusal.New("marsadm why "+c.Res, "no remaining node has a healthy copy with all writes of %s", node)
 		}
 	}
 	return checkFlush(c, in)
@@ -96,7 +96,8 @@ func hasOtherCopy(c *status.Context, in Input, node string) bool {
 	})
 }
 
-// CheckServiceRunsElsewhere refuses while the service of a role that has left one of the nodes does not run on its primary.
+// CheckServiceRunsElsewhere refuses while a resource has moved away from one of the nodes, but its service does not run
+// on the new primary.
 func CheckServiceRunsElsewhere(c *status.Context, in Input) error {
 	t, r := c.Tree, c.Resource()
 	cameFromNodes := slices.ContainsFunc(schema.Home.Of(r).Get(t).Holders, in.names)

@@ -20,7 +20,7 @@ import (
 // MaxCopies is the most copies that can be asked for. The link of the placement has room for about as many.
 const MaxCopies = 8
 
-// MaxReplacements is how many replicas for missing copies a node receives at a time, and how many its marsd orders.
+// MaxReplacements is how many replicas for missing copies a node receives at a time, and how many its marsd requests.
 const MaxReplacements = 2
 
 // CensusOf returns the copies of the resource of c.
@@ -51,8 +51,9 @@ func CheckPolicyPools(t status.Tree, policy schema.CopyPolicy) error {
 	return nil
 }
 
-// PlanCopies returns the placement with up to limit new replicas, for the copies that have been away for patience. added
-// are these replicas. The error tells why a further one is not possible; the other results are valid with it.
+// PlanCopies returns the placement with up to limit new replicas, for the copies that have been away for the grace
+// period. added are these replicas. The error tells why a further one is not possible; the other results are valid with
+// it.
 func PlanCopies(c status.Context, timeout time.Duration, limit int, newID func() string) (
 	p schema.Placement, added []schema.PlacedReplica, err error,
 ) {
@@ -79,7 +80,7 @@ func PlanCopies(c status.Context, timeout time.Duration, limit int, newID func()
 		replica := schema.PlacedReplica{Queued: true, Inherits: old, Retention: retentionOf(base, r, models...)}
 		offers := Offers(&c)
 		q := pool.FurtherReplica(c.Tree, r, offers, pool.Labels(census.Counted(timeout)))
-		// A node that has left the resource, or on which a replacement stands still, is the last choice.
+		// A node that has left the resource, or on which a replacement stalls, is the last choice.
 		fresh := slices.DeleteFunc(slices.Clone(offers), func(o pool.Offer) bool {
 			_, placed := p.On(o.Host)
 			return placed || o.Problem != "" || hasStalled(base, o.Host)
@@ -96,7 +97,7 @@ func PlanCopies(c status.Context, timeout time.Duration, limit int, newID func()
 	return p, added, nil
 }
 
-// hasStalled reports whether a replacement of any resource stands still on host.
+// hasStalled reports whether a replacement of any resource stalls on host.
 func hasStalled(t status.Tree, host string) bool {
 	return slices.ContainsFunc(symlinktree.Resources(t), func(r symlinktree.Resource) bool {
 		return schema.Overdue.Of(r, host).Get(t).Stalled != ""
@@ -110,12 +111,12 @@ func mayReplace(c *status.Context, heardHalfFor time.Duration) bool {
 	return timeout > 0 && mayJudge(c, heardHalfFor, timeout)
 }
 
-// mayJudge reports whether this node is the primary, and has heard half of the cluster for span.
+// mayJudge reports whether this node is the primary, and has heard half of the cluster for the given duration.
 func mayJudge(c *status.Context, heardHalfFor, span time.Duration) bool {
 	return heardHalfFor >= span && pool.HearsHalf(c.Tree, c.Silent) && rules.Serves(c.Tree, c.Resource(), c.Node)
 }
 
-// PlanReplacement is PlanCopies for marsd.
+// PlanReplacement plans the replicas with which marsd replaces missing copies.
 func PlanReplacement(c *status.Context, heardHalfFor time.Duration, limit int, newID func() string) (
 	schema.Placement, []schema.PlacedReplica, error,
 ) {
@@ -125,7 +126,8 @@ func PlanReplacement(c *status.Context, heardHalfFor time.Duration, limit int, n
 	return PlanCopies(*c, pool.GracePeriod(c.Tree, c.Resource()), limit, newID)
 }
 
-// Replacements returns the hosts whose replicas for missing copies are on their way. One that cannot go on does not count.
+// Replacements returns the hosts whose replicas for missing copies are pending. A replica that cannot make progress
+// does not count.
 func Replacements(c *status.Context) (hosts []string) {
 	t, r := c.Tree, c.Resource()
 	for _, x := range pool.Replicas(t, r) {

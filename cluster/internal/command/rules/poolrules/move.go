@@ -1,4 +1,5 @@
-// Package poolrules has the checks and plans of package poolops.
+// Package poolrules decides where replicas in pools are placed, and when they are moved, replaced or released. It does
+// no I/O; package poolops and marsd carry the plans out.
 package poolrules
 
 import (
@@ -35,7 +36,7 @@ type Move struct {
 
 	OrEvacuated bool // see pool.Request
 
-	Live     bool          // the role leaves From while the device is open
+	Live     bool          // the primary role leaves From while the device is open
 	MaxPause time.Duration // of that handover; 0: the default
 }
 
@@ -98,10 +99,10 @@ func CheckMovable(t status.Tree, r symlinktree.Resource, host, node string, sile
 	case !silent && split.Found:
 		return refusal.WouldLoseData.New(rules.SplitHint(t, r, "resolve it first", host),
 			"split brain between %s and %s", split.Host1, split.Host2)
-	case trust.IsBackup(t, host): // it cannot order a move itself
+	case trust.IsBackup(t, host): // it cannot request a move itself
 		return rules.CheckUnprotected(t, r, host, "leave it")
 	case host != node && schema.Protected.Of(r, host).Get(t):
-		return refusal.New("run the command on "+host, "%s protects its past of %s, so no other node can move its replica", host, r)
+		return refusal.New("run the command on "+host, "%s protects its recovery window of %s, so no other node can move its replica", host, r)
 	}
 	return nil
 }
@@ -239,7 +240,7 @@ func IsCancellation(t status.Tree, r symlinktree.Resource, m Move) bool {
 	return from.Replaces != "" && from.Replaces == m.To
 }
 
-// hasNoConsistentVolume reports whether the member host needs a full sync before any of its volumes can be used.
+// hasNoConsistentVolume reports whether the member host needs a full resync before any of its volumes can be used.
 func hasNoConsistentVolume(t status.Tree, r symlinktree.Resource, host string) bool {
 	return rules.NeedsSync(t, r, host) && growth.ConsistentSize(t, r, host) == 0
 }
@@ -266,7 +267,7 @@ func PlanChangeReplica(t status.Tree, r symlinktree.Resource, host string, edit 
 	return []change.Op{change.Set(schema.Placed.Of(r).To(p))}
 }
 
-// PlanMovedProtection protects the past of a replica that has replaced a protected one.
+// PlanMovedProtection protects the recovery window of a replica that has replaced a protected one.
 func PlanMovedProtection(t status.Tree, r symlinktree.Resource, replica schema.PlacedReplica) []change.Op {
 	link := schema.Protect.Of(r, replica.Host)
 	if !replica.Protect || replica.Replaces != "" || link.Exists(t) || schema.Primary.Of(r).Is(t, replica.Host) {
@@ -275,7 +276,7 @@ func PlanMovedProtection(t status.Tree, r symlinktree.Resource, replica schema.P
 	return []change.Op{change.Set(link.To(true))}
 }
 
-// PlanKeepMoved takes back the PlanReleaseMoved of an interrupted move. The member can have written since.
+// PlanKeepMoved undoes the PlanReleaseMoved of an interrupted move. The member can have written since.
 func PlanKeepMoved(t status.Tree, r symlinktree.Resource, host string) []change.Op {
 	if old, placed := schema.Placed.Of(r).Get(t).On(host); placed {
 		return rules.DeleteAll(t, schema.Release.Of(r, old.ID).Path)
@@ -307,7 +308,7 @@ func Keeper(t status.Tree, r symlinktree.Resource, m Move, force bool) string {
 	return m.To
 }
 
-// CheckReplacement refuses to remove a replica unless the one on host can take its place.
+// CheckReplacement refuses to remove a replica unless the one on host can replace it.
 func CheckReplacement(t status.Tree, r symlinktree.Resource, host string, silent []string) error {
 	primary := schema.Primary.Of(r).Get(t)
 	for _, h := range []string{host, primary} {

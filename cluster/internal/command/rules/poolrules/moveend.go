@@ -13,8 +13,8 @@ import (
 	"mars/symlinktree"
 )
 
-// The link move-end precedes each change of the replica that a move removes. With it, any node can continue the removal or
-// take it back.
+// The link move-end precedes each change of the replica that a move removes. With it, any node can continue the removal
+// or undo it.
 
 // PlanRemoval records that the move removes the replica of m.From, and which of its switches are on.
 func PlanRemoval(t status.Tree, r symlinktree.Resource, m Move) []change.Op {
@@ -55,12 +55,12 @@ func OppositeRemoval(t status.Tree, r symlinktree.Resource, m Move) string {
 	return end.Host
 }
 
-// HasLeft reports whether the removal of a replica cannot be taken back any more.
+// HasLeft reports whether the removal of a replica cannot be undone any more.
 func HasLeft(t status.Tree, r symlinktree.Resource, host string) bool {
 	return !schema.Disk.Of(r, host).Exists(t)
 }
 
-// PlanReopen takes the removal back, unless the member has left: it keeps its disks, and gets its switches again.
+// PlanReopen undoes the removal, unless the member has left: it keeps its disks, and gets its switches again.
 func PlanReopen(t status.Tree, r symlinktree.Resource) []change.Op {
 	to, end, ok := pool.Removal(t, r)
 	if !ok || HasLeft(t, r, end.Host) {

@@ -19,7 +19,8 @@ import (
 	"mars/symlinktree"
 )
 
-// This file has the rules by which the primary stops waiting for a copy. They remove no member and no disk.
+// This file has the rules by which the primary declares a copy overdue, and stops keeping logs for it. They remove no
+// member and no disk.
 
 const (
 	// minStandstill is the least time without progress that counts: links and retries take some seconds.
@@ -94,7 +95,8 @@ func planAcquittals(t status.Tree, r symlinktree.Resource, overdue []string) (ba
 	return batch
 }
 
-// intactHosts returns the hosts of the sound copies that have no defect and no disk error, and are not before a gap.
+// intactHosts returns the hosts of the healthy copies that have no defect and no disk error, and lack no unlogged
+// writes.
 func intactHosts(c *status.Context, census pool.Census) []string {
 	t, r := c.Tree, c.Resource()
 	verdicts := verifystate.Verdicts(t, r, symlinktree.Members(t, r))
@@ -111,7 +113,8 @@ func OverdueHosts(t status.Tree, r symlinktree.Resource) (hosts []string) {
 	return hosts
 }
 
-// standsStill reports whether a replacement has made no progress for the time of replace-after, although nothing holds it back.
+// standsStill reports whether a replacement has made no progress for the time of replace-after, although nothing blocks
+// it.
 func standsStill(c *status.Context, replica schema.PlacedReplica, unchanged Unchanged) bool {
 	t := c.Tree
 	r := c.Resource()
@@ -135,7 +138,7 @@ func standsStill(c *status.Context, replica schema.PlacedReplica, unchanged Unch
 	return unchanged(host, fmt.Sprint(progress, hasDisks, report.Used, syncedElsewhere(t, r, host))) >= limit
 }
 
-// syncedElsewhere returns the progress of the syncs on host behind which that of r can wait for its turn.
+// syncedElsewhere returns the progress of the resyncs on host behind which that of r can wait for its turn.
 func syncedElsewhere(t status.Tree, r symlinktree.Resource, host string) (bytes int64) {
 	if schema.Disk.Of(r, host).Exists(t) && schema.SyncLimit.Of(host).Get(t) <= 0 {
 		return 0
@@ -152,7 +155,7 @@ func lacksLog(c *status.Context, host string, wasGivenUp bool) bool {
 	if !known {
 		return false
 	}
-	if !wasGivenUp { // a node can have deleted the log just when the copy returned
+	if !wasGivenUp { // a node can have deleted the log just when the copy came back
 		return schema.Log.Of(c.Resource(), at.Seq, at.Origin).Read(c.Tree).Deleted && c.BehindHole(host) == ""
 	}
 	logs := c.Logs(c.Res)

@@ -131,11 +131,11 @@ func TestCheckResync(t *testing.T) {
 		"actual-c/is-attached 0":          "not usable",
 		"actsize-c 4096":                  "too small",
 		"actual-c/protected 1":            "protects",
-		"actual-a/disk-error -5":          "not sound",
-		unreadable("a"):                   "not sound",
-		`defaults/overdue-b {"given_up":true,"log":1} verified-a ` + odd: "last right copy",
+		"actual-a/disk-error -5":          "not healthy",
+		unreadable("a"):                   "not healthy",
+		`defaults/overdue-b {"given_up":true,"log":1} verified-a ` + odd: "last correct copy",
 		"actual-a/has-emergency 1":                                       "emergency",
-		"data-b " + symlinktree.Deleted + " verified-a " + odd:           "last right copy",
+		"data-b " + symlinktree.Deleted + " verified-a " + odd:           "last correct copy",
 	} {
 		c := replacedByC("", behind+links, 1, 100)
 		c.Node = "c"
@@ -172,7 +172,7 @@ func TestResyncBasis(t *testing.T) {
 	}
 }
 
-// TestAwaitsPreResyncSnapshot: beside the sound secondary b, only a sync without --replace-after waits. Each one that has a
+// TestAwaitsPreResyncSnapshot: beside healthy b, only a resync without --replace-after waits. Each one that has a
 // state to keep is tried again.
 func TestAwaitsPreResyncSnapshot(t *testing.T) {
 	const autoResync = `defaults/copies {"copies":2} defaults/auto-resync 1 `

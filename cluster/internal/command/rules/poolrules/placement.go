@@ -21,7 +21,7 @@ import (
 // PoolHint is the hint for a lack of space in pools.
 const PoolHint = "marsadm status shows the pools; the setting pools of marsd offers one"
 
-// Offers returns all pools. Those of silent nodes have that as their problem.
+// Offers returns all pools. Those of unreachable nodes have that as their problem.
 func Offers(c *status.Context) []pool.Offer {
 	offers := pool.Offers(c.Tree)
 	for i, o := range offers {
@@ -32,7 +32,7 @@ func Offers(c *status.Context) []pool.Offer {
 	return offers
 }
 
-// CheckRequest returns an error for a request that no pools could meet.
+// CheckRequest returns an error for a request that no pools could satisfy.
 func CheckRequest(t status.Tree, q pool.Request) error {
 	switch {
 	case q.Size <= rules.MinDisk:
@@ -104,7 +104,7 @@ func HostsOf(replicas []schema.PlacedReplica) []string {
 	return lists.Map(replicas, func(replica schema.PlacedReplica) string { return replica.Host })
 }
 
-// planReleaseDisks orders the host of a replica to delete the disks with a key.
+// planReleaseDisks asks the host of a replica to delete the disks with a key.
 func planReleaseDisks(r symlinktree.Resource, replica schema.PlacedReplica, key string) change.Op {
 	return change.Set(schema.Release.Of(r, key).To(schema.ReleasedDisks{Host: replica.Host, Pool: replica.Pool}))
 }

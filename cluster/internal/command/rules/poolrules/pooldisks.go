@@ -19,7 +19,7 @@ import (
 
 // This file has the rules for the pool disks of volumes that grow, are added or are removed.
 
-// CheckNoNewVolume refuses while pool disks are ordered for a volume that has not been added.
+// CheckNoNewVolume refuses while pool disks are requested for a volume that has not been added.
 func CheckNoNewVolume(t status.Tree, r symlinktree.Resource) error {
 	if order, open := pool.NewVolume(t, r); open {
 		return refusal.New(fmt.Sprintf("repeat that command; marsadm remove-volume %s %s cancels it", r, input.ShellWord(order.Volume)),
@@ -71,7 +71,7 @@ func CheckOtherDisks(t status.Tree, r symlinktree.Resource, v volume.Volume, siz
 	return nil
 }
 
-// PlanWithdrawOrder deletes the order for disks, and releases those of a volume that has not been added.
+// PlanWithdrawOrder deletes the request for disks, and releases those of a volume that has not been added.
 func PlanWithdrawOrder(t status.Tree, r symlinktree.Resource) []change.Op {
 	batch := rules.DeleteAll(t, schema.DiskOrder.Of(r).Path)
 	if order, open := pool.NewVolume(t, r); open {

@@ -17,7 +17,7 @@ import (
 	"mars/symlinktree"
 )
 
-// This file has the rules by which marsd begins and ends a membership with pool disks.
+// This file has the rules by which marsd joins and leaves a resource with pool disks.
 
 // AwaitsJoin reports whether the host of a replica still has to create or join the resource, or to finish that.
 func AwaitsJoin(t status.Tree, r symlinktree.Resource, replica schema.PlacedReplica) bool {
@@ -33,7 +33,8 @@ func AwaitsJoin(t status.Tree, r symlinktree.Resource, replica schema.PlacedRepl
 	return pool.Joined(t, r, replica) && !finished && !status.Unconfirmed(t, string(r), h)
 }
 
-// PlanCreatePlaced is PlanCreate for the first replica of a placement. It can follow a part of its own batches.
+// PlanCreatePlaced creates the resource on the first replica of a placement. It can resume after a part of its batches
+// was applied.
 func PlanCreatePlaced(t status.Tree, in replicarules.CreateInput, p schema.Placement) ([][]change.Op, error) {
 	if others := rules.PeersOf(t, string(in.Res), in.Host); len(others) > 0 {
 		return nil, refusal.Exists.New("", "a resource of that name exists on %s", rules.Words(others))
@@ -49,7 +50,7 @@ func PlanCreatePlaced(t status.Tree, in replicarules.CreateInput, p schema.Place
 	return plan.Batches, err
 }
 
-// PlanJoinPlaced is PlanJoin for new disks of zeroes. copies is false if they need no full sync.
+// PlanJoinPlaced joins the resource with new, zeroed disks. copies is false if they need no initial sync.
 func PlanJoinPlaced(t status.Tree, in replicarules.JoinResourceInput) (batch []change.Op, copies bool, err error) {
 	if err := rules.CheckDiskUse(t, in.Res, in.Host, in.Disk); err != nil {
 		return nil, false, err
@@ -87,7 +88,8 @@ func beginsWithZeroes(t status.Tree, r symlinktree.Resource, host string) bool {
 	return isFirstReplica && sourceIsCreator && inFirstLog && schema.Size.Of(r).Is(t, p.Size)
 }
 
-// PlanLeaveReleased ends a membership with the released replica id. Its node has joined while the order was withdrawn.
+// PlanLeaveReleased ends a membership with the released replica id. Its node has joined while the request was
+// withdrawn.
 func PlanLeaveReleased(t status.Tree, r symlinktree.Resource, host, id string) []change.Op {
 	switch {
 	case !pool.Joined(t, r, schema.PlacedReplica{Host: host, ID: id}):
@@ -99,7 +101,8 @@ func PlanLeaveReleased(t status.Tree, r symlinktree.Resource, host, id string) [
 	return replicarules.PlanLeave(t, r, host)
 }
 
-// PlanDeletion is PlanDelete with the release of the pool disks, which follows the deciding link. The announcement goes last.
+// PlanDeletion deletes a resource and releases its pool disks. The release follows the link that decides the deletion,
+// and the announcement is deleted last.
 func PlanDeletion(t status.Tree, r symlinktree.Resource, logs []logfile.Info) []change.Op {
 	batch := replicarules.PlanDelete(t, r, logs)
 	if schema.Placed.Of(r).Exists(t) {
@@ -126,8 +129,8 @@ func PlanDeletedLogs(t status.Tree, r symlinktree.Resource, logs []logfile.Info)
 	return batch
 }
 
-// PlanForgetSettings removes the local settings of a former member, so that a later replica does not inherit them. An
-// opener keeps attach-fuse, because its device is still in use.
+// PlanForgetSettings removes the local settings of a former member, so that a later replica does not inherit them. A
+// diskless client keeps attach-fuse, because its device is still in use.
 func PlanForgetSettings(t status.Tree, r symlinktree.Resource, host string) (batch []change.Op) {
 	paths := []string{schema.Retention.Of(r, host).Path}
 	if !remote.IsDisklessClient(t, r, host) {

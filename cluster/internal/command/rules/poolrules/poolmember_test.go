@@ -30,7 +30,7 @@ func TestBeginsWithZeroes(t *testing.T) {
 	}
 }
 
-// A member that leaves keeps the links of its device only while it is an opener.
+// A member that leaves keeps the links of its device only while it is a diskless client.
 func TestLeavingDisklessClient(t *testing.T) {
 	closed := memtree.Tree{}.With("actual-a/epoch", "1", "actual-a/is-attached", "0", "local-a/attach-fuse", "1")
 	for want, tree := range map[string]memtree.Tree{"attach-fuse epoch is-attached": closed, "is-attached": closed.With("open-a", `{"id":"1"}`)} {

@@ -34,7 +34,7 @@ func CheckSameRequest(t status.Tree, r symlinktree.Resource, q pool.Request) err
 	return nil
 }
 
-// differences returns what a resource has in place of the request, and what ends each difference.
+// differences returns how a resource differs from the request, and a hint that resolves each difference.
 func differences(t status.Tree, r symlinktree.Resource, p schema.Placement, q pool.Request) (texts, hints []string) {
 	add := func(hint, format string, args ...any) {
 		texts, hints = append(texts, fmt.Sprintf(format, args...)), append(hints, hint)

@@ -19,16 +19,17 @@ import (
 	"mars/symlinktree"
 )
 
-// resyncAfter is for how long the position of an outdated copy has to stand still: it first replays the logs that it has.
+// resyncAfter is how long the position of an outdated copy must not have moved, because the copy first replays the logs
+// that it has.
 const resyncAfter = 2 * time.Second
 
-// ResyncDue reports whether marsd has to sync the copy of this node, which stands before writes that are in no log.
+// ResyncDue reports whether marsd has to resync the copy of this node, because it lacks writes that are in no log.
 func ResyncDue(c *status.Context, unchanged Unchanged) bool {
 	t, r := c.Tree, c.Resource()
 	if !absence.ResyncsByItself(t, r) || schema.SyncStatus.Of(r, c.Node).Get(t) == 0 || c.Designated() == c.Node {
 		return false
 	}
-	// After a complete copy the next sync compares only what has changed since.
+	// After a complete copy the next resync compares only what has changed since.
 	syncs := schema.IsSyncing.Of(r, c.Node).Get(t) || absence.SyncPauses(t, r, c.Node)
 	if syncs || schema.HasEmergency.Of(r, c.Designated()).Get(t) {
 		return false
@@ -54,12 +55,13 @@ func CheckResync(c *status.Context) error {
 	case kind != history.Behind && kind != history.BeforeGap:
 		return fmt.Errorf("it can have writes that %s lacks", primary)
 	case !rules.Serves(t, r, primary) || !slices.Contains(intactHosts(c, census), primary):
-		return fmt.Errorf("the copy on the primary %s is not sound", primary)
+		return fmt.Errorf("the copy on the primary %s is not healthy", primary)
 	}
 	return nil
 }
 
-// withoutAway returns the tree without the other members that are away or given up: they may never return.
+// withoutAway returns the tree without the other members that are away or for which no logs are kept, because they may
+// never rejoin.
 func withoutAway(c *status.Context, census pool.Census) status.Tree {
 	t := c.Tree
 	r := c.Resource()
@@ -76,13 +78,13 @@ func withoutAway(c *status.Context, census pool.Census) status.Tree {
 	return change.After(t, gone...)
 }
 
-// HasOtherSecondary reports whether a further secondary can take over during a sync of this node.
+// HasOtherSecondary reports whether a further secondary can be promoted during a resync of this node.
 func HasOtherSecondary(c *status.Context) bool {
 	return slices.ContainsFunc(intactHosts(c, CensusOf(c)), func(m string) bool { return m != c.Node && m != c.Designated() })
 }
 
-// AwaitsPreResyncSnapshot reports whether the automatic sync of this node needs a kept state even beside another secondary. With
-// --replace-after the number of copies comes first.
+// AwaitsPreResyncSnapshot reports whether the automatic resync of this node needs a pre-resync snapshot even beside
+// another secondary. With --replace-after the number of copies comes first.
 func AwaitsPreResyncSnapshot(c *status.Context) bool {
 	return pool.GracePeriod(c.Tree, c.Resource()) == 0 && hasStateToKeep(c)
 }
@@ -92,11 +94,11 @@ func hasStateToKeep(c *status.Context) bool {
 	return schema.Replay.Of(c.Resource(), c.Node).Get(c.Tree).Len == 0
 }
 
-// keepAgainAfter is the time between two attempts to keep a state. Each one closes the disk for a moment.
+// keepAgainAfter is the time between two attempts to take a pre-resync snapshot. Each attempt closes the disk briefly.
 const keepAgainAfter = 5 * time.Minute
 
-// RetriesResync reports whether an invalidation that was refused some time ago, with that ResyncBasis, is tried again. No
-// link tells when there is space for a kept state.
+// RetriesResync reports whether an invalidation that was refused some time ago, with that ResyncBasis, is tried again.
+// No link tells when there is space for a pre-resync snapshot.
 func RetriesResync(c *status.Context, basis string, ago time.Duration) bool {
 	return basis != ResyncBasis(c) || (hasStateToKeep(c) && ago >= keepAgainAfter)
 }

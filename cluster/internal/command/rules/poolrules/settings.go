@@ -16,8 +16,8 @@ import (
 	"mars/symlinktree"
 )
 
-// Inherited is what a new replica or resource gets of the settings of another one, by the fates in their rows. It leaves out
-// the settings that are setting.Passed, and an archive that the wish continues.
+// Inherited has the settings that a new replica or resource gets from another one, as their rows in package setting
+// define. It leaves out the settings that are setting.Passed, and an archive that the policy continues.
 type Inherited struct {
 	Batch  []change.Op
 	Copied []setting.Value // by Batch
@@ -89,7 +89,7 @@ func copyTo(v setting.Value, host string) change.Op {
 	return change.Set(v.At.Row.Path(v.At.Names), v.Stored)
 }
 
-// planUnmovedSettings takes PlanMovedSettings back.
+// planUnmovedSettings undoes PlanMovedSettings.
 func planUnmovedSettings(t status.Tree, r symlinktree.Resource, from, to string) (batch []change.Op) {
 	for _, v := range replicaValues(t, r, from) {
 		op := copyTo(v, to)

@@ -9,8 +9,9 @@ import (
 	"mars/symlinktree"
 )
 
-// checkGuests refuses a migration if a guest other than its owner uses the resource on the source. All volumes of a resource
-// share one right to write, so one of the two guests could not write. The guest of the target stands in for a missing owner.
+// checkGuests refuses a migration if a virtual machine (guest) other than its owner uses the resource on the source.
+// All volumes of a resource share one right to write, so one of the two guests could not write. The guest of the target
+// stands in for a missing owner.
 func checkGuests(t status.Tree, r symlinktree.Resource, source, target, owner string) error {
 	if incoming := schema.Guests.Of(r, target).Get(t).Names; owner == "" && len(incoming) == 1 {
 		owner = incoming[0]
@@ -25,10 +26,10 @@ func checkGuests(t status.Tree, r symlinktree.Resource, source, target, owner st
 	return nil
 }
 
-// CheckResume refuses if the content is known to have changed since the last guest has ended on host.
+// CheckResume refuses if the content is known to have changed since the last guest has stopped on host.
 func CheckResume(t status.Tree, r symlinktree.Resource, host string) error {
 	ended := schema.Guests.Of(r, host).Get(t).Changed
-	if ended == 0 { // the hook of an older release has ended the guest
+	if ended == 0 { // the hook of an older release has stopped the guest
 		return nil
 	}
 	for at := range schema.Guests.Row.In(t.List(r.Dir())) {
@@ -38,7 +39,7 @@ func CheckResume(t status.Tree, r symlinktree.Resource, host string) error {
 	}
 	for _, member := range symlinktree.Members(t, r) {
 		if schema.Epoch.Of(r, member).Get(t) > ended {
-			return refusal.WouldLoseData.New("", "it has had a failover or a rewind since the memory was saved")
+			return refusal.WouldLoseData.New("", "it has had a failover or a rollback since the memory was saved")
 		}
 	}
 	return nil

@@ -31,5 +31,5 @@ func TestCheckResume(t *testing.T) {
 	wantRefusal(t, "unchanged", CheckResume(saved, "r", "a"), "")
 	wantRefusal(t, "without a record", CheckResume(saved, "r", "b"), "")
 	wantRefusal(t, "a later guest", CheckResume(saved.With("guests-c", at(6)), "r", "a"), "used it on c")
-	wantRefusal(t, "a later epoch", CheckResume(saved.With("actual-b/epoch", "6.000000000"), "r", "a"), "rewind")
+	wantRefusal(t, "a later epoch", CheckResume(saved.With("actual-b/epoch", "6.000000000"), "r", "a"), "rollback")
 }

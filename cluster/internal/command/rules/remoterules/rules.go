@@ -1,4 +1,5 @@
-// Package remoterules checks the commands about openings. Package rolerules checks each handover.
+// Package remoterules checks the commands for remote attachments, so that no two nodes write to a device in conflict.
+// Package rolerules checks each handover.
 package remoterules
 
 import (
@@ -22,13 +23,14 @@ import (
 // Bounds of the pause of a live handover.
 const (
 	DefaultMaxPause = remote.DefaultMaxPause
-	MinMaxPause     = 500 * time.Millisecond // the change of the role alone can take half of that
+	MinMaxPause     = 500 * time.Millisecond // the change of the primary role alone can take half of that
 )
 
-// ReturnAfter is the time in which the next primary has to serve all openers. Otherwise it returns the role.
+// ReturnAfter is the time within which the next primary has to serve all diskless clients. Otherwise it hands the
+// primary role back.
 const ReturnAfter = 20 * time.Second
 
-// CheckOpen refuses a new opening on host. A successor is allowed beside one other user, and a reader beside any.
+// CheckOpen refuses a new attachment on host. A successor is allowed beside one other user, and a reader beside any.
 func CheckOpen(t status.Tree, r symlinktree.Resource, host string, order schema.Attachment) error {
 	if trust.StandingOf(t, host) != trust.Member {
 		return refusal.New("open it on another node", "%s is no full member of the cluster", host)
@@ -80,14 +82,14 @@ func CheckOpen(t status.Tree, r symlinktree.Resource, host string, order schema.
 func CheckSource(t status.Tree, r symlinktree.Resource, source string) error {
 	o, _ := remote.AttachmentOn(t, r, source)
 	if users := cmp.Or(o.State.Users, schema.DeviceUsers.Of(r, source).Get(t)); schema.HasFileSystem(users) {
-		return refusal.InUse.New(fmt.Sprintf("umount it there, then marsadm open-device %s; to move only the role: marsadm primary %[1]s --live", r),
+		return refusal.InUse.New(fmt.Sprintf("umount it there, then marsadm open-device %s; to move only the primary role: marsadm primary %[1]s --live", r),
 			"a file system cannot migrate, and the device on %s is %s", source, users)
 	}
 	return nil
 }
 
-// IsFollowed reports whether the role moves to an opening that writes. It does not return to clients that a live handover
-// has left behind, nor to a replica that is being moved away.
+// IsFollowed reports whether the primary role follows a remote attachment that writes. The role does not return to
+// clients that a live handover has left behind, nor to a replica that is being moved away.
 func IsFollowed(t status.Tree, r symlinktree.Resource, o remote.Attachment) bool {
 	_, leaves := schema.Placed.Of(r).Get(t).Replacing(o.Host)
 	return schema.Follow.Of(r).Get(t) && !leaves && !o.Auto && !o.Closing && schema.Disk.Of(r, o.Host).Exists(t)

@@ -34,7 +34,7 @@ func checkLive(t memtree.Tree, to string, ignoreSync bool) error {
 	return rolerules.CheckPrimary(t, rolerules.PrimaryInput{Res: "r", Host: to, IgnoreSync: ignoreSync, Live: true})
 }
 
-// Both an opening and a live handover need a primary that logs, and this release on all full members.
+// Both an attachment and a live handover need a primary that logs, and this release on all full members.
 func TestCheckServed(t *testing.T) {
 	for name, c := range map[string]struct {
 		tree memtree.Tree

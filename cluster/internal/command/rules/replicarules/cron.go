@@ -11,8 +11,8 @@ import (
 	"mars/symlinktree"
 )
 
-// PlanAutoclean deletes links older than limit that belong to hosts outside the cluster: what hosts have left behind that did not leave
-// in order.
+// PlanAutoclean deletes links older than limit that belong to hosts outside the cluster. Hosts that did not leave
+// cleanly leave such links behind.
 func PlanAutoclean(t status.Tree, r symlinktree.Resource, limit symlinktree.Stamp) []change.Op {
 	known := make(map[string]bool)
 	for _, h := range status.Hosts(t) {
@@ -96,7 +96,7 @@ func tombstones(snap *symlinktree.Snapshot, dirs []string, limit, ipLimit symlin
 	return batch
 }
 
-// PlanClearDeletion deletes the link that orders all members to delete the resource, once all hosts have received it.
+// PlanClearDeletion deletes the link that tells all members to delete the resource, once all hosts have received it.
 func PlanClearDeletion(t status.Tree, r symlinktree.Resource, limit symlinktree.Stamp) []change.Op {
 	if e, ok := t.Entry(schema.Deleted.Of(r).Path); ok && !e.IsDeleted() && e.Stamp < limit {
 		return []change.Op{change.Delete(e.Path)}

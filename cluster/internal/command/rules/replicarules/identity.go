@@ -55,12 +55,12 @@ func diskArgs(r symlinktree.Resource, disk rules.Disk) []string {
 	return args
 }
 
-// PlanOpen is the last step of a beginning: host opens its disk.
+// PlanOpen is the last step of creating or joining a resource: host opens its disk.
 func PlanOpen(t status.Tree, r symlinktree.Resource, host string) []change.Op {
 	return append([]change.Op{change.Set(schema.Attach.Of(r, host).To(true))}, PlanFinish(t, r, host)...)
 }
 
-// PlanFinish ends a beginning, and leaves the switches as they are.
+// PlanFinish completes the creation or the join, and leaves the switches as they are.
 func PlanFinish(t status.Tree, r symlinktree.Resource, host string) (batch []change.Op) {
 	if m, unfinished := membership.Beginning(t, r, host); unfinished {
 		batch = append(batch, change.Set(schema.MemberID.Of(r, host).To(m.Finished())))
@@ -94,8 +94,9 @@ func highestLog(t status.Tree, r symlinktree.Resource, logs []logfile.Info) int6
 	return max(int64(highest), schema.MaxNr.Of(r).Get(t))
 }
 
-// AsDecided returns the changes of a batch that an interrupted end still lacks. They get the stamp of the decision, so
-// they lose against all links of a later resource or membership, also against those that are not known here.
+// AsDecided returns the changes of a batch that an interrupted leave or deletion has not made yet. They get the stamp
+// of the decision, so they lose against all links of a later resource or membership, also against those that are not
+// known here.
 func AsDecided(t status.Tree, batch []change.Op, decided symlinktree.Stamp) (rest []change.Op) {
 	for _, o := range batch {
 		switch e, _ := t.Entry(o.Path); {

@@ -61,7 +61,7 @@ func checkNotLast(t status.Tree, r symlinktree.Resource, host string) error {
 	}
 	return refusal.WouldLoseData.New(
 		fmt.Sprintf("marsadm up %s, and wait until view-is-consistent is 1 elsewhere; --force discards the data", r),
-		"it has the only complete replica: the full sync of %s is not finished, or not replayed to its end", strings.Join(others, " and "))
+		"it has the only complete replica: the initial sync or resync of %s is not finished, or not replayed to its end", strings.Join(others, " and "))
 }
 
 // CheckNotPrimary refuses if host is primary. The original waits until old status links do not count any more. Here the caller has asked
@@ -71,7 +71,7 @@ func CheckNotPrimary(t status.Tree, r symlinktree.Resource, host string, force b
 	if schema.IsPrimary.Of(r, host).Get(t) && !force {
 		if p != host && p != "" && p != symlinktree.NoHost {
 			return refusal.InUse.New(
-				fmt.Sprintf("close the device (marsadm why %s names its users): the role goes then by itself", r),
+				fmt.Sprintf("close the device (marsadm why %s names its users): marsd then demotes the node by itself", r),
 				"%s is still its actual primary, beside %s", host, p)
 		}
 		return refusal.InUse.New(

@@ -12,12 +12,12 @@ import (
 	"mars/symlinktree"
 )
 
-// Each rotation leaves tombstones of a log and of its version links. While a host is down they cannot all be removed: its links would
-// restore what was deleted. But such a host knows only the logs that existed when it was last heard, and those have the lowest numbers of
-// all that were deleted since.
+// Each rotation leaves tombstones of a log and of its version links. While a host is down they cannot all be removed:
+// its links would restore what was deleted. But such a host knows only the logs that existed when it was last
+// reachable, and those have the lowest numbers of all that were deleted since.
 
 const (
-	// longSilence is the silence after which a host counts as down here.
+	// longSilence is how long a host must be unreachable to count as down here.
 	longSilence = time.Hour
 	// knownLogs is how many logs of a resource a host that is down may have known.
 	knownLogs = 100

@@ -1,4 +1,5 @@
-// Package replicarules has the checks and plans of package replicaops.
+// Package replicarules checks and plans the life cycle of a replica: create, join, invalidate, leave and delete, and
+// the rotation and deletion of logs. It does no I/O; package replicaops carries the plans out.
 package replicarules
 
 import (
@@ -58,7 +59,8 @@ type CreatePlan struct {
 	Batches [][]change.Op
 }
 
-// PlanCreate returns the batches that create a resource, or refuses. It can follow a part of its own batches.
+// PlanCreate returns the batches that create a resource, or refuses. It can resume after a part of its batches was
+// applied.
 func PlanCreate(t status.Tree, in CreateInput) (CreatePlan, error) {
 	r, h := in.Res, in.Host
 	p := CreatePlan{Size: in.Size}
@@ -166,7 +168,7 @@ func checkSoleCreator(t status.Tree, r symlinktree.Resource, host string) error 
 // CheckNew refuses to create a resource that has members, or is being created in pools.
 func CheckNew(t status.Tree, r symlinktree.Resource) error {
 	if schema.Placed.Of(r).Exists(t) && !schema.Size.Of(r).Exists(t) {
-		return refusal.Exists.New(fmt.Sprintf("repeat the command with --size in place of the disk; marsadm delete-resource %s cancels it", r),
+		return refusal.Exists.New(fmt.Sprintf("repeat the command with --size instead of the disk; marsadm delete-resource %s cancels it", r),
 			"it is being created in pools")
 	}
 	for _, m := range append(status.Peers(t, string(r)), membership.Beginners(t, r)...) {

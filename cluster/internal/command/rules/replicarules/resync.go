@@ -43,7 +43,7 @@ func WhyNotSkipped(t status.Tree, r symlinktree.Resource, host string, now *stat
 	case now.Disk.Error != 0:
 		return noEffect + "the disk of " + host + " has failed"
 	case schema.GivenUp(t, r, host), absence.WaysOf(t, r, host).SyncIsShorter():
-		return noEffect + "verify has found a defect on " + host
+		return noEffect + "a scrub has found a defect on " + host
 	}
 	return noEffect + "the missing log is not known to be much larger than its changed blocks (marsadm why advises the option when it is)"
 }

@@ -24,10 +24,10 @@ func CheckUnattended(c *status.Context, copies status.Tree) error {
 	if err := CheckInvalidate(t, r, c.Node, false); err != nil {
 		return err
 	}
-	if err := rules.CheckUnprotected(t, r, c.Node, "sync by itself"); err != nil {
+	if err := rules.CheckUnprotected(t, r, c.Node, "resync by itself"); err != nil {
 		return err
 	}
-	// Only after its sync can this member supply the sectors that the others have lost.
+	// Only after its resync can this member supply the sectors that the others have lost.
 	step := loss.Step{Hosts: []string{c.Node}, Destroys: loss.Content &^ loss.BadBlocks}
 	if !growth.Layout(t, r, c.Node).Reads(schema.Layout.Of(r).Get(t)) {
 		step.Destroys |= loss.Snapshots | loss.RecoveryWindow

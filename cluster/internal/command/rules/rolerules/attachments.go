@@ -17,9 +17,9 @@ import (
 	"mars/symlinktree"
 )
 
-// This file has the part of CheckPrimary that protects the users of open devices.
+// This file has the checks of CheckPrimary that protect the users of open devices.
 
-// CheckRelease refuses a cluster with a release that lacks a feature of openings.
+// CheckRelease refuses a cluster with a release that lacks a feature of remote attachments.
 func CheckRelease(t status.Tree, feature schema.Row1[string, string]) error {
 	for _, host := range symlinktree.Hosts(t) {
 		if schema.Buildtag.Of(host).Exists(t) && trust.StandingOf(t, host) == trust.Member && !buildtag.Supports(t, host, feature) {
@@ -29,7 +29,7 @@ func CheckRelease(t status.Tree, feature schema.Row1[string, string]) error {
 	return nil
 }
 
-// CheckForwarding returns the primary, or why it cannot serve a new opening.
+// CheckForwarding returns the primary, or why it cannot serve a new attachment.
 func CheckForwarding(t status.Tree, r symlinktree.Resource) (primary string, err error) {
 	primary, ok := schema.Primary.Of(r).Lookup(t)
 	switch {
@@ -41,8 +41,8 @@ func CheckForwarding(t status.Tree, r symlinktree.Resource) (primary string, err
 	return primary, CheckRelease(t, schema.Forwards)
 }
 
-// checkOpenDevices refuses a handover that running users would notice: by other content, a lost line or a long wait.
-// A handover without users warns of the content, and waits for the rest.
+// checkOpenDevices refuses a handover that running users would notice, because they would see other content, lose their
+// connection or wait for long. A handover without users warns of the content, and waits for the rest.
 func checkOpenDevices(t status.Tree, r symlinktree.Resource, to string) error {
 	primary, err := CheckForwarding(t, r)
 	if err != nil {
@@ -71,15 +71,15 @@ func checkOpenDevices(t status.Tree, r symlinktree.Resource, to string) error {
 	case schema.Serving.Of(r, to).Get(t).Stops:
 		return refusal.New("repeat the command when it runs again", "marsd on %s stops", to)
 	case TemplatesMove(t, r), service.IsActive(t, r, primary):
-		return refusal.New(fmt.Sprintf("marsadm primary %s stops and starts them", r), "its services move with the role")
+		return refusal.New(fmt.Sprintf("marsadm primary %s stops and starts them", r), "its services move with the primary role")
 	}
 	return rules.CheckRunning(t, r, exclusion.Handover, AllowsHandover)
 }
 
-// CheckContent refuses a copy that verify has found different.
+// CheckContent refuses a copy that a scrub has found different.
 func CheckContent(t status.Tree, r symlinktree.Resource, host string) error {
 	if verifystate.HasWrongContent(verifystate.Verdicts(t, r, symlinktree.Members(t, r))[host]) {
-		return refusal.New(fmt.Sprintf("marsadm verify --repair %s", r), "verify has found the copy of %s different", host)
+		return refusal.New(fmt.Sprintf("marsadm verify --repair %s", r), "a scrub has found the copy of %s different", host)
 	}
 	return nil
 }

@@ -14,13 +14,13 @@ import (
 	"mars/symlinktree"
 )
 
-// This file has the rules for a change by hand of a resource with automatic failover.
+// This file has the rules for a manual role change of a resource with automatic failover.
 
 func roleRecord(t status.Tree, r symlinktree.Resource) schema.RoleRecord {
 	return auto.Record(t, r, status.Members(t, string(r)))
 }
 
-// silentHolder returns the one of the silent members that holds the role record; "" if none does.
+// silentHolder returns the unreachable member that holds the role record; "" if there is none.
 func silentHolder(t status.Tree, r symlinktree.Resource, silent []string) string {
 	if record := roleRecord(t, r); slices.ContainsFunc(silent, record.HeldBy) && status.IsMember(t, string(r), record.Holder) {
 		return record.Holder
@@ -42,8 +42,8 @@ func CheckStandby(t status.Tree, r symlinktree.Resource, host string) error {
 		hint = enrolled + "; or " + hint
 	}
 	return refusal.WouldLoseData.New(
-		fmt.Sprintf("%s; or switch %s off, and accept a loss without a bound: marsadm failover --force %s", hint, record.Holder, r),
-		"%s has not released the role, and can have continued without %s, which is no standby (last reason: %s)", record.Holder, host, why)
+		fmt.Sprintf("%s; or switch %s off, and accept an unbounded loss: marsadm failover --force %s", hint, record.Holder, r),
+		"%s has not released the primary role, and can have continued without %s, which is no standby (last reason: %s)", record.Holder, host, why)
 }
 
 // CheckQuorum refuses a host that cannot reach the voters.
@@ -63,7 +63,7 @@ func CheckVoters(t status.Tree, r symlinktree.Resource, host string) error {
 	return CheckDemotion(t, r, host)
 }
 
-// CheckDemotion refuses to demote the primary without a quorum, because not even that node could take the role again.
+// CheckDemotion refuses to demote the primary without a quorum, because not even that node could be promoted again.
 func CheckDemotion(t status.Tree, r symlinktree.Resource, host string) error {
 	if !auto.Applies(t, r, status.Members(t, string(r))) {
 		return nil
@@ -78,10 +78,10 @@ func CheckDemotion(t status.Tree, r symlinktree.Resource, host string) error {
 }
 
 func noQuorum(host string) error {
-	return refusal.New(auto.QuorumHint, "a change of the role needs the voters, and they do not answer %s", host)
+	return refusal.New(auto.QuorumHint, "a change of the primary role needs the voters, and they do not answer %s", host)
 }
 
-// CheckSilentHolder refuses a handover from a silent holder, unless host is its standby.
+// CheckSilentHolder refuses a handover from an unreachable holder, unless host is its standby.
 func CheckSilentHolder(t status.Tree, r symlinktree.Resource, host string, silent []string) error {
 	if silentHolder(t, r, silent) == "" {
 		return nil
@@ -89,13 +89,13 @@ func CheckSilentHolder(t status.Tree, r symlinktree.Resource, host string, silen
 	return CheckStandby(t, r, host)
 }
 
-// checkClaim refuses a takeover that ends at end, if its claim needs force.
+// checkClaim refuses a forced failover that ends at end, if its claim needs force.
 func checkClaim(t status.Tree, r symlinktree.Resource, host string, end logfile.Position) error {
 	record := roleRecord(t, r)
 	released, err := logfile.ParsePosition(record.End)
 	if err == nil && record.Phase == schema.RoleReleased && record.Holder != host && position.Passed(released, end) {
 		return refusal.WouldLoseData.New(fmt.Sprintf("bring %s back, or accept the loss: marsadm failover --force %s", record.Holder, r),
-			"%s has released the role at %s, but the reachable logs end at %s", record.Holder, released, end)
+			"%s has released the primary role at %s, but the reachable logs end at %s", record.Holder, released, end)
 	}
 	return CheckStandby(t, r, host)
 }

@@ -30,25 +30,26 @@ type Method string
 const (
 	Unchanged Method = "none"     // the host is primary already
 	Handover  Method = "handover" // the old primary is demoted, and no write is lost
-	Promotion Method = "takeover" // without the old primary, with all that the other members have
+	Promotion Method = "takeover" // forced failover: without the old primary, with all writes that the other members have
 )
 
 // FailoverInput has what a failover depends on beside the tree.
 type FailoverInput struct {
 	Silent   []string           // the members that do not answer
-	Force    bool               // pass over a primary that answers, and over writes that a member cannot send
+	Force    bool               // bypass a primary that answers, and writes that a member cannot send
 	MaxLoss  *time.Duration     // nil: no limit
 	Restored *PreResyncSnapshot // by an earlier step of this failover; nil: none
-	// SparesPrimary refuses to take the role from a primary that answers, by a handover or by force.
+	// SparesPrimary refuses to demote a primary that answers, by a handover or by force.
 	SparesPrimary bool
 }
 
-// Failover is the plan for the failover of one resource. Only a takeover has the fields after Old.
+// Failover is the plan for the failover of one resource. Only a forced failover has the fields after Old.
 type Failover struct {
 	Method Method
-	Old    string // the member that had the role; empty if none is known
+	Old    string // the old primary; empty if none is known
 	Reach
-	// PreResync is set if the host takes over with its kept state. Restore is set if marsd still has to restore that.
+	// PreResync is set if the host is promoted from its pre-resync snapshot. Restore is set if marsd still has to
+	// restore that.
 	PreResync *PreResyncSnapshot
 	Restore   bool
 	// FetchFirst is set if the host fetches up to End before it is designated. Otherwise marsd does so afterwards,
@@ -60,12 +61,12 @@ type Failover struct {
 	Unknown []string
 	// Lacks has the volumes of which the host has no consistent copy. They leave the resource.
 	Lacks []volume.Volume
-	// WithSilent is the part of Lost, in bytes, that silent members other than the old primary have.
+	// WithSilent is the part of Lost, in bytes, that unreachable members other than the old primary have.
 	WithSilent int64
-	// SyncMode is set if the old primary was in mode sync. KeepsConfirmed is set if that guarantees that no write is lost
-	// that a FLUSH has confirmed.
+	// SyncMode is set if the old primary was in synchronous mode. KeepsConfirmed is set if that guarantees that no
+	// write is lost that a FLUSH has confirmed.
 	SyncMode, KeepsConfirmed bool
-	// unwitnessed is set if marsd of this node did not run at the last contact with the old primary. That may have
+	// unwitnessed is set if marsd of this node was not running at the last contact with the old primary, which may have
 	// written for a long time since.
 	unwitnessed bool
 	// neverHeard is set if the tree has no heartbeat of the old primary, so that the age of its links is unknown.
@@ -81,7 +82,7 @@ type Failover struct {
 }
 
 // PlanFailover decides how the host of c becomes primary, or refuses. For a handover the checks of CheckPrimary and
-// CheckPositions remain to be made. The plan of a takeover is also valid with the refusal of its loss.
+// CheckPositions remain to be made. The plan of a forced failover is also valid with the refusal of its loss.
 func PlanFailover(c *status.Context, in FailoverInput) (Failover, error) {
 	t := c.Tree
 	r := c.Resource()
@@ -108,7 +109,7 @@ func PlanFailover(c *status.Context, in FailoverInput) (Failover, error) {
 	}
 	oldAnswers := f.Old != host && in.answers(c, f.Old)
 	if in.SparesPrimary && oldAnswers {
-		return f, refusal.New("marsadm drain "+f.Old+" hands its roles over", "its primary %s answers", f.Old)
+		return f, refusal.New("marsadm drain "+f.Old+" hands its primary roles over", "its primary %s answers", f.Old)
 	}
 	// No handover is possible in a split brain, but the last primary can go on with its own branch.
 	resumes := f.Old == host && !status.DetectSplit(t, string(r)).Found
@@ -130,12 +131,12 @@ func PlanFailover(c *status.Context, in FailoverInput) (Failover, error) {
 	return f, checkLossAccepted(t, r, host, f, in)
 }
 
-// answers reports whether a member is not silent, and its disk still counts as its replica.
+// answers reports whether a member is reachable, and its disk still counts as its replica.
 func (in FailoverInput) answers(c *status.Context, member string) bool {
 	return member != "" && !slices.Contains(in.Silent, member) && !status.Unconfirmed(c.Tree, c.Res, member)
 }
 
-// checkMayTakeOver refuses a takeover by the host of c for the reasons that do not depend on its loss.
+// checkMayTakeOver refuses a forced failover by the host of c for the reasons that do not depend on its loss.
 func checkMayTakeOver(c *status.Context, in FailoverInput, reach Reach) error {
 	t := c.Tree
 	r := c.Resource()
@@ -166,7 +167,7 @@ func checkMayTakeOver(c *status.Context, in FailoverInput, reach Reach) error {
 	return nil
 }
 
-// checkLossAccepted refuses a planned takeover that loses more than the administrator has accepted.
+// checkLossAccepted refuses a forced failover whose plan loses more than the administrator has accepted.
 func checkLossAccepted(t status.Tree, r symlinktree.Resource, host string, f Failover, in FailoverInput) error {
 	if err := checkLack(t, r, host, f, in); err != nil {
 		return err
@@ -182,7 +183,7 @@ func checkLossAccepted(t status.Tree, r symlinktree.Resource, host string, f Fai
 	return checkLoss(r, f, in.MaxLoss)
 }
 
-// stillPrimary is the refusal of a takeover beside a primary that answers.
+// stillPrimary is the refusal of a forced failover beside a primary that answers.
 func stillPrimary(r symlinktree.Resource, m string) error {
 	return refusal.InUse.New(fmt.Sprintf("close its device; or, to go on with its data, on %s: marsadm failover %s", m, r),
 		"%s answers and is still primary", m)
@@ -276,7 +277,8 @@ func PlanPromotion(t status.Tree, r symlinktree.Resource, host string, f Failove
 	return batch
 }
 
-// PlanHome stores where the role belongs, before a takeover or a drain moves it to host. An earlier home stays.
+// PlanHome records the member to which failback returns the primary role, before a failover or a drain moves the role
+// to host. An earlier record stays.
 func PlanHome(t status.Tree, r symlinktree.Resource, host string) []change.Op {
 	old := rules.OldPrimary(t, r)
 	if old == "" || old == host {
@@ -295,7 +297,8 @@ func PlanForce(t status.Tree, r symlinktree.Resource, host string) []change.Op {
 	return batch
 }
 
-// NotFetched returns what host lacks for a takeover that ends at end, "" if it has all. That includes its replayGoal.
+// NotFetched returns what host lacks for a forced failover that ends at end, "" if it has all. That includes its
+// replayGoal.
 func NotFetched(t status.Tree, r symlinktree.Resource, host string, end logfile.Position, silent []string) string {
 	x := ReachOf(t, r, host, silent)
 	if position.Passed(end, x.Has) {
@@ -307,14 +310,14 @@ func NotFetched(t status.Tree, r symlinktree.Resource, host string, end logfile.
 	return ""
 }
 
-// replayGoal returns what the replay of host has to pass before a takeover designates it; "" if there is nothing. As the
-// designated member it would stop at a fork.
+// replayGoal returns what the replay of host has to pass before a forced failover designates it; "" if there is
+// nothing. As the designated member it would stop at a fork.
 func replayGoal(t status.Tree, r symlinktree.Resource, host, writer string, end logfile.Position) string {
 	switch {
 	case beforeFork(t, r, host, writer, end):
 		return "the fork of a split brain"
 	case !Usable(t, r, host):
-		return "the end of its sync"
+		return "the end of its resync"
 	}
 	return ""
 }
@@ -327,8 +330,8 @@ func afterSyncEnd(t status.Tree, r symlinktree.Resource, host string, silent []s
 	return change.After(t, change.Delete(schema.SyncPos.Of(r, host).Path))
 }
 
-// withoutStopAtDeletedLog returns the tree without the error at which an outdated copy stops when it has replayed all of
-// its logs. That does not prevent a takeover, which counts the deleted logs as lost.
+// withoutStopAtDeletedLog returns the tree without the error at which an outdated copy stops when it has replayed all
+// of its logs. That does not prevent a forced failover, which counts the deleted logs as lost.
 func withoutStopAtDeletedLog(t status.Tree, r symlinktree.Resource, host string) status.Tree {
 	stop := schema.ReplayCode.Of(r, host)
 	if stop.Get(t).Code != -int(syscall.ENOENT) || !pool.Outdated(t, r, host) {
@@ -347,8 +350,8 @@ func beforeFork(t status.Tree, r symlinktree.Resource, host, writer string, end 
 	})
 }
 
-// checkLack refuses a takeover without some volumes if the loss has a limit. Unless forced, it also refuses if a member
-// that answers has all volumes.
+// checkLack refuses a forced failover without some volumes if the loss has a limit. Unless forced, it also refuses if a
+// member that answers has all volumes.
 func checkLack(t status.Tree, r symlinktree.Resource, host string, f Failover, in FailoverInput) error {
 	if len(f.Lacks) == 0 {
 		return nil
@@ -366,7 +369,7 @@ func checkLack(t status.Tree, r symlinktree.Resource, host string, f Failover, i
 	return nil
 }
 
-// revokedDisklessClient returns the primary that host passes over, if that has an opening; else "".
+// revokedDisklessClient returns the primary that host bypasses, if that node has a remote attachment; else "".
 func revokedDisklessClient(t status.Tree, r symlinktree.Resource, host string) string {
 	if old := rules.OldPrimary(t, r); old != host && schema.OpenOrder.Of(r, old).Exists(t) {
 		return old
@@ -374,7 +377,7 @@ func revokedDisklessClient(t status.Tree, r symlinktree.Resource, host string) s
 	return ""
 }
 
-// planRevoke closes the opening of revokedDisklessClient, so that the application can start elsewhere.
+// planRevoke closes the remote attachment of the bypassed primary, so that the application can start elsewhere.
 func planRevoke(t status.Tree, r symlinktree.Resource, host string) []change.Op {
 	if old := revokedDisklessClient(t, r, host); old != "" {
 		return []change.Op{change.Delete(schema.OpenOrder.Of(r, old).Path)}

@@ -41,7 +41,7 @@ func TestPlanFailover(t *testing.T) {
 		{"... and keeps the logs that the primary has deleted", "c", outdated, FailoverInput{Silent: aDead}, "takeover from a up to log-000000002-a,200, fetch 800 from [b], lose 300"},
 		{"... until it has replayed them", "c", outdated.With("replay-b", "log-000000002-a,200,0"), FailoverInput{Silent: aDead}, "would-lose-data: b has writes that c lacks and cannot fetch"},
 		{"an outdated copy is the only survivor", "c", outdated.With("actual-c/replay-code", "-2"), FailoverInput{Silent: []string{"a", "b"}}, "takeover from a up to log-000000001-a,300, fetch 0 from [], lose 1100"},
-		{"... and cannot read its log", "c", outdated.With("actual-c/replay-code", "-5"), FailoverInput{Silent: []string{"a", "b"}}, "would-lose-data: was given up"},
+		{"... and cannot read its log", "c", outdated.With("actual-c/replay-code", "-5"), FailoverInput{Silent: []string{"a", "b"}}, "would-lose-data: needs a resync, because"},
 		{"fetch and replay are paused", "c", rulestest.ThreeMembers.With("todo-c/connect", "0", "todo-c/allow-replay", "0"), FailoverInput{Silent: aDead}, "takeover from a up to log-000000001-a,600, fetch 300 from [b], lose 300"},
 		{"the primary had stepped down", "c", rulestest.ThreeMembers.With("primary", symlinktree.NoHost), FailoverInput{Silent: aDead}, "takeover from a up to log-000000001-a,600, fetch 300 from [b], lose 300"},
 		{"an interrupted failover", "c", rulestest.ThreeMembers.With("primary", "c"), FailoverInput{Silent: aDead}, "takeover from a up to log-000000001-a,600, fetch 300 from [b], lose 300"},
@@ -90,12 +90,12 @@ func TestPlanFailover(t *testing.T) {
 func TestHandoverToOutdatedCopy(t *testing.T) {
 	tree := rulestest.ThreeMembers.With("defaults/overdue-c", `{"given_up":true,"log":1,"outdated":true}`, "actual-c/replay-code", "-2")
 	err := CheckPrimary(tree, PrimaryInput{Res: "r", Host: "c"})
-	if err == nil || !strings.Contains(err.Error(), "was given up") {
-		t.Errorf("error %v, want that the copy was given up", err)
+	if err == nil || !strings.Contains(err.Error(), "needs a resync, because") {
+		t.Errorf("error %v, want that the copy needs a resync", err)
 	}
 }
 
-// TestUnknownWrites: a takeover names each member of which the tree may not tell everything, and no other.
+// TestUnknownWrites: a forced failover names each member of which the tree may not tell everything, and no other.
 func TestUnknownWrites(t *testing.T) {
 	steppedDown := rulestest.ThreeMembers.With("primary", symlinktree.NoHost, "actual-a/is-primary", "0", "actual-a/"+symlinktree.KnownOrder, "1000.000000000")
 	const a, b = "what a has written since shortly before its last contact, 30s ago", "whether b, which does not answer, has more"

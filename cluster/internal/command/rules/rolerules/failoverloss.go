@@ -19,9 +19,9 @@ import (
 	"mars/symlinktree"
 )
 
-// This file tells what a takeover loses, and refuses losses that the administrator has not accepted.
+// This file computes the data at risk in a forced failover, and refuses losses that the administrator has not accepted.
 
-// describeUnknown fills in the fields about the silent members.
+// describeUnknown fills in the fields about the unreachable members.
 func (f *Failover) describeUnknown(c *status.Context, silent []string) {
 	t, r := c.Tree, c.Resource()
 	f.Unknown = unknownWrites(c, f.Old, silent)
@@ -49,7 +49,7 @@ func (f *Failover) describeUnknown(c *status.Context, silent []string) {
 	}
 }
 
-// describeAttachments notes what the takeover does to each opening. The loss has to be filled in.
+// describeAttachments notes what the forced failover does to each attachment. The loss has to be filled in.
 func (f *Failover) describeAttachments(c *status.Context) {
 	t, r := c.Tree, c.Resource()
 	for _, o := range remote.Attachments(t, r) {
@@ -58,7 +58,7 @@ func (f *Failover) describeAttachments(c *status.Context) {
 		case o.Host == revokedDisklessClient(t, r, c.Host):
 			fate = "it is closed by force, and its users get errors"
 		case o.Host != c.Host && c.Silent(o.Host):
-			fate = fmt.Sprintf("that node is silent; if it stays dead: marsadm close-device %s --host=%s --force", r, o.Host)
+			fate = fmt.Sprintf("that node is unreachable; if it stays dead: marsadm close-device %s --host=%s --force", r, o.Host)
 		case o.State.Stale:
 			fate = "it stays stale"
 		case f.KeepsFlushed():
@@ -70,8 +70,8 @@ func (f *Failover) describeAttachments(c *status.Context) {
 	}
 }
 
-// backupHint tells how host gets more than fetch bytes, from a backup node; "" if it cannot. That is no reason to refuse a
-// takeover, because a backup node can claim any position.
+// backupHint tells how host gets more than fetch bytes, from a backup node; "" if it cannot. That is no reason to
+// refuse a forced failover, because a backup node can claim any position.
 func backupHint(t status.Tree, r symlinktree.Resource, host string, fetch int64, silent []string) string {
 	for _, m := range status.Members(t, string(r)) {
 		if trust.MaySupply(t, r, m) {
@@ -107,7 +107,8 @@ func checkLeastLoss(t status.Tree, r symlinktree.Resource, host string, f Failov
 	return nil
 }
 
-// checkLoss refuses a takeover whose known loss is above the limit, or cannot be measured in time. nil is no limit.
+// checkLoss refuses a forced failover whose known loss is above the limit, or cannot be measured in time. nil is no
+// limit.
 func checkLoss(r symlinktree.Resource, f Failover, limit *time.Duration) error {
 	hint := fmt.Sprintf("bring %s back, or accept the loss: marsadm failover %s", rules.OrMissing(f.Old), r)
 	hint = cmp.Or(f.backupHint, hint)
@@ -133,7 +134,7 @@ func (f Failover) exceeds(limit time.Duration) bool {
 	return f.LostTime > limit && (limit == 0 || !f.timePending())
 }
 
-// SteppedDown reports whether old has stepped down on an order, so that it cannot have written since.
+// SteppedDown reports whether old has been demoted on request, so that it cannot have written since.
 func SteppedDown(t status.Tree, r symlinktree.Resource, old string) bool {
 	order, _ := t.Entry(schema.Primary.Of(r).Path)
 	return order.Value != old && !schema.IsPrimary.Of(r, old).Get(t) && !schema.LogRecovered.Of(r, old).Is(t, false) &&
@@ -164,8 +165,8 @@ func unknownWrites(c *status.Context, old string, silent []string) (list []strin
 }
 
 // missingConfirmers counts the hosts that may have confirmed the last FLUSH of old, and whose logs host does not get. A
-// member that has left, or that has begun a full sync, does not have these logs any more. A former member stops counting
-// when old has found its confirmed writes on enough others.
+// member that has left, or that has begun a full resync, does not have these logs any more. A former member stops
+// counting when old has found its confirmed writes on enough others.
 func missingConfirmers(t status.Tree, r symlinktree.Resource, host, old string, silent []string) (n int) {
 	counted := schema.SyncMembers.Of(r, old).Get(t)
 	for _, m := range hostsWithDisk(t, r) {
@@ -198,7 +199,7 @@ func hostsWithDisk(t status.Tree, r symlinktree.Resource) (hosts []string) {
 	return hosts
 }
 
-// KeepsFlushed reports whether a takeover certainly keeps each write that a FLUSH has confirmed.
+// KeepsFlushed reports whether a forced failover certainly keeps each write that a FLUSH has confirmed.
 func (f Failover) KeepsFlushed() bool {
 	losesNothing := f.PreResync == nil && f.Silence > 0 && f.lossText() == "" && len(f.Unknown) == 0
 	return f.KeepsConfirmed || losesNothing
@@ -226,14 +227,14 @@ func (f Failover) lossText() string {
 	return strings.Join(parts, ", and ")
 }
 
-// Statement tells what a takeover loses, in lines.
+// Statement describes the data at risk in a forced failover, in lines of text.
 func (f Failover) Statement() []string {
 	lines := []string{"known loss: none (0 bytes, 0 s)"}
 	if text := f.lossText(); text != "" {
 		lines[0] = "known loss: " + text
 	}
 	if f.Restore && f.Lost > 0 && !f.PreResync.Discarded {
-		lines = append(lines, "that is an upper limit: marsd first replays the logs that continue the kept state")
+		lines = append(lines, "that is an upper limit: marsd first replays the logs that continue the pre-resync snapshot")
 	}
 	if f.WithSilent > 0 {
 		lines = append(lines, status.SizeText(f.WithSilent)+" of them are on a replica that does not answer")
@@ -245,11 +246,11 @@ func (f Failover) Statement() []string {
 		lines = append(lines, "unknown: "+text)
 	}
 	if f.KeepsConfirmed {
-		lines = append(lines, "mode sync: no write is lost that a FLUSH has confirmed")
+		lines = append(lines, "synchronous mode: no write is lost that a FLUSH has confirmed")
 	} else if bound := f.standbyOf.Limits.MaxLoss; bound > 0 {
 		lines = append(lines, fmt.Sprintf("this node is a standby: all lost writes, also unknown ones, span at most %s", bound))
 	} else if f.SyncMode {
-		lines = append(lines, "mode sync: writes that a FLUSH has confirmed can be lost, because a member that confirms is missing")
+		lines = append(lines, "synchronous mode: writes that a FLUSH has confirmed can be lost, because a member that confirms is missing")
 	}
 	if f.KeepsConfirmed && f.idleClients && !f.standbyOf.Active() {
 		lines = append(lines, f.idleClientsText())

@@ -21,31 +21,31 @@ import (
 	"mars/symlinktree"
 )
 
-// A member whose sync has lost its source takes over in two steps: marsd restores the state from before the sync, and
-// the member takes over as the consistent replica that it is then.
+// A member that loses its source during a resync is promoted in two steps. First marsd restores the pre-resync
+// snapshot. Then the member is promoted like any consistent replica.
 
-// PreResyncSnapshot is the state from before a sync with which a member takes over.
+// PreResyncSnapshot describes the pre-resync snapshot from which a member is promoted.
 type PreResyncSnapshot struct {
 	At    logfile.Position
 	Age   time.Duration // of its last write
-	Wrong bool          // verify had found its content different
-	// Discarded is set unless the state is known to be in the history of the old primary.
+	Wrong bool          // a scrub had found its content different
+	// Discarded is set unless the snapshot is known to be in the history of the old primary.
 	Discarded bool
 }
 
 func (k PreResyncSnapshot) String() string {
-	text := fmt.Sprintf("the state from before its sync, whose last write is %s old (%v)", status.SpanText(k.Age.Seconds()), k.At)
+	text := fmt.Sprintf("a pre-resync snapshot, whose last write is %s old (%v)", status.SpanText(k.Age.Seconds()), k.At)
 	if k.Discarded {
 		text += ", and which can have the discarded writes of a split brain"
 	}
 	if k.Wrong {
-		text += ", and in which verify had found wrong content"
+		text += ", and in which a scrub had found wrong content"
 	}
 	return text
 }
 
-// preResyncSnapshotOf returns the state that a member keeps or has restored; nil if there is none. restore: its disk does not
-// have that state now.
+// preResyncSnapshotOf returns the pre-resync snapshot that a member keeps or has restored; nil if there is none.
+// restore is set if its disk does not have that content now.
 func preResyncSnapshotOf(c *status.Context, host string) (k *PreResyncSnapshot, restore bool) {
 	link := schema.KeptState.Of(c.Resource(), host)
 	v := buildtag.PreResyncSnapshot(c.Tree, c.Resource(), host)
@@ -67,7 +67,8 @@ func Usable(t status.Tree, r symlinktree.Resource, host string) bool {
 	return status.Unsynced(t, r, host) == nil || growth.ConsistentSize(t, r, host) > 0
 }
 
-// planPreResyncSnapshot plans a takeover with the kept state. applies is false if the ordinary rules decide.
+// planPreResyncSnapshot plans a forced failover with the pre-resync snapshot. applies is false if the ordinary rules
+// decide.
 func planPreResyncSnapshot(c *status.Context, in FailoverInput) (f Failover, applies bool, err error) {
 	t := c.Tree
 	r := c.Resource()
@@ -97,7 +98,7 @@ func planPreResyncSnapshot(c *status.Context, in FailoverInput) (f Failover, app
 		return f, false, nil
 	case !in.Force:
 		return f, true, refusal.WouldLoseData.New(
-			fmt.Sprintf("bring %s back; or marsadm failover --force %s returns to that state", rules.OrMissing(f.Old), r),
+			fmt.Sprintf("bring %s back; or marsadm failover --force %s restores that snapshot", rules.OrMissing(f.Old), r),
 			"%v, but %s keeps %v", status.Unsynced(t, r, host), host, kept)
 	}
 	if err := checkMayServePreResync(t, r, host, in.Silent); err != nil {
@@ -115,7 +116,7 @@ func planPreResyncSnapshot(c *status.Context, in FailoverInput) (f Failover, app
 	return f, true, checkLack(t, r, host, f, in)
 }
 
-// checkMayServePreResync refuses a host that may not become primary with its kept state, even by force.
+// checkMayServePreResync refuses a host that may not become primary with its pre-resync snapshot, even by force.
 func checkMayServePreResync(t status.Tree, r symlinktree.Resource, host string, silent []string) error {
 	if err := rules.CheckMayServe(t, r, host); err != nil {
 		return err
@@ -126,17 +127,18 @@ func checkMayServePreResync(t status.Tree, r symlinktree.Resource, host string, 
 	return checkNoPrimaryAnswers(t, r, host, silent)
 }
 
-// checkStateLost refuses a member that has lost both its kept state and the source of its sync. Waiting does not help it.
+// checkStateLost refuses a member that has lost both its pre-resync snapshot and the source of its resync. Waiting does
+// not help it.
 func checkStateLost(t status.Tree, r symlinktree.Resource, host string, silent []string) error {
 	v, old := buildtag.PreResyncSnapshot(t, r, host), rules.OldPrimary(t, r)
 	if v.Phase != schema.StateLost || !slices.Contains(silent, old) || Usable(t, r, host) || reachesSyncEnd(t, r, host, silent) {
 		return nil
 	}
 	return refusal.WouldLoseData.New(fmt.Sprintf("bring %s back, or run it on a consistent member", old),
-		"%v, and %s has lost its earlier state: %s", status.Unsynced(t, r, host), host, v.Why)
+		"%v, and %s has lost its pre-resync snapshot: %s", status.Unsynced(t, r, host), host, v.Why)
 }
 
-// reachesSyncEnd reports whether host has copied everything, and replays the rest without the silent members.
+// reachesSyncEnd reports whether host has copied everything, and replays the rest without the unreachable members.
 func reachesSyncEnd(t status.Tree, r symlinktree.Resource, host string, silent []string) bool {
 	end, copied := schema.SyncPos.Of(r, host).Lookup(t)
 	return copied && !rules.NeedsSync(t, r, host) && rules.ReplayError(t, r, host) == "" &&
@@ -186,7 +188,7 @@ func betterSyncing(t status.Tree, r symlinktree.Resource, host string, kept PreR
 		}
 	}
 	if best := finding.BestPreResync(t, r, history.Read(t, r), rules.OldPrimary(t, r), keepers); best != host {
-		return best, "keeps a better state"
+		return best, "keeps a better pre-resync snapshot"
 	}
 	return "", ""
 }
@@ -218,8 +220,9 @@ func checkNoPrimaryAnswers(t status.Tree, r symlinktree.Resource, host string, s
 	return nil
 }
 
-// describePreResyncLoss fills in what the takeover loses. Before the restore that is all after the kept state. Afterwards the
-// logs count that are here or can be fetched, because marsd replays them before it becomes primary.
+// describePreResyncLoss fills in what the forced failover loses. Before the restore that is all after the pre-resync
+// snapshot. Afterwards the logs count that are here or can be fetched, because marsd replays them before it becomes
+// primary.
 func (f *Failover) describePreResyncLoss(c *status.Context, silent []string) {
 	t := c.Tree
 	r := c.Resource()
@@ -253,12 +256,13 @@ func (f *Failover) describePreResyncLoss(c *status.Context, silent []string) {
 	f.backupHint = ""
 	f.standbyOf = schema.RoleRecord{}
 	if rel.Kind == history.Unknown {
-		f.Unknown = append(f.Unknown, "how much was written after that state")
+		f.Unknown = append(f.Unknown, "how much was written after that snapshot")
 	}
 	f.describeAttachments(c)
 }
 
-// PlanRestore orders the restore of the kept state. An interrupted invalidate can have left the switches off.
+// PlanRestore requests the restore of the pre-resync snapshot. An interrupted invalidate can have left the switches
+// off.
 func PlanRestore(t status.Tree, r symlinktree.Resource, host string) []change.Op {
 	return append([]change.Op{
 		change.Set(schema.KeptStateOrder.Of(r, host).To(schema.RestoreState)), change.Set(schema.Attach.Of(r, host).To(true)),

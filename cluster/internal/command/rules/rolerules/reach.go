@@ -18,7 +18,7 @@ import (
 	"mars/symlinktree"
 )
 
-// Reach tells how much of the history of its resource a member can get without the silent members.
+// Reach tells how much of the history of its resource a member can get without the unreachable members.
 type Reach struct {
 	// Has is the end of the logs that the member has, and End that of the logs that it can fetch.
 	Has, End logfile.Position
@@ -28,7 +28,7 @@ type Reach struct {
 	Unlogged bool     // writes of unknown size follow End that are in no log (emergency mode)
 	Writer   string   // the member that has written the end of the history
 	// Fuller is a member that answers and has writes after End, but cannot send them: its disk is detached, or it has
-	// them from a full sync.
+	// them from a full resync.
 	Fuller string
 }
 
@@ -148,8 +148,8 @@ func lengthOf(h *history.History, p history.Part) int64 {
 	return h.Length(p.Log)
 }
 
-// leaderHasWritten reports whether the member that had the role last has begun a log. If not, it may lack a part of the
-// history, and the other members do not follow beyond its position.
+// leaderHasWritten reports whether the last primary has begun a log. If not, it may lack a part of the history, and the
+// other members do not follow beyond its position.
 func leaderHasWritten(t status.Tree, r symlinktree.Resource) bool {
 	old := rules.OldPrimary(t, r)
 	at, known := history.Read(t, r).Stands(old)
@@ -187,7 +187,8 @@ func LostTime(c *status.Context, x Reach) time.Duration {
 	return -1
 }
 
-// MeasureLoss returns the value of the link lost-time of this node; false unless it lacks log of a silent primary.
+// MeasureLoss returns the value of the link lost-time of this node; false unless it lacks log of an unreachable
+// primary.
 func MeasureLoss(c *status.Context) (loss schema.MeasuredLoss, ok bool) {
 	t, r := c.Tree, c.Resource()
 	if !schema.IsAttached.Of(r, c.Node).Get(t) || !schema.Disk.Of(r, c.Node).Exists(t) || !c.Silent(rules.OldPrimary(t, r)) {

@@ -1,4 +1,5 @@
-// Package rolerules has the checks and plans of package roleops.
+// Package rolerules decides whether a member may become primary, by a handover or a failover, and what data that would
+// lose. It does no I/O; package roleops carries the plans out.
 package rolerules
 
 import (
@@ -23,14 +24,14 @@ type PrimaryInput struct {
 	Res               symlinktree.Resource
 	Host              string
 	Force, IgnoreSync bool
-	LongAgo           symlinktree.Stamp // a host whose last heartbeat is older does not sync
+	LongAgo           symlinktree.Stamp // a host whose last heartbeat is older does not count as syncing
 	AcceptLack        bool              // the host may lack volumes, as with Force
 	FetchPaused       bool              // check as if fetch were paused
 	Live              bool              // devices stay open
 }
 
-// CheckPrimary checks everything that can be checked before a handover begins. Each change of the role asks it,
-// whether marsadm, a cluster manager or marsd starts that.
+// CheckPrimary checks everything that can be checked before a handover begins. Each change of the primary role calls
+// it, whether marsadm, a cluster manager or marsd starts that.
 func CheckPrimary(t status.Tree, in PrimaryInput) error {
 	if err := checkNextPrimary(t, in); err != nil || !in.Live {
 		return err
@@ -41,17 +42,17 @@ func CheckPrimary(t status.Tree, in PrimaryInput) error {
 	return checkOpenDevices(t, in.Res, in.Host)
 }
 
-// AllowsHandover reports whether a handover may run beside an operation. CheckPrimary judges the syncs, and the next
-// primary takes over an order for pool disks.
+// AllowsHandover reports whether a handover may run beside an operation. CheckPrimary judges the resyncs, and the next
+// primary continues a request for pool disks.
 func AllowsHandover(op exclusion.Operation) bool { return op.Kind == exclusion.Sync || op.Host == "" }
 
-// MayReturn reports whether the role can return to old, because host is designated and has not become primary.
+// MayReturn reports whether the primary role can return to old, because host is designated and has not become primary.
 func MayReturn(t status.Tree, r symlinktree.Resource, host, old string) bool {
 	waits := schema.Primary.Of(r).Is(t, host) && !schema.IsPrimary.Of(r, host).Get(t)
 	return waits && old != host && status.IsMember(t, string(r), old) && !rules.DiskFails(t, r, old)
 }
 
-// checkNextPrimary refuses a host that cannot take the role.
+// checkNextPrimary refuses a host that cannot become primary.
 func checkNextPrimary(t status.Tree, in PrimaryInput) error {
 	r, h := in.Res, in.Host
 	if err := rules.CheckMayServe(t, r, h); err != nil {
@@ -139,21 +140,21 @@ func checkSwitchesOn(t status.Tree, in PrimaryInput) error {
 	return nil
 }
 
-// checkOthersSynced refuses a handover while another member has an unfinished sync, which would start over. It does not if the disk of
-// the old primary fails: then the handover is more important.
+// checkOthersSynced refuses a handover while another member has an unfinished resync, which would start over. It does
+// not if the disk of the old primary fails: then the handover is more important.
 func checkOthersSynced(t status.Tree, in PrimaryInput, old string) error {
 	if in.Force || in.IgnoreSync || rules.DiskFails(t, in.Res, old) {
 		return nil
 	}
-	// A sync has no source if no primary is designated, or if that has to be copied itself, for example because the device has grown
-	// meanwhile. Then no sync continues before another host is primary.
+	// A resync has no source if no primary is designated, or if that has to be copied itself, for example because the
+	// device has grown meanwhile. Then no resync continues before another host is primary.
 	oldNeedsSync := old != "" && !schema.IsPrimary.Of(in.Res, old).Get(t) && rules.NeedsSync(t, in.Res, old)
 	if schema.Primary.Of(in.Res).Is(t, symlinktree.NoHost) || oldNeedsSync {
 		return nil
 	}
 	return rules.CheckRunning(t, in.Res, exclusion.Handover, func(op exclusion.Operation) bool {
 		heard, known := schema.Time.Of(op.Host).Lookup(t)
-		silent := !known || heard < in.LongAgo // a host that has been silent for long does not sync
+		silent := !known || heard < in.LongAgo // a host that has been unreachable for long does not count as syncing
 		waits := volumerules.WaitsForDisk(t, in.Res, op.Host) || schema.CopyStopped.Of(in.Res, op.Host).Get(t)
 		takesPart := op.Host == in.Host || op.Host == old
 		return op.Kind != exclusion.Sync || takesPart || silent || waits
@@ -205,10 +206,11 @@ func CheckDesignationAnswered(t status.Tree, r symlinktree.Resource, dead []stri
 		"%s is designated and unreachable, and can have become primary", p.V)
 }
 
-// CheckDesignated returns an error if another command has designated a different host than expected. It ends waits for the role.
+// CheckDesignated returns an error if another command has designated a different host than expected. It aborts the
+// waits for a role change.
 func CheckDesignated(t status.Tree, r symlinktree.Resource, expected string) error {
 	if p := schema.Primary.Of(r).Get(t); p != expected {
-		return refusal.New(fmt.Sprintf("marsadm view %s; to move the role again, repeat the command when %s has it", r, p),
+		return refusal.New(fmt.Sprintf("marsadm view %s; to move the primary role again, repeat the command when %s has it", r, p),
 			"%s has been designated meanwhile", rules.OrMissing(p))
 	}
 	return nil

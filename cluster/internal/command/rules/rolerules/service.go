@@ -27,8 +27,8 @@ func CheckService(t status.Tree, r symlinktree.Resource, host string) error {
 	return refusal.New("remove the cause, or choose another member", "%s cannot run the service: %s", host, why)
 }
 
-// CheckServiceCanFollow refuses a handover after which the service could not run, although it can on old. A service
-// that runs there counts, also with keys that no member could start.
+// CheckServiceCanFollow refuses a handover after which the service could not run, although it can run on old. A service
+// that is running there counts, even if no member could start it with its present keys.
 func CheckServiceCanFollow(t status.Tree, r symlinktree.Resource, old, host string) error {
 	if old == "" || old == host {
 		return nil

@@ -10,7 +10,7 @@ import (
 	"mars/symlinktree"
 )
 
-// condition is the condition of wait-resource.
+// condition is what wait-resource waits for.
 type condition struct {
 	Text   string
 	State  bool   // with is-: state that marsd reports, else a switch or the designation

@@ -91,15 +91,15 @@ func checkReady(t status.Tree, r symlinktree.Resource, primary, member string) e
 	return nil
 }
 
-// checkNoRecoveryWindow refuses to delete snapshots or the past with their resource, unless forced. It always refuses while a
-// snapshot is in use.
+// checkNoRecoveryWindow refuses to delete snapshots or a recovery window together with their resource, unless forced.
+// It always refuses while a snapshot is in use.
 func checkNoRecoveryWindow(t status.Tree, r symlinktree.Resource, host string, force bool) error {
 	switch names, used := rules.LiveSnapshots(t, r, host); {
 	case used != "":
 		return refusal.InUse.New("close it", "%s: %s", r, used)
 	case !force && (len(names) > 0 || schema.Retained.Of(r, host).Exists(t)):
 		return refusal.WouldLoseData.New("--force deletes them",
-			"%s has snapshots or a past of %s, which would end with that resource", host, r)
+			"%s has snapshots or a recovery window of %s, which would be deleted with that resource", host, r)
 	}
 	return nil
 }
@@ -114,7 +114,7 @@ func Behind(t status.Tree, r symlinktree.Resource, primary string) (missing stri
 	return missing, err
 }
 
-// Unequal describes why the disks of a resource may differ; "" if the last primary has stepped down, and each disk has
+// Unequal describes why the disks of a resource may differ; "" if the last primary has been demoted, and each disk has
 // all of its log.
 func Unequal(t status.Tree, r symlinktree.Resource, last string) (missing string, err error) {
 	end, _ := history.Read(t, r).Stands(last)
@@ -130,8 +130,8 @@ func Unequal(t status.Tree, r symlinktree.Resource, last string) (missing string
 	return Behind(t, r, last)
 }
 
-// PlanHandDisksOver gives the disks of other to the new volume, and then ends all memberships of other. The link size of
-// other stays, so that an interrupted command can continue.
+// PlanHandDisksOver gives the disks of other to the new volume, and then removes all memberships of other. The link
+// size of other stays, so that an interrupted command can continue.
 func PlanHandDisksOver(t status.Tree, in LayoutInput, other symlinktree.Resource) (give, end []change.Op) {
 	block := cmp.Or(schema.BlockSize.Of(other).Get(t), symlinktree.DefaultBlockSize)
 	give = []change.Op{change.Set(schema.VolumeBlockSize.Of(in.Res, in.Name).To(block))}

@@ -15,7 +15,8 @@ import (
 
 // This file has the rules for a member that has consistent copies of the earlier volumes only: see growth.Lacks.
 
-// CheckUsable is checkSynced for a host that becomes primary. With acceptLack it may lack the later volumes.
+// CheckUsable refuses to promote a host without a consistent copy of the volumes. With acceptLack it may lack the later
+// volumes.
 func CheckUsable(t status.Tree, r symlinktree.Resource, host string, acceptLack bool) error {
 	lacks := growth.Lacks(t, r, host)
 	if len(lacks) == 0 {
@@ -32,7 +33,7 @@ func CheckUsable(t status.Tree, r symlinktree.Resource, host string, acceptLack 
 		"(with --force while the primary answers)", hint, r), "%s lacks the volume %s", host, rules.DeviceNames(r, lacks))
 }
 
-// WaitsForDisk reports whether the sync of host stands before a volume for which it has no disk.
+// WaitsForDisk reports whether the resync of host has stopped at a volume for which it has no disk.
 func WaitsForDisk(t status.Tree, r symlinktree.Resource, host string) bool {
 	lacks := growth.Lacks(t, r, host)
 	return len(lacks) > 0 && growth.Disk(t, r, host, lacks[0]).Path == ""
@@ -45,7 +46,7 @@ func WithAllVolumes(t status.Tree, r symlinktree.Resource, leaveOut ...string) [
 	})
 }
 
-// LackText tells what becomes of the volumes that host lacks when it takes over.
+// LackText tells what becomes of the volumes that host lacks when it is promoted.
 func LackText(r symlinktree.Resource, host string, lacks []volume.Volume) string {
 	return fmt.Sprintf("%s lacks the volume %s, which leaves the resource; its disks on the other members stay as they are",
 		host, rules.DeviceNames(r, lacks))
@@ -72,7 +73,7 @@ func VolumesDiffer(t status.Tree, r symlinktree.Resource, host, primary string) 
 
 // SeparateOrders tells that resources have no common write order.
 func SeparateOrders(resources []string) string {
-	return fmt.Sprintf("%s are separate resources with no common write order, so they can be at different moments. "+
+	return fmt.Sprintf("%s are separate resources with no common write order, so they can be at different points in time. "+
 		"If one application uses them, make them volumes of one resource: marsadm add-volume %s NAME --from-resource %s",
 		rules.Words(resources), resources[0], resources[1])
 }

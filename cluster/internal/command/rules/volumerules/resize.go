@@ -70,7 +70,7 @@ func DisksBelow(t status.Tree, r symlinktree.Resource, name string, size int64) 
 	return strings.Join(list, ", ")
 }
 
-// CompleteReplicas returns the members other than host that need no full sync.
+// CompleteReplicas returns the members other than host that have a complete copy.
 func CompleteReplicas(t status.Tree, r symlinktree.Resource, host string) []string {
 	return slices.DeleteFunc(status.Members(t, string(r)), func(m string) bool { return m == host || rules.NeedsSync(t, r, m) })
 }

@@ -1,4 +1,5 @@
-// Package volumerules has the checks and plans of package volumeops.
+// Package volumerules checks and plans the changes of the volumes of a resource: adding, removing and enlarging them,
+// and giving them disks. It does no I/O; package volumeops carries the plans out.
 package volumerules
 
 import (
@@ -39,7 +40,7 @@ func checkSteady(t status.Tree, r symlinktree.Resource, host string) error {
 		return refusal.New("free space on "+host+" and wait until it is over", "%s is in emergency mode on %s", r, host)
 	}
 	if phase := schema.Rewinding.Of(r, host).Get(t).Phase; phase == schema.RewindStuck || phase == schema.RewindOpen {
-		return refusal.New(fmt.Sprintf("marsadm why %s", r), "a rewind of %s has not finished", r)
+		return refusal.New(fmt.Sprintf("marsadm why %s", r), "a rollback of %s has not finished", r)
 	}
 	return nil
 }
@@ -53,7 +54,7 @@ type LayoutInput struct {
 	Force  bool
 }
 
-// CheckAddVolume refuses unless the host can add a volume now. The pools may have an order for its disks.
+// CheckAddVolume refuses unless the host can add a volume now. The pools may have a request for its disks.
 func CheckAddVolume(t status.Tree, in LayoutInput) error {
 	return checkLayoutChange(t, in, exclusion.AddVolume)
 }
@@ -132,7 +133,7 @@ func CheckLayoutText(l volume.Layout) error {
 }
 
 // PlanForgetDisks deletes the links of the other members that could apply to a new volume. An interrupted command can
-// have left them, also on a silent member, and they would declare a disk equal that is not.
+// have left them, also on an unreachable member, and they would declare a disk equal that is not.
 func PlanForgetDisks(t status.Tree, in LayoutInput) (batch []change.Op, err error) {
 	start := schema.Size.Of(in.Res).Get(t)
 	for _, m := range status.Members(t, string(in.Res)) {

@@ -62,7 +62,7 @@ func TestCheckAddVolume(t *testing.T) {
 		{"no build tag", rulestest.ThreeMembers, nil, true, "runs on a b c"},
 		{"split brain", forked, nil, true, "split brain"},
 		{"emergency mode", present.With("actual-a/is-emergency", "1"), nil, true, "emergency mode"},
-		{"rewind", present.With("actual-a/rewinding", "running,"), nil, true, "rewind"},
+		{"rewind", present.With("actual-a/rewinding", "running,"), nil, true, "rollback"},
 		{"a member zeroes", present.With("size", "8192", "syncstatus-a", "8192", "actual-b/replica-size", "4096", "grown-by-zeroes", "4096,8192"), nil, true, "not finished on b"},
 		{"silent member", present, []string{"c"}, false, "c does not answer"},
 		{"silent member, forced", present, []string{"c"}, true, ""},

@@ -1,4 +1,4 @@
-// Package desiredfile reads and writes a desired state as YAML.
+// Package desiredfile reads and writes cluster.yaml, the desired state of a cluster.
 package desiredfile
 
 import (
@@ -18,7 +18,7 @@ import (
 	"mars/symlinktree"
 )
 
-// DefaultsKey is the key of the defaults in a file.
+// DefaultsKey is the key of the defaults in cluster.yaml.
 const DefaultsKey = "defaults"
 
 // Parse reads a file. It returns a usage error for each mistake, with its line.
