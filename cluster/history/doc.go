@@ -20,7 +20,7 @@
 //	two logs with the same number                        diverged
 //	a member's copy is another log of that name          diverged where that log begins (link other-log)
 //	a log continues another log of the same name         diverged
-//	a gap in between                                     behind; only a full resync brings what was written in emergency mode
+//	a gap in between                                     behind; only a resync brings the writes of emergency mode
 //	a primary has logs that its disk does not have yet   they are its history if they continue from the position of its disk
 //	a link that decides is missing                       unknown, with the name of the link
 //

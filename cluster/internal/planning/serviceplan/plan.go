@@ -11,7 +11,8 @@
 //
 // # Non-guarantees
 //
-//   - A forced failover does not wait for the units of the old primary. Only automatic failover fences its device and virtual IP.
+//   - A forced failover does not wait for the units of the old primary. Only automatic failover fences its device and
+//     virtual IP.
 package serviceplan
 
 import (
