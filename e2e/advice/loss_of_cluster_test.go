@@ -50,7 +50,7 @@ func TestAdviceAfterLoss(t *testing.T) {
 
 	replaceCluster("third", "units: [app]")
 	rig.WantSaid(n, 1, "another key: give --key", "restore", "offsite", "--all")
-	rig.WantSaid(n, 1, "which has later moments", "restore", "offsite", "--all", "--key="+keyOf("first"))
+	rig.WantSaid(n, 1, "which has later recovery points", "restore", "offsite", "--all", "--key="+keyOf("first"))
 	rig.WantSaid(n, 0, "keys of the archive: address 192.0.2.10/24", "restore", "offsite", "--all", "--key="+keyOf("second"))
 	rig.WantDevice(n, "r0", content)
 }

@@ -50,7 +50,7 @@ func TestAdviceRestore(t *testing.T) {
 
 	a.FillDevice("source", 4*rig.MiB, 'L')
 	a.Adm("backup", "source", target, key)
-	rig.WantSaid(b, 1, "another moment", "restore", target, key, "--as=r0", "--resource=source")
+	rig.WantSaid(b, 1, "another point in time", "restore", target, key, "--as=r0", "--resource=source")
 	operator.Follow(b, "restore-incomplete")
 	rig.WantDevice(b, "r0", rig.ReadFile(t, image))
 	rig.WantSaid(b, 1, "exists already", "restore", target, key, "--as=r0")

@@ -79,15 +79,15 @@ func TestBackupAndRestore(t *testing.T) {
 	if info, _ := os.Stat(out); info.Sys().(*syscall.Stat_t).Blocks*512 > 48*rig.MiB {
 		t.Error("the restored file has no holes")
 	}
-	alone(t, nil, 0, "sound headers", "archive", "check", target) // it withdraws the fault
+	alone(t, nil, 0, "intact headers", "archive", "check", target) // it withdraws the fault
 	_, listed, _ := strings.Cut(alone(t, nil, 0, "DISK: 96", "archive", "list", target), "\nbackup")
 	at := strings.Join(strings.Fields(listed)[:3], " ")
 	alone(t, nil, 1, "--force overwrites it", "restore", target, out, "--at", at)
-	alone(t, nil, 1, "the nearest moment is '"+at, "restore", target, out, "--at", "2h")
+	alone(t, nil, 1, "the nearest recovery point is '"+at, "restore", target, out, "--at", "2h")
 	rig.Same(t, "the disk after refusals", rig.ReadFile(t, out), image)
 	alone(t, nil, 0, "restored r0", "restore", target, out, "--at", at, "--force")
 	rig.Same(t, "the first backup", rig.ReadFile(t, out), first)
-	alone(t, nil, 0, "are sound", "archive", "check", target, "--read")
+	alone(t, nil, 0, "are intact", "archive", "check", target, "--read")
 
 	testutil.Program(t, "nbdcopy")
 	alone(t, nil, 0, "", "archive", "open", target, "--writable", "--", "sh", "-c",
@@ -111,7 +111,7 @@ func TestNewBackupDiskServesAllResources(t *testing.T) {
 	rig.WantSaid(a, 1, "--create", "backup", "r1", target)
 	a.Adm("backup", "r0", target, "--force")
 	rig.WantSaid(a, 0, "as a full backup", "backup", "r1", target)
-	alone(t, nil, 0, "are sound", "archive", "check", target, "--read")
+	alone(t, nil, 0, "are intact", "archive", "check", target, "--read")
 }
 
 // TestArchiveInPools: an encrypted archive follows a move, and becomes a new resource with all its volumes.

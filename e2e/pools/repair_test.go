@@ -20,7 +20,7 @@ func TestPoolResizeDuringSync(t *testing.T) {
 	b.Adm("detach", "r0")
 	b.Hand("ln -sfn 0 resource-r0/syncstatus-hostb") // as invalidate, which would also start the sync
 	b.Adm("attach", "r0")
-	rig.WantSaid(a, 1, "hostb has not ended its full sync", "resize", "r0.wal", "2M", "--timeout=3", "--verbose")
+	rig.WantSaid(a, 1, "hostb has not finished its full resync", "resize", "r0.wal", "2M", "--timeout=3", "--verbose")
 	b.Adm("resume-sync", "r0")
 	a.Adm("resize", "r0.wal", "2M")
 	b.StoresInPool(a.FillDevice("r0.wal", 2*rig.MiB, 'X'))

@@ -228,7 +228,7 @@ func TestFailoverWhileMembersDie(t *testing.T) {
 	t.Run("the member that has more", func(t *testing.T) {
 		x := lagging(t)
 		x.A.Kill()
-		if out, err := run(x, "fetching them first", x.B.Kill); err == nil || !strings.Contains(out, "hostb has become silent") || x.C.Res("primary") != x.A.Name {
+		if out, err := run(x, "fetching them first", x.B.Kill); err == nil || !strings.Contains(out, "hostb has become unreachable") || x.C.Res("primary") != x.A.Name {
 			t.Fatalf("%v, want a refusal that changes no role: %s", err, out)
 		}
 		if out := x.C.Adm("failover", "r0"); !strings.Contains(out, "on a replica that does not answer") {

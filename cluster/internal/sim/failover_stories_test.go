@@ -244,7 +244,7 @@ func (w *world) duringFetch(f func()) *failoverRun {
 func sourceDies(w *world) {
 	w.loseAheadOfB()
 	f := w.duringFetch(func() { w.fail(w.nodes[2], kill, 0) })
-	w.expect(!f.ordered && strings.Contains(f.text, "c has become silent"), "want a refusal that names c: %s", f.text)
+	w.expect(!f.ordered && strings.Contains(f.text, "c has become unreachable"), "want a refusal that names c: %s", f.text)
 	f = w.nodes[1].failOver()
 	w.expect(f.ok && !strings.Contains(f.text, "known loss: none"), "want a takeover with a known loss: %s", f.text)
 }

@@ -194,7 +194,7 @@ func (m *model) judge(c *command) {
 	if c.code == adm.ExitFailed && clean && c.args[0] != "open-device" && !m.inUse() {
 		m.hint = hintOf(c)
 	}
-	if strings.Contains(c.text, "ends the past and the snapshots on "+c.on.name) { // the command has named the loss
+	if strings.Contains(c.text, "deletes the recovery window and the snapshots on "+c.on.name) { // the command has named the loss
 		m.machines[c.on].mayLoseRecoveryWindow = true
 	}
 	m.noteNamedLosses(c)

@@ -77,7 +77,7 @@ func (m *model) fallBack(n *node, ops int64, fault string) {
 	had := m.machines[n].invalidated.had
 	before := slices.DeleteFunc(slices.Clone(m.versions), func(v *version) bool { return m.mismatch(had, []*version{v}) != "" })
 	continued := slices.ContainsFunc(before, func(v *version) bool { return v.leadsTo(m.heads[n]) })
-	if strings.Contains(c.text, "returns to") && len(before) > 0 && !continued {
+	if strings.Contains(c.text, "reverts to") && len(before) > 0 && !continued {
 		m.w.violation("kept-state", "the device on %s does not continue %v, which it had before its sync", n.name, before)
 	}
 }

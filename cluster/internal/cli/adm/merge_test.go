@@ -144,7 +144,7 @@ func TestMergeClusterTimesOut(t *testing.T) {
 			}
 		}
 		testutil.WaitFor(t, testutil.Timeout, "the last probe is answered", func() bool { return r.link("local-hosta/probe") == "" })
-		if res := r.run("--timeout=1.5", "merge-cluster", "hostl", "10.9.1.1"); res.code != ExitTimeout || !strings.Contains(res.err, "taken back") {
+		if res := r.run("--timeout=1.5", "merge-cluster", "hostl", "10.9.1.1"); res.code != ExitTimeout || !strings.Contains(res.err, "the merge are undone") {
 			t.Errorf("a second time: exit %d, want a timeout: %s", res.code, res.err)
 		}
 	}

@@ -16,7 +16,7 @@ func TestSnapshotAsPointInTime(t *testing.T) {
 	}
 	r.startDaemon("")
 	for words, want := range map[string]string{
-		"snapshot r0 x --at=m":        "m means the mark",
+		"snapshot r0 x --at=m":        "m means the restore point",
 		"snapshot r0 x --at=r0@m":     "",
 		"snapshot r0 x --at=two":      "",
 		"snapshot r0 x --at=15m":      "is a snapshot and a time",

@@ -138,13 +138,13 @@ func TestDefectWarnings(t *testing.T) {
 	for _, c := range []struct{ odd, args, warning string }{
 		{"hostb", "primary r0", "applications will read"},
 		{"hosta", "primary r0", ""},
-		{"hosta", "invalidate r0", "a full sync copies wrong content"},
+		{"hosta", "invalidate r0", "a full resync copies wrong content"},
 		{"hostb", "invalidate r0", ""},
 	} {
 		r := verifyRig(t, nil)
 		r.put("resource-r0/verified-" + c.odd + " -> 5,different,0,0,odd,5,65536,0,1,0+65536,,")
 		res := r.run(strings.Fields(c.args + " --dry-run")...)
-		if res.code != ExitDone || !strings.Contains(res.err, c.warning) || strings.Contains(res.err, "verify has found") != (c.warning != "") {
+		if res.code != ExitDone || !strings.Contains(res.err, c.warning) || strings.Contains(res.err, "a scrub has found") != (c.warning != "") {
 			t.Errorf("%s while %s is odd: want the warning %q, got %+v", c.args, c.odd, c.warning, res)
 		}
 	}

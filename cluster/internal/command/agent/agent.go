@@ -1,15 +1,16 @@
-// Package agent is the part of marsd that carries out the orders about pools. It publishes the pools of its node, makes
-// and enlarges disks, makes the node a member with them, and deletes released disks. On a primary it orders
-// replicas for the copies that are missing, and removes the members that stay silent.
+// Package agent is the part of marsd that manages the disks in its pools, so that a command on any node can place a
+// replica by writing links. It publishes the pools of its node, creates and enlarges disks, joins resources with them,
+// and deletes released disks. On a primary it requests replicas for missing copies, and removes members that stay
+// unreachable.
 //
 // # Guarantees
 //
 //   - Each step follows from the tree and the disks, so the next marsd finishes what a killed one has begun.
-//   - Disks are made only in the pools of the settings, and never on a backup node.
-//   - A disk is deleted only for a link that releases it by its name, and only while no resource has it and the node
-//     does not protect its past. A missing link or a lost tree deletes no data. Only the empty disks of a replacement,
-//     which this marsd has made and never used, need no such link.
-//   - A slow step of one resource does not delay the others, except while a command of LVM runs in the same pool.
+//   - Disks are created only in the configured pools, and never on a backup node.
+//   - A disk is deleted only if a link releases it by name, no resource uses it, and the node does not protect its
+//     recovery window. A missing link or a lost tree deletes no data. Only the empty disks of a replacement, which this
+//     marsd has created and never used, need no such link.
+//   - A slow step of one resource does not delay the others, except while an LVM command runs in the same pool.
 package agent
 
 import (
@@ -58,7 +59,7 @@ type agent struct {
 	locks    map[string]*poolLocks // like stores
 	wg       sync.WaitGroup
 	mu       sync.Mutex
-	running  map[symlinktree.Resource]chan struct{} // wakes the goroutine of a resource with unfinished orders
+	running  map[symlinktree.Resource]chan struct{} // wakes the goroutine of a resource with unfinished requests
 }
 
 // poolLocks belong to one pool, so that a pool that hangs delays no other.
@@ -67,8 +68,8 @@ type poolLocks struct {
 	publish sync.Mutex
 }
 
-// Run serves the pools of the node of a tree until ctx ends. It withdraws those that only an earlier marsd had.
-// env is the machine with the pools.
+// Run manages the pools of this node until ctx ends. It withdraws the pools that only an earlier marsd had. env is the
+// machine with the pools.
 func Run(ctx context.Context, tree *symlinktree.Tree, env control.Env, specs []poolspec.Spec, log *slog.Logger) {
 	a := &agent{
 		tree: tree, env: env, node: tree.Node(), log: log, started: tree.Clock().Now(),
@@ -153,7 +154,7 @@ func (a *agent) work(ctx context.Context, r symlinktree.Resource, again chan str
 	}
 }
 
-// retire ends the work on a resource unless its links have changed again.
+// retire stops the work on a resource unless its links have changed again.
 func (a *agent) retire(r symlinktree.Resource) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -21,7 +21,7 @@ import (
 	"mars/symlinktree"
 )
 
-// freshOrder is the age up to which an order is carried out without asking the peers whether it still holds.
+// freshOrder is the age up to which a request is carried out without asking the peers whether it still holds.
 const freshOrder = 10 * time.Second
 
 // becomeMember makes the disks, and creates or joins the resource with them. The switch attach comes last, and until
@@ -94,7 +94,7 @@ func (r *replica) makeDisks(ctx context.Context, l volume.Layout) (in replicarul
 	return in, nil
 }
 
-// isDue reports whether the order still holds by the latest links, and the other nodes have done their part.
+// isDue reports whether the request still holds by the latest links, and the other nodes have done their part.
 func (r *replica) isDue() bool {
 	t, res := r.tree.Snapshot(), r.s.Res
 	if membership.Unreleased(t, res, r.node) {
@@ -117,7 +117,7 @@ func (r *replica) isDue() bool {
 	return true
 }
 
-// catchUp fetches the latest links unless an order with that stamp has just arrived.
+// catchUp fetches the latest links unless a request with that stamp has just arrived.
 func (r *replica) catchUp(ctx context.Context, ordered symlinktree.Stamp) error {
 	if ordered > r.started && r.s.Age(ordered) < freshOrder {
 		return nil
@@ -151,9 +151,10 @@ func (r *replica) create(disk rules.Disk, p schema.Placement) error {
 	return err
 }
 
-// yieldingToOriginal returns the session for a creation. If this node is cut off, the name can be in use already. Then the
-// shared links, and with them the role, have to stay those of the other resource. They get a stamp that lies as long
-// before the last contact as the creation lies after it: of two nodes that are both cut off, the first creator wins.
+// yieldingToOriginal returns the session that creates a resource. If this node is cut off, the name can be in use
+// already, and the other resource then has to keep the shared links, and with them the primary role. So these links are
+// backdated: their stamp lies as long before the last contact as the creation lies after it. Of two nodes that are both
+// cut off, the first creator wins.
 func (r *replica) yieldingToOriginal() *control.Session {
 	gap := r.s.Unreachable()
 	if !gap.CutOff {

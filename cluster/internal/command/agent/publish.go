@@ -105,7 +105,7 @@ func (a *agent) account(st *poolstore.Store) (reserve, arriving int64) {
 	return st.Reserve(newIDs), arriving
 }
 
-// unusedDisks returns the paths of the disks that no resource has, and that no order is about.
+// unusedDisks returns the paths of the disks that no resource has, and that no request refers to.
 func (a *agent) unusedDisks(st *poolstore.Store) (paths []string) {
 	before := a.tree.Snapshot()
 	names, _ := st.Disks() // the status has the error

@@ -17,7 +17,7 @@ import (
 	"mars/internal/sys/logkey"
 )
 
-// release carries out an order to delete disks. It deletes the order, or adds why it has failed.
+// release carries out a request to delete disks. It deletes the request, or adds why it has failed.
 func (a *agent) release(ctx context.Context, s *control.Session, order pool.Release) error {
 	placement := schema.Placed.Of(s.Res).Read(a.tree)
 	if placed, _ := placement.V.On(a.node); placed.ID == order.Key || placement.State == schema.Broken {
@@ -43,7 +43,7 @@ func (a *agent) deleteDisks(ctx context.Context, s *control.Session, order pool.
 	st := a.stores[order.Pool]
 	switch {
 	case setting.Protection.InForce(a.tree, s.Res, a.node):
-		return fmt.Errorf("%s protects its past of %s", a.node, s.Res)
+		return fmt.Errorf("%s protects its recovery window of %s", a.node, s.Res)
 	case st == nil:
 		return errNoPool
 	}

@@ -18,7 +18,7 @@ import (
 
 const replaceInterval = 2 * time.Second
 
-// replacer orders replicas for the missing copies of the resources of which this node is the primary.
+// replacer requests replicas for the missing copies of the resources of which this node is the primary.
 type replacer struct {
 	*agent
 	standstills
@@ -57,12 +57,12 @@ func (x *replacer) round(ctx context.Context) {
 		ordered, err := x.replace(ctx, r, free)
 		free -= ordered
 		if err != nil && ctx.Err() == nil {
-			x.log.Warn("cannot order a replica", logkey.Resource, string(r), logkey.Err, err)
+			x.log.Warn("cannot request a replica", logkey.Resource, string(r), logkey.Err, err)
 		}
 	}
 }
 
-// judge publishes for which copies this primary does not wait any more.
+// judge publishes which copies are overdue: the primary no longer waits for them.
 func (x *replacer) judge(c *status.Context) {
 	batch := poolrules.PlanOverdue(c, time.Since(x.halfSince), x.of(c.Resource()))
 	for _, op := range batch {
@@ -80,7 +80,7 @@ func about(c *status.Context, r symlinktree.Resource) *status.Context {
 	return &one
 }
 
-// replace plans again with the latest links of the other nodes, and orders the replicas.
+// replace plans again with the latest links of the other nodes, and requests the replicas.
 func (x *replacer) replace(ctx context.Context, r symlinktree.Resource, limit int) (ordered int, err error) {
 	s, err := x.session(r).Reopen()
 	if err != nil {
@@ -96,7 +96,7 @@ func (x *replacer) replace(ctx context.Context, r symlinktree.Resource, limit in
 			return err
 		}
 		for _, replica := range added {
-			x.log.Warn("ordering a replica for a missing copy", logkey.Resource, string(r), logkey.Peer, replica.Host)
+			x.log.Warn("requesting a replica for a missing copy", logkey.Resource, string(r), logkey.Peer, replica.Host)
 		}
 		return x.session(r).Apply([]change.Op{change.Set(schema.Placed.Of(r).To(p))})
 	})

@@ -89,8 +89,8 @@ func (r *replica) makeDisk(ctx context.Context, v volume.Volume) (rules.Disk, er
 	return rules.Disk{Path: r.store.Path(n), Device: string(r.s.Res), Volume: v.Name}, r.store.Make(ctx, n, v.Size)
 }
 
-// neededVolumes returns the volumes of the replica at its position, and those that its replay will add. One of these has
-// to wait while the replica has another volume of that name.
+// neededVolumes returns the volumes of the replica at its position, and those that its replay will add. One of these
+// has to wait while the replica has another volume of that name.
 func (r *replica) neededVolumes() (list []volume.Volume, waiting bool) {
 	own := growth.Layout(r.t, r.s.Res, r.node)
 	for _, v := range schema.Layout.Of(r.s.Res).Get(r.t).Volumes() {
@@ -109,7 +109,7 @@ func (r *replica) hasOther(name string, start int64) bool {
 	return found && old.Start != start && growth.Disk(r.t, r.s.Res, r.node, old).Path != ""
 }
 
-// adjustDisks gives a member a large enough disk for each volume, and for a volume that has been ordered.
+// adjustDisks gives a member a large enough disk for each volume, and for a volume that has been requested.
 func (r *replica) adjustDisks(ctx context.Context) error {
 	res := r.s.Res
 	order, isNew := pool.NewVolume(r.t, res)
@@ -148,7 +148,7 @@ func (r *replica) awaitsContent(v volume.Volume) bool {
 	return v.Name != volume.First && volumerules.CheckGiveDisk(r.t, r.s.Res, r.node, v, rules.Disk{Volume: v.Name}) == nil
 }
 
-// copyVolume makes a disk for a volume that this node lacks, in the place of the path old. marsd then copies the volume.
+// copyVolume makes a disk for a volume that this node lacks, to replace the path old. marsd then copies the volume.
 func (r *replica) copyVolume(ctx context.Context, v volume.Volume, old string) error {
 	if err := volumerules.CheckGiveDisk(r.t, r.s.Res, r.node, v, rules.Disk{Volume: v.Name}); err != nil {
 		return err
@@ -164,7 +164,7 @@ func (r *replica) copyVolume(ctx context.Context, v volume.Volume, old string) e
 func (r *replica) prepareVolume(ctx context.Context, order schema.OrderedDisk) error {
 	n := pool.Name{Res: r.s.Res, ID: r.placed.ID, Volume: order.Volume, Token: order.Token}
 	if schema.Release.Of(n.Res, n.Key()).Read(r.t).Stamp > 0 {
-		return errWaiting // the order is being withdrawn
+		return errWaiting // the request is being withdrawn
 	}
 	if err := r.store.Make(ctx, n, order.Size); err != nil {
 		return err

@@ -48,7 +48,7 @@ func (a *agent) droppedReplica(r symlinktree.Resource) (schema.PlacedReplica, bo
 }
 
 // deleteUnjoined deletes the empty disks of a replacement whose entry was dropped before it had joined. The primary
-// orders another one.
+// requests another one.
 func (a *agent) deleteUnjoined(ctx context.Context, s *control.Session) error {
 	value, _ := a.unjoined.Load(s.Res)
 	made, waits := value.(schema.PlacedReplica)

@@ -1,4 +1,5 @@
-// Package change has the single changes of the tree from which operations make their batches.
+// Package change describes changes of the tree as values. An operation plans a batch of them without touching the tree,
+// so a dry run can show the same batch that a real run applies.
 package change
 
 import (
@@ -63,13 +64,14 @@ func Rmdir(path string) Op { return Op{Kind: KindRmdir, Path: path} }
 // CreateLog creates an empty logfile.
 func CreateLog(path string) Op { return Op{Kind: KindLog, Path: path} }
 
-// CreateNextLog is CreateLog for a rotation. If marsd or another command has just created that logfile, it stays as it is.
+// CreateNextLog is CreateLog for a rotation. If marsd or another command has just created that logfile, it stays as it
+// is.
 func CreateNextLog(path string) Op { return Op{Kind: KindNextLog, Path: path} }
 
 // JustAfter returns the weakest stamp that replaces a link with stamp s.
 func JustAfter(s symlinktree.Stamp) symlinktree.Stamp { return s + 1 }
 
-// Describe returns the change in words. Those about links are the words of the original.
+// Describe returns the change in words. For links it uses the wording of the original MARS.
 func (o Op) Describe(root string) string {
 	p := filepath.Join(root, o.Path)
 	switch o.Kind {

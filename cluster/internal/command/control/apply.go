@@ -22,7 +22,7 @@ import (
 	"mars/symlinktree"
 )
 
-// Apply performs a batch in its order, and then triggers marsd.
+// Apply performs a batch in sequence, and then triggers marsd.
 func (s *Session) Apply(batch []change.Op) error {
 	if len(batch) == 0 {
 		return nil
@@ -65,8 +65,8 @@ func (s *Session) Apply(batch []change.Op) error {
 	return s.triggerFor(code, batch)
 }
 
-// order makes another node set links of its own, and waits until they have come back from there. A batch must not
-// stop half way, so only the time limit ends the wait.
+// order asks another node to set links that it owns, and waits until they have come back from there. A batch must not
+// stop half way, so only the timeout ends the wait.
 func (s *Session) order(o rules.Order) error {
 	if err := rules.CheckUnprotected(s.Tree, o.Res, o.Host, "let other nodes change its replica"); err != nil {
 		return err
@@ -151,7 +151,8 @@ func (s *Session) perform(o change.Op) error {
 	return s.makeLog(o.Path, abs)
 }
 
-// MakeDir makes a directory and its parents. The original replaces an empty directory by a tombstone: MakeDir removes that.
+// MakeDir makes a directory and its parents. The original replaces an empty directory by a tombstone: MakeDir removes
+// that.
 func (s *Session) MakeDir(rel string) error {
 	abs := s.Tree.Root()
 	for _, part := range strings.Split(rel, "/") {
@@ -213,8 +214,8 @@ func (s *Session) Pull(host string) error {
 	return s.Tree.Touch(schema.Pull.Of(s.Node).To(host))
 }
 
-// Exclusively calls run while no other marsadm runs one in the same directory of the tree, so that the second of two conflicting
-// commands reads what the first one has written. It locks the directory itself.
+// Exclusively calls run under a lock on a directory of the tree, so that the second of two conflicting marsadm commands
+// reads what the first one has written.
 func (s *Session) Exclusively(ctx context.Context, dir string, run func() error) error {
 	if s.DryRun {
 		return run()

@@ -13,8 +13,8 @@ import (
 	"mars/symlinktree"
 )
 
-// The newer of two links wins. So a node that lacks the news of others would overrule, with each link that it writes, a
-// resource that these have created meanwhile under the same name. This file lets such links lose instead.
+// The newer of two links wins. So a node that is cut off would, with each link that it writes, overrule a resource that
+// other nodes have created meanwhile under the same name. This file makes such links lose instead.
 
 // Unreachable describes the nodes whose changes this one can lack. The zero value means that there are none.
 type Unreachable struct {
@@ -22,19 +22,20 @@ type Unreachable struct {
 	Since symlinktree.Stamp // each unknown link of these hosts is newer
 	// NoMajority is set if the hosts are at least half of the cluster.
 	NoMajority bool
-	// CutOff is set if the cluster can have gone on without this node: it hears no majority, or has not heard one of the
-	// hosts since its start. That one can have run while all others were down, unless it is drained.
+	// CutOff is set if the cluster can have continued without this node: the node hears no majority, or has not heard
+	// one of the hosts since its start. Such a host can have run while all others were down, unless it is drained.
 	CutOff bool
 }
 
-// Unreachable returns what this node can have missed.
+// Unreachable returns the nodes whose changes this node can have missed.
 func (s *Session) Unreachable() Unreachable {
 	peers := s.orderingPeers()
 	silent := lists.Filter(peers, func(peer string) bool { return !s.Follows([]string{peer}) })
 	return unreachableOf(s.Tree, peers, silent, s.Unheard(silent))
 }
 
-// unreachableOf returns the gap of a node whose marsd has not heard some of its silent peers since its start.
+// unreachableOf computes the result of Unreachable. marsd may not have heard some of the unreachable peers since its
+// start.
 func unreachableOf(t status.Tree, peers, silent, unheard []string) Unreachable {
 	if len(silent) == 0 {
 		return Unreachable{}
@@ -54,7 +55,7 @@ func (s *Session) KnowsAllUntil(stamp symlinktree.Stamp) bool {
 	return !slices.ContainsFunc(s.orderingPeers(), lags)
 }
 
-// orderingPeers returns the peers that can have given orders. Backup nodes give none.
+// orderingPeers returns the peers that can administer the cluster. Backup nodes cannot.
 func (s *Session) orderingPeers() []string {
 	return lists.Filter(rules.PeersOf(s.Tree, "", s.Node), func(peer string) bool {
 		hasRun := schema.Time.Of(peer).Get(s.Tree) != 0

@@ -22,8 +22,8 @@ func (s *Session) Contact(t status.Tree, host string) status.Contact {
 	return c.Contact(host)
 }
 
-// maxSilence is the silence of marsd on this node that ends a wait. It is longer than status.FreshAge, because marsd can be slow during a
-// wait.
+// maxSilence is how long the local marsd may be unresponsive before a wait fails. It is longer than status.FreshAge,
+// because marsd can be slow during a wait.
 const maxSilence = 15 * time.Second
 
 // DaemonRuns reports whether marsd runs on this node.
@@ -31,10 +31,10 @@ func (s *Session) DaemonRuns() bool {
 	return s.Contact(s.Tree.Snapshot(), s.Node).Within(status.FreshAge)
 }
 
-// DaemonExists reports whether marsd runs on this node, or stands still and can continue at any time.
+// DaemonExists reports whether marsd runs on this node, or is stalled and can continue at any time.
 func (s *Session) DaemonExists() bool { return s.DaemonRuns() || s.daemonLocks() }
 
-// HostRuns is DaemonRuns for the host of the session, as far as is known here.
+// HostRuns reports whether marsd runs on the host of the session, as far as is known here.
 func (s *Session) HostRuns() bool {
 	if s.Host == s.Node {
 		return s.DaemonRuns()
@@ -42,14 +42,14 @@ func (s *Session) HostRuns() bool {
 	return s.Contact(s.Tree.Snapshot(), s.Host).Within(s.Window)
 }
 
-// NeedHost refuses to change what another host knows about its own disk while marsd does not run there: it would publish its old links at
-// its start.
+// NeedHost refuses to change what another host knows about its own disk while marsd does not run there: it would
+// publish its old links at its start.
 func (s *Session) NeedHost() error {
 	if s.Host == s.Node || s.DryRun || s.HostRuns() {
 		return nil
 	}
 	return refusal.New(fmt.Sprintf("start marsd on %s first, or run the command there", s.Host),
-		"marsd on %s does not run or cannot be reached, and would ignore this order when it is back", s.Host)
+		"marsd on %s does not run or cannot be reached, and would ignore this request when it is back", s.Host)
 }
 
 // notRunning returns the error for a marsd that does not run, or does not answer.
@@ -62,7 +62,7 @@ func (s *Session) notRunning() error {
 		seen = fmt.Sprintf("last sign of life %s ago", k.Silence.Round(time.Second))
 	}
 	if why := schema.HostMessage.Of(s.Node, "err-secret").Get(s.Tree).Text; why != "" {
-		return refusal.New("mend that, then: systemctl start marsd", "marsd does not start on %s: %s", s.Node, why)
+		return refusal.New("fix that, then: systemctl start marsd", "marsd does not start on %s: %s", s.Node, why)
 	}
 	if s.daemonLocks() {
 		return refusal.New("marsd may still be reading its tree: try again, or see its log",
@@ -72,8 +72,8 @@ func (s *Session) notRunning() error {
 		"marsd is not running on %s (%s)", s.Node, seen)
 }
 
-// NeedDaemon returns an error if marsd does not run on this node. It waits for a marsd that is starting. In a dry run no
-// marsd is needed.
+// NeedDaemon returns an error if marsd does not run on this node. It waits for a marsd that is starting. In a dry run
+// no marsd is needed.
 func (s *Session) NeedDaemon(ctx context.Context) error {
 	if s.DryRun {
 		return nil
@@ -117,8 +117,9 @@ func (s *Session) FindDaemon(ctx context.Context) (runs bool, err error) {
 	return err == nil, err
 }
 
-// AwaitDaemonIfLocked waits for a marsd that holds the lock of the tree, and returns an error if it does not answer. Commands that
-// also work without marsd call it first, so that they do not take a starting or stalled marsd for a stopped one.
+// AwaitDaemonIfLocked waits for a marsd that holds the lock of the tree, and returns an error if it does not answer.
+// Commands that also work without marsd call it first, so that they do not take a starting or stalled marsd for a
+// stopped one.
 func (s *Session) AwaitDaemonIfLocked(ctx context.Context) error {
 	if s.DaemonRuns() || !s.daemonLocks() {
 		return nil
@@ -127,7 +128,8 @@ func (s *Session) AwaitDaemonIfLocked(ctx context.Context) error {
 	return err
 }
 
-// FindHost is FindDaemon for the host of the session, as far as is known here.
+// FindHost reports whether marsd runs on the host of the session, as far as is known here. For this node it fails like
+// FindDaemon.
 func (s *Session) FindHost(ctx context.Context) (runs bool, err error) {
 	if s.Host == s.Node {
 		return s.FindDaemon(ctx)

@@ -37,7 +37,8 @@ const (
 	DefaultSecret = "/etc/mars/secret"
 )
 
-// Env is the environment of a session. In the zero value it is that of this process and machine; tests and the demo replace parts of it.
+// Env is the environment of a session. In the zero value it is that of this process and machine; tests and the demo
+// replace parts of it.
 type Env struct {
 	Getenv   func(string) string
 	Hostname func() (string, error)
@@ -93,8 +94,8 @@ func (e Env) WithDefaults() Env {
 	return defaults.Fill(e, real)
 }
 
-// isMountPoint reports whether a filesystem is mounted at path: it is on another device than its parent, is its own parent, or (bind
-// mounts of the same device) is in the mount table.
+// isMountPoint reports whether a filesystem is mounted at path: it is on another device than its parent, is its own
+// parent, or (bind mounts of the same device) is in the mount table.
 func isMountPoint(path string) (bool, error) {
 	var here, parent unix.Stat_t
 	if err := unix.Stat(path, &here); err != nil {
@@ -172,7 +173,8 @@ func DiskSize(path string, exclusive bool) (int64, error) {
 	return f.Size()
 }
 
-// diskEmpty reads the first MiB, where file systems, partition tables and volume managers have their labels, and samples of the rest.
+// diskEmpty reads the first MiB, where file systems, partition tables and volume managers have their labels, and
+// samples of the rest.
 func diskEmpty(fsys vfs.FS, path string) (bool, error) {
 	const head, samples = 1 << 20, 64
 	f, err := fsys.OpenFile(path, os.O_RDONLY, 0)
@@ -198,8 +200,8 @@ func diskEmpty(fsys vfs.FS, path string) (bool, error) {
 	return empty, err
 }
 
-// checkRoot returns an error if the root cannot hold a tree: it has to exist, and the default root has to be a filesystem of its own, so
-// that logs never fill another one.
+// checkRoot returns an error if the root cannot hold a tree: it has to exist, and the default root has to be a
+// filesystem of its own, so that logs never fill another one.
 func checkRoot(env Env, root string, isDefault, mustBeMounted bool) error {
 	stat := os.Stat
 	if env.FS != vfs.OS {
@@ -271,7 +273,8 @@ func (s *Session) StampBefore(age time.Duration) symlinktree.Stamp {
 	return s.ages().Links().Before(age, s.Tree.Clock().Now())
 }
 
-// TimeBefore is StampBefore for the times of files. A clock that was set forward does not make them older.
+// TimeBefore returns the newest time of files that have at least that age. A clock that was set forward does not make
+// them older.
 func (s *Session) TimeBefore(age time.Duration) time.Time {
 	return time.Unix(0, min(s.Env.Now().Add(-age).UnixNano(), int64(s.StampBefore(age))))
 }

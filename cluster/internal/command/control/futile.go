@@ -27,7 +27,7 @@ func (s *Session) Watching(check func() error) *Session {
 	return &sub
 }
 
-// Unless returns a copy of the session whose waits end when another command has reversed their order: when reversed
+// Unless returns a copy of the session whose waits end when another command has reversed their request: when reversed
 // holds for the value of the link.
 func (s *Session) Unless(link string, reversed func(value string) bool) *Session {
 	return s.Watching(func() error {

@@ -28,8 +28,9 @@ func (s *Session) Reopen() (*Session, error) {
 	return &sub, sub.Open(rules.Access{})
 }
 
-// Fork is Reopen for one of many parts of a command that run side by side: each one reads only its own directories again.
-// The time that the command has waited for silent peers counts for all of them.
+// Fork returns a session with its own view of the tree, for one of many parts of a command that run in parallel. Each
+// part rereads only its own directories. The time that the command has waited for unreachable peers counts for all
+// parts.
 func (s *Session) Fork() (*Session, error) {
 	sub, err := s.Reopen()
 	sub.begin = s.begin

@@ -15,8 +15,8 @@ import (
 // Advice has the hints of a command for the failures of its job. It is needed only where jobHint has none.
 type Advice map[job.Code]string
 
-// RunJob lets the marsd of this node run a job for the resource, and waits until what is true. The job ends with the
-// call. Its failure is a refusal with the code Precondition, on which released callers can rely.
+// RunJob lets the marsd of this node run a job for the resource, and waits for its result; what describes the wait. The
+// job ends with the call. Its failure is a refusal with the code Precondition, on which released callers can rely.
 func RunJob[A, R any](ctx context.Context, s *Session, what string, kind job.Kind[A, R], args A, advice Advice) (result R, err error) {
 	refuse := func(err error) error {
 		return refusal.New(cmp.Or(advice[job.CodeOf(err)], s.jobHint(job.CodeOf(err))), "%v", err)
@@ -57,11 +57,11 @@ func (s *Session) awaitJob(ctx context.Context, what string, call job.Call) (a s
 func (s *Session) jobHint(code job.Code) string {
 	switch code {
 	case job.Unsupported:
-		return "install the present release, then: systemctl reload marsd"
+		return "install the current release, then: systemctl reload marsd"
 	case job.NotPrimary:
 		return fmt.Sprintf("repeat the command on the primary, which marsadm view %s names", s.Res)
 	case job.InUse:
-		return "unmount the device and end its clients, then repeat the command"
+		return "unmount the device and stop its clients, then repeat the command"
 	case job.NoPointInTime:
 		return fmt.Sprintf("marsadm timeline %s", s.Res)
 	case job.NotReady, job.Busy, job.Unconfirmed:

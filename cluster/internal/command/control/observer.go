@@ -41,7 +41,7 @@ func (s *Session) notify(kind Kind, format string, args []any) {
 // Inform sends a message of the kind Info.
 func (s *Session) Inform(format string, args ...any) { s.notify(Info, format, args) }
 
-// Done is Inform for the result of an operation. A dry run has none.
+// Done reports the result of an operation. A dry run has none.
 func (s *Session) Done(format string, args ...any) {
 	if !s.DryRun {
 		s.Inform(format, args...)
@@ -70,7 +70,7 @@ func (s *Session) Plan(format string, args ...any) {
 	s.notify(Planned, format, args)
 }
 
-// PlanStep is Plan for a step that has no effect of its own.
+// PlanStep tells of a step that a dry run leaves out, and that has no effect of its own.
 func (s *Session) PlanStep(format string, args ...any) { s.notify(PlannedStep, format, args) }
 
 // Summarize states all that the operation does to its resource, where the changed links would not tell that. The text
@@ -88,8 +88,8 @@ func (s *Session) Caution(question, format string, args ...any) error {
 	return refusal.New("answer yes to go on", "the command was not confirmed")
 }
 
-// Units controls the systemd units of resources on this machine. Without it the units follow the tree a moment later:
-// marsd triggers them.
+// Units controls the systemd units of resources on this machine. Without it the units follow the tree shortly
+// afterwards: marsd triggers them.
 type Units interface {
 	// Managed reports whether systemd runs the services of resources on this machine.
 	Managed() bool

@@ -16,8 +16,8 @@ import (
 	"mars/symlinktree"
 )
 
-// FetchNews waits until the peers have exchanged their links with this node: a resource that is not known here may be new. Without marsd,
-// and in a dry run, it does nothing.
+// FetchNews waits until the peers have exchanged their links with this node: a resource that is not known here may be
+// new. Without marsd, and in a dry run, it does nothing.
 func (s *Session) FetchNews(ctx context.Context, resources []string) {
 	if s.DryRun || (!s.DaemonRuns() && !s.daemonLocks()) {
 		return
@@ -29,8 +29,9 @@ func (s *Session) FetchNews(ctx context.Context, resources []string) {
 	}
 }
 
-// FindResources is WaitCluster for resources that may be unknown here. While one is unknown, it also gives peers that seem to be down
-// time to answer: a peer that has just been started again counts as stopped until marsd has reached it.
+// FindResources waits for the links of resources that may be unknown here. While one is unknown, it also gives peers
+// that seem to be down time to answer: a peer that has just been started again counts as stopped until marsd has
+// reached it.
 func (s *Session) FindResources(ctx context.Context, resources []string) error {
 	for end := s.Env.Clock().Add(returnGrace); ; {
 		dead, err := s.WaitCluster(ctx, "", ExchangeTrees)
@@ -53,15 +54,15 @@ type peerState int
 const (
 	peerUnknown peerState = iota // it has not answered yet, but was heard lately
 	peerAlive                    // it has answered since the wait began
-	peerDead                     // it has been silent for at least half a window
+	peerDead                     // it has been unreachable for at least half a window
 )
 
-// firstNewsTimeout is how long a wait gives a peer that was never heard. The tree of a node that has just joined its cluster may still be
-// on its way.
+// firstNewsTimeout is how long a wait gives a peer that was never heard. The tree of a node that has just joined its
+// cluster may still be on its way.
 const firstNewsTimeout = 10 * time.Second
 
-// peerNews has the time of the last heartbeat of a peer, and that of its last answer to a request for changes. Released versions answer by a
-// heartbeat alone.
+// peerNews has the time of the last heartbeat of a peer, and that of its last answer to a request for changes. Released
+// versions answer by a heartbeat alone.
 type peerNews struct {
 	beat                  symlinktree.Stamp
 	answers               bool              // it publishes when it has answered
@@ -78,8 +79,8 @@ func newsOf(t status.Tree, host string) peerNews {
 	return s
 }
 
-// stateOfPeer compares the links of a peer before and after the wait began, at Lamport time start. A peer whose marsd was stopped in order
-// is dead without a time of silence. See also mayStillAnswer.
+// stateOfPeer compares the links of a peer before and after the wait began, at Lamport time start. A peer whose marsd
+// was shut down cleanly is dead at once. See also mayStillAnswer.
 func stateOfPeer(before, after peerNews, k status.Contact, start, now symlinktree.Stamp, window time.Duration) peerState {
 	beats := after.beat > before.beat && after.beat > start
 	switch {
@@ -97,14 +98,14 @@ func stateOfPeer(before, after peerNews, k status.Contact, start, now symlinktre
 	return peerUnknown
 }
 
-// answerTimeout is the time after which a heartbeat counts as an answer: the peer may run a released version again, or get the request
-// through other nodes only.
+// answerTimeout is the time after which a heartbeat counts as an answer: the peer may run a released version again, or
+// get the request through other nodes only.
 const answerTimeout = 5 * time.Second
 
-// answerGrace returns how long a command waits, from its start, for a peer whose links say that it is dead: the peer may have just
-// restarted. waited is the time since the command started. The local marsd has measured silence. If it has just started and its
-// connection to the peer has not failed, the age of the links is the downtime of this node. The peer then gets as much time as one that
-// was never heard.
+// answerGrace returns how long a command waits, from its start, for a peer whose links say that it is dead: the peer
+// may have just restarted. waited is the time since the command started. The local marsd has measured silence, the time
+// without contact. If it has just started and its connection to the peer has not failed, the age of the links is the
+// downtime of this node. The peer then gets as much time as one that was never heard.
 func answerGrace(silence status.Silence, unreachable bool, waited time.Duration) time.Duration {
 	if silence.AtLeast && !unreachable {
 		return max(returnGrace, waited+firstNewsTimeout-silence.For)
@@ -112,26 +113,27 @@ func answerGrace(silence status.Silence, unreachable bool, waited time.Duration)
 	return returnGrace
 }
 
-// mayStillAnswer reports whether it is too early to believe the links that say that a peer is dead. It leaves half of the timeout to the
-// command.
+// mayStillAnswer reports whether it is too early to believe the links that say that a peer is dead. It leaves half of
+// the timeout to the command.
 func (s *Session) mayStillAnswer(peer string, unreachable bool) bool {
 	silence, _ := silenceOf(machine.Daemon(s.Tree.Root()), peer)
 	waited := s.Env.Clock().Sub(s.begin)
 	return waited < min(answerGrace(silence, unreachable, waited), s.Timeout/2)
 }
 
-// WaitCluster asks all peers of a resource, or of the cluster, for changes, and waits until each has answered or is known to be dead. It
-// returns the dead ones. With ExchangeTrees it asks for their whole trees.
+// WaitCluster asks all peers of a resource, or of the cluster, for changes, and waits until each has answered or is
+// known to be dead. It returns the dead ones. With ExchangeTrees it asks for their whole trees.
 func (s *Session) WaitCluster(ctx context.Context, res string, code int) (dead []string, err error) {
 	return s.askAll(ctx, func(t status.Tree) []string { return rules.PeersOf(t, res, s.Node) }, res, code)
 }
 
-// Ask is WaitCluster for the given hosts. This node can be one of them.
+// Ask asks the given hosts for changes, and waits until each has answered or is known to be dead. This node can be one
+// of them.
 func (s *Session) Ask(ctx context.Context, hosts []string, res string, code int) (dead []string, err error) {
 	return s.askAll(ctx, func(status.Tree) []string { return hosts }, res, code)
 }
 
-// askAll is ask for the hosts that peersIn returns. It is called again for each new tree, because new peers can become known.
+// askAll asks the hosts that peersIn returns. It calls peersIn for each new tree, because new peers can become known.
 func (s *Session) askAll(ctx context.Context, peersIn func(status.Tree) []string, res string, code int) (dead []string, err error) {
 	if err := s.NeedDaemon(ctx); err != nil {
 		return nil, err

@@ -47,13 +47,13 @@ func (s *Session) Measuring(m Measure) *Session {
 	return &sub
 }
 
-// InWords is the Measure of a wait whose condition describes the progress itself.
+// InWords measures nothing. It suits a wait whose condition describes the progress itself.
 func InWords(*status.Context) Work { return Work{} }
 
 // smallBacklog is the amount of log that is usual on a replica of a device in use.
 const smallBacklog = 1 << 20
 
-// CatchUp measures the full sync of a host, then its fetch, then its replay, while they run.
+// CatchUp measures the full resync of a host, then its fetch, then its replay, while they run.
 func CatchUp(host string) Measure {
 	return func(c *status.Context) Work {
 		synced, size := c.SyncAmounts(host)

@@ -14,8 +14,8 @@ import (
 	"mars/symlinktree"
 )
 
-// Request is a link by which a command asks the marsd of its own node for something. With a path that peers get, it
-// asks the commands on other nodes.
+// Request is a link through which a command asks the marsd of its own node for something. If its path is replicated to
+// the peers, it addresses the commands on other nodes.
 type Request struct {
 	s    *Session
 	path string
@@ -84,8 +84,8 @@ func (r *Request) Await(ctx context.Context, where, what string, answered func(*
 	})
 }
 
-// AwaitWorker is Await for a request to the worker of the resource. Afterwards the tree has the state that the worker
-// has published before its answer.
+// AwaitWorker waits for the answer of the worker of the resource. Afterwards the tree has the state that the worker has
+// published before its answer.
 func (r *Request) AwaitWorker(ctx context.Context, what string, answered func(*symlinktree.Snapshot) (bool, string)) error {
 	status := schema.StatusDir.Of(r.s.Res, r.s.Node).Path
 	if err := r.Await(ctx, r.s.Where(), what, answered, status); err != nil {

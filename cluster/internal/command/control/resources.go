@@ -20,7 +20,8 @@ func (s *Session) AllResources(a rules.Access) []string {
 	})
 }
 
-// Resources checks the names of resources, and returns them sorted. It asks the peers for a resource that is not known here.
+// Resources checks the names of resources, and returns them sorted. It asks the peers for a resource that is not known
+// here.
 func (s *Session) Resources(ctx context.Context, a rules.Access, names []string) ([]string, error) {
 	for i, name := range names {
 		if err := symlinktree.ValidName(name); err != nil {

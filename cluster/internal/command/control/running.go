@@ -8,7 +8,7 @@ import (
 	"mars/cluster/status"
 )
 
-// silenceOf returns the silence of a peer that marsd has measured, if there is one.
+// silenceOf returns for how long a peer has been unreachable, if marsd has measured that.
 func silenceOf(d *status.Daemon, peer string) (silence status.Silence, silent bool) {
 	if d != nil && d.Measured != nil {
 		silence, silent = d.Measured.Silent[peer]
@@ -16,7 +16,7 @@ func silenceOf(d *status.Daemon, peer string) (silence status.Silence, silent bo
 	return silence, silent
 }
 
-// RunningPeers returns the peers that are not silent, and those that a marsd that has just started may still hear.
+// RunningPeers returns the peers that are reachable, and those that a marsd that has just started may still hear.
 func (s *Session) RunningPeers() []string {
 	now := s.Status()
 	return slices.DeleteFunc(rules.PeersOf(s.Tree, "", s.Node), func(peer string) bool {

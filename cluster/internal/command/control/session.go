@@ -27,7 +27,7 @@ type Options struct {
 	NoServices bool // services do not follow the primary
 
 	Timeout     time.Duration // of one operation on one resource
-	Window      time.Duration // a node that was silent for longer counts as unreachable
+	Window      time.Duration // a node that was not heard for longer counts as unreachable
 	Stuck       time.Duration // without progress for this long is stuck
 	KeepBackups time.Duration // age of leftovers that cron removes
 	ManyLogs    int           // from this many logs on, only big ones are rotated
@@ -42,7 +42,7 @@ func DefaultOptions() Options {
 	}
 }
 
-// Session is the run of one operation. A copy shares the tree.
+// Session holds what every step of one operation needs: its options, the tree and the observer. A copy shares the tree.
 type Session struct {
 	Options
 	Env      Env
@@ -167,8 +167,8 @@ func (s *Session) Status() *status.Context {
 	}
 }
 
-// StatusOf is Status for one of many resources in a report. It takes the limits and the facts of the node from base.
-// Each result can have a goroutine of its own.
+// StatusOf returns the inputs for one of many resources in a report. It takes the limits and the facts of the node from
+// base. Each result can have a goroutine of its own.
 func (s *Session) StatusOf(res string, base *status.Context) *status.Context {
 	c := *base
 	c.Res = res

@@ -16,8 +16,8 @@ const (
 	ExchangeTrees   = 8 // fetch the whole trees of all peers
 )
 
-// Trigger asks marsd to read the tree now, to publish its time and to exchange links with all peers. It wakes the resource
-// of the session, or all resources if the session has none.
+// Trigger asks marsd to read the tree now, to publish its time and to exchange links with all peers. It wakes the
+// resource of the session, or all resources if the session has none.
 func (s *Session) Trigger(code int) error {
 	if s.Res == "" {
 		return s.triggerAll(code)
@@ -25,7 +25,7 @@ func (s *Session) Trigger(code int) error {
 	return s.triggerOnly(code, s.Res)
 }
 
-// triggerFor is Trigger after a batch: it also wakes the resources that the batch has changed.
+// triggerFor triggers marsd after a batch. It also wakes the resources that the batch has changed.
 func (s *Session) triggerFor(code int, batch []change.Op) error {
 	list := []symlinktree.Resource{s.Res}
 	for _, o := range batch {

@@ -21,7 +21,7 @@ const NoTimeout = 10000 * time.Hour
 // refusalDelay is how long an error of a condition must last to end a wait.
 const refusalDelay = 500 * time.Millisecond
 
-// AwaitChecked is await for a condition that can also fail for good: an error that lasts ends the wait.
+// AwaitChecked waits for a condition that can also fail for good: an error that lasts ends the wait.
 func (s *Session) AwaitChecked(ctx context.Context, what string, cond func(t *symlinktree.Snapshot) (bool, string, error)) error {
 	if s.DryRun {
 		s.PlanStep("would wait until %s", what)
@@ -96,8 +96,9 @@ func (s *Session) Reasons(t status.Tree, keys []string) (texts []string) {
 	return texts
 }
 
-// Await reads the tree again and again until cond holds. cond also returns what is missing. dirs are the directories that cond reads.
-// Await ends when marsd on this node stops, because then nothing changes any more, and when it is futile (whileUseful).
+// Await reads the tree again and again until cond holds. cond also returns what is missing. dirs are the directories
+// that cond reads. Await ends when marsd on this node stops, because then nothing changes any more, and when it is
+// futile (whileUseful).
 func (s *Session) Await(ctx context.Context, where, what string, dirs []string, cond func(t *symlinktree.Snapshot) (bool, string)) error {
 	if s.DryRun {
 		s.PlanStep("would wait until %s", what)

@@ -13,7 +13,8 @@ import (
 	"mars/symlinktree"
 )
 
-// ChangeSet collects the changes of one command, or those that its dry run leaves out. A nil ChangeSet collects nothing.
+// ChangeSet collects the changes of one command, or those that its dry run leaves out. A nil ChangeSet collects
+// nothing.
 type ChangeSet struct {
 	mu        sync.Mutex
 	edits     []*edit
@@ -27,7 +28,7 @@ type ChangeSet struct {
 type edit struct {
 	schema.Place
 	path, before, after string
-	ordered             string // the last value of an order that the command deletes when marsd has carried it out
+	ordered             string // the last value of a request that the command deletes when marsd has carried it out
 }
 
 // summary replaces the sentences about the links of a resource, or of the cluster.
@@ -43,7 +44,7 @@ var (
 	// records are links that commands keep up to date beside their work.
 	records = []*schema.Row{schema.AdmVersion.Row, schema.DiskSize.Row, schema.LastPrimary.Row, schema.PrevPrimary.Row,
 		schema.Home.Row, schema.UnitStatus.Row, schema.SystemdGlobalTrigger.Row}
-	// stamped are orders that a new stamp gives again.
+	// stamped are the requests that a new stamp repeats, even with the same value.
 	stamped = []*schema.Row{schema.AdmitClients.Row, schema.DiskErrorSeen.Row}
 )
 
@@ -94,7 +95,7 @@ func (j *ChangeSet) NoteChange() { j.update(func() { j.noted = true }) }
 // NoteStatement records that a dry run has stated an effect by itself.
 func (j *ChangeSet) NoteStatement() { j.update(func() { j.stated = true }) }
 
-// Summarize is NoteChange with a sentence for all changes of a resource; of the cluster if res is empty.
+// Summarize records a change, with one sentence for all changes of a resource, or of the cluster if res is empty.
 func (j *ChangeSet) Summarize(res symlinktree.Resource, text string) {
 	j.update(func() { j.noted, j.summaries = true, append(j.summaries, summary{res, text}) })
 }

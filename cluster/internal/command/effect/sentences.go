@@ -65,14 +65,14 @@ var wordings = map[*schema.Row]struct{ on, off string }{
 	schema.Attach.Row:         {"attach the disk of {res} on {host}", "detach the disk of {res} on {host}"},
 	schema.Connect.Row:        {"resume the fetch of {res} on {host}", "pause the fetch of {res} on {host}"},
 	schema.AllowReplay.Row:    {"resume the replay of {res} on {host}", "pause the replay of {res} on {host}"},
-	schema.AllowSync.Row:      {"allow a full sync of {res} on {host}", "pause any full sync of {res} on {host}"},
+	schema.AllowSync.Row:      {"allow a full resync of {res} on {host}", "pause any full resync of {res} on {host}"},
 	schema.Primary.Row:        {"make {value} the primary of {res}", "leave {res} without a primary, and so without a device"},
 	schema.SystemdWant.Row:    {"run the services of {res} on {value}", "run the services of {res} on no node"},
 	schema.AttachFuse.Row:     {"give {res} a FUSE device on {host}", "remove the FUSE device of {res} on {host}"},
 	schema.Device.Row:         {"make {host} a guest of {res}", "remove the guest {host} from {res}"},
 	schema.Disk.Row:           {"use {value} as the disk of {res} on {host}", "take {host} out of {res}, and delete its logs"},
 	schema.Log.Row:            {"begin a new log of {res}", "delete logs of {res}"},
-	schema.Mark.Row:           {"set the mark {key} of {res}", "delete the mark {key} of {res}"},
+	schema.Mark.Row:           {"set the restore point {key} of {res}", "delete the restore point {key} of {res}"},
 	schema.Address.Row:        {"give {host} the address {value}", "take {host} out of the cluster"},
 	schema.Evacuated.Row:      {"keep new replicas away from {host}", "allow new replicas on {host}"},
 	schema.Drained.Row:        {"mark {host} as drained", "end the drain of {host}"},
@@ -81,7 +81,7 @@ var wordings = map[*schema.Row]struct{ on, off string }{
 	schema.AdmitClients.Row:   {on: "admit all NBD clients of {res}"},
 	schema.DiskErrorSeen.Row:  {on: "clear the disk error of {res} on {host}"},
 	schema.GiveUp.Row:         {on: "let {host} go on with the present content of its disk of {res}"},
-	schema.KeptStateOrder.Row: {on: "{value} the state of {res} that {host} had before its sync"},
+	schema.KeptStateOrder.Row: {on: "{value} the pre-resync snapshot of {res} on {host}"},
 	schema.RepairUndoable.Row: {off: "forget how to undo the last repair of {res} on {host}"},
 	schema.RepairKept.Row:     {off: "forget what repairs of {res} have overwritten on {host}"},
 }
@@ -90,7 +90,7 @@ var verifyWordings = map[schema.VerifyMode]string{
 	schema.VerifyCompare: "compare the copies of %s",
 	schema.VerifyRepair:  "compare the copies of %s, and overwrite what differs from the majority",
 	schema.VerifyForce:   "compare the copies of %s, and overwrite what differs from the chosen one",
-	schema.VerifyStop:    "stop the verify of %s",
+	schema.VerifyStop:    "stop the scrub of %s",
 }
 
 // sentences returns none for a link that only serves another one.
@@ -109,7 +109,7 @@ func (e *edit) sentences(t status.Tree) []string {
 	switch e.Row {
 	case schema.Size.Row, schema.GrowTo.Row, schema.WantedLayout.Row:
 		if e.after == "" {
-			return one("withdraw the order to change the volumes of %s", e.Res)
+			return one("withdraw the request to change the volumes of %s", e.Res)
 		}
 		return volumeChanges(e.Res, schema.Layout.Of(e.Res).Get(t), schema.Layout.Of(e.Res).Parse(e.after).V)
 	case schema.OpenOrder.Row:

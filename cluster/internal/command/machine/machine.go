@@ -1,4 +1,5 @@
-// Package machine reads what reports need from this machine beside the tree: the lock of marsd, logfiles, disks and mounts.
+// Package machine reads what reports need from this machine beside the tree: the lock of marsd, logfiles, disks and
+// mounts.
 package machine
 
 import (
@@ -25,7 +26,8 @@ import (
 	"mars/symlinktree"
 )
 
-// Context returns what a report of node is made from, with the limits of marsadm. It is a snapshot: make a new one for each report.
+// Context returns what a report of node is made from, with the limits of marsadm. It is a snapshot: make a new one for
+// each report.
 func Context(tree *symlinktree.Tree, node string) *status.Context {
 	files := Logs{FS: vfs.OS, Root: tree.Root(), Node: node}
 	ages := NewAges(vfs.OS, tree.Root(), node, time.Now)
@@ -42,8 +44,8 @@ func Context(tree *symlinktree.Tree, node string) *status.Context {
 	}
 }
 
-// Daemon reads the lock file of marsd below root: whether marsd runs, and what it has measured. It returns nil without a lock file. A
-// marsd that starts at this moment finds the lock taken, and tries again.
+// Daemon reads the lock file of marsd below root: whether marsd runs, and what it has measured. It returns nil without
+// a lock file. A marsd that starts just then finds the lock taken, and tries again.
 func Daemon(root string) *status.Daemon { return daemonAt(root, uptime.Now()) }
 
 func daemonAt(root string, reading time.Duration) *status.Daemon {
@@ -79,7 +81,8 @@ func (l Logs) List(res string) []logfile.Info {
 	return list
 }
 
-// Once returns a List that reads each directory once, so that all numbers of one report are of the same moment.
+// Once returns a List that reads each directory once, so that all numbers of one report describe the same point in
+// time.
 func (l Logs) Once() func(res string) []logfile.Info {
 	known := make(map[string][]logfile.Info)
 	return func(res string) []logfile.Info {
@@ -164,8 +167,8 @@ func SameFile(a, b string) bool {
 
 // Ages reads what marsd has noted about the ages of links and records. It reads each file once, when it is needed.
 //
-// The ages of links and the silence of nodes are those at the creation of the Ages. A report compares the two, so neither
-// may grow while a slow command makes it.
+// The ages of links and the silence of nodes are those at the creation of the Ages. A report compares the two, so
+// neither may grow while a slow command makes it.
 type Ages struct {
 	Links      func() *elapsed.Links
 	file       func(path string) elapsed.File
@@ -184,15 +187,15 @@ func NewAges(fsys vfs.FS, root, node string, now func() time.Time) *Ages {
 	return a
 }
 
-// OfLink is status.Context.LinkAge.
+// OfLink implements status.Context.LinkAge.
 func (a *Ages) OfLink(stamp, now symlinktree.Stamp) time.Duration {
 	return a.Links().AgeAt(stamp, now, a.reading)
 }
 
-// Daemon is status.Context.Daemon.
+// Daemon implements status.Context.Daemon.
 func (a *Ages) Daemon() *status.Daemon { return daemonAt(a.root, a.reading) }
 
-// OfRecord is status.Context.LogAge.
+// OfRecord implements status.Context.LogAge.
 func (a *Ages) OfRecord(res string, at logfile.Position) (least, most time.Duration, ok bool) {
 	if a.logs[res] == nil {
 		a.logs[res] = elapsed.OpenLog(a.file(schema.LogAgesFile.Of(symlinktree.Resource(res), a.node).Path))

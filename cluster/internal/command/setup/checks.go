@@ -153,13 +153,13 @@ func (r *run) connected(ctx context.Context, peer string, since symlinktree.Stam
 }
 
 // alive reports whether a peer runs, and has written a heartbeat since a stamp. The contact alone does not prove that:
-// a node that joins receives the last heartbeat of a dead peer, and measures the silence from then on.
+// a node that joins receives the last heartbeat of a dead peer, and measures the time without contact from then on.
 func (r *run) alive(peer string, since symlinktree.Stamp) bool {
 	hasNewHeartbeat := schema.Time.Of(peer).Get(r.s.Tree) > since
 	return hasNewHeartbeat && r.s.Contact(r.s.Tree, peer).Within(r.peerTimeout)
 }
 
-// checkPeer only warns of a silent peer, because this node may be its replacement.
+// checkPeer only warns of an unreachable peer, because this node may be its replacement.
 func (r *run) checkPeer(ctx context.Context, peer string, since symlinktree.Stamp) error {
 	address := schema.Address.Of(peer).Get(r.s.Tree)
 	alive := r.alive(peer, since) // the tree becomes older during the attempt

@@ -156,7 +156,7 @@ func (r *run) inspectDaemon(ctx context.Context) (string, error) {
 		return "", refusal.New("without systemd, start marsd yourself, and use create-cluster or join-cluster", "%v", err)
 	}
 	if _, err := os.Stat(r.secretFile()); err != nil && r.inCluster() { // the volume has outlasted the operating system
-		return "", refusal.New(fmt.Sprintf("restore the directory of the secret; or empty %s, which loses its logs and its past", r.root)+thenRepeat,
+		return "", refusal.New(fmt.Sprintf("restore the directory of the secret; or empty %s, which loses its logs and its recovery window", r.root)+thenRepeat,
 			"%s has a cluster, whose secret is missing: %v", r.root, err)
 	}
 	_, done := r.offer(r.s.Tree.Snapshot())

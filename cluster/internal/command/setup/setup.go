@@ -47,8 +47,8 @@ type Options struct {
 
 // step is one part of the setup.
 type step struct {
-	// inspect describes what act would do, as an order; "" if nothing is left. It changes nothing, and also works before
-	// the earlier steps have acted. It can send warnings.
+	// inspect describes what act would do, in the imperative; "" if nothing is left. It changes nothing, and also works
+	// before the earlier steps have acted. It can send warnings.
 	inspect func(context.Context) (string, error)
 	act     func(context.Context) error
 }

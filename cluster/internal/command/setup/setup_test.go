@@ -26,7 +26,8 @@ import (
 	"mars/symlinktree"
 )
 
-// failEverywhere repeats setup, and lets each run fail at the first point that has not failed yet. It returns their number.
+// failEverywhere repeats setup, and lets each run fail at the first point that has not failed yet. It returns their
+// number.
 func (h *host) failEverywhere(o Options) int {
 	failed, never := make(map[string]bool), h.fail
 	defer func() { h.fail = never }()

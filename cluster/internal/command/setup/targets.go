@@ -49,7 +49,8 @@ func (r *run) readArchive(ctx context.Context) (_ string, err error) {
 	return "", err
 }
 
-// missingTargets returns the addresses of the targets to store, by name. A target that the node has stays as it is.
+// missingTargets returns the addresses of the backup targets to store, by name. A target that the node has stays as it
+// is.
 func (r *run) missingTargets() (map[string]string, error) {
 	wanted := make(map[string]string)
 	if r.invitation != nil {
@@ -81,7 +82,8 @@ func (r *run) differsFromOptions(have archive.Named) bool {
 	return have.Address != r.target.Address || have.Key != r.target.Key || otherLock
 }
 
-// compareWithInvited warns of a target that differs from that of the invitation, whose key is readable only after the join.
+// compareWithInvited warns of a target that differs from that of the invitation, whose key is readable only after the
+// join.
 func (r *run) compareWithInvited(name string, have archive.Named) {
 	invited, err := r.unsealTarget(name)
 	otherKey := err == nil && have.Key != invited.Key
@@ -127,7 +129,7 @@ func sealer(secret transport.Secret) (cipher.AEAD, error) {
 	return cipher.NewGCMWithRandomNonce(block)
 }
 
-// sealTargets encrypts the targets of this node, because an invitation stays in the history of a shell.
+// sealTargets encrypts the backup targets of this node, because an invitation stays in the history of a shell.
 func (r *run) sealTargets() (addresses map[string]string, sealed []byte, err error) {
 	addresses, all := make(map[string]string), make(map[string]archive.Named)
 	for _, name := range r.targets().Names() {

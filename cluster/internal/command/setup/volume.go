@@ -24,7 +24,7 @@ type volumeState int
 
 const (
 	missing volumeState = iota
-	foreign             // it lacks the mark of setup
+	foreign             // it lacks the marker of setup
 	unformatted
 	formatted
 )
@@ -32,11 +32,12 @@ const (
 // volume holds the file system of the root.
 type volume interface {
 	path() string
-	// inspect also returns the free bytes in the place of the volume.
+	// inspect also returns the free bytes of the volume group or directory.
 	inspect(ctx context.Context) (state volumeState, free int64, err error)
 	// create makes a marked volume with a file system, or finishes an unformatted one. It replaces nothing.
 	create(ctx context.Context, state volumeState, size int64) error
-	// prepare makes the volume ready for a mount, and returns the last three fields of its line in fstab. It is idempotent.
+	// prepare makes the volume ready for a mount, and returns the last three fields of its line in fstab. It is
+	// idempotent.
 	prepare(ctx context.Context) (fields string, err error)
 }
 

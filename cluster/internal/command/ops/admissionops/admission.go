@@ -251,7 +251,7 @@ func SetBackup(s *control.Session, host string, list []string) error {
 	return nil
 }
 
-// RequireToken sets whether the cluster secret alone admits no new node.
+// RequireToken sets whether a new node needs an invitation, even if it has the cluster secret.
 func RequireToken(s *control.Session, on bool) error {
 	if err := admissionrules.CheckPinned(s.Tree); err != nil && on {
 		return err

@@ -127,8 +127,8 @@ func JoinCluster(ctx context.Context, s *control.Session, peer, peerAddress, add
 	return nil
 }
 
-// finishJoin waits until marsd has fetched the tree of the peer. Then it writes the address of this node with a real stamp, which wins
-// over the link of an older membership.
+// finishJoin waits until marsd has fetched the tree of the peer. Then it writes the address of this node with a real
+// stamp, which wins over the link of an older membership.
 func finishJoin(ctx context.Context, s *control.Session, in admissionrules.JoinInput) error {
 	var again, refused time.Time
 	where := s.Command + " " + in.Peer + " on " + in.Host
@@ -193,8 +193,8 @@ func sameAddress(a, b string) bool {
 	return err == nil && yerr == nil && x == y
 }
 
-// refusalGrace is how long a join has to be refused before join-cluster fails: the message can be that of an earlier attempt, and
-// marsd needs up to a second to read a changed secret.
+// refusalGrace is how long a join has to be refused before join-cluster fails: the message can be that of an earlier
+// attempt, and marsd needs up to a second to read a changed secret.
 const refusalGrace = 4 * time.Second
 
 // joinRefused returns an error if the join cannot work before the operator changes something.
@@ -245,7 +245,7 @@ func LeaveCluster(ctx context.Context, s *control.Session) error {
 			append(admissionrules.AddressPaths(s.Tree), schema.UUID.Path, schema.Backup.Of(s.Node).Path))); err != nil {
 			return err
 		}
-		s.Done("the request to join a cluster is taken back")
+		s.Done("the request to join a cluster is cancelled")
 		return nil
 	}
 	if replicarules.LeftCluster(s.Tree, s.Host, s.Node) {
@@ -284,7 +284,8 @@ func LeaveCluster(ctx context.Context, s *control.Session) error {
 		s.Units.Remove(ctx, s.For(r))
 		s.Done("%s has left %s", s.Host, r)
 	}
-	// First the note that the host leaves in order: once its address is gone, the other nodes accept no links from it.
+	// The note that the host leaves cleanly comes first: once its address is gone, the other nodes accept no links from
+	// it.
 	batch := append([]change.Op{change.Delete(schema.OldDeleted.Of(s.Host).Path)},
 		admissionrules.PlanLeaveCluster(s.Tree.Snapshot(), s.Host, s.Node)...)
 	if err := s.Apply(batch); err != nil {

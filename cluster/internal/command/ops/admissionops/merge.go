@@ -84,7 +84,7 @@ func probeCluster(ctx context.Context, s *control.Session, peer, addr string) (a
 	dir := schema.ProbeDir.Of(s.Node).Path
 	got, failed := schema.ProbeDone.Of(s.Node, peer), schema.ProbeError.Of(s.Node, peer)
 	oldAnswers := lists.Map(s.Tree.List(dir), func(e symlinktree.Entry) string { return e.Path })
-	// The answer has this token, which tells it from an answer to an older request.
+	// The answer repeats this token, which distinguishes it from the answer to an older request.
 	token := s.Tree.Clock().Now().String()
 	path, order := schema.ProbeRequest.Of(s.Node).To(schema.Probe{Peer: peer, Addr: addr, Token: token})
 	request, err := s.Request(path, order, oldAnswers...)
@@ -126,10 +126,10 @@ func mergeWith(ctx context.Context, s *control.Session, peer, addr, uuid string,
 		return errors.Join(err, rerr)
 	}
 	if back := admissionrules.PlanUnmerge(before, s.Tree.Snapshot(), peer, f); back != nil {
-		s.Warn("nothing has come from %s: what was prepared for the merge is taken back", peer)
+		s.Warn("nothing has arrived from %s, so the preparations for the merge are undone", peer)
 		return errors.Join(err, s.Apply(back))
 	}
-	s.Warn("the trees have begun to flow together: it is not taken back; marsadm merge-cluster %s goes on with it", peer)
+	s.Warn("the trees are partly merged, so the merge is not undone; marsadm merge-cluster %s continues it", peer)
 	return err
 }
 
@@ -201,7 +201,7 @@ func BackupTree(s *control.Session, dir string) error {
 	return nil
 }
 
-// CreateUUID gives a tree without identity one.
+// CreateUUID gives an identity to a tree that has none.
 func CreateUUID(_ context.Context, s *control.Session) error {
 	if uuid, ok := s.Tree.Get(schema.UUID.Path); ok {
 		return refusal.Exists.New("a cluster keeps its identity for ever", "there is a uuid already: %s", uuid)

@@ -16,7 +16,7 @@ import (
 	"mars/internal/sys/vfs"
 )
 
-// Target is a target with its options, as the user has typed them.
+// Target is a backup target with its options, as the user has typed them.
 type Target struct {
 	Name            string
 	KeyFile         string

@@ -17,8 +17,8 @@ import (
 // maxReported is how many faults of one resource Check names.
 const maxReported = 100
 
-// Check returns an error for each object that is missing or damaged, and passes these findings to the writers. With read it
-// reads all data.
+// Check returns an error for each object that is missing or damaged, and passes these findings to the writers. With
+// read it reads all data.
 func Check(ctx context.Context, s *control.Session, src Source, read bool) error {
 	return src.eachWithAccess(ctx, s, false, func(a *archive.Archive, target string, access archive.Access) error {
 		if err := a.Choose(src.Branch); err != nil {
@@ -37,32 +37,32 @@ func Check(ctx context.Context, s *control.Session, src Source, read bool) error
 			}
 		}
 		if restorePoints := a.MissingRestorePoints(ctx); restorePoints != nil {
-			s.Warn("the archive does not have these marks: %s", strings.Join(restorePoints, ", "))
+			s.Warn("the archive does not have these restore points: %s", strings.Join(restorePoints, ", "))
 		}
 		lostBytes := a.BadBlocksInNewest(ctx).Bytes()
 		switch doubt := a.Doubt(ctx); {
 		case err != nil || faults != nil:
 			const hint = "the next backup, or the running archive, stores the affected blocks again. " +
-				"Old moments keep their faults until they are pruned; restore --salvage gives the rest of one"
+				"Old recovery points keep their faults until they are pruned; restore --salvage gives the rest of one"
 			total := refusal.New(hint, "%s has %d faults in %d objects", a.Resource(), len(faults), checked.Objects)
 			return refusal.Join(append(faults[:min(len(faults), maxReported)], cmp.Or(err, total)))
 		case len(a.Spans()) == 0:
-			return refusal.New("", "%s has no complete moment", a.Resource())
+			return refusal.New("", "%s has no complete recovery point", a.Resource())
 		case doubt != "":
-			return refusal.New("when verify finds the copies equal, run backup or archive wait", "the newest moment is not sound: %s", doubt)
+			return refusal.New("when verify finds the copies equal, run backup or archive wait", "the newest recovery point is not intact: %s", doubt)
 		case lostBytes > 0:
-			return refusal.New("the next image has them if they are healed or written; restore --salvage gives the rest",
+			return refusal.New("the next image has them if they are repaired or written; restore --salvage gives the rest",
 				"the newest image lacks %s that no member could read", status.SizeText(lostBytes))
 		case len(a.OtherKeys) > 0:
 			return refusal.Incomplete.New("check each --branch with its own key",
 				"%d objects have no fault, but these branches were not checked: %s", checked.Objects, strings.Join(a.OtherKeys, ", "))
 		case !read:
-			s.Inform("%s: all %d objects are present and have sound headers; --read checks their data, too", a.Resource(), checked.Objects)
+			s.Inform("%s: all %d objects are present and have intact headers; --read checks their data, too", a.Resource(), checked.Objects)
 		case !a.Decrypts():
 			s.Inform("%s: all %d objects have right checksums, %s; only the restore key proves that they can be decrypted",
 				a.Resource(), checked.Objects, status.SizeText(checked.Bytes))
 		default:
-			s.Inform("%s: all %d objects are sound, %s", a.Resource(), checked.Objects, status.SizeText(checked.Bytes))
+			s.Inform("%s: all %d objects are intact, %s", a.Resource(), checked.Objects, status.SizeText(checked.Bytes))
 		}
 		return nil
 	})
@@ -71,7 +71,8 @@ func Check(ctx context.Context, s *control.Session, src Source, read bool) error
 // passOnLimit is how long a check that has ended early waits for marsd.
 const passOnLimit = 15 * time.Second
 
-// passOn stores the findings of a complete check in the target. Otherwise only the writer on this node gets them.
+// passOn stores the findings of a complete check in the backup target. Otherwise only the writer on this node gets
+// them.
 func passOn(ctx context.Context, s *control.Session, a *archive.Archive, target string, access archive.Access, complete bool) (lost string) {
 	if !complete {
 		limited, cancel := context.WithTimeout(context.WithoutCancel(ctx), passOnLimit)
@@ -80,13 +81,13 @@ func passOn(ctx context.Context, s *control.Session, a *archive.Archive, target 
 	}
 	err := a.StoreFaults(ctx, s.Env.Now())
 	if err != nil {
-		s.Warn("the target does not take the result, so a writer learns it only from a check on its own node: %v", err)
+		s.Warn("the backup target does not accept the result, so a writer learns it only from a check on its own node: %v", err)
 	}
 	return tellWriter(ctx, s, a, target, access, err == nil)
 }
 
-// tellWriter lets marsd look at the target at once, if this node writes to it. It returns a loss that marsd finds: only the
-// writer knows whether the newest objects are missing.
+// tellWriter lets marsd look at the target at once, if this node writes to it. It returns a loss that marsd finds: only
+// the writer knows whether the newest objects are missing.
 func tellWriter(ctx context.Context, s *control.Session, a *archive.Archive, target string, access archive.Access, stored bool) (lost string) {
 	s = s.For(a.Resource())
 	if s.Open(rules.Access{}) != nil || !s.DaemonRuns() { // a check needs no cluster
@@ -101,7 +102,7 @@ func tellWriter(ctx context.Context, s *control.Session, a *archive.Archive, tar
 	}
 	result, err := ask(ctx, s, "marsd has the result", archive.Order{Action: archive.Learn, Target: target}, access, findings...)
 	if err != nil && stored {
-		s.Warn("marsd learns the result only when it next lists the target: %v", err)
+		s.Warn("marsd learns the result only when it next lists the backup target: %v", err)
 	} else if err != nil {
 		s.Warn("marsd can lack the result, so repeat the check: %v", err)
 	}

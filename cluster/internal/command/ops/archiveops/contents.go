@@ -15,24 +15,24 @@ import (
 	"mars/internal/sys/lists"
 )
 
-// Stored is what a target has of one resource of one cluster.
+// Stored is what a backup target holds for one resource of one cluster.
 type Stored struct {
 	Resource       string
 	Dir            string    // for Source.Resource
 	Settings       []byte    // the newest desired.Document; nil: none is stored
-	Oldest, Newest time.Time // of the moments; zero: none is complete
+	Oldest, Newest time.Time // of the recovery points; zero: none is complete
 	Deleted, Off   bool      // the resource was deleted, or its archive was switched off
 	Err            error     // why the directory or its Settings cannot be read
 
 	ID     int64                 // of the last resource that has written it; 0: it is not known
 	Origin *schema.ContentOrigin // of that resource; nil: it is not known
-	Empty  bool                  // all its moments have only zeroes
+	Empty  bool                  // all its recovery points have only zeroes
 
 	OtherKey   bool      // Err says that the key does not fit
-	LastListed time.Time // with OtherKey: the time of the last moment, by the names of the objects
+	LastListed time.Time // with OtherKey: the time of the last recovery point, by the names of the objects
 }
 
-// Contents lists a target.
+// Contents lists a backup target.
 func Contents(ctx context.Context, s *control.Session, src Source) (list []Stored, err error) {
 	err = src.walk(ctx, s, false, func(a *archive.Archive, _ string, _ archive.Access) error {
 		settings, end, err := a.Settings(ctx)
@@ -61,8 +61,8 @@ func Contents(ctx context.Context, s *control.Session, src Source) (list []Store
 // lookTimeout limits each step of WithData, because a target that hangs must not hold up a creation.
 const lookTimeout = 15 * time.Second
 
-// WithData returns those of some resources of which a named target of this node has data, from any cluster. A directory
-// that cannot be read counts. It needs no restore key.
+// WithData returns those of the given resources for which a named backup target of this node has data, from any
+// cluster. A directory that cannot be read counts. It needs no restore key.
 func WithData(ctx context.Context, s *control.Session, target string, resources []string) (found []string, err error) {
 	if !slices.Contains(targetsOf(s).Names(), target) {
 		return nil, errNoTarget(s, target)

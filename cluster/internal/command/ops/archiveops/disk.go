@@ -92,13 +92,13 @@ func (d *disk) open() (err error) {
 	return d.Truncate(d.size)
 }
 
-// writeOutSize is the least write that starts on its way to the disk at once, so that the last sync is short.
+// writeOutSize is the smallest write whose writeback starts at once, so that the final fsync is short.
 const writeOutSize = 1 << 20
 
 func (d *disk) WriteAt(p []byte, off int64) (int, error) {
 	n, err := d.File.WriteAt(p, off)
 	if n >= writeOutSize {
-		_ = unix.SyncFileRange(int(d.Fd()), off, int64(n), unix.SYNC_FILE_RANGE_WRITE) // the sync reports errors
+		_ = unix.SyncFileRange(int(d.Fd()), off, int64(n), unix.SYNC_FILE_RANGE_WRITE) // the final fsync reports errors
 	}
 	return n, err
 }

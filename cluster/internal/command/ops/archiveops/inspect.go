@@ -17,7 +17,7 @@ import (
 	"mars/internal/sys/lists"
 )
 
-// Listing has the moments of one resource.
+// Listing has the recovery points of one resource.
 type Listing struct {
 	Resource  string               `json:"resource"`
 	Directory string               `json:"directory"`
@@ -26,7 +26,7 @@ type Listing struct {
 	Marks     []RestorePointReport `json:"marks"`
 }
 
-// SpanReport is a span in which each write can be restored, or a single moment.
+// SpanReport is a time range in which each write can be restored, or a single recovery point.
 type SpanReport struct {
 	Branch    string            `json:"branch"`
 	Kind      archive.Kind      `json:"kind"` // of its first image
@@ -38,13 +38,13 @@ type SpanReport struct {
 	LostBytes int64             `json:"lost_bytes,omitempty"` // that its first image lacks
 }
 
-// PointInTimeReport is one moment.
+// PointInTimeReport is one recovery point.
 type PointInTimeReport struct {
 	Position string  `json:"position"`
 	Time     float64 `json:"time_seconds"`
 }
 
-// RestorePointReport is a mark that can be restored.
+// RestorePointReport is a named restore point that the archive covers.
 type RestorePointReport struct {
 	Name     string `json:"name"`
 	Position string `json:"position"`
@@ -59,7 +59,7 @@ type VolumeReport struct {
 
 func seconds(t time.Time) float64 { return float64(t.UnixMicro()) / 1e6 }
 
-// List returns the moments of a target. After an error it returns those that it could read.
+// List returns the recovery points of a backup target. After an error it returns those that it could read.
 func List(ctx context.Context, s *control.Session, src Source) ([]Listing, error) {
 	all := []Listing{}
 	err := src.each(ctx, s, false, func(a *archive.Archive) (failed error) {
@@ -82,7 +82,7 @@ func List(ctx context.Context, s *control.Session, src Source) ([]Listing, error
 		if err != nil {
 			return err
 		} else if !slices.EqualFunc(spans, a.Spans(), func(x, y archive.Span) bool { return x.From == y.From && x.To == y.To }) {
-			s.Warn("moments of %s with missing or damaged objects are left out; marsadm archive check names the objects", a.Resource())
+			s.Warn("recovery points of %s with missing or damaged objects are left out; marsadm archive check names the objects", a.Resource())
 		}
 		for _, span := range spans {
 			report, err := reportSpan(ctx, span, facts[span.Chain])
@@ -112,7 +112,7 @@ func reportSpan(ctx context.Context, span archive.Span, facts archive.Facts) (Sp
 	return r, err
 }
 
-// Prune deletes the moments that have expired by the policies of their writers, or by another one.
+// Prune deletes the recovery points that have expired by the policies of their writers, or by another one.
 func Prune(ctx context.Context, s *control.Session, src Source, p archive.Policy) error {
 	return src.each(ctx, s, p.Keep > 0 || src.Branch != "", func(a *archive.Archive) error {
 		var chains []string
@@ -124,7 +124,7 @@ func Prune(ctx context.Context, s *control.Session, src Source, p archive.Policy
 		}
 		result, err := a.Prune(ctx, archive.Pruning{Now: s.Env.Now(), Chains: chains, Policy: p, AtOnce: s.Force, DryRun: s.DryRun})
 		if errors.Is(err, store.ErrFull) {
-			return refusal.New("--force deletes the expired moments at once", "the deletion cannot be announced: %v", err)
+			return refusal.New("--force deletes the expired recovery points at once", "the deletion cannot be announced: %v", err)
 		}
 		if result.Deleted.Objects > 0 {
 			s.ChangeSet.NoteChange()

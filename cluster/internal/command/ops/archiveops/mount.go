@@ -13,7 +13,7 @@ import (
 	"mars/internal/sys/vfs"
 )
 
-// mount is the entry of /etc/fstab on which a target lies.
+// mount is the entry of /etc/fstab on which a backup target lies.
 type mount struct {
 	dir         string
 	missing     bool
@@ -25,7 +25,8 @@ const beforeDaemon = "x-systemd.before=marsd.service"
 
 var networkType = input.Pattern(`^(fuse\.)?(ceph|cifs|davfs|glusterfs|lustre|nfs4?|smb3|sshfs)$`)
 
-// IsNetworkMount reports whether systemd takes a file system of this type and with these options for one of the network.
+// IsNetworkMount reports whether systemd takes a file system of this type and with these options for one of the
+// network.
 func IsNetworkMount(kind string, options []string) bool {
 	return networkType().MatchString(kind) || slices.Contains(options, "_netdev")
 }

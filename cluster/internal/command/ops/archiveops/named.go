@@ -25,7 +25,7 @@ import (
 	"mars/symlinktree"
 )
 
-// targetsOf returns the named targets of this node. It needs no tree.
+// targetsOf returns the named backup targets of this node. It needs no tree.
 func targetsOf(s *control.Session) archive.Targets {
 	secret, _ := admissionops.SecretSource(s)
 	node, _ := control.NodeName(s.Env, s.Node) // a machine without a name has no targets
@@ -55,7 +55,7 @@ func (t Target) address(s *control.Session) string {
 
 func errNoTarget(s *control.Session, name string) error {
 	return refusal.NotFound.New(fmt.Sprintf("marsadm set-target %s ADDRESS; a directory of that name is ./%[1]s", input.ShellWord(name)),
-		"%s does not have the target %s", s.Node, name)
+		"%s does not have the backup target %s", s.Node, name)
 }
 
 // Named returns the address of a target, and the secrets that marsd gets for writing. It needs no tree.
@@ -80,7 +80,7 @@ func (t Target) Named(s *control.Session) (archive.Named, error) {
 	return n, nil
 }
 
-// SetNamed is Set for the values of a wish.
+// SetNamed sets the archive of this member to the values of the desired state.
 func SetNamed(ctx context.Context, s *control.Session, w schema.ArchiveWish, c archive.Choices) error {
 	if !slices.Contains(targetsOf(s).Names(), w.Target) {
 		return errNoTarget(s, w.Target)
@@ -89,13 +89,13 @@ func SetNamed(ctx context.Context, s *control.Session, w schema.ArchiveWish, c a
 	return Set(ctx, s, Target{Name: w.Target, Choices: c}, p, policy.Span(w.Interval))
 }
 
-// SetTarget gives a target a name on this node; one without an address removes the name. marsd applies a change to the
-// archives that it writes under that name.
+// SetTarget gives a backup target a name on this node; one without an address removes the name. marsd applies a change
+// to the archives that it writes under that name.
 func SetTarget(ctx context.Context, s *control.Session, name string, t Target) error {
 	if err := symlinktree.ValidName(name); err != nil {
-		return refusal.Usage("the name of a target has only letters, digits, '_' and '-', and is no reserved word")
+		return refusal.Usage("the name of a backup target has only letters, digits, '_' and '-', and is no reserved word")
 	} else if s.Host != s.Node {
-		return refusal.New("run it on "+s.Host, "only %s itself can set its targets", s.Host)
+		return refusal.New("run it on "+s.Host, "only %s itself can set its backup targets", s.Host)
 	}
 	users := lists.Filter(status.ResourcesOf(s.Tree, s.Node), func(r string) bool {
 		return schema.Archived.Of(symlinktree.Resource(r), s.Node).Get(s.Tree).Name == name
@@ -113,7 +113,7 @@ func SetTarget(ctx context.Context, s *control.Session, name string, t Target) e
 	case len(users) > 0 && (n.Address != old.Address || n.Key != old.Key) && !s.Force:
 		return refusal.InUse.New("--force sets it anyway", "with another address or key, these archives begin again with a full image: %s", rules.Words(users))
 	case t.Create:
-		n.Identities = nil // a name in the place of the address has brought its own
+		n.Identities = nil // a name given instead of the address has brought its own
 	case n.Address == old.Address && !s.Force:
 		n.Identities = old.Identities
 	}
@@ -160,7 +160,7 @@ func warnOtherPlace(s *control.Session, name string, own schema.TargetState) {
 
 func removeTarget(s *control.Session, name string, users []string) error {
 	if len(users) > 0 {
-		return refusal.InUse.New("marsadm set-archive RES off ends an archive", "%s archives there: %s", s.Node, rules.Words(users))
+		return refusal.InUse.New("marsadm set-archive RES off stops an archive", "%s archives there: %s", s.Node, rules.Words(users))
 	}
 	if err := s.Apply(rules.DeleteAll(s.Tree, schema.Target.Of(s.Node, name).Path)); err != nil || s.DryRun {
 		return err
@@ -168,7 +168,7 @@ func removeTarget(s *control.Session, name string, users []string) error {
 	if err := targetsOf(s).Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	s.Done("%s has no target %s; the stored moments stay", s.Node, name)
+	s.Done("%s has no target %s; the stored recovery points stay", s.Node, name)
 	return nil
 }
 

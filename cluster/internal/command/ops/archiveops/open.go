@@ -16,13 +16,13 @@ import (
 	"mars/internal/sys/wait"
 )
 
-// Opened is a volume of an open moment.
+// Opened is a volume of an open recovery point.
 type Opened struct {
 	Volume         string
 	Socket, Device string // Device is "" without root, nbdfuse or loop devices
 }
 
-// Open serves the volumes of a moment while use runs. Writes go to a temporary file.
+// Open serves the volumes of a recovery point while use runs. Writes go to a temporary file.
 func Open(ctx context.Context, s *control.Session, p *archive.Place, writable bool, use func([]Opened) error) error {
 	view, err := p.View(ctx)
 	if err != nil {

@@ -11,9 +11,9 @@ import (
 	"mars/internal/format/volume"
 )
 
-// overlay is the address space of a moment, with writes on top of it.
+// overlay is the address space of a recovery point, with writes on top of it.
 type overlay struct {
-	read    func(p []byte, addr int64) error // the moment
+	read    func(p []byte, addr int64) error // the recovery point
 	report  func(error)
 	failure atomic.Pointer[error] // the first one of read
 

@@ -17,10 +17,10 @@ import (
 	"mars/symlinktree"
 )
 
-// Before the writer of a wished archive goes, another member begins that archive with its own named target. No secret
-// passes between the two, so any node can order it.
+// Before the writer of an archive of the desired state goes away, another member begins that archive with its own named
+// backup target. No secret passes between the two, so any node can request this.
 
-// WritesByPolicy reports whether one of some hosts writes the wished archive, or is about to begin it.
+// WritesByPolicy reports whether one of some hosts writes the archive of the desired state, or is about to begin it.
 func WritesByPolicy(s *control.Session, hosts ...string) bool {
 	if !policy.Wanted(s.Tree, s.Res).Has(policy.Archive) {
 		return false
@@ -30,7 +30,7 @@ func WritesByPolicy(s *control.Session, hosts ...string) bool {
 	return slices.ContainsFunc(res.Keepers(policy.Archive), isNamed) || slices.Contains(hosts, res.Choose(policy.Archive))
 }
 
-// JudgeWithout tells whether the wished archive is met when some hosts have gone.
+// JudgeWithout tells whether the archive setting is still satisfied when some hosts have gone.
 func JudgeWithout(s *control.Session, gone []string) setting.Judgment {
 	c := s.Status()
 	res := rules.ReadPolicies(c)
@@ -42,8 +42,8 @@ func JudgeWithout(s *control.Session, gone []string) setting.Judgment {
 	return res.Judge(policy.Archive, func(host string) bool { return slices.Contains(gone, host) || c.Silent(host) })
 }
 
-// AwaitRelief waits while the wished archive is on its way without some hosts, and returns the last judgment. A problem
-// gets the time for a further attempt, counted from began.
+// AwaitRelief waits while the archive setting would be pending without some hosts, and returns the last judgment. After
+// a problem it allows the time for a further attempt, counted from began.
 func AwaitRelief(ctx context.Context, s *control.Session, gone []string, began time.Time) (setting.Judgment, error) {
 	dirs := rules.ResourceDirs(s.Tree, s.Res)
 	for _, host := range symlinktree.Members(s.Tree, s.Res) {
@@ -61,7 +61,7 @@ func AwaitRelief(ctx context.Context, s *control.Session, gone []string, began t
 	return JudgeWithout(s, gone), err
 }
 
-// canBeRelieved reports whether a member writes the wished archive, and another node could do that.
+// canBeRelieved reports whether a member writes the archive of the desired state, and another node could do that.
 func canBeRelieved(s *control.Session, from string) bool {
 	target := policy.Wanted(s.Tree, s.Res).Archive.Target
 	return WritesByPolicy(s, from) && slices.ContainsFunc(symlinktree.Hosts(s.Tree), func(host string) bool {
@@ -69,7 +69,7 @@ func canBeRelieved(s *control.Session, from string) bool {
 	})
 }
 
-// relieve is HandOver for a wished archive on another node.
+// relieve lets another member continue an archive of the desired state whose writer is not this node.
 func relieve(ctx context.Context, s *control.Session, from, to string) error {
 	err := s.Alone(ctx, func() error {
 		return s.Apply(poolrules.PlanChangeReplica(s.Tree, s.Res, to, func(r *schema.PlacedReplica) { r.Relieve = true }))
@@ -85,7 +85,7 @@ func relieve(ctx context.Context, s *control.Session, from, to string) error {
 		return refusal.New("remove the cause and repeat the command, or run it on "+from+"; --force interrupts the archive",
 			"no member continues the archive: %s", j.Cause)
 	}
-	// The moments of the two overlap when the old writer has stored all writes up to now.
+	// The recovery points of both writers overlap when the old one has stored all writes up to now.
 	if schema.Archived.Of(s.Res, from).Get(s.Tree).Problem == "" && followsPrimary(s, from) {
 		if _, err := askOther(ctx, s, from); err != nil {
 			return err

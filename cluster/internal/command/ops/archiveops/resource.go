@@ -28,13 +28,14 @@ func (src Source) Order(s *control.Session, at, chain string) schema.CloneOrder 
 	}}
 }
 
-// Origin returns the origin of a resource that gets a moment of the source.
+// Origin returns the origin of a resource that gets a recovery point of the source.
 func (src Source) Origin(p *archive.Place) *schema.ContentOrigin {
 	dir, last := p.Origin()
 	return &schema.ContentOrigin{Dir: dir, Last: symlinktree.Stamp(last.UnixNano()), Rehearsal: src.Drill}
 }
 
-// LastingName returns how a later command can name the target: by its name, which brings its secrets, or by its address.
+// LastingName returns how a later command can name the target: by its name, which brings its secrets, or by its
+// address.
 func (t Target) LastingName(s *control.Session) string {
 	if n, _ := lookUp(s, t.Name); n.Revision == "" {
 		return n.Address
@@ -42,7 +43,7 @@ func (t Target) LastingName(s *control.Session) string {
 	return t.Name
 }
 
-// maxPath is the length of the longest path in an order.
+// maxPath is the length of the longest path in a request.
 const maxPath = 255
 
 // LastingPath returns how a later command can name a file. For a pipe that is a placeholder.
@@ -57,8 +58,8 @@ func LastingPath(path string) string {
 	return path
 }
 
-// Continuing returns the source with the moment of an order, if it was typed like that of the order. The target can have
-// got newer moments since.
+// Continuing returns the source with the recovery point of an earlier request, if the user has typed the same source.
+// The backup target can have received newer recovery points since.
 func (src Source) Continuing(s *control.Session, o schema.CloneOrder) Source {
 	r := o.Restore
 	ordered := Source{Target: src.Target, Drill: src.Drill, Resource: r.Resource, Branch: r.Branch, At: o.Moment, StoredBefore: r.StoredBefore}
@@ -68,18 +69,20 @@ func (src Source) Continuing(s *control.Session, o schema.CloneOrder) Source {
 	return src
 }
 
-// ForResource is WithPlace for a moment that becomes a resource. That inherits its lost ranges.
+// ForResource finds a recovery point that becomes a resource, and calls use while the backup target is open. The
+// resource inherits the bad blocks of that point.
 func (src Source) ForResource(ctx context.Context, s *control.Session, use func(*archive.Place) error) error {
 	src.WithLoss = true
 	return src.WithPlace(ctx, s, func(p *archive.Place) error {
 		if err := badblockstate.CheckInheritable(p.BadBlocks()); err != nil {
-			return refusal.New("restore it to a disk with --salvage, or choose another moment", "%v", err)
+			return refusal.New("restore it to a disk with --salvage, or choose another point in time", "%v", err)
 		}
 		return use(p)
 	})
 }
 
-// Content returns the content of a moment. With resumed, and from its second call on, it fetches only what the resource lacks.
+// Content returns the content of a recovery point. With resumed, and from its second call on, it fetches only what the
+// resource lacks.
 func Content(p *archive.Place, resumed bool) pitrops.Content {
 	return func(ctx context.Context, c *feed.Client) error {
 		defer func() { resumed = true }()
@@ -91,8 +94,9 @@ func Content(p *archive.Place, resumed bool) pitrops.Content {
 	}
 }
 
-// Unfinished returns the order of the session's resource if that is incomplete, else the zero order. Version 0.4 has noted
-// a restore in a marker instead, and has left its sync mode. If the source is that of the marker, Unfinished replaces both.
+// Unfinished returns the restore request of the session's resource if the resource is incomplete, else the zero value.
+// Version 0.4 has noted a restore in a marker instead, and has left its sync mode. If the source is that of the marker,
+// Unfinished replaces both.
 func (src Source) Unfinished(s *control.Session) (schema.CloneOrder, error) {
 	order, recorded := schema.CloneOf(s.Tree, s.Res)
 	meant := src

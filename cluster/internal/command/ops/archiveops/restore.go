@@ -26,8 +26,8 @@ import (
 	"mars/internal/sys/wait"
 )
 
-// marker is a file that exists while a restore to disks is unfinished. It lets the same command continue with the same moment,
-// without --force. It says nothing about the content of the disks: the restore compares that.
+// marker is a file that exists while a restore to disks is unfinished. It lets the same command continue with the same
+// recovery point, without --force. It says nothing about the content of the disks: the restore compares that.
 type marker struct {
 	restoremarker.Content
 	path   string
@@ -37,7 +37,7 @@ type marker struct {
 // markerLife is how long a marker counts after an interruption. The disks can get another use after that.
 const markerLife = 7 * 24 * time.Hour
 
-// resume returns the marker of a restore to a destination. If that was interrupted, it sets the moment of src.
+// resume returns the marker of a restore to a destination. If that was interrupted, it sets the recovery point of src.
 func resume(path, target string, src *Source, destination any) (m marker, resumed bool) {
 	command := fmt.Sprintf("%q %q %q %q %q %q", target, src.Resource, src.At, src.Branch, src.StoredBefore, destination)
 	info, err := os.Stat(path)
@@ -70,7 +70,7 @@ func (m marker) during(s *control.Session, p *archive.Place, restore func() erro
 	err := restore()
 	stop()
 	if _, faulty := errors.AsType[*archive.ObjectError](err); faulty {
-		return refusal.Failed.New("bring the object back and repeat the command, restore another moment, or get the rest with --salvage",
+		return refusal.Failed.New("bring the object back and repeat the command, restore another point in time, or get the rest with --salvage",
 			"the restore is incomplete: %v", err)
 	} else if err != nil {
 		return refusal.Failed.New("the same command continues it", "the restore is incomplete: %v", err)
@@ -116,7 +116,7 @@ func parseDisks(words []string) (map[string]string, error) {
 	return paths, nil
 }
 
-// Restore writes a moment to files or block devices.
+// Restore writes a recovery point to files or block devices.
 func Restore(ctx context.Context, s *control.Session, src Source, words []string) error {
 	paths, err := parseDisks(words)
 	if err != nil {
@@ -140,7 +140,7 @@ func Restore(ctx context.Context, s *control.Session, src Source, words []string
 		volumes := p.Layout.Volumes()
 		if len(paths) != len(volumes) || slices.ContainsFunc(volumes, func(v volume.Volume) bool { return paths[v.Name] == "" }) {
 			wanted := lists.Map(volumes, func(v volume.Volume) string { return strings.TrimPrefix(v.Name+"=DISK", "=") })
-			return refusal.New("marsadm archive open reads single volumes", "this moment needs the disks: %s", strings.Join(wanted, " "))
+			return refusal.New("marsadm archive open reads single volumes", "this recovery point needs the disks: %s", strings.Join(wanted, " "))
 		}
 		disks := lists.Map(volumes, func(v volume.Volume) *disk { return &disk{path: paths[v.Name], size: v.Size} })
 		if err := refusal.Join(lists.Map(disks, func(d *disk) error { return d.check(s, !resumed && !s.Force) })); err != nil {
@@ -196,13 +196,14 @@ func reportRestore(s *control.Session, p *archive.Place, paths map[string]string
 // DefaultBlockSize is that of a resource without set-block-size.
 const DefaultBlockSize = 512
 
-// writeDisks writes and syncs the disks, which are in the order of the volumes. It returns the ranges that a salvage lacks.
+// writeDisks writes and syncs the disks, which are in the order of the volumes. It returns the ranges that a salvage
+// lacks.
 func writeDisks(ctx context.Context, s *control.Session, p *archive.Place, disks []*disk, resumed, salvage bool) (missing extent.Ranges, err error) {
 	byVolume := make(map[string]archive.Disk)
 	for i, v := range p.Layout.Volumes() {
 		byVolume[v.Name] = disks[i]
 	}
-	progress, done := s.Progress("the disks have the moment")
+	progress, done := s.Progress("the disks are restored")
 	defer done()
 	if salvage {
 		missing, err = p.Salvage(ctx, byVolume, resumed, progress)

@@ -15,16 +15,17 @@ import (
 	"mars/internal/sys/lists"
 )
 
-// Source names a part of a target, as the user has typed it. Empty fields choose everything, or the newest moment.
+// Source names a part of a backup target, as the user has typed it. Empty fields choose everything, or the newest
+// recovery point.
 type Source struct {
 	Target
 	Resource, Branch string
 	At, StoredBefore string
-	Salvage          bool // a moment with lost objects counts, too
-	WithLoss         bool // a moment with lost sectors counts, too
+	Salvage          bool // a recovery point with lost objects counts, too
+	WithLoss         bool // a recovery point with lost sectors counts, too
 	Drill            bool // a resource that is made of it is only a test
 
-	chain string // in which an interrupted restore has found its moment
+	chain string // in which an interrupted restore has found its recovery point
 }
 
 // each calls visit for each chosen resource. With single there has to be exactly one.
@@ -32,12 +33,12 @@ func (src Source) each(ctx context.Context, s *control.Session, single bool, vis
 	return src.eachWithAccess(ctx, s, single, func(a *archive.Archive, _ string, _ archive.Access) error { return visit(a) })
 }
 
-// eachWithAccess is each, and passes the name of the target and the secrets that marsd may get.
+// eachWithAccess also passes visit the name of the backup target and the secrets that marsd may get.
 func (src Source) eachWithAccess(ctx context.Context, s *control.Session, single bool, visit func(*archive.Archive, string, archive.Access) error) error {
 	return src.walk(ctx, s, single, visit, func(c Stored) error { return c.Err })
 }
 
-// walk is eachWithAccess, and passes a directory that cannot be opened to failed.
+// walk visits the chosen resources, and passes each directory that cannot be opened to failed.
 func (src Source) walk(ctx context.Context, s *control.Session, single bool, visit func(*archive.Archive, string, archive.Access) error,
 	failed func(Stored) error,
 ) error {
@@ -61,7 +62,7 @@ func (src Source) walk(ctx context.Context, s *control.Session, single bool, vis
 	if err != nil {
 		return refusal.NotFound.New("", "%v", err)
 	} else if single && len(dirs) > 1 {
-		return refusal.New("choose one with --resource NAME; marsadm archive list shows their moments",
+		return refusal.New("choose one with --resource NAME; marsadm archive list shows their recovery points",
 			"%s has several resources: %s", name, strings.Join(dirs, ", "))
 	}
 	return refusal.Join(lists.Map(dirs, func(dir string) error {
@@ -72,7 +73,7 @@ func (src Source) walk(ctx context.Context, s *control.Session, single bool, vis
 		if problem := a.KeyProblem(); problem != "" && len(a.Chains) == 0 {
 			return failed(Stored{Dir: dir, Err: refusal.New("", "%s", problem), OtherKey: true, LastListed: a.Last()})
 		} else if problem != "" {
-			s.Warn("moments are left out: %s", problem)
+			s.Warn("recovery points are left out: %s", problem)
 		}
 		return visit(a, name, archive.Access{Credentials: credentials, Key: key.WriterText()})
 	}))
@@ -87,7 +88,7 @@ func parsePointInTime(s *control.Session, text string) (m timeline.PointInTime, 
 	return m, nil
 }
 
-// WithPlace finds the moment, and calls use while the target is open.
+// WithPlace finds the recovery point, and calls use while the backup target is open.
 func (src Source) WithPlace(ctx context.Context, s *control.Session, use func(*archive.Place) error) error {
 	m, err := parsePointInTime(s, src.At)
 	if err != nil {
@@ -97,15 +98,15 @@ func (src Source) WithPlace(ctx context.Context, s *control.Session, use func(*a
 		p, err := a.Search(ctx, archive.Query{PointInTime: m, Branch: src.Branch, First: src.chain, Earlier: true, Damaged: src.Salvage,
 			WithLoss: src.WithLoss, Warn: func(text string) { s.Warn("%s", text) }})
 		if _, faulty := errors.AsType[*archive.ObjectError](err); faulty && !src.Salvage {
-			return refusal.NotFound.New("--salvage gives what is left of the moment; marsadm archive list shows the other ones", "%v", err)
+			return refusal.NotFound.New("--salvage gives what is left of the recovery point; marsadm archive list shows the other ones", "%v", err)
 		} else if err != nil {
-			return refusal.NotFound.New("marsadm archive list shows the moments; without --at, the newest one is taken", "%v", err)
+			return refusal.NotFound.New("marsadm archive list shows the recovery points; without --at, the newest one is taken", "%v", err)
 		}
 		return use(p)
 	})
 }
 
-// Describe names a moment.
+// Describe names a recovery point.
 func Describe(s *control.Session, p *archive.Place) string {
 	return fmt.Sprintf("%s at %v, with the writes up to %s", p.Resource(), p.At, timeText(s, p.Time))
 }

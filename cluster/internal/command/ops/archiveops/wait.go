@@ -51,8 +51,8 @@ func Wait(ctx context.Context, s *control.Session) error {
 	return nil
 }
 
-// firstWriterBeside returns the member to ask if host ends its archive, as a second writer without a recovery point can.
-// It returns "" if there is none.
+// firstWriterBeside returns the member to ask if host stops its archive, as a second writer without a recovery point
+// can. It returns "" if there is none.
 func firstWriterBeside(s *control.Session, host string) string {
 	res := rules.ReadPolicies(s.Status())
 	second := *res.Member(host)
@@ -115,7 +115,7 @@ func askOther(ctx context.Context, s *control.Session, host string) (archive.Sto
 	dirs := rules.MemberDirs(s.Res, host)
 	s = s.Quietly().Watching(func() error {
 		if s.Status().Silent(host) || !slices.Contains(archivers(s), host) {
-			return refusal.New(whyHint(s), "%s does not answer, or has ended its archive", host)
+			return refusal.New(whyHint(s), "%s does not answer, or has stopped its archive", host)
 		}
 		return nil
 	})

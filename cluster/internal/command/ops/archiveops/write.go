@@ -33,15 +33,15 @@ import (
 // checkHost refuses unless marsd of the session's host is here, and can write archives.
 func checkHost(ctx context.Context, s *control.Session) error {
 	if s.Host != s.Node {
-		return refusal.New("run it on "+s.Host, "only %s itself can order its archives", s.Host)
+		return refusal.New("run it on "+s.Host, "only %s itself can manage its archives", s.Host)
 	}
 	if err := s.NeedDaemon(ctx); err != nil || buildtag.Supports(s.Tree, s.Node, schema.Archiving) {
 		return err
 	}
-	return refusal.New("install the present release, then: systemctl reload marsd", "marsd on %s is of a release without archives", s.Node)
+	return refusal.New("install the current release, then: systemctl reload marsd", "marsd on %s is of a release without archives", s.Node)
 }
 
-// ask lets marsd carry out an order. Secrets and findings reach it through a file beside the cluster secret.
+// ask lets marsd carry out a request. Secrets and findings reach it through a file beside the cluster secret.
 func ask(ctx context.Context, s *control.Session, what string, o archive.Order, access archive.Access, findings ...string) (result archive.Stored, err error) {
 	if s.DryRun {
 		s.PlanStep("would ask marsd, and wait until %s", what)
@@ -61,7 +61,7 @@ func ask(ctx context.Context, s *control.Session, what string, o archive.Order, 
 	return control.RunJob(ctx, s, what, archive.Job, o, nil)
 }
 
-// Writable is Named, and refuses a place that is not fit for an archive.
+// Writable returns the address and the secrets of a backup target, and refuses a place that is unfit for an archive.
 func (t Target) Writable(ctx context.Context, s *control.Session) (archive.Named, error) {
 	n, err := t.Named(s)
 	name := n.Address
@@ -75,7 +75,7 @@ func (t Target) Writable(ctx context.Context, s *control.Session) (archive.Named
 	return n, err
 }
 
-// forWriting returns an order for the target, and the secrets that marsd gets.
+// forWriting returns a request for the backup target, and the secrets that marsd gets.
 func (t Target) forWriting(ctx context.Context, s *control.Session, a archive.Action) (archive.Order, archive.Access, error) {
 	n, err := t.Writable(ctx, s)
 	if err == nil {
@@ -92,7 +92,8 @@ func timeText(s *control.Session, t time.Time) string {
 	return timeline.ExactText(t.In(s.Env.Now().Location()))
 }
 
-// Backup stores the present content of the resource. Unless maxAge is nil, it replaces the age at which a backup is overdue.
+// Backup stores the present content of the resource. Unless maxAge is nil, it replaces the age at which a backup is
+// overdue.
 func Backup(ctx context.Context, s *control.Session, t Target, maxAge *time.Duration) error {
 	order, access, err := t.forWriting(ctx, s, archive.BackUp)
 	if err != nil {
@@ -143,9 +144,9 @@ func Set(ctx context.Context, s *control.Session, t Target, p archive.Policy, in
 	case p.Lock > 0 && !store.IsS3(name):
 		return policy.ErrLockedDirectory
 	case was.Target == name && shorter && !s.Force && !t.Shorten:
-		return refusal.WouldLoseData.New("--shorten sets it anyway; a --daily that is left out is reset", "this deletes moments that the archive keeps now")
+		return refusal.WouldLoseData.New("--shorten sets it anyway; a --daily that is left out is reset", "this deletes recovery points that the archive keeps now")
 	case was.Target == name && shorter:
-		s.WarnOfLoss("this deletes moments of %s in %s, which so far keeps %s", s.Res, name,
+		s.WarnOfLoss("this deletes recovery points of %s in %s, which so far keeps %s", s.Res, name,
 			finding.ArchivePolicyText(time.Duration(was.Keep)*time.Second, was.Daily))
 	}
 	if was.Target != name || was.Keep != policy.Seconds(p.Keep) || was.Daily != p.Daily || was.Lock != policy.Seconds(p.Lock) || was.Interval != policy.Seconds(interval) {
@@ -176,7 +177,7 @@ func Set(ctx context.Context, s *control.Session, t Target, p archive.Policy, in
 	return err
 }
 
-// noteTyped applies rules.PlanTypedSetting, and reads what marsd has published for an order.
+// noteTyped applies rules.PlanTypedSetting, and reads what marsd has published for a request.
 func noteTyped(s *control.Session) error {
 	_, err := s.Tree.Rescan(schema.StatusDir.Of(s.Res, s.Node).Path)
 	if batch := rules.PlanTypedSetting(s.Tree, s.Res, s.Node, policy.Archive); err == nil && len(batch) > 0 {
@@ -199,7 +200,7 @@ func policyText(p archive.Policy) string {
 	return text
 }
 
-// Off lets this member forget a target; with "" all of them.
+// Off makes this member stop writing to a backup target; with "" to all of them.
 func Off(ctx context.Context, s *control.Session, target string) (err error) {
 	if target != "" {
 		n, err := lookUp(s, target)
@@ -211,7 +212,7 @@ func Off(ctx context.Context, s *control.Session, target string) (err error) {
 	own := schema.Archived.Of(s.Res, s.Node).Get(s.Tree).Target
 	continuous := target == "" || target == own
 	if ended := schema.EndedArchive.Of(s.Res); !continuous && target == ended.Get(s.Tree).Target {
-		s.Done("no member archives %s in %s; the stored moments stay", s.Res, target)
+		s.Done("no member archives %s in %s; the stored recovery points stay", s.Res, target)
 		return s.Apply(rules.DeleteAll(s.Tree, ended.Path))
 	} else if err := rules.CheckPolicyOff(s.Status(), policy.Archive); err != nil && continuous {
 		return err
@@ -220,20 +221,20 @@ func Off(ctx context.Context, s *control.Session, target string) (err error) {
 		return err
 	}
 	if slices.ContainsFunc(s.Status().Archives(s.Node), func(a status.ArchiveReport) bool { return target == "" || a.Target == target }) {
-		s.Summarize("stop writing %s from %s to %s; the stored moments stay", s.Res, s.Node, cmp.Or(target, "any target"))
+		s.Summarize("stop writing %s from %s to %s; the stored recovery points stay", s.Res, s.Node, cmp.Or(target, "any target"))
 	}
-	stored, err := ask(ctx, s, "marsd has ended the archive", archive.Order{Action: archive.Off, Target: target}, archive.Access{})
+	stored, err := ask(ctx, s, "marsd has stopped the archive", archive.Order{Action: archive.Off, Target: target}, archive.Access{})
 	if err != nil {
 		return err
 	} else if stored.Stale != "" {
 		s.Warn("the archive can lack the last writes; its state was: %s", stored.Stale)
 	}
-	s.Done("%s does not write %s to %s any more; the stored moments stay", s.Node, s.Res, cmp.Or(target, "any target"))
+	s.Done("%s does not write %s to %s any more; the stored recovery points stay", s.Node, s.Res, cmp.Or(target, "any target"))
 	if continuous {
 		err = noteTyped(s)
 	}
 	if others := archivers(s); len(others) > 0 {
-		s.Done("an archive goes on on %s", rules.Words(others))
+		s.Done("an archive continues on %s", rules.Words(others))
 	}
 	return err
 }
@@ -242,12 +243,12 @@ func archivers(s *control.Session) []string {
 	return slices.DeleteFunc(symlinktree.Members(s.Tree, s.Res), func(m string) bool { return schema.Archived.Of(s.Res, m).Get(s.Tree).Keep == 0 })
 }
 
-// CheckHandOver refuses to move the replica of another node that writes an archive without a wish. Only that node can
-// pass its credentials on.
+// CheckHandOver refuses to move the replica of another node that writes an archive outside of the desired state. Only
+// that node can pass its credentials on.
 func CheckHandOver(s *control.Session, from string) error {
 	if needsOtherWriter(s, from) && !canBeRelieved(s, from) {
 		a := schema.Archived.Of(s.Res, from).Get(s.Tree)
-		return refusal.New("run the command on "+from+"; --force ends the archive", "only %s itself can hand over its archive in %s", from, a.Target)
+		return refusal.New("run the command on "+from+"; --force stops the archive", "only %s itself can hand over its archive in %s", from, a.Target)
 	}
 	return nil
 }
@@ -258,7 +259,7 @@ func needsOtherWriter(s *control.Session, from string) bool {
 	return archives && from != s.Node && !s.Force && !continued(s, from)
 }
 
-// continued reports whether another member writes to the target of a member, and has a moment there.
+// continued reports whether another member writes to the target of a member, and has a recovery point there.
 func continued(s *control.Session, from string) bool {
 	old := schema.Archived.Of(s.Res, from).Get(s.Tree)
 	return slices.ContainsFunc(archivers(s), func(m string) bool {
@@ -267,7 +268,8 @@ func continued(s *control.Session, from string) bool {
 	})
 }
 
-// HandOver lets the new replica of a move continue the archive of the old one, and waits until their moments overlap.
+// HandOver lets the new replica of a move continue the archive of the old one, and waits until their recovery points
+// overlap.
 func HandOver(ctx context.Context, s *control.Session, from, to string) error {
 	old, next := schema.Archived.Of(s.Res, from).Get(s.Tree), schema.Archived.Of(s.Res, to)
 	if needsOtherWriter(s, from) && canBeRelieved(s, from) {
@@ -277,7 +279,7 @@ func HandOver(ctx context.Context, s *control.Session, from, to string) error {
 		return CheckHandOver(s, from)
 	}
 	refuse := func(cause string) error {
-		return refusal.New("remove the cause, and repeat the command; --force ends the archive", "%s cannot continue the archive: %s", to, cause)
+		return refusal.New("remove the cause, and repeat the command; --force stops the archive", "%s cannot continue the archive: %s", to, cause)
 	}
 	if !buildtag.Supports(s.Tree, to, schema.Archiving) {
 		return refuse("it runs a release without archives")

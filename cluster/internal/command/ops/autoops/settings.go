@@ -17,15 +17,15 @@ import (
 	"mars/symlinktree"
 )
 
-// SetAutoFailover changes the settings of a resource, and waits until the holder of the role has applied them. It always
-// writes the link, because only later takeovers count as flapping.
+// SetAutoFailover changes the settings of a resource, and waits until the holder of the primary role has applied them.
+// It always writes the link, because only later failovers count as flapping.
 func SetAutoFailover(ctx context.Context, s *control.Session, c rules.FailoverChange) error {
 	return store(ctx, s, c, schema.AutoFailover.Of(s.Res).Get(s.Tree), func() ([]string, error) {
 		return s.WaitCluster(ctx, string(s.Res), control.ExchangeChanges)
 	})
 }
 
-// Replace is SetAutoFailover for all options, and for a caller that has just heard all nodes but the silent ones.
+// Replace sets all options of automatic failover at once. Its caller has just heard all reachable nodes.
 func Replace(ctx context.Context, s *control.Session, set schema.FailoverSettings, silent []string) error {
 	return store(ctx, s, rules.FailoverChangeTo(set), schema.FailoverSettings{}, func() ([]string, error) { return silent, nil })
 }
@@ -88,19 +88,19 @@ func checkLimits(s *control.Session, c rules.FailoverChange, l schema.RoleLimits
 	switch {
 	case l.Sync == 0 && l.MaxLoss == 0:
 		return refusal.New("add --max-loss=5s; or, to lose no flushed write: "+toSync,
-			"a takeover loses writes in the modes async and near, so they need --max-loss")
+			"a failover loses writes in asynchronous and semi-synchronous mode, so these need --max-loss")
 	case c.MinCopies == nil || *c.MinCopies == 1:
 	case l.Sync == 0:
-		return refusal.New(toSync, "--min-copies needs mode sync")
+		return refusal.New(toSync, "--min-copies needs synchronous mode")
 	case l.MinCopies > len(members):
 		return refusal.New("marsadm join-resource on another node first",
 			"no FLUSH would be answered: --min-copies is %d, but the members are %s", l.MinCopies, rules.Words(members))
 	}
 	if l.Sync > 0 && c.MaxLoss != nil {
-		s.Warn("%s is in mode sync: --max-loss counts only in the modes async and near", s.Res)
+		s.Warn("%s is in synchronous mode: --max-loss applies only in asynchronous and semi-synchronous mode", s.Res)
 	}
 	if len(members) < 2 {
-		s.Warn("%s has no other member that could take over", s.Res)
+		s.Warn("%s has no other member to fail over to", s.Res)
 	}
 	return nil
 }
@@ -129,7 +129,7 @@ func awaitApplied(ctx context.Context, s *control.Session) error {
 			return false, "", err
 		}
 		if !s.Status().Contact(actor).Within(2 * status.FreshAge) {
-			s.Warn("%s does not answer: the limits and the fence of %s change when it is back, or after a takeover", actor, s.Res)
+			s.Warn("%s does not answer: the limits and the fence of %s change when it is back, or after a failover", actor, s.Res)
 			return true, "", nil
 		}
 		if schema.FailoverState.Of(s.Res, actor).Get(t).NoQuorum && s.Env.Clock().Sub(began) > status.FreshAge {
@@ -139,28 +139,28 @@ func awaitApplied(ctx context.Context, s *control.Session) error {
 	})
 }
 
-// describeCosts tells what a takeover loses, and when the application waits.
+// describeCosts tells what a failover loses, and when the application waits.
 func describeCosts(set schema.FailoverSettings, l schema.RoleLimits) []string {
 	sw := set.Switch
 	if sw == schema.FailoverOff && l.Sync > 0 {
-		return []string{"without automatic failover, mode sync does not continue alone: each FLUSH waits for the other members"}
+		return []string{"without automatic failover, a primary in synchronous mode does not continue alone: each FLUSH waits for the other members"}
 	} else if sw == schema.FailoverOff {
 		return nil
 	}
 	loss := fmt.Sprintf("the writes of at most %s", l.MaxLoss)
-	alone := fmt.Sprintf("a standby that lags by %s, or is silent for %s, is dropped; without a standby nothing fails over",
+	alone := fmt.Sprintf("a standby that lags by %s, or is unreachable for %s, is dropped; without a standby nothing fails over",
 		auto.MaxLag(l, set), auto.DropAfter(l, set))
 	if l.Sync > 0 {
 		loss = "no flushed write"
-		alone = fmt.Sprintf("a FLUSH waits for a standby until that is silent or stands still for %s; "+
-			"without a standby mode sync continues alone, and nothing fails over (--min-copies=2 waits instead)", auto.DropAfter(l, set))
+		alone = fmt.Sprintf("a FLUSH waits for a standby, unless the standby is unreachable or stalls for %s; "+
+			"without a standby the primary continues alone, and nothing fails over (--min-copies=2 waits instead)", auto.DropAfter(l, set))
 	}
 	if l.MinCopies > 1 {
-		alone = fmt.Sprintf("each FLUSH waits until %d members have its writes, also after a takeover", l.MinCopies)
+		alone = fmt.Sprintf("each FLUSH waits until %d members have its writes, also after a failover", l.MinCopies)
 	}
-	failover := fmt.Sprintf("a standby takes over after %s of silence, and loses %s", l.After, loss)
+	failover := fmt.Sprintf("a standby is promoted when the primary has been unreachable for %s, and the failover loses %s", l.After, loss)
 	if sw == schema.FailoverPause {
-		failover = "no takeover starts by itself; marsadm failover on a standby loses " + loss
+		failover = "no failover starts by itself; marsadm failover on a standby loses " + loss
 	}
 	return []string{failover, alone,
 		"without a majority of the voters, the application waits as soon as a standby fails or lags, or marsd restarts"}

@@ -12,7 +12,7 @@ import (
 	"mars/symlinktree"
 )
 
-// TellUnfollowed names those of the resources whose application would not continue after a takeover.
+// TellUnfollowed names those of the resources whose application would not continue after a failover.
 func TellUnfollowed(s *control.Session, resources ...symlinktree.Resource) {
 	t := s.Tree.Snapshot()
 	var names []string
@@ -22,13 +22,13 @@ func TellUnfollowed(s *control.Session, resources ...symlinktree.Resource) {
 		}
 	}
 	if len(names) > 0 {
-		s.Inform("%s: nothing would follow the role: a takeover moves the device, but starts no application; "+
+		s.Inform("%s: nothing would follow the primary role: a failover moves the device, but starts no application; "+
 			"see marsadm help set-units", strings.Join(names, ", "))
 	}
 }
 
-// isFollowed reports whether a resource has an application that moves with its role, or is used from other nodes than its primary.
-// The CSI driver turns set-follow on before a pod opens the device.
+// isFollowed reports whether a resource has an application that moves with the primary role, or is used from other
+// nodes than its primary. The CSI driver turns set-follow on before a pod opens the device.
 func isFollowed(t *symlinktree.Snapshot, r symlinktree.Resource) bool {
 	primary := schema.Primary.Of(r).Get(t)
 	openElsewhere := slices.ContainsFunc(remote.Attachments(t, r), func(o remote.Attachment) bool { return o.NeedsLineTo(primary) })

@@ -26,7 +26,7 @@ const (
 	electionTimeout = 8 * time.Second
 )
 
-// SetVoters makes the sorted nodes the voters, and waits until each one votes. No nodes end the group.
+// SetVoters makes the sorted nodes the voters, and waits until each one votes. An empty list dissolves the group.
 func SetVoters(ctx context.Context, s *control.Session, nodes []string) error {
 	silent, err := s.WaitCluster(ctx, "", control.ExchangeChanges)
 	if err != nil {

@@ -1,5 +1,6 @@
 // Package desiredops has the commands about the desired state, which call the operations of the other features. It also
-// has those that store the wishes of a resource. These run on any node, and wait for no peer.
+// has the commands that store the retention and archive policies of a resource. These run on any node, and wait for no
+// peer.
 package desiredops
 
 import (
@@ -34,8 +35,8 @@ func (o Outcome) Failed() bool { return !refusal.IsFinished(o.Err) }
 // parallelResources is how many resources Apply changes at a time.
 const parallelResources = 16
 
-// Apply checks a file, and makes the cluster equal to it. The timeout counts for each resource, and for the wait while
-// another apply runs.
+// Apply checks cluster.yaml, and brings the cluster to the state that it describes. The timeout counts for each
+// resource, and for the wait while another apply runs.
 func Apply(ctx context.Context, s *control.Session, text []byte) (outcomes []Outcome, err error) {
 	file, err := desiredfile.Parse(text)
 	if err != nil {
@@ -59,7 +60,8 @@ func (w worker) plan(ctx context.Context) (desiredrules.Plan, error) {
 	return desiredrules.NewPlan(ctx, w.Status(), *w.file, w.silent, w.command.Force)
 }
 
-// prepare returns the plan, and the turn if that changes anything. A file from which nothing differs never waits.
+// prepare returns the plan. If the plan changes anything, it also takes the turn, so an apply without changes never
+// waits.
 func (w worker) prepare(ctx context.Context) (desiredrules.Plan, *turn, error) {
 	plan, err := w.plan(ctx)
 	hasChanges := err == nil && plan.Changes()
@@ -155,8 +157,8 @@ func (w worker) applyPlan(ctx context.Context, s *control.Session, plan desiredr
 	return outcomes, err
 }
 
-// changedWithFailover returns the resources that a plan creates or changes, and that have automatic failover afterwards.
-// A dry run stores no keys, so it leaves out those whose keys would follow the role.
+// changedWithFailover returns the resources that a plan creates or changes, and that have automatic failover
+// afterwards. A dry run stores no keys, so it leaves out those whose keys would follow the primary role.
 func (w worker) changedWithFailover(plan desiredrules.Plan) (list []symlinktree.Resource) {
 	for _, g := range plan.Resources {
 		want := desired.SpecOf(w.Tree, g.Name).With(g.Settings)
@@ -168,7 +170,7 @@ func (w worker) changedWithFailover(plan desiredrules.Plan) (list []symlinktree.
 	return list
 }
 
-// setCluster stores the defaults, and sets the voters unless they end.
+// setCluster stores the defaults, and sets the voters unless they are removed.
 func (w worker) setCluster(ctx context.Context, plan desiredrules.Plan) error {
 	if w.DryRun {
 		return nil
@@ -241,7 +243,7 @@ func (w worker) carryOut(ctx context.Context, g desiredrules.Goal) error {
 	return w.markConfigured()
 }
 
-// Export returns the file for the cluster. It warns of a retention or an archive that the file cannot have.
+// Export returns cluster.yaml for the cluster. It warns of a retention or an archive that the file cannot have.
 func Export(s *control.Session) []byte {
 	t := s.Tree.Snapshot()
 	st := desired.Read(t)

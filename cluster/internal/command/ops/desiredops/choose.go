@@ -47,7 +47,7 @@ func (w worker) chooseIn(f family, named bool) (c archiveops.Stored, due bool) {
 	allEnded := len(f.without(hasEnded)) == 0 // then no choice between branches is needed
 	switch {
 	case !named && (allEnded || hasEnded(chosen.Stored)):
-		w.Warn("%s is left out, because it was deleted or its archive was ended; --resource %s restores it", w.Res, chosen.Dir)
+		w.Warn("%s is left out, because it was deleted or its archive was stopped; --resource %s restores it", w.Res, chosen.Dir)
 		for _, dir := range f.dirs() {
 			if dir != chosen.Dir {
 				w.Warn("an earlier cluster had another %s; --resource %s restores that one", w.Res, dir)
@@ -65,31 +65,31 @@ func (w worker) chooseIn(f family, named bool) (c archiveops.Stored, due bool) {
 	return chosen.Stored, true
 }
 
-// confirmHeir tells which directories are passed over, and asks a person where the choice is not proven.
+// confirmHeir tells which directories are skipped, and asks a person where the choice is not proven.
 func (w worker) confirmHeir(f family, chosen heir) error {
 	for _, c := range f {
 		if isDrill(c) && c.Dir != chosen.Dir {
-			w.Warn("%s is passed over, because it is a rehearsal; --resource %[1]s restores it", c.Dir)
+			w.Warn("%s is skipped, because it is a restore test; --resource %[1]s restores it", c.Dir)
 		}
 	}
 	question := "Restore " + chosen.Dir + "?"
 	switch {
 	case isDrill(chosen.Stored):
-		return w.command.Caution(question, "%s is a rehearsal, and can have test data", chosen.Dir)
+		return w.command.Caution(question, "%s is a restore test, and can have test data", chosen.Dir)
 	case chosen.forked:
 		return w.command.Caution(question, "%s is later than %s, but does not continue that data, and can lack some of it; --resource chooses a directory",
 			chosen.Dir, rules.Words(chosen.earlier))
 	case len(chosen.earlier) > 0:
-		return w.command.Caution(question, "%s is later than %s, but can be a rehearsal or another resource; --resource chooses a directory",
+		return w.command.Caution(question, "%s is later than %s, but can be a restore test or another resource; --resource chooses a directory",
 			chosen.Dir, rules.Words(chosen.earlier))
 	case len(chosen.ancestors) > 0:
-		w.Warn("%s is taken, because it continues %s; if it was only a rehearsal, restore with --resource %[2]s", chosen.Dir, chosen.ancestors[0])
+		w.Warn("%s is taken, because it continues %s; if it was only a restore test, restore with --resource %[2]s", chosen.Dir, chosen.ancestors[0])
 	}
 	return nil
 }
 
-// sourcesToFill returns the directories from which an existing resource can get its data. If there are none, it tells why
-// the resource stays.
+// sourcesToFill returns the directories from which an existing resource can get its data. If there are none, it tells
+// why the resource stays.
 func (w worker) sourcesToFill(f family) family {
 	foreign := f.without(lacksData).without(f.hasOnlyTestData).without(w.stemsFromResource)
 	if _, descends := f.find(w.originDir()); descends || len(foreign) == 0 {
@@ -104,7 +104,7 @@ func (w worker) sourcesToFill(f family) family {
 	return foreign
 }
 
-// warnUnfilled names the two ways to the data of some directories, which the existing resource cannot take.
+// warnUnfilled names the two ways to get the data of some directories, which the existing resource cannot take.
 func (w worker) warnUnfilled(foreign family, cause error) {
 	chosen := foreign.heir()
 	dir := chosen.Dir
@@ -113,7 +113,7 @@ func (w worker) warnUnfilled(foreign family, cause error) {
 	}
 	w.told.Store(true)
 	w.Warn("%s exists, and stays as it is, but is not known to descend from %s. It is not filled, because %v. "+
-		"The options --resource %s --as NAME, in the place of --all, restore the archive beside it",
+		"The options --resource %s --as NAME, instead of --all, restore the archive beside it",
 		w.Res, rules.Words(foreign.dirs()), cause, dir)
 	w.Warn("to discard the present data of %s, and get the archive under that name, run on its primary: "+
 		"marsadm secondary %[1]s; marsadm delete-resource %[1]s --force; then repeat the restore with --all --resource %s", w.Res, dir)
@@ -123,7 +123,7 @@ func (w worker) warnUnfilled(foreign family, cause error) {
 func (w worker) warnOfPredecessor(f family) {
 	if slices.ContainsFunc(f.without(lacksData), w.isOwn) && unwritten.Doubt(w.Tree, w.Res) == "" {
 		w.told.Store(true)
-		w.Warn("%s is empty, and the target has data of a deleted resource of that name. "+
+		w.Warn("%s is empty, and the backup target has data of a deleted resource of that name. "+
 			"To fill it with that, add --resource %[1]s, and --stored-before with a time before its creation", w.Res)
 	}
 }

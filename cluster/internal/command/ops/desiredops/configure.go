@@ -25,7 +25,7 @@ import (
 	"mars/symlinktree"
 )
 
-// grow enlarges volumes, and then adds the missing ones. It also ends a step that has left its order behind.
+// grow enlarges volumes, and then adds the missing ones. It also completes a step that has left its request behind.
 func (w worker) grow(ctx context.Context, g desiredrules.Goal) error {
 	wanted := g.Sizes
 	add := func(name string) error {
@@ -68,7 +68,7 @@ func (w worker) configure(ctx context.Context, settings desired.Settings) error 
 	differing := now.Differing(want)
 	var errs []error
 	for _, k := range order(now, want) {
-		// With force an unchanged wish also shortens what this member has.
+		// With force an unchanged policy also shortens what this member has.
 		forced := w.shorten && (k == desired.Retention || k == desired.Archive) && settings.Has(k)
 		if forced || slices.ContainsFunc(differing, func(d *desired.Key) bool { return d.Link == k.Link }) {
 			if ctx.Err() != nil && refusal.Join(errs) != nil {
@@ -134,7 +134,7 @@ func (w worker) set(ctx context.Context, k *desired.Key, want desired.Spec) erro
 	return fmt.Errorf("no operation sets %s", k.Name)
 }
 
-// awaitCopies waits for the full sync of new copies. Otherwise each FLUSH could wait for it.
+// awaitCopies waits for the initial sync of new copies. Otherwise each FLUSH could wait for it.
 func (w worker) awaitCopies(ctx context.Context) error {
 	dirs := rules.ResourceDirs(w.Tree, w.Res)
 	for _, host := range append(w.placedHosts(), symlinktree.Members(w.Tree, w.Res)...) {
@@ -147,7 +147,7 @@ func (w worker) awaitCopies(ctx context.Context) error {
 	return operation.WithHint(err, "marsd goes on: repeat the command later")
 }
 
-// markConfigured ends the creation of a resource.
+// markConfigured completes the creation of a resource.
 func (w worker) markConfigured() error {
 	return w.Quietly().Apply(rules.DeleteAll(w.Tree, schema.Unconfigured.Of(w.Res).Path))
 }

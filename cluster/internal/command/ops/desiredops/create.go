@@ -20,8 +20,8 @@ import (
 	"mars/symlinktree"
 )
 
-// Provision is poolops.Provision with defaults for the zero values of q, and for the settings. Pool and Spread can be off,
-// and ReplaceAfter negative, to refuse a default.
+// Provision creates a resource in pools. It applies the defaults of the cluster to the zero values of q, and to the
+// settings. Pool and Spread can be off, and ReplaceAfter negative, to refuse a default.
 func Provision(ctx context.Context, s *control.Session, q pool.Request, defaults desired.Settings) error {
 	spec, exists := desired.Initial().With(defaults), schema.Placed.Of(s.Res).Exists(s.Tree)
 	if exists { // a repetition succeeds, although the defaults have changed
@@ -46,7 +46,7 @@ func Provision(ctx context.Context, s *control.Session, q pool.Request, defaults
 	return giveDefaults(ctx, s, q.Copies, nil)
 }
 
-// CreateResource is replicaops.CreateResource with the defaults.
+// CreateResource creates a resource from a disk, and gives it the defaults of the cluster.
 func CreateResource(ctx context.Context, s *control.Session, disk rules.Disk) error {
 	begun, _ := membership.Beginning(s.Tree, s.Res, s.Host)
 	interrupted := begun.Command == schema.CreateCommand && !s.Force // with force the resource can be an old one

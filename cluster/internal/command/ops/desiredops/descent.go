@@ -11,7 +11,7 @@ import (
 	"mars/internal/sys/lists"
 )
 
-// family has the directories of a target with the name of one resource. Each cluster writes its own.
+// family is the set of directories in a backup target that have the name of one resource. Each cluster writes its own.
 type family []archiveops.Stored
 
 // heir is the directory of a family that has the present data. Its Err tells if a person has to choose.
@@ -26,7 +26,7 @@ func byNewest(a, b archiveops.Stored) int { return a.Newest.Compare(b.Newest) }
 
 func isDrill(c archiveops.Stored) bool { return c.Origin != nil && c.Origin.Rehearsal }
 
-// hasEnded reports whether the resource of a directory was deleted, or its archive was ended.
+// hasEnded reports whether the resource of a directory was deleted, or its archive was stopped.
 func hasEnded(c archiveops.Stored) bool { return c.Err == nil && (c.Deleted || c.Off) }
 
 func lacksData(c archiveops.Stored) bool { return c.Err == nil && (c.Empty || c.Newest.IsZero()) }
@@ -54,7 +54,7 @@ func (f family) without(match func(archiveops.Stored) bool) family {
 	return slices.DeleteFunc(slices.Clone(f), match)
 }
 
-// avoiding is without, unless nothing would be left.
+// avoiding drops the matching directories, unless none would be left.
 func (f family) avoiding(match func(archiveops.Stored) bool) family {
 	if rest := f.without(match); len(rest) > 0 {
 		return rest
@@ -62,7 +62,7 @@ func (f family) avoiding(match func(archiveops.Stored) bool) family {
 	return f
 }
 
-// hasOnlyTestData reports whether a directory is the rehearsal of a resource that was never written.
+// hasOnlyTestData reports whether a directory is the restore test of a resource that was never written.
 func (f family) hasOnlyTestData(c archiveops.Stored) bool {
 	if !isDrill(c) {
 		return false
@@ -71,8 +71,8 @@ func (f family) hasOnlyTestData(c archiveops.Stored) bool {
 	return original.Empty && !original.Newest.IsZero()
 }
 
-// lineOf returns a directory, and then those that it continues. It does not continue a parent that has got a moment since
-// the restore: these are two branches.
+// lineOf returns the lineage of a directory: itself, and then those that it continues. It does not continue a parent
+// that has received a recovery point since the restore, because these are two branches.
 func (f family) lineOf(c archiveops.Stored) family {
 	line := family{c}
 	for c.Origin != nil && !slices.Contains(line.dirs(), c.Origin.Dir) {
@@ -86,8 +86,8 @@ func (f family) lineOf(c archiveops.Stored) family {
 	return line
 }
 
-// haveForked reports whether the origins prove that some directories are different branches: two lines share a directory,
-// or one has a recorded beginning. A restore from a cluster's own directory has replaced that record.
+// haveForked reports whether the origins prove that some directories are different branches: two lineages share a
+// directory, or one has a recorded beginning. A restore from a cluster's own directory has replaced that record.
 func (f family) haveForked(branches family) bool {
 	seen := map[string]bool{}
 	for _, c := range branches {
@@ -102,7 +102,7 @@ func (f family) haveForked(branches family) bool {
 	return false
 }
 
-// heir chooses by descent. It passes over rehearsals, and over directories without data.
+// heir chooses by descent. It skips restore tests, and directories without data.
 func (f family) heir() heir {
 	candidates := f.avoiding(f.hasOnlyTestData).avoiding(lacksData).avoiding(isDrill)
 	var continued []string
@@ -128,12 +128,12 @@ func (f family) heir() heir {
 // refuseChoice returns the error that leaves the choice to a person. newest is the latest branch that the key can read.
 func refuseChoice(newest archiveops.Stored, others family) error {
 	reason := fmt.Sprintf("two clusters have written it, and %s is no clear successor of %s", newest.Dir, rules.Words(others.dirs()))
-	hint := "choose one with --resource; marsadm archive list shows their moments"
+	hint := "choose one with --resource; marsadm archive list shows their recovery points"
 	for _, c := range others {
 		switch {
 		case !c.OtherKey:
 		case canHavePointInTimeAfter(c, newest.Newest):
-			reason += fmt.Sprintf("; the key does not fit %s, which has later moments", c.Dir)
+			reason += fmt.Sprintf("; the key does not fit %s, which has later recovery points", c.Dir)
 			hint = "for the later data, give --key with the restore.key of that cluster; for the older data, add --resource " + newest.Dir
 		default:
 			reason += fmt.Sprintf("; the key does not fit %s, which ends earlier", c.Dir)

@@ -9,7 +9,7 @@ import (
 	"mars/symlinktree"
 )
 
-// endDrills handles the resources of a target that a real restore finds as rehearsals. They can have test data, so
+// endDrills handles the resources that a real restore finds left over from a restore test. They can have test data, so
 // they become production only with force.
 func (w worker) endDrills(all []archiveops.Stored) error {
 	for _, r := range symlinktree.Resources(w.Tree) {
@@ -19,14 +19,14 @@ func (w worker) endDrills(all []archiveops.Stored) error {
 			continue
 		}
 		if !w.command.Force {
-			w.Warn("%s is a rehearsal, so a later restore passes over its archive. If it is production now, add --force", r)
+			w.Warn("%s is a restore test, so a later restore skips its archive. If it is production now, add --force", r)
 			continue
 		}
 		origin.Rehearsal = false
 		if err := w.Quietly().Apply([]change.Op{change.Set(schema.Origin.Of(r).To(*origin))}); err != nil {
 			return err
 		}
-		w.on(r).tell("change", string(r)+" from a rehearsal to production", nil)
+		w.on(r).tell("change", string(r)+" from a restore test to production", nil)
 	}
 	return nil
 }

@@ -22,8 +22,8 @@ import (
 	"mars/internal/format/volume"
 )
 
-// restore --all fills a resource that was never written by replacing it. So the restored one has a new ID, and neither its
-// past nor its archive has a moment with a part of the data.
+// restore --all fills a resource that was never written by replacing it. So the restored one has a new ID, and neither
+// its recovery window nor its archive has a recovery point with only a part of the data.
 
 // placeholder is what a restore keeps of the empty resource that it replaces. The zero value stands for no resource.
 type placeholder struct {
@@ -65,7 +65,7 @@ func (p placeholder) over(stored desired.Spec) desired.Spec {
 }
 
 // leftOut returns the stored keys, with their values, that the restored resource does not get. The tree cannot tell
-// whether the file has omitted such a key or has ended it, as a rehearsal does with the address.
+// whether cluster.yaml has omitted such a key or has removed it, as a restore test does with the virtual IP.
 func (p placeholder) leftOut(stored desired.Spec) (keys []string) {
 	initial := desired.Initial()
 	want := p.over(stored)
@@ -97,7 +97,7 @@ func (w worker) confirmEndOfSettings() error {
 		w.Res, strings.Join(ending, "; "))
 }
 
-// followsFromKey reports whether a value has a key in the file, or was taken from a wish.
+// followsFromKey reports whether a value has a key in cluster.yaml, or was taken from a policy.
 func (w worker) followsFromKey(v setting.Value) bool {
 	wanted := policy.Read(w.Tree, w.Res, func(string) time.Duration { return 0 })
 	for _, m := range wanted.Members {
@@ -112,7 +112,8 @@ func (w worker) followsFromKey(v setting.Value) bool {
 	return slices.ContainsFunc(desired.Keys, func(k *desired.Key) bool { return k.Link == v.Row.Links[0].Row })
 }
 
-// checkRoom refuses a request that the pools could not meet even with the space of the placeholder, which it adds to offers.
+// checkRoom refuses a request that the pools could not meet even with the space of the placeholder, which it adds to
+// offers.
 func (p placeholder) checkRoom(offers []pool.Offer, q pool.Request) error {
 	for i, o := range offers {
 		isInPool := func(r schema.PlacedReplica) bool { return r.Host == o.Host && r.Pool == o.Name }
@@ -129,8 +130,8 @@ func (p placeholder) checkRoom(offers []pool.Offer, q pool.Request) error {
 	return nil
 }
 
-// removePlaceholder deletes the unwritten resource, after it has checked that the target has the moment, and that the
-// pools can take it. stored has the settings of the archive.
+// removePlaceholder deletes the unwritten resource, after it has checked that the backup target has the recovery point,
+// and that the pools can take it. stored has the settings of the archive.
 func (w worker) removePlaceholder(ctx context.Context, src archiveops.Source, stored desired.Spec) (placeholder, error) {
 	old := w.readPlaceholder()
 	if err := poolops.CheckUnwritten(w.Session, w.silent); err != nil { // it can have changed while other resources were restored
@@ -161,8 +162,8 @@ func (w worker) removePlaceholder(ctx context.Context, src archiveops.Source, st
 	return old, poolops.DeleteUnwritten(ctx, w.Session)
 }
 
-// regrow gives the restored volumes the sizes that the placeholder had. Further volumes are left to apply, which can order
-// their file systems.
+// regrow gives the restored volumes the sizes that the placeholder had. Further volumes are left to apply, which can
+// order their file systems.
 func (w worker) regrow(ctx context.Context, old placeholder) {
 	restored := desired.SizesOf(w.Tree, w.Res)
 	for _, name := range slices.Sorted(maps.Keys(old.sizes)) {

@@ -17,8 +17,9 @@ import (
 	"mars/symlinktree"
 )
 
-// A name that this node does not know can still have data: on a silent node, or in the target of its archive. This file
-// has the questions that apply asks before it makes an empty resource of such a name. A script gets them as warnings.
+// A name that this node does not know can still have data: on an unreachable node, or in the backup target of its
+// archive. This file has the questions that apply asks before it makes an empty resource of such a name. A script gets
+// them as warnings.
 
 const createQuestion = "Create them empty?"
 
@@ -49,7 +50,7 @@ func (w worker) guardCreations(ctx context.Context, goals []desiredrules.Goal) {
 
 func targetOf(g *desiredrules.Goal) string { return desired.Initial().With(g.Settings).Archive.Target }
 
-// holdFor returns the hold of a service whose data can be in a target; none without a target.
+// holdFor returns the hold of a service whose data can be in a backup target; none without a target.
 func (w worker) holdFor(target string) schema.ServiceHold {
 	if target == "" {
 		return schema.ServiceHold{}
@@ -79,7 +80,7 @@ func (w worker) guardAgainstTwins(goals []*desiredrules.Goal) {
 		return
 	}
 	declined := w.command.Caution(createQuestion, "%s has no contact with %s, where these resources can exist already: %s. "+
-		"If one does, it keeps the role, and writes to the new one cause a split brain", w.Node, rules.Words(gap.Hosts), rules.Words(namesOf(goals)))
+		"If one does, it keeps the primary role, and writes to the new one cause a split brain", w.Node, rules.Words(gap.Hosts), rules.Words(namesOf(goals)))
 	for _, g := range goals {
 		g.Err = declined
 		if gap.NoMajority && w.couldRunService(g) && !w.command.Force {
@@ -88,7 +89,8 @@ func (w worker) guardAgainstTwins(goals []*desiredrules.Goal) {
 	}
 }
 
-// guardArchived looks for the data of new resources in their target. If that cannot be read, each of them can have some.
+// guardArchived looks for the data of new resources in their target. If that cannot be read, each of them can have
+// some.
 func (w worker) guardArchived(ctx context.Context, target string, goals []*desiredrules.Goal) {
 	stored, err := archiveops.WithData(ctx, w.Session, target, namesOf(goals))
 	hold := w.holdFor(target)

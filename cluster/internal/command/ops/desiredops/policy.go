@@ -17,8 +17,8 @@ import (
 	"mars/internal/format/schema"
 )
 
-// SetRetention stores the wish for a retention; the zero one ends it. A shorter wish needs Force, which also applies the
-// wish to this node if marsd may not.
+// SetRetention stores the desired retention; the zero value removes it. A shorter one needs Force, which also applies
+// it to this node if marsd may not.
 func SetRetention(ctx context.Context, s *control.Session, p schema.RetentionPolicy) error {
 	if err := policy.CheckRetention(p); err != nil {
 		return err
@@ -33,7 +33,7 @@ func SetRetention(ctx context.Context, s *control.Session, p schema.RetentionPol
 	})
 }
 
-// SetArchive is SetRetention for the archive.
+// SetArchive stores the desired archive, by the same rules as SetRetention.
 func SetArchive(ctx context.Context, s *control.Session, w schema.ArchiveWish) error {
 	next := policy.Wanted(s.Tree, s.Res)
 	if err := policy.CheckArchive(w); err != nil {
@@ -56,12 +56,12 @@ func SetArchive(ctx context.Context, s *control.Session, w schema.ArchiveWish) e
 	})
 }
 
-// setPolicy stores a wish. conform applies it to this node.
+// setPolicy stores a policy. conform applies it to this node.
 func setPolicy(s *control.Session, k policy.Kind, next policy.Settings, store change.Op, conform func(own policy.Member) error) error {
 	res := rules.ReadPolicies(s.Status())
 	if !next.Covers(k, res.Wanted) && !s.Force {
 		return refusal.WouldLoseData.New("--force sets it anyway; options that are left out are reset",
-			"this shortens or ends the wished %s %s", k, res.Wanted.Words(k))
+			"this shortens or removes the desired %s %s", k, res.Wanted.Words(k))
 	}
 	var batch []change.Op
 	if !next.Has(k) {
@@ -73,15 +73,15 @@ func setPolicy(s *control.Session, k policy.Kind, next policy.Settings, store ch
 		if err := s.Quietly().Apply(append(batch, rules.DeleteAll(s.Tree, policy.Ended(k, s.Res).Path)...)); err != nil {
 			return err
 		}
-		s.Done("the wished %s of %s is %s", k, s.Res, next.Words(k))
+		s.Done("the desired %s of %s is %s", k, s.Res, next.Words(k))
 	}
 	res.Wanted = next
 	for _, m := range res.Differing(k) {
 		if m.Host != s.Node || !s.Force {
 			s.Warn("%s keeps the %s %s until you run there: marsadm set-%[2]s-wish %[4]s %s --force",
 				m.Host, k, m.Words(k), s.Res, input.ShellWords(strings.Fields(next.Words(k))...))
-		} else if s.DryRun { // the checks of conform need the stored wish
-			s.Summarize("set the wished %s of %s to %s, and replace %s on %s", k, s.Res, next.Words(k), m.Words(k), m.Host)
+		} else if s.DryRun { // the checks of conform need the stored policy
+			s.Summarize("set the desired %s of %s to %s, and replace %s on %s", k, s.Res, next.Words(k), m.Words(k), m.Host)
 		} else if err := conform(m); err != nil {
 			return err
 		}

@@ -27,8 +27,9 @@ const parallelRestores = 4
 // noRoomHint is the advice for a resource whose copies find no pools.
 const noRoomHint = "repeat the command on another node, or with more nodes; marsadm restore --as takes other --copies"
 
-// RestoreAll restores the resources of a target that the cluster lacks or has never written, with their settings. A
-// cluster without defaults or voters also gets these. With src.Resource it restores that one, even if it was deleted.
+// RestoreAll restores the resources of a backup target that the cluster lacks or has never written, with their
+// settings. A cluster without defaults or voters also gets these. With src.Resource it restores that one, even if it
+// was deleted.
 func RestoreAll(ctx context.Context, s *control.Session, src archiveops.Source, startServices bool) (outcomes []Outcome, err error) {
 	w, err := begin(ctx, s)
 	if err != nil {
@@ -59,7 +60,7 @@ func RestoreAll(ctx context.Context, s *control.Session, src archiveops.Source, 
 	return outcomes, errorOf(outcomes)
 }
 
-// restoreCluster takes defaults and voters from the resource with the newest moment.
+// restoreCluster takes defaults and voters from the resource with the newest recovery point.
 func (w worker) restoreCluster(ctx context.Context, all []archiveops.Stored) (o Outcome) {
 	var stored desired.Stored
 	for _, c := range slices.SortedFunc(slices.Values(family(all).avoiding(isDrill)), byNewest) {
@@ -115,14 +116,14 @@ func (w worker) restore(ctx context.Context, src archiveops.Source, c archiveops
 		return dataErr
 	}
 	if want.Archive.Target == "" {
-		w.Warn("%s has no wish for an archive, so its archive does not continue: marsadm set-archive-wish %[1]s NAME SPAN", w.Res)
+		w.Warn("%s has no archive in its desired state, so its archive does not continue: marsadm set-archive-wish %[1]s NAME SPAN", w.Res)
 	}
 	if w.DryRun {
 		return nil
 	}
 	w.regrow(ctx, replaced)
 	if to := lists.Filter(want.Failover.To, func(host string) bool { return slices.Contains(w.placedHosts(), host) }); len(to) < len(want.Failover.To) {
-		w.Warn("%s has other members than %s now, so each one may take over", w.Res, rules.Words(want.Failover.To))
+		w.Warn("%s has other members than %s now, so it may fail over to any of them", w.Res, rules.Words(want.Failover.To))
 		want.Failover.To = nil
 	}
 	if !want.Synchronous() {
@@ -139,7 +140,7 @@ func (w worker) restore(ctx context.Context, src archiveops.Source, c archiveops
 func (w worker) storedSpec(c archiveops.Stored) (want desired.Spec, err error) {
 	var stored desired.Stored
 	if c.Settings == nil {
-		w.Warn("the target has no settings of %s, so it gets the defaults", w.Res)
+		w.Warn("the backup target has no settings of %s, so it gets the defaults", w.Res)
 		stored.Settings = desired.Defaults(w.Tree)
 	} else if stored, err = desired.ParseDocument(c.Settings); err != nil {
 		return want, refusal.New("marsadm restore --as needs no settings", "read its settings: %v", err)

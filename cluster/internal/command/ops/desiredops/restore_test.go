@@ -58,7 +58,7 @@ func TestHeir(t *testing.T) {
 	}
 }
 
-// ofOtherKey returns a directory that the key does not fit, and whose last moment is at some second.
+// ofOtherKey returns a directory that the key does not fit, and whose last recovery point is at some second.
 func ofOtherKey(dir string, last int64) archiveops.Stored {
 	return archiveops.Stored{Dir: dir, Err: refusal.New("", "another key"), OtherKey: true, LastListed: time.Unix(last, 0)}
 }
@@ -98,7 +98,8 @@ func TestRefusedChoiceNamesDeletedResource(t *testing.T) {
 	}
 }
 
-// A cluster was set up again with new data. A script gets the later directory, as from version 0.5, and a person is asked.
+// A cluster was set up again with new data. A script gets the later directory, as from version 0.5, and a person is
+// asked.
 func TestLaterClusterIsRestored(t *testing.T) {
 	all := []archiveops.Stored{
 		{Resource: "db", Dir: "db.old", Oldest: time.Unix(1, 0), Newest: time.Unix(2, 0)},

@@ -11,7 +11,7 @@ import (
 	"mars/symlinktree"
 )
 
-// roleCount spreads the replicas and the roles of restores that run at the same time.
+// roleCount spreads the replicas and the primary roles of restores that run at the same time.
 type roleCount struct {
 	mu     sync.Mutex
 	hosts  []string
@@ -35,7 +35,7 @@ func (c *roleCount) nextHosts() []string {
 	return c.hosts
 }
 
-// assign gives a role to the first of the members with the fewest.
+// assign gives a primary role to the first of the members with the fewest.
 func (c *roleCount) assign(members []string) string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -44,7 +44,7 @@ func (c *roleCount) assign(members []string) string {
 	return host
 }
 
-// spreadRole hands a resource over that this node has just restored, if another member has fewer roles.
+// spreadRole hands a resource over that this node has just restored, if another member has fewer primary roles.
 func (w worker) spreadRole(ctx context.Context, roles *roleCount) {
 	host := roles.assign(append([]string{w.Node}, w.placedHosts()...))
 	if host == w.Node || w.DryRun {

@@ -25,7 +25,7 @@ import (
 	"mars/symlinktree"
 )
 
-// SetService gives one key of the session's service the value that it has in to. It never orders a file system.
+// SetService gives one key of the session's service the value that it has in to. It never requests a file system.
 func SetService(s *control.Session, k *desired.Key, to desired.Service) error {
 	want := desired.Spec{Service: to}
 	if want.Text(k) != desired.Off {
@@ -49,8 +49,8 @@ func SetService(s *control.Session, k *desired.Key, to desired.Service) error {
 	return nil
 }
 
-// warnUnknownSites warns of addresses for sites without a node. People also write a mapping like {ipv4: ...}, which reads
-// as such a site. It is no error, because the nodes of a site can join later.
+// warnUnknownSites warns of virtual IPs for sites without a node. People also write a mapping like {ipv4: ...}, which
+// reads as such a site. It is no error, because the nodes of a site can join later.
 func warnUnknownSites(s *control.Session, r symlinktree.Resource, settings desired.Settings) {
 	bySite, _ := servicespec.ParseAddresses(settings[desired.Address.Name]) // it fails only for off
 	delete(bySite, servicespec.AllSites)
@@ -74,11 +74,12 @@ func cautionLostMounts(s *control.Session, settings desired.Settings) error {
 	if len(points) == 0 {
 		return nil
 	}
-	return s.Caution("End the mount?", "the units of %s go on without %s, and nothing that they write there is replicated",
+	return s.Caution("Remove the mount?", "the units of %s go on without %s, and nothing that they write there is replicated",
 		s.Res, rules.Words(points))
 }
 
-// guardMounts sets Err in the goals whose end of a mount a person declines. It asks before the parallel work begins.
+// guardMounts sets Err in the goals in which a person declines to remove a mount. It asks before the parallel work
+// begins.
 func (w worker) guardMounts(goals []desiredrules.Goal) {
 	for i, g := range goals {
 		if g.Err == nil && len(g.Differences) > 0 {
@@ -105,7 +106,7 @@ func (w worker) awaitServiceAnswers(ctx context.Context) {
 		return len(awaited) == 0, "no answer from " + rules.Words(awaited), nil
 	})
 	if err != nil {
-		w.Detail("%v", err) // the wish counts as on its way
+		w.Detail("%v", err) // the setting counts as pending
 	}
 }
 
@@ -131,7 +132,7 @@ func storeService(s *control.Session, settings desired.Settings) error {
 	return s.Apply(batch)
 }
 
-// StartService ends the hold of the session's service.
+// StartService releases the hold of the session's service.
 func StartService(s *control.Session) error {
 	spec := service.Wanted(s.Tree, s.Res)
 	_, incomplete := schema.CloneOf(s.Tree, s.Res)
@@ -155,13 +156,13 @@ func StartService(s *control.Session) error {
 	return nil
 }
 
-// tellHold names the ways on for a service that waits for a person.
+// tellHold tells how to proceed with a service that waits for the administrator.
 func tellHold(s *control.Session) {
 	spec := service.Wanted(s.Tree, s.Res)
 	switch {
 	case !spec.IsHeld():
 	case spec.Hold.Reason == schema.HoldRestored:
-		s.Warn("%s gets neither units nor an address, because its restore can be a rehearsal. To start them: marsadm start-service %[1]s", s.Res)
+		s.Warn("%s gets neither units nor a virtual IP, because its restore can be a restore test. To start them: marsadm start-service %[1]s", s.Res)
 	default:
 		s.Warn("%s is neither formatted nor started, because an archive can have its data. "+
 			"To get that data: %s. To begin empty: marsadm start-service %[1]s", s.Res, finding.RestoreCommandFor(spec.Hold))
@@ -195,12 +196,12 @@ func (w worker) planRestoredHold(settings desired.Settings) []change.Op {
 	return nil
 }
 
-// configureRestored sets the keys of an archive, except for those of volumes that the restored moment lacks.
+// configureRestored sets the keys of an archive, except for those of volumes that the restored recovery point lacks.
 func (w worker) configureRestored(ctx context.Context, want desired.Spec) error {
 	sizes := desired.SizesOf(w.Tree, w.Res)
 	isMissing := func(k *desired.Key) bool { return sizes[k.Volume] == 0 }
 	if w.startServices && slices.ContainsFunc(want.ServiceKeys(), isMissing) {
-		w.Warn("the restored moment of %s lacks a volume of its service, so that does not start", w.Res)
+		w.Warn("the restored recovery point of %s lacks a volume of its service, so the service does not start", w.Res)
 		w.startServices = false
 	}
 	settings := want.Settings(want.StoredKeys()...).Without(isOfDisks).Without(isMissing)

@@ -48,7 +48,7 @@ func (w worker) ownAllowance() (allowed servicespec.Allowance, known bool) {
 	return allowed, inForce && err == nil
 }
 
-// specOf returns the wish that checked keys will be once they are stored.
+// specOf returns the service spec that checked keys will be once they are stored.
 func specOf(keys desired.Service) service.Spec {
 	spec := service.Spec{Units: input.Words(keys.Units)}
 	spec.Addresses, _ = servicespec.ParseAddresses(keys.Address) // it fails only without an address

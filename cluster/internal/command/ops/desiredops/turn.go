@@ -16,9 +16,9 @@ import (
 	"mars/symlinktree"
 )
 
-// Commands on different nodes take turns without a common clock or a majority. Each one sets its link, and then fetches
-// the news of all nodes. Of two commands at least one sees the link of the other. It waits for that link to end, and
-// withdraws its own meanwhile if the other node has the lower name.
+// This file serialises apply across nodes without a common clock or a majority. Each command sets its link, and then
+// fetches the latest links of all nodes. Of two commands, at least one sees the link of the other. It waits until that
+// link is gone, and withdraws its own meanwhile if the other node has the lower name.
 
 // turn is the right to change the cluster. The zero value stands for a command that needs none.
 type turn struct {
@@ -133,8 +133,8 @@ func (w worker) awaitRivals(ctx context.Context, met func(rivals []string) bool)
 	})
 }
 
-// abandonedAfter is the age at which a link counts no more. A command with a short timeout cannot wait until the lease of
-// a killed one expires.
+// abandonedAfter is the age at which a link counts no more. A command with a short timeout cannot wait until the lease
+// of a killed one expires.
 const abandonedAfter = time.Minute
 
 // rivals returns the other nodes on which a command has the turn, or asks for it.

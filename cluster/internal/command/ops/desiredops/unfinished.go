@@ -16,9 +16,9 @@ import (
 	"mars/symlinktree"
 )
 
-// While apply or restore --all works, a link tells how to repeat it. When the command has failed, or no longer
-// renews the link, status reports the work that is still missing. A later command takes over the resources that it
-// concerns, and leaves the others in the link. The link is no change of the cluster, so it bypasses the journal.
+// While apply or restore --all works, a link tells how to repeat it. When the command has failed, or no longer renews
+// the link, status reports the work that is still missing. A later command takes over the resources that it concerns,
+// and leaves the others in the link. The link is no change of the cluster, so it bypasses the change set.
 
 // task is what a command records.
 type task struct {
@@ -31,7 +31,7 @@ type task struct {
 	wants map[string]map[string]string // see schema.UnfinishedCommand
 }
 
-// recordApply is record for apply.
+// recordApply records the work of an apply.
 func (w worker) recordApply(ctx context.Context, plan desiredrules.Plan) (end func([]Outcome)) {
 	t := task{link: schema.UnfinishedApply, begins: plan.Changes(), wants: map[string]map[string]string{}}
 	if w.InputFile != "" {
@@ -62,7 +62,8 @@ func wantsOf(differences []desiredrules.Difference) map[string]string {
 	return wants
 }
 
-// clusterWants returns the values for the voters and the defaults. If the file only counts the voters, any nodes will do.
+// clusterWants returns the values for the voters and the defaults. If cluster.yaml only counts the voters, any nodes
+// will do.
 func (w worker) clusterWants(plan desiredrules.Plan) map[string]string {
 	wants := wantsOf(plan.Cluster)
 	if plan.Voters != nil && w.file.Voters.Count > 0 {
@@ -71,7 +72,7 @@ func (w worker) clusterWants(plan desiredrules.Plan) map[string]string {
 	return wants
 }
 
-// recordRestore is record for restore --all. due is a part of all directories of the source.
+// recordRestore records the work of restore --all. due is a subset of the directories of the source.
 func (w worker) recordRestore(ctx context.Context, src archiveops.Source, all, due []archiveops.Stored) (end func([]Outcome)) {
 	args := append([]string{src.LastingName(w.Session)}, finding.RestoreOptions(src.Order(w.Session, "", ""))...)
 	if src.Drill {

@@ -19,10 +19,12 @@ import (
 	"mars/symlinktree"
 )
 
-// pollsPerJudgment makes the wait for wishes slower than others, because each of its rounds is a whole report.
+// pollsPerJudgment makes the wait for the desired state slower than others, because each of its rounds is a whole
+// report.
 const pollsPerJudgment = 25
 
-// blockedTimeout is how long AwaitPolicies tolerates a wish that needs a command, because reports lag behind changes.
+// blockedTimeout is how long AwaitPolicies tolerates an unsatisfied setting that needs a command, because reports lag
+// behind changes.
 const blockedTimeout = 5 * time.Second
 
 // unmetOf returns the judgments of status about the resources and the voters of a file.
@@ -44,7 +46,7 @@ func unmetOf(s *control.Session, file desired.State) (list []status.WishReport) 
 	return append(list, lists.Filter(c.Summary(names).UnmetWishes, isInFile)...)
 }
 
-// tellUnmet lists wishes. Those that need a command are warnings.
+// tellUnmet lists the unsatisfied settings. Those that need a command are warnings.
 func (w worker) tellUnmet(list []status.WishReport) {
 	for _, sentence := range finding.PolicySentences(slices.DeleteFunc(slices.Clone(list), needsCommand)) {
 		w.command.Inform("%s", sentence)
@@ -60,8 +62,8 @@ func describePolicies(list []status.WishReport) string {
 	return strings.Join(finding.PolicySentences(list), "; ")
 }
 
-// AwaitPolicies waits until the voters and the resources of an applied file have all their wishes, and returns those that
-// are not met. It fails early if one of them needs a command. With NoWait it only judges.
+// AwaitPolicies waits until the voters and the resources of an applied cluster.yaml have reached their desired state,
+// and returns the unsatisfied settings. It fails early if one of them needs a command. With NoWait it only reports.
 func AwaitPolicies(ctx context.Context, s *control.Session, text []byte) (unmet []status.WishReport, err error) {
 	file, err := desiredfile.Parse(text)
 	if err != nil {
@@ -76,7 +78,7 @@ func AwaitPolicies(ctx context.Context, s *control.Session, text []byte) (unmet 
 		return nil, err
 	}
 	lastHopeful := s.Env.Clock()
-	err = slow.Await(ctx, s.Command+" on "+s.Node, "all wishes are met", nil, func(*symlinktree.Snapshot) (bool, string) {
+	err = slow.Await(ctx, s.Command+" on "+s.Node, "all settings are satisfied", nil, func(*symlinktree.Snapshot) (bool, string) {
 		ranBefore := s.DaemonRuns()
 		unmet = unmetOf(s, file)
 		if !ranBefore || !s.DaemonRuns() || s.Status().TreeFault(s.Node) != "" { // then status judges nothing
@@ -97,6 +99,6 @@ func AwaitPolicies(ctx context.Context, s *control.Session, text []byte) (unmet 
 	case len(unmet) > 0:
 		return unmet, refusal.New("marsadm status", "%s", describePolicies(lists.Filter(unmet, needsCommand)))
 	}
-	s.Done("all wishes are met")
+	s.Done("all settings are satisfied")
 	return nil, nil
 }

@@ -56,7 +56,7 @@ func begin(ctx context.Context, s *control.Session) (w worker, err error) {
 	return w, err
 }
 
-// end passes the changes to the other nodes, and lists the wishes of the file that are not met yet.
+// end passes the changes to the other nodes, and lists the settings of cluster.yaml that are not satisfied yet.
 func (w worker) end(ctx context.Context, err error) {
 	changed := w.told.Load() || (w.ChangeSet != nil && w.ChangeSet.Changed(true))
 	if changed {
@@ -74,7 +74,7 @@ func (w worker) end(ctx context.Context, err error) {
 	case len(unmet) == 0:
 		w.command.Done("nothing differs")
 	default:
-		w.command.Done("nothing differs in the settings, but not all wishes are met")
+		w.command.Done("nothing differs in the settings, but not all of them are satisfied")
 	}
 	w.tellUnmet(unmet)
 }

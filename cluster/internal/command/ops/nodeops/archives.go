@@ -32,15 +32,15 @@ func reliefTimeout(ctx context.Context, timeout time.Duration) time.Duration {
 	return min(timeout/2, maxReliefWait)
 }
 
-// relieveArchives waits for a while until other members write the wished archives of the nodes. Then it asks a person,
-// and warns a script.
+// relieveArchives waits for a while until other members have taken on the archives that the desired state puts on the
+// nodes. Then it asks a person, or warns a script.
 func (r *Run) relieveArchives(ctx context.Context) error {
 	if slices.ContainsFunc(r.Rows, func(row Row) bool { return row.Err != nil }) {
 		return nil // the nodes have to stay anyway
 	}
 	wanted, typed := r.archives()
 	if len(typed) > 0 {
-		r.s.Warn("the archive of %s has no wish, so it stands still while its member is off", wording.Names(typed, maxNamed))
+		r.s.Warn("the archive of %s is not in the desired state, so it stalls while its member is off", wording.Names(typed, maxNamed))
 	}
 	limited, cancel := r.s.Within(ctx, reliefTimeout(ctx, r.s.Timeout))
 	defer cancel()
@@ -72,16 +72,16 @@ func (r *Run) relieveArchives(ctx context.Context) error {
 		warnings = append(warnings, fmt.Sprintf("the archive of %s does not continue on another member yet: %s", wording.Names(stopping, maxNamed), cause))
 	}
 	if len(warnings) > 0 {
-		return r.s.Caution("Go on, although the archive stands still?", "%s", strings.Join(warnings, "; "))
+		return r.s.Caution("Go on, although the archive stalls?", "%s", strings.Join(warnings, "; "))
 	}
 	if len(wanted) > 0 {
-		r.s.Done("the archive of %s continues on another member. After the failback both write it; marsadm why tells how to end one",
+		r.s.Done("the archive of %s continues on another member. After the failback both write it; marsadm why tells how to stop one",
 			wording.Names(wanted, maxNamed))
 	}
 	return nil
 }
 
-// archives returns the resources whose archive one of the nodes writes, with and without a wish.
+// archives returns the resources whose archive one of the nodes writes, within and outside of the desired state.
 func (r *Run) archives() (wanted, typed []string) {
 	for _, res := range rules.Known(r.s.Tree) {
 		s := r.s.For(res)

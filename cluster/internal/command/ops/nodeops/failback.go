@@ -30,7 +30,7 @@ const startGrace = 15 * time.Second
 // the machine has all its addresses.
 const bootGrace = 20 * time.Second
 
-// Failback ends the drain of the nodes, rejoins their replicas that need it, and returns their roles.
+// Failback ends the drain of the nodes, rejoins their replicas that need it, and moves their primary roles back.
 func (r *Run) Failback(ctx context.Context) error {
 	silent := func(node string) bool { return slices.Contains(r.Silent, node) }
 	end := r.s.Env.Clock().Add(min(startGrace, r.s.Timeout/2))
@@ -119,7 +119,7 @@ func (r *Run) awaitSettled(ctx context.Context, s *control.Session) error {
 	})
 }
 
-// rejoin orders the host to follow primary, and renews the order until the host has left its branch.
+// rejoin asks the host to follow primary, and renews the request until the host has left its branch.
 func (r *Run) rejoin(ctx context.Context, s *control.Session, primary string) error {
 	link, order := schema.RejoinOrder.Of(s.Res, s.Host), schema.OrderedRejoin{ID: s.Tree.Clock().Now(), Primary: primary}
 	if _, accepted := rejoin.Due(s.Tree, s.Res, s.Host); r.Force || accepted {
@@ -143,7 +143,7 @@ func (r *Run) rejoin(ctx context.Context, s *control.Session, primary string) er
 	return errors.Join(err, s.Undoing().Apply([]change.Op{change.Delete(link.Path)}))
 }
 
-// awaitConsistent waits for the end of a sync of the host.
+// awaitConsistent waits for the end of a resync of the host.
 func (r *Run) awaitConsistent(ctx context.Context, s *control.Session) error {
 	if err := r.awaitSettled(ctx, s); err != nil {
 		return err

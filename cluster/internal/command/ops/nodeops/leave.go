@@ -19,7 +19,7 @@ import (
 	"mars/symlinktree"
 )
 
-// Failover lets other members take over the roles of the nodes.
+// Failover fails the resources of the nodes over to other members.
 func (r *Run) Failover(ctx context.Context) error {
 	if err := r.ask(ctx, noderules.Served(r.s.Tree, r.Input)); err != nil {
 		return err
@@ -41,9 +41,11 @@ func (r *Run) takeOver(ctx context.Context, s *control.Session, step *noderules.
 	return err
 }
 
-// Drain marks the nodes as drained, hands their roles over, and returns an error unless they may be switched off.
+// Drain marks the nodes as drained, hands their primary roles over, and returns an error unless they may be switched
+// off.
 func (r *Run) Drain(ctx context.Context) error {
-	// The mark precedes the question, so of two drains at the same time at least one knows of the other.
+	// The nodes are marked as drained before the cluster is asked, so of two concurrent drains at least one knows of
+	// the other.
 	marks := lists.Map(r.Nodes, func(node string) change.Op { return change.Set(schema.Drained.Of(node).To(true)) })
 	if err := r.s.Apply(marks); err != nil {
 		return err
@@ -96,9 +98,10 @@ func (r *Run) checkStop() {
 	}
 }
 
-// handOver moves the role to the host, unless that is drained meanwhile. The sync of a third member does not prevent that.
+// handOver moves the primary role to the host, unless that is drained meanwhile. The resync of a third member does not
+// prevent that.
 func handOver(ctx context.Context, s *control.Session, o Options) error {
-	// A dry run of failback leaves the mark.
+	// A dry run of failback leaves the node marked as drained.
 	if roleops.DrainedWithoutRole(s) && !s.DryRun {
 		return refusal.New("repeat the command if it is still wanted", "%s has been drained meanwhile", s.Host)
 	}
@@ -110,13 +113,13 @@ func handOver(ctx context.Context, s *control.Session, o Options) error {
 
 func suggestLive(s *control.Session, err error) error {
 	if refused, ok := errors.AsType[*refusal.Error](err); ok && refused.Code == refusal.InUse && noderules.NeedsLive(s.Tree, s.Res) {
-		refused.Hint += "; or add --live, which moves the role under an open device"
+		refused.Hint += "; or add --live, which moves the primary role while the device stays open"
 	}
 	return err
 }
 
-// PassRole is the step of Drain for one resource, with a choice of targets. After a failure it tries the next one.
-// Each target gets an equal share of the timeout, or of the time until the deadline of ctx if that is less.
+// PassRole hands one resource over as Drain does, and tries the next candidate after a failure. Each candidate gets an
+// equal share of the timeout, or of the time until the deadline of ctx if that is less.
 func PassRole(ctx context.Context, s *control.Session, targets []string, o Options) (err error) {
 	total := s.Timeout
 	if end, ok := ctx.Deadline(); ok {

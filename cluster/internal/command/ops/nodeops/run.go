@@ -3,7 +3,7 @@
 // # Guarantees
 //
 //   - A command asks the cluster once, plans all resources, and then runs the operation for one resource on behalf of
-//     each target. So it works on any node, and no order for a role outlives it.
+//     each new primary. So it works on any node, and no request for a promotion outlives it.
 //   - A resource that fails does not stop the others. The plan follows from the tree, so a repetition does the rest.
 package nodeops
 
@@ -41,10 +41,10 @@ type Options struct {
 // Row is a step with its result.
 type Row struct {
 	noderules.Step
-	Done bool // the role has moved, and the replicas have rejoined
+	Done bool // the primary role has moved, and the replicas have rejoined
 }
 
-// Run is one command.
+// Run holds the state of one command across its resources, whose steps run in parallel.
 type Run struct {
 	noderules.Input
 	Rows []Row
@@ -58,10 +58,10 @@ type Run struct {
 // Begin returns a command for a list of nodes; see noderules.Nodes. title begins the errors of its resources.
 func Begin(ctx context.Context, s *control.Session, title, nodes string, o Options) (*Run, error) {
 	if s.Host != s.Node || s.NoWait {
-		return nil, refusal.Usage("%s chooses the targets and waits for them, so it takes neither --host nor --no-wait", s.Command)
+		return nil, refusal.Usage("%s chooses the new primaries and waits for them, so it takes neither --host nor --no-wait", s.Command)
 	}
 	if trust.IsBackup(s.Tree, s.Node) {
-		return nil, refusal.New("run it on another node", "%s is a backup node, and other nodes take no orders from it", s.Node)
+		return nil, refusal.New("run it on another node", "%s is a backup node, and other nodes accept no commands from it", s.Node)
 	}
 	list, err := noderules.Nodes(s.Tree, nodes)
 	if err != nil {
@@ -76,7 +76,7 @@ func (r *Run) ask(ctx context.Context, resources []string) (err error) {
 	return err
 }
 
-// action carries out a step in a session for its resource and its target.
+// action carries out a step in a session for its resource and its new primary.
 type action func(context.Context, *control.Session, *noderules.Step) error
 
 // run carries out the steps that are not refused. Only this goroutine sends messages to the observer.

@@ -14,7 +14,7 @@ import (
 )
 
 // Admit returns when an operation may start, or refuses it; see package exclusion. It leaves out the running operations
-// that ignore accepts, and those of silent hosts, whose links can be out of date.
+// that ignore accepts, and those of unreachable hosts, whose links can be out of date.
 func Admit(ctx context.Context, s *control.Session, starts exclusion.Kind, ignore ...func(exclusion.Operation) bool) error {
 	find := func(t *symlinktree.Snapshot) *exclusion.Conflict {
 		return exclusion.Check(t, s.Res, starts, func(op exclusion.Operation) bool {

@@ -23,12 +23,13 @@ func ApplySwitch(s *control.Session, sw schema.Flag, on, global bool) error {
 	return s.Apply(batch)
 }
 
-// AwaitUnused is CheckUnused with current data: before it refuses, it asks host for the users.
+// AwaitUnused refuses if the device is in use. Before it refuses, it asks host for the current users.
 func AwaitUnused(ctx context.Context, s *control.Session, host string) error {
 	return AwaitFree(ctx, s, host, s.Force)
 }
 
-// AwaitFree is awaitUnused with its own force, because in some commands --force does not remove a device that is in use.
+// AwaitFree refuses if the device is in use on host, according to current data. It takes force as a parameter, because
+// in some commands --force does not remove a device that is in use.
 func AwaitFree(ctx context.Context, s *control.Session, host string, force bool) error {
 	err := rules.CheckUnused(s.Tree, s.Res, host, force)
 	if s.DryRun || force || (err == nil && !mayHaveNewUsers(s, host)) {
@@ -52,7 +53,7 @@ func AwaitFree(ctx context.Context, s *control.Session, host string, force bool)
 // attachmentTimeout limits AwaitAttachments.
 const attachmentTimeout = time.Minute
 
-// AwaitAttachments waits for the end of a live handover, and of the unused openings that end by themselves.
+// AwaitAttachments waits for the end of a live handover, and of the unused remote attachments that close by themselves.
 func AwaitAttachments(ctx context.Context, s *control.Session) error {
 	begin := s.Env.Clock()
 	settled := func(t *symlinktree.Snapshot) (bool, string, error) {
@@ -73,13 +74,14 @@ func AwaitAttachments(ctx context.Context, s *control.Session) error {
 	return s.AwaitChecked(ctx, "no live handover runs, and unused devices are closed", settled)
 }
 
-// mayHaveNewUsers reports whether host is this node, and has a block device. marsd looks for its mounts only periodically, so
-// the links lack a mount that a script has just made.
+// mayHaveNewUsers reports whether host is this node, and has a block device. marsd looks for its mounts only
+// periodically, so the links lack a mount that a script has just made.
 func mayHaveNewUsers(s *control.Session, host string) bool {
 	return host == s.Node && !s.NoWait && hasBlockDevice(s.Tree.Snapshot(), s.Res, host) && s.DaemonRuns()
 }
 
-// awaitWritten waits while only the kernel of host uses the device, to write what its last user has left. That ends by itself.
+// awaitWritten waits while only the kernel of host uses the device, to write what its last user has left. That ends by
+// itself.
 func awaitWritten(ctx context.Context, s *control.Session, host string) error {
 	users := schema.DeviceUsers.Of(s.Res, host)
 	return s.Await(ctx, s.Where(), "the kernel on "+host+" has written what the last user of the device left",

@@ -22,7 +22,7 @@ import (
 
 // This file has the checks of a new disk that need the file system.
 
-// CheckDiskUse is rules.CheckDiskUse that also finds a disk under another of its names.
+// CheckDiskUse refuses a disk that is in use already. Unlike the rule, it also finds a disk under another of its names.
 func CheckDiskUse(s *control.Session, a rules.Disk) error {
 	if err := rules.CheckDiskUse(s.Tree, s.Res, s.Host, a); err != nil || s.Host != s.Node {
 		return err
@@ -35,7 +35,7 @@ func CheckDiskUse(s *control.Session, a rules.Disk) error {
 	return nil
 }
 
-// MeasureUnused is measureDisk for a disk that no other volume may have.
+// MeasureUnused returns the size of a disk, and refuses if another volume has it.
 func MeasureUnused(s *control.Session, a rules.Disk) (int64, error) {
 	if err := CheckDiskUse(s, a); err != nil {
 		return 0, err
@@ -58,7 +58,7 @@ func MeasureFurther(s *control.Session, a rules.Disk) (sizes map[string]int64, e
 	return sizes, nil
 }
 
-// MakeDisks is makeDisk for a and for the disks of its further volumes.
+// MakeDisks creates the sparse files, if any, for a and for its further volumes.
 func MakeDisks(s *control.Session, a *rules.Disk) (undo func(err error) error, err error) {
 	if undo, err = MakeDisk(s, a); err != nil {
 		return nil, err
@@ -90,8 +90,8 @@ func TellUnusedRest(s *control.Session, a rules.Disk, have int64) {
 	}
 }
 
-// MakeDisk creates a sparse file as the disk if the command names a size instead of a disk. The file is beside the links of the tree, and
-// stays when the host leaves the resource. undo deletes a new file if err is not nil.
+// MakeDisk creates a sparse file as the disk if the command names a size instead of a disk. The file is beside the
+// links of the tree, and stays when the host leaves the resource. undo deletes a new file if err is not nil.
 func MakeDisk(s *control.Session, a *rules.Disk) (undo func(err error) error, err error) {
 	keep := func(err error) error { return err }
 	if a.FileSize == 0 {
@@ -160,7 +160,8 @@ func openErrorCode(err error) refusal.Code {
 	return refusal.Precondition
 }
 
-// AdoptDisk lets the primary continue with the present content of its disk. marsd accepts only this disk, not a later one.
+// AdoptDisk lets the primary continue with the present content of its disk. marsd accepts only this disk, not a later
+// one.
 func AdoptDisk(s *control.Session) error {
 	differ, places, at := status.DiskDifferences(s.Tree, s.Res, s.Host)
 	others := rules.OthersOf(s.Tree, s.Res, s.Host)

@@ -21,7 +21,8 @@ import (
 	"mars/symlinktree"
 )
 
-// hasFuse reports whether a volume of the resource has a block device here that does not come from a driver of the kernel.
+// hasFuse reports whether a volume of the resource has a block device here that does not come from a driver of the
+// kernel.
 func hasFuse(s *control.Session, t *symlinktree.Snapshot) bool {
 	_, kernel := schema.KernelDevice.Of(s.Res, s.Host).Lookup(t)
 	return !kernel && hasBlockDevice(t, s.Res, s.Host)
@@ -95,7 +96,7 @@ func warnOfFailedAttempt(s *control.Session, t *symlinktree.Snapshot) bool {
 const fuseTimeout = 20 * time.Second
 
 // AwaitFuse waits for the block device if attach-fuse has asked for one on this node, so that the next command can
-// mount it. The role does not depend on that device, so a failure is only a warning.
+// mount it. The primary role does not depend on that device, so a failure is only a warning.
 func AwaitFuse(ctx context.Context, s *control.Session) error {
 	if s.Host != s.Node || !schema.AttachFuse.Of(s.Res, s.Host).Get(s.Tree) {
 		return nil
@@ -103,7 +104,8 @@ func AwaitFuse(ctx context.Context, s *control.Session) error {
 	return AwaitBlockDeviceBriefly(ctx, s, "the block device of attach-fuse")
 }
 
-// AwaitBlockDeviceBriefly is AwaitBlockDevice that only warns after fuseTimeout. what names the device.
+// AwaitBlockDeviceBriefly waits for the block devices for up to fuseTimeout, and then only warns. what names the
+// device.
 func AwaitBlockDeviceBriefly(ctx context.Context, s *control.Session, what string) error {
 	ctx, cancel := s.Within(ctx, fuseTimeout)
 	defer cancel()

@@ -43,8 +43,8 @@ func WarnLoss(s *control.Session, lost loss.Account) {
 	}
 }
 
-// RefuseLoss returns the refusal of a loss; nil if nothing is lost, or with Force. obstacle is why snapshots and the past
-// cannot move.
+// RefuseLoss returns the refusal of a loss; nil if nothing is lost, or with Force. obstacle is why snapshots and the
+// recovery window cannot move.
 func RefuseLoss(s *control.Session, lost loss.Account, obstacle error) error {
 	if len(lost) == 0 || s.Force {
 		return nil
@@ -59,8 +59,8 @@ func RefuseLoss(s *control.Session, lost loss.Account, obstacle error) error {
 		"it would lose %v. The transfer to the new replica is not possible: %v", lost, obstacle)
 }
 
-// WarnOnlyHere warns of writes that no other member has, before the replica of this host is discarded. disk is the disk that keeps its
-// content, empty if it is overwritten.
+// WarnOnlyHere warns of writes that no other member has, before the replica of this host is discarded. disk is the disk
+// that keeps its content, empty if it is overwritten.
 func WarnOnlyHere(s *control.Session, others, disk string) {
 	l := rules.LogsOnlyAt(s.Tree.Snapshot(), s.Res, s.Host)
 	if rules.OnlyUnpublished(s.Status(), l, s.Host) {
@@ -124,7 +124,8 @@ func WarnForced(s *control.Session, old string) {
 	}
 }
 
-// WarnLack warns of the volumes that leave the resource when this host takes over, and names the members that have them.
+// WarnLack warns of the volumes that leave the resource when this host is promoted, and names the members that have
+// them.
 func WarnLack(s *control.Session, lacks []volume.Volume, silent []string) {
 	if len(lacks) == 0 {
 		return
@@ -168,24 +169,24 @@ func WarnPurge(s *control.Session, batch []change.Op, logs []logfile.Info) {
 	s.WarnOfLoss("deleting %s that belong to no member's history, last written %s: %s", l, when, strings.Join(l.Logs, " "))
 }
 
-// warnDefect warns if verify has found the copy of a host wrong. effect tells what the command makes of that.
+// warnDefect warns if a scrub has found the copy of a host wrong. effect tells what the command makes of that.
 func warnDefect(s *control.Session, host, effect string) {
 	d := verifystate.Verdicts(s.Tree, s.Res, symlinktree.Members(s.Tree, s.Res))[host].Defect
 	if d.Kind != "" && d.Kind != schema.DefectTie {
-		s.Warn("verify has found %s of the copy of %s on %s wrong or unreadable: %s. "+
+		s.Warn("a scrub has found %s of the copy of %s on %s wrong or unreadable: %s. "+
 			"marsadm verify --repair %s corrects the copy", status.SizeText(d.Bytes), s.Res, host, effect, s.Res)
 	}
 }
 
-// WarnServesDefect is warnDefect for a host that becomes primary.
+// WarnServesDefect warns if a scrub has found wrong data on a host that becomes primary.
 func WarnServesDefect(s *control.Session) { warnDefect(s, s.Host, "applications will read that part") }
 
-// WarnCopiesDefect is warnDefect for the source of a full sync.
+// WarnCopiesDefect warns if a scrub has found wrong data on the source of a full resync.
 func WarnCopiesDefect(s *control.Session) {
-	warnDefect(s, schema.Primary.Of(s.Res).Get(s.Tree), "a full sync copies wrong content")
+	warnDefect(s, schema.Primary.Of(s.Res).Get(s.Tree), "a full resync copies wrong content")
 }
 
-// WarnChangedSource warns after a clone or a backup if the copy of this node contradicts its remembered digests.
+// WarnChangedSource warns after a clone or a backup if the copy of this node contradicts its scrub checksums.
 func WarnChangedSource(s *control.Session) {
 	_, _ = s.Tree.Rescan(schema.StatusDir.Of(s.Res, s.Node).Path) // after an error, only marsadm status tells it
 	if change := verifystate.Changed(s.Tree, s.Res, s.Node); change.Kind != "" {

@@ -40,7 +40,7 @@ func WithFeed(ctx context.Context, s *control.Session, token string, content Con
 	return err
 }
 
-// feedOnce returns when one connection has ended. If marsd has ended it, the answer to the order has the cause.
+// feedOnce returns when one connection has ended. If marsd has closed it, the answer to the request has the cause.
 func feedOnce(ctx context.Context, s *control.Session, state schema.FeedState, content Content) error {
 	conn, err := s.Env.Dial(ctx, "unix", state.Socket)
 	if errors.Is(err, os.ErrPermission) {

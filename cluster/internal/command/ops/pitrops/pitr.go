@@ -20,8 +20,8 @@ import (
 	"mars/symlinktree"
 )
 
-// SetRetention sets how much of the past this node keeps, and waits until its timeline has begun. Without Force it
-// refuses a policy that deletes a part of the past.
+// SetRetention sets the retention of this node, and waits until its recovery window has begun. Without Force it refuses
+// a policy that deletes a part of the window.
 func SetRetention(ctx context.Context, s *control.Session, p schema.RetentionPolicy) error {
 	if err := policy.CheckRetention(p); err != nil {
 		return err
@@ -32,7 +32,7 @@ func SetRetention(ctx context.Context, s *control.Session, p schema.RetentionPol
 		return err
 	}
 	if p.Keep == 0 && schema.Archived.Of(s.Res, s.Host).Get(s.Tree).Keep > 0 {
-		return refusal.InUse.New(fmt.Sprintf("marsadm set-archive %s off", s.Res), "the archive of %s reads its past", s.Host)
+		return refusal.InUse.New(fmt.Sprintf("marsadm set-archive %s off", s.Res), "the archive of %s reads its recovery window", s.Host)
 	}
 	if err := rules.CheckPolicyOff(s.Status(), policy.Retention); err != nil && p.Keep == 0 {
 		return err
@@ -59,15 +59,15 @@ func SetRetention(ctx context.Context, s *control.Session, p schema.RetentionPol
 		}
 	}
 	if p.Keep == 0 {
-		s.Done("%s keeps no past of %s", s.Host, s.Res)
+		s.Done("%s keeps no recovery window of %s", s.Host, s.Res)
 	} else {
-		s.Done("%s keeps of %s: %s", s.Host, s.Res,
+		s.Done("%s keeps a recovery window of %s: %s", s.Host, s.Res,
 			status.TimelineReport{Keep: int64(p.Keep / time.Second), Daily: p.Daily, MaxSize: p.MaxSize}.Wanted())
 	}
 	return nil
 }
 
-// RetentionLoss returns in words what a policy deletes at once of the past of this node; "" if nothing.
+// RetentionLoss returns in words which part of the recovery window of this node a policy deletes at once; "" if none.
 func RetentionLoss(s *control.Session, p schema.RetentionPolicy) (string, error) {
 	line, err := ReadTimeline(s)
 	if err != nil {
@@ -76,7 +76,7 @@ func RetentionLoss(s *control.Session, p schema.RetentionPolicy) (string, error)
 	return snapshot.Deletes(timeline.Policy(p), line, schema.Retained.Of(s.Res, s.Node).Get(s.Tree).Bytes, s.Env.Now()), nil
 }
 
-// awaitRetention waits until marsd applies a policy, and has a point if the disk allows one.
+// awaitRetention waits until marsd applies a policy, and has a base snapshot if the disk allows one.
 func awaitRetention(ctx context.Context, s *control.Session, p schema.RetentionPolicy) error {
 	var state schema.TimelineState
 	var obstacle error
@@ -87,24 +87,24 @@ func awaitRetention(ctx context.Context, s *control.Session, p schema.RetentionP
 			if state.Policy() != p {
 				return false, "marsd has not answered yet"
 			}
-			return p.Keep == 0 || state.Growing || state.Short != "" || obstacle != nil, "marsd takes the first point"
+			return p.Keep == 0 || state.Growing || state.Short != "" || obstacle != nil, "marsd takes the first base snapshot"
 		})
 	switch {
 	case err != nil || p.Keep == 0 || state.Growing:
 	case obstacle != nil:
-		s.Warn("the timeline begins later: %v", obstacle)
+		s.Warn("the recovery window begins later: %v", obstacle)
 	default:
-		s.Warn("the timeline has not begun: %s", state.Why)
+		s.Warn("the recovery window has not begun: %s", state.Why)
 	}
 	return err
 }
 
-// ReadTimeline reads the past that this node keeps.
+// ReadTimeline reads the recovery window that this node keeps.
 func ReadTimeline(s *control.Session) (timeline.Timeline, error) {
 	return snapshot.ReadTimeline(s.Env.FS, filepath.Join(s.Tree.Root(), schema.MemberLocalDir.Of(s.Res, s.Node).Path))
 }
 
-// keepers returns the members that keep the past.
+// keepers returns the members that keep a recovery window.
 func keepers(s *control.Session) []string {
 	return slices.DeleteFunc(status.Members(s.Tree, string(s.Res)), func(m string) bool {
 		return !schema.Retained.Of(s.Res, m).Exists(s.Tree)
@@ -115,23 +115,24 @@ func otherKeepers(s *control.Session) []string {
 	return slices.DeleteFunc(keepers(s), func(m string) bool { return m == s.Host })
 }
 
-// NeedRetention refuses unless this node keeps the past.
+// NeedRetention refuses unless this node keeps a recovery window.
 func NeedRetention(s *control.Session) error {
 	switch others := keepers(s); {
 	case slices.Contains(others, s.Node):
 		return nil
 	case len(others) > 0:
-		return refusal.NotFound.New("run it on "+rules.Words(others), "%s keeps no past of %s", s.Node, s.Res)
+		return refusal.NotFound.New("run it on "+rules.Words(others), "%s keeps no recovery window of %s", s.Node, s.Res)
 	}
 	return noRetention(s)
 }
 
 func noRetention(s *control.Session) error {
-	return refusal.NotFound.New(fmt.Sprintf("marsadm set-retention %s 24h keeps it from now on", s.Res),
-		"no member keeps the past of %s", s.Res)
+	return refusal.NotFound.New(fmt.Sprintf("marsadm set-retention %s 24h keeps one from now on", s.Res),
+		"no member keeps a recovery window of %s", s.Res)
 }
 
-// parsePointInTime reads a moment that a user has typed. It adds the position of a mark if the tree has that.
+// parsePointInTime reads a point in time that a user has typed. It adds the position of a restore point if the tree has
+// that.
 func parsePointInTime(s *control.Session, text string) (timeline.PointInTime, error) {
 	now := s.Env.Now()
 	m, err := timeline.ParsePointInTime(text, now)
@@ -147,7 +148,7 @@ func parsePointInTime(s *control.Session, text string) (timeline.PointInTime, er
 	return m, nil
 }
 
-// readPointInTime is parsePointInTime, but takes the age 6M from a script, with a warning.
+// readPointInTime parses a point in time, and accepts the ambiguous age 6M from a script, with a warning.
 func readPointInTime(s *control.Session, text string) (timeline.PointInTime, error) {
 	if m, warning, _ := timeline.ParseScriptPointInTime(text, s.Env.Now()); warning != "" && s.Consent == nil {
 		s.Warn("%s", warning)
@@ -159,7 +160,7 @@ func readPointInTime(s *control.Session, text string) (timeline.PointInTime, err
 // lagTolerance is by how much a time may lie after what a member has replayed.
 const lagTolerance = 5 * time.Second
 
-// LocalPointInTime reads a moment of the timeline of this node. A snapshot stands for its position.
+// LocalPointInTime reads a point in time in the recovery window of this node. A snapshot stands for its position.
 func LocalPointInTime(s *control.Session, text string) (timeline.PointInTime, error) {
 	list, err := namedSnapshots(s, text)
 	if len(list) > 0 {
@@ -173,7 +174,7 @@ func LocalPointInTime(s *control.Session, text string) (timeline.PointInTime, er
 	return keptPointInTime(s, text)
 }
 
-// keptPointInTime is LocalPointInTime for a moment that is no snapshot.
+// keptPointInTime reads a point in time in the recovery window of this node that is not a snapshot.
 func keptPointInTime(s *control.Session, text string) (timeline.PointInTime, error) {
 	m, err := readPointInTime(s, text)
 	if err == nil {
@@ -182,14 +183,14 @@ func keptPointInTime(s *control.Session, text string) (timeline.PointInTime, err
 	if lag := s.Status().Report(s.Node).Replay.Lag; err == nil && lag != nil {
 		if end := s.Env.Now().Add(-time.Duration(*lag * float64(time.Second))); m.Time.After(end.Add(lagTolerance)) {
 			err = refusal.NotFound.New(fmt.Sprintf("marsadm why %s", s.Res),
-				"%s is outside the timeline: %s lags, and has the writes up to %s",
+				"%s is outside the recovery window: %s lags, and has the writes up to %s",
 				m.Text(), s.Node, timeline.TimeText(end))
 		}
 	}
 	return m, err
 }
 
-// jobAdvice returns the hints for a job about the past that has failed without a known cause.
+// jobAdvice returns the hints for a point-in-time recovery job that has failed without a known cause.
 func jobAdvice(s *control.Session) control.Advice {
 	why := fmt.Sprintf("marsadm why %s", s.Res)
 	return control.Advice{job.Failed: why, job.Untold: fmt.Sprintf("marsadm timeline %s; %s", s.Res, why)}
@@ -202,7 +203,7 @@ func SetRestorePoint(ctx context.Context, s *control.Session, name string) error
 	}
 	link := schema.Mark.Of(s.Res, name)
 	if link.Exists(s.Tree) {
-		return refusal.Exists.New("choose another name for the present moment", "mark %s exists already, at %v", name, link.Get(s.Tree).At)
+		return refusal.Exists.New("choose another name for the new restore point", "restore point %s exists already, at %v", name, link.Get(s.Tree).At)
 	}
 	if err := checkSnapshotHost(ctx, s); err != nil {
 		return err
@@ -221,14 +222,14 @@ func SetRestorePoint(ctx context.Context, s *control.Session, name string) error
 		return err
 	}
 	if len(keepers(s)) == 0 {
-		s.Warn("no member keeps the past of %s, so the mark cannot be opened: marsadm set-retention %s 24h", s.Res, s.Res)
+		s.Warn("no member keeps a recovery window of %s, so the restore point cannot be opened: marsadm set-retention %s 24h", s.Res, s.Res)
 	}
 	if s.DryRun {
 		s.ChangeSet.NoteChange()
 		s.Plan("would give the present position of %s on %s the name %s", s.Res, primary, name)
 		return nil
 	}
-	m, err := control.RunJob(ctx, s, "the log has the mark", job.RestorePoint, job.RestorePointArgs{Name: name}, jobAdvice(s))
+	m, err := control.RunJob(ctx, s, "the log has the restore point", job.RestorePoint, job.RestorePointArgs{Name: name}, jobAdvice(s))
 	if err != nil {
 		return err
 	}
@@ -237,14 +238,14 @@ func SetRestorePoint(ctx context.Context, s *control.Session, name string) error
 		return err
 	}
 	s.Reached(m.At.String())
-	s.Done("mark %s of %s is at %v, %s", name, s.Res, m.At, timeline.TimeText(at))
+	s.Done("restore point %s of %s is at %v, %s", name, s.Res, m.At, timeline.TimeText(at))
 	return nil
 }
 
-// restorePointTime returns the time whose content a new mark has. It warns if that is not the present.
+// restorePointTime returns the time whose content a new restore point has. It warns if that is not the present.
 func restorePointTime(s *control.Session, m job.RestorePointResult) time.Time {
 	now := s.Env.Now()
-	const local = "no primary has given its position, so the mark has the position of %s, "
+	const local = "no primary has given its position, so the restore point has the position of %s, "
 	switch {
 	case !m.Local || (m.At.Log.Host == s.Host && rules.Serves(s.Tree, s.Res, s.Host)): // an older marsd does not tell
 	case m.Until.IsZero():
@@ -256,15 +257,15 @@ func restorePointTime(s *control.Session, m job.RestorePointResult) time.Time {
 	return now
 }
 
-// DeleteRestorePoint deletes the name of a mark on all members, and its content on this node.
+// DeleteRestorePoint deletes the name of a restore point on all members, and its content on this node.
 func DeleteRestorePoint(ctx context.Context, s *control.Session, name string) error {
 	if err := timeline.CheckRestorePointName(name); err != nil {
 		return refusal.Usage("%v", err)
 	}
-	line, _ := ReadTimeline(s) // a timeline that cannot be read has no marks
+	line, _ := ReadTimeline(s) // a timeline that cannot be read has no restore points
 	_, keeps := line.RestorePoint(name)
 	if !keeps && !schema.Mark.Of(s.Res, name).Exists(s.Tree) {
-		s.Done("%s has no mark %s on %s", s.Res, name, s.Host)
+		s.Done("%s has no restore point %s on %s", s.Res, name, s.Host)
 		return nil
 	}
 	keeps = slices.Contains(keepers(s), s.Host) // marsd may be about to keep it
@@ -277,19 +278,20 @@ func DeleteRestorePoint(ctx context.Context, s *control.Session, name string) er
 		return err
 	}
 	if keeps && !s.DryRun {
-		if _, err := control.RunJob(ctx, s, "the mark is deleted", job.Unmark, job.RestorePointArgs{Name: name}, jobAdvice(s)); err != nil {
+		if _, err := control.RunJob(ctx, s, "the restore point is deleted", job.Unmark, job.RestorePointArgs{Name: name}, jobAdvice(s)); err != nil {
 			return err
 		}
 	}
-	s.Summarize("delete the mark %s of %s", name, s.Res)
-	s.Done("deleted mark %s of %s", name, s.Res)
+	s.Summarize("delete the restore point %s of %s", name, s.Res)
+	s.Done("deleted restore point %s of %s", name, s.Res)
 	if others := otherKeepers(s); len(others) > 0 {
 		s.Inform("a member with retention keeps its content until the same command is run there: %s", rules.Words(others))
 	}
 	return nil
 }
 
-// CurrentTimeline is ReadTimeline after the timeline has got everything that this node has acknowledged or replayed.
+// CurrentTimeline reads the recovery window, after it has received everything that this node has acknowledged or
+// replayed.
 func CurrentTimeline(ctx context.Context, s *control.Session) (timeline.Timeline, error) {
 	if err := checkSnapshotHost(ctx, s); err != nil {
 		return timeline.Timeline{}, err

@@ -16,7 +16,8 @@ import (
 	"mars/symlinktree"
 )
 
-// SetProtection sets whether this node protects its past and its snapshots against all orders of other nodes.
+// SetProtection sets whether this node protects its recovery window and its snapshots against all requests of other
+// nodes.
 func SetProtection(ctx context.Context, s *control.Session, on bool) error {
 	if s.Host != s.Node {
 		return refusal.New("run it on "+s.Host, "only %s itself can set its protection", s.Host)
@@ -24,11 +25,11 @@ func SetProtection(ctx context.Context, s *control.Session, on bool) error {
 	switch retention := setting.Retention.InForce(s.Tree, s.Res, s.Host); {
 	case !on:
 	case replicarules.CheckNotPrimary(s.Tree, s.Res, s.Host, false) != nil:
-		return refusal.New("protect the past on a secondary",
-			"%s is primary, and a primary deletes its past when its log needs the space", s.Host)
+		return refusal.New("protect the recovery window on a secondary",
+			"%s is primary, and a primary deletes its recovery window when its log needs the space", s.Host)
 	case retention.Keep == 0 || retention.MaxSize != 0:
 		return refusal.New(fmt.Sprintf("marsadm set-retention %s 7d", s.Res),
-			"it needs a retention without --max-size: otherwise a full sync or many writes end the past")
+			"it needs a retention without --max-size: otherwise a full resync or many writes delete the recovery window")
 	}
 	batch := append(change.Mkdirs(schema.MemberLocalDir.Of(s.Res, s.Host)), change.Set(schema.Protect.Of(s.Res, s.Host).To(on)))
 	if link := schema.LastCopy.Of(s.Res, s.Host); on && link.Exists(s.Tree) && !trust.KeepsDeleted(s.Tree, s.Res, s.Host) {
@@ -44,14 +45,14 @@ func SetProtection(ctx context.Context, s *control.Session, on bool) error {
 				return shown.Get(t) == on, "marsd has not read it yet"
 			})
 		if err != nil && (on ||
-			schema.Disk.Of(s.Res, s.Host).Exists(s.Tree)) { // else it has followed an order to leave
+			schema.Disk.Of(s.Res, s.Host).Exists(s.Tree)) { // else it has followed a request to leave
 			return err
 		}
 	}
 	if on {
-		s.Done("%s protects its past and its snapshots of %s against other nodes", s.Host, s.Res)
+		s.Done("%s protects its recovery window and its snapshots of %s against other nodes", s.Host, s.Res)
 	} else {
-		s.Done("%s follows all orders for %s", s.Host, s.Res)
+		s.Done("%s accepts all requests of other nodes for %s", s.Host, s.Res)
 	}
 	return nil
 }
@@ -64,15 +65,16 @@ func CheckNotDeleted(s *control.Session) error {
 	return refusal.WouldLoseData.New(fmt.Sprintf("marsadm why %s", s.Res), "it was deleted, and %s protects its last copy", s.Host)
 }
 
-// CheckOrderable refuses to change the replica of another host that protects its past, and a protected replica to which no
-// member sends data: its sync would never end, and its past cannot be opened meanwhile.
+// CheckOrderable refuses to change the replica of another host that protects its recovery window. It also refuses for a
+// protected replica to which no member sends data: its resync would never finish, and its recovery window cannot be
+// opened meanwhile.
 func CheckOrderable(s *control.Session) error {
 	if err := CheckNotDeleted(s); err != nil {
 		return err
 	}
 	if trust.KeepsRemoved(s.Tree, s.Res, s.Host) {
 		return refusal.WouldLoseData.New(fmt.Sprintf("marsadm why %s", s.Res),
-			"another node has removed %s from it, so %[1]s gets no data, and only protects its past", s.Host)
+			"another node has removed %s from it, so %[1]s gets no data, and only protects its recovery window", s.Host)
 	}
 	if s.Host == s.Node {
 		return nil

@@ -16,8 +16,9 @@ import (
 	"mars/symlinktree"
 )
 
-// Rehearse calls test with a temporary writable snapshot, and records its exit code. If rolerules.CheckDrill
-// refuses, it records that as a failure. It records nothing if test has no result, or if the snapshot has ended meanwhile.
+// Rehearse runs a failover test: it calls test with a temporary writable snapshot, and records its exit code. If
+// rolerules.CheckDrill refuses, it records that as a failure. It records nothing if test has no result, or if the
+// snapshot has ended meanwhile.
 func Rehearse(ctx context.Context, s *control.Session, test func(status.SnapshotReport) (code int, valid bool)) error {
 	if err := checkSnapshotHost(ctx, s); err != nil {
 		return err
@@ -29,7 +30,7 @@ func Rehearse(ctx context.Context, s *control.Session, test func(status.Snapshot
 		return FailDrill(s, err)
 	}
 	if err := rules.CheckMayServe(s.Tree, s.Res, s.Host); err != nil {
-		s.Warn("this rehearsal tests only the data: %v", err)
+		s.Warn("this failover test checks only the data: %v", err)
 	}
 	var result schema.Rehearsal
 	var position string
@@ -55,11 +56,11 @@ func Rehearse(ctx context.Context, s *control.Session, test func(status.Snapshot
 	if result.Code != 0 {
 		verdict = fmt.Sprintf("failed with exit code %d", result.Code)
 	}
-	s.Done("the rehearsal of %s on %s has %s after %s", s.Res, s.Host, verdict, status.SpanText(result.Took.Seconds()))
+	s.Done("the failover test of %s on %s has %s after %s", s.Res, s.Host, verdict, status.SpanText(result.Took.Seconds()))
 	return nil
 }
 
-// FailDrill records with exit code 1 that a rehearsal could not run its command, and returns the cause.
+// FailDrill records with exit code 1 that a failover test could not run its command, and returns the cause.
 func FailDrill(s *control.Session, cause error) error {
 	at, known := schema.Replay.Of(s.Res, s.Host).Lookup(s.Tree)
 	if !known || s.DryRun || s.Host != s.Node {

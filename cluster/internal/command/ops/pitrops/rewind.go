@@ -24,7 +24,8 @@ import (
 	"mars/symlinktree"
 )
 
-// Rewind makes a moment of the past, or that of a snapshot, the present. It tells the amount first; a dry run ends there.
+// Rewind rolls the resource back to a point in time, or to a snapshot. It first reports the amount of data; a dry run
+// ends there.
 func Rewind(ctx context.Context, s *control.Session, to string) (result schema.RewindResult, err error) {
 	pointInTime, err := anyPointInTime(ctx, s, to)
 	if err != nil {
@@ -38,7 +39,7 @@ func Rewind(ctx context.Context, s *control.Session, to string) (result schema.R
 	}
 	s.Inform("%s has %s at %s, with the writes up to %s",
 		result.Source, s.Res, result.At, timeline.ExactText(result.Time.In(s.Env.Now().Location())))
-	s.Inform("the rewind compares %s that may have changed since, and writes what differs", status.SizeText(result.Data+result.Zeroes))
+	s.Inform("the rollback compares %s that may have changed since, and writes what differs", status.SizeText(result.Data+result.Zeroes))
 	at, err := logfile.ParsePosition(result.At)
 	if err != nil {
 		return result, err
@@ -54,18 +55,18 @@ func Rewind(ctx context.Context, s *control.Session, to string) (result schema.R
 	}
 	s.ChangeSet.NoteChange()
 	if s.DryRun {
-		s.Plan("would rewind %s to %s", s.Res, result.At)
+		s.Plan("would roll back %s to %s", s.Res, result.At)
 		return result, nil
 	}
 	args := job.RewindArgs{Moment: result.At, Force: s.Force}
 	if _, ofSnapshot := schema.ParseSnapshotPointInTime(pointInTime); ofSnapshot {
 		args.Moment = pointInTime
 	}
-	if err := s.Observer.Confirm([]string{fmt.Sprintf("rewind %s to %s", s.Res, result.At)}); err != nil {
+	if err := s.Observer.Confirm([]string{fmt.Sprintf("roll back %s to %s", s.Res, result.At)}); err != nil {
 		return result, err
 	}
 	planned, risk := result.Source, result.Risk
-	if result, err = control.RunJob(ctx, s, "the rewind is complete", job.Rewind, args, jobAdvice(s)); err != nil {
+	if result, err = control.RunJob(ctx, s, "the rollback is complete", job.Rewind, args, jobAdvice(s)); err != nil {
 		return result, err
 	}
 	newRisk := risk == "" || (result.Risk != risk && result.Before == "")
@@ -73,11 +74,11 @@ func Rewind(ctx context.Context, s *control.Session, to string) (result schema.R
 		s.Warn("%s", result.Risk)
 	}
 	if result.Source != planned {
-		s.Warn("the moment came from %s instead of %s, whose past differs from the majority or was not available", result.Source, planned)
+		s.Warn("the data came from %s instead of %s, whose recovery window differs from the majority or was not available", result.Source, planned)
 		warnWrongRecoveryWindow(s, result.Source, at)
 	}
 	if result.Lacking > 0 {
-		s.Warn("the rewind has left out %s that %s lacks of that moment; the log of marsd there lists the ranges",
+		s.Warn("the rollback has left out %s that %s lacks of that point in time; the log of marsd there lists the ranges",
 			status.SizeText(result.Lacking), result.Source)
 	}
 	s.Done("%s has the content of %s again; %s have differed", s.Res, result.At, status.SizeText(result.Written))
@@ -90,7 +91,7 @@ func Rewind(ctx context.Context, s *control.Session, to string) (result schema.R
 	return result, awaitRewound(ctx, s)
 }
 
-// measureRewind asks marsd for the amount of a rewind. That changes nothing, so a dry run asks, too.
+// measureRewind asks marsd for the amount of a rollback. That changes nothing, so a dry run asks, too.
 func measureRewind(ctx context.Context, s *control.Session, pointInTime string) (schema.RewindResult, error) {
 	if s.DryRun {
 		asker := s.For(string(s.Res))
@@ -103,18 +104,18 @@ func measureRewind(ctx context.Context, s *control.Session, pointInTime string) 
 	return control.RunJob(ctx, s, "the amount is known", job.Rewind, job.RewindArgs{Moment: pointInTime, Measure: true}, jobAdvice(s))
 }
 
-// checkRewindHost refuses unless this node is the primary, and its marsd can rewind.
+// checkRewindHost refuses unless this node is the primary, and its marsd can roll back.
 func checkRewindHost(ctx context.Context, s *control.Session) error {
 	switch p := schema.Primary.Of(s.Res).Get(s.Tree); {
 	case p == "" || p == symlinktree.NoHost:
-		return refusal.New(rules.NoPrimaryHint(s.Tree, s.Res), "only a primary can rewind, and %s has none", s.Res)
+		return refusal.New(rules.NoPrimaryHint(s.Tree, s.Res), "only a primary can roll back, and %s has none", s.Res)
 	case p != s.Node || s.Host != s.Node:
-		return refusal.New("run it on "+p, "only the primary can rewind")
+		return refusal.New("run it on "+p, "only the primary can roll back")
 	}
 	return checkSnapshotHost(ctx, s)
 }
 
-// checkRewind refuses a rewind that cannot work, or that a failover could expose half done.
+// checkRewind refuses a rollback that cannot work, or that a failover could expose half done.
 func checkRewind(ctx context.Context, s *control.Session) error {
 	if err := checkRewindHost(ctx, s); err != nil {
 		return err
@@ -130,26 +131,26 @@ func checkRewind(ctx context.Context, s *control.Session) error {
 	older := slices.DeleteFunc(status.Members(s.Tree, string(s.Res)), func(m string) bool { return buildtag.Supports(s.Tree, m, schema.Verifies) })
 	if len(older) > 0 && !s.Force {
 		return refusal.New("upgrade marsd there; --force accepts the risk",
-			"after a failover in the middle of the rewind, the older release on %s would export a mixture",
+			"after a failover in the middle of the rollback, the older release on %s would export a mixture",
 			rules.Words(older))
 	}
 	if service.IsActive(s.Tree, s.Res, s.Host) { // marsd refuses if the device has another user
 		if err := roleops.CheckOutsideMounts(s, s.Host); err != nil {
 			return err
 		}
-		s.Inform("the service of %s stops for the rewind, and starts again", s.Res)
+		s.Inform("the service of %s stops for the rollback, and starts again", s.Res)
 		return rules.CheckNoAttachment(s.Tree, s.Res)
 	}
 	if s.DryRun {
 		if err := rules.CheckUnused(s.Tree, s.Res, s.Host, false); err != nil {
-			s.Warn("the rewind itself will be refused: %v", err)
+			s.Warn("the rollback itself will be refused: %v", err)
 		}
 		return nil
 	}
 	return operation.AwaitFree(ctx, s, s.Host, false)
 }
 
-// checkRewindSource refuses, unless forced, to take a moment from a member whose copy has differed.
+// checkRewindSource refuses, unless forced, to take the old content from a member whose copy has differed.
 func checkRewindSource(s *control.Session, source string, at logfile.Position) error {
 	err := verifystate.CheckRecoveryWindow(s.Tree.Snapshot(), s.Res, source, at)
 	if err == nil {
@@ -159,15 +160,15 @@ func checkRewindSource(s *control.Session, source string, at logfile.Position) e
 		s.Warn("%v", err)
 		return nil
 	}
-	hint := fmt.Sprintf("check the moment on %s: marsadm snapshot %s check --writable --at %v; --force accepts it", source, s.Res, at)
+	hint := fmt.Sprintf("check that point in time on %s: marsadm snapshot %s check --writable --at %v; --force accepts it", source, s.Res, at)
 	sound := slices.DeleteFunc(keepers(s), func(m string) bool { return verifystate.CheckRecoveryWindow(s.Tree.Snapshot(), s.Res, m, at) != nil })
 	if len(sound) > 0 {
-		hint = fmt.Sprintf("%s cannot supply the moment now: see marsadm timeline and marsadm why there. Or %s", rules.Words(sound), hint)
+		hint = fmt.Sprintf("%s cannot supply that point in time now: see marsadm timeline and marsadm why there. Or %s", rules.Words(sound), hint)
 	}
-	return refusal.WouldLoseData.New(hint, "%v, and the rewind would write that content to all copies", err)
+	return refusal.WouldLoseData.New(hint, "%v, and the rollback would write that content to all copies", err)
 }
 
-// KeepMixture ends an interrupted rewind that cannot be undone, so that the device appears as it is.
+// KeepMixture ends an interrupted rollback that cannot be undone, so that the device appears as it is.
 func KeepMixture(ctx context.Context, s *control.Session) error {
 	if err := checkRewindHost(ctx, s); err != nil {
 		return err
@@ -175,21 +176,21 @@ func KeepMixture(ctx context.Context, s *control.Session) error {
 	stuck := func(m string) bool { return schema.Rewinding.Of(s.Res, m).Get(s.Tree).Phase == schema.RewindStuck }
 	switch {
 	case !slices.ContainsFunc(status.Members(s.Tree, string(s.Res)), stuck):
-		return refusal.New(fmt.Sprintf("marsadm why %s", s.Res), "no member waits inside a rewind")
+		return refusal.New(fmt.Sprintf("marsadm why %s", s.Res), "no member has an interrupted rollback")
 	case stuck(s.Host) && !s.Force:
 		return refusal.WouldLoseData.New(
 			fmt.Sprintf("marsadm rewind %s --to MOMENT gives an exact state; --force keeps the mixture", s.Res),
-			"the device is a mixture of two moments")
+			"the device is a mixture of two points in time")
 	case s.DryRun:
 		s.ChangeSet.NoteChange()
-		s.Plan("would end the rewind of %s as it is", s.Res)
+		s.Plan("would end the rollback of %s as it is", s.Res)
 		return nil
 	}
-	if _, err := control.RunJob(ctx, s, "the rewind has ended", job.EndRewind, job.EndRewindArgs{Force: s.Force}, jobAdvice(s)); err != nil {
+	if _, err := control.RunJob(ctx, s, "the rollback has ended", job.EndRewind, job.EndRewindArgs{Force: s.Force}, jobAdvice(s)); err != nil {
 		return err
 	}
 	s.ChangeSet.NoteChange()
-	s.Done("the rewind of %s has ended, and the content is unchanged", s.Res)
+	s.Done("the rollback of %s has ended, and the content is unchanged", s.Res)
 	return awaitRewound(ctx, s)
 }
 
@@ -215,8 +216,8 @@ func awaitRewound(ctx context.Context, s *control.Session) error {
 	return roleops.AwaitService(ctx, s)
 }
 
-// rewindWarnings returns what a rewind does not restore. The resource has the layout l now, and had size bytes of it at
-// the position at.
+// rewindWarnings returns what a rollback does not restore. The resource has the layout l now, and had size bytes of it
+// at the position at.
 func rewindWarnings(r symlinktree.Resource, l volume.Layout, size int64, at logfile.Position) (list []string) {
 	then := l.Cut(size)
 	for _, v := range l.Volumes() {
@@ -234,9 +235,9 @@ func rewindWarnings(r symlinktree.Resource, l volume.Layout, size int64, at logf
 	}
 	switch {
 	case slices.ContainsFunc(then, func(s volume.Segment) bool { return s.Hole && s.Removed.Seq > at.Log.Seq }):
-		list = append(list, "a volume that existed then has been removed; the rewind does not bring it back")
+		list = append(list, "a volume that existed then has been removed; the rollback does not bring it back")
 	case slices.ContainsFunc(then, func(s volume.Segment) bool { return s.Hole && s.Removed.IsZero() }):
-		list = append(list, "a volume that may have existed then has been removed; the rewind does not bring it back")
+		list = append(list, "a volume that may have existed then has been removed; the rollback does not bring it back")
 	}
 	return list
 }

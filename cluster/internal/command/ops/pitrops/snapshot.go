@@ -1,4 +1,5 @@
-// Package pitrops has the commands about snapshots and the past: retention, marks, protection, rehearsal and rewind.
+// Package pitrops has the commands about snapshots and point-in-time recovery: retention, restore points, protection,
+// failover tests and rollbacks.
 package pitrops
 
 import (
@@ -29,7 +30,7 @@ import (
 // SnapshotOptions describe a snapshot.
 type SnapshotOptions struct {
 	Writable bool
-	At       string // a moment of the past as people type it; "": the present
+	At       string // a point in time as people type it; "": the present
 }
 
 // TakeSnapshot takes a named snapshot on this node, and waits until it can be used. In a dry run the report is zero.
@@ -50,16 +51,16 @@ func TakeSnapshot(ctx context.Context, s *control.Session, name string, o Snapsh
 	return taken, nil
 }
 
-// pointInTimeHint tells where to look for a moment that this node lacks. An archive can have moments of former writers,
-// which no member reports.
+// pointInTimeHint tells where to look for a point in time that this node lacks. An archive can have recovery points of
+// former writers, which no member reports.
 func pointInTimeHint(s *control.Session) string {
-	hint := fmt.Sprintf("marsadm timeline %s shows the moments and marks", s.Res)
+	hint := fmt.Sprintf("marsadm timeline %s shows the recovery window and the restore points", s.Res)
 	if others := otherKeepers(s); len(others) > 0 {
-		hint += "; other members with a past: " + rules.Words(others)
+		hint += "; other members with a recovery window: " + rules.Words(others)
 	}
 	for _, m := range symlinktree.Members(s.Tree, s.Res) {
 		if a := schema.Archived.Of(s.Res, m).Get(s.Tree); a.Target != "" {
-			return hint + "; the archive can have further moments: marsadm archive list " + input.ShellWord(cmp.Or(a.Name, a.Target))
+			return hint + "; the archive can have further recovery points: marsadm archive list " + input.ShellWord(cmp.Or(a.Name, a.Target))
 		}
 	}
 	return hint
@@ -302,7 +303,7 @@ func TellSnapshots(s *control.Session, tell func(string, ...any), fate string) {
 	}
 }
 
-// warnWrongRecoveryWindow warns if a moment can have wrong content on a host.
+// warnWrongRecoveryWindow warns if a recovery point can have wrong content on a host.
 func warnWrongRecoveryWindow(s *control.Session, host string, at logfile.Position) {
 	if err := verifystate.CheckRecoveryWindow(s.Tree.Snapshot(), s.Res, host, at); err != nil {
 		s.Warn("%v", err)

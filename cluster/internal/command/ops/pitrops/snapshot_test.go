@@ -21,9 +21,9 @@ func TestPointInTimeHintNamesArchive(t *testing.T) {
 	}
 	s := control.InDaemon("snapshot", tree, control.Env{}, log).For("r")
 	for end, archive := range map[string]schema.ArchiveState{
-		"shows the moments and marks":      {},
-		"marsadm archive list offsite":     {Target: "/archive", Name: "offsite"},
-		"marsadm archive list '/my share'": {Target: "/my share"},
+		"shows the recovery window and the restore points": {},
+		"marsadm archive list offsite":                     {Target: "/archive", Name: "offsite"},
+		"marsadm archive list '/my share'":                 {Target: "/my share"},
 	} {
 		if err := tree.Set(schema.Archived.Of("r", "b").To(archive)); err != nil {
 			t.Fatal(err)

@@ -15,9 +15,9 @@ import (
 	"mars/internal/sys/lists"
 )
 
-// A snapshot is a moment. Users type NAME, RES@NAME or RES@NAME@HOST.
+// A snapshot can stand for a point in time. Users type NAME, RES@NAME or RES@NAME@HOST.
 
-// namedSnapshots returns the snapshots of all members that a typed moment names; none if it is another kind of moment.
+// namedSnapshots returns the snapshots of all members that a typed point in time names; none if it names no snapshot.
 func namedSnapshots(s *control.Session, text string) ([]status.SnapshotReport, error) {
 	rest, explicit := strings.CutPrefix(strings.TrimSpace(text), string(s.Res)+"@")
 	list := lists.Filter(s.Status().Snapshots(status.Members(s.Tree, string(s.Res))...), func(x status.SnapshotReport) bool {
@@ -26,7 +26,7 @@ func namedSnapshots(s *control.Session, text string) ([]status.SnapshotReport, e
 	if explicit && len(list) == 0 {
 		return nil, refusal.NotFound.New(fmt.Sprintf("marsadm list snapshots %s", s.Res), "no member has the snapshot %q", rest)
 	}
-	if explicit || len(list) == 0 || len(keepers(s)) == 0 { // without retention no other kind of moment exists
+	if explicit || len(list) == 0 || len(keepers(s)) == 0 { // without retention there are only snapshots
 		return list, nil
 	}
 	switch m, err := parsePointInTime(s, text); {
@@ -35,22 +35,22 @@ func namedSnapshots(s *control.Session, text string) ([]status.SnapshotReport, e
 		return nil, refusal.Usage("%q is a snapshot and a time: write %s@%s or '%s'", text, s.Res, rest, m.Text())
 	case isRestorePoint(s, m.RestorePoint):
 		if slices.ContainsFunc(list, func(x status.SnapshotReport) bool { return x.Position != m.At.String() }) {
-			s.Warn("%s means the mark; the snapshot of that name is %s@%[1]s", rest, s.Res)
+			s.Warn("%s means the restore point; the snapshot of that name is %s@%[1]s", rest, s.Res)
 		}
 		return nil, nil
 	}
 	return list, nil
 }
 
-// isRestorePoint reports whether the tree or the past of this node has a mark.
+// isRestorePoint reports whether the tree or the recovery window of this node has a restore point.
 func isRestorePoint(s *control.Session, name string) bool {
-	line, _ := ReadTimeline(s) // a timeline that cannot be read has no marks
+	line, _ := ReadTimeline(s) // a timeline that cannot be read has no restore points
 	_, kept := line.RestorePoint(name)
 	return kept || schema.Mark.Of(s.Res, name).Exists(s.Tree)
 }
 
-// oneSnapshot chooses among the snapshots of one name, and refuses if these are different moments. It prefers one that is
-// ready, and then that of this node.
+// oneSnapshot chooses among the snapshots of one name, and refuses if these are different points in time. It prefers
+// one that is ready, and then that of this node.
 func oneSnapshot(s *control.Session, list []status.SnapshotReport) (status.SnapshotReport, error) {
 	best := list[0]
 	for _, x := range list {
@@ -65,7 +65,7 @@ func oneSnapshot(s *control.Session, list []status.SnapshotReport) (status.Snaps
 	return best, nil
 }
 
-// pointInTimeOf returns the moment of a snapshot for a request.
+// pointInTimeOf returns the point in time of a snapshot for a request.
 func pointInTimeOf(s *control.Session, x status.SnapshotReport) (string, error) {
 	if x.EndCause != "" {
 		return "", refusal.NotFound.New(fmt.Sprintf("marsadm list snapshots %s", s.Res), "the snapshot %s on %s has ended: %s", x.Name, x.Host, x.Problem)
@@ -74,12 +74,12 @@ func pointInTimeOf(s *control.Session, x status.SnapshotReport) (string, error) 
 		return "", err
 	}
 	if x.Writable {
-		s.Warn("%s means the moment at which it was taken, without later writes to that snapshot", x.Name)
+		s.Warn("%s means the point in time at which it was taken, without later writes to that snapshot", x.Name)
 	}
 	return schema.SnapshotPointInTime{Name: x.Name, Host: x.Host, At: x.Position}.String(), nil
 }
 
-// ownPointInTime returns a typed moment that this node has, for a request.
+// ownPointInTime returns a typed point in time that this node has, for a request.
 func ownPointInTime(s *control.Session, text string) (string, error) {
 	list, err := namedSnapshots(s, text)
 	switch own := slices.IndexFunc(list, func(x status.SnapshotReport) bool { return x.Host == s.Node }); {
@@ -95,7 +95,7 @@ func ownPointInTime(s *control.Session, text string) (string, error) {
 	return m.String(), err
 }
 
-// anyPointInTime returns a typed moment that any member can have, for a request.
+// anyPointInTime returns a typed point in time that any member can have, for a request.
 func anyPointInTime(ctx context.Context, s *control.Session, text string) (string, error) {
 	m, unreadable := parsePointInTime(s, text)
 	mayBeSnapshot := unreadable != nil || (m.RestorePoint != "" && !isRestorePoint(s, m.RestorePoint))
@@ -123,10 +123,10 @@ func anyPointInTime(ctx context.Context, s *control.Session, text string) (strin
 	return m.String(), unreadable
 }
 
-// noPointInTime returns the refusal of a moment that is no snapshot, while no member has a retention.
+// noPointInTime returns the refusal of a point in time that is no snapshot, while no member has a retention.
 func noPointInTime(s *control.Session, m timeline.PointInTime) error {
 	if m.RestorePoint == "" || isRestorePoint(s, m.RestorePoint) {
 		return noRetention(s)
 	}
-	return refusal.NotFound.New(fmt.Sprintf("marsadm list snapshots %s", s.Res), "no snapshot and no mark has the name %s", m.RestorePoint)
+	return refusal.NotFound.New(fmt.Sprintf("marsadm list snapshots %s", s.Res), "no snapshot and no restore point has the name %s", m.RestorePoint)
 }

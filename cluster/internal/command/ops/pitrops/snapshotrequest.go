@@ -47,14 +47,14 @@ func (r *SnapshotRequest) link() *schema.Link[schema.SnapshotRequest] {
 	return schema.SnapshotAsk.Of(r.s.Node, string(r.s.Res), r.token)
 }
 
-// write gives the request another order.
+// write replaces the content of the request.
 func (r *SnapshotRequest) write(order schema.SnapshotOrder) error {
 	r.value.Order = order
 	_, text := r.link().To(r.value)
 	return r.Change(text)
 }
 
-// Await returns the final answer of marsd. The answer to an earlier order, if it has that verdict, does not count.
+// Await returns the final answer of marsd. The answer to an earlier request, if it has that verdict, does not count.
 func (r *SnapshotRequest) Await(ctx context.Context, what string, earlier schema.SnapshotVerdict) (a schema.SnapshotAnswer, err error) {
 	link := schema.SnapshotReply.Of(r.s.Node, string(r.s.Res), r.token)
 	err = r.AwaitWorker(ctx, what, func(t *symlinktree.Snapshot) (bool, string) {

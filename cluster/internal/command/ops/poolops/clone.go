@@ -22,8 +22,8 @@ import (
 	"mars/symlinktree"
 )
 
-// Clone makes a new resource in pools with a moment that this node has of the session's resource; "": the present. This
-// node becomes its primary. q tells where the replicas go. An incomplete clone of the same resource is continued.
+// Clone creates a resource in pools from a point in time that this node has of the session's resource; "": the present.
+// This node becomes its primary. q tells where the replicas go. An incomplete clone of the same resource is continued.
 func Clone(ctx context.Context, s *control.Session, name, at string, q pool.Request) error {
 	target := s.For(name)
 	if err := checkClone(s, target, at, q); err != nil {
@@ -72,7 +72,7 @@ func warnIncomplete(s *control.Session) {
 	}
 }
 
-// checkClonePrimary refuses to continue an order on another node than the primary.
+// checkClonePrimary refuses to continue a clone on another node than the primary.
 func checkClonePrimary(s *control.Session, order schema.CloneOrder) error {
 	switch primary := schema.Primary.Of(s.Res).Get(s.Tree); primary {
 	case "", s.Node:
@@ -119,7 +119,7 @@ func checkClone(s, target *control.Session, at string, q pool.Request) error {
 func warnOmitted(s *control.Session, snap status.SnapshotReport) {
 	for _, v := range schema.Layout.Of(s.Res).Get(s.Tree).Volumes() {
 		if v.Name != volume.First && !slices.ContainsFunc(snap.Volumes, func(x status.SnapshotVolumeReport) bool { return x.Name == v.Name }) {
-			s.Warn("that moment lacks the volume %s, so the clone has only the other volumes", volume.DeviceName(s.Res, v.Name))
+			s.Warn("that recovery point lacks the volume %s, so the clone has only the other volumes", volume.DeviceName(s.Res, v.Name))
 		}
 	}
 }
@@ -128,7 +128,7 @@ func cloneExists(target *control.Session) error {
 	return refusal.Exists.New("choose another name", "the resource %s exists already", target.Res)
 }
 
-// repeatable returns a typed moment in a form that means the same later.
+// repeatable returns a typed point in time in a form that means the same later.
 func repeatable(s *control.Session, at string, snap status.SnapshotReport) string {
 	m, _, err := timeline.ParseScriptPointInTime(at, s.Env.Now())
 	if err == nil && !m.Time.IsZero() && !schema.Snapshot.Of(s.Res, s.Node, at).Exists(s.Tree) {
@@ -179,8 +179,8 @@ func provisionClone(ctx context.Context, s *control.Session, q pool.Request, fur
 	wanted := append([]cloneVolume{{name: volume.First, size: q.Size}}, further...)
 	for _, v := range schema.Layout.Of(s.Res).Get(s.Tree).Volumes() {
 		if !slices.ContainsFunc(wanted, func(w cloneVolume) bool { return w.name == v.Name && w.size == v.Size }) {
-			return refusal.Exists.New("name its first moment with --at, or choose another name",
-				"the incomplete resource %s has other volumes or sizes than this moment", s.Res)
+			return refusal.Exists.New("name its original point in time with --at, or choose another name",
+				"the incomplete resource %s has other volumes or sizes than this recovery point", s.Res)
 		}
 	}
 	for _, v := range further {

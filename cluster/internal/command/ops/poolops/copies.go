@@ -14,7 +14,7 @@ import (
 	"mars/symlinktree"
 )
 
-// SetCopies changes the policy of the resource, and orders the replicas that are missing.
+// SetCopies changes the policy of the resource, and requests the replicas that are missing.
 func SetCopies(ctx context.Context, s *control.Session, edit func(*schema.CopyPolicy)) error {
 	if err := s.NeedDaemon(ctx); err != nil {
 		return err
@@ -41,7 +41,7 @@ func SetCopies(ctx context.Context, s *control.Session, edit func(*schema.CopyPo
 		}
 		p, added, unmet := poolrules.PlanCopies(*c, 0, limit, pool.NewID)
 		if unmet != nil && (policy.Copies > old.Copies || otherPools) && !s.Force {
-			return refusal.New("marsadm status shows the pools and the problems; --force stores the wish nevertheless", "%v", unmet)
+			return refusal.New("marsadm status shows the pools and the problems; --force stores the setting nevertheless", "%v", unmet)
 		}
 		if len(added) > 0 {
 			batch = append(batch, change.Set(schema.Placed.Of(s.Res).To(p)))
@@ -51,7 +51,7 @@ func SetCopies(ctx context.Context, s *control.Session, edit func(*schema.CopyPo
 		}
 		s.Done("copies wanted of %s: %d", s.Res, policy.Copies)
 		if len(added) > 0 {
-			s.Done("new replicas are ordered on %s; marsadm status %s shows the progress", describeReplicas(added), s.Res)
+			s.Done("new replicas are requested on %s; marsadm status %s shows the progress", describeReplicas(added), s.Res)
 		}
 		switch have := poolrules.CensusOf(c).Counted(0); {
 		case unmet != nil:
@@ -65,8 +65,8 @@ func SetCopies(ctx context.Context, s *control.Session, edit func(*schema.CopyPo
 	})
 }
 
-// dropReplaced takes the replica of a host out that is no member or is dead, if the other copies fulfil the policy. A disk
-// that can have data stays.
+// dropReplaced takes the replica of a host out that is no member or is dead, if the other copies fulfil the policy. A
+// disk that can have data stays.
 func dropReplaced(ctx context.Context, s *control.Session, host string, silent bool) (done bool, err error) {
 	member := schema.Disk.Of(s.Res, host).Exists(s.Tree)
 	moves := slices.ContainsFunc(schema.Placed.Of(s.Res).Get(s.Tree).Replicas, func(x schema.PlacedReplica) bool { return x.Replaces != "" })
@@ -120,7 +120,7 @@ func warnEvacuated(s *control.Session, replicas ...schema.PlacedReplica) {
 	}
 }
 
-// ResetPool makes marsd accept the storage that is in the place of a broken pool.
+// ResetPool makes marsd accept the storage that has replaced a broken pool.
 func ResetPool(ctx context.Context, s *control.Session, name string) error {
 	if err := s.NeedDaemon(ctx); err != nil {
 		return err

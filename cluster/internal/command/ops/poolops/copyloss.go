@@ -17,8 +17,8 @@ import (
 	"mars/symlinktree"
 )
 
-// passOnLoss makes the ranges that the source lacks lost on all replicas. Their disks have the copy, so no later write
-// ends that loss.
+// passOnLoss records the ranges that the source lacks as bad blocks on all replicas. Their disks already have the copy,
+// so no later write of it clears these bad blocks.
 func (c *copying) passOnLoss(ctx context.Context) error {
 	if len(c.lost) == 0 {
 		return nil
@@ -44,8 +44,8 @@ func (c *copying) passOnLoss(ctx context.Context) error {
 	})
 }
 
-// leaveLog returns when all replicas are in a log that has no part of the copy. The copy can have written arbitrary bytes
-// to the lost ranges. A new member replays the current log from its start, and such a write would end the loss.
+// leaveLog returns when all replicas are in a log that has no part of the copy. The copy can have written arbitrary
+// bytes to the bad blocks. A new member replays the current log from its start, and such a write would clear them.
 func (c *copying) leaveLog(ctx context.Context) error {
 	if c.end.Offset == 0 {
 		return nil

@@ -34,7 +34,7 @@ func CopySnapshot(ctx context.Context, s *control.Session, source, snapshot stri
 	return copySnapshot(ctx, s, schema.CloneOrder{Source: source, Snapshot: snapshot, Moment: source + "@" + snapshot}, s.Force)
 }
 
-// copySnapshot carries out an order. With overwrite the resource need not be an incomplete clone.
+// copySnapshot carries out a clone request. With overwrite the resource need not be an incomplete clone.
 func copySnapshot(ctx context.Context, s *control.Session, order schema.CloneOrder, overwrite bool) error {
 	c := newCopying(s)
 	if err := c.run(ctx, order, overwrite); err != nil || s.DryRun {
@@ -62,11 +62,11 @@ func whileReplicasLive(s *control.Session) *control.Session {
 	})
 }
 
-// copying is one attempt to complete a clone. A later attempt replaces its token, which ends it.
+// copying is one attempt to complete a clone. A later attempt replaces its token, which cancels it.
 type copying struct {
 	*control.Session
 	token      string
-	designated symlinktree.Stamp // of the link primary; a takeover can lose a part of the copy
+	designated symlinktree.Stamp // of the link primary; a failover can lose a part of the copy
 	end        logfile.Position
 	lost       extent.Ranges // that the source lacks
 }
@@ -75,7 +75,7 @@ func newCopying(s *control.Session) *copying {
 	return &copying{Session: whileReplicasLive(s), token: pool.NewID()}
 }
 
-// run lets marsd copy the source of an order to the primary.
+// run lets marsd copy the source of a clone request to the primary.
 func (c *copying) run(ctx context.Context, order schema.CloneOrder, overwrite bool) error {
 	err := c.Alone(ctx, func() error {
 		primary := schema.Primary.Of(c.Res).Read(c.Tree)
@@ -100,8 +100,8 @@ func (c *copying) run(ctx context.Context, order schema.CloneOrder, overwrite bo
 	return err
 }
 
-// finish declares the clone complete when all its disks have the copy, because a part of a copy is no moment of the
-// source. It returns when the device is there, with a LossError if the source lacks ranges.
+// finish declares the clone complete when all its disks have the copy, because a partial copy matches no point in time
+// of the source. It returns when the device is there, with a LossError if the source lacks ranges.
 func (c *copying) finish(ctx context.Context) error {
 	err := c.awaitEachReplica(ctx, "has the data", func(host string) string {
 		if at := position.Start(schema.Replay.Of(c.Res, host).Get(c.Tree)); extent.After(c.end, at) {
@@ -150,7 +150,7 @@ func (c *copying) awaitEachReplica(ctx context.Context, state string, lacks func
 	}
 }
 
-// applyIfUnchanged is ifUnchanged for a batch.
+// applyIfUnchanged applies a batch unless another attempt has begun, or another primary was designated.
 func (c *copying) applyIfUnchanged(ctx context.Context, batch ...change.Op) error {
 	return c.ifUnchanged(ctx, func() error { return c.Quietly().Apply(batch) })
 }

@@ -26,7 +26,7 @@ import (
 )
 
 // Move adds a replica in a pool, waits until it has caught up, and then removes the replica of m.From. The new member
-// takes the role over if m.From is the primary.
+// is promoted if m.From is the primary.
 func Move(ctx context.Context, s *control.Session, m poolrules.Move) error {
 	if err := symlinktree.ValidName(m.From); err != nil {
 		return refusal.Usage("host %q: %v", m.From, err)
@@ -111,7 +111,7 @@ func askMovable(ctx context.Context, s *control.Session, host string) (silent []
 	return silent, poolrules.CheckMovable(s.Tree, s.Res, host, s.Node, slices.Contains(silent, host), s.Force)
 }
 
-// repeatedMove is Move for a host without a replica.
+// repeatedMove handles a move from a host that has no replica, as when the command is repeated.
 func repeatedMove(s *control.Session, m poolrules.Move) error {
 	if err := poolrules.CheckKnownHost(s.Tree, m.From); err != nil {
 		return err
@@ -124,7 +124,7 @@ func repeatedMove(s *control.Session, m poolrules.Move) error {
 	return nil
 }
 
-// beginMove orders the new replica unless an earlier command has done so, and returns its host.
+// beginMove requests the new replica unless an earlier command has done so, and returns its host.
 func beginMove(s *control.Session, m poolrules.Move) (string, error) {
 	if to, err := poolrules.MoveTarget(s.Tree, s.Res, m); err != nil || to != "" {
 		return to, err
@@ -235,7 +235,7 @@ func finishMove(ctx context.Context, s *control.Session, m poolrules.Move, keepe
 }
 
 // endMove takes host out of the resource and of the placement. released: its node deletes its pool disks. Force applies
-// only to a silent host.
+// only to an unreachable host.
 func endMove(ctx context.Context, s *control.Session, host string, silent bool) (released bool, err error) {
 	old, _ := schema.Placed.Of(s.Res).Get(s.Tree).On(host)
 	member := schema.Disk.Of(s.Res, host).Exists(s.Tree) || membership.Leave(s.Tree, s.Res, host).State == membership.Decided
@@ -260,7 +260,7 @@ func tellUnused(s *control.Session, r schema.PlacedReplica) {
 		pool.Name{Res: s.Res, ID: r.ID}, r.Pool, r.Host)
 }
 
-// prepareRemoval takes the role from m.From, closes its disks, and decides whether they are deleted.
+// prepareRemoval demotes m.From, closes its disks, and decides whether they are deleted.
 func prepareRemoval(ctx context.Context, s *control.Session, m poolrules.Move, silent bool) error {
 	from, to := s.On(m.From), s.On(m.To)
 	from.Force, to.Force = false, false
@@ -300,7 +300,7 @@ func prepareRemoval(ctx context.Context, s *control.Session, m poolrules.Move, s
 	return s.Apply(append(planOldDisks(s, m), planSettings(s, m)...))
 }
 
-// takeRole makes the host primary. The sync of a third member must not keep the move from ending.
+// takeRole makes the host primary. The resync of a third member must not keep the move from finishing.
 func takeRole(ctx context.Context, s *control.Session, m poolrules.Move) error {
 	if m.Live {
 		return remoteops.Live(ctx, s, m.MaxPause, true)

@@ -25,14 +25,14 @@ import (
 // The new replica of a move is a copy of the primary, not of the old replica. This file keeps a move from deleting what
 // only the old one has.
 
-// compareMoved verifies the resource before a move deletes pool disks. A refused verify is no error: planOldDisks
-// keeps disks that were not compared.
+// compareMoved scrubs the resource before a move deletes pool disks. A refused scrub is no error: planOldDisks keeps
+// disks that were not compared.
 func compareMoved(ctx context.Context, s *control.Session, m poolrules.Move) error {
 	for joins := true; joins && poolrules.NeedsComparison(s.Tree, s.Res, m); {
 		if c := presentStatus(s); c.Silent(m.From) || !schema.IsAttached.Of(s.Res, m.From).Get(s.Tree) || rules.CheckVerifier(c) != nil {
 			return nil
 		}
-		joins = verifystate.Read(s.Tree, s.Res).Active() // that verify can have begun without the new replica
+		joins = verifystate.Read(s.Tree, s.Res).Active() // that scrub can have begun without the new replica
 		order, err := verifyops.OrderVerify(ctx, s, schema.VerifyCompare, "")
 		if err == nil {
 			err = verifyops.AwaitVerify(ctx, s, order.Token)
@@ -48,7 +48,7 @@ func compareMoved(ctx context.Context, s *control.Session, m poolrules.Move) err
 }
 
 // presentStatus reads the heartbeats of the members again. A wait does not read them, so after a long copy each other
-// member would seem silent.
+// member would seem unreachable.
 func presentStatus(s *control.Session) *status.Context {
 	for _, m := range status.Members(s.Tree, string(s.Res)) {
 		if _, err := s.Tree.Rescan(schema.HostStatusDir.Of(m).Path); err != nil {
@@ -72,12 +72,12 @@ func checkMoveLoss(s *control.Session, to schema.PlacedReplica) error {
 		operation.WarnLoss(s, operation.LossOn(s, kinds|loss.KeptSectors|loss.OutnumberedBlocks, to.Replaces))
 	}
 	if s.DryRun && obstacle == nil && hasRecoveryWindow(s, to.Replaces) {
-		s.Plan("would copy the snapshots and the past of %s to %s", to.Replaces, to.Host)
+		s.Plan("would copy the snapshots and the recovery window of %s to %s", to.Replaces, to.Host)
 	}
 	return nil
 }
 
-// transferObstacle returns why a new replica cannot get the snapshots and the past of the old one.
+// transferObstacle returns why a new replica cannot get the snapshots and the recovery window of the old one.
 func transferObstacle(s *control.Session, to schema.PlacedReplica) error {
 	if to.Replaces != "" && presentStatus(s).Silent(to.Replaces) {
 		return fmt.Errorf("%s does not answer", to.Replaces)
@@ -93,8 +93,8 @@ func hasRecoveryWindow(s *control.Session, host string) bool {
 	return schema.Retained.Of(s.Res, host).Exists(s.Tree)
 }
 
-// transferRecoveryWindow lets the new replica copy the snapshots and the past of the old one. It refuses if the end of the move
-// would lose data nevertheless.
+// transferRecoveryWindow lets the new replica copy the snapshots and the recovery window of the old one. It refuses if
+// the end of the move would lose data nevertheless.
 func transferRecoveryWindow(ctx context.Context, s *control.Session, m poolrules.Move) error {
 	to, moving := schema.Placed.Of(s.Res).Get(s.Tree).Replacing(m.From)
 	if !moving || !schema.Disk.Of(s.Res, m.From).Exists(s.Tree) {
@@ -118,7 +118,7 @@ func transferRecoveryWindow(ctx context.Context, s *control.Session, m poolrules
 	return operation.RefuseLoss(s, operation.LossOn(s, loss.Snapshots|loss.RecoveryWindow, m.From), obstacle)
 }
 
-// awaitTransfer orders a transfer unless one runs, and waits for its end. It waits for an old replica that holds its
+// awaitTransfer requests a transfer unless one runs, and waits for its end. It waits for an old replica that holds its
 // replay back only if the move would otherwise be refused.
 func awaitTransfer(ctx context.Context, s *control.Session, to schema.PlacedReplica) (report schema.TransferReport, err error) {
 	if to.Transfer == "" || schema.TransferTo(s.Tree, s.Res, to).Ended() {
@@ -131,9 +131,9 @@ func awaitTransfer(ctx context.Context, s *control.Session, to schema.PlacedRepl
 	held := !schema.Connect.Of(s.Res, from).Get(s.Tree) || !schema.AllowReplay.Of(s.Res, from).Get(s.Tree) ||
 		schema.ReplayDelay.Of(s.Res, from).Get(s.Tree) > 0
 	skipsWait := held && (s.Force || len(operation.LossOn(s, loss.Snapshots|loss.RecoveryWindow, from)) == 0)
-	what := fmt.Sprintf("%s has the snapshots and the past of %s", to.Host, from)
+	what := fmt.Sprintf("%s has the snapshots and the recovery window of %s", to.Host, from)
 	err = awaitReplicas(ctx, s.Measuring(control.InWords), what, []schema.PlacedReplica{to}, func(schema.PlacedReplica) string {
-		now, _ := schema.Placed.Of(s.Res).Get(s.Tree).On(to.Host) // another command can have ordered a transfer, or ended the move
+		now, _ := schema.Placed.Of(s.Res).Get(s.Tree).On(to.Host) // another command can have requested a transfer, or ended the move
 		report = schema.TransferTo(s.Tree, s.Res, now)
 		if report.Ended() || now.Replaces == "" || (report.Phase == schema.TransferWaits && skipsWait) {
 			return ""
@@ -143,7 +143,7 @@ func awaitTransfer(ctx context.Context, s *control.Session, to schema.PlacedRepl
 	return report, err
 }
 
-// passProtection ends the protection of the old replica, which is on this node, and orders that of the new one.
+// passProtection turns off the protection of the old replica, which is on this node, and requests that of the new one.
 func passProtection(ctx context.Context, s *control.Session, m poolrules.Move) error {
 	if m.From != s.Node {
 		return nil
@@ -161,7 +161,7 @@ func passProtection(ctx context.Context, s *control.Session, m poolrules.Move) e
 	return pitrops.SetProtection(ctx, s.On(m.From), false)
 }
 
-// awaitProtection waits until a new replica has taken the protection over, and then withdraws that order.
+// awaitProtection waits until a new replica has taken the protection over, and then withdraws that request.
 func awaitProtection(ctx context.Context, s *control.Session, host string) error {
 	to, _ := schema.Placed.Of(s.Res).Get(s.Tree).On(host)
 	if !to.Protect {
@@ -169,16 +169,16 @@ func awaitProtection(ctx context.Context, s *control.Session, host string) error
 	}
 	wait, cancel := s.Within(ctx, operation.LeaveGrace)
 	defer cancel()
-	if awaitReplicas(wait, s, host+" protects its past", []schema.PlacedReplica{to}, func(schema.PlacedReplica) string {
+	if awaitReplicas(wait, s, host+" protects its recovery window", []schema.PlacedReplica{to}, func(schema.PlacedReplica) string {
 		if schema.Protected.Of(s.Res, host).Get(s.Tree) {
 			return ""
 		}
 		return "marsd has not confirmed it"
 	}) != nil {
-		s.Warn("%s does not protect its past yet; check with marsadm status, or run marsadm set-protection %s on there", host, s.Res)
+		s.Warn("%s does not protect its recovery window yet; check with marsadm status, or run marsadm set-protection %s on there", host, s.Res)
 		return nil
 	}
-	s.Inform("%s protects its past and its snapshots of %s against other nodes", host, s.Res)
+	s.Inform("%s protects its recovery window and its snapshots of %s against other nodes", host, s.Res)
 	return s.Alone(ctx, func() error {
 		return s.Apply(poolrules.PlanChangeReplica(s.Tree, s.Res, host, func(r *schema.PlacedReplica) { r.Protect = false }))
 	})
@@ -187,7 +187,7 @@ func awaitProtection(ctx context.Context, s *control.Session, host string) error
 // planOldDisks releases the pool disks of the old replica, or keeps them if they can have the only right content.
 func planOldDisks(s *control.Session, m poolrules.Move) []change.Op {
 	if poolrules.NeedsComparison(s.Tree, s.Res, m) || len(operation.LossOn(s, loss.Blocks, m.From)) > 0 {
-		s.Warn("%s keeps its disks of %s, because verify has not proven the copy of %s equal to them", m.From, s.Res, m.To)
+		s.Warn("%s keeps its disks of %s, because no scrub has proven the copy of %s equal to them", m.From, s.Res, m.To)
 		return poolrules.PlanKeepMoved(s.Tree, s.Res, m.From)
 	}
 	return poolrules.PlanReleaseMoved(s.Tree, s.Res, m.From)

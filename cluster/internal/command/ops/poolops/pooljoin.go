@@ -19,8 +19,8 @@ import (
 	"mars/internal/format/schema"
 )
 
-// JoinInPool makes the host a member with new disks in one of its pools. The copy goes on after it has returned. A member
-// that has lost a pool disk leaves first.
+// JoinInPool makes the host a member with new disks in one of its pools. The copy goes on after it has returned. A
+// member that has lost a pool disk leaves first.
 func JoinInPool(ctx context.Context, s *control.Session, poolName string) error {
 	if err := s.NeedDaemon(ctx); err != nil {
 		return err
@@ -91,7 +91,7 @@ func leaveWithLostDisk(ctx context.Context, s *control.Session, poolName string)
 	}
 	// marsd can still have the deleted disk open.
 	if len(poolrules.CensusOf(s.Status()).In(pool.Sound)) == 0 {
-		return refusal.WouldLoseData.New("marsadm why "+string(s.Res), "no running member has a sound copy")
+		return refusal.WouldLoseData.New("marsadm why "+string(s.Res), "no running member has a healthy copy")
 	}
 	if only := rules.LogsOnlyAt(t, s.Res, s.Host); only.Bytes > 0 && !rules.OnlyUnpublished(s.Status(), only, s.Host) && !s.Force {
 		return refusal.WouldLoseData.New("--force accepts the loss", "%s has writes that no other member has", s.Host)

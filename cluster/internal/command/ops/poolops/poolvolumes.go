@@ -44,7 +44,7 @@ func onPrimary(ctx context.Context, s *control.Session, name string,
 	})
 }
 
-// awaitBriefly gives the running replicas a moment, until missing returns "" for their hosts. The rules refuse the
+// awaitBriefly waits briefly until missing returns "" for the hosts of the running replicas. The rules refuse the
 // command if that is not enough.
 func awaitBriefly(ctx context.Context, s *control.Session, what string, silent []string, missing func(host string) string) {
 	ctx, cancel := s.Within(ctx, volumeops.RoleTimeout)
@@ -72,7 +72,7 @@ func awaitSameVolumes(ctx context.Context, s *control.Session, silent []string) 
 	})
 }
 
-// awaitCopiedVolumes lets the replicas end a short full sync, such as that of a volume that has just been added. A
+// awaitCopiedVolumes lets the replicas finish a short full resync, such as that of a volume that has just been added. A
 // resource with several volumes cannot be resized before.
 func awaitCopiedVolumes(ctx context.Context, s *control.Session, silent []string) {
 	if schema.Layout.Of(s.Res).Get(s.Tree).IsPlain() {
@@ -80,13 +80,13 @@ func awaitCopiedVolumes(ctx context.Context, s *control.Session, silent []string
 	}
 	awaitBriefly(ctx, s, "all replicas have copied all volumes", silent, func(host string) string {
 		if volumerules.NeedsCopy(s.Tree, s.Res, host) {
-			return host + " has not ended its full sync"
+			return host + " has not finished its full resync"
 		}
 		return ""
 	})
 }
 
-// orderDisks gives an order to all replicas in pools, and waits for their disks. It withdraws the order if one fails.
+// orderDisks requests disks from all replicas in pools, and waits for them. It withdraws the request if one fails.
 func orderDisks(ctx context.Context, s *control.Session, order schema.OrderedDisk) error {
 	if err := s.Apply([]change.Op{change.Set(schema.DiskOrder.Of(s.Res).To(order))}); err != nil {
 		return err
@@ -157,7 +157,7 @@ func awaitDiskSizes(ctx context.Context, s *control.Session, name string, size i
 type NewVolume struct {
 	Name   string
 	Size   int64
-	Format bool // it is created with the order for a file system
+	Format bool // it is created with the request for a file system
 }
 
 // AddPoolVolume adds a volume of zeroes, with a new disk for each replica in a pool.
@@ -196,7 +196,7 @@ func AddPoolVolume(ctx context.Context, s *control.Session, wanted NewVolume) er
 	})
 }
 
-// preparePoolVolume has the disks of a new volume made. It returns the layout to order.
+// preparePoolVolume has the disks of a new volume made. It returns the layout to request.
 func preparePoolVolume(ctx context.Context, s *control.Session, in volumerules.LayoutInput, size int64) (volume.Layout,
 	error) {
 	next, err := volumerules.NewLayout(s.Tree, s.Res, in.Name, size)
@@ -231,8 +231,8 @@ func preparePoolVolume(ctx context.Context, s *control.Session, in volumerules.L
 	return next, s.Apply([]change.Op{change.Set(schema.VolumeBlockSize.Of(s.Res, in.Name).To(block))})
 }
 
-// planVolumeService deletes the keys of an earlier volume of that name, and orders the file system for the new disk of
-// the primary.
+// planVolumeService deletes the keys of an earlier volume of that name, and requests the file system for the new disk
+// of the primary.
 func planVolumeService(s *control.Session, v NewVolume) []change.Op {
 	batch := rules.DeleteAll(s.Tree, service.VolumePaths(s.Res, v.Name)...)
 	if !v.Format {

@@ -16,7 +16,7 @@ import (
 	"mars/symlinktree"
 )
 
-// This file has the waits for the nodes that carry out orders about pools.
+// This file has the waits for the nodes that carry out requests about pools.
 
 // diskError is the refusal of a node that cannot make or enlarge a disk.
 type diskError struct {
@@ -64,7 +64,7 @@ func awaitReplicas(ctx context.Context, s *control.Session, what string, replica
 	})
 }
 
-// awaitDisks waits until the replicas have the disks of the order with a token, or without one until their hosts have
+// awaitDisks waits until the replicas have the disks of the request with a token, or without one until their hosts have
 // joined. It returns a *diskError if one of them cannot.
 func awaitDisks(ctx context.Context, s *control.Session, replicas []schema.PlacedReplica, token string) error {
 	answer := func(r schema.PlacedReplica) (report schema.DiskReport, done bool) {
@@ -79,7 +79,7 @@ func awaitDisks(ctx context.Context, s *control.Session, replicas []schema.Place
 	}
 	watching := s.Watching(func() error {
 		if token != "" && schema.DiskOrder.Of(s.Res).Get(s.Tree).Token != token {
-			return refusal.New("repeat the command", "another command has ordered disks meanwhile")
+			return refusal.New("repeat the command", "another command has requested disks meanwhile")
 		}
 		for _, r := range replicas {
 			if report, _ := answer(r); report.Problem != "" {

@@ -49,7 +49,7 @@ func Provision(ctx context.Context, s *control.Session, q pool.Request) error {
 		}
 		replicas := pool.Replicas(s.Tree, s.Res)
 		if s.NoWait {
-			s.Done("resource %s is ordered: %d bytes on %s", s.Res, q.Size, describeReplicas(replicas))
+			s.Done("resource %s is requested: %d bytes on %s", s.Res, q.Size, describeReplicas(replicas))
 			return nil
 		}
 		var disk *diskError
@@ -64,7 +64,7 @@ func Provision(ctx context.Context, s *control.Session, q pool.Request) error {
 	}
 }
 
-// withdrawPlacement takes back the order for a resource that no node has created, and waits until its disks are deleted.
+// withdrawPlacement cancels the request for a resource that no node has created, and waits until its disks are deleted.
 func withdrawPlacement(ctx context.Context, s *control.Session) error {
 	settings := rules.DeleteAll(s.Tree, schema.WantedCopies.Of(s.Res).Path, schema.Activation.Of(s.Res).Path, schema.Incomplete.Of(s.Res).Path,
 		schema.Unconfigured.Of(s.Res).Path, schema.Unformatted.Of(s.Res).Path, schema.ServiceHeld.Of(s.Res).Path,
@@ -146,7 +146,7 @@ func orderPlacement(s *control.Session, q pool.Request, failed []*diskError) err
 	))
 }
 
-// planNewService returns the hold and the order to format with which a resource begins.
+// planNewService returns the hold and the request to format with which a resource begins.
 func planNewService(s *control.Session, q pool.Request, p schema.Placement) []change.Op {
 	hold := schema.ServiceHeld.Of(s.Res)
 	batch := rules.DeleteAll(s.Tree, hold.Path)

@@ -18,8 +18,8 @@ import (
 	"mars/internal/sys/lists"
 )
 
-// RestoreAs makes the session's resource as a clone of a moment of an archive. q tells where the replicas go; its first
-// node is this one. An incomplete restore of the same moment is continued.
+// RestoreAs creates the session's resource as a clone of a recovery point in an archive. q tells where the replicas go;
+// its first node is this one. An incomplete restore of the same recovery point is continued.
 func RestoreAs(ctx context.Context, s *control.Session, src archiveops.Source, q pool.Request) error {
 	if err := s.NeedDaemon(ctx); err != nil {
 		return err
@@ -42,13 +42,13 @@ func RestoreAs(ctx context.Context, s *control.Session, src archiveops.Source, q
 		q.Origin = src.Origin(p)
 		if begun.IsRestore() && !q.Clone.Continues(begun) {
 			return refusal.Exists.New(fmt.Sprintf("marsadm why %s shows the command that continues it; or choose another name", s.Res),
-				"%s is an incomplete restore of another moment", s.Res)
+				"%s is an incomplete restore of another point in time", s.Res)
 		}
 		return restorePlace(ctx, s, p, q, begun.IsRestore())
 	})
 }
 
-// restorePlace carries out the order q.Clone.
+// restorePlace carries out the request q.Clone.
 func restorePlace(ctx context.Context, s *control.Session, p *archive.Place, q pool.Request, begun bool) (err error) {
 	volumes := lists.Map(p.Layout.Volumes(), func(v volume.Volume) cloneVolume { return cloneVolume{v.Name, v.Size, p.BlockSizes[v.Name]} })
 	q.Size = volumes[0].size
@@ -84,7 +84,7 @@ func restorePlace(ctx context.Context, s *control.Session, p *archive.Place, q p
 	}
 	warnIncomplete(s)
 	if _, faulty := errors.AsType[*archive.ObjectError](err); faulty {
-		return refusal.Failed.New("bring the object back and repeat the command, or restore another moment", "the restore is incomplete: %v", err)
+		return refusal.Failed.New("bring the object back and repeat the command, or restore another point in time", "the restore is incomplete: %v", err)
 	}
 	return err
 }

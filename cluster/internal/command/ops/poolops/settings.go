@@ -13,7 +13,8 @@ import (
 	"mars/symlinktree"
 )
 
-// planSettings returns the links that give the new replica of a move the settings of the old one, and names what cannot follow.
+// planSettings returns the links that give the new replica of a move the settings of the old one, and names what cannot
+// follow.
 func planSettings(s *control.Session, m poolrules.Move) []change.Op {
 	in := poolrules.PlanMovedSettings(s.Status(), m, s.Force)
 	if s.DryRun && in.Copied != nil {

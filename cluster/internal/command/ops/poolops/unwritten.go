@@ -16,7 +16,8 @@ import (
 	"mars/symlinktree"
 )
 
-// CheckUnwritten returns why the session's resource can have data or a user. silent are the nodes that have not answered.
+// CheckUnwritten returns why the session's resource can have data or a user. silent are the nodes that have not
+// answered.
 func CheckUnwritten(s *control.Session, silent []string) error {
 	t := s.Tree.Snapshot()
 	if doubt := unwritten.Doubt(t, s.Res); doubt != "" {
@@ -56,8 +57,8 @@ func DeleteUnwritten(ctx context.Context, s *control.Session) error {
 	return deleteClosed(ctx, s)
 }
 
-// proveUnwritten is CheckUnwritten with the last links of closed disks. They have to be closed before the members answer,
-// and to have stayed so.
+// proveUnwritten repeats the check with the latest links, once the disks are closed. They have to be closed before the
+// members answer, and to have stayed closed.
 func proveUnwritten(ctx context.Context, s *control.Session) error {
 	hosts := poolrules.HostsOf(schema.Placed.Of(s.Res).Get(s.Tree).Replicas)
 	if err := checkClosed(s); err != nil {

@@ -26,8 +26,8 @@ func SetGuests(s *control.Session, names []string) error {
 	return s.Quietly().Apply([]change.Op{change.Set(link.To(schema.GuestList{Names: names, Boot: uptime.Boot(), Changed: s.Tree.Clock().Now()}))})
 }
 
-// planNoActivation keeps udev on the target of a migration from assembling the RAIDs and volume groups of its guest, unless
-// the administrator has chosen that.
+// planNoActivation keeps udev on the target of a migration from assembling the RAIDs and volume groups of its guest,
+// unless the administrator has chosen that.
 func planNoActivation(s *control.Session, order schema.Attachment) []change.Op {
 	if link := schema.Activation.Of(s.Res); order.Migrate && order.Owner != "" && !link.Exists(s.Tree) {
 		return []change.Op{change.Set(link.To(false))}

@@ -42,7 +42,7 @@ func Live(ctx context.Context, s *control.Session, maxPause time.Duration, ignor
 	}
 	o, ok := remote.Writer(s.Tree, s.Res)
 	if ok && o.Host != s.Host && remoterules.IsFollowed(s.Tree, s.Res, o) {
-		return refusal.New(fmt.Sprintf("marsadm set-follow %s off", s.Res), "the role follows the writer on %s", o.Host)
+		return refusal.New(fmt.Sprintf("marsadm set-follow %s off", s.Res), "the primary role follows the writer on %s", o.Host)
 	}
 	if err := checkLive(s, ignoreSync); err != nil {
 		return err
@@ -77,21 +77,21 @@ func SuggestLive(s *control.Session, err error) error {
 		t := s.Tree.Snapshot()
 		reads := slices.ContainsFunc(remote.Attachments(t, s.Res), func(o remote.Attachment) bool { return o.ReadOnly })
 		if (reads || schema.OpenCount.Of(s.Res, schema.Primary.Of(s.Res).Get(t)).Get(t) > 0) && checkLive(s, true) == nil {
-			r.Hint += fmt.Sprintf("; or marsadm primary %s --live moves the role under an open device", s.Res)
+			r.Hint += fmt.Sprintf("; or marsadm primary %s --live moves the primary role while the device stays open", s.Res)
 		}
 	}
 	return err
 }
 
 func awaitDesignation(ctx context.Context, s *control.Session, old string, order symlinktree.Stamp) error {
-	return s.AwaitChecked(ctx, old+" has handed the role over", func(t *symlinktree.Snapshot) (bool, string, error) {
+	return s.AwaitChecked(ctx, old+" has handed over the primary role", func(t *symlinktree.Snapshot) (bool, string, error) {
 		switch primary, state := schema.Primary.Of(s.Res).Read(t), schema.Serving.Of(s.Res, old).Get(t); {
 		case primary.V == s.Host:
 			return true, "", nil
 		case primary.V != old || primary.Stamp > order || schema.LiveOrder.Of(s.Res).Read(t).Stamp != order:
-			return false, "", refusal.New("repeat the command when that has ended", "another command changes the role")
+			return false, "", refusal.New("repeat the command when that has ended", "another command changes the primary role")
 		case state.Failed == order:
-			return false, "", refusal.New(fmt.Sprintf("marsadm why %s; a slow line needs a longer --max-pause", s.Res),
+			return false, "", refusal.New(fmt.Sprintf("marsadm why %s; a slow network needs a longer --max-pause", s.Res),
 				"%s stays primary: %s", old, state.Problem)
 		case !s.Status().Alive(old): // not Silent: the writeback of the handover can delay heartbeats on a slow machine
 			return false, "", rolerules.CheckReachable(t, s.Res, old, []string{old})
@@ -100,8 +100,8 @@ func awaitDesignation(ctx context.Context, s *control.Session, old string, order
 	})
 }
 
-// awaitHandover waits for the role. If the old primary had no clients, it also waits until the new device can write.
-// wrote is the node that had the right to write before.
+// awaitHandover waits for the promotion. If the old primary had no clients, it also waits until the new device can
+// write. wrote is the node that had the right to write before.
 func awaitHandover(ctx context.Context, s *control.Session, wrote string) error {
 	if err := roleops.AwaitPrimary(ctx, s); err != nil {
 		return err
@@ -126,7 +126,8 @@ func awaitHandover(ctx context.Context, s *control.Session, wrote string) error 
 	return awaitReturn(ctx, s, 0)
 }
 
-// awaitDisklessClients waits until the devices in use have reached the new primary. If one does not, marsd returns the role.
+// awaitDisklessClients waits until the devices in use have reached the new primary. If one does not, marsd moves the
+// primary role back.
 func awaitDisklessClients(ctx context.Context, s *control.Session) error {
 	begin := s.Env.Clock()
 	return s.AwaitChecked(ctx, "the open devices have reached "+s.Host, func(t *symlinktree.Snapshot) (bool, string, error) {
@@ -146,7 +147,7 @@ func awaitDisklessClients(ctx context.Context, s *control.Session) error {
 	})
 }
 
-// SetFollow sets whether the role follows the writer.
+// SetFollow sets whether the primary role follows the writer.
 func SetFollow(s *control.Session, on bool) error {
 	if err := rolerules.CheckRelease(s.Tree, schema.Forwards); err != nil && on {
 		return err

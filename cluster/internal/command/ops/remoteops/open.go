@@ -1,4 +1,5 @@
-// Package remoteops carries out open-device, close-device, their settings and primary --live.
+// Package remoteops lets applications use a device on a node that is not its primary. It carries out open-device,
+// close-device, their settings and primary --live.
 package remoteops
 
 import (
@@ -30,7 +31,7 @@ const usersTimeout = 3 * time.Second
 // maxOwner is the longest name of the owner of a migration, in bytes.
 const maxOwner = 512
 
-// Open gives this node the device. wanted has the options of the order.
+// Open attaches the device on this node. wanted has the options of the request.
 func Open(ctx context.Context, s *control.Session, wanted schema.Attachment) error {
 	if err := checkOptions(s, wanted); err != nil {
 		return err
@@ -57,7 +58,7 @@ func Open(ctx context.Context, s *control.Session, wanted schema.Attachment) err
 			return err
 		}
 		order = wanted
-		order.ID = uint64(s.Tree.Clock().Now()) // the Lamport clock is ahead of all orders that this node knows
+		order.ID = uint64(s.Tree.Clock().Now()) // the Lamport clock is ahead of all requests that this node knows
 		order.FromPrimary = wanted.Migrate && primaryInUse
 		order.LooksReadOnly = wanted.ReadOnly && schema.ReadOnlyDevices.Get(s.Tree)
 	}
@@ -106,7 +107,7 @@ func checkOwnAttachment(s *control.Session, own remote.Attachment, exists bool, 
 	return nil
 }
 
-// checkNewAttachment refuses an opening that the other nodes do not allow. dead are those that do not answer.
+// checkNewAttachment refuses a remote attachment that the other nodes do not allow. dead are those that do not answer.
 func checkNewAttachment(s *control.Session, wanted schema.Attachment, dead []string) error {
 	if err := remoterules.CheckOpen(s.Tree.Snapshot(), s.Res, s.Host, wanted); err != nil {
 		if o, ok := remote.Writer(s.Tree, s.Res); ok && !wanted.ReadOnly && slices.Contains(dead, o.Host) {
@@ -120,7 +121,7 @@ func checkNewAttachment(s *control.Session, wanted schema.Attachment, dead []str
 	return nil
 }
 
-// finishOpen waits for the ordered device. If that fails, it withdraws a new order.
+// finishOpen waits for the requested device. If that fails, it withdraws a new request.
 func finishOpen(ctx context.Context, s *control.Session, order schema.Attachment, isNew bool) error {
 	if err := awaitOpen(ctx, s, order); err != nil {
 		link := schema.OpenOrder.Of(s.Res, s.Host)
@@ -137,8 +138,8 @@ func finishOpen(ctx context.Context, s *control.Session, order schema.Attachment
 	return nil
 }
 
-// refresh gets the latest links, and waits until no live handover and no opening is about to end. It returns the peers
-// that do not answer.
+// refresh gets the latest links, and waits until no live handover and no remote attachment is about to end. It returns
+// the peers that do not answer.
 func refresh(ctx context.Context, s *control.Session) (dead []string, err error) {
 	if err := s.NeedDaemon(ctx); err != nil {
 		return nil, err
@@ -161,7 +162,7 @@ func forceHint(s *control.Session, host string) string {
 }
 
 func awaitOpen(ctx context.Context, s *control.Session, order schema.Attachment) error {
-	// Each member has to know the order: as the next primary it would end an unknown opening.
+	// Each member has to know the request: as the next primary it would close an unknown remote attachment.
 	if _, err := s.WaitCluster(ctx, string(s.Res), control.ExchangeChanges); err != nil {
 		return err
 	}
@@ -174,7 +175,7 @@ func awaitOpen(ctx context.Context, s *control.Session, order schema.Attachment)
 		primaryHasRight := !remote.IsDisklessClient(t, s.Res, primary) && remote.Serving(t, s.Res).Writer == 0
 		awaitsRight := needsRight && primaryHasRight && !own.State.Writes
 		awaitsOwnDevice := primary == s.Host && own.State.ID == 0
-		// marsd finds a hidden user only when it claims the device for this order.
+		// marsd finds a hidden user only when it claims the device for this request.
 		needsClaim := awaitsRight || awaitsOwnDevice
 		switch {
 		case needsClaim && schema.OpenCount.Of(s.Res, primary).Get(t) > 0 && s.Env.Clock().Sub(begin) > 2*usersTimeout:
@@ -213,7 +214,7 @@ func checkHiddenUsers(ctx context.Context, s *control.Session, order schema.Atta
 	})
 }
 
-// Close ends the opening of the host. With Force it does not wait for that host: its users get errors.
+// Close closes the remote attachment of the host. With Force it does not wait for that host: its users get errors.
 func Close(ctx context.Context, s *control.Session) error {
 	link, state := schema.OpenOrder.Of(s.Res, s.Host), schema.Opened.Of(s.Res, s.Host)
 	if s.Host != s.Node && !s.NoWait {
@@ -243,7 +244,7 @@ func Close(ctx context.Context, s *control.Session) error {
 	return err
 }
 
-// closeUnused lets marsd close the device, and withdraws that order if the device stays in use.
+// closeUnused lets marsd close the device, and withdraws that request if the device stays in use.
 func closeUnused(ctx context.Context, s *control.Session, id uint64) error {
 	force := forceHint(s, s.Host)
 	runs, err := s.FindHost(ctx)
@@ -261,7 +262,7 @@ func closeUnused(ctx context.Context, s *control.Session, id uint64) error {
 	setClosing := func(s *control.Session, closing bool) error {
 		order := link.Get(s.Tree)
 		order.Closing = closing
-		if order.ID != id || order.Auto { // marsd may be deleting such an order
+		if order.ID != id || order.Auto { // marsd may be deleting such a request
 			return nil
 		}
 		return s.Apply([]change.Op{change.Set(link.To(order))})
@@ -286,7 +287,8 @@ func closeUnused(ctx context.Context, s *control.Session, id uint64) error {
 	return err
 }
 
-// awaitReturn waits until the primary has taken the right to write back from a closed opening. id is 0 if it is unknown.
+// awaitReturn waits until the primary has taken the right to write back from a closed remote attachment. id is 0 if it
+// is unknown.
 func awaitReturn(ctx context.Context, s *control.Session, id uint64) error {
 	if s.NoWait || s.DryRun || !s.DaemonRuns() {
 		return nil

@@ -6,13 +6,13 @@ import (
 	"mars/internal/format/schema"
 )
 
-// SetReadOnlyDevices sets whether later read-only openings get read-only block devices.
+// SetReadOnlyDevices sets whether later read-only attachments get read-only block devices.
 func SetReadOnlyDevices(s *control.Session, on bool) error {
 	return s.Apply([]change.Op{change.Set(schema.ReadOnlyDevices.To(on))})
 }
 
-// warnLooksWritable tells how a read-only opening gets a read-only block device, unless the administrator has turned
-// that off. device is "" if the opening has only a socket.
+// warnLooksWritable tells how a read-only attachment gets a read-only block device, unless the administrator has turned
+// that off. device is "" if the attachment has only a socket.
 func warnLooksWritable(s *control.Session, order schema.Attachment, device string) {
 	looksWritable := order.ReadOnly && !order.LooksReadOnly && device != ""
 	if !looksWritable || schema.ReadOnlyDevices.Is(s.Tree, false) {

@@ -11,11 +11,11 @@ import (
 	"mars/symlinktree"
 )
 
-// SetAutoResync sets whether marsd syncs a replica that cannot follow the log any more.
+// SetAutoResync sets whether marsd resyncs a replica that cannot follow the log any more.
 func SetAutoResync(s *control.Session, on bool) error {
 	replaces := pool.GracePeriod(s.Tree, s.Res) > 0
 	if !on && replaces {
-		s.Warn("marsd still syncs the outdated copies of %s, because it has --replace-after (marsadm set-copies)", s.Res)
+		s.Warn("marsd still resyncs the outdated copies of %s, because it has --replace-after (marsadm set-copies)", s.Res)
 	}
 	for _, m := range symlinktree.Members(s.Tree, s.Res) {
 		if on && !buildtag.Has(s.Tree, m, buildtag.Level06) {
@@ -25,7 +25,8 @@ func SetAutoResync(s *control.Session, on bool) error {
 	return s.Apply([]change.Op{change.Set(schema.AutoResync.Of(s.Res).To(on))})
 }
 
-// stopSparing lets the automatic syncs of the session's host, or of all members, go on at the price of their kept states.
+// stopSparing lets the automatic resyncs of the session's host, or of all members, continue even if that deletes their
+// pre-resync snapshots.
 func stopSparing(s *control.Session, global bool) error {
 	hosts := []string{s.Host}
 	if global {
@@ -35,7 +36,7 @@ func stopSparing(s *control.Session, global bool) error {
 		if !absence.SyncPauses(s.Tree, s.Res, host) {
 			continue
 		}
-		s.Warn("the sync of %s on %s goes on, and can end its snapshots and its kept state", s.Res, host)
+		s.Warn("the resync of %s on %s goes on, and can delete its snapshots and its pre-resync snapshot", s.Res, host)
 		if err := s.Apply(rules.DeleteAll(s.Tree, schema.SpareKeptState.Of(s.Res, host).Path)); err != nil {
 			return err
 		}

@@ -28,8 +28,8 @@ import (
 // cronWait limits how long cron waits for current positions before it deletes logs.
 const cronWait = 7 * time.Second
 
-// Cron rotates and deletes logs, and removes old links: of the resources in list, or of all if list is empty. With autoclean it
-// also deletes links of that age that belong to hosts outside the cluster.
+// Cron rotates and deletes logs, and removes old links: of the resources in list, or of all if list is empty. With
+// autoclean it also deletes links of that age that belong to hosts outside the cluster.
 func Cron(ctx context.Context, s *control.Session, list []string, autoclean time.Duration) error {
 	all := len(list) == 0
 	if all {
@@ -99,8 +99,8 @@ func deleteDiscarded(s *control.Session) error {
 	return errors.Join(err, s.Apply(batch))
 }
 
-// fetchPositions asks all members for their current positions before logs are deleted. Without marsd the known positions are used: they
-// can only be too old, and then fewer logs are deleted.
+// fetchPositions asks all members for their current positions before logs are deleted. Without marsd the known
+// positions are used: they can only be too old, and then fewer logs are deleted.
 func fetchPositions(ctx context.Context, s *control.Session) {
 	if !s.DaemonRuns() || s.DryRun {
 		return
@@ -112,7 +112,7 @@ func fetchPositions(ctx context.Context, s *control.Session) {
 	}
 }
 
-// planLinkPurge is rules.PlanLinkPurge with the settings of the session.
+// planLinkPurge plans the removal of old links with the settings of the session.
 func planLinkPurge(s *control.Session, dirs []string) []change.Op {
 	return replicarules.PlanLinkPurge(s.Tree.Snapshot(), dirs, s.Node, s.Tree.Clock().Now(), s.StampBefore(s.KeepBackups), s.Window, s.Force)
 }

@@ -25,15 +25,15 @@ import (
 	"mars/symlinktree"
 )
 
-// Time limits of a command that ends a replica. A broken disk or line must not prevent the end.
+// Timeouts of a command that removes a replica. A broken disk or network must not prevent the removal.
 const (
 	closeTimeout   = 10 * time.Second // until disks are written back and closed
 	catchUpTimeout = 5 * time.Second  // until secondaries have the last writes
 	closeGrace     = 2 * time.Second  // until marsd has noticed that a client has closed the device
 )
 
-// DeleteResource deletes the links and logs of a resource outside of pools. With inUse it does so even while the device is
-// open.
+// DeleteResource deletes the links and logs of a resource outside of pools. With inUse it does so even while the device
+// is open.
 func DeleteResource(ctx context.Context, s *control.Session, inUse bool) error {
 	if err := replicarules.CheckDelete(s.Tree, s.Res, s.Force); err != nil {
 		return err
@@ -67,9 +67,9 @@ func askPrimaries(ctx context.Context, s *control.Session) {
 	}
 }
 
-// CloseForDeletion announces the deletion, lets the running members write back and close their disks, and names the writes
-// that a disk lacks afterwards. marsd closes no disk under an open device, so this also finds a user that it has not
-// published yet. If a disk stays open and checkUnused refuses, the members attach again.
+// CloseForDeletion announces the deletion, lets the running members write back and close their disks, and names the
+// writes that a disk lacks afterwards. marsd closes no disk under an open device, so this also finds a user that it has
+// not published yet. If a disk stays open and checkUnused refuses, the members attach again.
 func CloseForDeletion(ctx context.Context, s *control.Session, checkUnused func() error) error {
 	members := lists.Filter(symlinktree.Members(s.Tree, s.Res), func(m string) bool { return !schema.Protected.Of(s.Res, m).Get(s.Tree) })
 	if !hasReplicas(s) {
@@ -111,8 +111,8 @@ func CloseForDeletion(ctx context.Context, s *control.Session, checkUnused func(
 	return nil
 }
 
-// hasReplicas reports whether the resource has members, guests or ordered pool disks. Otherwise only links are left, and
-// their deletion needs no announcement.
+// hasReplicas reports whether the resource has members, guests or requested pool disks. Otherwise only links are left,
+// and their deletion needs no announcement.
 func hasReplicas(s *control.Session) bool {
 	return len(status.Peers(s.Tree, string(s.Res))) > 0 || schema.Placed.Of(s.Res).Exists(s.Tree)
 }
@@ -195,7 +195,8 @@ func DeleteClosed(ctx context.Context, s *control.Session) error {
 	return s.Apply(rest)
 }
 
-// letRelease gives marsd some time to close a membership that the command has ended, so that its disk is free afterwards.
+// letRelease gives marsd some time to close a membership that the command has ended, so that its disk is free
+// afterwards.
 func letRelease(ctx context.Context, s *control.Session) {
 	ctx, cancel := s.Within(ctx, closeTimeout)
 	defer cancel()

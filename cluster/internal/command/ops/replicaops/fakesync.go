@@ -33,7 +33,7 @@ func fakeSync(ctx context.Context, s *control.Session) error {
 		return err
 	}
 	if schema.KeptStateOrder.Of(s.Res, s.Host).Is(s.Tree, schema.RestoreState) {
-		return refusal.InUse.New("wait until that has ended", "%s restores its kept state", s.Host)
+		return refusal.InUse.New("wait until that has ended", "%s restores its pre-resync snapshot", s.Host)
 	}
 	pitrops.TellSnapshots(s, s.Warn, "can end when the disk is attached the next time")
 	warnEndsPreResyncSnapshot(s)
@@ -43,18 +43,18 @@ func fakeSync(ctx context.Context, s *control.Session) error {
 		return err
 	}
 	if s.DaemonRuns() || s.DryRun {
-		if err := s.WhileSwitched(false, schema.AllowSync).AwaitLinks(ctx, "the sync has stopped",
+		if err := s.WhileSwitched(false, schema.AllowSync).AwaitLinks(ctx, "the resync has stopped",
 			control.Reads(schema.IsSyncing.Of(s.Res, s.Host), false)); err != nil {
-			// fake-sync has not taken effect: the sync goes on.
+			// fake-sync has not taken effect: the resync goes on.
 			if before.V {
-				s.Warn("fake-sync has no effect: the sync of %s goes on", s.Host)
+				s.Warn("fake-sync has no effect: the resync of %s goes on", s.Host)
 				return errors.Join(err, s.Apply([]change.Op{change.Set(todo.Path, before.Text)}))
 			}
 			return err
 		}
 	}
 	batch := []change.Op{change.Set(schema.Faked.Of(s.Res, s.Host).To(symlinktree.Faked{All: true, Grown: -1}))}
-	// the map of an incremental sync does not include later differences
+	// the map of an incremental resync does not include later differences
 	batch = append(batch, rules.DeleteAll(s.Tree, schema.Resync.Of(s.Res, s.Host).Path)...)
 	s.Summarize("declare the disk of %s on %s equal to that of the primary, without comparing them", s.Res, s.Host)
 	return s.Apply(append(batch, change.Set(schema.SyncStatus.Of(s.Res, s.Host).To(size))))

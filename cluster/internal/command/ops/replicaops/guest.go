@@ -11,8 +11,8 @@ import (
 	"mars/internal/format/schema"
 )
 
-// ActivateGuest makes this host a guest. It fetches the latest state of the cluster first; in the original that needs an update-cluster
-// by hand.
+// ActivateGuest makes this host a guest. It fetches the latest state of the cluster first; in the original that needs
+// an update-cluster by hand.
 func ActivateGuest(ctx context.Context, s *control.Session) error {
 	if status.IsMember(s.Tree, string(s.Res), s.Host) {
 		return refusal.Exists.New("", "%s is a member of it, which is more than a guest", s.Host)

@@ -29,7 +29,8 @@ func Invalidate(ctx context.Context, s *control.Session, full bool) error {
 	return s.Alone(ctx, func() error { return invalidate(ctx, s, scope{full: full}, Unattended{}) })
 }
 
-// SkipLog is Invalidate for a replica that is far behind, and to whose disk no other program has written.
+// SkipLog resyncs a replica that is far behind instead of replaying its backlog. No other program may have written to
+// its disk.
 func SkipLog(ctx context.Context, s *control.Session) error {
 	return s.Alone(ctx, func() error { return invalidate(ctx, s, scope{skipLog: true}, Unattended{}) })
 }
@@ -37,20 +38,20 @@ func SkipLog(ctx context.Context, s *control.Session) error {
 // ConfirmSound cautions against Invalidate of a replica that does not need it, and reports whether to go on.
 func ConfirmSound(s *control.Session) bool {
 	return !replicarules.IsSoundSecondary(s.Status()) || s.Caution(fmt.Sprintf("Invalidate %s, too?", s.Res),
-		"the replica of %s on %s has no known fault: invalidate makes it inconsistent until its sync has ended, and can end its snapshots",
+		"the replica of %s on %s has no known fault: invalidate makes it inconsistent until its resync has finished, and can delete its snapshots",
 		s.Res, s.Host) == nil
 }
 
 // Unattended has what differs for an invalidation that marsd runs by itself.
 type Unattended struct {
 	Stamp     symlinktree.Stamp // of the switches that it turns off, which tells them from those of an administrator
-	NeedsKept func() bool       // reports whether it is a loss if the replica cannot keep its state
+	NeedsKept func() bool       // reports whether it is a loss if the replica cannot keep a pre-resync snapshot
 	// SaveLost is set for a rejoin. It saves the writes that the primary lacks, right before the replica is discarded.
 	SaveLost func(context.Context) error
 }
 
-// ask fetches the latest links of the members, and returns the dead ones. A rejoin asks only the primary, and only before it
-// discards the replica: all members keep the logs from a fork on.
+// ask fetches the latest links of the members, and returns the dead ones. A rejoin asks only the primary, and only
+// before it discards the replica: all members keep the logs from a fork on.
 func (u Unattended) ask(ctx context.Context, s *control.Session, discards bool) (dead []string, err error) {
 	switch {
 	case u.SaveLost == nil:
@@ -62,7 +63,7 @@ func (u Unattended) ask(ctx context.Context, s *control.Session, discards bool) 
 	return nil, err
 }
 
-// resync is askResync, unless an interrupted invalidation has discarded the position. Then the map of that one counts.
+// resync asks marsd what can differ. If an interrupted invalidation has discarded the position, its map counts instead.
 func (u Unattended) resync(ctx context.Context, s *control.Session, full, lacks bool) (resync, error) {
 	token := schema.Resync.Of(s.Res, s.Host).Read(s.Tree)
 	if u.Stamp != 0 && !full && token.State == schema.Present && token.Stamp > u.Stamp {
@@ -91,7 +92,7 @@ func invalidate(ctx context.Context, s *control.Session, asked scope, u Unattend
 		return err
 	}
 	discarded := loss.RightBlocks
-	if asked.full { // an outdated member needs the other kind of sync to bring lost sectors back
+	if asked.full { // an outdated member needs the other kind of resync to bring lost sectors back
 		discarded |= loss.BadBlocks
 	}
 	if err := operation.RefuseLoss(s, operation.LossOn(s, discarded, s.Host), nil); err != nil {
@@ -100,7 +101,7 @@ func invalidate(ctx context.Context, s *control.Session, asked scope, u Unattend
 	u.warnOfLoss(s)
 	until := []schema.Flag{schema.IsSyncing, schema.IsCopying, schema.IsReplaying, schema.IsAttached}
 	if s.Force {
-		// a running sync would publish how much it has copied, and replay its position
+		// a running resync would publish how much it has copied, and replay its position
 		until = []schema.Flag{schema.IsSyncing, schema.IsAttached}
 	}
 	before := replicarules.PlanRestoreSwitches(s.Tree, s.Res, s.Host)
@@ -170,8 +171,8 @@ func (u Unattended) warnOfLoss(s *control.Session) {
 	operation.WarnCopiesDefect(s)
 }
 
-// secureReplica takes the last steps before the closed replica is discarded. It keeps its state, confirms that source
-// is still the source of the sync, and saves the lost writes.
+// secureReplica takes the last steps before the closed replica is discarded. It takes the pre-resync snapshot, confirms
+// that source is still the source of the resync, and saves the lost writes.
 func (u Unattended) secureReplica(ctx context.Context, s *control.Session, source string) error {
 	if err := keepState(ctx, s, u.NeedsKept); err != nil {
 		return err
@@ -187,8 +188,8 @@ func (u Unattended) secureReplica(ctx context.Context, s *control.Session, sourc
 	return u.SaveLost(ctx)
 }
 
-// confirmSource asks the members for their latest links, and refuses if the replica cannot be copied again from the primary. With
-// --force a silent primary causes only a warning.
+// confirmSource asks the members for their latest links, and refuses if the replica cannot be copied again from the
+// primary. With --force an unreachable primary causes only a warning.
 func (u Unattended) confirmSource(ctx context.Context, s *control.Session, discards bool) error {
 	dead, err := u.ask(ctx, s, discards)
 	if err != nil {
@@ -208,8 +209,8 @@ func (u Unattended) confirmSource(ctx context.Context, s *control.Session, disca
 	return nil
 }
 
-// confirmSameSource repeats confirmSource right before the replica is discarded: closeDisk and askResync can take minutes. It also
-// refuses if another host has become primary, because that host may lack writes of the replica.
+// confirmSameSource repeats confirmSource right before the replica is discarded: closeDisk and askResync can take
+// minutes. It also refuses if another host has become primary, because that host may lack writes of the replica.
 func (u Unattended) confirmSameSource(ctx context.Context, s *control.Session, source string) error {
 	if err := u.confirmSource(ctx, s, true); err != nil {
 		return err
@@ -221,13 +222,13 @@ func (u Unattended) confirmSameSource(ctx context.Context, s *control.Session, s
 	return nil
 }
 
-// CloseDisk turns off all switches of the resource, and waits until these links are 0. If that fails, it restores the switches. With
-// --force it does not wait for a dead host.
+// CloseDisk turns off all switches of the resource, and waits until these links are 0. If that fails, it restores the
+// switches. With --force it does not wait for a dead host.
 func CloseDisk(ctx context.Context, s *control.Session, until ...schema.Flag) error {
 	return closeDiskAt(ctx, s, 0, until)
 }
 
-// closeDiskAt is CloseDisk with a stamp for the switches; 0 stands for a fresh one.
+// closeDiskAt closes the disk, and writes the switches with a stamp; 0 stands for a fresh one.
 func closeDiskAt(ctx context.Context, s *control.Session, stamp symlinktree.Stamp, until []schema.Flag) error {
 	if stamp == 0 && s.HostRuns() { // marsd closes only the disk of a secondary, which no device needs
 		if err := operation.AwaitFree(ctx, s, s.Host, false); err != nil {
@@ -261,8 +262,8 @@ func closeDiskAt(ctx context.Context, s *control.Session, stamp symlinktree.Stam
 	return nil
 }
 
-// invalidateOnce discards the replica and starts a new copy at the fork, or at the present log of the primary. again is true if that
-// log was deleted meanwhile.
+// invalidateOnce discards the replica and starts a new copy at the fork, or at the present log of the primary. again is
+// true if that log was deleted meanwhile.
 func (u Unattended) invalidateOnce(ctx context.Context, s *control.Session, x resync, full bool) (again bool, err error) {
 	src, err := replicarules.FindSource(s.Tree, s.Res, s.Host)
 	if err != nil {
@@ -274,11 +275,11 @@ func (u Unattended) invalidateOnce(ctx context.Context, s *control.Session, x re
 	if err != nil {
 		return false, err
 	}
-	if u.Stamp == 0 { // a sync that an administrator has ordered does not pause
+	if u.Stamp == 0 { // a resync that an administrator has requested does not pause
 		start = append(start, rules.DeleteAll(s.Tree, schema.SpareKeptState.Of(s.Res, s.Host).Path)...)
 	}
 	start = append(start, rules.PlanCopyAsIs(s.Tree, s.Res, s.Host, full)...)
-	// The sync reads at its start what it has to compare.
+	// The resync reads at its start what it has to compare.
 	if err := s.Apply(append(x.ops(s.Tree, s.Res, s.Host), replicarules.PlanDiscardReplica(s.Tree.Snapshot(), s.Res, s.Host, src)...)); err != nil {
 		return false, err
 	}

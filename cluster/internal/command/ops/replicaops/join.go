@@ -92,7 +92,7 @@ func joinWithDisk(ctx context.Context, s *control.Session, a rules.Disk) error {
 		err = replicarules.CheckJoin(s.Tree, in)
 	}
 	if err == nil && member {
-		// marsd must stop using the old disk, and progress of its sync must not count for the new one.
+		// marsd must stop using the old disk, and progress of its resync must not count for the new one.
 		err = CloseDisk(ctx, s, schema.IsSyncing, schema.IsAttached)
 	}
 	if err == nil {
@@ -133,7 +133,8 @@ func confirmDisks(s *control.Session, a rules.Disk) error {
 	return nil
 }
 
-// removeGuest deletes the guest links of a join that has failed, unless another marsadm has made this host a member meanwhile.
+// removeGuest deletes the guest links of a join that has failed, unless another marsadm has made this host a member
+// meanwhile.
 func removeGuest(ctx context.Context, s *control.Session) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), operation.LeaveGrace)
 	defer cancel()
@@ -216,11 +217,11 @@ func joinOnce(ctx context.Context, s *control.Session, in replicarules.JoinResou
 
 // pendingError adds to the error of a command that marsd will finish its work later.
 func pendingError(s *control.Session, err error, src string) error {
-	return fmt.Errorf("%w; all orders are given: %s copies %s as soon as %s answers", err, s.Host, s.Res, src)
+	return fmt.Errorf("%w; all requests are stored: %s copies %s as soon as %s answers", err, s.Host, s.Res, src)
 }
 
-// repeatedJoin handles a join-resource of a host that is a member with these words already. It finishes an earlier command that ended
-// before its last step.
+// repeatedJoin handles a join-resource of a host that is a member with these arguments already. It finishes an earlier
+// command that ended before its last step.
 func repeatedJoin(s *control.Session) error {
 	if _, unfinished := membership.Beginning(s.Tree, s.Res, s.Host); !unfinished && !replicarules.JoinUnfinished(s.Tree, s.Res, s.Host) {
 		s.Done("%s is a member of %s already, with this disk", s.Host, s.Res)
@@ -230,7 +231,8 @@ func repeatedJoin(s *control.Session) error {
 	return s.Apply(replicarules.PlanOpen(s.Tree, s.Res, s.Host))
 }
 
-// checkRace returns errRace if the first log of the new replica was deleted before the other members knew that this host needs it.
+// checkRace returns errRace if the first log of the new replica was deleted before the other members knew that this
+// host needs it.
 func checkRace(s *control.Session) error {
 	if !s.DryRun && replicarules.FirstLogDeleted(s.Tree, s.Res, s.Host) {
 		return errRace

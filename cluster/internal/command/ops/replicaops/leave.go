@@ -23,14 +23,15 @@ import (
 	"mars/symlinktree"
 )
 
-// CheckSilent refuses to remove another host by force if it has been heard after since and uses its disk: it would write its links again.
+// CheckSilent refuses to remove another host by force if it has been heard after since and uses its disk: it would
+// write its links again.
 func CheckSilent(s *control.Session, since symlinktree.Stamp) error {
 	last, ok := schema.Time.Of(s.Host).Lookup(s.Tree)
 	if s.Host == s.Node || !schema.Attach.Of(s.Res, s.Host).Get(s.Tree) || !ok || last <= since {
 		return nil
 	}
 	return refusal.InUse.New(fmt.Sprintf("on %s: marsadm down %s; marsadm leave-resource %s", s.Host, s.Res, s.Res),
-		"%s is alive and uses its disk; --force takes out only a silent host", s.Host)
+		"%s is alive and uses its disk; --force takes out only an unreachable host", s.Host)
 }
 
 // LeaveResource ends the membership of the host.
@@ -46,7 +47,7 @@ func leaveResource(ctx context.Context, s *control.Session) error {
 	if end := membership.Leave(s.Tree, s.Res, s.Host); end.State == membership.Decided {
 		return RepeatEnd(ctx, s, end)
 	}
-	if s.Host == s.Node && setting.Protection.InForce(s.Tree, s.Res, s.Host) { // before the advice to detach, which closes the past
+	if s.Host == s.Node && setting.Protection.InForce(s.Tree, s.Res, s.Host) { // before the advice to detach, which closes the recovery window
 		return rules.CheckUnprotected(s.Tree, s.Res, s.Host, "leave it")
 	}
 	if err := replicarules.CheckLeave(s.Tree, s.Res, s.Host, s.Host != s.Node, s.Force); err != nil {
@@ -109,8 +110,8 @@ func warnLossOfMember(s *control.Session) {
 	}
 }
 
-// writeBackOwnLog closes the disk of a primary that leaves by force, unless the device is open. It warns unless the host
-// confirms the writeback.
+// writeBackOwnLog closes the disk of a primary that leaves by force, unless the device is open. It warns unless the
+// host confirms the writeback.
 func writeBackOwnLog(ctx context.Context, s *control.Session) {
 	t := s.Tree
 	r := s.Res

@@ -70,7 +70,8 @@ func purgeLogs(s *control.Session, foreign bool) error {
 	return s.Apply(replicarules.PlanPurge(s.Tree.Snapshot(), s.Res, s.Host, DeletableLogs(s), foreign))
 }
 
-// purgeUnrecorded is purge for a member that stays. It leaves logs with a lineage to marsd, which keeps them for a while.
+// purgeUnrecorded purges the logs of a member that stays. It leaves logs with a lineage to marsd, which keeps them for
+// a while.
 func purgeUnrecorded(s *control.Session) error {
 	if _, err := s.Tree.Rescan(s.Res.Dir()); err != nil {
 		return err

@@ -16,7 +16,8 @@ import (
 	"mars/symlinktree"
 )
 
-// keepState lets marsd keep the state of the closed replica, and tells what outlasts the sync. needed can be nil.
+// keepState lets marsd take the pre-resync snapshot of the closed replica, and tells what outlasts the resync. needed
+// can be nil.
 func keepState(ctx context.Context, s *control.Session, needed func() bool) error {
 	able := buildtag.Supports(s.Tree, s.Host, schema.KeepsState) && (s.DryRun || s.HostRuns())
 	if able && !s.DryRun {
@@ -30,14 +31,14 @@ func keepState(ctx context.Context, s *control.Session, needed func() bool) erro
 	state := buildtag.PreResyncSnapshot(s.Tree, s.Res, s.Host)
 	kept := able && (state.Restorable() || (s.DryRun && status.Unsynced(s.Tree, s.Res, s.Host) == nil))
 	own, next := schema.ReplicaLayout.Of(s.Res, s.Host).Get(s.Tree), schema.Layout.Of(s.Res).Get(s.Tree)
-	const unusable = "%s cannot take over until its sync has ended, because it cannot keep its state: %s"
+	const unusable = "%s cannot be promoted until its resync has finished, because it cannot keep a pre-resync snapshot: %s"
 	switch fits := kept && next.Cut(own.Size()).Same(own); {
 	case !fits && needed != nil && needed():
-		s.WarnOfLoss("%s cannot keep its state, so it could not take over during its sync", s.Host)
+		s.WarnOfLoss("%s cannot keep a pre-resync snapshot, so it could not be promoted during its resync", s.Host)
 	case kept && !fits:
 		s.Warn(unusable, s.Host, "the primary has other volumes")
 	case kept:
-		s.Inform("%s keeps its last consistent state until the sync has ended", s.Host)
+		s.Inform("%s keeps a pre-resync snapshot until the resync has finished", s.Host)
 	case able && state.Phase == schema.StateLost:
 		s.Warn(unusable, s.Host, state.Why)
 	}
@@ -45,14 +46,14 @@ func keepState(ctx context.Context, s *control.Session, needed func() bool) erro
 	return nil
 }
 
-// orderKeep waits until marsd has kept the state, or has published why it cannot.
+// orderKeep waits until marsd has taken the pre-resync snapshot, or has published why it cannot.
 func orderKeep(ctx context.Context, s *control.Session) error {
 	order := schema.KeptStateOrder.Of(s.Res, s.Host)
 	if err := s.Apply([]change.Op{change.Set(order.To(schema.KeepState))}); err != nil {
 		return err
 	}
 	dirs := []string{schema.TodoDir.Of(s.Res, s.Host).Path, schema.StatusDir.Of(s.Res, s.Host).Path}
-	err := s.Await(ctx, s.Where(), "marsd keeps the state of the replica", dirs, func(t *symlinktree.Snapshot) (bool, string) {
+	err := s.Await(ctx, s.Where(), "marsd has taken the pre-resync snapshot", dirs, func(t *symlinktree.Snapshot) (bool, string) {
 		published := schema.KeptState.Of(s.Res, s.Host).Exists(t) || status.Unsynced(t, s.Res, s.Host) != nil
 		return !order.Exists(t) && (published || s.Host == s.Node), "marsd has not answered yet"
 	})
@@ -60,25 +61,25 @@ func orderKeep(ctx context.Context, s *control.Session) error {
 	return errors.Join(err, scanErr, s.Undoing().Apply(rules.DeleteAll(s.Tree, order.Path)))
 }
 
-// tellFateOfRecoveryWindow says whether the snapshots and the past of the replica outlast its full sync.
+// tellFateOfRecoveryWindow says whether the snapshots and the recovery window of the replica outlast its full resync.
 func tellFateOfRecoveryWindow(s *control.Session, kept, sameVolumes bool) {
 	switch retains := schema.Retained.Of(s.Res, s.Host).Exists(s.Tree); {
 	case !retains && kept && sameVolumes:
 		pitrops.TellSnapshots(s, s.Inform, "stay")
 	case !retains:
-		pitrops.TellSnapshots(s, s.WarnOfLoss, "end with the replica")
+		pitrops.TellSnapshots(s, s.WarnOfLoss, "are deleted with the replica")
 	case !sameVolumes:
-		s.Warn("the sync ends the past and the snapshots on %s, because the primary has other volumes", s.Host)
+		s.Warn("the resync deletes the recovery window and the snapshots on %s, because the primary has other volumes", s.Host)
 		operation.WarnLoss(s, operation.LossOn(s, loss.Snapshots|loss.RecoveryWindow, s.Host))
 	default:
-		s.Inform("%s keeps its past and its snapshots, unless its disk was exchanged or changed; "+
+		s.Inform("%s keeps its recovery window and its snapshots, unless its disk was exchanged or changed; "+
 			"marsadm timeline %s shows the present content before a gap", s.Host, s.Res)
 	}
 }
 
-// warnEndsPreResyncSnapshot warns before a command ends the state that an inconsistent replica keeps.
+// warnEndsPreResyncSnapshot warns before a command deletes the pre-resync snapshot of an inconsistent replica.
 func warnEndsPreResyncSnapshot(s *control.Session) {
 	if buildtag.PreResyncSnapshot(s.Tree, s.Res, s.Host).Restorable() && status.Unsynced(s.Tree, s.Res, s.Host) != nil {
-		s.WarnOfLoss("%s loses the consistent state that it has kept from before its sync", s.Host)
+		s.WarnOfLoss("%s loses its pre-resync snapshot, which is its last consistent state", s.Host)
 	}
 }

@@ -12,8 +12,8 @@ import (
 // manyLinks is the number of links and tombstones in the directory of a resource from which they cannot wait for cron.
 const manyLinks = 256
 
-// PruneLinks does the part of Cron that removes the links of deleted logs and old tombstones, for the resources that have
-// many of them. It neither rotates nor deletes a log.
+// PruneLinks does the part of Cron that removes the links of deleted logs and old tombstones, for the resources that
+// have many of them. It neither rotates nor deletes a log.
 func PruneLinks(s *control.Session) error {
 	var errs []error
 	for _, res := range status.ResourcesOf(s.Tree, s.Host) {

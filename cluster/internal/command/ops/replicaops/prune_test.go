@@ -13,8 +13,8 @@ import (
 
 const pruned = symlinktree.Resource("r")
 
-// afterRotations returns the tree of a primary a that has the version links of all its logs, and only the last ten files.
-// b stands in the log with the number other; 0: it is joining.
+// afterRotations returns the tree of a primary a that has the version links of all its logs, and only the last ten
+// files. b stands in the log with the number other; 0: it is joining.
 func afterRotations(t *testing.T, last, other int) *symlinktree.Tree {
 	t.Helper()
 	check := func(err error) {

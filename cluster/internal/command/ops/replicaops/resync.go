@@ -86,7 +86,8 @@ func (x *resync) printAmounts(s *control.Session, size int64) {
 		s.Res, size, status.HumanNumber(float64(size)), x.All, status.HumanNumber(float64(x.All)), x.writers(s.Host))
 }
 
-// writers names the nodes that wrote the changed blocks. On a replica that only lags, Local counts writes of the primary.
+// writers names the nodes that wrote the changed blocks. On a replica that only lags, Local counts writes of the
+// primary.
 func (x *resync) writers(host string) string {
 	if x.relation == history.Behind || x.relation == history.BeforeGap {
 		return "the primary has written them since " + x.base
@@ -94,7 +95,7 @@ func (x *resync) writers(host string) string {
 	return fmt.Sprintf("%d were written on %s since %s, the others by the primary", x.Local, host, x.base)
 }
 
-// ops returns the operations that make the next sync use the map, or compare everything.
+// ops returns the operations that make the next resync use the map, or compare everything.
 func (x *resync) ops(t status.Tree, r symlinktree.Resource, host string) []change.Op {
 	path := schema.Resync.Of(r, host).Path
 	switch {

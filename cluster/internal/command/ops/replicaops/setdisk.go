@@ -24,8 +24,8 @@ import (
 	"mars/symlinktree"
 )
 
-// SetDisk changes the path of a disk of this node without copying anything: the disk has another name now, or the new one is a complete
-// copy of it.
+// SetDisk changes the path of a disk of this node without copying anything: the disk has another name now, or the new
+// one is a complete copy of it.
 func SetDisk(ctx context.Context, s *control.Session, a rules.Disk) error {
 	return s.Alone(ctx, func() error { return setDisk(ctx, s, a) })
 }
@@ -83,8 +83,8 @@ func marsdHasOpen(s *control.Session, path string) bool {
 	return ok && real != "" && marsd.Has(real)
 }
 
-// checkContent returns an error unless the disk a has what marsd has written to the old one, which is closed. renamed is set if both are
-// the same disk.
+// checkContent returns an error unless the disk a has what marsd has written to the old one, which is closed. renamed
+// is set if both are the same disk.
 func checkContent(s *control.Session, a rules.Disk, old string, renamed bool) error {
 	have, err := operation.MeasureDisk(s, a)
 	if err != nil {

@@ -10,9 +10,10 @@ import (
 	"mars/internal/format/schema"
 )
 
-// SparingSuccessor returns the session for the links of a deletion. Silent nodes can have deleted the resource already,
-// and have created another one of its name. So the tombstones of shared links, and of links of these nodes, get the time
-// of the last contact. The ID in the link deleted ends the resource there, if it still is the same one.
+// SparingSuccessor returns the session for the links of a deletion. Unreachable nodes can have deleted the resource
+// already, and have created another one with its name. So the tombstones of shared links, and of the links of these
+// nodes, get the time of the last contact. The ID in the link deleted removes the resource there only if it is still
+// the same one.
 func SparingSuccessor(s *control.Session) *control.Session {
 	gap := s.Unreachable()
 	id := max(schema.ResourceID.Of(s.Res).Get(s.Tree), schema.Deleted.Of(s.Res).Get(s.Tree))
@@ -21,7 +22,7 @@ func SparingSuccessor(s *control.Session) *control.Session {
 	}
 	return s.Backdating(gap.Since, func(at schema.Place) bool {
 		switch at.Row {
-		case schema.Deleted.Row, schema.Deleting.Row, schema.Release.Row, schema.Log.Row: // they name what they end
+		case schema.Deleted.Row, schema.Deleting.Row, schema.Release.Row, schema.Log.Row: // they name what they delete
 			return false
 		}
 		return at.Host == "" || slices.Contains(gap.Hosts, at.Host)

@@ -41,8 +41,8 @@ func SetSwitch(ctx context.Context, s *control.Session, sw schema.Flag, on, glob
 	return awaitPaused(ctx, s, global)
 }
 
-// awaitPaused waits until replay has stopped and the disk equals one log position. It returns at once where replay does not write to the
-// disk.
+// awaitPaused waits until replay has stopped and the disk equals one log position. It returns at once where replay does
+// not write to the disk.
 func awaitPaused(ctx context.Context, s *control.Session, global bool) error {
 	t := s.Tree.Snapshot()
 	primary := schema.IsPrimary.Of(s.Res, s.Host).Get(t)
@@ -93,9 +93,9 @@ func awaitPaused(ctx context.Context, s *control.Session, global bool) error {
 	if promoted {
 		warnPausedPrimary(s)
 	} else if schema.Rewinding.Of(s.Res, s.Host).Exists(s.Tree) {
-		s.Warn("the disk of %s on %s is not consistent: it has only a part of a rewind", s.Res, s.Host)
+		s.Warn("the disk of %s on %s is not consistent: it has only a part of a rollback", s.Res, s.Host)
 	} else if !s.Status().Report(s.Host).Consistent {
-		s.Warn("the disk of %s on %s is not consistent: its full sync and the replay after that have not finished", s.Res, s.Host)
+		s.Warn("the disk of %s on %s is not consistent: its full resync and the replay after that have not finished", s.Res, s.Host)
 	}
 	return nil
 }
@@ -115,7 +115,8 @@ func Attach(ctx context.Context, s *control.Session) error {
 	return awaitAttached(ctx, s)
 }
 
-// switchOn turns a switch on. A new stamp of attach cancels an undecided deletion or leave, so it gets one even if it is on.
+// switchOn turns a switch on. A new stamp of attach cancels an undecided deletion or leave, so it gets one even if it
+// is on.
 func switchOn(s *control.Session, sw schema.Flag) error {
 	if sw == schema.Attach && (membership.Deletion(s.Tree, s.Res).State == membership.Announced ||
 		membership.Leave(s.Tree, s.Res, s.Host).State == membership.Announced) {
@@ -146,8 +147,8 @@ func Up(ctx context.Context, s *control.Session) error {
 	return nil
 }
 
-// closeDevice applies a batch that closes the device, and waits until it is closed. Before that it stops the services that marsadm
-// manages. Any other user of the device is an error.
+// closeDevice applies a batch that closes the device, and waits until it is closed. Before that it stops the services
+// that marsadm manages. Any other user of the device is an error.
 func closeDevice(ctx context.Context, s *control.Session, batch []change.Op) error {
 	if err := pitrops.CheckSnapshotsUnused(ctx, s); err != nil {
 		return err
@@ -186,7 +187,8 @@ func Down(ctx context.Context, s *control.Session) error {
 	return closeDevice(ctx, s, rules.PlanSwitches(s.Res, s.Host, false))
 }
 
-// awaitAttached waits until the disk is open. Without marsd it returns an error: the switch is set, but the disk is not open.
+// awaitAttached waits until the disk is open. Without marsd it returns an error: the switch is set, but the disk is not
+// open.
 func awaitAttached(ctx context.Context, s *control.Session) error {
 	if s.Force || s.NoWait {
 		return nil

@@ -17,8 +17,8 @@ import (
 	"mars/symlinktree"
 )
 
-// FinishEnds completes those of the decided ends in the resource that chosen accepts, and deletes the links of obsolete
-// ones. It needs no lock, and changes nothing of a later resource or membership.
+// FinishEnds completes the decided deletions and departures of members that chosen accepts, and deletes the links of
+// obsolete ones. It needs no lock, and changes nothing of a later resource or membership.
 func FinishEnds(s *control.Session, chosen func(membership.End) bool) error {
 	if len(membership.Ends(s.Tree, s.Res)) == 0 {
 		return nil
@@ -38,7 +38,7 @@ func FinishEnds(s *control.Session, chosen func(membership.End) bool) error {
 	return nil
 }
 
-// RepeatEnd is the repetition of a command whose end is decided. Other nodes can have begun a successor since.
+// RepeatEnd repeats a deletion or a departure that is already decided. Other nodes can have begun a successor since.
 func RepeatEnd(ctx context.Context, s *control.Session, end membership.End) error {
 	same := func(e membership.End) bool { return e.Host == end.Host }
 	if err := FinishEnds(s, same); err != nil || s.DryRun {
@@ -85,7 +85,7 @@ func writesBack(s *control.Session) bool {
 	return membership.Unreleased(s.Tree, s.Res, s.Node) && s.DaemonExists()
 }
 
-// holdsLogs is writesBack for a membership that is about to end.
+// holdsLogs reports whether marsd of this node can still need the logs of a membership that is about to end.
 func holdsLogs(s *control.Session) bool {
 	return membership.Holds(s.Tree, s.Res, s.Node) && s.DaemonExists()
 }

@@ -1,5 +1,6 @@
-// Package restoremarker finds the markers of unfinished restores. A marker is a file beside each disk of a restore, or for a
-// device in the cache directory. Package archiveops writes them.
+// Package restoremarker finds the markers of unfinished restores, so that commands can warn of a disk that is only
+// partly restored. A marker is a file beside each disk of a restore, or for a device in the cache directory. Package
+// archiveops writes them.
 package restoremarker
 
 import (
@@ -74,8 +75,8 @@ func CachePath(name string) string {
 
 const suffix = ".restoring"
 
-// IdentityOf tells a disk from a later one at the same path; "" if there is none. A device without a lasting name is
-// another one after each boot.
+// IdentityOf distinguishes a disk from a later one at the same path; "" if there is none. A device without a lasting
+// name is another one after each boot.
 func IdentityOf(path string) string {
 	var st unix.Statx_t
 	if unix.Statx(unix.AT_FDCWD, path, 0, unix.STATX_TYPE|unix.STATX_INO|unix.STATX_BTIME, &st) != nil {

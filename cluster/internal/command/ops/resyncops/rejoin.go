@@ -35,7 +35,7 @@ type retry struct {
 	pause  time.Duration
 }
 
-// due returns the fork that the replica has to leave, after an automatic takeover or for a failback.
+// due returns the fork that the replica has to leave, after an automatic failover or for a failback.
 func (x *resyncer) due(c *status.Context) (rejoin.Fork, bool) {
 	fork, due := rejoin.Due(c.Tree, x.res, x.node)
 	if ordered, ok := rejoin.Ordered(c.Tree, x.res, x.node, c.Age); ok {
@@ -98,7 +98,7 @@ func (x *resyncer) rejoin(ctx context.Context) error {
 	if _, due := x.due(s.Status()); !due || replicarules.HeldBack(s.Tree, x.res, x.node) {
 		return nil // while it has waited for its turn
 	}
-	x.Log.Warn("rejoining after a takeover", logkey.Resource, string(x.res))
+	x.Log.Warn("rejoining after a failover", logkey.Resource, string(x.res))
 	_, err = x.begin(ctx, s, replicaops.Unattended{NeedsKept: x.needsKept(s, false),
 		SaveLost: func(ctx context.Context) error { return x.saveLost(ctx, s) }})
 	return err
@@ -106,13 +106,13 @@ func (x *resyncer) rejoin(ctx context.Context) error {
 
 // saveLost saves the lost writes of the closed replica, and publishes where they are.
 func (x *resyncer) saveLost(ctx context.Context, s *control.Session) error {
-	if _, err := s.Tree.Rescan(rules.ResourceDirs(s.Tree, x.res)...); err != nil { // a failback can have withdrawn its order
+	if _, err := s.Tree.Rescan(rules.ResourceDirs(s.Tree, x.res)...); err != nil { // a failback can have withdrawn its request
 		return err
 	}
 	t := s.Tree.Snapshot()
 	fork, due := x.due(s.Status())
 	if !due || fork.Exceeds() {
-		return errors.New("the role or the history has changed meanwhile")
+		return errors.New("the primary role or the history has changed meanwhile")
 	}
 	logs, err := logfile.List(x.FS, x.path(""))
 	if err != nil {
@@ -154,13 +154,13 @@ func (x *resyncer) publishProblem(fork rejoin.Fork, problem error) {
 	}
 	state := schema.Rejoin.Of(x.res, x.node).Get(x.Tree)
 	if state.Term != fork.Term || len(state.Files) == 0 {
-		state = schema.RejoinState{Term: fork.Term, Bytes: fork.Bytes(), Files: state.Files} // low space must not delete those of an earlier takeover
+		state = schema.RejoinState{Term: fork.Term, Bytes: fork.Bytes(), Files: state.Files} // low space must not delete those of an earlier failover
 	}
 	state.Problem = fmt.Sprintf("%.*s", maxProblem, problem)
 	x.publish(state)
 }
 
-// expireRejoin takes the deleted files out of the link rejoin, and deletes the answer to a withdrawn order.
+// expireRejoin takes the deleted files out of the link rejoin, and deletes the answer to a withdrawn request.
 func (x *resyncer) expireRejoin() {
 	if link := schema.RejoinRefused.Of(x.res, x.node); link.Exists(x.Tree) && !schema.RejoinOrder.Of(x.res, x.node).Exists(x.Tree) {
 		x.logWrite(link.Path, x.Tree.Delete(link.Path))

@@ -31,7 +31,7 @@ func (x *resyncer) resync(ctx context.Context) error {
 	if err := poolrules.CheckResync(s.Status()); err != nil {
 		return err
 	}
-	x.Log.Warn("syncing an outdated copy again", logkey.Resource, string(r))
+	x.Log.Warn("resyncing an outdated copy", logkey.Resource, string(r))
 	basis := poolrules.ResyncBasis(s.Status())
 	loses, err := x.begin(ctx, s, replicaops.Unattended{NeedsKept: x.needsKept(s, poolrules.AwaitsPreResyncSnapshot(s.Status()))})
 	if loses {
@@ -47,7 +47,7 @@ func (x *resyncer) begin(ctx context.Context, s *control.Session, u replicaops.U
 	spare := schema.SpareKeptState.Of(x.res, x.node)
 	if u.SaveLost == nil {
 		begun = append(begun, change.Set(spare.To(true)))
-	} else { // a rejoin keeps a discarded state, which is worth no pause
+	} else { // the pre-resync snapshot of a rejoin is a discarded branch, which is worth no pause
 		begun = append(begun, rules.DeleteAll(x.Tree, spare.Path)...)
 	}
 	if err := x.session(x.res).Apply(begun); err != nil {
@@ -63,7 +63,7 @@ func (x *resyncer) begin(ctx context.Context, s *control.Session, u replicaops.U
 	return false, err
 }
 
-// invalidate is marsadm invalidate. After an error resume goes on.
+// invalidate does what marsadm invalidate does. After an error, resume continues.
 func (x *resyncer) invalidate(ctx context.Context, s *control.Session, u replicaops.Unattended) error {
 	ctx, cancel := s.Within(ctx, s.Timeout)
 	defer cancel()
@@ -74,8 +74,8 @@ func (x *resyncer) invalidate(ctx context.Context, s *control.Session, u replica
 	return x.finish(nil)
 }
 
-// resume follows an invalidation that has failed, or during which marsd has ended. It completes one that has discarded the
-// replica, and takes any other back. A switch that an administrator has turned off stays off.
+// resume follows an invalidation that has failed, or during which marsd has exited. It completes one that has discarded
+// the replica, and undoes any other. A switch that an administrator has turned off stays off.
 func (x *resyncer) resume(ctx context.Context) error {
 	r := x.res
 	s, err := x.session(r).Reopen()
@@ -124,8 +124,8 @@ func (g *lossGuard) Notify(s *control.Session, kind control.Kind, text string) {
 
 func (g *lossGuard) Confirm([]string) error { return g.loss }
 
-// needsKept is replicaops.Unattended.NeedsKept: the replica is consistent, and no other secondary is. With always the
-// other secondaries do not count.
+// needsKept reports whether the pre-resync snapshot is needed: the replica is consistent, and no other secondary is.
+// With always the other secondaries do not count.
 func (x *resyncer) needsKept(s *control.Session, always bool) func() bool {
 	consistent := rolerules.Usable(s.Tree, x.res, x.node)
 	return func() bool { return consistent && (always || !poolrules.HasOtherSecondary(x.session(x.res).Status())) }

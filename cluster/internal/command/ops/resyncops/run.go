@@ -1,12 +1,12 @@
-// Package resyncops is the part of marsd that invalidates replicas of its node without a command: an outdated copy,
-// and a replica that an automatic takeover has left on another branch. It also carries out the rejoins of a failback.
+// Package resyncops is the part of marsd that resyncs replicas of its node without a command: an outdated copy, and a
+// replica that an automatic failover has left on another branch. It also carries out the rejoins of a failback.
 //
 // # Guarantees
 //
-//   - It takes an invalidation back that would lose data. The writes that a takeover has lost are saved first.
-//   - The next marsd completes what a killed one has begun, or takes it back.
+//   - It undoes an invalidation that would lose data. The writes that a failover has lost are saved first.
+//   - The next marsd completes what a killed one has begun, or undoes it.
 //   - A switch that an administrator has turned off stays off.
-//   - The sync of an outdated copy pauses before it would lose its kept state.
+//   - The resync of an outdated copy pauses before it would lose its pre-resync snapshot.
 package resyncops
 
 import (
@@ -34,7 +34,7 @@ import (
 
 const (
 	scanInterval   = 3 * time.Second        // between two rounds over all resources
-	rejoinInterval = 500 * time.Millisecond // between two rounds over the changed ones, if there are voters or orders
+	rejoinInterval = 500 * time.Millisecond // between two rounds over the changed ones, if there are voters or requests
 	pollInterval   = 100 * time.Millisecond // of an invalidation that waits
 	warnInterval   = 30 * time.Minute       // between two equal warnings
 	maxSteps       = 32                     // at the same time
@@ -73,7 +73,7 @@ type runner struct {
 	Config
 	resyncers map[symlinktree.Resource]*resyncer
 	changed   map[symlinktree.Resource]bool // since their last round
-	ordered   time.Time                     // when a round has last found the order of a failback
+	ordered   time.Time                     // when a round has last found the request of a failback
 	steps     sync.WaitGroup
 	turns     chan struct{}
 }
@@ -179,7 +179,7 @@ func (x *resyncer) warn(err error) {
 	}
 	x.warning = err.Error()
 	x.warned = time.Now()
-	x.Log.Warn("not syncing an outdated copy; see marsadm why", logkey.Resource, string(x.res), logkey.Err, err)
+	x.Log.Warn("not resyncing an outdated copy; see marsadm why", logkey.Resource, string(x.res), logkey.Err, err)
 }
 
 // scan returns the step that an earlier invalidation or an outdated copy needs; nil if there is none.

@@ -16,9 +16,9 @@ import (
 	"mars/symlinktree"
 )
 
-// claim gets the role record for a host before a takeover designates it. Without automatic failover it does nothing.
+// claim gets the role record for a host before a failover designates it. Without automatic failover it does nothing.
 type claim struct {
-	stamp symlinktree.Stamp // of the order; 0: there is none
+	stamp symlinktree.Stamp // of the request; 0: there is none
 	began time.Time
 }
 
@@ -28,7 +28,7 @@ func (c *claim) order(s *control.Session) error {
 		return nil
 	}
 	if s.DryRun {
-		s.PlanStep("would ask the voters for the role")
+		s.PlanStep("would ask the voters for the primary role")
 		return rolerules.CheckQuorum(s.Tree, s.Res, s.Host)
 	}
 	link := schema.ClaimOrder.Of(s.Res, s.Host)
@@ -42,7 +42,7 @@ func (c *claim) await(ctx context.Context, s *control.Session) (record schema.Ro
 	if c.stamp == 0 {
 		return record, nil
 	}
-	err = s.AwaitChecked(ctx, "the voters have given the role to "+s.Host, func(t *symlinktree.Snapshot) (done bool, _ string, err error) {
+	err = s.AwaitChecked(ctx, "the voters have given the primary role to "+s.Host, func(t *symlinktree.Snapshot) (done bool, _ string, err error) {
 		members := symlinktree.Members(t, s.Res)
 		waited := s.Env.Clock().Sub(c.began)
 		record = auto.Record(t, s.Res, members)
@@ -63,7 +63,7 @@ func (c *claim) await(ctx context.Context, s *control.Session) (record schema.Ro
 	return record, err
 }
 
-// withdraw deletes the order, unless another command has replaced it.
+// withdraw deletes the request, unless another command has replaced it.
 func (c *claim) withdraw(s *control.Session) {
 	if c.stamp == 0 {
 		return

@@ -33,7 +33,7 @@ func AdmitClients(ctx context.Context, s *control.Session) error {
 			return true, "", nil
 		})
 		if err != nil {
-			return operation.WithHint(err, "the order stays. An address is refused as long as it is connected to another primary")
+			return operation.WithHint(err, "the request stays. An address is refused as long as it is connected to another primary")
 		}
 	}
 	s.Done("all addresses may connect to %s; a refused process has to be restarted", s.Res)

@@ -16,8 +16,8 @@ import (
 	"mars/symlinktree"
 )
 
-// replaceLostPrimary makes this host primary after the last primary has lost its disk. It refuses if this host lacks writes that the last
-// primary has published.
+// replaceLostPrimary makes this host primary after the last primary has lost its disk. It refuses if this host lacks
+// writes that the last primary has published.
 func replaceLostPrimary(ctx context.Context, s *control.Session, lost string) error {
 	disk := schema.Disk.Of(s.Res, lost).Get(s.Tree)
 	err := s.AwaitChecked(ctx, "everything is replayed here", func(t *symlinktree.Snapshot) (bool, string, error) {
@@ -49,7 +49,7 @@ func replaceLostPrimary(ctx context.Context, s *control.Session, lost string) er
 }
 
 // designateIfNone designates this host if no primary is designated, and waits until its marsd has seen that. Until then
-// marsd resets the sync progress of an unconfirmed disk.
+// marsd resets the resync progress of an unconfirmed disk.
 func designateIfNone(ctx context.Context, s *control.Session) error {
 	t := s.Tree.Snapshot()
 	if schema.Primary.Of(s.Res).Get(t) != symlinktree.NoHost {
@@ -65,7 +65,8 @@ func designateIfNone(ctx context.Context, s *control.Session) error {
 		})
 }
 
-// adoptReinstalled lets a lost primary that was installed again use its old disk. Writes that were only in its lost logs are lost.
+// adoptReinstalled lets a lost primary that was installed again use its old disk. Writes that were only in its lost
+// logs are lost.
 func adoptReinstalled(ctx context.Context, s *control.Session) error {
 	disk := schema.Disk.Of(s.Res, s.Host).Get(s.Tree)
 	if err := volumerules.CheckAllDisks(s.Tree, s.Res, s.Host); err != nil {

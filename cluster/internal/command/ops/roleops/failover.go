@@ -25,7 +25,7 @@ import (
 // FailoverOptions are the options of Failover.
 type FailoverOptions struct {
 	MaxLoss      *time.Duration // nil: no limit
-	AdmitClients bool           // a takeover forgets the former clients
+	AdmitClients bool           // a forced failover forgets the former clients
 }
 
 // Outcome is the failover of one resource.
@@ -45,7 +45,7 @@ type Outcome struct {
 	ended    bool                         // its last step has run
 }
 
-// failoverRun is the run of Failover.
+// failoverRun holds the state that the attempts of one failover share.
 type failoverRun struct {
 	FailoverOptions
 	s       *control.Session
@@ -56,8 +56,8 @@ type failoverRun struct {
 	asked   bool        // silent is up to date for the next attempt
 }
 
-// errReplan ends a step whose plan is out of date: it has fetched logs, a member has become silent, or the old primary
-// is back.
+// errReplan ends a step whose plan is out of date: it has fetched logs, a member has become unreachable, or the old
+// primary is back.
 var errReplan = errors.New("the plan of the failover is out of date")
 
 // Failover makes the host primary of all resources. It changes no role before all are checked, and before the logs that
@@ -73,9 +73,9 @@ func Failover(ctx context.Context, s *control.Session, resources []string, o Fai
 	return f.list, f.run(ctx)
 }
 
-// TakeOver is Failover for the resource of the session, as a part of a command for nodes. It refuses a primary that
-// answers. silent is the result of FindSilent for all nodes. The host can be another node: it has answered, and has passed
-// on each heartbeat that it has received.
+// TakeOver fails over the resource of the session, as a part of a command for nodes. It refuses if the primary answers.
+// silent is the result of FindSilent for all nodes. The host can be another node: it has answered, and has passed on
+// each heartbeat that it has received.
 func TakeOver(ctx context.Context, s *control.Session, silent []string, o FailoverOptions) (Outcome, error) {
 	f := &failoverRun{FailoverOptions: o, s: s, list: []Outcome{{Res: s.Res, s: s}}, silent: silent, forNode: true}
 	c := s.Status()
@@ -84,7 +84,7 @@ func TakeOver(ctx context.Context, s *control.Session, silent []string, o Failov
 	return f.list[0], err
 }
 
-// run repeats attempt until its plan holds, and takes back what a failed one has prepared.
+// run repeats attempt until its plan holds, and undoes what a failed one has prepared.
 func (f *failoverRun) run(ctx context.Context) error {
 	err := f.attempt(ctx)
 	for errors.Is(err, errReplan) {
@@ -112,7 +112,7 @@ func (f *failoverRun) attempt(ctx context.Context) (err error) {
 	if f.forNode && slices.Contains(f.silent, f.s.Host) {
 		return refusal.New("repeat the command", "%s does not answer any more", f.s.Host)
 	}
-	// All takeovers are ordered before the first wait for a device, so that their replays run side by side.
+	// All promotions are requested before the first wait for a device, so that their replays run in parallel.
 	for _, step := range []func(context.Context, *Outcome) error{
 		awaitSlowTree, f.plan, f.orderFence, f.awaitFence, f.orderRestore, f.awaitRestore, f.fetch, f.state, orderClaim, f.order, f.finish,
 	} {
@@ -137,7 +137,7 @@ func (f *failoverRun) plan(ctx context.Context, x *Outcome) (err error) {
 		rolerules.FailoverInput{Silent: x.absent, Force: s.Force, MaxLoss: f.MaxLoss, Restored: x.restored, SparesPrimary: f.forNode})
 	if err == nil && !s.Force && before.Method == rolerules.Promotion && x.WithSilent > before.WithSilent {
 		return refusal.WouldLoseData.New("bring it back; or repeat the command to go on without them",
-			"%s has become silent, with %s that %s still lacks",
+			"%s has become unreachable, with %s that %s still lacks",
 			strings.Join(before.Sources, " or "), status.SizeText(x.WithSilent), s.Host)
 	}
 	if err != nil || x.Method != rolerules.Handover {
@@ -202,7 +202,7 @@ func (f *failoverRun) fetch(ctx context.Context, x *Outcome) error {
 			fmt.Sprintf("no role has changed. Repeat it, or run it on %s; to go on without these logs: %s",
 				rules.Words(x.Sources), rules.ForceHint(s.Res)))
 	}
-	if s.DryRun || slices.Contains(x.Sources, x.Old) { // a primary that is passed over by force goes on writing
+	if s.DryRun || slices.Contains(x.Sources, x.Old) { // a primary that is replaced by force goes on writing
 		return nil
 	}
 	return errReplan
@@ -233,9 +233,9 @@ func (f *failoverRun) state(_ context.Context, x *Outcome) error {
 			s.Inform("%s: %s does not answer, which can delay the handover by %s", s.Res, rules.Words(silent), s.Window/2)
 		}
 	case slices.Contains(f.silent, x.Old):
-		s.Inform("%s: %s does not answer: %s takes over", s.Res, x.Old, s.Host)
+		s.Inform("%s: %s does not answer: failing over to %s", s.Res, x.Old, s.Host)
 	default:
-		s.Inform("%s: %s takes over without a handover", s.Res, s.Host)
+		s.Inform("%s: failing over to %s without a handover", s.Res, s.Host)
 	}
 	if x.Method == rolerules.Promotion {
 		operation.WarnServesDefect(s)
@@ -256,7 +256,7 @@ func (f *failoverRun) state(_ context.Context, x *Outcome) error {
 	return nil
 }
 
-// orderClaim is a step of its own, so that marsd claims the role records of all resources side by side.
+// orderClaim is a step of its own, so that marsd claims the role records of all resources in parallel.
 func orderClaim(_ context.Context, x *Outcome) error {
 	if x.Method != rolerules.Promotion {
 		return nil
@@ -264,7 +264,7 @@ func orderClaim(_ context.Context, x *Outcome) error {
 	return x.claim.order(x.s)
 }
 
-// order designates the host for a takeover, and accepts its loss.
+// order designates the host for a forced failover, and accepts its loss.
 func (f *failoverRun) order(ctx context.Context, x *Outcome) error {
 	if x.Method != rolerules.Promotion {
 		return nil
@@ -274,7 +274,7 @@ func (f *failoverRun) order(ctx context.Context, x *Outcome) error {
 		return err
 	}
 	if !x.s.DryRun && x.WithdrawBound(record) {
-		x.s.Warn("%s: %s has not got the role as a standby, so the loss has no bound, and can include flushed writes", x.Res, x.s.Host)
+		x.s.Warn("%s: %s was not promoted as a standby, so no RPO limit applies, and the loss can include flushed writes", x.Res, x.s.Host)
 	}
 	f.resumed = nil
 	t, s := x.s.Tree.Snapshot(), x.s
@@ -285,7 +285,7 @@ func (f *failoverRun) order(ctx context.Context, x *Outcome) error {
 	return s.Apply(append(batch, rolerules.PlanPromotion(t, s.Res, s.Host, x.Failover)...))
 }
 
-// finish waits for the device of a takeover, or makes a handover.
+// finish waits for the device of a forced failover, or makes a handover.
 func (f *failoverRun) finish(ctx context.Context, x *Outcome) (err error) {
 	s := unforced(x.s)
 	switch x.Method {
@@ -315,7 +315,8 @@ func (f *failoverRun) finish(ctx context.Context, x *Outcome) (err error) {
 	return err
 }
 
-// maxReplayStop is how long a takeover waits while replay stands at an error: marsd fetches a damaged log again.
+// maxReplayStop is how long a forced failover waits while replay is stalled by an error: marsd fetches a damaged log
+// again.
 const maxReplayStop = 20 * time.Second
 
 func finishFailover(ctx context.Context, s *control.Session, x *Outcome) error {
@@ -336,7 +337,7 @@ func finishFailover(ctx context.Context, s *control.Session, x *Outcome) error {
 	replacesOther := x.Old != "" && x.Old != s.Host
 	mayHaveLost := x.Lost > 0 || x.Unlogged || len(x.Unknown) > 0
 	if !s.NoWait && replacesOther && mayHaveLost {
-		s.Done("%s: if %s returns with writes that %s lacks, marsadm why %s reports a split brain and tells how to end it",
+		s.Done("%s: if %s comes back with writes that %s lacks, marsadm why %s reports a split brain and tells how to resolve it",
 			s.Res, x.Old, s.Host, s.Res)
 	}
 	if x.FlushBlocks && service.Follows(s.Tree, s.Res) {
@@ -362,7 +363,7 @@ func (f *failoverRun) checkDesignations() error {
 	return refusal.Join(errs)
 }
 
-// warnSeparate warns if several resources were taken over: each has lost its own span of time.
+// warnSeparate warns if several resources have failed over by force: each has lost a different interval of writes.
 func (f *failoverRun) warnSeparate() {
 	names := lists.Map(f.list, func(x Outcome) string { return string(x.Res) })
 	if len(names) > 1 && slices.ContainsFunc(f.list, func(x Outcome) bool { return x.Method == rolerules.Promotion }) {
@@ -381,7 +382,7 @@ func (f *failoverRun) warnPartial() {
 		}
 	}
 	if len(here) > 0 && len(elsewhere) > 0 {
-		f.s.Warn("%s has the role of %s, but not of %s; repeating the command moves the rest",
+		f.s.Warn("%s has the primary role of %s, but not of %s; repeating the command moves the rest",
 			f.s.Host, rules.Words(here), rules.Words(elsewhere))
 	}
 }

@@ -20,7 +20,7 @@ import (
 
 // This file has the steps of a failover from a primary that runs, but cannot write its tree.
 
-// cannotHandOver reports whether a failover has to fence host in place of a handover.
+// cannotHandOver reports whether a failover has to fence host instead of a handover.
 func cannotHandOver(s *control.Session, host string) bool {
 	return host != s.Node && failover.CanFence(s.Tree, host) && !s.Status().Silent(host)
 }
@@ -38,8 +38,8 @@ func awaitSlowTree(ctx context.Context, x *Outcome) error {
 	return s.Await(ctx, s.Where(), "the tree of "+old+" answers, or has passed its deadline", []string{schema.HostStatusDir.Of(old).Path}, decided)
 }
 
-// absent returns the members on which the plan of a resource cannot count: the silent ones, primaries that cannot write
-// their trees, and members whose logs hang.
+// absent returns the members on which the plan of a resource cannot count: the unreachable ones, primaries that cannot
+// write their trees, and members whose logs hang.
 func (f *failoverRun) absent(s *control.Session) []string {
 	list := slices.Clone(f.silent)
 	for _, m := range symlinktree.Members(s.Tree, s.Res) {

@@ -13,7 +13,8 @@ import (
 // hiddenTimeout is how long a hidden user may take to end by itself, as a file system after umount -l usually does.
 const hiddenTimeout = 10 * time.Second
 
-// reportUnreachable is how long the reports of marsd can lack a hidden user that stays: each attempt to demote has to meet it again.
+// reportUnreachable is how long the reports of marsd can lack a hidden user that stays: each attempt to demote has to
+// meet it again.
 const reportUnreachable = 10 * time.Second
 
 // hiddenUserWatch follows a demotion. marsd meets a user that the kernel does not list only when it tries to remove the
@@ -26,7 +27,8 @@ type hiddenUserWatch struct {
 	warned bool
 }
 
-// check is for Session.Watching. It refuses the command of a person if a hidden user stays. A script is warned, and waits.
+// check watches a wait (Session.Watching). If a hidden user stays, it refuses the command of a person; a script is
+// warned, and waits.
 func (w *hiddenUserWatch) check() error {
 	s := w.s
 	if w.old == "" || s.Force {

@@ -14,8 +14,8 @@ import (
 
 const lostTimeInterval = 2 * time.Second
 
-// PublishLostTimes runs in marsd until ctx ends. Only a node with the logs can tell what time a takeover loses, and a
-// failover on another node needs that.
+// PublishLostTimes runs in marsd until ctx ends. Only a node with the logs can tell how many seconds of writes are at
+// risk in a forced failover, and a failover on another node needs that.
 func PublishLostTimes(ctx context.Context, s *control.Session) {
 	for published := true; wait.Sleep(ctx, lostTimeInterval) == nil; {
 		c := s.Status()

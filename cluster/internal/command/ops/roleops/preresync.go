@@ -14,11 +14,11 @@ import (
 	"mars/symlinktree"
 )
 
-// orderRestore lets marsd give up the sync of the host, and restore its kept state.
+// orderRestore lets marsd cancel the resync of the host, and restore its pre-resync snapshot.
 func (f *failoverRun) orderRestore(_ context.Context, x *Outcome) error {
 	s := x.s
 	if x.PreResync != nil && x.restored == nil {
-		s.Inform("%s: no better copy is reachable: %s returns to %v", s.Res, s.Host, x.PreResync)
+		s.Inform("%s: no better copy is reachable: %s reverts to %v", s.Res, s.Host, x.PreResync)
 	}
 	if !x.Restore {
 		return nil
@@ -34,7 +34,7 @@ func (f *failoverRun) awaitRestore(ctx context.Context, x *Outcome) error {
 	}
 	order, state := schema.KeptStateOrder.Of(s.Res, s.Host), schema.KeptState.Of(s.Res, s.Host)
 	dirs := []string{schema.TodoDir.Of(s.Res, s.Host).Path, schema.StatusDir.Of(s.Res, s.Host).Path, s.Res.Dir()}
-	err := s.Measuring(control.InWords).Await(ctx, s.Where(), "the kept state is restored", dirs, func(t *symlinktree.Snapshot) (bool, string) {
+	err := s.Measuring(control.InWords).Await(ctx, s.Where(), "the pre-resync snapshot is restored", dirs, func(t *symlinktree.Snapshot) (bool, string) {
 		switch v := state.Get(t); {
 		case v.Phase == schema.StateRestoring:
 			return false, status.SizeText(v.Bytes) + " are written"
@@ -49,7 +49,7 @@ func (f *failoverRun) awaitRestore(ctx context.Context, x *Outcome) error {
 		return operation.WithHint(err, fmt.Sprintf("no role has changed, and marsd continues the restore; repeat marsadm failover --force %s", s.Res))
 	}
 	if !rolerules.Usable(s.Tree, s.Res, s.Host) {
-		return refusal.New(fmt.Sprintf("marsadm why %s", s.Res), "%s cannot restore its kept state: %s",
+		return refusal.New(fmt.Sprintf("marsadm why %s", s.Res), "%s cannot restore its pre-resync snapshot: %s",
 			s.Host, cmp.Or(state.Get(s.Tree).Why, "another command has cancelled the restore"))
 	}
 	x.restored = x.PreResync

@@ -1,4 +1,4 @@
-// Package roleops has the commands about the role: handover, failover, the mode of replication, and refused clients.
+// Package roleops has the commands about the primary role: handover, failover, the sync mode, and refused clients.
 package roleops
 
 import (
@@ -29,7 +29,7 @@ func Primary(ctx context.Context, s *control.Session, ignoreSync bool) error {
 }
 
 // UntilDrained returns a copy of the session whose waits end when a drain of the host begins before that is designated.
-// Such a drain finds no role there, and allows to switch the host off.
+// Such a drain finds no primary role there, and reports that the host may be switched off.
 func UntilDrained(s *control.Session) *control.Session {
 	mark := schema.Drained.Of(s.Host)
 	before := mark.Get(s.Tree)
@@ -41,7 +41,8 @@ func DrainedWithoutRole(s *control.Session) bool {
 	return schema.Drained.Of(s.Host).Get(s.Tree) && !schema.Primary.Of(s.Res).Is(s.Tree, s.Host)
 }
 
-// ForgetHome follows a deliberate change of the role, whose result is err. After a success no failback is due any more.
+// ForgetHome follows a deliberate change of the primary role, whose result is err. After a success no failback is due
+// any more.
 func ForgetHome(s *control.Session, err error) error {
 	if err != nil {
 		return err
@@ -49,7 +50,7 @@ func ForgetHome(s *control.Session, err error) error {
 	return s.Quietly().Apply(rules.DeleteAll(s.Tree, schema.Home.Of(s.Res).Path))
 }
 
-// takeRole is Primary. With failover no running operation keeps the handover from starting.
+// takeRole promotes the host. With failover, no running operation keeps the handover from starting.
 func takeRole(ctx context.Context, s *control.Session, ignoreSync, failover bool) error {
 	if err := s.NeedDaemon(ctx); err != nil {
 		return err
@@ -122,7 +123,8 @@ func checkCandidate(s *control.Session, old string, ignoreSync bool) (asPaused b
 	return in.FetchPaused, nil
 }
 
-// admitRoleChange refuses if the voters, a node that does not answer, or a running operation keep the role from moving.
+// admitRoleChange refuses if the voters, a node that does not answer, or a running operation keep the primary role from
+// moving.
 func admitRoleChange(ctx context.Context, s *control.Session, old string, dead []string, failover bool) error {
 	if err := awaitVoters(ctx, s, rolerules.CheckVoters); err != nil {
 		return err
@@ -213,8 +215,8 @@ func primaryInput(s *control.Session, ignoreSync bool) rolerules.PrimaryInput {
 	return rolerules.PrimaryInput{Res: s.Res, Host: s.Host, Force: s.Force, IgnoreSync: ignoreSync, LongAgo: s.StampBefore(2 * s.Window)}
 }
 
-// awaitOldUnused refuses a handover while old cannot write its tree, or while its device is in use, unless the services that use it move
-// with the role.
+// awaitOldUnused refuses a handover while old cannot write its tree, or while its device is in use, unless the services
+// that use it move with the role.
 func awaitOldUnused(ctx context.Context, s *control.Session, old string) error {
 	if old == "" || old == s.Host {
 		return nil
@@ -242,8 +244,8 @@ func takeOverWithServices(ctx context.Context, s *control.Session) error {
 	return startServices(ctx, s)
 }
 
-// handoverWithServices hands over the role together with the services that use the device. They are stopped on the old primary first. If the
-// handover fails, they are started there again.
+// handoverWithServices hands over the primary role together with the services that use the device. They are stopped on
+// the old primary first. If the handover fails, they are started there again.
 func handoverWithServices(ctx context.Context, s *control.Session, old, designated string) error {
 	if err := volumeops.AwaitFullSize(ctx, s); err != nil {
 		return err
@@ -251,8 +253,8 @@ func handoverWithServices(ctx context.Context, s *control.Session, old, designat
 	return WithServices(ctx, s, s.Host, old, func(bool) error { return releaseOldPrimary(ctx, s, old, designated) })
 }
 
-// giveUpDamage tells marsd to end the log of this host before its damage, and warns how much of the log is lost. marsd accepts this for the
-// present damage only.
+// giveUpDamage tells marsd to end the log of this host before its damage, and warns how much of the log is lost. marsd
+// accepts this for the present damage only.
 func giveUpDamage(s *control.Session) error {
 	if status.OtherDisk(s.Tree, string(s.Res), s.Host) {
 		return operation.AdoptDisk(s)
@@ -267,8 +269,8 @@ func giveUpDamage(s *control.Session) error {
 	return s.Apply([]change.Op{change.Set(schema.GiveUp.Of(s.Res, s.Host).Path, at)})
 }
 
-// releaseOldPrimary removes the role from the old primary and waits until this host has replayed its whole history. If that fails, the old primary
-// is designated again.
+// releaseOldPrimary demotes the old primary and waits until this host has replayed its whole history. If that fails,
+// the old primary is designated again.
 func releaseOldPrimary(ctx context.Context, s *control.Session, old, designated string) error {
 	passed := func(t *symlinktree.Snapshot) (bool, string, error) {
 		missing, err := rules.CheckPositions(t, s.Res, old, s.Host)
@@ -304,7 +306,7 @@ func releaseOldPrimary(ctx context.Context, s *control.Session, old, designated 
 	return err
 }
 
-// awaitDemotion waits until old has stopped its service and released the role, and until passed returns true.
+// awaitDemotion waits until old has stopped its service and released the primary role, and until passed returns true.
 func awaitDemotion(ctx context.Context, s *control.Session, old string, passed func(*symlinktree.Snapshot) (bool, string, error)) error {
 	if old != s.Host {
 		if err := awaitServiceStopped(ctx, s, old); err != nil {
@@ -350,7 +352,8 @@ func redesignate(s *control.Session, old string) error {
 	return s.Apply(rolerules.Designation{Host: old, Restores: true}.Links(s.Res))
 }
 
-// serves is the condition that the host has its device, or only the role if the resource is an incomplete clone.
+// serves is the condition that the host has its device, or only the primary role if the resource is an incomplete
+// clone.
 func serves(s *control.Session) control.LinkIs {
 	if _, incomplete := schema.CloneOf(s.Tree, s.Res); incomplete {
 		return control.Reads(schema.IsPrimary.Of(s.Res, s.Host), true)
@@ -358,8 +361,8 @@ func serves(s *control.Session) control.LinkIs {
 	return control.Reads(schema.DeviceOn.Of(s.Res, s.Host), true)
 }
 
-// AwaitPrimary waits for the device, and then turns all switches on. After a forced handover into a split brain fetch stays off until the
-// administrator decides.
+// AwaitPrimary waits for the device, and then turns all switches on. After a forced handover into a split brain fetch
+// stays off until the administrator decides.
 func AwaitPrimary(ctx context.Context, s *control.Session) error {
 	if s.NoWait {
 		return nil
@@ -397,7 +400,7 @@ func AwaitPrimary(ctx context.Context, s *control.Session) error {
 	return nil
 }
 
-// Secondary takes the role from the primary.
+// Secondary demotes the primary.
 func Secondary(ctx context.Context, s *control.Session) error {
 	p := schema.Primary.Of(s.Res).Get(s.Tree)
 	otherDesignated := p != s.Host && p != symlinktree.NoHost && p != ""
@@ -433,14 +436,14 @@ func Secondary(ctx context.Context, s *control.Session) error {
 	if runs, err := s.FindDaemon(ctx); err != nil {
 		return err
 	} else if !runs {
-		s.Warn("marsd is not running on %s: the role counts from its next start", s.Node)
+		s.Warn("marsd is not running on %s: the demotion takes effect at its next start", s.Node)
 		return nil
 	}
 	return awaitSecondary(ctx, s, old, p == old, before)
 }
 
-// awaitSecondary waits until the device has disappeared. If a hidden user prevents that, and old was designated, it gets
-// the designation back. services is the host on which the services were wanted.
+// awaitSecondary waits until the device has disappeared. If a hidden user prevents that, and old was designated, it
+// gets the designation back. services is the host on which the services were wanted.
 func awaitSecondary(ctx context.Context, s *control.Session, old string, wasDesignated bool, services string) error {
 	links := []control.LinkIs{control.Reads(schema.DeviceOn.Of(s.Res, s.Host), false)}
 	if old != "" && old != s.Host {
@@ -468,12 +471,13 @@ func whileDesignated(s *control.Session) *control.Session {
 	return s.Unless(schema.Primary.Of(s.Res).Path, func(p string) bool { return p != s.Host })
 }
 
-// staySecondary is `marsadm secondary` on a host that is not the designated primary. The designated one keeps its role.
+// staySecondary handles `marsadm secondary` on a host that is not the designated primary. The designated one stays
+// primary.
 func staySecondary(ctx context.Context, s *control.Session, primary string) error {
 	if schema.IsPrimary.Of(s.Res, s.Host).Get(s.Tree) && !s.NoWait {
 		return untilDesignated(s, s.Host).AwaitLinks(ctx, "the device has disappeared",
 			control.Reads(schema.DeviceOn.Of(s.Res, s.Host), false))
 	}
-	s.Done("%s is secondary already; %s stays primary of %s (--host=%s takes the role from it)", s.Host, primary, s.Res, primary)
+	s.Done("%s is secondary already; %s stays primary of %s (--host=%s demotes it)", s.Host, primary, s.Res, primary)
 	return nil
 }

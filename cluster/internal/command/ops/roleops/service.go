@@ -16,7 +16,7 @@ import (
 )
 
 // This file is about a service that the keys declare. marsd starts and stops it with the designation, so a command only
-// waits for the result, and takes its change back after a failure.
+// waits for the result, and undoes its change after a failure.
 
 // AwaitService waits until the service runs on the host, which is the designated primary. A failure ends the wait.
 func AwaitService(ctx context.Context, s *control.Session) error {
@@ -50,7 +50,8 @@ func awaitRunning(ctx context.Context, s *control.Session) error {
 	})
 }
 
-// awaitOnlyService is AwaitUnused for a device that the service may use. Other users show only after it has stopped.
+// awaitOnlyService refuses if the device is known to have a user other than the service. Some users show only after the
+// service has stopped.
 func awaitOnlyService(ctx context.Context, s *control.Session, holder string) error {
 	if !service.IsActive(s.Tree, s.Res, holder) || s.Force {
 		return operation.AwaitUnused(ctx, s, holder)
@@ -77,8 +78,8 @@ func CheckOutsideMounts(s *control.Session, holder string) error {
 	return nil
 }
 
-// awaitServiceStopped follows the removal of the designation. It waits until old has stopped the service, and refuses if
-// that fails, or if the device has another user.
+// awaitServiceStopped follows the removal of the designation. It waits until old has stopped the service, and refuses
+// if that fails, or if the device has another user.
 func awaitServiceStopped(ctx context.Context, s *control.Session, old string) error {
 	concerned := service.Follows(s.Tree, s.Res) || service.IsActive(s.Tree, s.Res, old)
 	if old == "" || !concerned || s.Status().Silent(old) {
@@ -120,7 +121,8 @@ func couldServe(s *control.Session, old string) bool {
 	return sound && !s.Status().Silent(old) && !rules.DiskFails(s.Tree, s.Res, old)
 }
 
-// startOrReturn ends a handover from old. If the service fails on the host, or does not start in time, the role returns.
+// startOrReturn completes a handover from old. If the service fails on the host, or does not start in time, old is
+// designated again.
 func startOrReturn(ctx context.Context, s *control.Session, old string) error {
 	err := startServices(ctx, s)
 	if err == nil || old == s.Host || !service.Follows(s.Tree, s.Res) {

@@ -15,8 +15,9 @@ import (
 	"mars/symlinktree"
 )
 
-// deadAfter returns the silence after which a failover takes a member for dead: ten heartbeats, which is longer than a
-// restart of marsd. With a window above the default, half of that window counts, as in other operations.
+// deadAfter returns how long a member has to be unreachable before a failover takes it for dead: ten heartbeats, which
+// is longer than a restart of marsd. With a window above the default, half of that window counts, as in other
+// operations.
 func deadAfter(s *control.Session) time.Duration {
 	if s.Window > status.DefaultWindow {
 		return s.Window / 2
@@ -38,8 +39,8 @@ func findSilent(ctx context.Context, s *control.Session, list []Outcome) (silent
 	return FindSilent(ctx, s, members, strings.Join(names, ","), names)
 }
 
-// FindSilent asks other nodes for their latest links about a comma list of resources ("": all), and returns those that do
-// not answer. The primaries of the resources in failing get the time for a restart.
+// FindSilent asks other nodes for their latest links about a comma list of resources ("": all), and returns those that
+// do not answer. The primaries of the resources in failing get the time for a restart.
 func FindSilent(ctx context.Context, s *control.Session, members []string, about string, failing []string) (silent []string, err error) {
 	limit := deadAfter(s)
 	s = s.For("")
@@ -51,8 +52,8 @@ func FindSilent(ctx context.Context, s *control.Session, members []string, about
 		if silent, err = s.Ask(ctx, append(members, s.Node), about, control.ExchangeChanges); err != nil {
 			return nil, err
 		}
-		// Ask does not wait long for a marsd that has stopped in order. A primary may only be restarting.
-		var active []string // silent primaries that have not stepped down
+		// Ask does not wait long for a marsd that has shut down cleanly. A primary may only be restarting.
+		var active []string // unreachable primaries that have not stepped down
 		for _, res := range failing {
 			r := symlinktree.Resource(res)
 			if old := rules.OldPrimary(s.Tree, r); slices.Contains(silent, old) && !slices.Contains(active, old) && !rolerules.SteppedDown(s.Tree, r, old) {
@@ -66,14 +67,14 @@ func FindSilent(ctx context.Context, s *control.Session, members []string, about
 	}
 }
 
-// listen waits until each host has sent a new heartbeat, or has been silent for limit. It returns the silent ones. It
-// writes nothing, so it also works in a dry run.
+// listen waits until each host has sent a new heartbeat, or has been unreachable for limit. It returns the unreachable
+// ones. It writes nothing, so it also works in a dry run.
 func listen(ctx context.Context, s *control.Session, hosts []string, limit time.Duration) (silent []string, err error) {
 	s = s.For("")
 	s.DryRun = false
 	dirs := lists.Map(hosts, func(h string) string { return schema.HostStatusDir.Of(h).Path })
 	begin := s.Env.Clock()
-	err = s.Await(ctx, s.Command+" on "+s.Node, "each member is heard, or has been silent for "+limit.String(), dirs,
+	err = s.Await(ctx, s.Command+" on "+s.Node, "each member is heard, or has been unreachable for "+limit.String(), dirs,
 		func(*symlinktree.Snapshot) (bool, string) {
 			var undecided []string
 			silent = silent[:0]
@@ -90,8 +91,8 @@ func listen(ctx context.Context, s *control.Session, hosts []string, limit time.
 	return silent, err
 }
 
-// watching returns a copy of the session whose waits end with errReplan when one of the needed hosts has become silent,
-// or when the host dead is heard again. dead may be empty.
+// watching returns a copy of the session whose waits end with errReplan when one of the needed hosts has become
+// unreachable, or when the host dead is heard again. dead may be empty.
 func watching(s *control.Session, needed []string, dead string) *control.Session {
 	return s.Watching(func() error {
 		for _, h := range append([]string{dead}, needed...) {

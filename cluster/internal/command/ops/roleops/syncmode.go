@@ -22,7 +22,8 @@ func WarnFlushWaits(s *control.Session, primary string, batch []change.Op) (warn
 	return why != ""
 }
 
-// WarnStopsConfirming is warnFlushWaits for a batch after which the session's host confirms no FLUSH of another primary.
+// WarnStopsConfirming warns if a FLUSH of another primary would block, because after a batch the session's host no
+// longer confirms it.
 func WarnStopsConfirming(s *control.Session, batch []change.Op) {
 	if p := s.Status().Designated(); p != s.Host {
 		WarnFlushWaits(s, p, batch)
@@ -42,7 +43,7 @@ func SetSyncMode(s *control.Session, m symlinktree.SyncMode) error {
 			return refusal.New("marsadm join-resource on another node first, or --force",
 				"it has %d members beside the primary, %d are asked for: %s", others, m.Members, what)
 		}
-		s.Warn("it has %d members beside the primary, %d are asked for: %s", others, m.Members, what)
+		s.Warn("%s has %d members beside the primary, %d are asked for: %s", s.Res, others, m.Members, what)
 	}
 	batch := []change.Op{change.Set(schema.SyncMode.Of(s.Res).To(m))}
 	if err := checkBound(s, auto.Limits(change.After(s.Tree, batch...), s.Res)); err != nil {
@@ -52,23 +53,23 @@ func SetSyncMode(s *control.Session, m symlinktree.SyncMode) error {
 	return s.Apply(batch)
 }
 
-// checkBound refuses, unless forced, a mode in which automatic failover has no bound for its loss.
+// checkBound refuses, unless forced, a mode in which automatic failover has no RPO limit.
 func checkBound(s *control.Session, next schema.RoleLimits) error {
 	const unbounded = "in this mode automatic failover needs --max-loss: without it no member is a standby"
 	hint := fmt.Sprintf("marsadm set-auto-failover %s %s --max-loss=5s", s.Res, schema.AutoFailover.Of(s.Res).Get(s.Tree).Switch)
 	switch {
 	case !auto.Enabled(s.Tree, s.Res):
 	case next.MaxLoss > 0:
-		s.Inform("%s: an automatic takeover can lose the writes of %s, also flushed ones", s.Res, next.MaxLoss)
+		s.Inform("%s: an automatic failover can lose the writes of %s, also flushed ones", s.Res, next.MaxLoss)
 		if schema.AutoFailover.Of(s.Res).Get(s.Tree).MinCopies > 1 {
-			s.Warn("--min-copies of %s counts only in mode sync", s.Res)
+			s.Warn("--min-copies of %s applies only in synchronous mode", s.Res)
 		}
 	case next.Sync == 0 && !s.Force:
 		return refusal.New("first: "+hint, unbounded)
 	case next.Sync == 0:
 		s.Warn("%s; %s", unbounded, hint)
 	case next.MinCopies < 2:
-		s.Inform("%s: with automatic failover, mode sync continues alone while it has no standby", s.Res)
+		s.Inform("%s: with automatic failover, a primary in synchronous mode continues alone while it has no standby", s.Res)
 	}
 	return nil
 }

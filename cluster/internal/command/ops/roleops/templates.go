@@ -20,8 +20,9 @@ import (
 
 // This file moves the units of templates, which follow the link systemd-want.
 
-// stopServices stops the services of a resource on holder, before the role or the disk goes, and waits until the device is closed. want
-// is the host on which they run next. It reports whether marsadm manages services of the resource.
+// stopServices stops the services of a resource on holder, before the primary role or the disk goes, and waits until
+// the device is closed. want is the host on which they run next. It reports whether marsadm manages services of the
+// resource.
 func stopServices(ctx context.Context, s *control.Session, want, holder string) (bool, error) {
 	if !rolerules.TemplatesMove(s.Tree, s.Res) || s.NoServices {
 		return false, nil
@@ -63,9 +64,9 @@ func awaitClosed(ctx context.Context, s *control.Session, holder string) error {
 	return errors.Join(err, failed)
 }
 
-// WithServices stops the services on holder and then calls act, which needs the device closed. want is the host on which they run next.
-// If either fails, the services are started again where they were. If act succeeds they stay stopped, even if the caller then waits for
-// its effect in vain.
+// WithServices stops the services on holder and then calls act, which needs the device closed. want is the host on
+// which they run next. If either fails, the services are started again where they were. If act succeeds they stay
+// stopped, even if the caller then waits for its effect in vain.
 func WithServices(ctx context.Context, s *control.Session, want, holder string, act func(moving bool) error) error {
 	before := schema.SystemdWant.Of(s.Res).Get(s.Tree)
 	moving, err := stopServices(ctx, s, want, holder)
@@ -78,8 +79,8 @@ func WithServices(ctx context.Context, s *control.Session, want, holder string, 
 	return err
 }
 
-// WarnServicesStopped warns that the services stay stopped, if a command fails after its change has been written: marsd will carry it
-// out, and the services must not use the device then. It returns err.
+// WarnServicesStopped warns that the services stay stopped, if a command fails after its change has been written: marsd
+// will carry it out, and the services must not use the device then. It returns err.
 func WarnServicesStopped(s *control.Session, err error, before string) error {
 	now := schema.SystemdWant.Of(s.Res).Get(s.Tree)
 	if err != nil && before != now && before != symlinktree.NoHost {
@@ -89,8 +90,8 @@ func WarnServicesStopped(s *control.Session, err error, before string) error {
 	return err
 }
 
-// restoreServices starts services again where they were before, unless another command has chosen a host meanwhile. It also works after a
-// time-out or a signal, and without --singlestep.
+// restoreServices starts services again where they were before, unless another command has chosen a host meanwhile. It
+// also works after a time-out or a signal, and without --singlestep.
 func restoreServices(ctx context.Context, s *control.Session, want, before string) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), serviceGrace)
 	defer cancel()
@@ -122,7 +123,7 @@ func restoreServices(ctx context.Context, s *control.Session, want, before strin
 // serviceGrace is how long a service may take to open the device before a warning.
 const serviceGrace = 30 * time.Second
 
-// startServices starts the services on this host after a change of the role, or waits until marsd has done so.
+// startServices starts the services on this host after a change of the primary role, or waits until marsd has done so.
 func startServices(ctx context.Context, s *control.Session) error {
 	if service.Follows(s.Tree, s.Res) {
 		return AwaitService(ctx, s)

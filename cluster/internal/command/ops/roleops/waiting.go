@@ -60,7 +60,7 @@ func WaitResource(ctx context.Context, s *control.Session, condition string) err
 	if err != nil {
 		return err
 	}
-	if c.What != "device" { // an opener without a replica has nothing else
+	if c.What != "device" { // a diskless client without a replica has nothing else
 		if err := rules.CheckMember(s.Tree, s.Res, s.Host, rules.Access{}, s.Force); err != nil {
 			return err
 		}
@@ -97,9 +97,10 @@ func IsConsistent(s *control.Session, wanted bool) (bool, string) {
 	return now == wanted, "view-is-consistent is " + map[bool]string{false: "0", true: "1"}[now]
 }
 
-// WaitUnused waits until no client has the device open. The users of all openings are clients of the primary.
+// WaitUnused waits until no client has the device open. The users of all remote attachments are clients of the primary.
 func WaitUnused(ctx context.Context, s *control.Session) error {
-	// The number of clients in the tree can be a second old. Ask marsd to count them now; without an answer, use the old number.
+	// The number of clients in the tree can be a second old. Ask marsd to count them now; without an answer, use the
+	// old number.
 	if _, err := s.Ask(ctx, []string{s.Host}, string(s.Res), control.ExchangeChanges); err != nil {
 		if ctx.Err() != nil {
 			return err

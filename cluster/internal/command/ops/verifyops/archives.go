@@ -18,14 +18,14 @@ import (
 	"mars/symlinktree"
 )
 
-// comparingArchives returns the members that compare their targets with their disks.
+// comparingArchives returns the members that compare their backup targets with their disks.
 func comparingArchives(c *status.Context) []string {
 	return lists.Filter(status.Members(c.Tree, c.Res), func(m string) bool {
 		return schema.ArchivesCompared.Of(c.Resource(), m).Get(c.Tree).Running && !c.Silent(m)
 	})
 }
 
-// awaitArchives waits until the members that have taken part in a verify have compared their targets, too.
+// awaitArchives waits until the members that have taken part in a scrub have compared their backup targets, too.
 func awaitArchives(ctx context.Context, s *control.Session, token schema.VerifyToken) error {
 	writers := lists.Filter(status.Members(s.Tree, string(s.Res)), func(m string) bool {
 		v := schema.Verified.Of(s.Res, m).Get(s.Tree)
@@ -49,8 +49,8 @@ func awaitArchives(ctx context.Context, s *control.Session, token schema.VerifyT
 	})
 }
 
-// reportArchives tells the result for each target of each member. It returns an error for an unsound backup, and for a target
-// that differs, unless a repair was ordered and marsd stores the right content by itself.
+// reportArchives tells the result for each backup target of each member. It returns an error for a backup that is not
+// intact, and for a target that differs, unless a repair was requested and marsd stores the right content by itself.
 func reportArchives(s *control.Session, order schema.VerifyOrder) (err error) {
 	c := s.Status()
 	for _, a := range c.Archives(status.Members(c.Tree, c.Res)...) {
@@ -73,8 +73,8 @@ func reportArchives(s *control.Session, order schema.VerifyOrder) (err error) {
 		case outcome != schema.CopyDifferent && backup.Problem == archivestate.Away: // as a disk that is kept in a safe
 			s.Warn("%s was not compared: %s", what, backup.Problem)
 		case outcome != schema.CopyDifferent && backup.Problem != "":
-			s.Inform("%s: not sound, because %s", what, status.Printable(backup.Problem))
-			err = cmp.Or(err, refusal.Incomplete.New(fmt.Sprintf("on %s: %s", a.Host, cure), "%s is not sound", what))
+			s.Inform("%s: not intact, because %s", what, status.Printable(backup.Problem))
+			err = cmp.Or(err, refusal.Incomplete.New(fmt.Sprintf("on %s: %s", a.Host, cure), "%s is not intact", what))
 		case outcome == schema.CopyEqual && backup.Unlisted:
 			s.Inform("%s: was stored from the same content; only archive check has the secrets to look at its objects", what)
 		case outcome == schema.CopyEqual:
@@ -85,9 +85,9 @@ func reportArchives(s *control.Session, order schema.VerifyOrder) (err error) {
 				err = refusal.Different.New(fmt.Sprintf("on %s: %s stores the content of the disk", a.Host, cure), "%s differs from the disks", what)
 			}
 		case verifystate.HasWrongContent(v) || v.Outcome == schema.CopyRepaired:
-			s.Warn("%s was made from a copy that has differed, so its moments before the repair can have wrong blocks", what)
+			s.Warn("%s was made from a copy that has differed, so its recovery points before the repair can have wrong blocks", what)
 		case outcome == schema.CopyUnproven:
-			s.Inform("%s: not proven, because it has no digests of a sound copy; --full gives it some", what)
+			s.Inform("%s: not proven, because it has no scrub checksums of a healthy copy; --full gives it some", what)
 		default:
 			s.Warn("%s was not compared; the log of marsd on %s has the cause", what, a.Host)
 		}

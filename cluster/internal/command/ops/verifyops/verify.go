@@ -1,4 +1,4 @@
-// Package verifyops has the commands about verify and repair.
+// Package verifyops has the commands about scrubs (marsadm verify), which compare the copies and repair differences.
 package verifyops
 
 import (
@@ -27,8 +27,8 @@ import (
 	"mars/symlinktree"
 )
 
-// Verify orders a comparison of all copies, or joins the one that runs, and waits for its result. It returns an error
-// with the code Different or Incomplete unless all copies are equal. The copies are nil if it has not waited. from is the
+// Verify requests a scrub of all copies, or joins the one that runs, and waits for its result. It returns an error with
+// the code Different or Incomplete unless all copies are equal. The copies are nil if it has not waited. from is the
 // member whose content a repair keeps; "": the majority.
 func Verify(ctx context.Context, s *control.Session, repair bool, from string) ([]verifyreport.Copy, error) {
 	mode := schema.VerifyCompare
@@ -45,7 +45,7 @@ func Verify(ctx context.Context, s *control.Session, repair bool, from string) (
 		return nil, err
 	}
 	if s.NoWait {
-		s.Done("the verify of %s runs; marsadm status %s shows its progress and result", s.Res, s.Res)
+		s.Done("the scrub of %s runs; marsadm status %s shows its progress and result", s.Res, s.Res)
 		return nil, nil
 	}
 	err = AwaitVerify(ctx, s, order.Token)
@@ -64,7 +64,7 @@ func Verify(ctx context.Context, s *control.Session, repair bool, from string) (
 	return copies, cmp.Or(err, archivesErr)
 }
 
-// OrderVerify orders a verify, unless the one that runs does the same, and returns its order.
+// OrderVerify requests a scrub, unless the running one does the same, and returns its request.
 func OrderVerify(ctx context.Context, s *control.Session, mode schema.VerifyMode, from string) (order schema.VerifyOrder, err error) {
 	if err := s.NeedDaemon(ctx); err != nil {
 		return order, err
@@ -86,14 +86,14 @@ func OrderVerify(ctx context.Context, s *control.Session, mode schema.VerifyMode
 		s.Warn("where the copies differ, the content of %s replaces that of the others, even if they are the majority", order.Host)
 	}
 	if rules.CanJoinVerify(state, order) && !rules.PrimaryCannotResume(c, state) {
-		s.Inform("a verify of %s has been running for %s; this command follows it",
+		s.Inform("a scrub of %s has been running for %s; this command follows it",
 			s.Res, status.SpanText(c.Age(schema.Verify.Of(s.Res).Read(c.Tree).Stamp).Seconds()))
 		return state.Latest(), nil
 	}
 	return order, s.Apply([]change.Op{change.Set(schema.Verify.Of(s.Res).To(order))})
 }
 
-// statusDirs returns the directories that change during a verify.
+// statusDirs returns the directories that change during a scrub.
 func statusDirs(s *control.Session) []string {
 	dirs := []string{s.Res.Dir()}
 	for _, m := range status.Members(s.Tree, string(s.Res)) {
@@ -102,7 +102,7 @@ func statusDirs(s *control.Session) []string {
 	return dirs
 }
 
-// verdictGrace is how long the verdicts of a finished verify may take to arrive.
+// verdictGrace is how long the verdicts of a finished scrub may take to arrive.
 const verdictGrace = 2 * time.Second
 
 // cannotResumeError is the refusal of AwaitVerify if the primary has gone back to a release that has to start over.
@@ -110,7 +110,7 @@ type cannotResumeError struct{ error }
 
 func (e cannotResumeError) Unwrap() error { return e.error }
 
-// AwaitVerify waits until the order with that token, or one that has replaced it, is finished. It tolerates a change of
+// AwaitVerify waits until the scrub with that token, or one that has replaced it, is finished. It tolerates a change of
 // the primary that takes less than the window.
 func AwaitVerify(ctx context.Context, s *control.Session, token schema.VerifyToken) error {
 	var finished time.Time
@@ -122,7 +122,7 @@ func AwaitVerify(ctx context.Context, s *control.Session, token schema.VerifyTok
 		now := s.Env.Clock()
 		report := c.Verify()
 		if report == nil {
-			failure = refusal.NotFound.New("marsadm status", "the order was deleted meanwhile")
+			failure = refusal.NotFound.New("marsadm status", "the request was deleted meanwhile")
 			return true, ""
 		}
 		judged := func(c verifyreport.Copy) bool { return c.Order >= int64(token) }
@@ -134,22 +134,22 @@ func AwaitVerify(ctx context.Context, s *control.Session, token schema.VerifyTok
 			slices.ContainsFunc(report.Copies, judged):
 			finished = now
 		case !state.Active():
-			failure = refusal.Incomplete.New(fmt.Sprintf("marsadm verify %s", s.Res), "the verify was stopped")
+			failure = refusal.Incomplete.New(fmt.Sprintf("marsadm verify %s", s.Res), "the scrub was stopped")
 		case rules.PrimaryCannotResume(c, state):
 			failure = cannotResumeError{refusal.Incomplete.New("repeat the command",
-				"the primary %s has gone back to a release that cannot continue the verify of %s", c.Designated(), s.Res)}
+				"the primary %s has gone back to a release that cannot continue the scrub of %s", c.Designated(), s.Res)}
 		default:
 			if err := rules.CheckVerifier(c); err == nil {
 				led = now
 			} else if now.Sub(led) >= s.Window {
-				failure = refusal.Incomplete.New(refusal.Hint(err)+"; the verify goes on when a primary works again", "%v", err)
+				failure = refusal.Incomplete.New(refusal.Hint(err)+"; the scrub goes on when a primary works again", "%v", err)
 			}
 		}
 		return failure != nil, report.Progress
 	})
 	var late *refusal.TimeoutError
 	var interrupted *refusal.InterruptedError
-	goesOn := fmt.Sprintf("the verify goes on; marsadm verify %s follows it, marsadm verify-stop %s ends it", s.Res, s.Res)
+	goesOn := fmt.Sprintf("the scrub goes on; marsadm verify %s follows it, marsadm verify-stop %s stops it", s.Res, s.Res)
 	switch {
 	case errors.As(err, &late):
 		late.Hint = goesOn
@@ -161,7 +161,7 @@ func AwaitVerify(ctx context.Context, s *control.Session, token schema.VerifyTok
 	return err
 }
 
-// reportVerify tells the result of a finished order, with a line for each copy.
+// reportVerify tells the result of a finished scrub, with a line for each copy.
 func reportVerify(s *control.Session, order schema.VerifyOrder) ([]verifyreport.Copy, error) {
 	c := s.Status()
 	copies := c.Verify().Copies
@@ -173,7 +173,7 @@ func reportVerify(s *control.Session, order schema.VerifyOrder) ([]verifyreport.
 			one.Outcome = schema.CopySkipped
 			one.Reason = schema.ReasonInconsistent
 			one.Repaired = 0
-			one.Text = "not compared: it has joined or begun a full sync meanwhile"
+			one.Text = "not compared: it has joined or begun a full resync meanwhile"
 		}
 		switch one.Outcome {
 		case schema.CopyEqual, schema.CopyRepaired:
@@ -196,7 +196,7 @@ func reportVerify(s *control.Session, order schema.VerifyOrder) ([]verifyreport.
 		if !slices.ContainsFunc(different, hasSource) {
 			hint = fmt.Sprintf("no reachable member has these sectors; bring absent members back, or see marsadm why %s for the lost ranges", s.Res)
 		} else if tie && len(open) > 0 {
-			hint = fmt.Sprintf("there is no majority without %s; repeat the verify when all members take part", strings.Join(open, ", "))
+			hint = fmt.Sprintf("there is no majority without %s; repeat the scrub when all members take part", strings.Join(open, ", "))
 		} else if order.Mode.Repairs() {
 			hint = "look for errors of the disk with dmesg on that host; a disk that fails again needs to be replaced"
 		} else if tie {
@@ -219,7 +219,7 @@ func hasChanged(c verifyreport.Copy) bool {
 	return c.Defect != nil && c.Defect.Kind == schema.DefectChanged
 }
 
-// warnUnmatched warns if a finished order has found no copy with the remembered digest of a range.
+// warnUnmatched warns if a finished scrub has found no copy with the scrub checksum of a range.
 func warnUnmatched(s *control.Session, order schema.VerifyOrder) {
 	a := schema.VerifyAgreed.Of(s.Res).Get(s.Tree)
 	if a.Order != order.Token || len(a.Unmatched) == 0 {
@@ -229,12 +229,12 @@ func warnUnmatched(s *control.Session, order schema.VerifyOrder) {
 		s.Res, finding.SpansText(s.Tree, s.Res, a.Unmatched))
 }
 
-// StopVerify ends the verify that is pending or running. What it has found or repaired stays.
+// StopVerify stops the scrub that is pending or running. What it has found or repaired stays.
 func StopVerify(ctx context.Context, s *control.Session) error {
 	s.FetchNews(ctx, []string{string(s.Res)})
 	state := verifystate.Read(s.Tree.Snapshot(), s.Res)
 	if !state.Active() && len(comparingArchives(s.Status())) == 0 {
-		s.Inform("no verify of %s is running", s.Res)
+		s.Inform("no scrub of %s is running", s.Res)
 		return nil
 	}
 	return s.Apply(
@@ -242,13 +242,13 @@ func StopVerify(ctx context.Context, s *control.Session) error {
 			Mode: schema.VerifyStop}))})
 }
 
-// SetVerifyInterval schedules verify; 0 ends the schedule.
+// SetVerifyInterval schedules scrubs; 0 removes the schedule.
 func SetVerifyInterval(s *control.Session, interval time.Duration) error {
 	if interval < 0 || interval > setting.MaxSpan || interval%time.Second != 0 {
 		return refusal.Usage("the interval %v is not a whole number of seconds from 0 to ten years", interval)
 	}
 	if p := s.Status().Designated(); interval > 0 && p != "" && !buildtag.Supports(s.Tree, p, schema.Verifies) {
-		s.Warn("marsd on the primary %s has not published that it can verify: the schedule counts when it runs this release", p)
+		s.Warn("marsd on the primary %s has not published that it can scrub: the schedule counts when it runs this release", p)
 	}
 	link, seconds := schema.VerifyInterval.Of(s.Res), int64(interval/time.Second)
 	if link.Is(s.Tree, seconds) {

@@ -19,12 +19,12 @@ import (
 	"mars/symlinktree"
 )
 
-// AbsorbResource makes the resource other a volume without a copy, and deletes that resource. It never writes to a disk,
-// and a repeated command continues an interrupted one:
+// AbsorbResource makes the resource other a volume without a copy, and deletes that resource. It never writes to a
+// disk, and a repeated command continues an interrupted one:
 //
 //  1. It closes other on all members, when their disks are equal. marsadm up and marsadm primary undo that.
 //  2. It gives these disks to the volume, and ends all memberships of other. No disk ever belongs to both resources.
-//  3. It orders the volume, and deletes the rest of other.
+//  3. It requests the volume, and deletes the rest of other.
 func AbsorbResource(ctx context.Context, s *control.Session, name string, other symlinktree.Resource) error {
 	if other == s.Res {
 		return refusal.Usage("%s cannot become a volume of itself", other)
@@ -57,7 +57,7 @@ func AbsorbResource(ctx context.Context, s *control.Session, name string, other 
 	})
 }
 
-// absorption is the run of AbsorbResource.
+// absorption holds the two resources whose disks AbsorbResource joins.
 type absorption struct {
 	s, other *control.Session
 	in       volumerules.LayoutInput
@@ -83,7 +83,7 @@ func (x *absorption) start(ctx context.Context) error {
 			return err
 		}
 	}
-	x.other.Summarize("end the resource %s, and give its disks with their data to %s", other, s.Res)
+	x.other.Summarize("delete the resource %s, and give its disks with their data to %s", other, s.Res)
 	err := x.closeOther(ctx)
 	give, end := volumerules.PlanHandDisksOver(s.Tree.Snapshot(), x.in, other)
 	if err == nil {
@@ -110,7 +110,7 @@ func awaitMembers(ctx context.Context, s *control.Session, what string,
 	})
 }
 
-// closeOther takes the role from the other resource, and detaches it on all members when their disks are equal.
+// closeOther demotes the primary of the other resource, and detaches it on all members when their disks are equal.
 func (x *absorption) closeOther(ctx context.Context) error {
 	s := x.other
 	if schema.Primary.Of(s.Res).Get(s.Tree) != symlinktree.NoHost {

@@ -22,8 +22,8 @@ import (
 	"mars/symlinktree"
 )
 
-// publishDiskSize publishes the size of the disk of this node, which may have grown a moment ago. The other members do so when they are
-// asked for changes.
+// publishDiskSize publishes the size of the disk of this node, which may have grown just now. The other members do so
+// when they are asked for changes.
 func publishDiskSize(s *control.Session) error {
 	disk, member := schema.Disk.Of(s.Res, s.Host).Lookup(s.Tree)
 	if !member || s.Host != s.Node {
@@ -127,11 +127,11 @@ func resizeKeeping(s *control.Session, size int64, cause string) error {
 // warnCopying warns of the members that have to copy the new part.
 func warnCopying(s *control.Session, members []string, cause string) {
 	if len(members) > 0 {
-		s.Warn("%s: %s must copy it, and until then can neither take over nor confirm a FLUSH", cause, strings.Join(members, " and "))
+		s.Warn("%s: %s must copy it, and until then can neither be promoted nor confirm a FLUSH", cause, strings.Join(members, " and "))
 	}
 	for _, m := range members {
 		if schema.ReplayDelay.Of(s.Res, m).Get(s.Tree) > 0 {
-			s.Warn("%s delays its replay: it is no state of the past any more, and stays inconsistent for the time of its delay", m)
+			s.Warn("%s delays its replay: its copy no longer matches an earlier point in time, and stays inconsistent for the time of its delay", m)
 		}
 	}
 }
@@ -151,8 +151,8 @@ func awaitSize(ctx context.Context, s *control.Session, size int64, when string)
 	return nil
 }
 
-// awaitGrown waits until the resource and its device on the primary have this size, or marsd reports that it cannot zero
-// its disk.
+// awaitGrown waits until the resource and its device on the primary have this size, or marsd reports that it cannot
+// zero its disk.
 func awaitGrown(ctx context.Context, s *control.Session, size int64) error {
 	links := []control.LinkIs{control.Reads(schema.Size.Of(s.Res), size)}
 	// marsd publishes it only where it can change the size of an open device

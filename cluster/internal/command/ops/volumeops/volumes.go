@@ -52,8 +52,8 @@ func changeVolumes(ctx context.Context, s *control.Session, name string, run fun
 // RoleTimeout is how long a command about a volume waits for a designated primary that is not primary yet.
 const RoleTimeout = 10 * time.Second
 
-// AwaitOwnRole gives marsd the time to become primary, as it does right after create-resource. The rules refuse the command
-// if that is not enough.
+// AwaitOwnRole gives marsd the time to become primary, as it does right after create-resource. The rules refuse the
+// command if that is not enough.
 func AwaitOwnRole(ctx context.Context, s *control.Session) error {
 	starts := schema.Primary.Of(s.Res).Get(s.Tree) == s.Host && schema.Attach.Of(s.Res, s.Host).Get(s.Tree)
 	if !starts || rules.Serves(s.Tree, s.Res, s.Host) || s.DryRun || !s.HostRuns() {
@@ -68,8 +68,8 @@ func AwaitOwnRole(ctx context.Context, s *control.Session) error {
 	return err
 }
 
-// AddVolume adds a volume with the content of a disk of the primary. On another member it makes the disk a replica of an
-// existing volume.
+// AddVolume adds a volume with the content of a disk of the primary. On another member it makes the disk a replica of
+// an existing volume.
 func AddVolume(ctx context.Context, s *control.Session, a rules.Disk) error {
 	if a.FileSize > 0 && pool.IsMember(s.Tree, s.Res, s.Host) {
 		return refusal.New(fmt.Sprintf("marsadm add-volume %s %s --size %d", s.Res, a.Volume, a.FileSize),
@@ -99,7 +99,7 @@ func AddVolume(ctx context.Context, s *control.Session, a rules.Disk) error {
 	})
 }
 
-// prepareVolume checks the disk of a new volume and sets its links. It returns the layout to order.
+// prepareVolume checks the disk of a new volume and sets its links. It returns the layout to request.
 func prepareVolume(ctx context.Context, s *control.Session, in volumerules.LayoutInput, a rules.Disk) (volume.Layout, error) {
 	if err := volumerules.CheckAddVolume(s.Tree, in); err != nil {
 		return nil, err
@@ -148,7 +148,7 @@ func ForgetDisks(ctx context.Context, s *control.Session, in volumerules.LayoutI
 	return deliver(ctx, s, forget, in.Silent)
 }
 
-// deliver applies a batch, and waits until all members have it, except those that are known to be silent.
+// deliver applies a batch, and waits until all members have it, except those that are known to be unreachable.
 func deliver(ctx context.Context, s *control.Session, batch []change.Op, silent []string) error {
 	if err := s.Apply(batch); err != nil {
 		return err
@@ -169,7 +169,7 @@ func deliver(ctx context.Context, s *control.Session, batch []change.Op, silent 
 	return nil
 }
 
-// OrderLayout asks marsd for a layout, and waits until the resource has it. It then deletes the order, also after a
+// OrderLayout asks marsd for a layout, and waits until the resource has it. It then deletes the request, also after a
 // failure.
 func OrderLayout(ctx context.Context, s *control.Session, next volume.Layout) error {
 	link := schema.WantedLayout.Of(s.Res, s.Host)
@@ -186,30 +186,30 @@ func OrderLayout(ctx context.Context, s *control.Session, next volume.Layout) er
 			return false, "", errors.New(said.V.Text)
 		case !now.V.LeadsTo(next):
 			return false, "", refusal.New("repeat the command", "another command has changed the volumes or their sizes meanwhile")
-		case now.Stamp > ordered: // marsd has published the old volumes again, which ends an order
+		case now.Stamp > ordered: // marsd has published the old volumes again, which cancels a request
 			ordered = now.Stamp
-			return false, "marsd has not carried the order out", s.Undoing().Apply([]change.Op{change.Set(link.To(next))})
+			return false, "marsd has not carried out the request", s.Undoing().Apply([]change.Op{change.Set(link.To(next))})
 		}
-		return false, "marsd has not carried the order out", rolerules.CheckDesignated(t, s.Res, s.Host)
+		return false, "marsd has not carried out the request", rolerules.CheckDesignated(t, s.Res, s.Host)
 	})
-	if s.Host != s.Node { // a primary refuses that other nodes delete its orders; this one ends with the next layout
-		return operation.WithHint(s.Explain(err, message.KeyResize), "the order stays; repeat the command")
+	if s.Host != s.Node { // a primary refuses that other nodes delete its requests; this one ends with the next layout
+		return operation.WithHint(s.Explain(err, message.KeyResize), "the request stays; repeat the command")
 	}
-	err = operation.WithHint(s.Explain(err, message.KeyResize), "the order is withdrawn; repeat the command if it is still wanted")
+	err = operation.WithHint(s.Explain(err, message.KeyResize), "the request is withdrawn; repeat the command if it is still wanted")
 	if withdrawn := s.Undoing().Apply([]change.Op{change.Delete(link.Path)}); err == nil {
 		return withdrawn
 	} else if withdrawn != nil {
-		s.Warn("marsd may still carry the order out: %v", withdrawn)
+		s.Warn("marsd may still carry out the request: %v", withdrawn)
 	}
 	return err
 }
 
-// ReportAdded waits for the device of a volume that the primary has ordered, and names the members that need a disk.
+// ReportAdded waits for the device of a volume that the primary has requested, and names the members that need a disk.
 func ReportAdded(ctx context.Context, s *control.Session, l volume.Layout, name string) error {
 	v, _ := l.Find(name)
 	device, path := volume.DeviceName(s.Res, name), growth.Disk(s.Tree, s.Res, s.Host, v).Path
 	if s.NoWait {
-		s.Done("volume %s is ordered: %d bytes on %s", device, v.Size, path)
+		s.Done("volume %s is requested: %d bytes on %s", device, v.Size, path)
 	} else if err := awaitVolumeDevice(ctx, s, name); err != nil {
 		return err
 	} else {
@@ -305,7 +305,7 @@ func repeatedAdd(ctx context.Context, s *control.Session, v volume.Volume) error
 	return nil
 }
 
-// DeleteDoneOrder deletes an order that marsd has carried out after its command had ended.
+// DeleteDoneOrder deletes a request that marsd has carried out after its command had ended.
 func DeleteDoneOrder(s *control.Session) error {
 	if exclusion.OrderedLayout(s.Tree, s.Res, s.Host) != nil || s.Host != s.Node {
 		return nil
@@ -318,7 +318,7 @@ func RemoveVolume(ctx context.Context, s *control.Session, name string) error {
 	return changeVolumes(ctx, s, name, func(in volumerules.LayoutInput) error { return RemoveOnPrimary(ctx, s, in) })
 }
 
-// RemoveOnPrimary is RemoveVolume for a session on the primary that holds the lock.
+// RemoveOnPrimary removes a volume. The session is on the primary, and holds the lock.
 func RemoveOnPrimary(ctx context.Context, s *control.Session, in volumerules.LayoutInput) error {
 	name := in.Name
 	now, ordered := schema.Layout.Of(s.Res).Get(s.Tree), exclusion.OrderedLayout(s.Tree, s.Res, s.Host)
@@ -334,7 +334,7 @@ func RemoveOnPrimary(ctx context.Context, s *control.Session, in volumerules.Lay
 	}
 	for _, m := range status.Members(s.Tree, string(s.Res)) {
 		if schema.Protected.Of(s.Res, m).Get(s.Tree) {
-			s.Warn("%s protects its past, and gets no new data until you run there: marsadm set-protection %s off", m, s.Res)
+			s.Warn("%s protects its recovery window, and gets no new data until you run there: marsadm set-protection %s off", m, s.Res)
 		}
 	}
 	device, path := volume.DeviceName(s.Res, name), growth.Disk(s.Tree, s.Res, s.Host, v).Path
@@ -342,7 +342,7 @@ func RemoveOnPrimary(ctx context.Context, s *control.Session, in volumerules.Lay
 		return err
 	}
 	if s.NoWait {
-		s.Done("the removal of volume %s is ordered", device)
+		s.Done("the removal of volume %s is requested", device)
 		return nil
 	}
 	release := poolrules.PlanReleaseVolume(s.Tree, s.Res, name)
@@ -365,21 +365,21 @@ func checkRemovable(ctx context.Context, s *control.Session, in volumerules.Layo
 	return volumerules.CheckRemoveVolume(s.Tree, in)
 }
 
-// removeAbsent is RemoveVolume for a volume that the resource does not have. It cancels an order to add it, and succeeds
-// if a volume of that name has been removed.
+// removeAbsent handles the removal of a volume that the resource does not have. It cancels a request to add it, and
+// succeeds if a volume of that name has been removed.
 func removeAbsent(s *control.Session, name string) error {
 	if _, ok := exclusion.OrderedLayout(s.Tree, s.Res, s.Host).Find(name); ok {
 		if s.Host != s.Node {
-			return refusal.New("run it on "+s.Host, "only the primary can withdraw the order to add %s", name)
+			return refusal.New("run it on "+s.Host, "only the primary can withdraw the request to add %s", name)
 		}
 		if err := s.Apply([]change.Op{change.Delete(schema.WantedLayout.Of(s.Res, s.Host).Path)}); err != nil {
 			return err
 		}
-		s.Done("the order to add %s is withdrawn", volume.DeviceName(s.Res, name))
+		s.Done("the request to add %s is withdrawn", volume.DeviceName(s.Res, name))
 		return nil
 	}
 	if order, open := pool.NewVolume(s.Tree, s.Res); open && order.Volume == name {
-		s.Done("the order for the pool disks of %s is withdrawn", volume.DeviceName(s.Res, name))
+		s.Done("the request for the pool disks of %s is withdrawn", volume.DeviceName(s.Res, name))
 		return s.Apply(poolrules.PlanWithdrawOrder(s.Tree, s.Res))
 	}
 	block := schema.VolumeBlockSize.Of(s.Res, name).Read(s.Tree)

@@ -16,7 +16,7 @@ import (
 	"mars/symlinktree"
 )
 
-// resizeVolume is Resize for a resource that has or had further volumes. size has passed rules.CheckResize.
+// resizeVolume enlarges a volume of a resource that has or had further volumes. size has passed rules.CheckResize.
 func resizeVolume(ctx context.Context, s *control.Session, name string, size int64, keepContent bool) error {
 	l, device := schema.Layout.Of(s.Res).Get(s.Tree), volume.DeviceName(s.Res, name)
 	now, growing := l.SizeOf(name), volumerules.GrowingLayout(s.Tree, s.Res).SizeOf(name)
