@@ -183,7 +183,7 @@ func newRewound(t *testing.T) *rewound {
 // rewindTo returns the order of a released marsadm.
 func rewindTo(at logfile.Position) string { return "rewind,-,ro,at=" + at.String() }
 
-// beginSlowly starts a rewind, and returns when all members have a part of its writes on their disks.
+// beginSlowly starts a rollback, and returns when all members have a part of its writes on their disks.
 func (r *rewound) beginSlowly() snapshotOrder {
 	r.c.put(schema.TrafficLimit.Of("c", "sync").To(1024))
 	r.c.await("has the last write", func() bool { return r.c.diskSum() == r.sum })
@@ -214,7 +214,7 @@ func (r *rewound) allHave(sum digest, nodes ...*testNode) {
 	}
 }
 
-// A rewind takes its data from another member, reaches all of them without a sync, and is undone by another one.
+// A rollback takes its data from another member, reaches all of them without a resync, and is undone by another one.
 func TestRewind(t *testing.T) {
 	fakeTime(t, func(t *testing.T) {
 		r := newRewound(t)
@@ -242,7 +242,7 @@ func TestRewind(t *testing.T) {
 	})
 }
 
-// A member saves what a repair overwrites. A rewind does not spread that content, also after further verifies.
+// A member saves what a repair overwrites. A rollback does not spread that content, also after further scrubs.
 func TestRewindAfterRepair(t *testing.T) {
 	testutil.Long(t)
 	fakeTime(t, func(t *testing.T) {
@@ -288,7 +288,7 @@ func TestRewindAfterRepair(t *testing.T) {
 	})
 }
 
-// An interrupted rewind is completed or undone before a client can connect.
+// An interrupted rollback is completed or undone before a client can connect.
 func TestRewindIsInterrupted(t *testing.T) {
 	withdraw := func(o snapshotOrder) { o.n.edit(func(tr *symlinktree.Tree) error { return tr.Unlink(o.path()) }) }
 	for name, interrupt := range map[string]func(r *rewound, o snapshotOrder) (primary *testNode, others []*testNode){
@@ -332,7 +332,7 @@ func TestRewindIsInterrupted(t *testing.T) {
 	}
 }
 
-// A primary that cannot undo a rewind exports no device until another rewind gives it an exact state.
+// A primary that cannot undo a rollback exports no device until another rollback gives it an exact state.
 func TestRewindIsStuck(t *testing.T) {
 	testutil.Long(t)
 	fakeTime(t, func(t *testing.T) {

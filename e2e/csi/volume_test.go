@@ -82,7 +82,7 @@ func TestCopies(t *testing.T) {
 		c.a.wantContent(copied, "changed")
 		c.a.discard(copied)
 	}
-	wantRefusal(t, c.create(window("2d").fromVolume(v)), codes.FailedPrecondition, "timeline")
+	wantRefusal(t, c.create(window("2d").fromVolume(v)), codes.FailedPrecondition, "recovery window")
 	wantRefusal(t, c.create(window("good")), codes.InvalidArgument, "dataSource")
 	must(t, c.b.unmount(v))
 	wantRefusal(t, c.delete(v), codes.FailedPrecondition, snapshot)

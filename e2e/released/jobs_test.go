@@ -28,7 +28,11 @@ func TestReleasedJobs(t *testing.T) {
 				a.Adm("rewind", "r0", "--to=two", "--force")
 				wantPatterns(a, map[string]byte{"r0": 2})
 				a.Adm("mark", "r0", "one", "--delete")
-				rig.WantSaid(a, 1, "outside the timeline", "rewind", "r0", "--to=2001-01-01 00:00")
+				outside := "outside the recovery window"
+				if bin.marsd == released {
+					outside = "outside the timeline"
+				}
+				rig.WantSaid(a, 1, outside, "rewind", "r0", "--to=2001-01-01 00:00")
 				if version != "f0946ea" {
 					a.Adm("backup", "r0", a.Path("backup"))
 					a.Adm("clone", "r0", "r1")

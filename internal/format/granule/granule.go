@@ -1,5 +1,5 @@
-// Package granule has the units in which the changes of a device are recorded. They grow with the device, so that each
-// record has a bounded size. Peers and stored files rely on these rules.
+// Package granule defines the granularity of change tracking. It grows with the device, so that a dirty bitmap has a
+// bounded size. Peers and stored files rely on these rules.
 package granule
 
 const (
@@ -7,13 +7,14 @@ const (
 	MaxBits = 32 << 20 // in a bitmap, which therefore takes at most 4 MiB
 
 	MinRegion  = 4 << 20 // default of the smallest region, in bytes
-	MaxRegions = 1 << 17 // of a device, whose marks therefore take about 1 MiB at most
+	MaxRegions = 1 << 17 // of a device, whose entries therefore take about 1 MiB at most
 )
 
 // Fine returns the bytes for each bit in the bitmap of a device of size bytes: smallest, doubled as often as needed.
 func Fine(size, smallest int64) int64 { return fit(size, smallest, MaxBits) }
 
-// Region is Fine for the regions, of which each has the number of the log that has last written it.
+// Region returns the size of a region in bytes, which doubles in the same way. Change tracking stores for each region
+// the number of the log that has last written it.
 func Region(size, smallest int64) int64 { return fit(size, smallest, MaxRegions) }
 
 func fit(size, unit, count int64) int64 {

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Day is the unit d of spans.
+// Day is the unit d of durations.
 const Day = 24 * time.Hour
 
 // maxSpan is 146 years.
@@ -41,10 +41,10 @@ func spanUnit(word string) time.Duration {
 	return 0
 }
 
-// Span parses a span of time, 0 or more: 90s, 1d12h, "7 days", 2w, 01:30:00. Only 0 needs no unit.
+// Span parses a duration, 0 or more: 90s, 1d12h, "7 days", 2w, 01:30:00. Only 0 needs no unit.
 func Span(text string) (time.Duration, error) { return SpanIn(text, 0) }
 
-// SpanIn is Span for a place where a number alone counts in the given unit.
+// SpanIn parses a duration, and takes a bare number as a multiple of the given unit.
 func SpanIn(text string, unit time.Duration) (time.Duration, error) {
 	plain := strings.TrimPrefix(strings.Join(strings.Fields(text), " "), "+")
 	if n, ok := Number(plain); ok {
@@ -88,7 +88,7 @@ func addParts(typed, rest string) (time.Duration, error) {
 		before = unit
 	}
 	if sum.Cmp(big.NewRat(maxSpan, 1)) > 0 {
-		return 0, fmt.Errorf("%q is more than the longest span of time, %dd", typed, maxSpan/Day)
+		return 0, fmt.Errorf("%q is more than the longest duration, %dd", typed, maxSpan/Day)
 	}
 	return time.Duration(new(big.Int).Quo(sum.Num(), sum.Denom()).Int64()), nil
 }
@@ -99,10 +99,10 @@ func beginsWithSeconds(text string) bool {
 }
 
 func noSpan(text string) error {
-	return fmt.Errorf("%q is not a span of time like 90s, 15m, 24h, 7d or 2w", text)
+	return fmt.Errorf("%q is not a duration like 90s, 15m, 24h, 7d or 2w", text)
 }
 
-// WholeSpan is SpanIn for a value that is stored as a whole number of units, up to most. It returns that number.
+// WholeSpan parses a duration that is stored as a whole number of units, up to most. It returns that number.
 func WholeSpan(text string, unit, most time.Duration) (int64, error) {
 	span, err := SpanIn(text, unit)
 	switch {
@@ -116,7 +116,7 @@ func WholeSpan(text string, unit, most time.Duration) (int64, error) {
 	return int64(span / unit), nil
 }
 
-// FormatSpan is FormatDuration, but formats several whole days as 7d.
+// FormatSpan formats a duration like FormatDuration, but several whole days as 7d.
 func FormatSpan(span time.Duration) string {
 	if span > Day && span%Day == 0 {
 		return fmt.Sprintf("%dd", span/Day)

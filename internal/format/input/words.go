@@ -20,7 +20,7 @@ func List(text string) (items []string) {
 	return items
 }
 
-// Words is List without empty items.
+// Words splits a text like List, and drops the empty items.
 func Words(text string) []string {
 	return slices.DeleteFunc(List(text), func(item string) bool { return item == "" })
 }

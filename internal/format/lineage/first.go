@@ -42,7 +42,7 @@ func ReadFirst(chain Logs, log logrecord.Name) First {
 	return readFirst(log, reader)
 }
 
-// ParseFirst is ReadFirst for the first bytes of a log.
+// ParseFirst decodes the first record from the first bytes of a log.
 func ParseFirst(log logrecord.Name, start []byte) First {
 	return readFirst(log, logrecord.NewReader(bytes.NewReader(start), int64(len(start)), log, logrecord.ReaderOptions{End: -1}))
 }

@@ -56,11 +56,11 @@ type Record struct {
 	Gap bool
 	// Data is set if the previous log is empty, and so has no record: it is what that log continues. Zero: unknown.
 	Data LogPoint
-	// writer is the opening of the device that may write to this log. Zero: the device of the primary.
+	// writer is the remote attachment of the device that may write to this log. Zero: the device of the primary.
 	writer ID
 }
 
-// WriterOf returns the opening that may write to the log of a record; zero for the device of the primary.
+// WriterOf returns the attachment that may write to the log of a record; zero for the device of the primary.
 func WriterOf(r Record) ID { return r.writer }
 
 // base returns what a disk must have before it gets the log with this record; zero if that is unknown. No log leads to

@@ -162,8 +162,8 @@ func (t *Tracker) append(prev logrecord.Name, e entry) {
 	t.logs, t.unsaved = append(t.logs[:t.index(prev)+1], e), true
 }
 
-// Begin is Enter for a log that the engine is going to write, and gives it an identity. If the engine is at the start
-// of that log already and does not know what it continues, the log gets no record.
+// Begin enters a log that the engine is going to write, and gives it an identity. If the engine is at the start of that
+// log already and does not know what it continues, the log gets no record.
 func (t *Tracker) Begin(from logrecord.Position, next logrecord.Name) {
 	if t == nil {
 		return
@@ -187,8 +187,8 @@ func SetWriter(t *Tracker, log logrecord.Name, writer ID) (done func()) {
 	return func() { SetWriter(t, logrecord.Name{}, 0) }
 }
 
-// Continue is Enter for a log that the engine is going to read. If the first record of the log is here and does not
-// continue from, it returns a *RefusedError and changes nothing.
+// Continue enters a log that the engine is going to read. If the first record of the log is here and does not continue
+// from, it returns a *RefusedError and changes nothing.
 func (t *Tracker) Continue(from logrecord.Position, next logrecord.Name) error {
 	if t == nil {
 		return nil
@@ -216,8 +216,8 @@ func (t *Tracker) Admit(log logrecord.Name, first *logrecord.Record, started boo
 	return t.admit(log, recordIn(log, first), started)
 }
 
-// Resume is Admit for an engine that continues in the middle of a log. A first record that cannot be read is no reason
-// to refuse the log: the disk has its writes already.
+// Resume checks the first record, as Admit does, when the engine continues in the middle of a log. A first record that
+// cannot be read is no reason to refuse the log: the disk has its writes already.
 func (t *Tracker) Resume(log logrecord.Name) error {
 	if t == nil {
 		return nil

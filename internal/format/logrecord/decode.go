@@ -78,7 +78,7 @@ func (h *header) consistent() bool { return h.stored > 0 && h.total == Overhead+
 type fault struct {
 	errno, mars int
 	repeated    int  // see Defect.RepeatedByte
-	incomplete  bool // the record is only cut: it may be sound with more bytes
+	incomplete  bool // the record is only cut: it may be intact with more bytes
 	reason      string
 }
 
@@ -155,8 +155,8 @@ func checkHeader(h *header, avail int64) *fault {
 		return bad(errnoEBADMSG, marsNegative, "record length is negative (%d)", h.total)
 	case int64(h.total) > avail:
 		f := bad(errnoEAGAIN, marsBadLen, "record of %d bytes, but only %d are there", h.total, avail)
-		// A cut record has a sound header. A record with a damaged length contradicts
-		// itself, and must not count as an unfinished write.
+		// A cut record has an intact header. A record with a damaged length contradicts itself, and must not count as
+		// an unfinished write.
 		f.incomplete = h.consistent()
 		if !f.incomplete {
 			f.reason += fmt.Sprintf(", and its payload length %d (uncompressed %d) contradicts that", h.stored, h.raw)

@@ -62,7 +62,7 @@ func (d *Defect) text(kind string) string {
 }
 
 // TornError: the log ends inside a record that was never written completely, or has not arrived completely. Everything
-// before Offset is sound, and nothing after it was ever confirmed.
+// before Offset is intact, and nothing after it was ever confirmed.
 type TornError struct{ Defect }
 
 func (e *TornError) Error() string { return e.text("torn tail") }

@@ -80,7 +80,8 @@ const (
 	// CodeLineage is the first record of a log: a line of text that identifies the log and tells what it continues. It
 	// changes no data, so readers that do not know it skip it.
 	CodeLineage Code = 0x4D03
-	// CodeMark is a line of text that names a position at which all members take a snapshot. It changes no data either.
+	// CodeMark is a barrier: a line of text that names a position at which all members take a snapshot. It changes no
+	// data either.
 	CodeMark Code = 0x4D04
 )
 

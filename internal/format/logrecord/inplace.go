@@ -14,8 +14,8 @@ func Suffices(r *Reader, b []byte) bool {
 	return len(b) >= HeaderSize && parseHeader(b).total <= len(b)
 }
 
-// NextIn is Reader.Next for a caller that has bytes of the log from r.Offset on. If they suffice, it does not read the
-// record from the file, and its Data can be a part of b. It does not change b.
+// NextIn returns the next record to a caller that already has bytes of the log from r.Offset on. If they suffice, it
+// does not read the record from the file, and its Data can be a part of b. It does not change b.
 func NextIn(ctx context.Context, r *Reader, b []byte) (*Record, error) {
 	if ctx.Err() != nil || !Suffices(r, b) {
 		return r.Next(ctx)

@@ -20,8 +20,8 @@ const (
 	// Strict accepts only sealed records with consecutive sequence numbers, as this
 	// package writes them. No single flipped bit passes.
 	Strict
-	// Lenient also accepts records without any checksum (before 2020, or made by
-	// mars-log-impex). Never replay with it unless an administrator orders it.
+	// Lenient also accepts records without any checksum (before 2020, or made by mars-log-impex). Never replay with it
+	// unless an administrator asks for it.
 	Lenient
 )
 
@@ -100,7 +100,7 @@ func NewReader(f io.ReaderAt, size int64, name Name, opt ReaderOptions) *Reader 
 	return r
 }
 
-// NewOwningReader is NewReader for a Reader that calls release once: when it is closed, or has become unreachable.
+// NewOwningReader returns a Reader that calls release once: when it is closed, or has become unreachable.
 func NewOwningReader(f io.ReaderAt, size int64, name Name, opt ReaderOptions, release func()) *Reader {
 	r := NewReader(f, size, name, opt)
 	r.releaseFile = sync.OnceFunc(release)
@@ -269,8 +269,8 @@ func (r *Reader) torn(f *fault, avail int64) (bool, error) {
 
 const (
 	hintTorn    = "the designated primary ends its log here; elsewhere fetch the log again from this offset"
-	hintCorrupt = "nothing from here on may be applied: fetch the log again from a peer that has a sound copy"
-	hintDurable = "the log was confirmed up to offset %d: fetch it again from a peer that has a sound copy"
+	hintCorrupt = "nothing from here on may be applied: fetch the log again from a peer that has an intact copy"
+	hintDurable = "the log was confirmed up to offset %d: fetch it again from a peer that has an intact copy"
 )
 
 // defect makes the error for f at the current position.

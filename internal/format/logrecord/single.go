@@ -15,7 +15,7 @@ func DecodeOne(b []byte, at Position, mode Mode) (Record, error) {
 	return rec, nil
 }
 
-// beginsWithRecord reports whether b has all of a sound record at its start.
+// beginsWithRecord reports whether b has all of an intact record at its start.
 func beginsWithRecord(b []byte, mode Mode) bool {
 	_, err := DecodeOne(b, Position{}, mode)
 	return err == nil

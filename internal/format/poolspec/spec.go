@@ -1,4 +1,4 @@
-// Package poolspec is the format of the setting "pools" of marsd.
+// Package poolspec parses and prints the setting "pools" of marsd, so that marsd and marsadm read it alike.
 package poolspec
 
 import (

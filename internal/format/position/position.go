@@ -21,5 +21,5 @@ func Reached(at, goal logrecord.Position) bool {
 	return at.Log.Seq > goal.Log.Seq || (at.Log == goal.Log && at.Offset >= goal.Offset)
 }
 
-// Passed is Reached without goal itself.
+// Passed reports whether at is later than goal.
 func Passed(at, goal logrecord.Position) bool { return at != goal && Reached(at, goal) }

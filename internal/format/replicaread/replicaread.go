@@ -1,4 +1,5 @@
-// Package replicaread has what the engine, the transport and the cluster share when a member reads from another one.
+// Package replicaread has the types that the engine, the transport and the cluster share for read repair, in which a
+// member reads a range from another member.
 package replicaread
 
 import (
@@ -115,7 +116,7 @@ type Source interface {
 	// Read asks replicas for a range, until use has returned nil for an answer. Calls of use are not concurrent.
 	// Until ctx ends, Read waits for replicas that are expected back.
 	Read(ctx context.Context, q Request, use func(Answer) error) error
-	// ReadLog is Read for a range of a log.
+	// ReadLog asks replicas for a range of a log, in the same way.
 	ReadLog(ctx context.Context, log logrecord.Name, r extent.Range, use func(LogCopy) error) error
 	// Consistent reports whether the disk of this node has the content of its position. It does not block.
 	Consistent() bool

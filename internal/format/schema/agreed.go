@@ -1,17 +1,17 @@
 package schema
 
-// Agreement tells the members of a verify what they may remember of their scans at a mark.
+// Agreement tells the members of a scrub which digests of their scans at a barrier they may store as scrub checksums.
 type Agreement struct {
 	Order    VerifyToken `json:"order"`
 	Mark     VerifyToken `json:"mark"`
 	Key      VerifyToken `json:"key"`                // VerifyRun.Key, which the next run takes over
 	Members  []string    `json:"members,omitempty"`  // whose copies have agreed; none if a copy was missing
 	Disputed Spans       `json:"disputed,omitempty"` // they contain all differences
-	// Accepts tells that the agreed content replaces remembered digests that contradict it.
+	// Accepts tells that the agreed content replaces scrub checksums that contradict it.
 	Accepts bool `json:"accepts,omitempty"`
 	// Settled are the members whose changed content was accepted or repaired.
 	Settled []string `json:"settled,omitempty"`
-	// Unmatched are the first ranges in which this order has found no copy with the remembered digest.
+	// Unmatched are the first ranges in which this request has found no copy with the scrub checksum.
 	Unmatched Spans `json:"unmatched,omitempty"`
 }
 
@@ -37,7 +37,7 @@ func parseChange(v string) (Defect, error) {
 	return whole(Defect{Kind: DefectChanged, Found: f.token(), Bytes: f.number(), Count: f.number(), Spans: f.spans()}, &f)
 }
 
-// CopyOrigin describes the last full sync of a member.
+// CopyOrigin describes the initial sync or the last full resync of a member.
 type CopyOrigin struct {
 	Source  string      `json:"source"`
 	Ordered VerifyToken `json:"ordered"` // the Lamport time of the join or invalidation

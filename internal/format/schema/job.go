@@ -2,7 +2,7 @@ package schema
 
 import "strings"
 
-// Jobs: work that a command leaves to the marsd of its node. The links are not replicated, so no peer can order one.
+// Jobs: work that a command leaves to the marsd of its node. The links are not replicated, so no peer can request one.
 var (
 	RunsJobs = ofHost("local-H/runs-jobs", text, marsd, 0,
 		"marsd reads `job-R.TOKEN` while this link equals `buildtag`")

@@ -55,8 +55,8 @@ type Link[T any] struct {
 	log logrecord.Name // N and the host, if the pattern has them
 }
 
-// Pending returns the value of an order that is newer than the link that marsd writes as its result; else the zero
-// value. An older order is done, or belongs to an earlier resource.
+// Pending returns the value of a request that is newer than the link that marsd writes as its result; else the zero
+// value. An older request is done, or belongs to an earlier resource.
 func Pending[T, U any](t Reader, order *Link[T], result *Link[U]) (v T) {
 	if o := order.Read(t); o.Stamp > result.Read(t).Stamp {
 		return o.V
@@ -113,7 +113,7 @@ func (l *Link[T]) Text(t Getter) string { text, _ := t.Get(l.Path); return text 
 // To returns the arguments for a function that sets the link to v.
 func (l *Link[T]) To(v T) (path, text string) { return l.Path, l.typ.format(v) }
 
-// ToEmpty is To for the text that makes the link Empty. The type of the link has to have one.
+// ToEmpty returns the arguments that make the link Empty. The type of the link has to have a text for that.
 func (l *Link[T]) ToEmpty() (path, text string) { return l.Path, l.typ.Format.empty }
 
 // Row1 is a row whose pattern has one name.

@@ -43,8 +43,8 @@ func parseFirstLog(v string) (FirstLog, error) {
 	return FirstLog{int(value.LeadingInt(v)), strings.HasSuffix(v, notCopied)}, checkLeadingInt(v)
 }
 
-// Source describes what an unfinished full sync has copied: parts of the disk of From, with the writes of its history
-// up to UpTo.
+// Source describes what an unfinished resync has copied: parts of the disk of From, with the writes of its history up
+// to UpTo.
 type Source struct {
 	From string
 	UpTo logrecord.Position // zero: unknown
@@ -111,7 +111,7 @@ func parseKernelIndex(v string) (KernelIndex, error) {
 	return KernelIndex{int(n), boot}, nil
 }
 
-// Hold is the answer of marsd to the request with Token to keep a disk at one log position.
+// Hold is the answer of marsd to the request with Token to freeze a disk at one log position.
 type Hold struct {
 	Verdict Verdict
 	Token   string

@@ -12,11 +12,12 @@ import (
 	"mars/internal/format/volume"
 )
 
-// SnapshotOrder is what a SnapshotRequest asks for. Versions 0.3 and 0.4 have further orders, which package job reads.
+// SnapshotOrder is what a SnapshotRequest asks for. Versions 0.3 and 0.4 have further operations, which package job
+// reads.
 type SnapshotOrder string
 
-// The orders. The request for a temporary snapshot is first OrderBorrow, then OrderKeep, and at last OrderRelease, so
-// that a renewal cannot take the snapshot again.
+// The operations. The request for a temporary snapshot is first OrderBorrow, then OrderKeep, and at last OrderRelease,
+// so that a renewal cannot take the snapshot again.
 const (
 	OrderTake        SnapshotOrder = "take"
 	OrderBorrow      SnapshotOrder = "borrow"
@@ -31,7 +32,7 @@ type SnapshotRequest struct {
 	Order       SnapshotOrder
 	Name        string
 	Writable    bool
-	PointInTime string // of the past, as timeline.PointInTime prints it; "": the present
+	PointInTime string // as timeline.PointInTime prints it; "": the present
 }
 
 func (r SnapshotRequest) String() string {
@@ -65,7 +66,7 @@ const (
 	SnapshotExists  SnapshotVerdict = "exists"
 	SnapshotInUse   SnapshotVerdict = "in-use"
 	SnapshotRefused SnapshotVerdict = "no"
-	SnapshotEnded   SnapshotVerdict = "ended" // it was taken, and is lost
+	SnapshotEnded   SnapshotVerdict = "ended" // it was taken, and was dropped
 )
 
 // SnapshotAnswer is the answer of marsd to a SnapshotRequest.
@@ -74,7 +75,7 @@ type SnapshotAnswer struct {
 	Text    string // the reason; with SnapshotDeleted, the users that have lost the block device
 }
 
-// Final reports whether marsd has finished an order.
+// Final reports whether marsd has finished a request.
 func (a SnapshotAnswer) Final() bool { return a.Verdict != "" && a.Verdict != SnapshotWaits }
 
 func (a SnapshotAnswer) String() string { return string(a.Verdict) + "," + oneLine(a.Text) }
@@ -87,7 +88,7 @@ func parseSnapshotAnswer(v string) (SnapshotAnswer, error) {
 // SnapshotIndex names the kernel's device of a snapshot.
 type SnapshotIndex struct {
 	KernelIndex
-	Flushed bool // marsd has left the device in order: the snapshot has all writes that were answered
+	Flushed bool // marsd has left the device cleanly: the snapshot has all writes that were answered
 }
 
 const flushedPrefix = "flushed,"
@@ -109,7 +110,7 @@ func parseSnapshotIndex(v string) (SnapshotIndex, error) {
 // volume; Users and Problem cover all volumes.
 type SnapshotState struct {
 	At        string      `json:"at"`   // the log position
-	Time      value.Stamp `json:"time"` // when it was taken, by the wall clock; of the past: of its last write
+	Time      value.Stamp `json:"time"` // when it was taken, by the wall clock; for a point in time: of its last write
 	Size      int64       `json:"size"`
 	Bytes     int64       `json:"bytes"` // space that it takes
 	Writable  bool        `json:"writable,omitempty"`
@@ -145,7 +146,7 @@ func parseSnapshotState(v string) (s SnapshotState, err error) {
 	return s, nil
 }
 
-// Rehearsal is the result of marsadm rehearse.
+// Rehearsal is the result of a failover test (marsadm rehearse).
 type Rehearsal struct {
 	Time value.Stamp // of its end, by the wall clock
 	Took time.Duration

@@ -43,14 +43,14 @@ const (
 	Expires                    // cron --autoclean deletes it when H has been out of the cluster for long
 
 	Authored  // a value counts only if H has written it; see package trust
-	Orderable // an Authored link that H sets when a member orders it (LinkOrder)
+	Orderable // an Authored link that H sets when a member requests it (LinkOrder)
 
 	EndsWithMember // marsd removes this local file or link when the membership has ended
 )
 
 // Rules for merging the entry of a peer. Without any, the greater (stamp, value) wins. H is this node.
 const (
-	MergedFirst Traits = 1 << (8 + iota) // an order that decides about the other entries of the same list
+	MergedFirst Traits = 1 << (8 + iota) // a request that decides about the other entries of the same list
 	// tells which node is primary: if its stamp is refused, no member becomes primary without force
 	Designates
 	KeptWhileNeeded  // the tombstone of a log is refused while H needs the log

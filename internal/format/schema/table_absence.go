@@ -1,20 +1,21 @@
 package schema
 
-// The absence of a member, and its return. The verdict of the primary is Overdue.
+// A member that is offline for long, and its resync. The primary publishes its decision in Overdue.
 var (
 	AutoResync = ofResource("resource-R/defaults/auto-resync", onOff, by("set-auto-resync"), Ours,
-		"1: a member that cannot follow the log any more syncs by itself ([ABSENCE](../operate/ABSENCE.md)); since version 0.6")
+		"1: a member that cannot follow the log any more resyncs automatically ([ABSENCE](../operate/ABSENCE.md)); since version 0.6")
 	Trailing = ofMember("resource-R/actual-H/trailing", jsonType[TrailingMembers]("JSON object"), marsd, Ours,
 		"what H has found about the members that are far behind it; since version 0.6")
 	SpareKeptState = ofMember("resource-R/todo-H/spare-kept-state", onOff, marsdAnd("invalidate, resume-sync"), Ours,
-		"1: marsd has begun the last sync of H by itself, so that pauses before it would lose its kept state; since version 0.6")
+		"1: marsd has started the last resync of H, which therefore pauses instead of dropping the pre-resync snapshot; since version 0.6")
 )
 
 // TrailingMembers is what a member publishes about those that are far behind it.
 type TrailingMembers struct {
-	// Crowding has the members whose logs take space that this secondary needs. It asks the primary to give them up.
+	// Crowding has the members whose logs take space that this secondary needs. It asks the primary to stop keeping
+	// logs for them.
 	Crowding []string `json:"crowding,omitempty"`
-	// Recorded has the members whose logs this secondary does not need any more for its record of changed blocks.
+	// Recorded has the members whose logs this secondary does not need any more for its change tracking.
 	Recorded []string `json:"recorded,omitempty"`
 	// Changed has about the bytes that this primary has changed since the position of a member.
 	Changed map[string]int64 `json:"changed,omitempty"`

@@ -2,16 +2,16 @@ package schema
 
 import "mars/internal/format/schema/value"
 
-// Archives. Only a request on the member itself begins, changes or ends one. No link has credentials or keys.
+// Archives. Only a request on the member itself starts, changes or stops one. No link has credentials or keys.
 var (
 	Archived = ofMember("resource-R/actual-H/archive", archiveState, marsd, Ours,
-		"the target of the continuous archive that H writes, which moments it has, and why it is behind")
-	BackedUp  = ofMember("resource-R/actual-H/backup", archiveState, marsd, Ours, "the target and the moment of the last backup on H")
+		"the backup target of the continuous archive that H writes, which recovery points the archive has, and why it is behind")
+	BackedUp  = ofMember("resource-R/actual-H/backup", archiveState, marsd, Ours, "the backup target and the recovery point of the last backup on H")
 	Archiving = ofHost("actual-H/archives", text, marsd, Ours, "H can write archives while this link equals `buildtag`")
 	Archives  = ofMember("resource-R/local-H/archives", file, marsd, 0,
-		"the targets of H, and how far each is written ([ARCHIVE-FORMAT](ARCHIVE-FORMAT.md))")
+		"the backup targets of H, and how far each is written ([ARCHIVE-FORMAT](ARCHIVE-FORMAT.md))")
 	ArchivesCompared = ofMember("resource-R/actual-H/archives-compared", jsonType[ArchiveComparison]("JSON object"), marsd, Ours,
-		"whether the archive and the last backup of H equal its disk, after the verify with this token")
+		"whether the archive and the last backup of H equal its disk, after the scrub with this token")
 	FeedSupport = ofHost("local-H/can-feed", text, marsd, 0, "the `buildtag` of the last marsd that could take the data of a restore here")
 	Feed        = ofMember("resource-R/actual-H/feed", jsonType[FeedState]("JSON object"), marsd, Ours,
 		"`restore --as` runs on H with this token of `incomplete`, and sends the data to this socket")
@@ -25,26 +25,26 @@ type FeedState struct {
 
 var archiveState = jsonType[ArchiveState]("JSON object")
 
-// ArchiveState is what a member knows about one target. Times are 0 while the target has no moment.
+// ArchiveState is what a member knows about one backup target. Times are 0 while the target has no recovery point.
 type ArchiveState struct {
 	Target    string      `json:"target"`
 	Keep      int64       `json:"keep,omitempty"` // seconds
 	Daily     int         `json:"daily,omitempty"`
 	Interval  int64       `json:"interval,omitempty"` // seconds between two uploads
-	Lock      int64       `json:"lock,omitempty"`     // seconds for which nobody can delete a moment
+	Lock      int64       `json:"lock,omitempty"`     // seconds for which the target refuses to delete a recovery point
 	Oldest    value.Stamp `json:"oldest,omitempty"`
 	From      value.Stamp `json:"from,omitempty"`      // it has each write since then ...
 	To        value.Stamp `json:"to,omitempty"`        // ... and up to then
-	At        string      `json:"at,omitempty"`        // the position of the newest moment
+	At        string      `json:"at,omitempty"`        // the position of the newest recovery point
 	Current   bool        `json:"current,omitempty"`   // the resource has no later write
-	Gap       string      `json:"gap,omitempty"`       // why moments before From are missing, unless that is usual
+	Gap       string      `json:"gap,omitempty"`       // why recovery points before From are missing, unless that is usual
 	Successor string      `json:"successor,omitempty"` // the new replica of a move, which may continue the archive
-	Problem   string      `json:"problem,omitempty"`   // of a backup: why the last one is not sound
+	Problem   string      `json:"problem,omitempty"`   // of a backup: why the last one is not intact
 
 	Name       string `json:"name,omitempty"`       // of Target, if set-target has given it one
 	StoredAs   string `json:"stored_as,omitempty"`  // the position by which the target knows At, if only empty logs lie between them
 	MaxAge     int64  `json:"max_age,omitempty"`    // seconds after which the next backup is overdue; 0: never
-	Comparable bool   `json:"comparable,omitempty"` // the member answers a verify with an ArchiveComparison
+	Comparable bool   `json:"comparable,omitempty"` // the member answers a scrub with an ArchiveComparison
 	LostBytes  int64  `json:"lost_bytes,omitempty"` // that the newest image lacks, because no member could read them
 }
 

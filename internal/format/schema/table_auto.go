@@ -15,15 +15,15 @@ var (
 	FailsOver = ofHost("actual-H/fails-over", text, marsd, Ours, "H can vote, and obeys role records, while this link equals `buildtag`")
 
 	AutoFailover = ofResource("resource-R/defaults/auto-failover", jsonType[FailoverSettings]("JSON object"), marsdAnd("set-auto-failover"), Ours,
-		"a standby takes over from a failed primary. marsd sets `pause` after three takeovers in an hour")
+		"a standby is promoted when the primary fails. marsd sets `pause` after three failovers in an hour")
 	Role = ofMember("resource-R/actual-H/role-record", jsonType[RoleRecord]("JSON object"), marsd, Ours,
-		"which member holds the role and which may take it, as H has last read that from the voters")
+		"which member holds the primary role and which may be promoted, as H has last read that from the voters")
 	FailoverState = ofMember("resource-R/actual-H/auto-failover", jsonType[FailoverStatus]("JSON object"), marsd, Ours,
-		"what keeps H from serving, from taking over, or from enrolling standbys")
+		"what keeps H from serving, from being promoted, or from enrolling standbys")
 	ClaimOrder = ofMember("resource-R/todo-H/claim-role", jsonType[Claim]("JSON object"), by("failover, primary --force"), Ours,
 		"H claims the role record for a command, which designates H afterwards. It counts for a minute")
 	Rejoin = ofMember("resource-R/actual-H/rejoin", jsonType[RejoinState]("JSON object"), marsd, Ours,
-		"which writes of H the last takeover has lost, and where H has saved them")
+		"which writes of H the last failover has lost, and where H has saved them")
 )
 
 // VoterGroup names the voters.
@@ -39,7 +39,7 @@ type FailoverSwitch string
 // The values of the switch. Any other one counts as FailoverOff.
 const (
 	FailoverOn    FailoverSwitch = "on"
-	FailoverPause FailoverSwitch = "pause" // the fence stays, and no takeover starts
+	FailoverPause FailoverSwitch = "pause" // the fence stays, and no failover starts
 	FailoverOff   FailoverSwitch = "off"
 )
 
@@ -100,12 +100,12 @@ type AloneTime struct {
 // Active reports whether the record decides which member may serve.
 func (r RoleRecord) Active() bool { return r.Phase != "" && r.Phase != RoleOff }
 
-// HeldBy reports whether node holds the role, and has not released it.
+// HeldBy reports whether node holds the primary role, and has not released it.
 func (r RoleRecord) HeldBy(node string) bool {
 	return r.Holder == node && (r.Phase == RoleHeld || r.Phase == RoleClaimed)
 }
 
-// Standby is a member that may take over.
+// Standby is a member that may be promoted.
 type Standby struct {
 	Node     string `json:"node"`
 	Instance uint64 `json:"instance,string"` // changes whenever the member opens its disk
@@ -145,20 +145,21 @@ type Takeover struct {
 type FailoverStatus struct {
 	Fenced   bool              `json:"fenced,omitempty"`    // the holder has no lease, so requests wait
 	NoQuorum bool              `json:"no_quorum,omitempty"` // the voters have not answered its last request
-	Failure  TakeoverCause     `json:"failure,omitempty"`   // the holder asks for a takeover
-	Unfit    string            `json:"unfit,omitempty"`     // why this member could not take over
+	Failure  TakeoverCause     `json:"failure,omitempty"`   // the holder asks for a failover
+	Unfit    string            `json:"unfit,omitempty"`     // why this member could not be promoted
 	Excluded map[string]string `json:"excluded,omitempty"`  // why the holder does not enrol a member
 
-	// AwaitsReboot is set while this member lacks flushed writes of a holder that has stopped in order, and waits for it.
+	// AwaitsReboot is set while this member lacks flushed writes of a holder that has stopped cleanly, and waits for
+	// it.
 	AwaitsReboot bool `json:"awaits_reboot,omitempty"`
 }
 
-// Claim is the order to claim a role record.
+// Claim is the request to claim a role record.
 type Claim struct {
 	Force bool `json:"force,omitempty"` // also without being a standby
 }
 
-// RejoinState describes the writes of a member that a takeover has lost.
+// RejoinState describes the writes of a member that a failover has lost.
 type RejoinState struct {
 	Term    uint64        `json:"term"` // of the Takeover
 	Bytes   int64         `json:"bytes"`

@@ -9,7 +9,7 @@ import (
 // NBD clients that can reconnect, and the content that they have seen.
 var (
 	Epoch = ofMember("resource-R/actual-H/epoch", stampOrZero, marsd, Ours,
-		"when the content that H has served last went back in time, by a rewind or a loss of writes. A handover passes it on; missing: 0")
+		"when the content that H has served last went back in time, by a rollback or a loss of writes. A handover passes it on; missing: 0")
 	Client = ofMemberKey("resource-R/actual-H/client-ADDR", stampOrZero, marsd, Ours,
 		"a client at this address has had the device in this epoch, and has not closed it. A primary in another epoch refuses the address. "+
 			"0.000000001 is no epoch: unflushed writes of the client can be gone. 0.000000002 counts as the epoch of H until `reconnect-by`")
@@ -35,7 +35,7 @@ var (
 	AdmitClients = ofResource("resource-R/defaults/admit-clients", onOff, by("admit-clients, failover --admit-clients"), Ours,
 		"all members forget the absent addresses from before the stamp of this link, and stop counting such processes")
 	Lossless = ofMember("resource-R/todo-H/lossless", onOff, by("failover"), Ours,
-		"the takeover of H keeps all flushed writes, so the epoch stays. It counts if it is newer than the link `primary`")
+		"the failover to H keeps all flushed writes, so the epoch stays. It counts if it is newer than the link `primary`")
 )
 
 // Flushed is the value of the link FlushedAt.

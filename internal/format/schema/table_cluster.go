@@ -6,7 +6,7 @@ var (
 	DefaultsDir     = single("defaults/", directory, marsadm, 0, "settings of all nodes")
 	HostDefaultsDir = ofHost("defaults-H/", directory, marsadm, 0, "settings of H")
 	HostStatusDir   = ofHost("actual-H/", directory, marsd, Authored, "the status of H")
-	OrdersDir       = single("todo-global/", directory, marsadm, 0, "orders to all nodes")
+	OrdersDir       = single("todo-global/", directory, marsadm, 0, "requests to all nodes")
 	UserspaceDir    = single("userspace/", directory, by("set-link"), 0, "free for administrators")
 	_               = other("lost+found/", directory, original, Local, "belongs to the file system")
 )
@@ -22,10 +22,10 @@ var (
 	SystemdGlobalTrigger = single("todo-global/systemd-global-trigger", text, marsadm, 0,
 		"the templates of units have to be read again")
 	OldDeleted = ofHost("todo-global/deleted-H", text, by("leave-cluster"), 0,
-		"its tombstone tells that H has left the cluster in order; a value is of old versions, and ignored")
+		"its tombstone tells that H has left the cluster cleanly; a value is of old versions, and ignored")
 	OldDelete       = ofKey("todo-global/delete-KEY", text, original, 0, "of old versions; ignored, removed by cron")
 	NetCompressions = single("defaults/enabled-net-compressions", mask, by("set-global-enabled-net-compressions"), 0,
-		"compressions of the traffic of log and sync: marsd compresses if the bit of LZ4 is set or the link is missing")
+		"compressions of log and resync traffic: marsd compresses if the bit of LZ4 is set or the link is missing")
 	LogCompressions = single("defaults/enabled-log-compressions", mask, by("set-global-enabled-log-compressions"), 0,
 		"for nodes of the original; marsd chooses for itself")
 	DisabledLogDigests = single("defaults/disabled-log-digests", mask, by("set-global-disabled-log-digests"), 0,
@@ -37,9 +37,9 @@ var (
 			"exactly one resource. It stays when the resource is deleted; nodes that do not serve the resource refuse such clients")
 	Default   = ofKey("defaults/KEY", text, by("set-link --force"), 0, "settings of other programs")
 	SyncLimit = ofHost("defaults-H/sync-limit", setting, by("create-cluster, join-cluster, set-global-sync-limit-value"), 0,
-		"full syncs of H at a time; 0: no limit")
+		"how many initial syncs and resyncs H runs at a time; 0: no limit")
 	SyncOrder = ofHost("defaults-H/sync-pref-list", list, by("create-cluster, join-cluster"), 0,
-		"the resources that H syncs first, or `(none)`")
+		"the resources that H resyncs first, or `(none)`")
 	TrafficLimit = ofHostKey("defaults-H/traffic-limit-CLASS", setting, by("set-traffic-limit"), Ours,
 		"KiB/s that H sends of the class log, sync or tree to each peer; 0: no limit")
 	PeerTrafficLimit = ofHostKeys("defaults-H/traffic-limit-CLASS-P", setting, by("set-traffic-limit"), Ours,
@@ -65,7 +65,7 @@ var (
 		"the default export that H uses. The first release reports `defaults/nbd-default-export` as broken, so marsd writes that link "+
 			"only when all nodes have this one")
 	Secrets = ofHost("actual-H/secrets", list, marsd, Ours,
-		"marks of the cluster secrets that H uses, the presented one first; two during `marsadm rotate-secret`")
+		"fingerprints of the cluster secrets that H uses, the presented one first; two during `marsadm rotate-secret`")
 	LogsLayouts = ofHost("actual-H/logs-layouts", text, marsd, Ours,
 		"H writes and obeys [layout records](LOG-FORMAT.md) while this link equals `buildtag`; older releases do not write it")
 	Buildtag = ofHost("actual-H/buildtag", text, marsd, 0,
@@ -91,7 +91,7 @@ var (
 	UsedNetCompression = ofHost("actual-H/used-net-compression", count, marsd, 0,
 		"mask of the compression that H uses on the network; the bit of LZ4 also stands for zstd")
 	Sent = ofHost("actual-H/sent", jsonType[SentBytes]("JSON object"), marsd, Ours,
-		"bytes of logs and syncs that H has sent since marsd started, before and after compression; missing below 1 MiB")
+		"bytes of logs and resyncs that H has sent since marsd started, before and after compression; missing below 1 MiB")
 	AdmVersion = ofHost("actual-H/marsadm-version", release, by("create-cluster, join-cluster, cron"), 0,
 		"the version of marsadm on H: `2.9`")
 	HostMessage = ofHostKey("actual-H/msg-KEY", message, marsd, 0,

@@ -3,7 +3,7 @@ package schema
 // Replication between sites.
 var (
 	Relay = ofMember("resource-R/actual-H/relay", name, marsd, Ours,
-		"the member at its own site from which H fetches the logs; missing: H fetches over the line. It counts while `capability` does")
+		"the member at its own site from which H fetches the logs; missing: H fetches over the WAN. It counts while `capability` does")
 	Backlog = ofMemberKey("resource-R/actual-H/backlog-KEY", jsonType[BacklogRates]("JSON object"), marsd, Ours,
 		"how the backlog of the member KEY changes, as the primary H measures it; missing while KEY keeps up. "+
 			"It counts while `capability` does")

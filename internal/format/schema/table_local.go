@@ -17,7 +17,7 @@ var (
 	ResyncRequest = ofHostResource("local-H/resync-R", position, by("invalidate"), Request,
 		"find out which parts of the closed disk of R can differ from the primary's since this position")
 	ResyncAnswer = ofHostResource("local-H/resynced-R", resyncOffer, marsd, 0,
-		"the answer: the bytes that H has written since, and all bytes that the sync compares. A TOKEN that ends with `@LOG` "+
+		"the answer: the bytes that H has written since, and all bytes that the resync compares. A TOKEN that ends with `@LOG` "+
 			"lets replay begin with that log, which brings the writes of the primary")
 	HoldRequest = ofHostResource("local-H/hold-R", text, by("consistent"), Request,
 		"a token: keep the disk of R at one log position, as long as the link exists and is touched every 10 seconds")
@@ -42,7 +42,7 @@ var (
 // What a node keeps for itself.
 var (
 	LockFile = single(".marsd.lock", file, marsd, Local,
-		"locked by the marsd that runs here. It tells since when other nodes are silent, by the monotonic clock, and why the tree cannot "+
+		"locked by the marsd that runs here. It tells since when other nodes are unreachable, by the monotonic clock, and why the tree cannot "+
 			"be written")
 	LocalDefaultExport = ofHost("local-H/nbd-default-export", text, marsd, 0,
 		"the default export that H has chosen while some nodes could not read `defaults/nbd-default-export`")
@@ -57,19 +57,19 @@ var (
 	AttachFuse    = ofMember("resource-R/local-H/attach-fuse", onOff, by("attach-fuse, detach-fuse"), 0,
 		"H provides R as a block device with FUSE whenever it is primary")
 	KernelDevice = ofMember("resource-R/local-H/nbd-device", kernelIndex, marsd, 0,
-		"/dev/nbdINDEX is the device of R since that boot. A restarted marsd finds it so on kernels without backend marks (before 5.14)")
+		"/dev/nbdINDEX is the device of R since that boot. A restarted marsd uses this link to find the device on kernels without backend identifiers (before 5.14)")
 	MemberFile = ofMember("resource-R/local-H/member", file, marsd, 0,
 		"the disk with which H has become a member, and whether `data-H` has come from another node since. A link that was made on H "+
 			"counts, also by hand, by the original's `marsadm` or before this file existed; one that only peers have sent does not")
 	ResyncFile = ofMember("resource-R/local-H/resync", file, marsd, EndsWithMember,
 		"which parts of the disk of H can differ from that of the primary")
 	HealedFile = ofMember("resource-R/local-H/healed", file, marsd, EndsWithMember,
-		"the parts of the ranges that verify has found wrong on H which are right again")
+		"the parts of the ranges that a scrub has found wrong on H, and that are correct again")
 	WrittenFile = ofMember("resource-R/local-H/written", file, marsd, EndsWithMember,
-		"in sectors of 512 bytes: in which log or gap each part of the disk was last written. A sync compares what the file cannot tell "+
+		"in sectors of 512 bytes: in which log or gap each part of the disk was last written. A resync compares what the file cannot tell "+
 			"for sure")
 	WrittenFineFile = ofMember("resource-R/local-H/written-fine", file, marsd, EndsWithMember,
-		"likewise: a bitmap of the writes that some member may have to get by a sync. It counts only while `written` says so")
+		"likewise: the dirty bitmap, with the writes that a member may need in a resync. It counts only while `written` says so")
 	WrittenSectorsFile = ofMember("resource-R/local-H/written-sectors", file, marsd, EndsWithMember,
 		"the same writes by sectors, while the disk is closed ([LOST-FORMAT](LOST-FORMAT.md))")
 	SamplesFile = ofMember("resource-R/local-H/disk", file, marsd, 0,

@@ -13,7 +13,7 @@ var (
 	HoldsMembers = ofHost("actual-H/holds-members", text, marsd, Ours,
 		"H maintains `local-H/held` while this link equals `buildtag`")
 	FormerDevices = ofHost("actual-H/former-devices", list, marsd, Ours,
-		"resources of which H is no member any more, while a client still has the device open")
+		"resources of which H is no longer a member, while a client still has the device open")
 	Deleted = ofResource("resource-R/defaults/deleted", count, by("delete-resource"), Ours|MergedFirst,
 		"the resource with this ID, and each earlier one of that name, was deleted at the time of the link; 1 if the ID is not known. "+
 			"Without it a live member sets its links again")
@@ -61,7 +61,7 @@ const (
 	HeldActive   HeldPhase = "active"
 	HeldInUse    HeldPhase = "in-use"   // the membership has ended, but a client has its device open
 	HeldClosing  HeldPhase = "closing"  // marsd writes back, closes and cleans up
-	HeldReleased HeldPhase = "released" // the link stays only while the node keeps the past of the membership
+	HeldReleased HeldPhase = "released" // the link stays only while the node keeps the recovery window of the membership
 )
 
 // Ending describes a command that ends a resource or a membership.

@@ -6,22 +6,22 @@ import (
 	"mars/internal/format/schema/value"
 )
 
-// Commands for a node or a site. No path of an order names a host, so a backup node can give none.
+// Commands for a node or a site. No path of a request names a host, so a backup node cannot make one.
 var (
 	Drained = ofHost("defaults-H/drained", onOff, by("drain, failback"), Ours,
 		"H may be switched off: it gets no new replica, and its copies are not replaced")
 	Home = ofResource("resource-R/defaults/home", jsonType[RoleHome]("JSON object"), marsdAnd("failover, drain, failback, primary"), Ours,
-		"the member to which `failback` returns the role")
+		"the member to which `failback` returns the primary role")
 	RejoinOrder = ofResourceKey("resource-R/defaults/rejoin-KEY", jsonType[OrderedRejoin]("JSON object"), by("failback"), Ours,
 		"the node KEY saves the writes that the primary lacks, and invalidates its replica. It counts while the command renews it")
 	RejoinRefused = ofMember("resource-R/actual-H/rejoin-refused", jsonType[RefusedRejoin]("JSON object"), marsd, Ours,
 		"why H has not carried out `rejoin-KEY`")
 	Rejoins  = ofHost("actual-H/rejoins", text, marsd, Ours, "H obeys `rejoin-KEY` and `drained` while this link equals `buildtag`")
 	LostTime = ofMember("resource-R/actual-H/lost-time", jsonType[MeasuredLoss]("JSON object"), marsd, Ours,
-		"within which time a silent primary has written the log that H lacks")
+		"the data at risk: the period in which an unreachable primary wrote the log that H lacks")
 )
 
-// RoleHome is the member from which a takeover or a drain has taken the role.
+// RoleHome is the member from which a failover or a drain has taken the primary role.
 type RoleHome struct {
 	Node    string   `json:"node"`
 	Holders []string `json:"holders"` // the link counts while one of them was designated last

@@ -1,16 +1,16 @@
 package schema
 
-// The past of a resource. What a member keeps is set by a link that is not replicated, so no peer can shorten it.
+// Point-in-time recovery. What a member keeps is set by a link that is not replicated, so no peer can shorten it.
 var (
 	Retention = ofMember("resource-R/local-H/retention", retention, by("set-retention, leave-resource"), 0,
-		"H keeps each position of so many seconds, and a point of each of so many days, in so many bytes (0: no limit). While the link is "+
+		"the retention of H: every write for SECONDS, and a daily recovery point for DAYS, in at most BYTES (0: no limit). While the link is "+
 			"missing or broken, the last value applies")
 	Retained = ofMember("resource-R/actual-H/timeline", timelineState, marsd, Ours,
-		"what H keeps of the past of R, and why that is less than wanted")
+		"the recovery window of R on H, and why it is shorter than the retention")
 	Mark = ofResourceKey("resource-R/mark-NAME", markedPosition, by("mark"), Ours,
-		"a name for a position. Members with retention keep that position until `mark --delete` is run on them")
+		"a named restore point. Members with retention keep that position until `mark --delete` is run on them")
 	Rewinding = ofMember("resource-R/actual-H/rewinding", rewindState, marsd, Ours,
-		"H rewinds R, or its disk is inside a rewind. As a primary it exports no device meanwhile")
+		"H rolls R back, or its disk is in the middle of a rollback. As a primary it exports no device meanwhile")
 )
 
 // The types of these rows.
@@ -27,7 +27,7 @@ var (
 		"the snapshots of R on H ([SNAPSHOT-FORMAT](SNAPSHOT-FORMAT.md))")
 	_ = other("resource-R/local-H/snapshots-spare", file, marsd, 0, "a second copy of `snapshots`")
 	_ = other("resource-R/local-H/snapshots-position", file, marsd, 0, "the log position of the disk to which the snapshots belong")
-	_ = other("resource-R/local-H/snapshots-interim", file, marsd, 0, "takes the place of `snapshots` while that has the format of a later release")
+	_ = other("resource-R/local-H/snapshots-interim", file, marsd, 0, "replaces `snapshots` while that file has the format of a later release")
 	_ = other("resource-R/local-H/snapshot-KEY.index", file, marsd, 0, "a part of the index of the saved blocks, beside the files that have them")
 	_ = other("resource-R/local-H/snapshot-KEY.old", file, marsd, 0,
 		"the blocks that were overwritten after a snapshot, unless `--snapshot-dir` names another place")
@@ -36,30 +36,30 @@ var (
 	_ = other("resource-R/local-H/snapshot-KEY.log", file, marsd, 0, "a part of a log that retention keeps, likewise")
 )
 
-// Snapshots and rehearsals. Requests are not replicated, so no peer can take or delete a snapshot.
+// Snapshots and failover tests. Requests are not replicated, so no peer can take or delete a snapshot.
 var (
 	SnapshotSupport = ofHost("local-H/can-snapshot", text, marsd, 0,
 		"the `buildtag` of the last marsd that could take snapshots here")
 	CopiesSnapshots = ofHost("actual-H/copies-snapshots", text, marsd, Ours,
-		"H takes a snapshot as a moment, and obeys `incomplete`, while this link equals `buildtag`")
+		"H accepts a snapshot as a point in time, and obeys `incomplete`, while this link equals `buildtag`")
 	SnapshotAsk = ofHostKeys("local-H/snapshot-R.TOKEN",
 		snapshotRequest, by("snapshot, snapshot-delete, rehearse, bisect, clone"), Request,
 		"take or delete a snapshot of R; in 0.3 and 0.4 also a job. It counts while it is touched every 10 seconds; "+
-			"a temporary snapshot ends with it")
+			"a temporary snapshot is deleted with it")
 	SnapshotReply = ofHostKeys("local-H/snapshotted-R.TOKEN", snapshotAnswer, marsd, 0,
 		"the answer. It stays as long as the request, which is carried out only once")
 	SnapshotDevice = ofMemberKey("resource-R/local-H/nbd-device-NAME", snapshotIndex, marsd, 0,
 		"/dev/nbdINDEX is the device of the snapshot NAME since that boot. The next marsd serves that of a writable snapshot only "+
 			"if all its writes were flushed")
 	Snapshot = ofMemberKey("resource-R/actual-H/snapshot-NAME", snapshotState, marsd, Ours,
-		"the snapshot NAME on H: its position, its space, its device and users, or why it has ended")
+		"the snapshot NAME on H: its position, its space, its device and users, or why it was dropped")
 	Rehearsed = ofMember("resource-R/actual-H/rehearsed", rehearsal, by("rehearse"), Ours,
-		"when the last rehearsal on H has ended, how long it took, its exit code, and the position of its snapshot")
+		"when the last failover test on H has ended, how long it took, its exit code, and the position of its snapshot")
 )
 
 // The types of these rows.
 var (
-	snapshotRequest = record(Format{Syntax: "ORDER,NAME, then `,ro` or `,rw`, and for the past `,at=MOMENT`"}, parseSnapshotRequest)
+	snapshotRequest = record(Format{Syntax: "ORDER,NAME, then `,ro` or `,rw`, and for a point in time `,at=MOMENT`"}, parseSnapshotRequest)
 	snapshotAnswer  = record(
 		Format{Syntax: "`wait`, `taken`, `deleted`, `done`, `exists`, `in-use`, `no` or `ended`, then `,WHY`",
 			tolerant: true}, parseSnapshotAnswer)

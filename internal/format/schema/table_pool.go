@@ -2,7 +2,7 @@ package schema
 
 import "mars/internal/format/schema/value"
 
-// Pools, and the disks that marsd makes in them. No path of an order names a host, so a backup node can give none.
+// Pools, and the disks that marsd makes in them. No path of a request names a host, so a backup node cannot make one.
 var (
 	Pool = ofHostKey("actual-H/pool-NAME", jsonType[PoolState]("JSON object"), marsd, Ours,
 		"the pool NAME of H: its kind, labels, limit and use ([POOLS](../storage/POOLS.md))")
@@ -15,7 +15,7 @@ var (
 	PoolReport = ofMember("resource-R/pooled-H", jsonType[DiskReport]("JSON object"), marsd, Ours|Authored,
 		"the answer of H to `placement` and `pool-order`")
 	Transfer = ofMember("resource-R/actual-H/transfer", jsonType[TransferReport]("JSON object"), marsd, Ours,
-		"how far H has copied the snapshots and the past of the replica that it replaces")
+		"how far H has copied the snapshots and the recovery window of the replica that it replaces")
 	Release = ofResourceKey("resource-R/defaults/release-KEY", jsonType[ReleasedDisks]("JSON object"),
 		marsdAnd("delete-resource, move, remove-volume"), Ours,
 		"a node deletes its pool disks with this key when they are not used any more, and then this link")
@@ -25,7 +25,7 @@ var (
 		"the primary does not wait for the copy on the node KEY any more ([POOL-DETAILS](../reference/POOL-DETAILS.md)); since version 0.5")
 	Resyncing = ofMember("resource-R/local-H/resyncing", boolean, marsd, EndsWithMember,
 		"1: marsd invalidates its outdated copy, and has to turn the switches on again; "+
-			"0: it has taken that back, because data could be lost; since version 0.5")
+			"0: it has cancelled the invalidation, because data could be lost; since version 0.5")
 	MoveEnd = ofResource("resource-R/defaults/move-end", jsonType[MoveRemoval]("JSON object"), by("move"), Ours,
 		"which replica an unfinished move removes, and which of its switches were on; since version 0.5")
 	Activation = ofResource("resource-R/defaults/activation", onOff, by("create-resource --size, set-activation"), Ours,
@@ -35,13 +35,13 @@ var (
 	Allocated = ofMember("resource-R/actual-H/allocated", bytes, marsd, Ours,
 		"the space that the sparse pool disks of H take, rounded down by up to 3 %; a new replica needs about as much")
 	CopyStopped = ofMember("resource-R/actual-H/copy-stopped", boolean, marsd, Ours,
-		"1: the full sync of H waits, because the other disks of its pool need the remaining space")
+		"1: the initial sync or resync of H waits, because the other disks of its pool need the remaining space")
 	Evacuated = ofHost("defaults-H/evacuated", onOff, by("evacuate"), Ours, "H gets a new replica only from a command that names H")
 	KnownPool = ofHostKey("local-H/pool-NAME", jsonType[PoolIdentity]("JSON object"), marsdAnd("reset-pool"), 0,
 		"the identity of the pool NAME. Any other directory or volume group in its place makes it a broken pool")
 )
 
-// CopyPolicy is the intent for the copies of a resource.
+// CopyPolicy is the desired state for the copies of a resource.
 type CopyPolicy struct {
 	Copies       int    `json:"copies"`
 	Pool         string `json:"pool,omitempty"`
@@ -53,7 +53,7 @@ type CopyPolicy struct {
 // OverdueCopy is the verdict of the primary on a copy that has been away for CopyPolicy.ReplaceAfter, or whose logs
 // have taken too much space.
 type OverdueCopy struct {
-	Stalled  string `json:"stalled,omitempty"`  // the progress at which a replacement stands still; it counts until that changes
+	Stalled  string `json:"stalled,omitempty"`  // the progress at which a replacement has stalled; it counts until that changes
 	GivenUp  bool   `json:"given_up,omitempty"` // no log is kept for it, and no change of the volumes waits for it
 	Log      int    `json:"log,omitempty"`      // GivenUp counts while its replay is in the log with this number
 	Outdated bool   `json:"outdated,omitempty"` // the primary does not have that log any more
@@ -61,13 +61,13 @@ type OverdueCopy struct {
 	ForSpace bool `json:"for_space,omitempty"`
 }
 
-// GivenUp reports whether the primary has given the copy of a host up.
+// GivenUp reports whether the primary has stopped keeping logs for the copy of a host.
 func GivenUp(t Getter, r value.Resource, host string) bool {
 	verdict := Overdue.Of(r, host).Get(t)
 	return verdict.GivenUp && verdict.Log == Replay.Of(r, host).Get(t).Seq && Primary.Of(r).Get(t) != host
 }
 
-// Abandoned reports whether the copy of a host is given up, and not expected back.
+// Abandoned reports whether the primary keeps no logs for the copy of a host, and does not expect it back.
 func Abandoned(t Getter, r value.Resource, host string) bool {
 	return GivenUp(t, r, host) && !Overdue.Of(r, host).Get(t).ForSpace
 }
@@ -81,7 +81,7 @@ type MoveRemoval struct {
 
 // CloneOrder describes an incomplete clone. A restore is a clone whose source is an archive.
 type CloneOrder struct {
-	Creator  string `json:"creator"`            // as in the Placement; the order does not apply to a later resource of that name
+	Creator  string `json:"creator"`            // as in the Placement; the request does not apply to a later resource of that name
 	Source   string `json:"source"`             // the resource, or the target of the archive, which is no valid name of a resource
 	Moment   string `json:"moment,omitempty"`   // for --at of a repeated command; "": the present
 	Snapshot string `json:"snapshot,omitempty"` // of the source, on the primary of the clone
@@ -106,7 +106,8 @@ type RestoreOrder struct {
 // IsRestore reports whether the source is an archive.
 func (o CloneOrder) IsRestore() bool { return o.Restore.Chain != "" }
 
-// Continues reports whether the order may complete an earlier one: it clones the same resource, or restores the same moment.
+// Continues reports whether the request may complete an earlier one: it clones the same resource, or restores the same
+// recovery point.
 func (o CloneOrder) Continues(earlier CloneOrder) bool {
 	if o.IsRestore() {
 		return o.Restore.At == earlier.Restore.At && o.Restore.Chain == earlier.Restore.Chain
@@ -173,16 +174,16 @@ type PlacedReplica struct {
 	ID       string `json:"id"`                 // random; part of the names of its disks
 	Replaces string `json:"replaces,omitempty"` // the member that an unfinished move takes out
 	Left     bool   `json:"left,omitempty"`     // the host has left the resource, and does not join by itself again
-	Added    bool   `json:"added,omitempty"`    // after the creation, so it begins with a full sync
+	Added    bool   `json:"added,omitempty"`    // after the creation, so it begins with an initial sync
 	Queued   bool   `json:"queued,omitempty"`   // it makes up for a missing copy, and takes its turn with others of that kind
 	Inherits string `json:"inherits,omitempty"` // the host of that copy, whose settings it begins with
 
 	// These belong to an unfinished move.
 	Retention string `json:"retention,omitempty"` // of the old replica, which the new one begins with
-	Transfer  string `json:"transfer,omitempty"`  // token of the order to copy the snapshots and the past of the old replica
-	Relieve   bool   `json:"relieve,omitempty"`   // another member has to begin the wished archive of the old replica
+	Transfer  string `json:"transfer,omitempty"`  // token of the request to copy the snapshots and the recovery window of the old replica
+	Relieve   bool   `json:"relieve,omitempty"`   // another member has to begin the desired archive of the old replica
 
-	Protect bool `json:"protect,omitempty"` // the host protects its past when the move has ended, unless it has its own setting
+	Protect bool `json:"protect,omitempty"` // the host protects its recovery window when the move has ended, unless it has its own setting
 }
 
 // TransferReport is the answer to PlacedReplica.Transfer.
@@ -252,11 +253,12 @@ type DiskReport struct {
 	Used    bool   `json:"used,omitempty"` // the node has been a member with these disks, so they can have data
 }
 
-// ReleasedDisks is the order to delete pool disks.
+// ReleasedDisks is the request to delete pool disks.
 type ReleasedDisks struct {
 	Host    string `json:"host"`
 	Pool    string `json:"pool"`
 	Problem string `json:"problem,omitempty"` // why Host has not deleted them
-	// Only limits the order to some disks of a replica: its ID, and the token of each further disk, with blanks between.
+	// Only limits the request to some disks of a replica: its ID, and the token of each further disk, with blanks
+	// between.
 	Only string `json:"only,omitempty"`
 }

@@ -6,26 +6,27 @@ import (
 	"mars/internal/format/schema/value"
 )
 
-// The device on any node. An opener need not be a member, and can stop being one, so its links are not in its directories.
+// Remote attachments. A diskless client need not be a member, and a member that has attached the device can leave, so
+// the links are not in the directories of a member.
 var (
 	OpenOrder = ofMember("resource-R/open-H", jsonType[Attachment]("JSON object"), marsdAnd("open-device, close-device"), Ours|Expires,
 		"H has the device, whichever node is primary")
 	Opened = ofMember("resource-R/opened-H", jsonType[OpenedState]("JSON object"), marsd, Ours|Expires|Authored,
 		"the state and the users of the device of `open-H`")
 	LiveOrder = ofResource("resource-R/live-handover", jsonType[LiveHandover]("JSON object"), by("primary --live"), Ours,
-		"the primary hands its role over under open devices. It counts while it is newer than the link `primary`")
+		"the primary hands over under open devices. It counts while it is newer than the link `primary`")
 	Follow = ofResource("resource-R/defaults/follow", onOff, by("set-follow"), Ours,
-		"the primary hands its role over to the opener that writes, if that has a replica")
+		"the primary hands over to the attached node that writes, if that node has a replica")
 	ReadOnlyDevices = single("defaults/read-only-devices", onOff, by("setup, set-read-only-devices"), Ours,
-		"`open-device --read-only` orders read-only block devices")
+		"`open-device --read-only` requests read-only block devices")
 	Serving = ofMember("resource-R/actual-H/serving", jsonType[ServingState]("JSON object"), marsd, Ours,
-		"which opening may write to the primary H, and the state of its live handover")
+		"which remote attachment may write to the primary H, and the state of its live handover")
 	Forwards  = ofHost("actual-H/forwards", text, marsd, Ours, "H can forward requests, and serve those of others, while this link equals `buildtag`")
 	Forwards2 = ofHost("actual-H/forwards-2", text, marsd, Ours,
-		"H knows read-only openings and owners, and tests its line to the next primary, while this link equals `buildtag`")
+		"H knows read-only attachments and owners, and tests its connection to the next primary, while this link equals `buildtag`")
 )
 
-// Attachment is the order to have the device on a node.
+// Attachment is the request to have the device on a node.
 type Attachment struct {
 	ID      uint64 `json:"id,string"`         // a successor has a higher one
 	Migrate bool   `json:"migrate,omitempty"` // it succeeds the present user, the source, and gets the right to write when that ends
@@ -33,11 +34,11 @@ type Attachment struct {
 	Closing bool   `json:"closing,omitempty"`
 
 	Owner       string `json:"owner,omitempty"`        // the guest that migrates. Without one, the first write also takes the right
-	FromPrimary bool   `json:"from_primary,omitempty"` // the source uses the device of the primary, and has no opening
+	FromPrimary bool   `json:"from_primary,omitempty"` // the source uses the device of the primary, and has no attachment
 	ReadOnly    bool   `json:"read_only,omitempty"`
 
-	// LooksReadOnly makes the block devices of a ReadOnly opening read-only. It is the setting ReadOnlyDevices at the
-	// time of the order, so that a later marsd knows which kind of device it takes over.
+	// LooksReadOnly makes the block devices of a ReadOnly attachment read-only. It is the setting ReadOnlyDevices at
+	// the time of the request, so that a later marsd knows which kind of device it takes over.
 	LooksReadOnly bool `json:"looks_read_only,omitempty"`
 }
 
@@ -56,28 +57,28 @@ type OpenedState struct {
 
 	Stalled   bool        `json:"stalled,omitempty"`        // a request waits for long, or has failed at its deadline
 	Refuses   bool        `json:"refuses,omitempty"`        // a write of its present users has lacked the right
-	Probed    value.Stamp `json:"probed,omitempty"`         // ServingState.Began of the handover for which it has tested its line
+	Probed    value.Stamp `json:"probed,omitempty"`         // ServingState.Began of the handover for which it has tested its connection
 	Unreached bool        `json:"unreached,omitempty"`      // that test has failed
 	Counted   uint64      `json:"counted,string,omitempty"` // for this successor the users were counted with the hidden ones
 }
 
-// LiveHandover is the order to hand the role over under open devices.
+// LiveHandover is the request to hand the primary role over under open devices.
 type LiveHandover struct {
 	To         string        `json:"to"`
 	MaxPause   time.Duration `json:"max_pause"`
-	Patience   time.Duration `json:"patience"` // the order expires so long after its stamp
+	Patience   time.Duration `json:"patience"` // the request expires so long after its stamp
 	IgnoreSync bool          `json:"ignore_sync,omitempty"`
 }
 
-// ServingState is what a primary publishes about openings.
+// ServingState is what a primary publishes about attachments.
 type ServingState struct {
 	Writer  uint64      `json:"writer,string,omitempty"` // 0: the device of the primary
 	To      string      `json:"to,omitempty"`            // a live handover to this member runs
 	Began   value.Stamp `json:"began,omitempty"`         // when that handover began
 	Handed  value.Stamp `json:"handed,omitempty"`        // of the link primary that a live handover has written
-	Failed  value.Stamp `json:"failed,omitempty"`        // of the order that has failed last
-	Problem string      `json:"problem,omitempty"`       // why the last live handover has failed, or the role does not follow
+	Failed  value.Stamp `json:"failed,omitempty"`        // of the request that has failed last
+	Problem string      `json:"problem,omitempty"`       // why the last live handover has failed, or the primary role does not follow
 
 	Counted uint64 `json:"counted,string,omitempty"` // as in OpenedState, for the device of the primary
-	Stops   bool   `json:"stops,omitempty"`          // marsd is about to stop, so it must not get the role
+	Stops   bool   `json:"stops,omitempty"`          // marsd is about to stop, so it must not get the primary role
 }

@@ -6,7 +6,7 @@ import "mars/internal/format/schema/value"
 var (
 	ResourceDir          = ofResource("resource-R/", directory, marsadm, 0, "a resource")
 	StatusDir            = ofMember("resource-R/actual-H/", directory, marsd, Authored, "the status of R on H")
-	TodoDir              = ofMember("resource-R/todo-H/", directory, marsadm, KeptWhilePrimary, "the intent for R on H")
+	TodoDir              = ofMember("resource-R/todo-H/", directory, marsadm, KeptWhilePrimary, "the desired state of R on H")
 	ResourceDefaultsDir  = ofResource("resource-R/defaults/", directory, marsadm, 0, "settings of R")
 	MemberDefaultsDir    = ofMember("resource-R/defaults-H/", directory, marsadm, 0, "settings of R on H")
 	ResourceUserspaceDir = ofResource("resource-R/userspace/", directory, by("set-link"), 0,
@@ -26,7 +26,7 @@ var (
 		"this part of the device began as zeroes, so a complete replica of at least FROM bytes need not copy it. The name sorts before "+
 			"`size`, so peers merge it first")
 	Primary = ofResource("resource-R/primary", name,
-		by("create-resource, primary, secondary, failover, and commands that use these; marsd in a live handover or an automatic takeover"),
+		by("create-resource, primary, secondary, failover, and commands that use these; marsd in a live handover or an automatic failover"),
 		Designates|KeptWhilePrimary, "the designated primary")
 	MaxNr = ofResource("resource-R/maxnr", count, by("create-resource, log-rotate, cron"), 0,
 		"the highest number of a log, also set by the primary. It survives delete-resource until `cron` finds that all nodes know of the "+
@@ -67,7 +67,7 @@ var (
 		"how much H has of log N. The rest of the value follows from `lineage-N-ORIGIN`, for the original and for older releases")
 	_ = other("resource-R/given-up-log-N-ORIGIN", file, marsd, Ours|Local,
 		"a damaged log of this node that was discarded; you may remove it. An empty one marks the end of a log of which the disk can have "+
-			"parts; marsd removes it when a sync begins that compares the whole disk")
+			"parts; marsd removes it when a full resync begins")
 	_ = other("resource-R/discarded-log-N-ORIGIN,TIME", file, marsd, Ours|Local,
 		"a log of a discarded branch, or the records of a log after the fork, moved aside at TIME (UTC). "+
 			"`,stale` follows if ORIGIN has given the name to another log. `cron` "+
@@ -92,34 +92,34 @@ var (
 	SyncStatus = ofMember("resource-R/syncstatus-H", bytes,
 		marsdAnd("create-resource, join-resource, invalidate, resize, fake-sync"),
 		KeptWhileOpen|OwnPosition|Expires|Authored|Orderable,
-		"the disk is synced up to here. It needs no sync if this has reached `size`, or `replica-size` while `grown-by-zeroes` covers the "+
+		"the disk is synced up to here. It needs no resync if this has reached `size`, or `replica-size` while `grown-by-zeroes` covers the "+
 			"rest")
 	SyncPos = ofMember("resource-R/syncpos-H", replay, marsd, KeptWhileOpen|Expires|Authored,
 		"H is consistent once `replay-H` has passed it")
 	SyncSource = ofMember("resource-R/syncsource-H", source, marsd, Ours|Expires|Authored,
-		"the host that the unfinished sync of H copies, and the end of its log when it was read last. The sync goes on only while HOST "+
-			"has that in its history. H itself: its disk was truncated, and the next sync compares everything")
+		"the host that the unfinished resync of H copies, and the end of its log when it was read last. The resync goes on only while HOST "+
+			"has that in its history. H itself: its disk was truncated, and the next resync compares everything")
 	Resync = ofMember("resource-R/resync-H", text, marsdAnd("invalidate"), Ours|Expires|Authored,
-		"the unfinished sync of H compares only what can differ; the token names the map in `local-H/resync`")
+		"the unfinished resync of H compares only what can differ; the token names the map in `local-H/resync`")
 	Faked = ofMember("resource-R/faked-H", faked, marsdAnd("fake-sync, set-replay, resize --keep-content"), Ours|Authored|Orderable,
-		"1: the disk of H was declared right without a comparison. `grown`: so was its part from OFFSET on, when H was primary and the "+
-			"device grew with the content of its disk. Until a sync has compared all of it, invalidate compares everything")
-	VerifyStatus     = ofMember("resource-R/verifystatus-H", verifyStatus, marsd, Expires|Authored, "the chunks of the last sync")
+		"1: the disk of H was declared correct without a comparison. `grown`: so was its part from OFFSET on, when H was primary and the "+
+			"device grew with the content of its disk. Until a resync has compared all of it, invalidate compares everything")
+	VerifyStatus     = ofMember("resource-R/verifystatus-H", verifyStatus, marsd, Expires|Authored, "the chunks of the last resync")
 	PreferredSources = ofMember("resource-R/connect-H", list, by("set-connect-pref-list"), Expires,
 		"H fetches logs from the first of these hosts that has as much as H")
 	SyncFrom = ofMember("resource-R/syncfrom-H", name, original, Expires,
-		"where the original syncs from; marsd asks the primary")
+		"where the original resyncs from; marsd asks the primary")
 	ResourceTrafficLimit = ofMemberKey("resource-R/defaults-H/traffic-limit-CLASS", setting, by("set-resource-traffic-limit"), Ours,
 		"KiB/s that H sends of R in the class log or sync to all peers together; 0: no limit")
 	MemberDefault = ofMemberKey("resource-R/defaults-H/KEY", text, by("set-link --force"), 0, "settings of other programs")
 )
 
-// The intent for a member.
+// The desired state of a member.
 var (
 	Attach         = ofMember("resource-R/todo-H/attach", onOff, by("attach, detach"), 0, "H opens its disk")
 	Connect        = ofMember("resource-R/todo-H/connect", onOff, by("pause-fetch, resume-fetch"), 0, "H fetches logs")
 	AllowReplay    = ofMember("resource-R/todo-H/allow-replay", onOff, by("pause-replay, resume-replay"), 0, "H replays logs")
-	AllowSync      = ofMember("resource-R/todo-H/sync", onOff, by("pause-sync, resume-sync"), 0, "H runs a full sync if it needs one")
+	AllowSync      = ofMember("resource-R/todo-H/sync", onOff, by("pause-sync, resume-sync"), 0, "H runs the initial sync or a resync if it needs one")
 	EmergencyLimit = ofMember("resource-R/todo-H/emergency-limit", percent, by("set-emergency-limit"), 0,
 		"R enters emergency mode on H when less than this percentage of the space is left")
 	ReplayDelay = ofMember("resource-R/todo-H/replay-delay", setting, by("set-replay-delay"), Ours,
@@ -129,7 +129,7 @@ var (
 	AcceptLoss = ofMember("resource-R/todo-H/accept-loss", position, by("failover, primary --force"), Ours,
 		"once H has replayed up to there, it becomes primary with the logs that it has, and the rest is lost. It counts if it is newer "+
 			"than the link `primary` that names H, until H has begun a log. "+
-			"The order of released versions counts, too: `connect` off, then "+
+			"The sequence that released versions write counts, too: `connect` off, then "+
 			"`primary`, then `last-primary`")
 	GiveUp = ofMember("resource-R/todo-H/give-up", position, by("primary --force"), Ours,
 		"H may end its damaged log exactly there and lose the rest, or go on with another disk that should have this position")

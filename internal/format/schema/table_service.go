@@ -2,8 +2,8 @@ package schema
 
 import "mars/internal/format/schema/value"
 
-// The service of a resource: what its primary mounts and starts, and its address. The wishes are in one directory, so
-// peers get them together.
+// The service of a resource: what its primary mounts and starts, and its virtual IP. The settings are in one directory,
+// so peers get them together.
 var (
 	Filesystem = ofResource("resource-R/defaults/service-filesystem", text, by("set-filesystem"), Ours,
 		"the type of the file system on the first volume ([SERVICES](../integrate/SERVICES.md)); since version 0.6")
@@ -16,11 +16,11 @@ var (
 	ServiceUnits = ofResource("resource-R/defaults/service-units", text, by("set-units"), Ours,
 		"the units that the primary starts, in their order, with blanks between; since version 0.6")
 	ServiceAddress = ofResource("resource-R/defaults/service-address", text, by("set-address"), Ours,
-		"the address that the primary takes: ADDRESS/BITS, or SITE=ADDRESS/BITS for each site, with blanks between; since version 0.6")
+		"the virtual IP that the primary takes: ADDRESS/BITS, or SITE=ADDRESS/BITS for each site, with blanks between; since version 0.6")
 	ServiceHeld = ofResource("resource-R/defaults/service-hold", jsonType[ServiceHold]("JSON object"),
 		by("apply, restore --all, start-service"), Ours, "why the service waits for `start-service`; since version 0.6")
 	Unformatted = ofResource("resource-R/defaults/service-format", formatOrder, marsdAnd("apply"), Ours,
-		"the first volume was created for a file system, which one replica may make. That deletes the link before it begins; since version 0.6")
+		"the first volume was created for a file system, which one replica may make. That replica deletes the link first; since version 0.6")
 	VolumeUnformatted = ofResourceKey("resource-R/defaults/service-format-NAME", formatOrder, marsdAnd("apply"), Ours,
 		"likewise for the volume NAME")
 	Allowance = ofHost("local-H/allow-services", text, marsd, 0,
@@ -56,7 +56,8 @@ type HoldReason string
 const (
 	// HoldArchive is for a new resource whose data can be in an archive. Nothing is formatted, mounted or started.
 	HoldArchive HoldReason = "archive"
-	// HoldRestored is for a restored resource, which can be a rehearsal. It is mounted, but gets neither units nor address.
+	// HoldRestored is for a restored resource, which can be a restore test. It is mounted, but gets neither units nor
+	// the virtual IP.
 	HoldRestored HoldReason = "restored"
 )
 
@@ -70,7 +71,7 @@ type FormatOrder struct {
 type ServiceReport struct {
 	Wish        string       `json:"wish,omitempty"` // digest of the keys that the report answers
 	State       ServiceState `json:"state"`
-	Active      bool         `json:"active,omitempty"`      // a mount, a unit or the address can be up; never set for templates
+	Active      bool         `json:"active,omitempty"`      // a mount, a unit or the virtual IP can be up; never set for templates
 	Problem     string       `json:"problem,omitempty"`     // why it has this state
 	Unfit       string       `json:"unfit,omitempty"`       // why the member could not run it; a secondary tells that, too
 	AllowsNone  bool         `json:"allows_none,omitempty"` // the member allows no part of it, and runs none

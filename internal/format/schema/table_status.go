@@ -6,7 +6,7 @@ var (
 	IsPrimary    = ofMember("resource-R/actual-H/is-primary", boolean, marsd, Designates, "H is the actual primary")
 	IsReplaying  = ofMember("resource-R/actual-H/is-replaying", boolean, marsd, 0, "replay runs")
 	IsCopying    = ofMember("resource-R/actual-H/is-copying", boolean, marsd, 0, "fetch runs")
-	IsSyncing    = ofMember("resource-R/actual-H/is-syncing", boolean, marsd, 0, "a full sync runs")
+	IsSyncing    = ofMember("resource-R/actual-H/is-syncing", boolean, marsd, 0, "the initial sync or a resync runs")
 	IsEmergency  = ofMember("resource-R/actual-H/is-emergency", boolean, marsd, 0, "logging has stopped for lack of space")
 	HasEmergency = ofMember("resource-R/actual-H/has-emergency", boolean, marsd, 0, "logging has to stop for lack of space")
 	KnownOrder   = ofMember("resource-R/actual-H/known-order", stamp, marsd, Ours,

@@ -35,12 +35,12 @@ var (
 // What a member does not leave to other nodes.
 var (
 	Protect = ofMember("resource-R/local-H/protected", onOff, by("set-protection"), 0,
-		"no order of another node ends the past or a snapshot of R on H")
-	Protected = ofMember("resource-R/actual-H/protected", boolean, marsd, Ours, "H protects its past of R")
+		"no request of another node deletes the recovery window or a snapshot of R on H")
+	Protected = ofMember("resource-R/actual-H/protected", boolean, marsd, Ours, "H protects its recovery window of R")
 	LastCopy  = ofMember("resource-R/local-H/last-copy", boolean, marsdAnd("set-protection"), EndsWithMember,
-		"another node has deleted R. H ignores the links of a new resource of that name while it protects its past")
+		"another node has deleted R. H ignores the links of a new resource of that name while it protects its recovery window")
 	Removed = ofMember("resource-R/local-H/removed", stamp, marsd, EndsWithMember,
-		"another node has deleted the link `data-H` with this stamp. H keeps that link while it protects its past")
+		"another node has deleted the link `data-H` with this stamp. H keeps that link while it protects its recovery window")
 	LastCopies = ofHost("actual-H/last-copies", list, marsd, Ours, "the deleted resources of which H protects the last copy")
 
 	AllowedUnits = ofMember("resource-R/local-H/units", list, marsdAnd("set-systemd-unit"), 0,

@@ -1,27 +1,27 @@
 package schema
 
-// The comparison of the copies of a resource.
+// Scrubs, which compare the copies of a resource.
 var (
 	Verify = ofResource("resource-R/verify", verifyOrder, marsdAnd("verify, verify-stop"), Ours,
-		"the last order to compare the copies of R. The primary carries it out if TOKEN is higher than that in `verify-run`. A repair "+
+		"the last request for a scrub of R. The primary carries it out if TOKEN is higher than that in `verify-run`. A repair "+
 			"prefers the content of HOST")
 	VerifyInterval = ofResource("resource-R/verify-interval", setting, by("set-verify-interval"), Ours,
-		"the primary orders a verify so many seconds after the last order; 0 or missing: never")
+		"the primary starts a scrub so many seconds after the last request; 0 or missing: never")
 	VerifyRunning = ofResource("resource-R/verify-run", verifyRun, marsd, Ours,
-		"the order that the primary carries out or has finished last. Members read RANGES, or everything, at the mark with the token MARK")
+		"the request that the primary carries out or has finished last. Members read RANGES, or everything, at the barrier with the token MARK")
 	Verified = ofMember("resource-R/verified-H", verifyVerdict, marsd, Ours|Expires,
-		"what the primary has concluded about the copy of H, when that was last proven equal, and where it is known to differ. A sync that "+
+		"what the primary has concluded about the copy of H, when that was last proven equal, and where it is known to differ. A resync that "+
 			"compares the whole disk replaces it by the difference of the primary. A difference stays when H leaves")
 	Differed = ofMember("resource-R/differed-H", position, marsd, Ours|Expires,
-		"the moments of H before this position can have wrong content, because a verify has found its copy different")
+		"the recovery points of H before this position can have wrong content, because a scrub has found its copy different")
 	VerifyScanning = ofMember("resource-R/actual-H/verify-scan", verifyScan, marsd, Ours,
-		"how much of its disk H has read at the mark with the token MARK, and the digest of all of it")
+		"how much of its disk H has read at the barrier with the token MARK, and the digest of all of it")
 	Verifies = ofHost("actual-H/verifies", text, marsd, Ours,
-		"H can take part in a verify while this link equals `buildtag`; older releases do not write it")
+		"H can take part in a scrub while this link equals `buildtag`; older releases do not write it")
 	VerifyOnly = ofMember("resource-R/actual-H/verify-only", jsonType[LogLengths]("JSON object"), marsd, Ours,
-		"logs of H that begin with so many bytes of marks of verify. These count as no writes in a split brain")
+		"logs of H that begin with so many bytes of scrub barriers. These count as no writes in a split brain")
 	RepairKept = ofMember("resource-R/actual-H/repair-kept", text, marsdAnd("cron"), Ours,
-		"the token of the last repair for which H has kept sectors that nothing has decided")
+		"the token of the last repair for which H has kept sectors whose correct content is undecided")
 	RepairUndoable = ofMember("resource-R/actual-H/repair-undo", jsonType[RepairUndo]("JSON object"), marsdAnd("cron"), Ours,
 		"whose overwritten sectors H has kept in its last repair, and why not all of them; since version 0.6")
 	RepairWaits = ofMember("resource-R/actual-H/repair-waits", text, marsd, Ours,
@@ -29,22 +29,22 @@ var (
 	RepairFile = ofMemberKey("resource-R/local-H/repair-TOKEN", file, marsd, 0,
 		"the sectors that a repair has overwritten. `cron` deletes it after `--keep-backup-hours`")
 	DigestsFile = ofMember("resource-R/local-H/verify-digests", file, marsd, EndsWithMember,
-		"a digest of each chunk of the disk of H, while a verify runs")
+		"a digest of each chunk of the disk of H, while a scrub runs")
 
 	VerifyAgreed = ofResource("resource-R/verify-agreed", jsonType[Agreement]("JSON object"), marsd, Ours,
-		"which members remember the digests of the last comparison, and which ranges they leave out; since version 0.6")
+		"which members store the digests of the last scrub as scrub checksums, and which ranges they leave out; since version 0.6")
 	ContentChanged = ofMember("resource-R/actual-H/content-changed", contentChange, marsd, Ours,
-		"where the copy of H contradicts its remembered digests; since version 0.6")
+		"where the copy of H contradicts its scrub checksums; since version 0.6")
 	CopiedFrom = ofMember("resource-R/actual-H/copied-from", jsonType[CopyOrigin]("JSON object"), marsd, Ours,
-		"the source of the last sync that has compared the whole disk of H; since version 0.6")
+		"the source of the initial sync or the last full resync of H; since version 0.6")
 	CopyAsIs = ofMember("resource-R/todo-H/copy-as-is", onOff, by("invalidate"), Ours,
-		"1: the sync of H copies the primary also where that contradicts its remembered digests; since version 0.6")
+		"1: the resync of H copies the primary even where that contradicts its scrub checksums; since version 0.6")
 	AgreedFile = ofMember("resource-R/local-H/agreed", file, marsd, EndsWithMember,
-		"the digests on which all copies have agreed")
+		"the scrub checksums: the digests on which all copies have agreed")
 	NextAgreedFile = ofMember("resource-R/local-H/agreed-new", file, marsd, EndsWithMember,
 		"the next `agreed`, while it is written")
 	AgreedWritesFile = ofMember("resource-R/local-H/agreed-writes", file, marsd, EndsWithMember,
-		"the chunks that were written since the last marks of verify")
+		"the chunks that were written since the last scrub barriers")
 	ScannedFile = ofMember("resource-R/local-H/agreed-scan", file, marsd, EndsWithMember,
 		"the digests of the last scan, until the copies have agreed on them")
 )

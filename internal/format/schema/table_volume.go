@@ -27,7 +27,7 @@ var (
 	VolumeBlockSize = ofResourceKey("resource-R/defaults/block-size-NAME", blockSize, by("add-volume, set-block-size"), Ours,
 		"as `block-size`, for the volume NAME")
 	ConsistentSize = ofMember("resource-R/actual-H/consistent-size", bytes, marsd, Ours,
-		"the volumes of H before this address were consistent when its last sync began. It is ignored if it is older than "+
+		"the volumes of H before this address were consistent when its last resync began. It is ignored if it is older than "+
 			"`skip-check-H`, or larger than `syncstatus-H`")
 	Volume = ofMemberKey("resource-R/actual-H/volume-NAME", volumeState, marsd, Ours,
 		"the volume NAME on H: the size of its disk, and its socket, block device and users")

@@ -2,23 +2,24 @@ package schema
 
 import "mars/internal/format/schema/value"
 
-// Retention and archive as wishes of a resource. For a wish marsd begins or lengthens them, and never does the opposite.
+// The desired retention and archive of a resource. To satisfy them, marsd starts or lengthens a retention or an
+// archive, and never stops or shortens one.
 var (
 	WantedRetention = ofResource("resource-R/defaults/retention", retention, by("set-retention-wish"), Ours,
-		"one member has to keep this past")
+		"the desired retention, which one member has to apply")
 	WantedArchive = ofResource("resource-R/defaults/archive", jsonType[ArchiveWish]("JSON object"), by("set-archive-wish"), Ours,
-		"one member has to write this archive, in its target of that name")
+		"one member has to write this archive, in its backup target of that name")
 	MeetsWishes = ofHost("actual-H/meets-wishes", text, marsd, Ours,
-		"H meets such wishes, and answers `archive-wait`, while this link equals `buildtag`")
+		"H applies these two settings, and answers `archive-wait`, while this link equals `buildtag`")
 	Target = ofHostKey("actual-H/target-NAME", jsonType[TargetState]("JSON object"), marsdAnd("set-target"), Ours,
-		"H has the file of the target NAME. Only that file decides where H writes")
+		"H has the file of the backup target NAME. Only that file decides where H writes")
 	Wishes = ofMember("resource-R/actual-H/wishes", jsonType[WishState]("JSON object"), marsd, Ours,
-		"which retention and archive H has because of a wish, and why it cannot meet one")
+		"which retention and archive H has because of the desired state, and why it cannot satisfy a setting")
 
 	EndedRetention = ofResource("resource-R/defaults/ended-retention", endedSetting, marsdAnd("leave-resource"), Ours,
-		"the only retention has ended with its member")
+		"the only retention stopped when its member left")
 	EndedArchive = ofResource("resource-R/defaults/ended-archive", endedSetting, marsdAnd("leave-resource"), Ours,
-		"an archive has ended with its member")
+		"an archive stopped when its member left")
 
 	ArchiveWait = ofMember("resource-R/todo-H/archive-wait", stamp, by("archive wait"), Ours,
 		"another node waits until the archive of H has all writes")
@@ -37,7 +38,7 @@ type ArchiveWish struct {
 	Lock     int64  `json:"lock,omitempty"`     // seconds
 }
 
-// TargetState is what a node publishes about a named target.
+// TargetState is what a node publishes about a named backup target.
 type TargetState struct {
 	Address  string `json:"address"`
 	Revision string `json:"revision"` // random; it changes with the file
@@ -45,7 +46,8 @@ type TargetState struct {
 	Identities string `json:"identities,omitempty"`
 }
 
-// WishState has the settings that a member has taken from wishes. A setting with another value was typed there.
+// WishState has the settings that a member has taken from the desired state. A setting with another value was typed
+// there.
 type WishState struct {
 	Retention RetentionPolicy `json:"retention,omitzero"`
 	Archive   ArchiveWish     `json:"archive,omitzero"`
@@ -66,11 +68,11 @@ type EndedSetting struct {
 	Target string `json:"target,omitempty"` // the address of an archive
 }
 
-// ArchiveAnswer tells which moment an archive has reached for an ArchiveWait.
+// ArchiveAnswer tells which recovery point an archive has reached for an ArchiveWait.
 type ArchiveAnswer struct {
 	Asked   value.Stamp `json:"asked"`
 	At      string      `json:"at,omitempty"`
 	Time    value.Stamp `json:"time,omitempty"`
-	Stale   string      `json:"stale,omitempty"` // why the moment can lack writes of the primary
+	Stale   string      `json:"stale,omitempty"` // why the recovery point can lack writes of the primary
 	Problem string      `json:"problem,omitempty"`
 }

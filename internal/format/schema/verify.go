@@ -11,7 +11,7 @@ import (
 	"mars/internal/sys/lists"
 )
 
-// VerifyToken identifies an order or a mark. It is a Lamport time, or higher if an earlier token was; 0 is none.
+// VerifyToken identifies a request or a barrier. It is a Lamport time, or higher if an earlier token was; 0 is none.
 type VerifyToken int64
 
 func (t VerifyToken) String() string { return strconv.FormatInt(int64(t), 10) }
@@ -19,25 +19,25 @@ func (t VerifyToken) String() string { return strconv.FormatInt(int64(t), 10) }
 // Stamp returns the time at which the token was made.
 func (t VerifyToken) Stamp() value.Stamp { return value.Stamp(t) }
 
-// VerifyMode tells what an order asks for.
+// VerifyMode tells what a request asks for.
 type VerifyMode string
 
 // The modes.
 const (
 	VerifyCompare VerifyMode = "compare"
 	VerifyRepair  VerifyMode = "repair" // compare, then write the content of the majority to the ranges that differ
-	VerifyForce   VerifyMode = "force"  // as VerifyRepair, but the content of the order's host wins against a majority
-	VerifyStop    VerifyMode = "stop"   // end the verify that runs
+	VerifyForce   VerifyMode = "force"  // as VerifyRepair, but the content of the host of the request wins against a majority
+	VerifyStop    VerifyMode = "stop"   // stop the scrub that runs
 )
 
 // Repairs reports whether the mode allows writes.
 func (m VerifyMode) Repairs() bool { return m == VerifyRepair || m == VerifyForce }
 
-// VerifyOrder asks the primary for a verify.
+// VerifyOrder asks the primary for a scrub.
 type VerifyOrder struct {
 	Token VerifyToken
 	Mode  VerifyMode
-	Host  string // the primary at the time of the order, or the member that it names; its content wins a tie, also after a handover
+	Host  string // the primary at the time of the request, or the member that it names; its content wins a tie, also after a handover
 }
 
 func (o VerifyOrder) String() string { return joinFields(o.Token, o.Mode, o.Host) }
@@ -47,7 +47,7 @@ func parseVerifyOrder(v string) (VerifyOrder, error) {
 	return whole(f.order(), &f)
 }
 
-// VerifyPhase is the stage that a verify has reached.
+// VerifyPhase is the stage that a scrub has reached.
 type VerifyPhase string
 
 // The phases, in their order.
@@ -58,17 +58,17 @@ const (
 	PhaseDone    VerifyPhase = "done"
 )
 
-// VerifyRun is the state of an order that the primary has begun.
+// VerifyRun is the state of a request that the primary has begun.
 type VerifyRun struct {
 	Order VerifyOrder
 	Phase VerifyPhase
-	Began VerifyToken // the Lamport time of the mark at which the whole disks are compared
-	Mark  VerifyToken // the mark of this phase
-	Tries int64       // marks that were written for this phase
+	Began VerifyToken // the Lamport time of the barrier at which the whole disks are compared
+	Mark  VerifyToken // the barrier of this phase
+	Tries int64       // barriers that were written for this phase
 	At    logrecord.Position
 	Only  Spans // what the members read; empty: everything
 
-	Key     VerifyToken // of the digests that members remember; 0: the primary has a version before 0.6
+	Key     VerifyToken // of the digests that members store as scrub checksums; 0: the primary has a version before 0.6
 	KeyOnly bool        // all members know Key, so they compute no second digest
 }
 
@@ -125,13 +125,13 @@ type ScanState string
 
 // The states.
 const (
-	ScanWaits  ScanState = "wait" // the disk has not reached the mark
+	ScanWaits  ScanState = "wait" // the disk has not reached the barrier
 	ScanReads  ScanState = "read"
 	ScanDone   ScanState = "done"
 	ScanFailed ScanState = "no"
 )
 
-// VerifyScan is the progress of one member at a mark.
+// VerifyScan is the progress of one member at a barrier.
 type VerifyScan struct {
 	Mark        VerifyToken
 	State       ScanState
@@ -156,7 +156,7 @@ func parseVerifyScan(v string) (VerifyScan, error) {
 		VerifyReason(f.word()), f.tail()}, &f)
 }
 
-// VerifyOutcome is what one verify has shown about a copy.
+// VerifyOutcome is what one scrub has shown about a copy.
 type VerifyOutcome string
 
 // The outcomes.
@@ -164,7 +164,7 @@ const (
 	CopyEqual     VerifyOutcome = "equal"     // it agrees with the majority everywhere
 	CopyRepaired  VerifyOutcome = "repaired"  // it differed, and is equal now
 	CopyDifferent VerifyOutcome = "different" // it differs, or cannot be read
-	CopyUnproven  VerifyOutcome = "unproven"  // it was read, but no sound copy was there to compare it with
+	CopyUnproven  VerifyOutcome = "unproven"  // it was read, but no intact copy was there to compare it with
 	CopySkipped   VerifyOutcome = "skipped"   // the member did not take part
 )
 
@@ -175,7 +175,7 @@ type DefectKind string
 const (
 	DefectUnreadable  DefectKind = "unreadable"  // the disk cannot read a part
 	DefectOdd         DefectKind = "odd"         // it differs from the majority
-	DefectChanged     DefectKind = "changed"     // no majority is against it, but it contradicts the remembered digests
+	DefectChanged     DefectKind = "changed"     // no majority is against it, but it contradicts the scrub checksums
 	DefectOutnumbered DefectKind = "outnumbered" // it differs from a majority that needs the vote of an unverified copy
 	DefectTie         DefectKind = "tie"         // it differs from another copy, and there is no majority
 )
@@ -186,17 +186,17 @@ const MaxDefectSpans = 8
 // Defect describes where a copy is wrong. Its Kind is empty if nothing is known to be wrong.
 type Defect struct {
 	Kind              DefectKind
-	Found             VerifyToken // the mark
+	Found             VerifyToken // the barrier
 	Bytes, Unreadable int64       // of all ranges, and of those that cannot be read
 	Count             int64       // of all ranges
 	Spans             Spans       // the first ones
 }
 
-// VerifyVerdict is what is known about one copy. Equal and Defect stay when a later verify skips the member.
+// VerifyVerdict is what is known about one copy. Equal and Defect stay when a later scrub skips the member.
 type VerifyVerdict struct {
 	Order    VerifyToken
 	Outcome  VerifyOutcome
-	Equal    VerifyToken // VerifyRun.Began of the last verify that has proven the copy equal
+	Equal    VerifyToken // VerifyRun.Began of the last scrub that has proven the copy equal
 	Repaired int64       // bytes
 	Defect   Defect
 	Reason   VerifyReason
@@ -225,7 +225,7 @@ func (l Spans) String() string {
 	return strings.Join(lists.Map(l, func(s extent.Range) string { return fmt.Sprintf("%d+%d", s.Off, s.Len) }), " ")
 }
 
-// shortLine returns a text that fits into a link beside the other fields of a verify.
+// shortLine returns a text that fits into a link beside the other fields of a scrub.
 func shortLine(text string) string {
 	const most = 400
 	text = oneLine(text)

@@ -1,4 +1,5 @@
-// Package sectorset remembers which sectors of a device were written, in a bounded amount of memory.
+// Package sectorset remembers which sectors of a device were written, in a bounded amount of memory. A resync uses it
+// to prove that a member still has the current content of a sector that its source has lost.
 // docs/internals/LOST-FORMAT.md describes its encoding.
 //
 // # Guarantees

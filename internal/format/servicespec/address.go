@@ -11,7 +11,7 @@ import (
 	"mars/internal/format/input"
 )
 
-// Addresses has the address of a service with the length of its network, by site. It has either sites or AllSites.
+// Addresses has the virtual IP of a service with its prefix length, by site. It has either sites or AllSites.
 type Addresses map[string]netip.Prefix
 
 // AllSites is the key of an address that does not depend on the site.
@@ -51,7 +51,7 @@ func ParseAddresses(text string) (Addresses, error) {
 func parseAddress(text string) (netip.Prefix, error) {
 	prefix, err := netip.ParsePrefix(text)
 	if err != nil || prefix.Bits() == 0 {
-		return prefix, fmt.Errorf("%q is no address with the length of its network, like 192.0.2.10/24", text)
+		return prefix, fmt.Errorf("%q is not an IP address with a prefix length, like 192.0.2.10/24", text)
 	}
 	addr := prefix.Addr()
 	hasReservedEnds := prefix.Bits() < addr.BitLen()-1

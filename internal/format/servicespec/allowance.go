@@ -61,7 +61,7 @@ func (a *Allowance) add(word string) error {
 	return nil
 }
 
-// parseNetwork returns the addresses that a word allows. 192.0.2.10/24 is the address of a service, and allows only itself.
+// parseNetwork returns the addresses that a word allows. 192.0.2.10/24 is a virtual IP, and allows only itself.
 func parseNetwork(word string) (netip.Prefix, error) {
 	if addr, err := netip.ParseAddr(word); err == nil {
 		return addr.Prefix(addr.BitLen())

@@ -20,7 +20,7 @@ func CheckBadBlocks(ctx context.Context, ask AskFunc, ranges extent.Ranges) (end
 	}
 	named, _, err := DecodeExtents(answer, extent.Between(ranges[0].Off, ranges[len(ranges)-1].End()))
 	if err != nil {
-		return end, fmt.Errorf("read the lost ranges of the source: %w", err)
+		return end, fmt.Errorf("read the lost sectors of the source: %w", err)
 	}
 	if found := named.Intersect(ranges); found != nil {
 		return end, &badblocks.Error{Ranges: found}

@@ -1,5 +1,5 @@
-// Package syncquery has the questions that a full sync asks its source, each about many ranges, and their answers.
-// docs/internals/WIRE-PROTOCOL.md describes both.
+// Package syncquery has the queries that the initial sync or a resync sends to its source, and their answers. Each
+// query covers many ranges, which saves round trips. docs/internals/WIRE-PROTOCOL.md describes both.
 package syncquery
 
 import (

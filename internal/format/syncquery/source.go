@@ -8,7 +8,7 @@ import (
 	"mars/internal/storage/extent"
 )
 
-// Source is the device that a full sync copies from.
+// Source is the device that the initial sync or a resync copies from.
 type Source interface {
 	// Ask appends the answer to dst. end is the end of the log, observed after the device was read, and durable. Ask
 	// blocks, is idempotent, and can be called concurrently. With an error it can return the beginning of the answer.
@@ -27,7 +27,7 @@ type zeroSource interface {
 	Zeros(ctx context.Context, off, length int64) (int64, logrecord.Position, error)
 }
 
-// ByRange is the Source of a RangeSource. It takes one query for extents at a time.
+// ByRange adapts a RangeSource to the interface Source. It takes one query for extents at a time.
 type ByRange struct {
 	RangeSource
 	assumed int64 // length of the last extent

@@ -1,4 +1,4 @@
-// Package verifyreport is the part of the JSON reports that describes verify.
+// Package verifyreport is the part of the JSON reports that describes scrubs.
 package verifyreport
 
 import (
@@ -7,13 +7,13 @@ import (
 	"mars/internal/format/schema"
 )
 
-// Report is the state of verify for one resource, as status.Context.Verify derives it. docs/reference/CLI-JSON.md explains the
-// keys.
+// Report is the state of the scrub for one resource, as status.Context.Verify derives it. docs/reference/CLI-JSON.md
+// explains the keys.
 type Report struct {
-	// Phase is "idle", "ordered", or that of the verify that runs.
+	// Phase is "idle", "ordered", or that of the scrub that runs.
 	Phase    string   `json:"phase"`
 	Progress string   `json:"progress"`         // for people; empty if it is idle
-	Interval *float64 `json:"interval_seconds"` // null: verify is not scheduled
+	Interval *float64 `json:"interval_seconds"` // null: no scrub is scheduled
 	Copies   []Copy   `json:"copies"`
 }
 
@@ -26,7 +26,7 @@ const (
 // Copy is what is known about the copy of one member.
 type Copy struct {
 	Host     string               `json:"host"`
-	Outcome  schema.VerifyOutcome `json:"outcome"` // of the last verify; empty: there was none
+	Outcome  schema.VerifyOutcome `json:"outcome"` // of the last scrub; empty: there was none
 	Reason   schema.VerifyReason  `json:"reason"`
 	Text     string               `json:"text"`              // outcome, defect and reason for people
 	EqualAge *float64             `json:"equal_age_seconds"` // null: it was never proven equal
@@ -35,7 +35,7 @@ type Copy struct {
 	Defect   *Defect              `json:"difference"`      // null: none is known
 	Rest     *int64               `json:"remaining_bytes"` // null unless the member reads its disk
 
-	Order int64 `json:"-"` // the token of the order that Outcome belongs to
+	Order int64 `json:"-"` // the token of the request that Outcome belongs to
 }
 
 // Defect tells where a copy differs, or cannot be read.
@@ -55,7 +55,7 @@ type Range struct {
 	Device string `json:"device_name,omitempty"`
 }
 
-// Days returns a span of two days or more in whole days. For a shorter one it returns short(seconds).
+// Days returns a duration of two days or more in whole days. For a shorter one it returns short(seconds).
 func Days(seconds float64, short func(float64) string) string {
 	const day = 24 * 3600
 	if seconds < 2*day {

@@ -1,8 +1,9 @@
 // Package volume maps the volumes of a resource to its address space.
 //
-// A resource has one address space, so its log, full sync, snapshots and verify know no volumes. The space only grows.
-// A new volume gets a segment at its end, and so does a volume that grows. The segments of a removed volume become
-// holes. So an address never changes its meaning, and two layouts of one history differ only in length and in holes.
+// A resource has one address space, so its log, resyncs, snapshots and scrubs need not know about volumes. The space
+// only grows. A new volume gets a segment at its end, and so does a volume that grows. The segments of a removed volume
+// become holes. So an address never changes its meaning, and two layouts of one history differ only in length and in
+// holes.
 package volume
 
 import (

@@ -2,8 +2,9 @@ package volume
 
 import "strings"
 
-// The primary writes a mark into its log when its layout has changed. The token of that mark is the layout record. A
-// replica changes its layout when its replay has reached the record, so a position has one layout on all members.
+// The primary writes a barrier into its log when its layout has changed. The token of that barrier is the layout
+// record. A replica changes its layout when its replay has reached the record, so a position has one layout on all
+// members.
 
 // recordPrefix begins the token of a layout record. The text of the layout follows.
 const recordPrefix = "layout:"

@@ -15,7 +15,7 @@ import (
 // never open the disk.
 const prefix = "volumes="
 
-// MaxText limits the text of a layout, in bytes, for orders that add or enlarge a volume. A removal, which a failover
+// MaxText limits the text of a layout, in bytes, for requests that add or enlarge a volume. A removal, which a failover
 // can need, always fits into value.MaxLink, because it adds the name of one log.
 const MaxText = 900
 

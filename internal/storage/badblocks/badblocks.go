@@ -1,4 +1,5 @@
-// Package badblocks finds and records the ranges of a disk whose content no member could supply. See DESIGN.md.
+// Package badblocks finds and records the ranges of a disk whose content no member could supply, so that reads fail
+// there instead of returning wrong data. The manual calls them lost sectors. See DESIGN.md.
 //
 // # Guarantees
 //
@@ -32,7 +33,7 @@ const (
 // ErrTooMuch says that more than MaxBytes cannot be read.
 var ErrTooMuch = fmt.Errorf("more than %d MiB cannot be read, so the disk counts as failed: %w", MaxBytes>>20, syscall.EIO)
 
-// Error is the error of a read that needs lost ranges. It wraps EIO.
+// Error is the error of a read that needs bad blocks. It wraps EIO.
 type Error struct {
 	Ranges extent.Ranges // not empty
 }

@@ -54,17 +54,17 @@ func load(cfg Config) (document, error) {
 		return empty, nil
 	}
 	if err != nil {
-		return empty, fmt.Errorf("read the lost ranges: %w", err)
+		return empty, fmt.Errorf("read the list of lost sectors: %w", err)
 	}
 	doc, err := decode(content)
 	if err != nil {
-		return empty, fmt.Errorf("read the lost ranges from %s: %w", cfg.Path, err)
+		return empty, fmt.Errorf("read the list of lost sectors from %s: %w", cfg.Path, err)
 	}
 	_ = doc.save(cfg) // the file stays valid, and a file system that takes no writes must not keep the disk closed
 	return doc, nil
 }
 
-// decode returns the document of the first sound half.
+// decode returns the document of the first intact half.
 func decode(content []byte) (doc document, err error) {
 	half := content[:len(content)/2]
 	if !isSound(half) {
@@ -108,12 +108,12 @@ func (d document) save(cfg Config) (err error) {
 		err = vfs.WriteFile(cfg.FS, cfg.Path, append(half, half...), true)
 	}
 	if err != nil {
-		return fmt.Errorf("store the lost ranges: %w", err)
+		return fmt.Errorf("store the list of lost sectors: %w", err)
 	}
 	return nil
 }
 
-// overwrite replaces both halves of the file, which has the content old. One of them is sound at each moment.
+// overwrite replaces both halves of the file, which has the content old. One of them is intact at all times.
 func overwrite(cfg Config, old, half []byte) error {
 	f, err := cfg.FS.OpenFile(cfg.Path, os.O_RDWR, 0)
 	if err != nil {

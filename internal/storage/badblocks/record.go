@@ -13,7 +13,7 @@ import (
 	"mars/internal/sys/wait"
 )
 
-// State has the lost ranges of a disk. Its lists never change.
+// State has the bad blocks of a disk. Its lists never change.
 type State struct {
 	// Missing has the ranges in which the disk returns something else than the content of the device.
 	Missing extent.Ranges `json:"missing,omitempty"`
@@ -136,7 +136,7 @@ func (r *Record) AddMissing(ranges extent.Ranges, read ReadFunc) error {
 		return nil
 	}
 	if r == nil {
-		return errors.New("the disk has no record of lost ranges")
+		return errors.New("the disk has no list of lost sectors")
 	}
 	sums := sumsOfSectors(ranges, read)
 	added := State{Missing: ranges}
@@ -217,7 +217,7 @@ func (r *Record) BeforeWrite(span extent.Range) error {
 	return r.store(r.stored.Load().withoutSums(cut))
 }
 
-// Written ends the loss in a range, after the disk has got new content there. The next Flush stores that.
+// Written clears the bad blocks in a range, after the disk has got new content there. The next Flush stores that.
 func (r *Record) Written(span extent.Range) {
 	known := r.State()
 	if !known.Missing.Overlaps(span) && !known.Unreadable.Overlaps(span) {

@@ -1,5 +1,5 @@
-// Package emptymap stores which blocks of a disk are known to read as zeroes. docs/internals/EMPTY-FORMAT.md describes
-// the file.
+// Package emptymap stores which blocks of a disk are known to read as zeroes. A block device does not report holes, so
+// without the map marsd would have to read all trimmed space. docs/internals/EMPTY-FORMAT.md describes the file.
 //
 // # Guarantees
 //

@@ -42,12 +42,12 @@ type OfflineFingerprint struct {
 	Writes  Digest // the kernel's counts of their written and discarded sectors
 }
 
-// Counts reports whether the kernel has counted all writes between s and a later seal.
+// Counts reports whether the kernel has counted all writes between s and a later fingerprint.
 func (s OfflineFingerprint) Counts(now OfflineFingerprint) bool {
 	return now.Devices == s.Devices && now.Devices != Digest{}
 }
 
-// BrokenBy reports whether a later seal shows a write.
+// BrokenBy reports whether a later fingerprint shows a write.
 func (s OfflineFingerprint) BrokenBy(now OfflineFingerprint) bool {
 	return now.Heads != s.Heads || (s.Counts(now) && now.Writes != s.Writes)
 }

@@ -186,7 +186,8 @@ func (m *Map) Update(label Label, changes iter.Seq[Change]) error {
 	return m.settle(err)
 }
 
-// UpdateInMemory is Update for a full file system. The file has the zero Label until the next Update, and does not grow.
+// UpdateInMemory applies changes while the file system is full. The file has the zero Label until the next Update, and
+// does not grow.
 func (m *Map) UpdateInMemory(changes iter.Seq[Change]) error {
 	records, err := m.apply(changes)
 	m.unsaved += len(records) / spanSize

@@ -89,7 +89,7 @@ func draw(r *rand.Rand) (changes []Change) {
 	return changes
 }
 
-// A power cut at any moment leaves the content and the label of the last Update, or of the running one.
+// A power cut at any time leaves the content and the label of the last Update, or of the running one.
 func TestModelWithPowerCuts(t *testing.T) {
 	r := rand.New(rand.NewPCG(testutil.Seed(t), 1))
 	fsys, m := newMap(t)

@@ -9,11 +9,11 @@ type Owner struct {
 
 	Member   string // changes when the node joins again
 	Start    string // changes when the position of the disk is set without replay
-	Unlogged bool   // a sync or emergency mode can have changed the disk at its present position
+	Unlogged bool   // a resync or emergency mode can have changed the disk at its present position
 	Replaced bool   // it is another disk
 
-	// Accepted changes its result when the disk is accepted without a comparison. That ends the map only if the disk was
-	// closed then. It does not block, and may be nil.
+	// Accepted changes its result when the disk is accepted without a comparison. That invalidates the map only if the
+	// disk was closed then. It does not block, and may be nil.
 	Accepted func() string
 }
 

@@ -86,7 +86,7 @@ func (t *table) apply(s span) (changed bool, err error) {
 	return changed, err
 }
 
-// edit is apply for a part of chunk n.
+// edit applies a change to a part of chunk n.
 func (t *table) edit(n int64, e edit) (changed bool, err error) {
 	c := t.chunks[n]
 	if c == nil {

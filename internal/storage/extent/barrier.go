@@ -10,10 +10,10 @@ import (
 	"mars/internal/format/volume"
 )
 
-// maxToken is the length of the longest token of a mark, in bytes. A layout record can be longer.
+// maxToken is the length of the longest token of a barrier, in bytes. A layout record can be longer.
 const maxToken = 128
 
-// BarrierEntry returns the log entry of a mark. The token has printable ASCII characters and no blank.
+// BarrierEntry returns the log entry of a barrier. The token has printable ASCII characters and no blank.
 func BarrierEntry(token string) (logrecord.Entry, error) {
 	tooLong := len(token) > maxToken && volume.ParseRecord(token) == nil
 	unprintable := strings.ContainsFunc(token, func(r rune) bool { return r <= ' ' || r > '~' })
@@ -25,7 +25,7 @@ func BarrierEntry(token string) (logrecord.Entry, error) {
 	return logrecord.Entry{Code: logrecord.CodeMark, Data: []byte(text + strings.Repeat(" ", -len(text)&7))}, nil
 }
 
-// BarrierOf returns the token of a mark. It is empty for other records, and for a mark of an unknown version.
+// BarrierOf returns the token of a barrier. It is empty for other records, and for a barrier of an unknown version.
 func BarrierOf(rec *logrecord.Record) string {
 	if rec.Code != logrecord.CodeMark {
 		return ""
@@ -43,8 +43,8 @@ func parseBarrier(text string) (token string) {
 	return ""
 }
 
-// endAtBarrier ends the newest layer if its last record is a mark, and reports that. An empty token stands for another
-// record. mu is held.
+// endAtBarrier ends the newest memtable if its last record is a barrier, and reports that. An empty token stands for
+// another record. mu is held.
 func (x *Index) endAtBarrier(token string) bool {
 	if token == "" {
 		return false
@@ -55,7 +55,7 @@ func (x *Index) endAtBarrier(token string) bool {
 	return true
 }
 
-// HasBarrier reports whether a layer ends at a mark that match accepts.
+// HasBarrier reports whether a memtable ends at a barrier that match accepts.
 func (x *Index) HasBarrier(match func(token string) bool) bool {
 	x.mu.RLock()
 	defer x.mu.RUnlock()

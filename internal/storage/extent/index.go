@@ -18,22 +18,22 @@ type Log struct {
 	Index  *Index       // gets its new records
 }
 
-// Memtable indexes the records [start, end) of one log. The newest layer grows. The others are frozen: writeback reads
-// them without a lock. A writeback cycle writes exactly one layer, so afterwards the disk is exactly the log up to the
-// end of that layer, whatever clients have written since.
+// Memtable indexes the records [start, end) of one log. The newest memtable grows. The others are frozen: writeback
+// reads them without a lock. A writeback cycle writes exactly one memtable, so afterwards the disk is exactly the log
+// up to the end of that memtable, whatever clients have written since.
 type Memtable struct {
 	Log        *Log
 	Start, End int64
 	DirtySince time.Time // when it got its first record
 	FrozenAt   time.Time // when it was frozen
-	Barrier    string    // token of the mark that is its last record; "": there is none
+	Barrier    string    // token of the barrier that is its last record; "": there is none
 	Extents    Map
 }
 
-// Empty reports whether the layer has no records.
+// Empty reports whether the memtable has no records.
 func (l *Memtable) Empty() bool { return l.Start == l.End }
 
-// EndPos is the position after the last record of the layer.
+// EndPos is the position after the last record of the memtable.
 func (l *Memtable) EndPos() logrecord.Position {
 	return logrecord.Position{Log: l.Log.Name, Offset: l.End}
 }
@@ -44,8 +44,8 @@ type Piece struct {
 	Log *Log
 }
 
-// Index knows where the newest content of each range is. It is a stack of layers, newest last. A range that is in
-// no layer is on the disk.
+// Index knows where the newest content of each range is. It is a stack of memtables, newest last. A range that is in no
+// memtable is on the disk.
 type Index struct {
 	mu      sync.RWMutex
 	list    []*Memtable // at least one
@@ -59,14 +59,14 @@ type Index struct {
 	room          wait.Signal  // fires when writeback has made progress
 
 	// See Throttle.
-	oldestWritten atomic.Int64 // extents of the oldest layer that are on the disk
+	oldestWritten atomic.Int64 // extents of the oldest memtable that are on the disk
 	writtenBack   atomic.Int64 // extents written back since the start, times oneExtent
 	writerTarget  atomic.Int64 // writtenBack at which the latest throttled writer may go on
 
 	lastAdd atomic.Int64 // when the last record was added, as time since created
 	created time.Time
 
-	wakeBytes   int64 // log bytes in the newest layer at which writeback starts
+	wakeBytes   int64 // log bytes in the newest memtable at which writeback starts
 	wakeBulk    int64 // see Limits
 	wakeExtents int   // extents in it at which writeback starts
 
@@ -76,9 +76,9 @@ type Index struct {
 // Limits bound an Index. An index that is only built and read needs none.
 type Limits struct {
 	Extents   int   // writers wait when the index has so many
-	WakeBytes int64 // log bytes in the newest layer at which writeback starts
-	// WakeBulk is the data in the newest layer at which writeback starts earlier if its extents are large; 0: it does not.
-	// Large writes gain little from waiting, and their log would leave the page cache meanwhile.
+	WakeBytes int64 // log bytes in the newest memtable at which writeback starts
+	// WakeBulk is the data in the newest memtable at which writeback starts earlier if its extents are large; 0: it
+	// does not. Large writes gain little from waiting, and their log would leave the page cache meanwhile.
 	WakeBulk int64
 }
 
@@ -114,7 +114,7 @@ func (x *Index) Idle() time.Duration {
 	return time.Since(x.created) - time.Duration(x.lastAdd.Load())
 }
 
-// add puts a record that ends at end into the newest layer, and reports whether to wake writeback. mu is held.
+// add puts a record that ends at end into the newest memtable, and reports whether to wake writeback. mu is held.
 func (x *Index) add(e Extent, end int64) (wake bool) {
 	l := x.newest()
 	wake = l.Empty()
@@ -132,14 +132,14 @@ func (x *Index) add(e Extent, end int64) (wake bool) {
 	return wake || (!wasLarge && x.Large(l))
 }
 
-// freeze ends the newest layer and starts another one at offset start of log. mu is held.
+// freeze ends the newest memtable and starts another one at offset start of log. mu is held.
 func (x *Index) freeze(log *Log, start int64) {
 	x.newest().FrozenAt = time.Now()
 	x.list = append(x.list, &Memtable{Log: log, Start: start, End: start})
 }
 
-// FreeOldest removes the extents of the oldest layer, l, which are on the disk now. This comes before the new position
-// is published: after that the log of l may be removed.
+// FreeOldest removes the extents of the oldest memtable, l, which are on the disk now. This comes before the new
+// position is published: after that the log of l may be removed.
 func (x *Index) FreeOldest(l *Memtable) {
 	x.mu.Lock()
 	x.count.Add(-int64(l.Extents.Count))
@@ -150,14 +150,14 @@ func (x *Index) FreeOldest(l *Memtable) {
 	x.room.Fire()
 }
 
-// DropOldest removes the oldest layer.
+// DropOldest removes the oldest memtable.
 func (x *Index) DropOldest() {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.list = append(x.list[:0:0], x.list[1:]...)
 }
 
-// Replace replaces all layers by those of other, which is not used afterwards.
+// Replace replaces all memtables by those of other, which is not used afterwards.
 func (x *Index) Replace(other *Index) {
 	fresh := other.list
 	x.mu.Lock()
@@ -175,9 +175,9 @@ func (x *Index) Replace(other *Index) {
 	x.room.Fire()
 }
 
-// JoinTrims joins newer layers to the oldest one, l, up to the last one that has discarded ranges. Layers of a later
-// log stay, because a dirty zone lies in one log. Marks inside the joined layer are dropped: the disk never is at their
-// positions. So the joined layer ends at the first mark that must stay.
+// JoinTrims joins newer memtables to the oldest one, l, up to the last one that has discarded ranges. Memtables of a
+// later log stay, because a dirty zone lies in one log. Barriers inside the joined memtable are dropped: the disk never
+// is at their positions. So the joined memtable ends at the first barrier that must stay.
 func (x *Index) JoinTrims(l *Memtable, stays func(barrier string) bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -222,8 +222,8 @@ func (x *Index) LogAfter(name logrecord.Name) logrecord.Name {
 	return logrecord.Name{}
 }
 
-// Add puts the extent of a record that ends at log offset end into the newest layer, and reports whether to wake
-// writeback. mark is BarrierOf the record: a mark ends the layer.
+// Add puts the extent of a record that ends at log offset end into the newest memtable, and reports whether to wake
+// writeback. barrier is BarrierOf the record: a barrier ends the memtable.
 func (x *Index) Add(e Extent, barrier string, end int64) (wake bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -231,11 +231,11 @@ func (x *Index) Add(e Extent, barrier string, end int64) (wake bool) {
 	return x.endAtBarrier(barrier) || x.endIfLong() || wake
 }
 
-// LimitMemtables makes a layer end when it has so many bytes of log; 0: it does not. The disk is at a log position only
-// between two layers.
+// LimitMemtables makes a memtable end when it has so many bytes of log; 0: it does not. The disk is at a log position
+// only between two memtables.
 func (x *Index) LimitMemtables(bytes int64) { x.memtableBytes.Store(bytes) }
 
-// endIfLong ends the newest layer at the limit of LimitMemtables, and reports that. mu is held.
+// endIfLong ends the newest memtable at the limit of LimitMemtables, and reports that. mu is held.
 func (x *Index) endIfLong() bool {
 	l, limit := x.newest(), x.memtableBytes.Load()
 	if limit == 0 || l.End-l.Start < limit {
@@ -245,11 +245,11 @@ func (x *Index) endIfLong() bool {
 	return true
 }
 
-// servedMemtables is the number of layers from which on AddPlaced ignores LimitMemtables: each one makes the reads of clients
-// slower.
+// servedMemtables is the number of memtables from which on AddPlaced ignores LimitMemtables: each one makes the reads
+// of clients slower.
 const servedMemtables = 16
 
-// AddPlaced is Add for records that a logfile.Writer has appended. It also returns their length in the log.
+// AddPlaced adds the records that a logfile.Writer has appended. It also returns their length in the log.
 func (x *Index) AddPlaced(placed []logrecord.Placed) (logged int64, wake bool) {
 	x.mu.Lock()
 	from := x.newest().End
@@ -268,25 +268,25 @@ func (x *Index) AddPlaced(placed []logrecord.Placed) (logged int64, wake bool) {
 	return to - from, wake
 }
 
-// BeginLog starts a layer at the start of another log.
+// BeginLog starts a memtable at the start of another log.
 func (x *Index) BeginLog(log *Log) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.freeze(log, 0)
 }
 
-// ContinueIn makes log the log of the newest layer, which is a new one if necessary.
+// ContinueIn makes log the log of the newest memtable, which is a new one if necessary.
 func (x *Index) ContinueIn(log *Log) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if top := x.newest(); top.Log.Name == log.Name {
-		top.Log = log // the layer is empty, so no piece refers to the old Log
+		top.Log = log // the memtable is empty, so no piece refers to the old Log
 	} else {
 		x.freeze(log, 0)
 	}
 }
 
-// Oldest returns the oldest layer, frozen. If that is the newest one, too, due decides whether it is frozen now; if
+// Oldest returns the oldest memtable, frozen. If that is the newest one, too, due decides whether it is frozen now; if
 // not, Oldest returns nil. due runs under the lock of the index.
 func (x *Index) Oldest(due func(*Memtable) bool) *Memtable {
 	x.mu.Lock()
@@ -301,13 +301,13 @@ func (x *Index) Oldest(due func(*Memtable) bool) *Memtable {
 	return l
 }
 
-// Large reports whether a layer has reached the size at which writeback starts.
+// Large reports whether a memtable has reached the size at which writeback starts.
 func (x *Index) Large(l *Memtable) bool {
 	bulk := x.wakeBulk > 0 && l.Extents.Bytes >= max(x.wakeBulk, int64(l.Extents.Count)*bulkExtent)
 	return bulk || l.End-l.Start >= x.wakeBytes || l.Extents.Count >= x.wakeExtents
 }
 
-// AfterOldest is the position after the oldest layer, which is frozen. After the last layer of a log, that is the
+// AfterOldest is the position after the oldest memtable, which is frozen. After the last memtable of a log, that is the
 // start of the next log.
 func (x *Index) AfterOldest() logrecord.Position {
 	x.mu.RLock()
@@ -319,7 +319,7 @@ func (x *Index) AfterOldest() logrecord.Position {
 	return l.EndPos()
 }
 
-// Stats describe an Index at one moment.
+// Stats describe an Index at one instant.
 type Stats struct {
 	End       logrecord.Position // after the newest record
 	Memtables int
@@ -328,7 +328,7 @@ type Stats struct {
 	LogBytes  int64 // length of the indexed records in their logs
 }
 
-// Stats returns the sums of all layers.
+// Stats returns the sums of all memtables.
 func (x *Index) Stats() Stats {
 	x.mu.RLock()
 	defer x.mu.RUnlock()

@@ -14,21 +14,22 @@ func (x *Index) Lookup(dst []Piece, off, end int64) []Piece {
 	return dst
 }
 
-// LookupWithBounds is Lookup, and returns between which positions the records of the index were at that moment.
+// LookupWithBounds appends the pieces like Lookup, and also returns the positions between which the records of the
+// index lay at that instant.
 func (x *Index) LookupWithBounds(off, end int64) (pieces []Piece, from, to logrecord.Position) {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
 	return x.lookupFrom(nil, len(x.list)-1, off, end), logrecord.Position{Log: x.list[0].Log.Name, Offset: x.list[0].Start}, x.newest().EndPos()
 }
 
-// LookupOldest is Lookup in the oldest layer alone, and returns the end of that layer.
+// LookupOldest searches the oldest memtable alone, and returns the end of that memtable.
 func (x *Index) LookupOldest(off, end int64) ([]Piece, logrecord.Position) {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
 	return x.lookupFrom(nil, 0, off, end), x.list[0].EndPos()
 }
 
-// lookupFrom is Lookup in layer li and the older ones.
+// lookupFrom searches memtable li and the older ones.
 func (x *Index) lookupFrom(dst []Piece, li int, off, end int64) []Piece {
 	for ; li >= 0; li-- {
 		l := x.list[li]
@@ -74,7 +75,7 @@ func (x *Index) First(off, end int64) Piece {
 			continue
 		}
 		if e.Off > off {
-			end = e.Off // an older layer may have a piece before it
+			end = e.Off // an older memtable may have a piece before it
 			continue
 		}
 		p := Piece{*e, l.Log}
@@ -85,14 +86,14 @@ func (x *Index) First(off, end int64) Piece {
 	return Piece{Extent: Extent{Off: off, Len: end - off}}
 }
 
-// Part has those extents of a layer whose payloads begin in the range [Start, End) of its log.
+// Part has those extents of a memtable whose payloads begin in the range [Start, End) of its log.
 type Part struct {
 	Start, End int64
 	Extents    *Map
 }
 
-// Parts divides a frozen layer into parts of at most window bytes of log, oldest first. Extents without a payload are
-// in the first part. A part is valid until the next one is yielded.
+// Parts divides a frozen memtable into parts of at most window bytes of log, oldest first. Extents without a payload
+// are in the first part. A part is valid until the next one is yielded.
 func (l *Memtable) Parts(window int64) iter.Seq[Part] {
 	return func(yield func(Part) bool) {
 		if l.End-l.Start <= window {

@@ -6,8 +6,8 @@ import (
 	"mars/internal/format/logrecord"
 )
 
-// The outline of an Index outlasts its layers. It tells which sections of the logs cannot have a record for a range, so
-// that a search reads only the others. It takes 2 KiB for 4 MiB of log, or for 1,024 small records.
+// The outline of an Index outlasts its memtables. It tells which sections of the logs cannot have a record for a range,
+// so that a search reads only the others. It takes 2 KiB for 4 MiB of log, or for 1,024 small records.
 
 const (
 	summaryLog      = 4 << 20 // bytes of log at which a summary is full

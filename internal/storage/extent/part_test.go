@@ -8,7 +8,7 @@ import (
 	"mars/internal/testkit/testutil"
 )
 
-// The parts of a layer have each of its extents once, and only payloads of their own range of the log.
+// The parts of a memtable have each of its extents once, and only payloads of their own range of the log.
 func TestParts(t *testing.T) {
 	r := rand.New(rand.NewPCG(testutil.Seed(t), 1))
 	x, end := NewIndex(logrecord.Position{Offset: 500}, Limits{}), int64(500)

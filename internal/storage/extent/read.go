@@ -32,7 +32,7 @@ func (x *Extent) Read(p []byte, log logrecord.Name, mode logrecord.Mode, read fu
 	return x.Extract(p, log, mode, record)
 }
 
-// Extract is Read for the bytes of a whole record.
+// Extract fills p with the content of an extent from the bytes of its whole record, with the checks of Read.
 func (x *Extent) Extract(p []byte, log logrecord.Name, mode logrecord.Mode, record []byte) error {
 	target := x.Off - int64(x.skip)
 	if len(record) == int(x.total) && logrecord.IsSealedWrite(record, target) {
@@ -52,8 +52,8 @@ func (x *Extent) Extract(p []byte, log logrecord.Name, mode logrecord.Mode, reco
 	return nil
 }
 
-// ExtractChecked is Extract for a record whose checksum is known to be right. It does not change record, and reports
-// false unless that is the whole, uncompressed record of the extent.
+// ExtractChecked skips the checksum, for a record that has been verified already. It does not change record, and
+// reports false unless that is the whole, uncompressed record of the extent.
 func (x *Extent) ExtractChecked(p, record []byte) bool {
 	if len(record) != int(x.total) || !logrecord.IsPlainWrite(record, x.Off-int64(x.skip)) {
 		return false

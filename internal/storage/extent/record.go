@@ -46,7 +46,7 @@ func (x *Extent) CheckWithin(size int64, rec *logrecord.Record, log logrecord.Na
 	return nil
 }
 
-// placedExtent is FromRecord for a record that was just appended.
+// placedExtent returns the extent of a record that was just appended.
 func placedExtent(p *logrecord.Placed) Extent {
 	x := Extent{Off: p.Pos, Len: p.Len, Pos: p.DataOffset}
 	switch {

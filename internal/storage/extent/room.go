@@ -76,8 +76,8 @@ func (x *Index) ThrottleCost(n int) int64 {
 }
 
 // Throttle delays a writer of n extents, the longer the fuller the index is, until writers are as fast as the disk.
-// Otherwise the index would fill up to its limit, where all writers wait until a whole layer is written. See awaitRoom
-// for full.
+// Otherwise the index would fill up to its limit, where all writers wait until a whole memtable is written. See
+// awaitRoom for full.
 func (x *Index) Throttle(ctx context.Context, n int, full func() error) error {
 	cost := x.ThrottleCost(n)
 	target := int64(0)
@@ -91,7 +91,7 @@ func (x *Index) Throttle(ctx context.Context, n int, full func() error) error {
 	return x.awaitRoom(ctx, func() bool { return x.writtenBack.Load() >= target || x.ThrottleCost(n) == 0 }, full)
 }
 
-// AddWrittenBack counts n more extents of the oldest layer as written back.
+// AddWrittenBack counts n more extents of the oldest memtable as written back.
 func (x *Index) AddWrittenBack(n int) {
 	x.oldestWritten.Add(int64(n))
 	x.writtenBack.Add(int64(n) * oneExtent)
@@ -108,7 +108,7 @@ func (x *Index) Release(n int) {
 	}
 }
 
-// TryOverdraw is TryReserve with a limit that is a quarter higher.
+// TryOverdraw reserves room like TryReserve, with a limit that is a quarter higher.
 func (x *Index) TryOverdraw(n int) bool { return x.tryReserveIn(n, x.limit+x.limit/4) }
 
 // Waiters is the number of callers that wait for room.
@@ -117,7 +117,7 @@ func (x *Index) Waiters() int64 { return x.waiters.Load() }
 // WakeWaiters makes the callers that wait for room check again whether to go on waiting.
 func (x *Index) WakeWaiters() { x.room.Fire() }
 
-// BeginWriteback notes that the oldest layer is written from its start.
+// BeginWriteback notes that the oldest memtable is written from its start.
 func (x *Index) BeginWriteback() { x.oldestWritten.Store(0) }
 
 // WrittenBack grows with each extent that is written back.

@@ -188,7 +188,7 @@ func (l *Loan) join(next *Loan) {
 
 func (t *Tail) isLarge(n int) bool { return int64(n) >= t.blockSize/largeShare }
 
-// claimForCopy is claim for n fetched bytes.
+// claimForCopy lends the memory for n fetched bytes; see claim.
 func (t *Tail) claimForCopy(log logrecord.Name, off int64, n int) Loan {
 	t.mu.Lock()
 	defer t.mu.Unlock()

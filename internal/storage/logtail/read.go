@@ -49,7 +49,7 @@ func (l *Loan) end() int64 { return l.off + int64(len(l.Bytes)) }
 // Return ends the loan, and makes it empty.
 func (l *Loan) Return() { l.returnChecked(0) }
 
-// returnChecked is Return by a reader that has verified the records in the first n bytes.
+// returnChecked returns the loan of a reader that has verified the records in its first n bytes.
 func (l *Loan) returnChecked(n int) {
 	if l.block == nil {
 		return
@@ -74,8 +74,8 @@ func (t *Tail) Copy(log logrecord.Name, p []byte, off int64) (n int) {
 	return n
 }
 
-// ReadExtent fills p with the content of an extent of a log. It reports false unless a sound record with that data is in
-// memory.
+// ReadExtent fills p with the content of an extent of a log. It reports false unless an intact record with that data is
+// in memory.
 func (t *Tail) ReadExtent(p []byte, log logrecord.Name, mode logrecord.Mode, x *extent.Extent) bool {
 	if !x.HasData() {
 		return false

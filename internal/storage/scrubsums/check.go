@@ -13,7 +13,7 @@ type Cluster interface {
 	// Replace reports the chunk at an offset as changed, and fills p from one member after the other until isRight returns
 	// true. It returns whether that has happened, and blocks for a limited time.
 	Replace(ctx context.Context, p []byte, off int64, isRight func() bool) bool
-	// Overrule reports whether the administrator has ordered a sync to copy the chunk as it is. It does not block.
+	// Overrule reports whether the administrator has told a resync to copy the chunk as it is. It does not block.
 	Overrule(chunk extent.Range) bool
 	// MayJudge reports whether the digests of other members can apply to the present content of the disk. It does not block.
 	MayJudge() bool
@@ -26,7 +26,7 @@ type Content interface {
 	Extent(off, end int64) (length int64, zero bool, err error)
 }
 
-// CheckDevice returns the present content of the device as the source of a sync. A chunk that contradicts its digest
+// CheckDevice returns the present content of the device as the source of a resync. A chunk that contradicts its digest
 // comes from a member that has it right, or else stays as it is. A nil Store checks nothing.
 func (l *Store) CheckDevice(ctx context.Context, device Content) Content {
 	if l == nil {
@@ -35,7 +35,7 @@ func (l *Store) CheckDevice(ctx context.Context, device Content) Content {
 	return checked{Store: l, ctx: ctx, source: device, forSync: true, sharesDisk: func(extent.Range) bool { return true }}
 }
 
-// CheckSnapshot is CheckDevice for the source of a clone or a backup.
+// CheckSnapshot returns the content of a snapshot as the source of a clone or a backup, with the checks of CheckDevice.
 func (l *Store) CheckSnapshot(ctx context.Context, snap *snapshot.Snapshot) Content {
 	if l == nil {
 		return snap
@@ -44,7 +44,7 @@ func (l *Store) CheckSnapshot(ctx context.Context, snap *snapshot.Snapshot) Cont
 	return checked{Store: l, ctx: ctx, source: snap, sharesDisk: sharesDisk}
 }
 
-// checked is a Content that compares its source with the remembered digests.
+// checked is a Content that compares its source with the scrub checksums.
 type checked struct {
 	*Store
 	ctx        context.Context

@@ -8,7 +8,7 @@ import (
 	"mars/internal/sys/wait"
 )
 
-// A chunk that was found sound is not read again for the other parts of it that follow soon.
+// A chunk that was found intact is not read again for the other parts of it that follow soon.
 const (
 	soundChunks = 64
 	soundFor    = 10 * time.Second
@@ -17,7 +17,7 @@ const (
 // checkState is what the checks of all sources have in common.
 type checkState struct {
 	mu    wait.Mutex
-	table *index   // of the remembered digests; nil: not read yet
+	table *index   // of the scrub checksums; nil: not read yet
 	wrong chunkSet // found so since table was read
 	sound []soundChunk
 }
@@ -35,7 +35,7 @@ func (l *Store) replaceTable() error {
 	return l.cfg.FS.Rename(l.cfg.Temporary, l.cfg.Remembered)
 }
 
-// digest is the remembered sum of a chunk at a mark.
+// digest is the scrub checksum of a chunk at a barrier.
 type digest struct {
 	extent.Range
 	barrier string
@@ -70,8 +70,8 @@ func (l *Store) nextDigest(r extent.Range, onlyData bool) (digest, bool) {
 	return digest{}, false
 }
 
-// holds reports whether the device has had no write to the chunk of a digest since its mark. Writeback records a write
-// before the disk has it, so the disk is asked first.
+// holds reports whether the device has had no write to the chunk of a digest since its barrier. Writeback records a
+// write before the disk has it, so the disk is asked first.
 func (l *Store) holds(d digest) bool {
 	l.mu.Lock()
 	disk := l.disk

@@ -21,7 +21,7 @@ const (
 	minAppended   = 16 << 10  // bytes that are appended before the file is replaced, or its length if that is more
 )
 
-// record tells which chunks were written after each of the last marks. Its file has one line with all of that, and a
+// record tells which chunks were written after each of the last barriers. Its file has one line with all of that, and a
 // further line for each change.
 type record struct {
 	label
@@ -43,10 +43,10 @@ type label struct {
 	Edited bool `json:"edited,omitempty"`
 }
 
-// interval has the writes from a mark up to the next one.
+// interval has the writes from a barrier up to the next one.
 type interval struct {
 	barrier string
-	at      string // the position of the mark, with the identity of its log
+	at      string // the position of the barrier, with the identity of its log
 	written chunkSet
 	unsaved chunkSet // the part of written that the file lacks
 }
@@ -78,7 +78,7 @@ type storedInterval struct {
 	Written []byte `json:"written"`
 }
 
-// since returns the periods from a mark on; nil if the record does not reach back to it.
+// since returns the intervals from a barrier on; nil if the record does not reach back to it.
 func (r *record) since(barrier string) []*interval {
 	first := slices.IndexFunc(r.intervals, func(p *interval) bool { return p.barrier == barrier })
 	if first < 0 {
@@ -87,7 +87,7 @@ func (r *record) since(barrier string) []*interval {
 	return r.intervals[first:]
 }
 
-// dropBefore drops the periods before a mark, and reports whether the record has that mark.
+// dropBefore drops the intervals before a barrier, and reports whether the record has that barrier.
 func (r *record) dropBefore(barrier string) bool {
 	needed := r.since(barrier)
 	if needed != nil {
@@ -96,7 +96,7 @@ func (r *record) dropBefore(barrier string) bool {
 	return needed != nil
 }
 
-// newest returns nil if there is no period.
+// newest returns nil if there is no interval.
 func (r *record) newest() *interval {
 	if len(r.intervals) == 0 {
 		return nil
@@ -104,7 +104,7 @@ func (r *record) newest() *interval {
 	return r.intervals[len(r.intervals)-1]
 }
 
-// begin adds a period. The oldest one stays, because the remembered digests belong to its mark.
+// begin adds an interval. The oldest one stays, because the scrub checksums belong to its barrier.
 func (r *record) begin(p *interval) {
 	if len(r.intervals) == maxIntervals {
 		r.intervals[0].written.addSet(r.intervals[1].written)
@@ -145,7 +145,7 @@ func (r *record) appendToFile(fsys vfs.FS, path string) error {
 	return r.appendLine(fsys, path, vfs.File.Datasync)
 }
 
-// appendWithoutSync is appendToFile for a line that a power cut may lose. The next durable line makes it durable.
+// appendWithoutSync appends a line that a power cut may lose. The next durable line makes it durable.
 func (r *record) appendWithoutSync(fsys vfs.FS, path string) error {
 	return r.appendLine(fsys, path, func(vfs.File) error { return nil })
 }

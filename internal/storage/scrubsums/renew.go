@@ -11,14 +11,14 @@ import (
 	"mars/internal/storage/extent"
 )
 
-// A verify calls Scan, Review and Adopt on each member, in this order. Each call can be repeated.
+// A scrub calls Scan, Review and Adopt on each member, in this order. Each call can be repeated.
 
-// Scan returns the Writer for the sums that this member reads at a mark. It continues an interrupted scan.
+// Scan returns the Writer for the sums that this member reads at a barrier. It continues an interrupted scan.
 func (l *Store) Scan(barrier string, key Key, size int64) *Writer {
 	return openWriter(l.cfg.FS, l.cfg.Scanned, 0, header{gridOf(size), barrier, key})
 }
 
-// Review moves the remembered digests to the mark of a scan. It drops those of the chunks that were written before the
+// Review moves the scrub checksums to the barrier of a scan. It drops those of the chunks that were written before the
 // barrier, or that touch removed volumes. It calls changed for each chunk in which the scan contradicts its digest.
 func (l *Store) Review(barrier string, removed extent.Ranges, changed func(extent.Range)) error {
 	return l.renew(barrier, func(chunk extent.Range, remembered, scanned Sum) Sum {
@@ -32,8 +32,8 @@ func (l *Store) Review(barrier string, removed extent.Ranges, changed func(exten
 	})
 }
 
-// Adopt remembers the sums of the scan at a mark, because all copies have agreed outside of the disputed ranges. A digest
-// that the scan contradicts is replaced only with accept.
+// Adopt stores the sums of the scan at a barrier, because all copies have agreed outside of the disputed ranges. A
+// digest that the scan contradicts is replaced only with accept.
 func (l *Store) Adopt(barrier string, disputed extent.Ranges, accept bool) error {
 	if len(disputed) == 0 {
 		l.clearEdited(barrier)
@@ -57,13 +57,13 @@ func (l *Store) Edited() bool {
 func (l *Store) clearEdited(barrier string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.record.since(barrier) != nil { // else the edit has come after the mark
+	if l.record.since(barrier) != nil { // else the edit has come after the barrier
 		l.record.Edited = false
 	}
 }
 
-// renew replaces the remembered digests by a table for a mark, with the sums that choose returns. It does nothing without
-// the scan at that mark, or if the record of writes has had a gap since.
+// renew replaces the scrub checksums by a table for a barrier, with the sums that choose returns. It does nothing
+// without the scan at that barrier, or if change tracking has had a gap since.
 func (l *Store) renew(barrier string, choose func(chunk extent.Range, remembered, scanned Sum) Sum) error {
 	l.renewing.Lock()
 	defer l.renewing.Unlock()
@@ -96,7 +96,7 @@ func (l *Store) reachesBackTo(barrier string) bool {
 	return l.record.since(barrier) != nil
 }
 
-// writtenBetween returns the chunks that were written between the marks of two tables, and whether that is recorded.
+// writtenBetween returns the chunks that were written between the barriers of two tables, and whether that is recorded.
 func (l *Store) writtenBetween(old *Reader, next header) (written chunkSet, recorded bool) {
 	if old == nil {
 		return written, false
@@ -113,7 +113,7 @@ func (l *Store) writtenBetween(old *Reader, next header) (written chunkSet, reco
 	return written, false
 }
 
-// install makes the temporary table the remembered one, and then drops the writes before its mark.
+// install makes the temporary table the remembered one, and then drops the writes before its barrier.
 func (l *Store) install(barrier string) error {
 	if err := l.replaceTable(); err != nil {
 		return err
@@ -138,10 +138,10 @@ const (
 	Scanned    Table = "scanned"
 )
 
-// ReadTable fills p from the file of a table, and returns the length of the file. The error is fs.ErrNotExist unless the
-// table belongs to the mark.
+// ReadTable fills p from the file of a table, and returns the length of the file. The error is fs.ErrNotExist unless
+// the table belongs to the barrier.
 func (l *Store) ReadTable(table Table, barrier string, p []byte, off int64) (length int64, err error) {
-	missing := fmt.Errorf("table %q at the mark %s: %w", table, barrier, fs.ErrNotExist)
+	missing := fmt.Errorf("table %q at the barrier %s: %w", table, barrier, fs.ErrNotExist)
 	path, known := map[Table]string{Remembered: l.cfg.Remembered, Scanned: l.cfg.Scanned}[table]
 	if !known {
 		return 0, missing
@@ -154,7 +154,7 @@ func (l *Store) ReadTable(table Table, barrier string, p []byte, off int64) (len
 	if h, ok := readHeader(io.NewSectionReader(file, 0, headerSize)); !ok || h.barrier != barrier {
 		return 0, missing
 	}
-	n, _ := file.ReadAt(p, off) // a bad sector must not stop the verify, so the Reader gets it as a damaged frame
+	n, _ := file.ReadAt(p, off) // a bad sector must not stop the scrub, so the Reader gets it as a damaged frame
 	clear(p[n:])
 	return file.Size()
 }

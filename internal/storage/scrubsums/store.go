@@ -23,7 +23,7 @@ type Config struct {
 	Log *slog.Logger
 
 	// The paths of the files, which share a directory.
-	Record     string // the record of writes
+	Record     string // the file of change tracking
 	Remembered string // the table of the agreed digests
 	Scanned    string // the table of the last scan
 	Temporary  string // the next Remembered
@@ -42,16 +42,16 @@ type Disk interface {
 	OfflineFingerprint() (emptymap.OfflineFingerprint, error)
 	// Images returns the times of the volumes that are image files.
 	Images() ([]ImageTimes, error)
-	// FinalImages is Images for a disk that is not written any more. The times are durable, and each later write changes
-	// them.
+	// FinalImages returns the times for a disk that is not written any more. The times are durable, and each later
+	// write changes them.
 	FinalImages() ([]ImageTimes, error)
-	// Heads returns the ranges whose content a seal covers.
+	// Heads returns the ranges whose content a fingerprint covers.
 	Heads() extent.Ranges
 	// HasPresent reports whether all of a range belongs to volumes, and has no logged write that the disk lacks.
 	HasPresent(extent.Range) bool
 }
 
-// Store has the remembered digests of one member. It is safe for concurrent use. Its engine calls the methods in this
+// Store has the scrub checksums of one member. It is safe for concurrent use. Its engine calls the methods in this
 // file, and Idle.
 type Store struct {
 	cfg Config
@@ -130,7 +130,7 @@ func (l *Store) findGap(end lineage.LogPoint, now emptymap.OfflineFingerprint, u
 	case unlogged:
 		return errUnlogged
 	case !slices.Contains(stored.Ends[:], end.String()):
-		return fmt.Errorf("the record of writes ends at %s, and the disk is at %v", stored.Ends[1], end)
+		return fmt.Errorf("change tracking ends at %s, and the disk is at %v", stored.Ends[1], end)
 	}
 	return nil
 }
@@ -142,14 +142,15 @@ func (l *Store) expectWrites(previous string, end lineage.LogPoint) {
 	l.record.Images = new(imageFingerprint)
 }
 
-// noteHeads keeps the part of a seal that outlasts other writes, so it reveals an fsck after a crash. mu is held.
+// noteHeads keeps the part of a fingerprint that outlasts other writes, so it reveals an fsck after a crash. mu is
+// held.
 func (l *Store) noteHeads(now emptymap.OfflineFingerprint) {
 	l.record.Seal = emptymap.OfflineFingerprint{Heads: now.Heads}
 	l.headsOf = l.disk.Identity()
 }
 
-// Settle is called after each cycle of writeback. It renews the seal if the heads of the disk have changed. After a crash
-// before that, the disk counts as edited.
+// Settle is called after each cycle of writeback. It renews the fingerprint if the heads of the disk have changed.
+// After a crash before that, the disk counts as edited.
 func (l *Store) Settle() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -176,7 +177,7 @@ func (l *Store) Detach(fingerprint bool) {
 	l.record = record{}
 }
 
-// Barrier is called when the disk of a device of size bytes is exactly at a mark of verify.
+// Barrier is called when the disk of a device of size bytes is exactly at a scrub barrier.
 func (l *Store) Barrier(barrier string, at lineage.LogPoint, size int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -219,8 +220,8 @@ func (l *Store) Move(end lineage.LogPoint) {
 	l.store(l.record.appendToFile)
 }
 
-// WritingUnlogged is called before emergency mode or a sync writes ranges. That voids the digests, unless the ranges were
-// added to the device after the last mark.
+// WritingUnlogged is called before emergency mode or a resync writes ranges. That voids the digests, unless the ranges
+// were added to the device after the last barrier.
 func (l *Store) WritingUnlogged(ranges iter.Seq2[int64, int64]) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -243,7 +244,7 @@ func (l *Store) store(write func(vfs.FS, string) error) {
 // void forgets all digests. If the files stay, the next Attach finds the gap by their label. mu is held.
 func (l *Store) void(why error) {
 	if l.record.newest() != nil {
-		l.cfg.Log.Info("the remembered digests are void until the next verify", logkey.Err, why)
+		l.cfg.Log.Info("the scrub checksums are invalid until the next scrub", logkey.Err, why)
 	}
 	l.record.intervals = nil
 	for _, path := range []string{l.cfg.Record, l.cfg.Remembered} {

@@ -12,7 +12,7 @@ import (
 	"mars/internal/testkit/testutil"
 )
 
-// A write voids the digest of its chunk until a verify has a later mark. Verifies that never end lose no write.
+// A write voids the digest of its chunk until a scrub has a later barrier. Scrubs that never end lose no write.
 func TestWritesVoidTheirChunks(t *testing.T) {
 	w := newWorld(t)
 	w.wantKnown("012345")
@@ -173,7 +173,7 @@ func TestPowerCuts(t *testing.T) {
 	}
 }
 
-// After a power cut at any step of a verify, the digests also outlast further verifies that never end.
+// After a power cut at any step of a scrub, the digests also outlast further scrubs that never end.
 func TestPowerCutInVerify(t *testing.T) {
 	for step, wasCut := uint64(1), true; wasCut; step++ {
 		w := newWorld(t)

@@ -34,7 +34,7 @@ type Sum uint64
 // Unknown stands for a missing Sum.
 const Unknown Sum = 1
 
-// Key selects the hash function of a resource. It stays from one verify to the next.
+// Key selects the hash function of a resource. It stays from one scrub to the next.
 type Key int64
 
 // Hasher computes the sums of a Key. It is safe for concurrent use.

@@ -10,7 +10,7 @@ import (
 	"mars/internal/storage/extent"
 )
 
-// A table is a file with a Sum for each chunk of a device at a mark. It has a header and frames.
+// A table is a file with a Sum for each chunk of a device at a barrier. It has a header and frames.
 const (
 	tableMagic   = "MARSsums"
 	tableVersion = 1
@@ -116,7 +116,7 @@ type Reader struct {
 	header
 	in      *bufio.Reader
 	current frame
-	read    int64 // bytes of the header and of the sound frames so far
+	read    int64 // bytes of the header and of the intact frames so far
 	ended   bool
 }
 

@@ -84,7 +84,7 @@ func FuzzFiles(f *testing.F) {
 	})
 }
 
-// The files of a full device of 10 TiB take at most 128 MiB, also during a verify and with the most scattered writes.
+// The files of a full device of 10 TiB take at most 128 MiB, also during a scrub and with the most scattered writes.
 func TestSizeOfTenTiB(t *testing.T) {
 	const tables, records = 3, 3 // a record grows to twice its size before it is replaced
 	h := header{gridOf(10 << 40), "7", 5}

@@ -121,7 +121,7 @@ func (w *world) write(off int64) {
 	}
 }
 
-// scan reads the disk at a new mark. After a power cut it has no effect.
+// scan reads the disk at a new barrier. After a power cut it has no effect.
 func (w *world) scan() (barrier string) {
 	w.publish()
 	barrier = fmt.Sprint(w.at.Offset)

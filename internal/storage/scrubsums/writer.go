@@ -25,7 +25,7 @@ type Writer struct {
 	runSum Sum
 }
 
-// openWriter continues a table that has header h after its last sound frame, and replaces any other. flag is added to
+// openWriter continues a table that has header h after its last intact frame, and replaces any other. flag is added to
 // those of OpenFile.
 func openWriter(fsys vfs.FS, path string, flag int, h header) *Writer {
 	file, err := fsys.OpenFile(path, os.O_RDWR|os.O_CREATE|flag, 0o600)

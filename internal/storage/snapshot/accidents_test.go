@@ -78,7 +78,7 @@ func testLateMount(t *testing.T, mountAfter time.Duration) {
 	must(t, errors.Join(hasContent(w.Get("kept"), want), w.opens(last), w.checkTimeline(5)))
 }
 
-// The spare copy replaces a damaged catalog, unless it lacks a period.
+// The spare copy replaces a damaged catalog, unless it lacks a delta.
 func TestSpareCatalog(t *testing.T) {
 	w := newWorld(t, testutil.Seed(t))
 	_, want := w.take(Spec{Name: "a"})
@@ -167,7 +167,8 @@ func TestMergeWithoutRoom(t *testing.T) {
 	}
 }
 
-// Moments expire by elapsed time: not after a jump of the clock, and not while a protected past gets no data.
+// Recovery points expire by elapsed time: not after a jump of the clock, and not while a protected recovery window gets no
+// data.
 func TestExpiryByElapsedTime(t *testing.T) {
 	const year = 365 * 24 * 3600
 	var uptime time.Duration
@@ -227,7 +228,8 @@ func (h hanging) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File, er
 	return h.FS.OpenFile(name, flag, perm)
 }
 
-// A directory that hangs holds writeback only until a deadline. Readers and a protected past wait, and lose nothing.
+// A directory that hangs holds writeback only until a deadline. Readers and a protected recovery window wait, and lose
+// nothing.
 func TestDirectoryHangs(t *testing.T) {
 	for _, waiter := range []string{"writeback", "protected writeback", "reader"} {
 		synctest.Test(t, func(t *testing.T) {
@@ -275,7 +277,7 @@ func (f *filling) FreeSpace(string) (free, total int64, err error) {
 	return 1 << 30, 1 << 30, nil
 }
 
-// Writeback of a protected past waits for space, before the log is kept and before old data is saved.
+// Writeback of a protected recovery window waits for space, before the log is kept and before old data is saved.
 func TestProtectedRecoveryWindowWaitsForSpace(t *testing.T) {
 	for n := 1; n <= 2; n++ {
 		synctest.Test(t, func(t *testing.T) {

@@ -14,10 +14,10 @@ const (
 	batchUpdates = 8 << 10
 )
 
-// errDeltaEnded: the snapshots of the period that a batch writes have ended to make room.
-var errDeltaEnded = errors.New("the period has ended")
+// errDeltaEnded: the snapshots of the delta that a batch writes were dropped to make room.
+var errDeltaEnded = errors.New("the delta was dropped")
 
-// batch adds blocks to a period. Store.change is held.
+// batch adds blocks to a delta. Store.change is held.
 type batch struct {
 	store   *Store
 	to      *delta
@@ -26,7 +26,7 @@ type batch struct {
 	placed  int      // so many of the first updates are complete
 	cached  int64    // first slot whose data may be in the page cache
 	changed bool     // finish has to wait for readers
-	forSync bool     // a full sync overwrites the blocks
+	forSync bool     // a resync overwrites the blocks
 }
 
 func (s *Store) newBatch(to *delta) *batch {
@@ -113,7 +113,7 @@ func (b *batch) writeBuffer() error {
 	return nil
 }
 
-// checkRoom returns errNoRoom if the buffer has to wait for space, and ErrSyncPaused if its full sync has to stop.
+// checkRoom returns errNoRoom if the buffer has to wait for space, and ErrSyncPaused if its resync has to stop.
 func (b *batch) checkRoom() error {
 	s := b.store
 	bytes := int64(len(b.buf))

@@ -62,15 +62,15 @@ type blockMap interface {
 	commit(updates []update, readers sync.Locker) error
 }
 
-// blockFile is a sparse set of blocks of a device: a period, or the scratch space of a snapshot. It has a header, a map,
-// and slots with data. It keeps none of them in memory. The owner allows one writer at a time.
+// blockFile is a sparse set of blocks of a device: a copy-on-write delta, or the scratch space of a snapshot. It has a
+// header, a map, and slots with data. It keeps none of them in memory. The owner allows one writer at a time.
 type blockFile struct {
 	path    string
 	file    vfs.File // nil: not opened
 	id      uint64
 	size    int64      // of the device
 	inPlace bool       // slots are overwritten, so the checksums of entries do not cover their data
-	sums    *sumFile   // covers that data; nil for a period
+	sums    *sumFile   // covers that data; nil for a delta
 	list    *entryList // nil: the file has a table
 
 	mapStart, dataStart int64

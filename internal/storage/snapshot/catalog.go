@@ -23,7 +23,7 @@ const (
 	catalogName  = "snapshots"
 	spareName    = "snapshots-spare" // a second copy of the catalog
 	positionName = "snapshots-position"
-	oldSuffix    = "old" // of a period
+	oldSuffix    = "old" // of a delta
 	newSuffix    = "new" // of scratch space
 	sumSuffix    = "sum" // of its checksums
 )
@@ -37,11 +37,11 @@ const maxCatalog = 2 * (maxPoints + MaxRestorePoints) * maxSegments * 512
 // The versions of a catalog. It gets the lowest one that fits.
 const (
 	firstVersion  = 1
-	windowVersion = 2 // it has retention, or snapshots of the past
-	listVersion   = 3 // it has a period of listFormat
+	windowVersion = 2 // it has retention, or point-in-time snapshots
+	listVersion   = 3 // it has a delta of listFormat
 )
 
-// catalog is the stored list of periods and snapshots, both oldest first.
+// catalog is the stored list of deltas and snapshots, both oldest first.
 type catalog struct {
 	Version   int      `json:"version"`
 	Periods   []delta  `json:"periods"`
@@ -57,9 +57,9 @@ type catalog struct {
 type record struct {
 	Info
 	Position string `json:"position"`
-	Period   uint64 `json:"period,omitempty"` // 0: it has ended
+	Period   uint64 `json:"period,omitempty"` // 0: it was dropped
 	Released int64  `json:"released,omitempty"`
-	ID       uint64 `json:"id,omitempty"`            // of a snapshot that shares the period of a point
+	ID       uint64 `json:"id,omitempty"`            // of a snapshot that shares the delta of a base snapshot
 	Mixture  bool   `json:"inside_rewind,omitempty"` // see InsideRewind
 	windowFields
 }
@@ -67,7 +67,7 @@ type record struct {
 // fileID returns the number of the scratch file.
 func (r record) fileID() uint64 { return cmp.Or(r.ID, r.Period) }
 
-// ids returns the numbers of all periods, snapshots and segments in ascending order.
+// ids returns the numbers of all deltas, snapshots and segments in ascending order.
 func (c *catalog) ids() (list []uint64) {
 	for _, p := range c.Periods {
 		list = append(list, p.ID)
@@ -82,7 +82,7 @@ func (c *catalog) ids() (list []uint64) {
 	return slices.DeleteFunc(slices.Compact(list), func(id uint64) bool { return id == 0 })
 }
 
-// timeline returns the points and marks, without their files.
+// timeline returns the base snapshots and restore points, without their files.
 func (c *catalog) timeline() timeline.Timeline {
 	t := timeline.Timeline{Policy: c.Retention, Loss: c.Loss}
 	for _, r := range c.Snapshots {
@@ -93,15 +93,15 @@ func (c *catalog) timeline() timeline.Timeline {
 
 func (s *Store) dir(p *delta) string { return cmp.Or(p.Dir, s.cfg.StateDir) }
 
-// path returns a file in the directory of a period.
+// path returns a file in the directory of a delta.
 func (s *Store) path(p *delta, id uint64, suffix string) string {
 	return filepath.Join(s.dir(p), fileName(id, suffix))
 }
 
 func fileName(id uint64, suffix string) string { return fmt.Sprintf("snapshot-%d.%s", id, suffix) }
 
-// store writes the catalog, and then removes files that it no longer names. If it cannot write the catalog, it ends all
-// snapshots. It fails only if a later Open could still take an ended snapshot for a live one. change is held.
+// store writes the catalog, and then removes files that it no longer names. If it cannot write the catalog, it drops
+// all snapshots. It fails only if a later Open could still take a dropped snapshot for a live one. change is held.
 func (s *Store) store(unused ...*blockFile) error {
 	defer s.cfg.Changed()
 	err := s.writeCatalog()
@@ -118,7 +118,7 @@ func (s *Store) store(unused ...*blockFile) error {
 	s.window.stored()
 	s.startMerging()
 	if err != nil {
-		return fmt.Errorf("store that the snapshots have ended: %w", err)
+		return fmt.Errorf("record that the snapshots were dropped: %w", err)
 	}
 	return nil
 }
@@ -249,8 +249,8 @@ func readCatalog(fsys vfs.FS, dir string) (catalog, error) {
 	return c, err
 }
 
-// namesAllDeltas reports whether the directories of the catalog have no further period. Version 0.3 adds periods
-// without writing the spare copy.
+// namesAllDeltas reports whether the directories of the catalog have no further delta. Version 0.3 adds deltas without
+// writing the spare copy.
 func (c *catalog) namesAllDeltas(fsys vfs.FS, stateDir string) bool {
 	dirs, named := map[string]bool{stateDir: true}, make(map[string]bool)
 	for _, p := range c.Periods {
@@ -303,7 +303,7 @@ func (c *catalog) check() (err error) {
 	for i, p := range c.Periods {
 		follows := i == 0 || (p.ID > c.Periods[i-1].ID && p.Size >= c.Periods[i-1].Size)
 		if p.ID == 0 || p.Size <= 0 || !follows {
-			return fmt.Errorf("period %d does not follow the one before it", p.ID)
+			return fmt.Errorf("delta %d does not follow the one before it", p.ID)
 		}
 	}
 	var last uint64
@@ -317,11 +317,11 @@ func (c *catalog) check() (err error) {
 		}
 		k, found := slices.BinarySearchFunc(c.Periods, r.Period, func(p delta, id uint64) int { return cmp.Compare(p.ID, id) })
 		fits := found && r.Period >= last && r.Size >= c.Periods[k].Size
-		if fits && r.ID == 0 { // it does not share the period of another snapshot
+		if fits && r.ID == 0 { // it does not share the delta of another snapshot
 			fits = r.Period != last && r.Size == c.Periods[k].Size
 		}
 		if !fits {
-			return fmt.Errorf("snapshot %q has no period", r.Name)
+			return fmt.Errorf("snapshot %q has no delta", r.Name)
 		}
 		last = r.Period
 	}

@@ -9,7 +9,7 @@ import (
 	"mars/internal/storage/snapshot/blockindex"
 )
 
-// content says what a layer has for a block.
+// content says what a block source has for a block.
 type content uint32
 
 // The kinds of content.
@@ -24,8 +24,8 @@ func contentOf(slot uint32) content { return content(min(slot, slotFirst)) }
 
 // blockSource is a set of saved blocks. Its methods read files, and take a bounded time.
 type blockSource interface {
-	// locate fills in those places that are still zero and whose blocks the layer has. The places are those of the blocks
-	// from first on, within one region.
+	// locate fills in those places that are still zero and whose blocks the block source has. The places are those of
+	// the blocks from first on, within one region.
 	locate(first int64, places []place) error
 	// stretch returns the content of the first block, and how many blocks have it: at least 1, but perhaps not all.
 	stretch(blocks span) (int64, content, error)
@@ -37,7 +37,7 @@ func placesOf(l blockSource, blocks span, buf []place) ([]place, error) {
 	return buf[:blocks.n], l.locate(blocks.first, buf[:blocks.n])
 }
 
-// stretchInRegion is stretch by means of locate.
+// stretchInRegion implements stretch by calling locate.
 func stretchInRegion(l blockSource, blocks span) (n int64, has content, err error) {
 	places := make([]place, blocks.inRegion().n)
 	err = l.locate(blocks.first, places)
@@ -47,18 +47,18 @@ func stretchInRegion(l blockSource, blocks span) (n int64, has content, err erro
 	return n, has, err
 }
 
-// chain is a list of layers in which the first one that has a block counts.
+// chain is a list of block sources in which the first one that has a block counts.
 type chain []blockSource
 
-// deltasFrom selects p and all newer periods.
+// deltasFrom selects p and all newer deltas.
 func deltasFrom(p *delta) blockindex.Range {
 	return blockindex.Range{From: p.ID, Before: math.MaxUint64}
 }
 
-// chainFrom returns the layers of p and of all newer periods. change is held.
+// chainFrom returns the block sources of p and of all newer deltas. change is held.
 func (s *Store) chainFrom(p *delta) chain { return s.chainOf(deltasFrom(p), false) }
 
-// chainOf returns the layers of some periods; see indexed.hasty. change or view is held.
+// chainOf returns the block sources of some deltas; see indexed.hasty. change or view is held.
 func (s *Store) chainOf(deltas blockindex.Range, hasty bool) (c chain) {
 	for _, t := range s.tables {
 		if t.id < deltas.From || t.id >= deltas.Before {
@@ -72,13 +72,13 @@ func (s *Store) chainOf(deltas blockindex.Range, hasty bool) (c chain) {
 	return append(c, &indexed{s.index, deltas, hasty})
 }
 
-// tableDelta is a period of tableFormat.
+// tableDelta is a delta of tableFormat.
 type tableDelta struct {
 	table
-	followsList bool // the period before it has listFormat
+	followsList bool // the delta before it has listFormat
 }
 
-// setDeltas replaces the list of periods. change and view are held.
+// setDeltas replaces the list of deltas. change and view are held.
 func (s *Store) setDeltas(deltas []*delta) {
 	s.deltas, s.tables = deltas, nil
 	for i, p := range deltas {
@@ -107,7 +107,7 @@ func (c chain) stretch(blocks span) (n int64, has content, err error) {
 	return blocks.n, has, err
 }
 
-// stretchEnd is stretch for the bytes [off, end). It returns an offset.
+// stretchEnd returns the content at off, and the offset up to which it stays the same within [off, end).
 func (c chain) stretchEnd(off, end int64) (int64, content, error) {
 	n, has, err := c.stretch(spanOf(off, end))
 	return min((off/blockSize+n)*blockSize, end), has, err

@@ -13,7 +13,7 @@ func Changes(ctx context.Context, snap *Snapshot, visit func(off, length int64) 
 	return changes(ctx, snap, nil, 0, visit)
 }
 
-// ChangesFrom is Changes from an offset on.
+// ChangesFrom visits the same ranges as Changes, from an offset on.
 func ChangesFrom(ctx context.Context, snap *Snapshot, from int64, visit func(off, length int64) error) error {
 	return changes(ctx, snap, nil, from, visit)
 }
@@ -27,7 +27,7 @@ func ChangesBetween(ctx context.Context, older, newer *Snapshot, from int64, vis
 	return visit(max(from, older.Size()), newer.Size()-max(from, older.Size()))
 }
 
-// changes is Changes up to the period of another snapshot, unless that is nil.
+// changes visits the changed ranges up to the delta of another snapshot, or up to the disk if that is nil.
 func changes(ctx context.Context, snap, until *Snapshot, from int64, visit func(off, length int64) error) error {
 	for from < snap.Size() {
 		var found []byteRange
@@ -47,11 +47,12 @@ func changes(ctx context.Context, snap, until *Snapshot, from int64, visit func(
 	return nil
 }
 
-// changeLookups is how many lookups Changes makes at a time, besides two for each layer. Writeback waits meanwhile.
+// changeLookups is how many lookups Changes makes at a time, besides two for each block source. Writeback waits
+// meanwhile.
 const changeLookups = 1024
 
 // appendSaved appends the next ranges from an offset on that were saved with wanted content since the start of the
-// snapshot's period. What lies after the end that the device had then counts as zeroes. It returns where it has stopped.
+// snapshot's delta. What lies after the end that the device had then counts as zeroes. It returns where it has stopped.
 // Store.view is held.
 func (snap *Snapshot) appendSaved(found []byteRange, until *Snapshot, at int64, wanted func(content) bool) ([]byteRange, int64, error) {
 	if err := snap.check(at, 0); err != nil {
@@ -90,8 +91,8 @@ func (snap *Snapshot) appendSaved(found []byteRange, until *Snapshot, at int64, 
 	return found, snap.Size(), nil
 }
 
-// remembering is a layer for ascending calls of stretch. It keeps its last answer, so that a chain of many layers asks
-// each one only at the borders of its own blocks.
+// remembering is a block source for ascending calls of stretch. It keeps its last answer, so that a chain of many block
+// sources asks each one only at the borders of its own blocks.
 type remembering struct {
 	blockSource
 	end     int64 // block
@@ -110,17 +111,17 @@ func (r *remembering) stretch(blocks span) (n int64, has content, err error) {
 	return min(blocks.n, r.known.end()-blocks.first), r.has, err
 }
 
-// An anchor is a read-only snapshot at the beginning of a period: one that the engine has taken, or one of Anchor.
+// An anchor is a read-only snapshot at the beginning of a delta: one that the engine has taken, or one of Anchor.
 
-// Anchor keeps the content of a point under a name, also after the point has expired.
+// Anchor keeps the content of a base snapshot under a name, also after the base snapshot has expired.
 func Anchor(s *Store, name string, point timeline.Point) (*Snapshot, error) {
 	s.change.Lock()
 	defer s.change.Unlock()
 	return s.window.insert(Spec{Name: name}, point.Start())
 }
 
-// DeltaOf returns the number of the period of a snapshot, which can be compared with timeline.Point.ID; 0 if the
-// snapshot is nil or has ended.
+// DeltaOf returns the number of the delta of a snapshot, which can be compared with timeline.Point.ID; 0 if the
+// snapshot is nil or was dropped.
 func DeltaOf(snap *Snapshot) uint64 {
 	if snap == nil {
 		return 0

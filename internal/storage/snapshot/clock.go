@@ -2,7 +2,7 @@ package snapshot
 
 import "time"
 
-// Points expire by elapsed time. When the clock jumps, the times at which they were taken jump with it.
+// Base snapshots expire by elapsed time. When the clock jumps, the times at which they were taken jump with it.
 
 // maxDrift is the largest change of the clock that does not count as a jump.
 const maxDrift = time.Minute
@@ -29,8 +29,8 @@ func (now clockReading) jumpSince(was clockReading, keep time.Duration) time.Dur
 	return jump
 }
 
-// readClock returns the time, after it has applied a jump of the clock to the points. The catalog stores the points
-// together with the reading, so a crash repeats this step. change is held.
+// readClock returns the time, after it has applied a jump of the clock to the base snapshots. The catalog stores the
+// base snapshots together with the reading, so a crash repeats this step. change is held.
 func (p *RecoveryWindow) readClock() time.Time {
 	cfg := p.s.cfg
 	if cfg.Uptime == nil {
@@ -48,8 +48,8 @@ func (p *RecoveryWindow) readClock() time.Time {
 	return now.wall
 }
 
-// expiryTime returns the time by which points expire. For a protected past it stands still while no data arrives: new
-// data leads to a new point within one Interval. change is held.
+// expiryTime returns the time by which base snapshots expire. For a protected recovery window that time stops while no
+// data arrives: new data leads to a new base snapshot within one Interval. change is held.
 func (p *RecoveryWindow) expiryTime() time.Time {
 	now := p.readClock()
 	if points := p.points(); len(points) > 0 && p.s.cfg.Protected() {

@@ -72,8 +72,8 @@ func (p *RecoveryWindow) checkSegment(seg *timeline.Segment, grows bool) *timeli
 	return nil
 }
 
-// cutAt shortens the log of a point to what lies before a damage. Another snapshot that needs the damaged part ends.
-// change is held, and store has to follow.
+// cutAt shortens the log of a base snapshot to what lies before a damage. Another snapshot that needs the damaged part
+// is dropped. change is held, and store has to follow.
 func (p *RecoveryWindow) cutAt(damage *timeline.DamageError, snap *Snapshot) {
 	i := slices.IndexFunc(snap.window.Log, func(seg timeline.Segment) bool { return seg.ID == damage.ID && seg.End > damage.Offset })
 	switch {
@@ -89,12 +89,12 @@ func (p *RecoveryWindow) cutAt(damage *timeline.DamageError, snap *Snapshot) {
 			seg.ID = 0
 		}
 	default:
-		// The stored catalog still names its files, so a crash leaves a snapshot that ends again.
+		// The stored catalog still names its files, so a crash leaves a snapshot that is dropped again.
 		p.s.removeFiles(p.s.markEnded([]*Snapshot{snap}, ByFileError, damage.Error()))
 	}
 }
 
-// handleDamage shortens the timeline if err says that a kept log is damaged. No lock is held.
+// handleDamage shortens the timeline if err says that a retained log is damaged. No lock is held.
 func (p *RecoveryWindow) handleDamage(err error) {
 	damage, ok := errors.AsType[*timeline.DamageError](err)
 	if !ok {

@@ -1,6 +1,7 @@
-// Package snapshot keeps the content of a disk as it was at log positions, while the disk is overwritten. A Store
-// belongs to one resource. The engine tells it what it is going to overwrite, and the Store saves the old data first.
-// Past keeps every position of a span of time on top of that. DESIGN.md describes the mechanism.
+// Package snapshot implements copy-on-write snapshots of a disk at log positions. Snapshots, scrubs, backups and
+// point-in-time recovery all build on it. A Store belongs to one resource. The engine announces what it is going to
+// overwrite, and the Store saves the old data first. On top of that, RecoveryWindow keeps every position within the
+// retention. DESIGN.md describes the mechanism.
 //
 // # Guarantees
 //

@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// EndAll ends all snapshots. After it has returned nil, the disk may be changed without Save.
+// EndAll drops all snapshots. After it has returned nil, the disk may be changed without Save.
 func (s *Store) EndAll(why Cause, detail string) error {
 	s.change.Lock()
 	defer s.change.Unlock()
@@ -16,7 +16,7 @@ func (s *Store) EndAll(why Cause, detail string) error {
 	return s.beforeUnsavedWrite()
 }
 
-// MakeRoom ends snapshots, oldest first, as long as Config.Room objects to them. It does not wait for a running Save,
+// MakeRoom drops snapshots, oldest first, as long as Config.Room objects to them. It does not wait for a running Save,
 // which makes room by itself. It also opens the files of a directory that was missing.
 func (s *Store) MakeRoom() {
 	if len(s.all()) == 0 || !s.change.TryLock() {
@@ -36,8 +36,8 @@ func (s *Store) MakeRoom() {
 	}
 }
 
-// makeRoomFor ends snapshots, oldest first, until a period may grow by so many bytes. It returns errDeltaEnded if the
-// period is gone by then. change is held.
+// makeRoomFor drops snapshots, oldest first, until a delta may grow by so many bytes. It returns errDeltaEnded if the
+// delta is gone by then. change is held.
 func (s *Store) makeRoomFor(p *delta, bytes int64) error {
 	for slices.Contains(s.deltas, p) {
 		short := s.cfg.Room(s.dir(p), bytes)
@@ -47,7 +47,7 @@ func (s *Store) makeRoomFor(p *delta, bytes int64) error {
 		if short == nil {
 			return nil
 		}
-		if s.cfg.Protected() && s.live()[0] != s.preResyncSnapshot() { // protection does not cover the kept state
+		if s.cfg.Protected() && s.live()[0] != s.preResyncSnapshot() { // protection does not cover the pre-resync snapshot
 			return nil
 		}
 		if s.sparesPreResyncSnapshot() && !s.live()[0].retained() {
@@ -59,7 +59,7 @@ func (s *Store) makeRoomFor(p *delta, bytes int64) error {
 	return errDeltaEnded
 }
 
-// end ends snapshots durably. They stay on the list, except points and marks. change is held.
+// end drops snapshots durably. They stay on the list, except base snapshots and restore points. change is held.
 func (s *Store) end(snaps []*Snapshot, why Cause, detail string) error {
 	if len(snaps) == 0 {
 		return s.storeIfStale()
@@ -67,7 +67,7 @@ func (s *Store) end(snaps []*Snapshot, why Cause, detail string) error {
 	return s.store(s.markEnded(snaps, why, detail)...)
 }
 
-// markEnded ends snapshots in memory, and returns the files that have no use any more. change is held.
+// markEnded drops snapshots in memory, and returns the files that have no use any more. change is held.
 func (s *Store) markEnded(snaps []*Snapshot, why Cause, detail string) []*blockFile {
 	s.window.noteLoss(snaps, why, detail)
 	for _, snap := range snaps {
@@ -75,7 +75,7 @@ func (s *Store) markEnded(snaps []*Snapshot, why Cause, detail string) []*blockF
 		info.Ended, info.Detail = why, detail
 		snap.info.Store(&info)
 		if !snap.retained() {
-			s.cfg.Log.Warn("snapshot has ended", "snapshot", info.Name, "cause", string(why), "reason", detail)
+			s.cfg.Log.Warn("snapshot dropped", "snapshot", info.Name, "cause", string(why), "reason", detail)
 		}
 	}
 	defer s.unlist(func(snap *Snapshot) bool { return snap.retained() && snap.delta == nil })

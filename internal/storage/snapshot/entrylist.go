@@ -23,7 +23,7 @@ const (
 	pageStart  = blockSize % recordSize // of the first record in a later page
 )
 
-// errEntriesLost: a period no longer says which blocks it has.
+// errEntriesLost: a delta no longer says which blocks it has.
 var errEntriesLost = fmt.Errorf("its list of blocks is damaged: %w", syscall.EIO)
 
 // entryList is the blockMap of format 2: the entries in the order of their addition. They begin in the first block of

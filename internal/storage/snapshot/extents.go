@@ -56,7 +56,7 @@ func (x *zeroRun) scan(snap *Snapshot) error {
 	})
 }
 
-// extendByDisk is extend for a range that only the disk has.
+// extendByDisk extends the run by a range that only the disk has.
 func (x *zeroRun) extendByDisk(to int64) bool {
 	for x.at < to {
 		if x.at >= x.diskEnd {
@@ -75,7 +75,7 @@ func (x *zeroRun) extendByDisk(to int64) bool {
 // which the device has grown. The length may be shorter than possible; it is at least 1.
 func (snap *Snapshot) ChangedSince(older *Snapshot, off, end int64) (length int64, changed bool, err error) {
 	if !slices.Contains(snap.Older(), older) {
-		return 0, false, fmt.Errorf("%w: snapshot %s has ended, or is not older than %s", syscall.EIO, older.Info().Name, snap.Info().Name)
+		return 0, false, fmt.Errorf("%w: snapshot %s was dropped, or is not older than %s", syscall.EIO, older.Info().Name, snap.Info().Name)
 	}
 	defer lockScratch(older, snap)()
 	x := stateRun{off: off, at: off, end: min(end, older.Size())}
@@ -114,7 +114,7 @@ func (x *stateRun) extend(to int64, state bool) bool {
 	return true
 }
 
-// follow passes the next stretches of some layers to extend, until that returns false.
+// follow passes the next stretches of some block sources to extend, until that returns false.
 func (x *stateRun) follow(sources chain, extend func(to int64, has content) bool) error {
 	for i := 0; i < extentSteps && x.at < x.end; i++ {
 		if to, has, err := sources.stretchEnd(x.at, x.end); err != nil || !extend(to, has) {

@@ -122,7 +122,7 @@ func TestFlippedCatalog(t *testing.T) {
 	}
 }
 
-// The kept log is checked at each read, and not only when its moment is opened.
+// The retained log is checked at each read, and not only when its recovery point is opened.
 func TestFlippedKeptLog(t *testing.T) {
 	w := newWindowWorld(t, testutil.Seed(t), timeline.Policy{Keep: time.Hour})
 	w.writeSome(20)

@@ -13,10 +13,10 @@ import (
 	"mars/internal/storage/timeline"
 )
 
-// NextPoint is the Spec with which Store.Take takes a point of the past.
+// NextPoint is the Spec with which Store.Take takes a base snapshot.
 var NextPoint = Spec{Name: pointPrefix}
 
-// ErrRepeating: writeback repeats records that the past has already, so a point has to wait.
+// ErrRepeating: writeback repeats records that the recovery window has already, so a base snapshot has to wait.
 var ErrRepeating = errors.New("writeback repeats a part of the log")
 
 // Records are the records [Start, End) of a log that writeback is going to write.
@@ -28,8 +28,8 @@ type Records struct {
 	File       io.ReaderAt // the log
 }
 
-// Keep copies records to the past, durably. If it cannot, the timeline gets a gap. It fails only if that cannot be
-// stored, or if ctx ends while it waits for space. Records can be announced again.
+// Keep copies records to the recovery window, durably. If it cannot, the timeline gets a gap. It fails only if that
+// cannot be stored, or if ctx ends while it waits for space. Records can be announced again.
 func (p *RecoveryWindow) Keep(ctx context.Context, r Records) error {
 	defer p.s.hurry()()
 	return p.s.withRoom(ctx, func() error { return p.keep(r) })
@@ -70,13 +70,13 @@ func (p *RecoveryWindow) keep(r Records) error {
 	return p.interrupt(timeline.HoleFile)
 }
 
-// knowsSize reports whether the log of a point explains the content of a device of that size.
+// knowsSize reports whether the log of a base snapshot explains the content of a device of that size.
 func (p *RecoveryWindow) knowsSize(point *Snapshot, size int64) bool {
 	known, zeroed := point.window.Log[len(point.window.Log)-1].Size, p.zeroed.Load()
 	return size <= known || (zeroed != nil && zeroed[0] <= known && size <= zeroed[1])
 }
 
-// append adds records to the log of the newest point.
+// append adds records to the log of the newest base snapshot.
 func (p *RecoveryWindow) append(point *Snapshot, r Records) error {
 	s, log := p.s, slices.Clone(point.window.Log) // timelines share the old list
 	last := log[len(log)-1]
@@ -104,7 +104,7 @@ func (p *RecoveryWindow) append(point *Snapshot, r Records) error {
 	if err := s.cfg.FS.SyncDir(s.dir(point.delta)); err != nil {
 		return err
 	}
-	// A member that lags has taken its point at a later time than the primary had that content.
+	// A member that lags has taken its base snapshot at a later time than the primary had that content.
 	info := *point.info.Load()
 	if first, ok := logrecord.StampAt(r.File, last.Start); ok && !first.Truncate(time.Microsecond).After(info.Time) && p.beginsRange(point) {
 		info.Time = first.Add(-time.Microsecond)
@@ -114,18 +114,18 @@ func (p *RecoveryWindow) append(point *Snapshot, r Records) error {
 	return s.store()
 }
 
-// beginsRange reports whether no log leads to the newest point, and none follows it yet.
+// beginsRange reports whether no log leads to the newest base snapshot, and none follows it yet.
 func (p *RecoveryWindow) beginsRange(point *Snapshot) bool {
 	return timeline.Point{Log: point.window.Log}.Length() == 0 && p.newestFollowsWindowHole()
 }
 
-// newestFollowsWindowHole reports whether no log leads to the newest point. change is held.
+// newestFollowsWindowHole reports whether no log leads to the newest base snapshot. change is held.
 func (p *RecoveryWindow) newestFollowsWindowHole() bool {
 	points := p.points()
 	return len(points) < 2 || points[len(points)-2].window.Gap != ""
 }
 
-// openSegment makes seg the open segment. An empty one gets a file beside a period, for a device of size bytes.
+// openSegment makes seg the open segment. An empty one gets a file beside a delta, for a device of size bytes.
 func (p *RecoveryWindow) openSegment(seg timeline.Segment, beside *delta, size int64) (err error) {
 	if p.open != nil && p.open.ID == seg.ID {
 		return nil
@@ -151,7 +151,7 @@ func (p *RecoveryWindow) closeSegment() {
 	}
 }
 
-// endsAt reports whether the log of a point ends at a position, apart from empty logs that follow.
+// endsAt reports whether the log of a base snapshot ends at a position, apart from empty logs that follow.
 func endsAt(point *Snapshot, at logrecord.Position) bool {
 	for _, seg := range slices.Backward(point.window.Log) {
 		if seg.Log == at.Log || seg.Length() > 0 {
@@ -161,7 +161,7 @@ func endsAt(point *Snapshot, at logrecord.Position) bool {
 	return false
 }
 
-// enterLog continues the newest point in the log that the disk is in, if that is another one. change is held.
+// enterLog continues the newest base snapshot in the log that the disk is in, if that is another one. change is held.
 func (p *RecoveryWindow) enterLog(log logrecord.Name) error {
 	left := p.followed
 	point := p.growing()
@@ -183,7 +183,7 @@ func (p *RecoveryWindow) enterLog(log logrecord.Name) error {
 	}
 }
 
-// Interrupt leaves the following writes out of the timeline, until the next point.
+// Interrupt leaves the following writes out of the timeline, until the next base snapshot.
 func (p *RecoveryWindow) Interrupt(why timeline.Hole) error {
 	defer p.s.hurry()()
 	p.s.change.Lock()
@@ -191,7 +191,7 @@ func (p *RecoveryWindow) Interrupt(why timeline.Hole) error {
 	return p.interrupt(why)
 }
 
-// interrupt ends the log of the newest point. The next point begins a new range. change is held.
+// interrupt ends the log of the newest base snapshot. The next base snapshot begins a new range. change is held.
 func (p *RecoveryWindow) interrupt(why timeline.Hole) error {
 	point := p.growing()
 	if point == nil {
@@ -200,7 +200,7 @@ func (p *RecoveryWindow) interrupt(why timeline.Hole) error {
 	if MissingDir(p.s) != nil {
 		why = timeline.HoleNoDirectory // openSegments still has to read the end of the log from its file
 	}
-	p.s.cfg.Log.Warn("the timeline gets a gap", "cause", string(why))
+	p.s.cfg.Log.Warn("the recovery window gets a gap", "cause", string(why))
 	point.window.Gap = why
 	return p.s.store()
 }
@@ -209,7 +209,8 @@ func (p *RecoveryWindow) interrupt(why timeline.Hole) error {
 // makes a gap.
 func (p *RecoveryWindow) GrewByZeroes(from, to int64) { p.zeroed.Store(&[2]int64{from, to}) }
 
-// AtPosition takes a point if one is due, and applies the limits. Only the engine calls it, as it calls Store.Take.
+// AtPosition takes a base snapshot if one is due, and applies the limits. Only the engine calls it, as it calls
+// Store.Take.
 func (p *RecoveryWindow) AtPosition(at logrecord.Position, size int64) {
 	s := p.s
 	defer s.hurry()()
@@ -219,21 +220,21 @@ func (p *RecoveryWindow) AtPosition(at logrecord.Position, size int64) {
 	if point == nil {
 		return
 	}
-	p.publish() // the period has grown
+	p.publish() // the delta has grown
 	if !p.knowsSize(point, size) {
 		_ = p.interrupt(timeline.HoleResize) // after an error the catalog is stale, and Save stores it again
 	} else if pointDue(*p.timeline.Load()) {
 		if err := p.takePoint(at, size); err != nil && !errors.Is(err, ErrRepeating) {
-			s.cfg.Log.Debug("the next point of the past has to wait", "error", err)
+			s.cfg.Log.Debug("the next base snapshot has to wait", "error", err)
 		}
 	}
 	_ = p.expire()
 }
 
-// takePoint takes a point. change is held.
+// takePoint takes a base snapshot. change is held.
 func (p *RecoveryWindow) takePoint(at logrecord.Position, size int64) error {
 	s := p.s
-	if p.policy.Keep == 0 || p.Rewinding() != nil { // a rewind can begin while the engine seeks a position
+	if p.policy.Keep == 0 || p.Rewinding() != nil { // a rollback can begin while the engine seeks a position
 		return nil
 	}
 	if err := MissingDir(s); err != nil {
@@ -248,7 +249,7 @@ func (p *RecoveryWindow) takePoint(at logrecord.Position, size int64) error {
 			info.Time = end.Time
 		case end.At == at:
 			before.window.Gap = timeline.HoleResize
-		default: // Keep or enterLog continues the point, or ends it
+		default: // Keep or enterLog continues the base snapshot, or ends it
 			return ErrRepeating
 		}
 	}
@@ -256,12 +257,12 @@ func (p *RecoveryWindow) takePoint(at logrecord.Position, size int64) error {
 	point := s.newSnapshot(info)
 	point.window = windowFields{Taken: now, Log: []timeline.Segment{{Log: at.Log, Start: at.Offset, End: at.Offset, Size: size}}}
 	if err := s.take(point); err != nil {
-		return fmt.Errorf("take a point of the past: %w", err)
+		return fmt.Errorf("take a base snapshot: %w", err)
 	}
 	return nil
 }
 
-// Retract deletes the newest point if it begins a range, because the disk has turned out not to be consistent.
+// Retract deletes the newest base snapshot if it begins a range, because the disk has turned out not to be consistent.
 func (p *RecoveryWindow) Retract() error {
 	p.s.change.Lock()
 	defer p.s.change.Unlock()

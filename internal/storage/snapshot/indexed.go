@@ -9,7 +9,7 @@ import (
 // stretchParts is how many answers of the index one call of stretch joins at most. Writeback waits meanwhile.
 const stretchParts = 1024
 
-// indexed is the layer of all periods of listFormat in a range.
+// indexed is the block source of all deltas of listFormat in a range.
 type indexed struct {
 	index  *blockindex.Index
 	deltas blockindex.Range

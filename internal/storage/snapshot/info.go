@@ -11,7 +11,7 @@ import (
 	"mars/internal/format/logrecord"
 )
 
-// MaxSnapshots is the most snapshots that a resource can have on one node, including those that have ended.
+// MaxSnapshots is the most snapshots that a resource can have on one node, including those that were dropped.
 const MaxSnapshots = 256
 
 // Sentinel errors.
@@ -20,8 +20,8 @@ var (
 	ErrExists = errors.New("a snapshot of this name exists")
 	// ErrLimit: the resource has MaxSnapshots.
 	ErrLimit = fmt.Errorf("a resource can have at most %d snapshots on a node", MaxSnapshots)
-	// ErrEnded: the snapshot has ended or was deleted.
-	ErrEnded = fmt.Errorf("the snapshot has ended: %w", syscall.EIO)
+	// ErrEnded: the snapshot was dropped or deleted.
+	ErrEnded = fmt.Errorf("the snapshot was dropped: %w", syscall.EIO)
 	// ErrDetached: the disk is closed.
 	ErrDetached = fmt.Errorf("the disk is detached: %w", syscall.EIO)
 	// ErrDiskAway: the whole disk fails or hangs, so its error says nothing about the range.
@@ -30,14 +30,14 @@ var (
 	ErrUnreadable = fmt.Errorf("the disk cannot be read: %w", syscall.EIO)
 )
 
-// Cause says why a snapshot has ended.
+// Cause says why marsd has dropped a snapshot.
 type Cause string
 
-// The causes of an end.
+// The causes.
 const (
 	BySpace     Cause = "space"      // replication needs the space
 	ByEmergency Cause = "emergency"  // emergency mode writes the disk directly
-	ByFullSync  Cause = "full-sync"  // a full sync replaces the content of the disk
+	ByFullSync  Cause = "full-sync"  // a resync replaces the content of the disk
 	ByOtherDisk Cause = "other-disk" // the disk was exchanged or written without the Store
 	ByFileError Cause = "file-error" // old data could not be read or saved, or a file is missing or damaged
 )
@@ -57,13 +57,13 @@ func EndingAt(spec Spec, address int64) Spec {
 	return spec
 }
 
-// Info describes a snapshot at one moment.
+// Info describes a snapshot at one instant.
 type Info struct {
 	Spec
 	At     logrecord.Position `json:"-"`
 	Time   time.Time          `json:"time"`
 	Size   int64              `json:"size"`            // of the device, in bytes
-	Bytes  int64              `json:"-"`               // space of its period and its scratch file
+	Bytes  int64              `json:"-"`               // space of its delta and its scratch file
 	Ended  Cause              `json:"ended,omitempty"` // "": it can be read
 	Detail string             `json:"detail,omitempty"`
 }

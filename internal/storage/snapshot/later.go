@@ -14,8 +14,8 @@ import (
 // A Store leaves the files of a later release as they are, and takes no snapshot beside them. That release opens them
 // again if the disk has not changed meanwhile.
 
-// interimName is the catalog that a Store writes beside one of a later release. It has no periods, but the retention
-// and an unfinished rewind.
+// interimName is the catalog that a Store writes beside one of a later release. It has no deltas, but the retention and
+// an unfinished rollback.
 const interimName = "snapshots-interim"
 
 // keepLaterVersion gets the result of readCatalog, and returns the catalog that the Store uses. change is held.
@@ -23,7 +23,7 @@ func (s *Store) keepLaterVersion(c catalog, err error) (catalog, error) {
 	path, interim := filepath.Join(s.cfg.StateDir, catalogName), filepath.Join(s.cfg.StateDir, interimName)
 	if errors.Is(err, errVersion) {
 		s.later = fmt.Errorf("%w; the files stay, and the later release opens them until the disk gets a new log position; "+
-			"to give them up, remove that file and reload marsd", err)
+			"to discard them, remove that file and reload marsd", err)
 		s.cfg.Log.Error("cannot open the snapshots; their files stay", "error", s.later)
 		c, err = readCatalogFile(s.cfg.FS, interim)
 		if c.Version == 0 {
@@ -52,7 +52,8 @@ func (s *Store) readLeniently(path string) (c catalog) {
 	return c
 }
 
-// adoptRewind gives c an unfinished rewind exactly if a more recent catalog has one. That rewind cannot be undone here.
+// adoptRewind gives c an unfinished rollback exactly if a more recent catalog has one. That rollback cannot be undone
+// here.
 func (c *catalog) adoptRewind(recent catalog) {
 	isRewind := func(r record) bool { return r.Name == rewindName }
 	switch i := slices.IndexFunc(recent.Snapshots, isRewind); {
@@ -61,7 +62,7 @@ func (c *catalog) adoptRewind(recent catalog) {
 	case !slices.ContainsFunc(c.Snapshots, isRewind):
 		r := recent.Snapshots[i]
 		r.At, _ = logrecord.ParsePosition(r.Position) // only an undo needs it
-		r.Ended, r.Detail = ByFileError, "another release has begun the rewind"
+		r.Ended, r.Detail = ByFileError, "another release has begun the rollback"
 		c.Snapshots = append(c.Snapshots, r)
 	}
 }

@@ -63,7 +63,7 @@ func TestStoreOfLaterRelease(t *testing.T) {
 	}
 }
 
-// Each release learns of a rewind that another one has begun or ended.
+// Each release learns of a rollback that another one has begun or ended.
 func TestRewindAcrossReleases(t *testing.T) {
 	const today, later = `"version": 3`, `"version": 99`
 	for _, marks := range [][2]string{{BeginRewind, EndRewind}, {EndRewind, BeginRewind}} {

@@ -52,7 +52,7 @@ func (s *Store) load() error {
 	return s.openFiles()
 }
 
-// buildLists returns the periods and snapshots of a catalog. It opens no file.
+// buildLists returns the deltas and snapshots of a catalog. It opens no file.
 func (s *Store) buildLists(c catalog) (deltas []*delta, list []*Snapshot) {
 	byID := make(map[uint64]*delta)
 	for _, p := range c.Periods {
@@ -80,7 +80,7 @@ func (s *Store) buildLists(c catalog) (deltas []*delta, list []*Snapshot) {
 	return deltas, list
 }
 
-// fileOf returns the file of a period, which is not open yet.
+// fileOf returns the file of a delta, which is not open yet.
 func (s *Store) fileOf(p *delta) *blockFile {
 	if p.Format == listFormat {
 		return newListFile(s.path(p, p.ID, oldSuffix), p.ID, p.Size, s.index)
@@ -95,8 +95,8 @@ func (s *Store) scratchFileOf(snap *Snapshot) *blockFile {
 	return f
 }
 
-// openFiles opens the files of all snapshots. It ends those that lack a file, and deletes the temporary ones. change is
-// held.
+// openFiles opens the files of all snapshots. It drops those that lack a file, and deletes the temporary ones. change
+// is held.
 func (s *Store) openFiles() error {
 	broken := s.openBlockFiles()
 	temporary := slices.DeleteFunc(slices.Clone(s.all()), func(snap *Snapshot) bool { return !snap.info.Load().Temporary })
@@ -120,9 +120,9 @@ func (s *Store) openFiles() error {
 	return nil
 }
 
-// openBlockFiles opens periods and scratch files. It returns the snapshots that lack one, with the reason.
+// openBlockFiles opens deltas and scratch files. It returns the snapshots that lack one, with the reason.
 func (s *Store) openBlockFiles() map[*Snapshot]error {
-	var bad uint64 // the newest period that cannot be opened
+	var bad uint64 // the newest delta that cannot be opened
 	var cause error
 	var lists []*blockindex.Delta
 	for _, p := range s.deltas {
@@ -137,7 +137,7 @@ func (s *Store) openBlockFiles() map[*Snapshot]error {
 	s.openIndex(lists)
 	broken := make(map[*Snapshot]error)
 	for _, snap := range s.live() {
-		if snap.delta.ID <= bad { // it reads that period
+		if snap.delta.ID <= bad { // it reads that delta
 			broken[snap] = cause
 		} else if snap.scratch != nil {
 			broken[snap] = snap.scratch.file.open(s.cfg.FS)
@@ -157,7 +157,7 @@ func (s *Store) ownDirs() []string {
 	return slices.Compact([]string{s.cfg.StateDir, cmp.Or(s.cfg.DataDir, s.cfg.StateDir)})
 }
 
-// openIndex opens the index of the periods with these lists.
+// openIndex opens the index of the deltas with these lists.
 func (s *Store) openIndex(lists []*blockindex.Delta) {
 	dirs := s.ownDirs()
 	for _, p := range s.deltas {

@@ -10,18 +10,18 @@ import (
 // mergeLookups is how many ranges one step of a merge examines at most. Writeback waits for a step.
 const mergeLookups = 4096
 
-// merge is the progress of the merge of a period. It has passed all blocks except those of todo and of the rest of the
+// merge is the progress of the merge of a delta. It has passed all blocks except those of todo and of the rest of the
 // list.
 type merge struct {
 	into   *delta
 	todo   []span
-	next   int64 // position in the list of the period
+	next   int64 // position in the list of the delta
 	listed bool  // the list has no rest
 }
 
 func (m merge) done() bool { return m.listed && len(m.todo) == 0 }
 
-// startMerging merges the periods of deleted snapshots in the background, unless that runs already. change is held.
+// startMerging merges the deltas of deleted snapshots in the background, unless that runs already. change is held.
 func (s *Store) startMerging() {
 	if s.merging || s.closed {
 		return
@@ -36,8 +36,8 @@ func (s *Store) startMerging() {
 	})
 }
 
-// unowned returns the index of the oldest period without a snapshot, -1 if there is none. It is not 0, because the
-// oldest period is removed with its snapshot.
+// unowned returns the index of the oldest delta without a snapshot, -1 if there is none. It is not 0, because the
+// oldest delta is removed with its snapshot.
 func (s *Store) unowned() int {
 	owned := make(map[*delta]bool, len(s.deltas))
 	for _, snap := range s.all() {
@@ -46,7 +46,7 @@ func (s *Store) unowned() int {
 	return slices.IndexFunc(s.deltas, func(p *delta) bool { return !owned[p] })
 }
 
-// mergeStep copies some blocks of a period without a snapshot to its predecessor, and removes the period after the last
+// mergeStep copies some blocks of a delta without a snapshot to its predecessor, and removes the delta after the last
 // ones. It reports whether there can be more to do. A merge that was interrupted begins again, and skips what it has
 // copied.
 func (s *Store) mergeStep() bool {
@@ -89,8 +89,8 @@ func (s *Store) mergeStep() bool {
 	return true
 }
 
-// prepareRoom reports whether the next step of a merge fits without ending a snapshot. If a copy of the whole period
-// does not fit, the period shrinks from now on, in short steps.
+// prepareRoom reports whether the next step of a merge fits without dropping a snapshot. If a copy of the whole delta
+// does not fit, the delta shrinks from now on, in short steps.
 func (s *Store) prepareRoom(from, to *delta) bool {
 	if !from.shrinks {
 		if s.cfg.Room(s.dir(to), from.file.bytes()) == nil {
@@ -104,7 +104,7 @@ func (s *Store) prepareRoom(from, to *delta) bool {
 	return s.cfg.Protected() || s.cfg.Room(s.dir(to), min(2*regionSize, from.file.bytes())) == nil
 }
 
-// free frees the slots of merged blocks, of one region each. All readers find these blocks in an older period.
+// free frees the slots of merged blocks, of one region each. All readers find these blocks in an older delta.
 func (p *delta) free(merged []span) {
 	var all [regionBlocks]place
 	for _, blocks := range merged {
@@ -158,7 +158,7 @@ type merger struct {
 	passed []span // with data
 }
 
-// readList fills todo with the next blocks of the merged period. Without a sound list, any block can be among them.
+// readList fills todo with the next blocks of the merged delta. Without an intact list, any block can be among them.
 func (m *merger) readList() {
 	all := spanOf(0, m.to.Size)
 	list := m.from.file.list
@@ -204,7 +204,7 @@ func (m *merger) copyStart(blocks *span) error {
 	return nil
 }
 
-// copy adds those blocks of one region to the batch that only the merged period has.
+// copy adds those blocks of one region to the batch that only the merged delta has.
 func (m *merger) copy(blocks span) error {
 	from := m.from
 	to := m.to
@@ -236,7 +236,7 @@ func (m *merger) copy(blocks span) error {
 	return nil
 }
 
-// copyAroundDamage is copy after a read has failed with err. Damage makes only its own block unreadable.
+// copyAroundDamage copies the blocks after a read has failed with err. Damage makes only its own block unreadable.
 func (m *merger) copyAroundDamage(blocks span, err error) error {
 	if _, damaged := errors.AsType[damagedError](err); !damaged {
 		return err

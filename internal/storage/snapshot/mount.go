@@ -10,7 +10,7 @@ import (
 )
 
 // A missing directory is not an empty one: its file system may be mounted later. Until then the Store keeps its
-// snapshots without opening a file, and reads fail. The snapshots end only if the disk has to be overwritten.
+// snapshots without opening a file, and reads fail. The snapshots are dropped only if the disk has to be overwritten.
 
 const (
 	mountTimeout = 2 * time.Minute // after Open; longer than systemd waits for a mount
@@ -31,7 +31,7 @@ func MissingDir(s *Store) error {
 	return nil
 }
 
-// checkDirs returns an error if a directory has none of its periods. A directory of that name can exist below the mount
+// checkDirs returns an error if a directory has none of its deltas. A directory of that name can exist below the mount
 // point. change is held.
 func (s *Store) checkDirs() error {
 	found := map[string]bool{"": true} // the directory of the catalog
@@ -58,7 +58,7 @@ func (s *Store) openMounted() error {
 	return MissingDir(s)
 }
 
-// awaitMount waits for the missing directory. After the deadline it ends the snapshots that need it, unless they are
+// awaitMount waits for the missing directory. After the deadline it drops the snapshots that need it, unless they are
 // protected. No lock is held.
 func (s *Store) awaitMount(ctx context.Context) error {
 	for ; ctx.Err() == nil; wait.Sleep(ctx, mountPoll) {

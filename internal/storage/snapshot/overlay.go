@@ -16,8 +16,8 @@ import (
 	"mars/internal/storage/timeline"
 )
 
-// logIndex is the overlay of a snapshot: the index of the log between the start of a period and a later position. It is built when the snapshot is
-// read first.
+// logIndex is the overlay of a snapshot: the index of the log between the start of a delta and a later position. It is
+// built when the snapshot is read first.
 type logIndex struct {
 	loading sync.Mutex
 	loaded  atomic.Bool
@@ -29,8 +29,8 @@ type logIndex struct {
 	files map[*extent.Log]*timeline.SegmentFile
 }
 
-// Open makes a moment of the past a snapshot. It returns an error that wraps timeline.ErrOutside if the timeline lacks
-// the moment.
+// Open creates a snapshot of a recovery point. It returns an error that wraps timeline.ErrOutside if the timeline lacks
+// the recovery point.
 func (p *RecoveryWindow) Open(ctx context.Context, spec Spec, m timeline.PointInTime) (*Snapshot, error) {
 	s := p.s
 	place, err := p.find(ctx, m)
@@ -46,12 +46,12 @@ func (p *RecoveryWindow) Open(ctx context.Context, spec Spec, m timeline.PointIn
 	if err := snap.loadOverlay(ctx); err != nil {
 		return nil, errors.Join(err, s.Delete(spec.Name))
 	}
-	s.cfg.Log.Info("snapshot of the past taken", "snapshot", spec.Name, "position", place.At.String())
+	s.cfg.Log.Info("point-in-time snapshot taken", "snapshot", spec.Name, "position", place.At.String())
 	return snap, nil
 }
 
-// Reopen makes the moment of a snapshot a further snapshot, which outlasts the deletion of the first one. It lacks the
-// writes to a writable snapshot, and needs no retention.
+// Reopen creates a second snapshot of the same point in time, which outlasts the deletion of the first one. It lacks
+// the writes to a writable snapshot, and needs no retention.
 func (p *RecoveryWindow) Reopen(ctx context.Context, spec Spec, from *Snapshot) (*Snapshot, error) {
 	snap, err := p.insertAfter(spec, from)
 	if err != nil {
@@ -63,7 +63,7 @@ func (p *RecoveryWindow) Reopen(ctx context.Context, spec Spec, from *Snapshot) 
 	return snap, nil
 }
 
-// insertAfter adds a snapshot that shares the period and the log of another one.
+// insertAfter adds a snapshot that shares the delta and the log of another one.
 func (p *RecoveryWindow) insertAfter(spec Spec, from *Snapshot) (*Snapshot, error) {
 	s := p.s
 	s.change.Lock()
@@ -86,7 +86,7 @@ func (p *RecoveryWindow) insertAfter(spec Spec, from *Snapshot) (*Snapshot, erro
 	return snap, s.insert(snap, slices.Index(s.all(), from)+1)
 }
 
-// find returns the place of a moment. No lock is held.
+// find returns the place of a recovery point. No lock is held.
 func (p *RecoveryWindow) find(ctx context.Context, m timeline.PointInTime) (timeline.Place, error) {
 	if err := MissingDir(p.s); err != nil {
 		return timeline.Place{}, err
@@ -139,7 +139,7 @@ func (snap *Snapshot) loadOverlay(ctx context.Context) error {
 		return nil
 	}
 	s.view.RLock()
-	log := snap.window.Log // only the log of a point is changed without this lock
+	log := snap.window.Log // only the log of a base snapshot is changed without this lock
 	s.view.RUnlock()
 	built := logIndex{index: extent.NewIndex(snap.info.Load().At, extent.Limits{}), files: make(map[*extent.Log]*timeline.SegmentFile)}
 	o.read.Store(0)
@@ -162,7 +162,7 @@ func (snap *Snapshot) loadOverlay(ctx context.Context) error {
 	return nil
 }
 
-// Indexed returns how much of its log the snapshot of a past moment has read. total is 0 until that has begun.
+// Indexed returns how much of its log the snapshot of a recovery point has read. total is 0 until that has begun.
 func Indexed(s *Store, name string) (read, total int64) {
 	if snap := s.Get(name); snap != nil && snap.overlaid() {
 		return snap.overlay.read.Load(), snap.overlay.total.Load()
@@ -207,14 +207,14 @@ func (o *logIndex) close() {
 	o.index, o.files = nil, nil
 }
 
-// replaces reports whether apply leaves nothing of the content of p, as after the healing of a bad sector.
+// replaces reports whether apply leaves nothing of the content of p, as after the repair of a bad sector.
 func (o *logIndex) replaces(p []byte, off, base int64) bool {
 	return !slices.ContainsFunc(o.index.Lookup(nil, off, off+int64(len(p))), func(piece extent.Piece) bool {
 		return o.files[piece.Log] == nil && piece.Off < base
 	})
 }
 
-// apply puts the logged writes over p, which has the content of the start of the period at off. The device had base
+// apply puts the logged writes over p, which has the content of the start of the delta at off. The device had base
 // bytes then, and has grown by zeroes. Store.view is held.
 func (o *logIndex) apply(p []byte, off, base int64) error {
 	clear(p[min(max(0, base-off), int64(len(p))):])
@@ -231,7 +231,7 @@ func (o *logIndex) apply(p []byte, off, base int64) error {
 			return nil
 		})
 		if err != nil {
-			return fmt.Errorf("%w: read the kept %s at %d: %v", syscall.EIO, f.Log, piece.Pos, err)
+			return fmt.Errorf("%w: read the retained %s at %d: %v", syscall.EIO, f.Log, piece.Pos, err)
 		}
 	}
 	return nil

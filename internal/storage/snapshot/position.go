@@ -73,9 +73,9 @@ func (s *Store) writePosition() error {
 	return errors.Join(err, f.Close())
 }
 
-// Attach gives the Store its disk, which is at a position. If the Store has not followed the disk to there, and
-// neither RecoveryWindow.ExpectSync nor ExpectFakeSync has announced that, all snapshots end. After an error the disk must not be
-// written.
+// Attach gives the Store its disk, which is at a position. If the Store has not followed the disk to there, and neither
+// RecoveryWindow.ExpectSync nor ExpectFakeSync has announced that, all snapshots are dropped. After an error the disk
+// must not be written.
 func (s *Store) Attach(d Disk, at Zone) error {
 	s.change.Lock()
 	defer s.change.Unlock()
@@ -146,7 +146,7 @@ func (s *Store) Move(at Zone, publish func() error) error {
 	return err
 }
 
-// recordPosition stores the positions if there are snapshots, or else ends these. change is held.
+// recordPosition stores the positions if there are snapshots, or else drops these. change is held.
 func (s *Store) recordPosition() error {
 	if len(s.deltas) == 0 {
 		return nil
@@ -157,7 +157,7 @@ func (s *Store) recordPosition() error {
 	return nil
 }
 
-// Disown makes the next Attach of the Store in a directory end all snapshots, because a program without a Store may
+// Disown makes the next Attach of the Store in a directory drop all snapshots, because a program without a Store may
 // have written the disk.
 func Disown(fsys vfs.FS, stateDir string) error {
 	err := fsys.Remove(filepath.Join(stateDir, positionName))

@@ -9,11 +9,11 @@ import (
 	"mars/internal/storage/timeline"
 )
 
-// PreResyncSnapshotName names the snapshot with the content that a consistent replica had before it was invalidated. While it is
-// on the list, all snapshots outlast a full sync.
+// PreResyncSnapshotName names the snapshot with the content that a consistent replica had before it was invalidated.
+// While it is on the list, all snapshots outlast a resync.
 const PreResyncSnapshotName = ".kept-state"
 
-// preResyncSnapshot returns the snapshot PreResyncSnapshotName; nil if it is missing or has ended. change is held.
+// preResyncSnapshot returns the snapshot PreResyncSnapshotName; nil if it is missing or was dropped. change is held.
 func (s *Store) preResyncSnapshot() *Snapshot {
 	if snap := s.Get(PreResyncSnapshotName); snap != nil && snap.delta != nil {
 		return snap
@@ -21,7 +21,7 @@ func (s *Store) preResyncSnapshot() *Snapshot {
 	return nil
 }
 
-// EndPreResyncSnapshot ends the snapshot PreResyncSnapshotName. The other snapshots stay.
+// EndPreResyncSnapshot drops the snapshot PreResyncSnapshotName. The other snapshots stay.
 func EndPreResyncSnapshot(s *Store, why Cause, detail string) error {
 	s.change.Lock()
 	defer s.change.Unlock()
@@ -31,7 +31,7 @@ func EndPreResyncSnapshot(s *Store, why Cause, detail string) error {
 	return nil
 }
 
-// CheckPreResyncSnapshot ends the kept state, which is snap, if it lacks a block. It reads no data.
+// CheckPreResyncSnapshot drops the pre-resync snapshot, which is snap, if it lacks a block. It reads no data.
 func CheckPreResyncSnapshot(ctx context.Context, snap *Snapshot) error {
 	return Changes(ctx, snap, func(off, length int64) error {
 		snap.store.change.Lock()
@@ -40,7 +40,7 @@ func CheckPreResyncSnapshot(ctx context.Context, snap *Snapshot) error {
 	})
 }
 
-// endUnrestorable ends the kept state if it lacks a block of a range. change is held.
+// endUnrestorable drops the pre-resync snapshot if it lacks a block of a range. change is held.
 func (s *Store) endUnrestorable(off, length int64) error {
 	snap := s.preResyncSnapshot()
 	if snap == nil {
@@ -92,7 +92,7 @@ func Restore(ctx context.Context, snap *Snapshot, disk Target, progress func(byt
 	if err := cmp.Or(err, flushErr); err != nil {
 		return err
 	}
-	if err := snap.store.Delete(rewindName); err != nil { // replay has met that rewind after the snapshot
+	if err := snap.store.Delete(rewindName); err != nil { // replay has met that rollback after the snapshot
 		return err
 	}
 	at := snap.Info().At
@@ -116,7 +116,8 @@ func (snap *Snapshot) restorePart(ctx context.Context, disk Target, p []byte, of
 	return err
 }
 
-// Discarded returns the time after which the moments of a point are discarded, for each point that has such moments.
+// Discarded returns the time after which the log of a base snapshot belongs to a discarded branch, for each one that
+// has such a part.
 func (p *RecoveryWindow) Discarded() map[uint64]time.Time { return discardedOf(p.Timeline()) }
 
 func discardedOf(line timeline.Timeline) map[uint64]time.Time {

@@ -25,14 +25,14 @@ func (d *memDisk) Discard(off, length int64) error {
 
 func (d *memDisk) Flush() error { return nil }
 
-// announce tells the Store that a full sync overwrites blocks.
+// announce tells the Store that a resync overwrites blocks.
 func (w *world) announce(first, n int64) {
 	if err := w.window.SaveForSync(w.t.Context(), func(yield func(int64, int64) bool) { yield(first*blockSize, n*blockSize) }); err != nil {
 		w.t.Error(err)
 	}
 }
 
-// sync overwrites blocks as a full sync does.
+// sync overwrites blocks as a resync does.
 func (w *world) sync(first, n int64) {
 	w.announce(first, n)
 	w.disk.WriteAt(w.random(n*blockSize), first*blockSize)
@@ -44,7 +44,7 @@ func (w *world) attachForSync() {
 	must(w.t, errors.Join(w.window.ExpectSync(w.at, false), w.Attach(w.disk, exactly(w.at))))
 }
 
-// keepState invalidates the replica, and returns its kept state.
+// keepState invalidates the replica, and returns its pre-resync snapshot.
 func (w *world) keepState() (*Snapshot, []byte) {
 	defer w.attachForSync()
 	defer w.Detach()
@@ -74,7 +74,7 @@ func TestRestore(t *testing.T) {
 	must(t, hasContent(w.Get("a"), named))
 }
 
-// After a kill in the middle of a sync, the kept state stays with its own disk only.
+// After a kill in the middle of a resync, the pre-resync snapshot stays with its own disk only.
 func TestPreResyncSnapshotRecognisesDisk(t *testing.T) {
 	for name, exchange := range map[string]func(*world){
 		"own":   nil,

@@ -8,14 +8,14 @@ import (
 )
 
 // A protected member stops its replay when Config.Room objects. Writeback still has records then, and may use the
-// reserve for them. If that does not suffice, it waits: a write that fails would end the snapshots.
+// reserve for them. If that does not suffice, it waits: a write that fails would drop the snapshots.
 
 // lastRoom is how many bytes a protected Store leaves for its catalog and for links.
 const lastRoom = 2 << 20
 
-var errNoRoom = errors.New("the file system of the snapshots has no space for the next old data")
+var errNoRoom = errors.New("the file system of the snapshots has no space to save more blocks")
 
-// checkLastRoom returns errNoRoom if a protected or spared period must not grow by so many bytes. change is held.
+// checkLastRoom returns errNoRoom if a protected or spared delta must not grow by so many bytes. change is held.
 func (s *Store) checkLastRoom(p *delta, bytes int64) error {
 	mustStay := s.cfg.Protected() || s.sparesPreResyncSnapshot()
 	if bytes == 0 || !mustStay || s.leavesLastRoom(s.dir(p), bytes) {

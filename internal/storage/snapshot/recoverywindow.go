@@ -14,8 +14,9 @@ import (
 	"mars/internal/sys/vfs"
 )
 
-// RecoveryWindow is the part of a Store that keeps past positions. A point is a snapshot that also keeps a copy of the log that
-// follows it. A mark, or a user's snapshot of the past, shares the period and a part of the log of a point.
+// RecoveryWindow is the part of a Store that provides point-in-time recovery. It keeps base snapshots, each with a copy
+// of the log that follows it. A restore point, or a user's point-in-time snapshot, shares the delta and a part of the
+// log of a base snapshot.
 type RecoveryWindow struct {
 	s        *Store
 	timeline atomic.Pointer[timeline.Timeline]
@@ -34,9 +35,9 @@ type RecoveryWindow struct {
 	clock        clockReading          // the last one
 }
 
-// windowFields are the fields of snapshots that belong to the past.
+// windowFields are the fields of snapshots that belong to point-in-time recovery.
 type windowFields struct {
-	Log       []timeline.Segment `json:"log,omitempty"` // of a point: what follows it. Of others: from their period up to them
+	Log       []timeline.Segment `json:"log,omitempty"` // of a base snapshot: what follows it. Of others: from their delta up to them
 	Taken     time.Time          `json:"taken,omitzero"`
 	Gap       timeline.Hole      `json:"gap,omitempty"`
 	Discarded time.Time          `json:"discarded,omitzero"` // see timeline.Point
@@ -48,7 +49,7 @@ const (
 	restorePointPrefix = ".mark-" // then NAME@POSITION
 )
 
-// RecoveryWindowOf returns the past of a Store.
+// RecoveryWindowOf returns the recovery window of a Store.
 func RecoveryWindowOf(s *Store) *RecoveryWindow { return &s.window }
 
 func (p *RecoveryWindow) init(s *Store) {
@@ -63,12 +64,12 @@ func (snap *Snapshot) isRestorePoint() bool {
 func (snap *Snapshot) retained() bool { return snap.isPoint() || snap.isRestorePoint() }
 func (snap *Snapshot) overlaid() bool { return snap.overlay != nil }
 
-// points returns the points, oldest first. change is held.
+// points returns the base snapshots, oldest first. change is held.
 func (p *RecoveryWindow) points() []*Snapshot {
 	return slices.DeleteFunc(p.s.live(), func(snap *Snapshot) bool { return !snap.isPoint() })
 }
 
-// growing returns the newest point if new writes extend its log; else nil. change is held.
+// growing returns the newest base snapshot if new writes extend its log; else nil. change is held.
 func (p *RecoveryWindow) growing() *Snapshot {
 	for _, snap := range slices.Backward(p.s.all()) {
 		if snap.isPoint() && snap.delta != nil && snap.window.Gap == "" {
@@ -85,7 +86,7 @@ func (p *RecoveryWindow) files() timeline.Files {
 	return timeline.Files{FS: p.s.cfg.FS, Dir: p.s.cfg.StateDir}
 }
 
-// Timeline describes the past. It does not wait for I/O.
+// Timeline describes the recovery window. It does not wait for I/O.
 func (p *RecoveryWindow) Timeline() timeline.Timeline {
 	t := *p.timeline.Load()
 	if damage := p.damage.Load(); damage != nil && damage.Until.After(t.Loss.Until) {
@@ -113,7 +114,7 @@ func (p *RecoveryWindow) publish() {
 	p.timeline.Store(&t)
 }
 
-// addToTimeline adds a snapshot to a timeline if it is a point or a mark.
+// addToTimeline adds a snapshot to a timeline if it is a base snapshot or a restore point.
 func addToTimeline(t *timeline.Timeline, delta uint64, info Info, f windowFields) {
 	if strings.HasPrefix(info.Name, pointPrefix) {
 		t.Points = append(t.Points, timeline.Point{ID: delta, At: info.At, Time: info.Time, Taken: f.Taken,
@@ -125,8 +126,8 @@ func addToTimeline(t *timeline.Timeline, delta uint64, info Info, f windowFields
 	}
 }
 
-// bytesFrom returns the space that the points and marks from a period on need: their logs, and all periods from the
-// oldest one on. A period that is being merged does not count. change is held.
+// bytesFrom returns the space that the base snapshots and restore points from a delta on need: their logs, and all
+// deltas from the oldest one on. A delta that is being merged does not count. change is held.
 func (p *RecoveryWindow) bytesFrom(first uint64) (n int64) {
 	logs := make(map[uint64]int64)
 	var last *delta
@@ -164,14 +165,14 @@ func (p *RecoveryWindow) stored() {
 			continue
 		}
 		if err := p.s.cfg.FS.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			p.s.cfg.Log.Warn("cannot remove a kept log", "path", path, "error", err)
+			p.s.cfg.Log.Warn("cannot remove a retained log", "path", path, "error", err)
 		}
 	}
 	p.segmentFiles = used
 	p.publish()
 }
 
-// ReadTimeline reads the past that a Store keeps in a directory, for other programs than marsd.
+// ReadTimeline reads the recovery window that a Store keeps in a directory, for other programs than marsd.
 func ReadTimeline(fsys vfs.FS, stateDir string) (timeline.Timeline, error) {
 	c, err := readCatalog(fsys, stateDir)
 	t := c.timeline()
@@ -189,7 +190,7 @@ func ReadTimeline(fsys vfs.FS, stateDir string) (timeline.Timeline, error) {
 	return t, nil
 }
 
-// Oldest returns when the oldest snapshot of a Store was taken that has not ended, including those of the past.
+// Oldest returns when the oldest live snapshot of a Store was taken, including those of the recovery window.
 func Oldest(s *Store) (taken time.Time, ok bool) {
 	for _, snap := range s.all() {
 		if info := snap.info.Load(); info.Ended == "" {

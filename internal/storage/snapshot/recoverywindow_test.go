@@ -167,7 +167,7 @@ func (w *windowWorld) point() {
 	must(w.t, err)
 }
 
-// pass lets time pass, and the past expire.
+// pass lets time pass, and the recovery window expire.
 func (w *windowWorld) pass(d time.Duration) {
 	w.t.Helper()
 	w.clock.Add(int64(d / time.Second))
@@ -228,7 +228,8 @@ func (w *windowWorld) checkTimeline(others int) error {
 }
 
 // TestPITRModel writes, grows, marks, expires and merges at random, and cuts the power or kills the process meanwhile.
-// The timeline always reaches the position of the disk, has no other gap than that of a daily point, and is exact.
+// The timeline always reaches the position of the disk, has no other gap than that of a daily base snapshot, and is
+// exact.
 func TestPITRModel(t *testing.T) {
 	seed, rounds, steps := testutil.Seed(t), uint64(6), 80
 	if testutil.Short() {
@@ -320,7 +321,7 @@ func TestPITRModelFindsMistakes(t *testing.T) {
 	}
 }
 
-// After the span only the last point of each day remains, and a mark. They keep no other log.
+// After the retention only the last base snapshot of each day remains, and a restore point. They keep no other log.
 func TestDailyPointsAndMarks(t *testing.T) {
 	w := newWindowWorld(t, 1, timeline.Policy{Keep: 12 * time.Hour, Daily: 3})
 	w.writeSome(3)
@@ -351,7 +352,7 @@ func TestDailyPointsAndMarks(t *testing.T) {
 	}
 }
 
-// The limits drop the oldest moments, and say so. A user's snapshot of the past outlives its point.
+// The limits drop the oldest recovery points, and say so. A user's point-in-time snapshot outlives its base snapshot.
 func TestPITRYieldsSpace(t *testing.T) {
 	for cause, limit := range map[Cause]func(*windowWorld){
 		ByMaxSize: func(w *windowWorld) { must(t, w.window.SetPolicy(timeline.Policy{Keep: time.Hour, MaxSize: 1 << 20})) },
@@ -387,7 +388,7 @@ func TestPITRYieldsSpace(t *testing.T) {
 	}
 }
 
-// A writable snapshot of the past keeps its writes over a restart, and changes no other moment.
+// A writable point-in-time snapshot keeps its writes over a restart, and changes no other recovery point.
 func TestWritablePITR(t *testing.T) {
 	w := newWindowWorld(t, 1, timeline.Policy{Keep: time.Hour})
 	w.writeSome(30)
@@ -457,8 +458,8 @@ func (w *windowWorld) edit(path string, off int64, data []byte) error {
 	return errors.Join(err, f.Close())
 }
 
-// A full sync keeps the past of the same disk, also after a crash before its first chunk. With another disk, or after an
-// older release has run, the past ends.
+// A resync keeps the recovery window of the same disk, also after a crash before its first chunk. With another disk, or
+// after an older release has run, the recovery window ends.
 func TestPITRAndFullSync(t *testing.T) {
 	for name, c := range map[string]struct {
 		between func(w *windowWorld)
@@ -514,7 +515,8 @@ func TestPITRAndLostLog(t *testing.T) {
 	}
 }
 
-// The snapshot of a rewind lasts from its first mark to its last one. Writes without a mark in their log forbid the undo.
+// The snapshot of a rollback lasts from its first barrier to its last one. Writes without a barrier in their log
+// forbid the undo.
 func TestRewindMarks(t *testing.T) {
 	w := newWindowWorld(t, 1, timeline.Policy{Keep: time.Hour})
 	mark := func(token string) { must(t, w.window.AtRewindBarrier(token, w.at, recoveryWindowSize, nil)) }
@@ -546,7 +548,7 @@ func TestRewindMarks(t *testing.T) {
 	w.wantEnded(rewindName, ByFileError)
 }
 
-// The log of a point is a bounded part of the timeline, and the number of points is bounded, too.
+// The log of a base snapshot is a bounded part of the timeline, and the number of base snapshots is bounded, too.
 func TestLogLimit(t *testing.T) {
 	var line timeline.Timeline
 	for kept := int64(0); kept < 8<<40; {

@@ -30,7 +30,7 @@ type slotError struct {
 
 func (e slotError) Unwrap() error { return e.error }
 
-// readRepairing is lockAndRead that heals the damaged blocks in its range.
+// readRepairing reads a range, and repairs the damaged blocks in it.
 func (snap *Snapshot) readRepairing(p []byte, off int64, read diskReader) error {
 	repaired := int64(-1)
 	for {
@@ -48,8 +48,8 @@ func (snap *Snapshot) readRepairing(p []byte, off int64, read diskReader) error 
 	}
 }
 
-// repair rewrites the slot of a block, and reports whether it could. It needs no lock, because a slot of a period never gets
-// other content. It does not sync, because that could take the report of a failed write away from a save.
+// repair rewrites the slot of a block, and reports whether it could. It needs no lock, because a slot of a delta never
+// gets other content. It does not sync, because that could take the report of a failed write away from a save.
 func (snap *Snapshot) repair(block int64, at place) bool {
 	cfg := &snap.store.cfg
 	if cfg.Spare == nil || at.file.inPlace {
@@ -68,8 +68,9 @@ func (snap *Snapshot) repair(block int64, at place) bool {
 // MaxVersions is the most that Versions returns.
 const MaxVersions = 256
 
-// Versions returns the different contents that the snapshots and points have for the block at off. Of the snapshots that
-// need a kept log, only those at a position count. It heals nothing, so two members never wait for each other.
+// Versions returns the different contents that the snapshots and base snapshots have for the block at off. Of the
+// snapshots that need a retained log, only those at a position count. It repairs nothing, so two members never wait for
+// each other.
 func Versions(s *Store, at logrecord.Position, off int64) (versions [][]byte) {
 	var exact, others []*Snapshot
 	for _, snap := range s.all() {

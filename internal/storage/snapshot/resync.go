@@ -12,8 +12,9 @@ import (
 	"mars/internal/storage/timeline"
 )
 
-// A member with retention or a kept state keeps its snapshots through a full sync: the sync saves what it overwrites. That
-// is right only for the disk that the snapshots belong to, and a full sync often follows the exchange of a disk.
+// A member with retention or a pre-resync snapshot keeps its snapshots through a resync: the resync saves what it
+// overwrites. That is right only for the disk that the snapshots belong to, and a resync often follows the exchange of
+// a disk.
 
 // outlastsSync reports whether the snapshots stay when the replica is invalidated. change is held.
 func (p *RecoveryWindow) outlastsSync() bool {
@@ -108,8 +109,8 @@ func (p *RecoveryWindow) Vouch(proven bool) {
 	p.vouched = proven
 }
 
-// recognisesOverwritten is recognises after a crash with a kept state. A sample that was overwritten may differ, so the
-// disk needs other proof if all were. change is held.
+// recognisesOverwritten reports whether a disk is the sampled one, after a crash with a pre-resync snapshot. A sample
+// that was overwritten may differ, so the disk needs other proof if all were. change is held.
 func (p *RecoveryWindow) recognisesOverwritten(d Disk, size int64, list []blocksample.Sample, read func([]byte, int64) bool) bool {
 	s := p.s
 	if _, differ := blocksample.Compare(slices.DeleteFunc(slices.Clone(list), s.overwritten), read); differ > 0 {
@@ -133,8 +134,8 @@ func (p *RecoveryWindow) recognisesOverwritten(d Disk, size int64, list []blocks
 	return stillEmpty || s.allSaved()
 }
 
-// savedAt returns where a block was saved since the kept state, or since the oldest snapshot if that state has ended.
-// change is held.
+// savedAt returns where a block was saved since the pre-resync snapshot, or since the oldest snapshot if the former was
+// dropped. change is held.
 func (s *Store) savedAt(off int64) place {
 	live := s.live()
 	if len(live) == 0 {
@@ -175,7 +176,8 @@ func (s *Store) allSaved() bool {
 	return !found && err == nil
 }
 
-// DetachedAt returns the position at which a disk with a past was detached, unless it has been attached since.
+// DetachedAt returns the position at which a disk with a recovery window was detached, unless it has been attached
+// since.
 func (p *RecoveryWindow) DetachedAt() (at Zone, known bool) {
 	p.s.change.Lock()
 	defer p.s.change.Unlock()
@@ -195,19 +197,20 @@ func (p *RecoveryWindow) attached(at Zone) error {
 	if was == nil {
 		return nil
 	}
-	if syncs || p.s.Get(PreResyncSnapshotName) != nil { // marsd can be killed before the sync has made progress, or after it has begun again
+	if syncs || p.s.Get(PreResyncSnapshotName) != nil { // marsd can be killed before the resync has made progress, or after it has begun again
 		p.samples = &samples{Sums: was.Sums}
 	}
 	return p.s.store()
 }
 
-// ExpectSync announces that a full sync will replace the content of the disk, which Attach finds at a position.
-// changed: the caller knows that the disk is not as it was left. Without retention or a kept state all snapshots end.
+// ExpectSync announces that a resync will replace the content of the disk, which Attach finds at a position. changed:
+// the caller knows that the disk is not as it was left. Without retention or a pre-resync snapshot all snapshots are
+// dropped.
 func (p *RecoveryWindow) ExpectSync(at logrecord.Position, changed bool) error {
 	s := p.s
 	s.change.Lock()
 	defer s.change.Unlock()
-	if open := s.Get(rewindName); open != nil && at.Offset == 0 { // each log of a rewind begins with its mark
+	if open := s.Get(rewindName); open != nil && at.Offset == 0 { // each log of a rollback begins with its barrier
 		if err := s.remove(open); err != nil {
 			return err
 		}
@@ -222,14 +225,15 @@ func (p *RecoveryWindow) ExpectSync(at logrecord.Position, changed bool) error {
 	return s.end(s.live(), ByFullSync, "the replica was invalidated")
 }
 
-// Discard notes durably which moments are not on the branch that the replica follows from now on. The links that show
-// the fork are deleted later.
+// Discard notes durably which recovery points are not on the branch that the replica follows from now on. The links
+// that show the fork are deleted later.
 func (p *RecoveryWindow) Discard(ctx context.Context, surviving timeline.Branch) error {
 	return p.SetDiscarded(discardedOf(p.Timeline().On(ctx, surviving)))
 }
 
-// ExpectFakeSync announces that an order has declared the disk equal to a position. Any node can give that order, so a
-// member with retention or a kept state keeps its snapshots if Attach recognises the disk. Otherwise all snapshots end.
+// ExpectFakeSync announces that a request has declared the disk equal to a position. Any node can make that request, so
+// a member with retention or a pre-resync snapshot keeps its snapshots if Attach recognises the disk. Otherwise all
+// snapshots are dropped.
 func (p *RecoveryWindow) ExpectFakeSync() error {
 	s := p.s
 	s.change.Lock()
@@ -241,13 +245,13 @@ func (p *RecoveryWindow) ExpectFakeSync() error {
 	return s.end(s.live(), ByOtherDisk, "fake-sync has accepted the disk without a comparison")
 }
 
-const otherDisk = "the disk was exchanged or changed before its sync"
+const otherDisk = "the disk was exchanged or changed before its resync"
 
-// BeforeSync is called before a full sync writes to the disk of a member with snapshots. Save follows.
+// BeforeSync is called before a resync writes to the disk of a member with snapshots. Save follows.
 func (p *RecoveryWindow) BeforeSync() error {
 	p.s.change.Lock()
 	defer p.s.change.Unlock()
-	undoErr := p.loseUndo(ByFullSync, "a full sync has overwritten the disk")
+	undoErr := p.loseUndo(ByFullSync, "a resync has overwritten the disk")
 	interruptErr := p.interrupt(timeline.HoleFullSync)
 	return cmp.Or(undoErr, interruptErr)
 }

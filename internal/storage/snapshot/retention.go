@@ -12,28 +12,28 @@ import (
 	"mars/internal/storage/timeline"
 )
 
-// MaxRestorePoints is how many marks a timeline keeps: one a day for eleven years.
+// MaxRestorePoints is how many restore points a timeline keeps: one a day for eleven years.
 const MaxRestorePoints = 4096
 
-// Limits of the past.
+// Limits of the recovery window.
 const (
 	maxPoints   = 4096 // each has an open file
-	maxSegments = 64   // of a point, before the next one is due
+	maxSegments = 64   // of a base snapshot, before the next one is due
 
-	// The log of a point, in bytes. Opening a moment reads it, and indexes it in memory.
+	// The log of a base snapshot, in bytes. Opening a recovery point reads it, and indexes it in memory.
 	shortLog = 4 << 20
 	usualLog = 256 << 20
 	longLog  = 4 << 30
 )
 
-// The causes with which only points and marks end.
+// The causes that drop only base snapshots and restore points.
 const (
 	ByMaxSize Cause = "max-size"
 	ByLimit   Cause = "limit"
 )
 
-// logLimit returns how many bytes of log a point gets. Space is freed point by point, so a short timeline has short
-// logs. A very long one has long logs, so that the number of its points stays bounded.
+// logLimit returns how many bytes of log a base snapshot gets. Space is freed one base snapshot at a time, so a short
+// timeline has short logs. A very long one has long logs, so that the number of its base snapshots stays bounded.
 func logLimit(t timeline.Timeline) int64 {
 	var kept int64
 	for _, p := range t.Points {
@@ -43,7 +43,7 @@ func logLimit(t timeline.Timeline) int64 {
 	return min(limit, maxSizePart(t.Policy))
 }
 
-// maxSizePart returns by how much log the past may exceed its MaxSize until it is shortened.
+// maxSizePart returns by how much log the recovery window may exceed its MaxSize until it is shortened.
 func maxSizePart(policy timeline.Policy) int64 {
 	if policy.MaxSize == 0 {
 		return longLog
@@ -59,19 +59,20 @@ func (p *RecoveryWindow) CycleBytes() int64 {
 	return min(usualLog, maxSizePart(p.timeline.Load().Policy))
 }
 
-// pointDue reports whether the newest point has enough log.
+// pointDue reports whether the newest base snapshot has enough log.
 func pointDue(t timeline.Timeline) bool {
 	newest := t.Points[len(t.Points)-1]
 	return newest.Length() >= logLimit(t)*3/4 || len(newest.Log) >= maxSegments
 }
 
-// Interval returns the age at which a point with a log is followed by the next one. The past expires in such steps. A
-// span of months gets longer ones, so that it needs at most half of maxPoints.
+// Interval returns the age at which a base snapshot with a log is followed by the next one. The recovery window expires
+// in such steps. A retention of months gets longer ones, so that it needs at most half of maxPoints.
 func Interval(policy timeline.Policy) time.Duration {
 	return max(min(policy.Keep/24, time.Hour), time.Second, policy.Keep/(maxPoints/2))
 }
 
-// WantsPoint reports whether the timeline needs a new point now: to begin a range, or because the newest one is old.
+// WantsPoint reports whether the timeline needs a new base snapshot now: to begin a range, or because the newest one is
+// old.
 func WantsPoint(t timeline.Timeline, now time.Time) bool {
 	if !t.Growing() {
 		return t.Policy.Keep > 0
@@ -80,8 +81,8 @@ func WantsPoint(t timeline.Timeline, now time.Time) bool {
 	return newest.Length() > 0 && now.Sub(newest.Taken).Abs() >= Interval(t.Policy)
 }
 
-// expiry returns when point i and its log may be deleted. Only the clock of this member counts, so that no primary can
-// make the past expire.
+// expiry returns when base snapshot i and its log may be deleted. Only the clock of this member counts, so that no
+// primary can make the recovery window expire.
 func expiry(policy timeline.Policy, points []timeline.Point, i int, now time.Time) (point, log time.Time) {
 	p := points[i]
 	if i == len(points)-1 {
@@ -103,9 +104,9 @@ func Deletes(policy timeline.Policy, t timeline.Timeline, bytes int64, now time.
 	written := slices.ContainsFunc(t.Points, func(p timeline.Point) bool { return p.Length() > 0 })
 	switch {
 	case policy.Keep == 0 && (written || len(t.Points)+len(t.RestorePoints) > 1):
-		return "the whole past, with its marks"
+		return "the whole recovery window, with its restore points"
 	case policy.MaxSize > 0 && bytes > policy.MaxSize && policy.MaxSize != t.Policy.MaxSize:
-		return "the oldest part of the past, which is larger than --max-size"
+		return "the oldest part of the recovery window, which is larger than --max-size"
 	}
 	for i, p := range slices.Backward(t.Points) {
 		point, log := expiry(policy, t.Points, i, now)
@@ -113,13 +114,13 @@ func Deletes(policy timeline.Policy, t timeline.Timeline, bytes int64, now time.
 		losesPoint := point.Before(now) && oldPoint.After(now)
 		losesLog := log.Before(now) && oldLog.After(now)
 		if losesPoint || losesLog {
-			return "moments up to " + timeline.TimeText(p.End().Time.In(now.Location()))
+			return "recovery points up to " + timeline.TimeText(p.End().Time.In(now.Location()))
 		}
 	}
 	return ""
 }
 
-// SetPolicy changes how much is kept. Switching retention off deletes all points and marks.
+// SetPolicy changes how much is kept. Switching retention off deletes all base snapshots and restore points.
 func (p *RecoveryWindow) SetPolicy(policy timeline.Policy) error {
 	s := p.s
 	s.change.Lock()
@@ -165,14 +166,15 @@ func (p *RecoveryWindow) expire() error {
 			snap.window.Log = nil
 			snap.window.Gap = timeline.HoleDaily
 			changed = true
-		case !log.Before(now): // a log must lead to the point after it, so no later one may expire first
+		case !log.Before(now): // a log must lead to the base snapshot after it, so no later one may expire first
 			return p.applyLimits(changed, expired)
 		}
 	}
 	return p.applyLimits(changed, expired)
 }
 
-// applyLimits removes expired points, and then the oldest points and marks while there are too many.
+// applyLimits removes expired base snapshots, and then the oldest base snapshots and restore points while there are too
+// many.
 func (p *RecoveryWindow) applyLimits(changed bool, expired []*Snapshot) (err error) {
 	s := p.s
 	if changed {
@@ -188,7 +190,7 @@ func (p *RecoveryWindow) applyLimits(changed bool, expired []*Snapshot) (err err
 		onlyEmptyPoint := len(t.Points) == 1 && len(t.RestorePoints) == 0 && t.Points[0].Length() <= 0
 		switch {
 		case len(t.Points) > maxPoints:
-			err = s.end(p.points()[:1], ByLimit, fmt.Sprintf("a timeline has at most %d points", maxPoints))
+			err = s.end(p.points()[:1], ByLimit, fmt.Sprintf("a recovery window has at most %d base snapshots", maxPoints))
 		case tooLarge && !onlyEmptyPoint:
 			err = s.end(live[oldest:oldest+1], ByMaxSize, "it has reached its --max-size")
 		default:
@@ -198,8 +200,8 @@ func (p *RecoveryWindow) applyLimits(changed bool, expired []*Snapshot) (err err
 	return err
 }
 
-// CheckMaxSize returns an error if the limit of its size would drop the moment of a snapshot after the past has grown
-// by so many bytes.
+// CheckMaxSize returns an error if the limit of its size would drop the recovery point of a snapshot after the recovery
+// window has grown by so many bytes.
 func (p *RecoveryWindow) CheckMaxSize(snap *Snapshot, growth int64) error {
 	p.s.change.Lock()
 	defer p.s.change.Unlock()
@@ -212,7 +214,7 @@ func (p *RecoveryWindow) CheckMaxSize(snap *Snapshot, growth int64) error {
 	return nil
 }
 
-// noteLoss notes that snapshots end, if points or marks are among them. change is held.
+// noteLoss notes that snapshots are dropped, if base snapshots or restore points are among them. change is held.
 func (p *RecoveryWindow) noteLoss(snaps []*Snapshot, why Cause, detail string) {
 	now := p.s.cfg.Now()
 	var t timeline.Timeline
@@ -233,21 +235,22 @@ func (p *RecoveryWindow) noteLoss(snaps []*Snapshot, why Cause, detail string) {
 	}
 }
 
-// lose notes that a part of the past is missing which the policy wants until a time. change is held.
+// lose notes that a part of the recovery window is missing which the policy wants until a time. change is held.
 func (p *RecoveryWindow) lose(why Cause, detail string, until time.Time) {
 	if p.loss.Cause != string(why) || p.loss.Until.Before(p.s.cfg.Now()) {
-		p.s.cfg.Log.Warn("the timeline is shorter than wanted", "cause", string(why), "reason", detail)
+		p.s.cfg.Log.Warn("the recovery window is shorter than the retention", "cause", string(why), "reason", detail)
 	}
 	p.loss = timeline.Loss{Cause: string(why), Detail: detail, Until: timeline.Later(p.loss.Until, until)}
 }
 
-// Pin keeps a position of the timeline under the name of a mark, also after its point has expired. It does nothing if
-// the timeline keeps the mark already.
+// Pin keeps a position of the timeline under the name of a restore point, also after its base snapshot has expired. It
+// does nothing if the timeline keeps the restore point already.
 func (p *RecoveryWindow) Pin(ctx context.Context, mark timeline.RestorePoint) error {
 	if len(p.Timeline().RestorePoints) >= MaxRestorePoints {
-		return fmt.Errorf("a timeline keeps at most %d marks", MaxRestorePoints)
+		return fmt.Errorf("a member keeps at most %d restore points", MaxRestorePoints)
 	}
-	// Any node can write a mark. A position inside a record would later look like a damage of the kept log.
+	// Any node can create a restore point. A position inside a record would later look like a damage of the retained
+	// log.
 	place, err := p.find(ctx, timeline.PointInTime{At: mark.At})
 	if err != nil {
 		return err
@@ -261,7 +264,7 @@ func (p *RecoveryWindow) Pin(ctx context.Context, mark timeline.RestorePoint) er
 	return nil
 }
 
-// Unpin deletes the marks with a name.
+// Unpin deletes the restore points with a name.
 func (p *RecoveryWindow) Unpin(name string) error {
 	s := p.s
 	s.change.Lock()

@@ -8,7 +8,7 @@ import (
 	"mars/internal/storage/timeline"
 )
 
-// No retention that set-retention accepts reaches the limit of points by time alone.
+// No retention that set-retention accepts reaches the limit of base snapshots by time alone.
 func TestEachSpanFits(t *testing.T) {
 	for keep := schema.MaxKeep; keep >= time.Second; keep /= 2 {
 		if points := int(keep/Interval(timeline.Policy{Keep: keep})) + schema.MaxDaily; points > maxPoints {

@@ -18,13 +18,13 @@ const prefetchBlocks = 2048
 const maxUnreadable = 64
 
 // Save keeps the present content of ranges of the disk (offset and length in bytes, in order) for the snapshots. They
-// may be overwritten after it has returned nil. If it cannot keep the content, it ends all snapshots. It fails only if
-// ctx ends, with ErrDiskAway, or if that end cannot be stored.
+// may be overwritten after it has returned nil. If it cannot keep the content, it drops all snapshots. It fails only if
+// ctx ends, with ErrDiskAway, or if it cannot record that they were dropped.
 func (s *Store) Save(ctx context.Context, ranges iter.Seq2[int64, int64]) error {
 	return s.saveInSteps(ctx, ranges, saveProgress{})
 }
 
-// saveInSteps is Save from the state done on.
+// saveInSteps continues a Save from the state done.
 func (s *Store) saveInSteps(ctx context.Context, ranges iter.Seq2[int64, int64], done saveProgress) error {
 	defer s.hurry()()
 	if MissingDir(s) != nil {
@@ -55,7 +55,7 @@ const (
 
 var errStepEnded = errors.New("the save has further steps")
 
-// saveProgress says that a period, or a newer one, has the ranges of a Save up to an offset.
+// saveProgress says that a delta, or a newer one, has the ranges of a Save up to an offset.
 type saveProgress struct {
 	to        *delta
 	at, steps int64
@@ -106,8 +106,9 @@ func (s *Store) save(ctx context.Context, ranges iter.Seq2[int64, int64], done *
 	return errStepEnded
 }
 
-// SaveUnlogged is Save for a write in emergency mode. Its client waits meanwhile, and the file system of the logs is
-// full. So only a past in a directory of its own stays, with a gap. Otherwise all snapshots end.
+// SaveUnlogged saves the old data before a write in emergency mode. Its client waits meanwhile, and the file system of
+// the logs is full. So only a recovery window in a directory of its own stays, with a gap. Otherwise all snapshots are
+// dropped.
 func (p *RecoveryWindow) SaveUnlogged(ctx context.Context, ranges iter.Seq2[int64, int64]) error {
 	const why = "emergency mode writes to the disk directly"
 	s := p.s
@@ -132,7 +133,7 @@ func isEmpty(ranges iter.Seq2[int64, int64]) bool {
 	return true
 }
 
-// causeOf returns the cause with which an error of a file ends snapshots.
+// causeOf returns the cause with which an error of a file drops snapshots.
 func causeOf(err error) Cause {
 	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
 		return BySpace
@@ -144,7 +145,7 @@ func causeOf(err error) Cause {
 type saver struct {
 	*batch
 	disk  Disk
-	newer chain // from the period of the batch on; a block that one of them has is saved already
+	newer chain // from the delta of the batch on; a block that one of them has is saved already
 	floor int64 // no snapshot needs anything before this offset
 
 	known   span // the disk has one state there
@@ -178,7 +179,7 @@ func (w *saver) save(ctx context.Context, ranges iter.Seq2[int64, int64]) error 
 	return w.copyMissing()
 }
 
-// saveUnsaved saves those of the blocks that no period has yet.
+// saveUnsaved saves those of the blocks that no delta has yet.
 func (w *saver) saveUnsaved(ctx context.Context, blocks span) error {
 	for blocks.n > 0 && ctx.Err() == nil {
 		n, has, err := w.newer.stretch(blocks)
@@ -256,8 +257,8 @@ func (w *saver) copy(blocks span) error {
 	return w.addEmpty(blocks, slotUnreadable)
 }
 
-// read reads blocks from the disk. It tries a single block twice, because its failure is final: a disk that has returned
-// just after the first attempt passes for a sound one with a bad sector.
+// read reads blocks from the disk. It tries a single block twice, because its failure is final: a disk that has
+// returned just after the first attempt passes for a healthy one with a bad sector.
 func (w *saver) read(p []byte, blocks span) error {
 	attempt := func() error { return readDisk(w.disk.ReadAt, p, blocks.first*blockSize, w.to.Size) }
 	err := attempt()

@@ -111,7 +111,7 @@ type lostWritesError struct{ error }
 
 func (e lostWritesError) Unwrap() error { return syscall.EIO }
 
-// withScratch calls f with scratch.mu held. If f has lost writes, the snapshot ends.
+// withScratch calls f with scratch.mu held. If f has lost writes, the snapshot is dropped.
 func (snap *Snapshot) withScratch(f func() error) error {
 	c, s := snap.scratch, snap.store
 	c.mu.Lock()

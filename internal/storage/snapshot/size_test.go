@@ -22,7 +22,7 @@ import (
 )
 
 // largeStore is a Store of 10 TiB that counts the reads of its files. It is its own disk: blocks before dataEnd begin
-// with their offset and the number of periods, and the others are zeroes.
+// with their offset and the number of deltas, and the others are zeroes.
 type largeStore struct {
 	*world
 	vfs.FS
@@ -100,7 +100,7 @@ func (s *largeStore) delta(length int64, offsets ...int64) *Snapshot {
 	return snap
 }
 
-// scatter adds periods with random blocks, and returns the first period of each block.
+// scatter adds deltas with random blocks, and returns the first delta of each block.
 func (s *largeStore) scatter(deltas, blocks int) map[int64]uint64 {
 	first := make(map[int64]uint64)
 	for range deltas {
@@ -148,7 +148,7 @@ func (s *largeStore) space() (bytes int64) {
 	return bytes
 }
 
-// Space, a start, a read, the list of changes and a merge cost what was saved, whatever the size and the periods are.
+// Space, a start, a read, the list of changes and a merge cost what was saved, whatever the size and the deltas are.
 func TestCostFollowsSavedBlocks(t *testing.T) {
 	const deltas, blocks = 120, 100
 	s := newLargeStore(t, largeSize, largeSize)
@@ -283,7 +283,7 @@ func TestMemoryOfManyEntries(t *testing.T) {
 	}
 }
 
-// FuzzDelta overwrites a part of the file of a period. Its snapshot is exact, or gives errors.
+// FuzzDelta overwrites a part of the file of a delta. Its snapshot is exact, or gives errors.
 func FuzzDelta(f *testing.F) {
 	for _, off := range []uint32{8, tagAt, stateAt, stateAt + 8, listStart, blockSize - recordSize, 201*blockSize + pageStart} {
 		f.Add(off, []byte{0xff, 1})

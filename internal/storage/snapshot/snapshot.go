@@ -18,15 +18,15 @@ type Snapshot struct {
 	store   *Store
 	info    atomic.Pointer[Info]
 	id      uint64       // of its files
-	own     *blockFile   // of its period, unless it shares that; for its size only
+	own     *blockFile   // of its delta, unless it shares that; for its size only
 	scratch *scratch     // nil: read-only
-	overlay *logIndex    // nil: it is the start of its period
+	overlay *logIndex    // nil: it is the start of its delta
 	window  windowFields // changed under Store.change
 
 	insideRewind bool
 
 	// Changed under Store.change and Store.view.
-	delta    *delta // nil: it has ended or was deleted
+	delta    *delta // nil: it was dropped or deleted
 	released int64  // see Release
 }
 
@@ -45,8 +45,8 @@ func (snap *Snapshot) Info() Info {
 // Size is the size of the device at the snapshot, in bytes.
 func (snap *Snapshot) Size() int64 { return snap.info.Load().Size }
 
-// Older returns the snapshots that were taken before this one and have not ended, oldest first. Snapshots of the past
-// do not count, and have none.
+// Older returns the snapshots that were taken before this one and were not dropped, oldest first. Point-in-time
+// snapshots do not count, and have none.
 func (snap *Snapshot) Older() []*Snapshot {
 	all := snap.store.all()
 	older := slices.Clone(all[:max(slices.Index(all, snap), 0)])
@@ -81,8 +81,8 @@ func (snap *Snapshot) ReadAt(p []byte, off int64) error {
 	return snap.readRepairing(p, off, Disk.ReadAt)
 }
 
-// ReadDirect is ReadAt that reads the disk past the page cache. p comes from AlignedBuffer, and off is a multiple of 4096.
-// An error of the disk wraps ErrUnreadable.
+// ReadDirect fills p from off, and bypasses the page cache for the disk. p comes from AlignedBuffer, and off is a
+// multiple of 4096. An error of the disk wraps ErrUnreadable.
 func (snap *Snapshot) ReadDirect(p []byte, off int64) error {
 	return snap.readRepairing(p, off, Disk.ReadDirect)
 }
@@ -116,7 +116,7 @@ func (snap *Snapshot) check(off, length int64) error {
 	return MissingDir(snap.store)
 }
 
-// viewed calls look with Store.view held. If the index lacks periods of the snapshot, it waits for them without that
+// viewed calls look with Store.view held. If the index lacks deltas of the snapshot, it waits for them without that
 // lock, so that writeback goes on, and calls look again.
 func (snap *Snapshot) viewed(ctx context.Context, look func() error) error {
 	s := snap.store
@@ -137,7 +137,7 @@ func (snap *Snapshot) viewed(ctx context.Context, look func() error) error {
 	}
 }
 
-// over puts the scratch space of the snapshot before other layers. scratch.mu is held.
+// over puts the scratch space of the snapshot before other block sources. scratch.mu is held.
 func (snap *Snapshot) over(below chain) chain {
 	if snap.scratch == nil {
 		return below

@@ -2,25 +2,26 @@ package snapshot
 
 import "errors"
 
-// A sync that no administrator has ordered spares the kept state: it pauses where another sync would end snapshots for
-// lack of space. Only the points and marks of the past that are older than all snapshots still give their space back.
+// An automatic resync spares the pre-resync snapshot: it pauses where a manual resync would drop snapshots for lack of
+// space. Only base snapshots and restore points that are older than all other snapshots still give their space back.
 // Writeback can use the reserve, as in a protected Store.
 
-// ErrSyncPaused is the error of a write of a full sync whose old data do not fit beside a spared kept state.
-var ErrSyncPaused = errors.New("the kept state has no space for the next old data")
+// ErrSyncPaused is the error of a write of a resync whose old data do not fit beside a spared pre-resync snapshot.
+var ErrSyncPaused = errors.New("the pre-resync snapshot has no space to save more blocks")
 
-// sparesPreResyncSnapshot reports whether there is a kept state that must not end for lack of space. change is held.
+// sparesPreResyncSnapshot reports whether there is a pre-resync snapshot that must not be dropped for lack of space.
+// change is held.
 func (s *Store) sparesPreResyncSnapshot() bool {
 	return s.preResyncSnapshot() != nil && s.cfg.SparesPreResyncSnapshot()
 }
 
-// noteShortage makes PreResyncSnapshotLacksRoom watch the directory of a period.
+// noteShortage makes PreResyncSnapshotLacksRoom watch the directory of a delta.
 func (s *Store) noteShortage(p *delta) {
 	dir := s.dir(p)
 	s.shortDir.Store(&dir)
 }
 
-// checkSyncRoom returns why a sync that spares the kept state must not save so many more bytes in dir.
+// checkSyncRoom returns why a resync that spares the pre-resync snapshot must not save so many more bytes in dir.
 func (s *Store) checkSyncRoom(dir string, bytes int64) error {
 	if err := s.cfg.Room(dir, bytes); err != nil {
 		return err
@@ -31,7 +32,8 @@ func (s *Store) checkSyncRoom(dir string, bytes int64) error {
 	return nil
 }
 
-// PreResyncSnapshotLacksRoom returns why the sync has to pause for its kept state; nil if it can go on. It takes no lock.
+// PreResyncSnapshotLacksRoom returns why the resync has to pause for its pre-resync snapshot; nil if it can go on. It
+// takes no lock.
 func PreResyncSnapshotLacksRoom(s *Store) error {
 	dir := s.shortDir.Load()
 	if dir == nil {

@@ -63,7 +63,7 @@ func TestWritebackBesideSparedState(t *testing.T) {
 	}
 }
 
-// spare sets whether the sync spares the kept state.
+// spare sets whether the resync spares the pre-resync snapshot.
 func (w *world) spare(on bool) {
 	w.change.Lock()
 	defer w.change.Unlock()

@@ -33,9 +33,10 @@ type Config struct {
 	Room func(dir string, bytes int64) error
 	// Protected reports whether snapshots stay although Room objects to them; nil: never.
 	Protected func() bool
-	// SparesPreResyncSnapshot reports whether a full sync has to pause before the kept state would end; nil: never.
+	// SparesPreResyncSnapshot reports whether a resync has to pause before the pre-resync snapshot would be dropped;
+	// nil: never.
 	SparesPreResyncSnapshot func() bool
-	Changed                 func() // called when a snapshot was taken, has ended or was deleted; must not block; may be nil
+	Changed                 func() // called when a snapshot was taken, dropped or deleted; must not block; may be nil
 	Now                     func() time.Time
 	// Uptime returns a time that setting the clock does not change; nil: Now never jumps.
 	Uptime func() time.Duration
@@ -56,19 +57,19 @@ type Store struct {
 	waiting atomic.Int32                // calls of writeback in the Store; see hurry
 	stalled atomic.Pointer[time.Time]   // since when none of them has returned
 
-	shortDir atomic.Pointer[string] // in which a spared kept state has lacked space; nil: none
+	shortDir atomic.Pointer[string] // in which a spared pre-resync snapshot has lacked space; nil: none
 
-	index     *blockindex.Index // of the periods of listFormat
+	index     *blockindex.Index // of the deltas of listFormat
 	open      context.Context   // ends when Close begins
 	endOpen   context.CancelFunc
 	syncSaver syncSaver
 	unhealed  blockSet // at which reads have met damage
 	later     error    // see keepLaterVersion; only Open sets it
 
-	change   wait.Mutex // held by everything that writes periods or the catalog; guards the fields below
+	change   wait.Mutex // held by everything that writes deltas or the catalog; guards the fields below
 	lastID   uint64
-	format   int  // of new periods
-	stale    bool // the catalog may name snapshots that have ended
+	format   int  // of new deltas
+	stale    bool // the catalog may name snapshots that were dropped
 	disowned bool // see beforeUnsavedWrite
 	position positions
 	buf      []byte // of batches
@@ -85,7 +86,8 @@ type Store struct {
 	disk   Disk         // nil: detached
 }
 
-// delta holds the old content of the blocks that were first overwritten between one snapshot and the next.
+// delta is a copy-on-write file. It holds the old content of the blocks that were first overwritten between one
+// snapshot and the next.
 type delta struct {
 	ID     uint64 `json:"id"`
 	Dir    string `json:"dir,omitempty"`    // "": Config.StateDir
@@ -97,8 +99,8 @@ type delta struct {
 	shrinks bool // the merge frees the slots of the blocks that it has passed
 }
 
-// Open returns the Store with the snapshots that its catalog names. Snapshots with a missing or damaged file have
-// ended, unless their whole directory is missing. Temporary ones are deleted. Snapshots can be read after Attach.
+// Open returns the Store with the snapshots that its catalog names. Snapshots with a missing or damaged file are
+// dropped, unless their whole directory is missing. Temporary ones are deleted. Snapshots can be read after Attach.
 func Open(cfg Config) *Store {
 	cfg.Log = cmp.Or(cfg.Log, slog.Default())
 	if cfg.Now == nil {
@@ -170,12 +172,12 @@ func (s *Store) Close() error {
 
 func (s *Store) all() []*Snapshot { return *s.list.Load() }
 
-// live returns the snapshots that have not ended, oldest first. change or view is held.
+// live returns the snapshots that were not dropped, oldest first. change or view is held.
 func (s *Store) live() []*Snapshot {
 	return slices.DeleteFunc(slices.Clone(s.all()), func(snap *Snapshot) bool { return snap.delta == nil })
 }
 
-// List describes all snapshots, oldest first, except the points and marks of the past.
+// List describes all snapshots, oldest first, except base snapshots and restore points.
 func (s *Store) List() (list []Info) {
 	for _, snap := range s.all() {
 		if !snap.retained() {
@@ -185,7 +187,7 @@ func (s *Store) List() (list []Info) {
 	return list
 }
 
-// Get returns a snapshot, which may have ended; nil if none has the name.
+// Get returns a snapshot, which may have been dropped; nil if none has the name.
 func (s *Store) Get(name string) *Snapshot {
 	for _, snap := range s.all() {
 		if snap.info.Load().Name == name {
@@ -195,8 +197,8 @@ func (s *Store) Get(name string) *Snapshot {
 	return nil
 }
 
-// Take makes the present content of the disk a snapshot; with NextPoint, a point of the past. Only the engine calls it:
-// the disk is flushed and equals the log up to at, and nothing writes to it during the call.
+// Take makes the present content of the disk a snapshot; with NextPoint, a base snapshot. Only the engine calls it: the
+// disk is flushed and equals the log up to at, and nothing writes to it during the call.
 func (s *Store) Take(spec Spec, at logrecord.Position, size int64) (*Snapshot, error) {
 	defer s.hurry()()
 	s.change.Lock()
@@ -247,7 +249,7 @@ func (s *Store) admit(snap *Snapshot) error {
 	return cmp.Or(s.later, MissingDir(s))
 }
 
-// take begins a period for a new snapshot.
+// take begins a delta for a new snapshot.
 func (s *Store) take(snap *Snapshot) error {
 	if err := s.admit(snap); err != nil {
 		return err
@@ -303,7 +305,7 @@ func (s *Store) createFiles(snap *Snapshot) error {
 	return nil
 }
 
-// createScratch creates the scratch file of a new snapshot if it is writable, and syncs the directory of its period.
+// createScratch creates the scratch file of a new snapshot if it is writable, and syncs the directory of its delta.
 func (s *Store) createScratch(snap *Snapshot) error {
 	var files []*blockFile
 	if snap.Info().Writable {

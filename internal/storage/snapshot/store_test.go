@@ -169,7 +169,7 @@ func TestFailingFiles(t *testing.T) {
 	}
 }
 
-// The disk must not change while a later start could take an ended snapshot for a live one.
+// The disk must not change while a later start could take a dropped snapshot for a live one.
 func TestEndThatCannotBeStored(t *testing.T) {
 	w := newWorld(t, testutil.Seed(t))
 	w.take(Spec{Name: "a"})

@@ -18,7 +18,7 @@ import (
 // The two files cannot change atomically. So the header is durably invalid from the first write until the next flush,
 // and a file with such a header starts empty. A slot without a checksum gets one when it is read.
 //
-// An error of this file only ends the checks. scratch.mu guards it. A nil *sumFile checks nothing.
+// An error of this file only stops the checks. scratch.mu guards it. A nil *sumFile checks nothing.
 type sumFile struct {
 	cfg  *Config
 	of   *blockFile
@@ -208,7 +208,7 @@ func (f *sumFile) noteFlags(flags []byte, first int64, result error) {
 	f.write(copies, blockSize+first)
 }
 
-// correctFlags replaces the flags of the regions from first on by their sound copies, and reports a change. It never
+// correctFlags replaces the flags of the regions from first on by their intact copies, and reports a change. It never
 // clears regionMapped, which does no harm without entries.
 func (f *sumFile) correctFlags(flags []byte, first int64) (changed bool) {
 	if !f.isOpen() {

@@ -11,7 +11,7 @@ import (
 	"mars/internal/sys/wait"
 )
 
-// syncSaver lets the concurrent writes of a full sync share one Save, because each Save syncs its file twice.
+// syncSaver lets the concurrent writes of a resync share one Save, because each Save syncs its file twice.
 type syncSaver struct {
 	turn wait.Mutex // held while a group is saved
 
@@ -26,7 +26,8 @@ type syncGroup struct {
 	err   error
 }
 
-// SaveForSync is Save for the writes of a full sync, and can fail with ErrSyncPaused. Concurrent calls have the same ctx.
+// SaveForSync saves the old data before a write of a resync, and can fail with ErrSyncPaused. Concurrent calls have the
+// same ctx.
 func (p *RecoveryWindow) SaveForSync(ctx context.Context, ranges iter.Seq2[int64, int64]) error {
 	s, q := p.s, &p.s.syncSaver
 	if !p.On() && !s.covers(ranges) {

@@ -12,7 +12,7 @@ import (
 )
 
 // table is the blockMap of format 1: a byte for each region, and a page of entries for each region in use. Scratch
-// space has it, because its entries change, and so have the periods of versions 0.3 and 0.4. No reader may run while
+// space has it, because its entries change, and so have the deltas of versions 0.3 and 0.4. No reader may run while
 // entries are written.
 type table struct{ *blockFile }
 

@@ -9,12 +9,12 @@ import (
 	"time"
 )
 
-// A transfer gives one Store the snapshots and the past of another one. The receiver copies the files of the sender, and
-// puts their periods before its own. One further period connects the two lists. It has the blocks in which they differ
-// there, so the snapshots keep their content even if the disks are at different positions.
+// A transfer gives one Store the snapshots and the recovery window of another one. The receiver copies the files of the
+// sender, and puts their deltas before its own. One further delta connects the two lists. It has the blocks in which
+// they differ there, so the snapshots keep their content even if the disks are at different positions.
 
-// transferName is the name of a snapshot that both sides have during a transfer. No period before it grows, is merged
-// or expires.
+// transferName is the name of a snapshot that both sides have during a transfer. No delta before it grows, is merged or
+// expires.
 const transferName = ".transfer"
 
 // TransferSpec is the Spec of that snapshot.
@@ -23,7 +23,7 @@ var TransferSpec = Spec{Name: transferName, Temporary: true}
 // Transfers reports whether a Store takes part in a transfer. It takes no lock.
 func Transfers(s *Store) bool { return s.Get(transferName) != nil }
 
-// EndTransfer lets periods merge and expire again.
+// EndTransfer lets deltas merge and expire again.
 func EndTransfer(s *Store) error { return s.Delete(transferName) }
 
 var errChanged = errors.New("snapshots were written or deleted during the transfer")
@@ -31,7 +31,7 @@ var errChanged = errors.New("snapshots were written or deleted during the transf
 // offer lists what a sender has.
 type offer struct {
 	catalog
-	Now     time.Time         `json:"now"`     // by which its points expire
+	Now     time.Time         `json:"now"`     // by which its base snapshots expire
 	Token   string            `json:"token"`   // "": the sender cannot read its snapshots
 	Problem string            `json:"problem"` // why not
 	Lengths map[string]int64  `json:"lengths"` // of the block files, by name
@@ -45,14 +45,14 @@ type request struct {
 	Token  string      `json:"token,omitempty"`
 	ID     uint64      `json:"id,omitempty"`
 	Ranges []byteRange `json:"ranges,omitempty"`
-	Format int         `json:"format,omitempty"` // the latest one of periods that the receiver knows; 0: tableFormat
+	Format int         `json:"format,omitempty"` // the latest one of deltas that the receiver knows; 0: tableFormat
 }
 
 // The other kinds of requests.
 const (
 	askOffer   = "offer"
 	askLog     = "log"     // a part of a segment
-	askDigests = "digests" // of the content at the start of a period
+	askDigests = "digests" // of the content at the start of a delta
 	askBlocks  = "blocks"  // of that content
 	askRegions = "regions" // in which that content can have data
 )

@@ -9,7 +9,7 @@ import (
 	"syscall"
 )
 
-// The two sides of a transfer compare the content at the start of one period each, by digests of blocks.
+// The two sides of a transfer compare the content at the start of one delta each, by digests of blocks.
 
 // The digests of a region are the byte zeroRegion, or dataRegion and digestSize bytes for each block.
 const (
@@ -23,7 +23,7 @@ type blockDigest [digestSize]byte
 
 var unreadableDigest = blockDigest{1}
 
-// readStart calls read with the content at the start of a period, which need not have a snapshot.
+// readStart calls read with the content at the start of a delta, which need not have a snapshot.
 func (s *Store) readStart(id uint64, read func(*Snapshot) error) error {
 	find := func() *delta {
 		s.view.RLock()
@@ -44,7 +44,7 @@ func (s *Store) readStart(id uint64, read func(*Snapshot) error) error {
 	return errChanged
 }
 
-// blocksAt returns ranges of the content at the start of a period.
+// blocksAt returns ranges of the content at the start of a delta.
 func (s *Store) blocksAt(id uint64, ranges []byteRange) ([]byte, error) {
 	all := make([]byte, totalLength(ranges))
 	return all, s.readStart(id, func(start *Snapshot) (err error) {
@@ -55,7 +55,7 @@ func (s *Store) blocksAt(id uint64, ranges []byteRange) ([]byte, error) {
 	})
 }
 
-// regionsAt returns the numbers of the first maxRegions regions of a range in which the content at the start of a period
+// regionsAt returns the numbers of the first maxRegions regions of a range in which the content at the start of a delta
 // is not known to be zero.
 func (s *Store) regionsAt(ctx context.Context, id uint64, r byteRange) ([]int64, error) {
 	regions := []int64{}
@@ -83,7 +83,7 @@ const (
 	shortestRead = 64 << 10 // asking for each short hole costs more than reading it
 )
 
-// digestsAt returns the digests of ranges of the content at the start of a period, and how many bytes it has read.
+// digestsAt returns the digests of ranges of the content at the start of a delta, and how many bytes it has read.
 func (s *Store) digestsAt(ctx context.Context, id uint64, ranges []byteRange) ([]byte, int64, error) {
 	var d digester
 	err := s.readStart(id, func(start *Snapshot) error {

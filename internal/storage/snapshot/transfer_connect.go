@@ -13,7 +13,7 @@ import (
 	"mars/internal/sys/window"
 )
 
-// The receiver of a transfer builds the period that connects the copied periods with its own.
+// The receiver of a transfer builds the delta that connects the copied deltas with its own.
 
 const (
 	// maxComparisons is how many requests for digests run at a time. Each reads up to digestWindow of both disks.
@@ -32,7 +32,7 @@ type connector struct {
 	unreadable int          // blocks
 }
 
-// connect fills a file with the blocks in which the start of a period of the sender differs from the oldest own period.
+// connect fills a file with the blocks in which the start of a delta of the sender differs from the oldest own delta.
 func (t *transfer) connect(ctx context.Context, f *blockFile, theirs uint64) error {
 	return t.withCopier(ctx, func(blocks *copier) error {
 		c := &connector{copier: blocks, to: f, theirs: theirs}
@@ -72,7 +72,8 @@ func (c *connector) compareAll(ctx context.Context, q *window.Queue) error {
 	return nil
 }
 
-// nextRegions is Store.regionsAt for both sides together. A sender of version 0.4 can have data in each region.
+// nextRegions returns the next regions in which either side can have data. A sender of version 0.4 can have data in
+// each region.
 func (c *connector) nextRegions(ctx context.Context, r byteRange) (regions []int64, err error) {
 	first := r[0] / regionSize
 	if !c.offer.Regions {

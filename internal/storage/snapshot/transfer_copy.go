@@ -24,7 +24,7 @@ type fileCopy struct {
 	*blockFile
 	suffix string
 	end    int64     // its length on the sender
-	snap   *Snapshot // whose scratch file it is; nil for a period
+	snap   *Snapshot // whose scratch file it is; nil for a delta
 }
 
 // copyAll makes all new files durable. The copy needs the network and the comparison the disks, so both run at once.
@@ -68,7 +68,7 @@ func (t *transfer) copyAll(ctx context.Context, deltas []*delta, list []*Snapsho
 	return context.Cause(ctx)
 }
 
-// copyFiles copies the tables of the block files, then the parts that these name, and the kept logs.
+// copyFiles copies the tables of the block files, then the parts that these name, and the retained logs.
 func (t *transfer) copyFiles(ctx context.Context, files []fileCopy, segments map[uint64]timeline.Segment, list []*Snapshot) error {
 	err := t.withCopier(ctx, func(c *copier) (err error) {
 		for i := 0; i < len(files) && err == nil; i++ {
@@ -208,7 +208,8 @@ func (t *transfer) checkScratch(snap *Snapshot) error {
 	return nil
 }
 
-// copySegment copies a kept log. A point that ends earlier here than on the sender gets the time of its last record.
+// copySegment copies a retained log. A base snapshot that ends earlier here than on the sender gets the time of its
+// last record.
 func (c *copier) copySegment(seg timeline.Segment, list []*Snapshot) error {
 	files := c.Store.window.files()
 	f, err := files.Create(timeline.Segment{ID: seg.ID, Dir: seg.Dir, Log: seg.Log, Start: seg.Start, End: seg.Start, Size: seg.Size})

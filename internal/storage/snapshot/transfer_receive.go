@@ -13,7 +13,7 @@ import (
 	"mars/internal/sys/window"
 )
 
-// Receiver gets the snapshots and the past of another Store.
+// Receiver gets the snapshots and the recovery window of another Store.
 type Receiver struct {
 	Store  *Store         // the engine has taken TransferSpec in it
 	Budget *window.Budget // of the node
@@ -31,7 +31,7 @@ type Receiver struct {
 type transfer struct {
 	Receiver
 	offer  offer
-	oldest uint64            // the first period of the receiver
+	oldest uint64            // the first delta of the receiver
 	dir    string            // of the new files
 	former map[uint64]uint64 // the number of each new file on the sender
 
@@ -130,7 +130,7 @@ func (t *transfer) create(f *blockFile) error {
 	return err
 }
 
-// complete makes a filled file durable, and adds its entries to the index. No snapshot reads a period with its number
+// complete makes a filled file durable, and adds its entries to the index. No snapshot reads a delta with its number
 // before the commit.
 func (t *transfer) complete(ctx context.Context, f *blockFile) error {
 	if err := f.load(t.Store.cfg.FS); err != nil || f.list == nil {
@@ -143,7 +143,7 @@ func (t *transfer) complete(ctx context.Context, f *blockFile) error {
 	return t.Store.index.CatchUp(ctx, f.list.deltas)
 }
 
-// commit puts the copies before the periods and snapshots of the Store.
+// commit puts the copies before the deltas and snapshots of the Store.
 func (t *transfer) commit(deltas []*delta, list []*Snapshot) error {
 	s := t.Store
 	s.change.Lock()

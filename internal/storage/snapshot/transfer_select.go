@@ -16,7 +16,7 @@ import (
 
 // lacking returns the records of an offer that a receiver lacks. own is what the receiver has.
 func lacking(o, own offer, now time.Time) (list []record, err error) {
-	if shift := now.Sub(o.Now); shift.Abs() > maxDrift { // the points keep their age
+	if shift := now.Sub(o.Now); shift.Abs() > maxDrift { // the base snapshots keep their age
 		o.Snapshots = slices.Clone(o.Snapshots)
 		for i, r := range o.Snapshots {
 			if !r.Taken.IsZero() {
@@ -54,28 +54,29 @@ func lacking(o, own offer, now time.Time) (list []record, err error) {
 	return list, nil
 }
 
-// isFull reports whether --max-size drops the oldest moments of a past, so that it would drop older ones at once.
+// isFull reports whether --max-size drops the oldest recovery points of a recovery window, so that it would drop older
+// ones at once.
 func isFull(loss timeline.Loss, now time.Time) bool {
 	return loss.Cause == string(ByMaxSize) && loss.Until.After(now)
 }
 
-// lackingPoints returns the points of a sender that come before the timeline of the receiver, and that its retention
-// wants. It fails if the receiver lacks later moments.
+// lackingPoints returns the base snapshots of a sender that come before the timeline of the receiver, and that its
+// retention wants. It fails if the receiver lacks later recovery points.
 func lackingPoints(theirs, own timeline.Timeline, now time.Time) ([]timeline.Point, error) {
 	if len(theirs.Points) == 0 {
 		return nil, nil
 	}
 	if len(own.Points) == 0 {
-		return nil, errors.New("the new replica keeps no past yet")
+		return nil, errors.New("the new replica has no recovery window yet")
 	}
 	before, later := pointsBefore(theirs, own.Points[0])
 	if later == len(theirs.Points) && theirs.Growing() {
-		return nil, fmt.Errorf("the old replica has not reached %v, where the past of the new one begins", own.Points[0].At)
+		return nil, fmt.Errorf("the old replica has not reached %v, where the recovery window of the new one begins", own.Points[0].At)
 	}
 	for i, p := range theirs.Points[later:] {
 		_, until := expiry(own.Policy, theirs.Points, later+i, now)
 		if until.After(now) && (!coversEnd(own, p) || hasWindowHoleIn(own, p)) {
-			return nil, fmt.Errorf("the past of the new replica has a gap at %v; cancel the move, and begin it again", p.End().At)
+			return nil, fmt.Errorf("the recovery window of the new replica has a gap at %v; cancel the move, and begin it again", p.End().At)
 		}
 	}
 	for all := slices.Concat(before, own.Points); len(before) > 0; all, before = all[1:], before[1:] {
@@ -86,8 +87,8 @@ func lackingPoints(theirs, own timeline.Timeline, now time.Time) ([]timeline.Poi
 	return before, nil
 }
 
-// pointsBefore returns the part of a timeline that ends at the first point of another one, or with a gap before that.
-// The points from the index later on have other moments.
+// pointsBefore returns the part of a timeline that ends at the first base snapshot of another one, or with a gap before
+// that. The base snapshots from the index later on have other recovery points.
 func pointsBefore(t timeline.Timeline, first timeline.Point) (before []timeline.Point, later int) {
 	if i := slices.IndexFunc(t.Points, func(p timeline.Point) bool { return p.At == first.At && p.Time.Equal(first.Time) }); i >= 0 {
 		return t.Points[:i], i // an earlier transfer has brought it
@@ -115,7 +116,7 @@ func pointsBefore(t timeline.Timeline, first timeline.Point) (before []timeline.
 	return before, len(t.Points)
 }
 
-// coversEnd reports whether a timeline has the last write of a point of another member, or is going to get it.
+// coversEnd reports whether a timeline has the last write of a base snapshot of another member, or is going to get it.
 func coversEnd(t timeline.Timeline, p timeline.Point) bool {
 	end := p.At
 	for _, seg := range p.Log {
@@ -131,7 +132,7 @@ func coversEnd(t timeline.Timeline, p timeline.Point) bool {
 	return t.Growing() && p.Discarded.IsZero() && extent.After(p.End().At, t.Points[len(t.Points)-1].End().At)
 }
 
-// hasWindowHoleIn reports whether a gap of a timeline leaves out writes of a point of another member.
+// hasWindowHoleIn reports whether a gap of a timeline leaves out writes of a base snapshot of another member.
 func hasWindowHoleIn(t timeline.Timeline, p timeline.Point) bool {
 	// distance returns how much of the log of p lies before a position; -1 if p lacks that.
 	distance := func(at logrecord.Position) int64 {
@@ -149,7 +150,7 @@ func hasWindowHoleIn(t timeline.Timeline, p timeline.Point) bool {
 	return false
 }
 
-// selection returns a catalog with some records of an offer, and the periods that they need. Its last period stands for
+// selection returns a catalog with some records of an offer, and the deltas that they need. Its last delta stands for
 // the one that connects them with the receiver.
 func selection(o offer, records []record) (catalog, error) {
 	index := func(r record) int {

@@ -49,7 +49,7 @@ func (r request) check() error {
 	return nil
 }
 
-// checkToken returns an error unless the periods have been kept unchanged since the offer with that token.
+// checkToken returns an error unless the deltas have been kept unchanged since the offer with that token.
 func (s *Store) checkToken(token string) error {
 	if snap := s.Get(transferName); snap == nil || snap.Info().Token != token || snap.Info().Ended != "" {
 		return errChanged
@@ -67,7 +67,7 @@ func (s *Store) offer(format int) ([]byte, error) {
 	defer s.change.Unlock()
 	o := offer{Now: s.window.expiryTime(), Scratch: scratch, Lengths: make(map[string]int64), Regions: true}
 	if n := len(s.deltas); n > 0 {
-		// Writeback can be in the middle of a cycle. The older periods have all blocks that it is writing.
+		// Writeback can be in the middle of a cycle. The older deltas have all blocks that it is writing.
 		info := Info{Spec: TransferSpec, At: s.position.published.start(), Time: s.cfg.Now(), Size: s.deltas[n-1].Size}
 		info.Token = rand.Text()
 		if err := s.take(s.newSnapshot(info)); err != nil {
@@ -86,7 +86,7 @@ func (s *Store) offer(format int) ([]byte, error) {
 	return json.Marshal(o)
 }
 
-// blockFiles returns the periods and scratch files by name. change or view is held.
+// blockFiles returns the deltas and scratch files by name. change or view is held.
 func (s *Store) blockFiles() map[string]*blockFile {
 	files := make(map[string]*blockFile)
 	for _, p := range s.deltas {
@@ -119,7 +119,7 @@ func (s *Store) answer(ctx context.Context, r request) (answer []byte, err error
 	return s.readBlockFile(r)
 }
 
-// readBlockFile returns ranges of a period or of scratch space. It holds no lock while it reads.
+// readBlockFile returns ranges of a delta or of scratch space. It holds no lock while it reads.
 func (s *Store) readBlockFile(r request) (answer []byte, err error) {
 	find := func() *blockFile {
 		s.view.RLock()
@@ -162,7 +162,7 @@ func (s *Store) readSegment(id uint64, r byteRange) ([]byte, error) {
 	return p[:n], errors.Join(err, f.Close())
 }
 
-// segments returns the longest use of each kept log, by ID.
+// segments returns the longest use of each retained log, by ID.
 func (c *catalog) segments() map[uint64]timeline.Segment {
 	longest := make(map[uint64]timeline.Segment)
 	for _, r := range c.Snapshots {

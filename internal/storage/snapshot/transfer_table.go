@@ -1,8 +1,8 @@
 package snapshot
 
-// A receiver of version 0.4 knows only tableFormat. The sender shows it each period as such a file with the same slots.
+// A receiver of version 0.4 knows only tableFormat. The sender shows it each delta as such a file with the same slots.
 
-// showTables gives all periods of an offer tableFormat.
+// showTables gives all deltas of an offer tableFormat.
 func (o *offer) showTables() {
 	o.Version = min(o.Version, windowVersion)
 	for i, p := range o.Periods {
@@ -37,7 +37,7 @@ func readAsTable(f *blockFile, ranges []byteRange) (all []byte, err error) {
 	return all, err
 }
 
-// mapPageOf returns the page of the map for a region of a layer.
+// mapPageOf returns the page of the map for a region of a block source.
 func mapPageOf(l blockSource, region int64) ([]byte, error) {
 	page, places := make([]byte, blockSize), make([]place, regionBlocks)
 	err := l.locate(region*regionBlocks, places)
@@ -47,7 +47,7 @@ func mapPageOf(l blockSource, region int64) ([]byte, error) {
 	return page, err
 }
 
-// flagsOf returns the part of the table for n regions of a layer.
+// flagsOf returns the part of the table for n regions of a block source.
 func flagsOf(l blockSource, region, n int64) ([]byte, error) {
 	flags := make([]byte, n)
 	for blocks := (span{region * regionBlocks, n * regionBlocks}); blocks.n > 0; {

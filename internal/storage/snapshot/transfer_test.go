@@ -19,7 +19,8 @@ import (
 	"mars/internal/testkit/testutil"
 )
 
-// moved is a sender with snapshots and a past, and a receiver that has replayed the same log with a shorter past.
+// moved is a sender with snapshots and a recovery window, and a receiver that has replayed the same log with a shorter
+// past.
 type moved struct {
 	from, to  *windowWorld
 	snapshots map[string][]byte
@@ -71,7 +72,7 @@ func (m *moved) run() error {
 	return errors.Join(err, EndTransfer(m.from.Store), EndTransfer(m.to.Store))
 }
 
-// hasAll returns an error unless a world has all snapshots, the mark, and each position and time in one range.
+// hasAll returns an error unless a world has all snapshots, the restore point, and each position and time in one range.
 func (m *moved) hasAll(w *windowWorld) (err error) {
 	for name, want := range m.snapshots {
 		err = errors.Join(err, hasContent(w.Get(name), want))
@@ -105,7 +106,8 @@ func TestTransfer(t *testing.T) {
 	must(t, cmp.Or(m.run(), m.hasAll(m.to)))
 }
 
-// A receiver of version 0.4 gets each period as a table, with its regions of zeroes. A sender of that version has tables.
+// A receiver of version 0.4 gets each delta as a table, with its regions of zeroes. A sender of that version has
+// tables.
 func TestTransferBetweenFormats(t *testing.T) {
 	for _, formats := range [][2]int{{listFormat, tableFormat}, {tableFormat, listFormat}} {
 		seed := testutil.Seed(t)
@@ -181,7 +183,7 @@ func TestTransferFails(t *testing.T) {
 		"detached":              func(m *moved) { m.from.Detach() },
 		"new replica has a gap": func(m *moved) { must(t, m.to.window.BeforeSync()); m.write() },
 		"has a gap at":          func(m *moved) { must(t, m.to.window.BeforeSync()); m.write(); m.to.point(); m.write() },
-		"keeps no past":         func(m *moved) { must(t, m.to.window.SetPolicy(timeline.Policy{})) },
+		"no recovery window":    func(m *moved) { must(t, m.to.window.SetPolicy(timeline.Policy{})) },
 		"has not reached":       func(m *moved) { must(t, m.to.EndAll(BySpace, "full")); m.to.writeSome(1); m.to.point() },
 		"further bytes do not f": func(m *moved) {
 			var full atomic.Bool

@@ -219,7 +219,7 @@ sectors:
 	return nil
 }
 
-// wantEnded checks that a snapshot has ended for a cause and gives errors.
+// wantEnded checks that a snapshot was dropped for a cause and gives errors.
 func (w *world) wantEnded(name string, why Cause) {
 	w.t.Helper()
 	snap := w.Get(name)

@@ -20,8 +20,8 @@ const (
 
 // Errors of Bisect.
 var (
-	ErrEndsGood  = errors.New("the test succeeds at the last moment")
-	ErrNeverGood = errors.New("the test has failed at every moment that was tried")
+	ErrEndsGood  = errors.New("the test succeeds at the last recovery point")
+	ErrNeverGood = errors.New("the test has failed at every recovery point that was tried")
 )
 
 // maxSkips is how many places Bisect skips before it stops.
@@ -62,7 +62,7 @@ func (t Timeline) stopAt(ctx context.Context, distance int64) (stop, error) {
 	return stop{}, t.outside(PointInTime{})
 }
 
-// span returns the distance from a point to the next one.
+// span returns the distance from a base snapshot to the next one.
 func (p Point) span() int64 {
 	if p.Hole != "" {
 		return p.Length() + 1
@@ -70,7 +70,8 @@ func (p Point) span() int64 {
 	return p.Length()
 }
 
-// distanceOf returns the distance of a place from the start of the timeline. A mark before the start counts as that.
+// distanceOf returns the distance of a place from the start of the timeline. A restore point before the start counts as
+// that.
 func (t Timeline) distanceOf(place Place) (distance int64) {
 	for _, p := range t.Points {
 		if p.ID == place.Point {
@@ -107,7 +108,7 @@ func (t Timeline) Bisect(ctx context.Context, from, to Place, test func(at Place
 	case v == Good:
 		return Boundary{Good: last.Place}, ErrEndsGood
 	case v == Skip:
-		return Boundary{}, errors.New("the test cannot be skipped at the last moment")
+		return Boundary{}, errors.New("the test cannot be skipped at the last recovery point")
 	}
 	good, err := b.findGood(first, last)
 	if err != nil {
@@ -128,7 +129,7 @@ type bisection struct {
 func (t Timeline) averageRecord(ctx context.Context) int64 {
 	for _, p := range t.Points {
 		count := int64(0)
-		place, _, _ := t.walk(ctx, p, func(Write) bool { count++; return count <= 1000 }) // after an error the next point is tried
+		place, _, _ := t.walk(ctx, p, func(Write) bool { count++; return count <= 1000 }) // after an error the next base snapshot is tried
 		if n := (Point{Log: place.Log}).Length(); n > 0 {
 			return n / min(count, 1000)
 		}

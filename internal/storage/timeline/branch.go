@@ -18,10 +18,10 @@ const (
 	NotOnBranch = -1
 )
 
-// On returns the timeline in which all moments that are not on a branch count as discarded.
+// On returns the timeline in which all recovery points that are not on a branch count as discarded.
 func (t Timeline) On(ctx context.Context, b Branch) Timeline {
 	t.Points = slices.Clone(t.Points)
-	var fork time.Time // of the last point, if the next one continues it
+	var fork time.Time // of the last base snapshot, if the next one continues it
 	for i := range t.Points {
 		p := &t.Points[i]
 		if fork.IsZero() {
@@ -37,7 +37,7 @@ func (t Timeline) On(ctx context.Context, b Branch) Timeline {
 	return t
 }
 
-// fork returns the time of the last write of a point that is on a branch; zero if all are.
+// fork returns the time of the last write of a base snapshot that is on a branch; zero if all are.
 func (t Timeline) fork(ctx context.Context, p Point, b Branch) time.Time {
 	before := p.Time.Add(-time.Microsecond)
 	ends := map[logrecord.Name]int64{p.At.Log: b(p.At.Log)}
@@ -59,5 +59,5 @@ func (t Timeline) fork(ctx context.Context, p Point, b Branch) time.Time {
 	return place.Time
 }
 
-// discardedAt reports whether a time lies in the discarded part of a point.
+// discardedAt reports whether a time lies in the discarded part of a base snapshot.
 func (p Point) discardedAt(at time.Time) bool { return !p.Discarded.IsZero() && at.After(p.Discarded) }

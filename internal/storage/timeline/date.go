@@ -121,8 +121,8 @@ func calendarDay(date string, today time.Time) (time.Time, bool) {
 	return time.Time{}, false
 }
 
-// onlyTime is on, but refuses a time of day that the clocks of its zone have skipped or shown twice, and the name of a
-// foreign zone: IST is used in India, Ireland and Israel.
+// onlyTime returns the time on the date of day. It refuses a time of day that the clocks of its zone have skipped or
+// shown twice, and the name of a foreign zone: IST is used in India, Ireland and Israel.
 func (c wallClock) onlyTime(typed string, day time.Time) (time.Time, error) {
 	t := c.on(day)
 	if c.zoneName != "" {
@@ -131,7 +131,7 @@ func (c wallClock) onlyTime(typed string, day time.Time) (time.Time, error) {
 		if named, err := time.ParseInLocation(layout, text, c.zone); err == nil && named.Location() == c.zone {
 			return named, nil
 		}
-		return time.Time{}, fmt.Errorf("%q is not a moment: %s is not the zone of this host; write an offset like +0100", typed, c.zoneName)
+		return time.Time{}, fmt.Errorf("%q is not a point in time: %s is not the zone of this host; write an offset like +0100", typed, c.zoneName)
 	}
 	var readings [2]time.Time // with the offsets of the day before and of the day after
 	var shown [2]bool

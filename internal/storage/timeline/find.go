@@ -12,11 +12,11 @@ import (
 	"mars/internal/format/logrecord"
 )
 
-// ErrOutside is wrapped by the errors for a moment that a timeline does not have.
-var ErrOutside = errors.New("is outside the timeline")
+// ErrOutside is wrapped by the errors for a point in time that a timeline does not have.
+var ErrOutside = errors.New("is outside the recovery window")
 
-// Find returns the place of a moment. A time gives the place after the last write up to then; if the timeline still
-// grows, that also holds for a time after its end.
+// Find returns the place of a point in time. A time gives the place after the last write up to then; if the timeline
+// still grows, that also holds for a time after its end.
 func (t Timeline) Find(ctx context.Context, m PointInTime) (Place, error) {
 	if i := slices.IndexFunc(t.RestorePoints, func(restorePoint RestorePoint) bool { return restorePoint.At == m.At }); i >= 0 {
 		return t.RestorePoints[i].Place, nil
@@ -30,7 +30,7 @@ func (t Timeline) Find(ctx context.Context, m PointInTime) (Place, error) {
 	if restorePoint, ok := t.RestorePoint(m.RestorePoint); ok {
 		return restorePoint.Place, nil
 	}
-	return Place{}, fmt.Errorf("%s %w: no mark has this name", m.RestorePoint, ErrOutside)
+	return Place{}, fmt.Errorf("%s %w: no restore point has this name", m.RestorePoint, ErrOutside)
 }
 
 func (t Timeline) findPosition(ctx context.Context, m PointInTime) (Place, error) {
@@ -61,7 +61,7 @@ func (t Timeline) findTime(ctx context.Context, m PointInTime) (Place, error) {
 		}
 		place, _, err := t.walk(ctx, p, func(w Write) bool { return reached(w.Time) })
 		if err == nil && p.discardedAt(m.Time) {
-			return Place{}, fmt.Errorf("%s %w: after %s this member has a discarded branch. Another member can have the moment; "+
+			return Place{}, fmt.Errorf("%s %w: after %s this member has a discarded branch. Another member can have this point in time; "+
 				"the position %v opens the discarded branch", m.Text(), ErrOutside, TimeText(p.Discarded.Local()), place.At)
 		}
 		return place, err
@@ -74,7 +74,7 @@ func (t Timeline) findTime(ctx context.Context, m PointInTime) (Place, error) {
 	return Place{}, t.outside(m)
 }
 
-// outside returns the error for a moment that the timeline lacks, with the nearest moments that it has.
+// outside returns the error for a point in time that the timeline lacks, with the nearest points in time that it has.
 func (t Timeline) outside(m PointInTime) error {
 	ranges := t.Ranges()
 	if len(ranges) == 0 {
@@ -94,18 +94,18 @@ func (t Timeline) outside(m PointInTime) error {
 	return fmt.Errorf("%s %w, which reaches from %s to %s", m.Text(), ErrOutside, text(from.Time), text(to.Time))
 }
 
-// Write describes one record of a kept log.
+// Write describes one record of a retained log.
 type Write struct {
 	Code     logrecord.Code
 	Off, Len int64 // the range of the device
 	Time     time.Time
 	End      logrecord.Position // after the record
 
-	distance int64 // bytes of log from the point up to End
+	distance int64 // bytes of log from the base snapshot up to End
 }
 
-// walk returns the place of a point after all records that pass accepts, and the first other record. That is zero if
-// there is none.
+// walk returns the place of a base snapshot after all records that pass accepts, and the first other record. That is
+// zero if there is none.
 func (t Timeline) walk(ctx context.Context, p Point, pass func(Write) bool) (place Place, next Write, err error) {
 	place = p.Start()
 	last, before := -1, int64(0) // the segment of place, and the bytes before the present one
@@ -144,8 +144,8 @@ func (t Timeline) walk(ctx context.Context, p Point, pass func(Write) bool) (pla
 	return place, next, nil
 }
 
-// Records calls visit for the kept records that lead to a place without a gap, oldest first. It leaves out the points
-// whose logs end more than limit bytes before the point of the place.
+// Records calls visit for the kept records that lead to a place without a gap, oldest first. It leaves out the base
+// snapshots whose logs end more than limit bytes before the base snapshot of the place.
 func (t Timeline) Records(ctx context.Context, to Place, limit int64, visit func(*logrecord.Record) error) error {
 	last := max(0, slices.IndexFunc(t.Points, func(p Point) bool { return p.ID == to.Point }))
 	first := last

@@ -10,19 +10,20 @@ import (
 	"mars/internal/format/logrecord"
 )
 
-// PointInTime names a state of the device. One of its fields is set, except that a mark can come with its position.
+// PointInTime names a state of the device. One of its fields is set, except that a restore point can come with its
+// position.
 type PointInTime struct {
 	Time         time.Time
 	At           logrecord.Position
 	RestorePoint string
 }
 
-// IsZero reports whether the moment names nothing.
+// IsZero reports whether the point in time names nothing.
 func (m PointInTime) IsZero() bool {
 	return m.Time.IsZero() && m.At.Log.IsZero() && m.RestorePoint == ""
 }
 
-// String returns a text that ParsePointInTime reads as the same moment in every time zone.
+// String returns a text that ParsePointInTime reads as the same point in time in every time zone.
 func (m PointInTime) String() string {
 	switch {
 	case !m.At.Log.IsZero():
@@ -33,7 +34,7 @@ func (m PointInTime) String() string {
 	return m.RestorePoint
 }
 
-// Text returns the moment for people.
+// Text returns the point in time for people.
 func (m PointInTime) Text() string {
 	if m.At.Log.IsZero() && !m.Time.IsZero() {
 		return TimeText(m.Time)
@@ -44,23 +45,24 @@ func (m PointInTime) Text() string {
 // TimeText returns a time for people, in the form that ParsePointInTime reads.
 func TimeText(t time.Time) string { return t.Format("2006-01-02 15:04:05 -0700") }
 
-// ExactText is TimeText with microseconds.
+// ExactText formats a time like TimeText, with microseconds.
 func ExactText(t time.Time) string { return t.Format("2006-01-02 15:04:05.000000 -0700") }
 
 var restorePointName = input.Pattern(`^[A-Za-z][A-Za-z0-9._-]{0,39}$`)
 
-// CheckRestorePointName returns an error unless a mark may have this name. It must not look like another kind of moment.
+// CheckRestorePointName returns an error unless a restore point may have this name. It must not look like another kind
+// of point in time.
 func CheckRestorePointName(name string) error {
 	if m, err := ParsePointInTime(name, time.Time{}); err != nil || m.RestorePoint != name || name == "" {
-		return fmt.Errorf("mark name %q: use 1 to 40 letters, digits, '.', '_' or '-', begin with a letter, "+
+		return fmt.Errorf("restore point name %q: use 1 to 40 letters, digits, '.', '_' or '-', begin with a letter, "+
 			"and avoid now, today and yesterday", name)
 	}
 	return nil
 }
 
-// ParsePointInTime reads a moment as people type or paste it: 10:42, yesterday 18:00, 2026-12-24 10:42:07, RFC 3339, the times
-// of date, journalctl and systemctl, @SECONDS, 15m (ago), now, a log position, or the name of a mark. A time without a
-// zone is in that of now. A time of day alone is the last one that has passed.
+// ParsePointInTime reads a point in time as people type or paste it: 10:42, yesterday 18:00, 2026-12-24 10:42:07, RFC
+// 3339, the times of date, journalctl and systemctl, @SECONDS, 15m (ago), now, a log position, or the name of a restore
+// point. A time without a zone is in that of now. A time of day alone is the last one that has passed.
 func ParsePointInTime(text string, now time.Time) (PointInTime, error) {
 	plain := strings.Join(strings.Fields(input.Unquote(strings.TrimSpace(text))), " ")
 	if at, err := logrecord.ParsePosition(plain); err == nil {
@@ -83,12 +85,12 @@ func ParsePointInTime(text string, now time.Time) (PointInTime, error) {
 	return PointInTime{Time: t}, err
 }
 
-// ParseScriptPointInTime is ParsePointInTime with input.MinutesForM.
+// ParseScriptPointInTime parses a point in time that no person can correct; see input.MinutesForM.
 func ParseScriptPointInTime(text string, now time.Time) (m PointInTime, warning string, err error) {
 	return input.MinutesForM(text, func(text string) (PointInTime, error) { return ParsePointInTime(text, now) })
 }
 
-// parseAge reads a span before now. typed is for errors.
+// parseAge reads a duration before now. typed is for errors.
 func parseAge(typed, text string, now time.Time) (PointInTime, error) {
 	span, err := input.Span(strings.TrimPrefix(text, "-"))
 	switch _, ambiguous := errors.AsType[*input.AmbiguousError](err); {
@@ -97,12 +99,12 @@ func parseAge(typed, text string, now time.Time) (PointInTime, error) {
 	case err != nil || span == 0:
 		return PointInTime{}, noPointInTime(typed)
 	case text[0] == '+':
-		return PointInTime{}, fmt.Errorf("%q would be in the future: write '%s ago' for the past", typed, text[1:])
+		return PointInTime{}, fmt.Errorf("%q would be in the future: write '%s ago' for an earlier time", typed, text[1:])
 	}
 	return PointInTime{Time: now.Add(-span)}, nil
 }
 
 func noPointInTime(typed string) error {
-	return fmt.Errorf("%q is not a moment: write 10:42, 'yesterday 18:00', '2026-12-24 10:42:07', 15m, "+
-		"the name of a mark, or a log position", typed)
+	return fmt.Errorf("%q is not a point in time: write 10:42, 'yesterday 18:00', '2026-12-24 10:42:07', 15m, "+
+		"the name of a restore point, or a log position", typed)
 }

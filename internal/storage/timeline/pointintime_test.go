@@ -50,14 +50,14 @@ func TestParsePointInTime(t *testing.T) {
 
 		"2026-10-25 02:30":        "error: not unique",
 		"2026-03-29 02:30":        "error: not unique",
-		"2026-12-24 10:42:07 IST": "error: not a moment", // India, Ireland or Israel
-		"2026-12-24":              "error: not a moment",
-		"24.12.2026 10:42":        "error: not a moment",
-		"yesterday":               "error: not a moment",
-		"25:00":                   "error: not a moment",
-		"15":                      "error: not a moment",
-		"":                        "error: not a moment",
-		"../x":                    "error: not a moment",
+		"2026-12-24 10:42:07 IST": "error: not a point in time", // India, Ireland or Israel
+		"2026-12-24":              "error: not a point in time",
+		"24.12.2026 10:42":        "error: not a point in time",
+		"yesterday":               "error: not a point in time",
+		"25:00":                   "error: not a point in time",
+		"15":                      "error: not a point in time",
+		"":                        "error: not a point in time",
+		"../x":                    "error: not a point in time",
 	} {
 		m, err := ParsePointInTime(typed, now)
 		if cause, refused := strings.CutPrefix(want, "error: "); refused {
@@ -70,7 +70,7 @@ func TestParsePointInTime(t *testing.T) {
 	}
 }
 
-// marsd gets the moment that marsadm has read, although it may be in another zone.
+// marsd gets the point in time that marsadm has read, although it may be in another zone.
 func FuzzPointInTimeSurvivesRequest(f *testing.F) {
 	for _, s := range []string{"10:42", "yesterday 18:00", "15m", "mark", "log-000000001-a,0", "2026-12-24 10:42:07.5 +0530"} {
 		f.Add(s)

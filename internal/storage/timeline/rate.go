@@ -8,15 +8,15 @@ import (
 	"mars/internal/format/logrecord"
 )
 
-// Bucket is a span of time with the amount of log that was written in it.
+// Bucket is an interval with the amount of log that was written in it.
 type Bucket struct {
 	From, To time.Time
 	Written  int64 // bytes of log
-	Kept     bool  // some moment of the span can be opened
+	Kept     bool  // some recovery point of the interval can be opened
 }
 
-// Buckets divides the time from the oldest kept log up to now into n spans. It is meant for a display: it reads only
-// some headers of records, and leaves out what it cannot read.
+// Buckets divides the time from the oldest retained log up to now into n intervals. It is meant for a display: it reads
+// only some headers of records, and leaves out what it cannot read.
 func (t Timeline) Buckets(n int, now time.Time) []Bucket {
 	var from time.Time
 	for _, p := range t.Points {

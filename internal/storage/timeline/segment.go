@@ -98,7 +98,7 @@ type DamageError struct {
 }
 
 func (e *DamageError) Error() string {
-	return fmt.Sprintf("the kept log %s is damaged: %v", e.Path, e.Err)
+	return fmt.Sprintf("the retained log %s is damaged: %v", e.Path, e.Err)
 }
 func (e *DamageError) Unwrap() error { return e.Err }
 
@@ -259,7 +259,7 @@ func (f *SegmentFile) Flush() error {
 	if err := f.file.Datasync(); err != nil {
 		return err
 	}
-	if h, ok := f.file.(vfs.Fd); ok { // the past is seldom read
+	if h, ok := f.file.(vfs.Fd); ok { // the recovery window is seldom read
 		pagecache.Drop(int(h.Fd()), 0, size)
 	}
 	return nil

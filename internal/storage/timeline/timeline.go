@@ -1,14 +1,16 @@
-// Package timeline describes the past that one member keeps of a resource, and finds moments in it. It reads the kept
-// logs, and knows neither the disk nor the tree. Package snapshot writes the past, and opens it.
+// Package timeline describes the recovery window of one member, and finds points in time in it. It reads the retained
+// logs, and knows neither the disk nor the tree. Package snapshot writes the recovery window, and opens its recovery
+// points.
 //
-// The past is a list of points. A point is a snapshot, and the log that follows it gives every position up to the next
-// point.
+// The recovery window is a list of base snapshots (Point). The log that follows each one gives every position up to the
+// next one.
 //
 // # Guarantees
 //
 //   - A Place is the border of a record, and Find has checked all records before it.
-//   - A time means the surviving branch. A moment of a discarded branch opens only by its position or its mark.
-//   - Time and memory of Find depend on the log of one point, not on the length of the timeline.
+//   - A time means the surviving branch. A recovery point of a discarded branch opens only by its position or its
+//     restore point.
+//   - Time and memory of Find depend on the log of one base snapshot, not on the length of the timeline.
 //
 // # Non-guarantees
 //
@@ -23,7 +25,7 @@ import (
 	"mars/internal/sys/vfs"
 )
 
-// Timeline is the past of a resource on one member at one moment. It is not changed after it was made.
+// Timeline is an immutable view of the recovery window of a resource on one member.
 type Timeline struct {
 	Files         Files
 	Policy        Policy
@@ -33,43 +35,43 @@ type Timeline struct {
 	Loss          Loss
 }
 
-// Files says where the kept logs are.
+// Files says where the retained logs are.
 type Files struct {
 	FS  vfs.FS
 	Dir string // of the segments that name no other one
 }
 
-// Policy says how much of the past a member keeps.
+// Policy is the retention of a member.
 type Policy struct {
-	Keep    time.Duration `json:"keep"`               // every position of so long is kept; 0: retention is off
-	Daily   int           `json:"daily,omitempty"`    // one point is kept of each of so many days
+	Keep    time.Duration `json:"keep"`               // every position is kept for this duration; 0: retention is off
+	Daily   int           `json:"daily,omitempty"`    // number of days of which one base snapshot is kept
 	MaxSize int64         `json:"max_size,omitempty"` // in bytes; 0: only the free space limits it
 }
 
-// Loss is the last part of the past that was removed although the Policy wanted it.
+// Loss is the last part of the recovery window that was removed although the Policy wanted it.
 type Loss struct {
 	Cause  string    `json:"cause"` // a code; "": nothing is missing
 	Detail string    `json:"detail"`
 	Until  time.Time `json:"until"` // when that part would have expired
 }
 
-// Hole is the code of the reason why the log of a point does not lead to the next point.
+// Hole is the code of the reason why the log of a base snapshot does not lead to the next base snapshot.
 type Hole string
 
 // The gaps.
 const (
-	HoleDaily    Hole = "daily"     // the log has expired, and the point remains
+	HoleDaily    Hole = "daily"     // the log has expired, and the base snapshot remains
 	HoleFullSync Hole = "full-sync" // also after emergency mode of the primary, a split brain, fake-sync, and the copy of a clone
 	HoleResize   Hole = "resize"    // the device has grown by a part whose content is in no log
 	HoleRewind   Hole = "rewind"    // its positions are mixtures of two states
 	HoleLostLog  Hole = "lost-log"  // the resource has continued without the end of a log
-	HoleFile     Hole = "file"      // a kept log could not be written, or is damaged
+	HoleFile     Hole = "file"      // a retained log could not be written, or is damaged
 
 	HoleEmergency   Hole = "emergency"    // this member has written without a log
 	HoleNoDirectory Hole = "no-directory" // the log has gone on while the directory of the files was missing
 )
 
-// String returns the gap in words.
+// String returns the cause of the gap in words. Archives store these texts.
 func (g Hole) String() string {
 	words, known := map[Hole]string{
 		HoleDaily: "only daily points remain", HoleFullSync: "full sync", HoleResize: "resize", HoleRewind: "rewind",
@@ -82,23 +84,23 @@ func (g Hole) String() string {
 	return words
 }
 
-// Point is a snapshot, and the log that follows it.
+// Point is a base snapshot, and the log that follows it.
 type Point struct {
-	ID    uint64 // of its period
+	ID    uint64 // of its delta
 	At    logrecord.Position
 	Time  time.Time // the device had this content then
 	Taken time.Time // by the clock of this member
 	Size  int64     // of the device
-	Log   []Segment // in order; empty for a daily point
-	Hole  Hole      // "": the log leads to the next point, or still grows
-	// Discarded is the time after which its moments belong to a discarded branch; zero: none does.
+	Log   []Segment // in order; empty for a daily base snapshot
+	Hole  Hole      // "": the log leads to the next base snapshot, or still grows
+	// Discarded is the time after which its recovery points belong to a discarded branch; zero: none does.
 	Discarded time.Time
 }
 
-// Start returns the place of the point itself.
+// Start returns the place of the base snapshot itself.
 func (p Point) Start() Place { return Place{Point: p.ID, At: p.At, Time: p.Time, Size: p.Size} }
 
-// End returns the place after the log of the point.
+// End returns the place after the log of the base snapshot.
 func (p Point) End() Place {
 	end := p.Start()
 	for _, s := range p.Log {
@@ -110,7 +112,7 @@ func (p Point) End() Place {
 	return end
 }
 
-// Length returns the bytes of the log of the point.
+// Length returns the bytes of the log of the base snapshot.
 func (p Point) Length() (n int64) {
 	for _, s := range p.Log {
 		n += s.Length()
@@ -126,10 +128,10 @@ func Later(a, b time.Time) time.Time {
 	return a
 }
 
-// Place is one state of the device: a point with a part of its log.
+// Place is one state of the device: a base snapshot with a part of its log.
 type Place struct {
 	Point uint64
-	Log   []Segment // from the point up to At
+	Log   []Segment // from the base snapshot up to At
 	At    logrecord.Position
 	Time  time.Time // of the last write before At
 	Size  int64
@@ -169,8 +171,8 @@ func (t Timeline) Ranges() (list []Range) {
 // Growing reports whether new writes extend the timeline.
 func (t Timeline) Growing() bool { return len(t.Points) > 0 && t.Points[len(t.Points)-1].Hole == "" }
 
-// LastWrite returns the time of the last record of the newest range; zero if it has none. The time of a point does not
-// count, because a member that lags has taken that later.
+// LastWrite returns the time of the last record of the newest range; zero if it has none. The time of a base snapshot
+// does not count, because a member that lags has taken that later.
 func (t Timeline) LastWrite() (last time.Time) {
 	for i, p := range slices.Backward(t.Points) {
 		if i < len(t.Points)-1 && p.Hole != "" {
@@ -190,7 +192,7 @@ func (t Timeline) HasWriteAfter(at time.Time) bool {
 	})
 }
 
-// RestorePoint returns the newest kept mark with a name.
+// RestorePoint returns the newest kept restore point with a name.
 func (t Timeline) RestorePoint(name string) (RestorePoint, bool) {
 	for _, m := range slices.Backward(t.RestorePoints) {
 		if m.Name == name {
@@ -200,8 +202,8 @@ func (t Timeline) RestorePoint(name string) (RestorePoint, bool) {
 	return RestorePoint{}, false
 }
 
-// Cut returns the place of a position without reading a log, so its time is that of its point, and it may lie inside a
-// record. If a writer was restored and has used a position twice, the newer one counts.
+// Cut returns the place of a position without reading a log, so its time is that of its base snapshot, and it may lie
+// inside a record. If a writer was restored and has used a position twice, the newer one counts.
 func (t Timeline) Cut(at logrecord.Position) (Place, bool) {
 	for _, p := range slices.Backward(t.Points) {
 		place := p.Start()

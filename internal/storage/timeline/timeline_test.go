@@ -33,8 +33,8 @@ type sample struct {
 	index  map[logrecord.Position]int
 }
 
-// newSample returns a timeline with a daily point, and then one point for each gap of the list. Each point has two logs
-// with so many writes, one a second. A gap takes an hour.
+// newSample returns a timeline with a daily base snapshot, and then one base snapshot for each gap of the list. Each
+// point has two logs with so many writes, one a second. A gap takes an hour.
 func newSample(t *testing.T, writes int, holes ...Hole) *sample {
 	dir, rng, now := t.TempDir(), rand.New(rand.NewPCG(testutil.Seed(t), 1)), begin
 	chain, err := logfile.OpenChain(vfs.OS, dir)
@@ -117,10 +117,10 @@ func TestFind(t *testing.T) {
 	inside := s.states[3].At
 	inside.Offset -= 8
 	for want, m := range map[string]PointInTime{
-		"which reaches from 2026-12-24": {Time: begin.Add(-time.Minute)},
-		"which reaches from log-":       {At: logrecord.Position{Log: logrecord.Name{Seq: 2, Host: "b"}}},
-		"lies inside a write":           {At: inside},
-		"no mark has this name":         {RestorePoint: "x"},
+		"which reaches from 2026-12-24":  {Time: begin.Add(-time.Minute)},
+		"which reaches from log-":        {At: logrecord.Position{Log: logrecord.Name{Seq: 2, Host: "b"}}},
+		"lies inside a write":            {At: inside},
+		"no restore point has this name": {RestorePoint: "x"},
 	} {
 		if _, err := s.Find(t.Context(), m); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v: %v, want %q", m, err, want)
@@ -190,7 +190,7 @@ func TestBuckets(t *testing.T) {
 	}
 }
 
-// No change of a byte of a kept log passes.
+// No change of a byte of a retained log passes.
 func TestDamagedSegment(t *testing.T) {
 	s := newSample(t, 1, "")
 	p := s.Points[1]

@@ -1,5 +1,5 @@
-// Package arrival lets the caller of a transfer see progress within a frame, which can take seconds on a slow line, and
-// choose the memory for it. The context carries these functions, as it does in net/http/httptrace.
+// Package arrival lets the caller of a transfer see progress within a frame, which can take seconds on a slow network,
+// and choose the memory for it. The context carries these functions, as it does in net/http/httptrace.
 package arrival
 
 import (

@@ -2,7 +2,7 @@
 //
 // The layers between them only tell where a range lies, or refuse. The front end asks before and after the read, and
 // uses the data only if both answers are equal. After any refusal or failure it reads through all layers instead. So
-// errors are reported, and bad sectors are healed, in one place.
+// errors are reported, and bad sectors are repaired, in one place.
 package inplace
 
 import "mars/internal/sys/splice"
@@ -14,7 +14,7 @@ type Locator interface {
 	Locate(off, length int64) (Place, bool)
 }
 
-// Locate is Locator.Locate for a device of any type. One that is no Locator refuses.
+// Locate asks a device of any type where a range lies. A device that is no Locator refuses.
 func Locate(device any, off, length int64) (Place, bool) {
 	if l, ok := device.(Locator); ok {
 		return l.Locate(off, length)

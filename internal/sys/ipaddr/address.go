@@ -1,4 +1,5 @@
-// Package ipaddr adds IP addresses with a lifetime to the interfaces of Linux, and announces them.
+// Package ipaddr adds IP addresses with a lifetime to the interfaces of Linux, and announces them. marsd uses it for
+// the virtual IP of a service.
 //
 // # Guarantees
 //

@@ -19,8 +19,8 @@ const (
 	spareTime = 20 * time.Second
 )
 
-// Buffer is memory that takes the place of cached pages of a log. It lies outside of the heap, where the garbage
-// collector would allow as much garbage again.
+// Buffer is memory that replaces cached pages of a log. It lies outside of the heap, where the garbage collector would
+// allow as much garbage again.
 type Buffer struct {
 	Bytes []byte // begins at a page
 

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-var errRevoked = errors.New("the disk was closed or began a sync before the client had read its reply")
+var errRevoked = errors.New("the disk was closed or began a resync before the client had read its reply")
 
 // Send writes the pages to a unix stream socket, to which nothing else writes meanwhile. It waits for the peer until
 // the socket is shut down. pages is not empty. Close has to follow.

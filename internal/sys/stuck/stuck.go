@@ -23,13 +23,13 @@ const steps = 4
 // recheck is the interval between two calls of CallTimeout.Expires.
 const recheck = time.Second
 
-// Do reports whether f has returned within limit. Otherwise f is late: it goes on in the background, and the caller must
-// not use what f writes. While the guard is stuck, Do does not call f.
+// Do reports whether f has returned within limit. Otherwise f is late: it goes on in the background, and the caller
+// must not use what f writes. While Stuck is true, Do does not call f.
 func (g *CallTimeout) Do(limit time.Duration, f func()) bool {
 	return g.DoContext(context.Background(), limit, f)
 }
 
-// DoContext is Do that also stops waiting when ctx ends.
+// DoContext works like Do, and also stops waiting when ctx ends.
 func (g *CallTimeout) DoContext(ctx context.Context, limit time.Duration, f func()) bool {
 	if g.Stuck() || ctx.Err() != nil {
 		return false

@@ -38,7 +38,7 @@ func (e *Engine) pathOf(f File) string {
 	return filepath.Join(e.cfg.UnitDir, f.Unit)
 }
 
-// Overrider returns the path of an administrator's unit that systemd would take in the place of f; "" if there is none.
+// Overrider returns the path of an administrator's unit that systemd would use instead of f; "" if there is none.
 func (e *Engine) Overrider(f File) string {
 	path := filepath.Join(e.cfg.AdminDir, f.Unit)
 	if _, err := os.Lstat(path); err != nil || f.DropIn {

@@ -62,7 +62,7 @@ func (e *Engine) States(ctx context.Context, units []string) (map[string]State, 
 	}
 	blocks := strings.Split(strings.TrimSpace(out), "\n\n")
 	if len(blocks) != len(units) {
-		return nil, fmt.Errorf("systemctl shows %d units in the place of %d", len(blocks), len(units))
+		return nil, fmt.Errorf("systemctl shows %d units instead of %d", len(blocks), len(units))
 	}
 	for i, block := range blocks { // by position, because systemd answers for an alias under another name
 		states[units[i]] = parseState(block)

@@ -2,8 +2,8 @@ package wait
 
 import "sync"
 
-// RWMutex is to sync.RWMutex what Mutex is to sync.Mutex. A waiting writer keeps new readers out, and the readers that wait
-// for a writer precede the next one.
+// RWMutex is a read-write lock that waits on channels, so that testing/synctest can advance its clock while it is held.
+// A waiting writer keeps new readers out, and the readers that wait for a writer precede the next one.
 type RWMutex struct {
 	writer Mutex // held from Lock to Unlock
 

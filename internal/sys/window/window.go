@@ -1,12 +1,14 @@
-// Package window keeps a long line filled: a transfer runs many requests at a time, and takes their results in order.
+// Package window uses the full bandwidth of a WAN despite its latency: a transfer runs many requests at a time, and
+// takes their results in order.
 //
 // # Guarantees
 //
-// The jobs of all windows of a Budget hold at most its bytes, plus one job for each window. That job needs no budget, so
-// a transfer that hangs cannot stop another one, and a job can start jobs in another window.
+// The jobs of all windows of a Budget hold at most its bytes, plus one job for each window. That job needs no budget,
+// so a transfer that hangs cannot stop another one, and a job can start jobs in another window.
 //
-// A window runs about as many bytes as it completes in a second. So a thin line, a traffic limit or a slow disk gets
-// few requests at a time. Only the sender can tell a thin line from slow connections, so it can ask for more: see Widen.
+// A window runs about as many bytes as it completes in a second. So a slow network, a traffic limit or a slow disk gets
+// few requests at a time. Only the sender can tell a slow network from slow connections, so it can ask for more: see
+// Widen.
 //
 // # Non-guarantees
 //
@@ -31,7 +33,7 @@ const (
 	firstBytes = 4 << 20     // run before the first job has ended
 	smoothing  = 4           // the window averages the estimates of so many jobs, because connections differ in speed
 	horizon    = time.Second // intended duration of a job
-	maxHorizon = 3 * horizon // on a very long line
+	maxHorizon = 3 * horizon // at a very high latency
 )
 
 // Budget bounds the memory of all transfers of a node. It is safe for concurrent use.
@@ -69,7 +71,7 @@ type Window struct {
 	running      int  // jobs whose Run has not returned
 	runningBytes int64
 	allowedBytes int64
-	maxGrowth    int64         // of allowedBytes for each job: many new connections at once overflow the queue of a line
+	maxGrowth    int64         // of allowedBytes for each job: many new connections at once overflow the queue of a network path
 	fastest      time.Duration // shortest Run so far
 }
 
@@ -89,7 +91,7 @@ func New(ctx context.Context, budget *Budget, depth int) *Window {
 type windowKey struct{}
 
 // Widen lets the window of the job with that context run one more job than now. The sender has reported that the
-// connection of this job is slower than the line. For other contexts it does nothing.
+// connection of this job is slower than the network path. For other contexts it does nothing.
 func Widen(ctx context.Context) {
 	if w, ok := ctx.Value(windowKey{}).(*Window); ok {
 		w.budget.change(func() { w.allowedBytes = max(w.allowedBytes, w.runningBytes+1) })
@@ -186,7 +188,7 @@ func (w *Window) refund(t ticket) {
 }
 
 // adapt sets how many bytes may run, after a job has taken some time while that many bytes ran. Their quotient is the
-// rate of the transfer (Little's law). On a very long line the horizon is two round trips.
+// rate of the transfer (Little's law). At a very high latency the horizon is two round trips.
 func (w *Window) adapt(bytes int64, took time.Duration) {
 	if w.fastest == 0 || took < w.fastest {
 		w.fastest = took

@@ -8,7 +8,7 @@ import (
 	"mars/internal/sys/vfs"
 )
 
-// Access has the secrets for one target. It is never stored in the tree.
+// Access has the secrets for one backup target. It is never stored in the tree.
 type Access struct {
 	Credentials store.Credentials `json:"credentials,omitzero"`
 	Key         string            `json:"key,omitempty"` // the text of its file; "": no encryption
@@ -48,7 +48,7 @@ type OrderFile struct {
 	Findings []string `json:"findings,omitempty"` // of Learn: the faulty objects that the check could not name in the target
 }
 
-// Job lets the archiver of this node carry out an Order.
+// Job is the request with which a command makes the archiver of this node carry out an Order.
 const Job job.Kind[Order, Stored] = "archive"
 
 // Order has the arguments of Job.
@@ -69,18 +69,18 @@ type Order struct {
 // Choices are the options of the writing commands that --force includes.
 type Choices struct {
 	Full    bool `json:"full,omitempty"`    // store all blocks
-	Create  bool `json:"create,omitempty"`  // begin a target, or accept another one, in the place of a known one
-	Shorten bool `json:"shorten,omitempty"` // accept a shorter span or lock
+	Create  bool `json:"create,omitempty"`  // initialize a new backup target, or accept one that has replaced a known one
+	Shorten bool `json:"shorten,omitempty"` // accept a shorter retention or lock
 }
 
 // Stored is the result of BackUp, Wait and Off.
 type Stored struct {
 	At    string    `json:"at"`
 	Time  time.Time `json:"time"`
-	Bytes int64     `json:"bytes"`           // that the order has uploaded
+	Bytes int64     `json:"bytes"`           // that the request has uploaded
 	Full  string    `json:"full,omitempty"`  // why a backup has all blocks; "": it has the changes
 	Lost  string    `json:"lost,omitempty"`  // of Learn: what the target has lost
-	Stale string    `json:"stale,omitempty"` // why the moment can lack writes of the primary
+	Stale string    `json:"stale,omitempty"` // why the recovery point can lack writes of the primary
 
 	LostBytes int64 `json:"lost_bytes,omitempty"` // that a backup lacks, because no member could read them
 }

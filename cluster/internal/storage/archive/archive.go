@@ -15,7 +15,8 @@ import (
 	"mars/internal/sys/lists"
 )
 
-// Archive is one listing of the objects of one resource.
+// Archive is the listing of all objects that a backup target has for one resource. Searches, restores, checks and
+// pruning all start from it.
 type Archive struct {
 	Dir       string   // see ResourceDir
 	Chains    []*Chain // that were written with the key
@@ -27,7 +28,7 @@ type Archive struct {
 	store   store.Store
 	key     Key
 	listed  time.Time      // by the clock of the store
-	last    time.Time      // of the newest moment, by the clock of its writer; also if that is ignored
+	last    time.Time      // of the newest recovery point, by the clock of its writer; also if that is ignored
 	unknown []store.Object // whose names are not those of objects
 	decoder func() *zstd.Decoder
 
@@ -58,9 +59,9 @@ func Resources(ctx context.Context, s store.Store, resource string) ([]string, e
 	case err != nil || len(chosen) > 0:
 		return chosen, err
 	case len(dirs) == 0:
-		return nil, fmt.Errorf("the target has no resource")
+		return nil, fmt.Errorf("the backup target has no resource")
 	}
-	return nil, fmt.Errorf("the target has no resource %s, only %s", resource, strings.Join(dirs, ", "))
+	return nil, fmt.Errorf("the backup target has no resource %s, only %s", resource, strings.Join(dirs, ", "))
 }
 
 // Open lists the directory of a resource. Unless storedBefore is zero, it ignores later objects.
@@ -109,7 +110,7 @@ func (a *Archive) Resource() string {
 	return name
 }
 
-// Last returns the time of the last moment of any key, by the names of the objects.
+// Last returns the time of the last recovery point of any key, by the names of the objects.
 func (a *Archive) Last() time.Time { return a.last }
 
 // Chain returns the chain with a name, which can be empty.

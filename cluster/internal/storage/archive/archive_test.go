@@ -84,7 +84,7 @@ func (w *author) put(b *Builder, n Name, h Header) Name {
 	return n
 }
 
-// image stores the tip in two objects, as its difference to another moment.
+// image stores the tip in two objects, as its difference to another recovery point.
 func (w *author) image(kind Kind, below pointInTime) pointInTime {
 	n, half := w.tip.Name, len(w.tip.data)/2/blockSize*blockSize
 	n.Kind, n.Parent = kind, below.State
@@ -208,7 +208,7 @@ func TestEachPointInTime(t *testing.T) {
 	}
 	must(t, restore(t, a, timeline.PointInTime{}, w.tip.data))
 	for m, want := range map[timeline.PointInTime]string{
-		{Time: w.now.Add(time.Second)}: "the nearest moment is", {RestorePoint: "none"}: "has no mark none",
+		{Time: w.now.Add(time.Second)}: "the nearest recovery point is", {RestorePoint: "none"}: "has no restore point none",
 		{At: logfile.Position{Log: w.tip.At.Log, Offset: 150}}: "inside a write",
 	} {
 		if err := restore(t, a, m, nil); !strings.Contains(fmt.Sprint(err), want) {
@@ -339,7 +339,8 @@ func TestTwoWriters(t *testing.T) {
 	}
 }
 
-// The policy and the marks of the new replica apply to the chain of the old one. A damaged notice stops no pruning.
+// The policy and the restore points of the new replica apply to the chain of the old one. A damaged notice stops no
+// pruning.
 func TestAfterMove(t *testing.T) {
 	w := newAuthor(t, 1, 4*blockSize)
 	w.days(1)

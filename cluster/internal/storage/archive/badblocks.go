@@ -10,17 +10,17 @@ import (
 )
 
 // An image leaves out the blocks that no member could read, and names them in Header.Lost. The next image reads them
-// again, so the newest image of a moment names all that the moment can lack.
+// again, so the newest image of a recovery point names all that the recovery point can lack.
 
-// errBadBlocks is wrapped by the fault of a moment that needs such blocks. Its objects are sound.
+// errBadBlocks is wrapped by the fault of a recovery point that needs such blocks. Its objects are intact.
 var errBadBlocks = errors.New("no member could read them")
 
-// lacks returns the fault for ranges that an image has left out.
+// lacks returns the error for ranges that an image has left out.
 func (o *object) lacks(ranges extent.Ranges) error {
 	return o.fault(&lackError{ranges})
 }
 
-// lackError has the ranges that a moment lacks.
+// lackError has the ranges that a recovery point lacks.
 type lackError struct{ ranges extent.Ranges }
 
 func (e *lackError) Error() string {
@@ -29,7 +29,7 @@ func (e *lackError) Error() string {
 
 func (e *lackError) Unwrap() error { return errBadBlocks }
 
-// BadBlocks returns the ranges of the moment that no member could read.
+// BadBlocks returns the ranges of the recovery point that no member could read.
 func (p *Place) BadBlocks() extent.Ranges {
 	if lack, ok := errors.AsType[*lackError](p.fault); ok {
 		return lack.ranges
@@ -37,14 +37,14 @@ func (p *Place) BadBlocks() extent.Ranges {
 	return nil
 }
 
-// RestoreExceptBadBlocks is Restore that leaves arbitrary bytes in the ranges of Lost.
+// RestoreExceptBadBlocks restores a recovery point although it has bad blocks. Their ranges get arbitrary bytes.
 func (p *Place) RestoreExceptBadBlocks(ctx context.Context, disks map[string]Disk, resumed bool, progress Progress) error {
 	if p.BadBlocks() == nil {
 		return p.Restore(ctx, disks, resumed, progress)
 	}
 	missing, err := p.Salvage(ctx, disks, resumed, progress)
 	if more := missing.Subtract(p.BadBlocks()); len(more) > 0 {
-		return fmt.Errorf("faulty objects have cost %d more bytes of the moment, the first at %d", more.Bytes(), more[0].Off)
+		return fmt.Errorf("the recovery point lacks %d more bytes because of faulty objects, the first at %d", more.Bytes(), more[0].Off)
 	}
 	return err
 }
@@ -115,7 +115,7 @@ func (a *Archive) BadBlocksInNewest(ctx context.Context) (lost extent.Ranges) {
 	return lost
 }
 
-// keepBadBlocks keeps the moments that have a part of the ranges which the newest image lacks.
+// keepBadBlocks keeps the recovery points that have a part of the ranges which the newest image lacks.
 func (p *pruner) keepBadBlocks(ctx context.Context) error {
 	if len(p.lost) == 0 {
 		return nil

@@ -98,7 +98,7 @@ func (b *Builder) AddBlocks(addr int64, p []byte) {
 	}
 }
 
-// AddZeroes is AddBlocks for a range of zeroes.
+// AddZeroes adds a range of zeroes to an image, in the same order as AddBlocks.
 func (b *Builder) AddZeroes(addr, length int64) { b.addRange(addr, length, true) }
 
 func (b *Builder) addRange(addr, length int64, zero bool) {

@@ -10,7 +10,7 @@ import (
 	"mars/internal/sys/lists"
 )
 
-// Chain has the objects of one writer. It needs no other chain.
+// Chain has the objects of one writer. It can be restored without any other chain, so writers need no coordination.
 type Chain struct {
 	Name, Host string
 
@@ -190,14 +190,14 @@ func (c *Chain) Missing() error {
 	return nil
 }
 
-// Span is a part of a chain in which each write can be restored, or a single image.
+// Span is a time range of a chain in which each write can be restored, or a single image.
 type Span struct {
 	Chain    *Chain
 	From, To Name
 	first    *state
 }
 
-// Spans returns the moments whose images and logs are listed, oldest first.
+// Spans returns the recovery points whose images and logs are listed, oldest first.
 func (c *Chain) Spans() (list []Span) {
 	first, continued := make(map[*state]*state), make(map[*state]*state)
 	for _, s := range c.order {
@@ -218,7 +218,7 @@ func (c *Chain) Spans() (list []Span) {
 	return list
 }
 
-// Spans returns those of all chains, by their beginning.
+// Spans returns the time ranges of all chains, sorted by their start.
 func (a *Archive) Spans() (list []Span) {
 	for _, c := range a.Chains {
 		list = append(list, c.Spans()...)
@@ -235,7 +235,7 @@ func (s Span) Headers(ctx context.Context) (first, last Header, err error) {
 	return first, last, err
 }
 
-// summary returns the volumes, the gap and the lost ranges of an object. Of backups that are alike, it reads only the
+// summary returns the volumes, the gap and the bad blocks of an object. Of backups that are alike, it reads only the
 // newest one.
 func (c *Chain) summary(ctx context.Context, e *entry) (Header, error) {
 	if c.summaries == nil {

@@ -157,7 +157,7 @@ func (c *Chain) Scrub(ctx context.Context, turn int64) (int64, error) {
 	return e.stored.Size, err
 }
 
-// Doubt tells why verify has doubted the newest moment; "" if that has a source without a doubt.
+// Doubt tells why a scrub has cast doubt on the newest recovery point; "" if that has a source without a doubt.
 func (a *Archive) Doubt(ctx context.Context) (text string) {
 	var ends []*Place
 	for _, c := range lists.Filter(a.Chains, func(c *Chain) bool { return len(c.order) > 0 }) {

@@ -1,12 +1,13 @@
-// Package archive writes and reads the objects of an archive. It needs neither marsd nor a tree. DESIGN.md describes the
-// feature, and docs/internals/ARCHIVE-FORMAT.md the objects.
+// Package archive implements the format in which archives and backups are stored outside of the cluster. It needs
+// neither marsd nor a tree, so a restore works after the loss of all nodes. DESIGN.md describes the feature, and
+// docs/internals/ARCHIVE-FORMAT.md the objects.
 //
 // # Guarantees
 //
 //   - A Place is exactly one prefix of one history, for all volumes (P24).
 //   - Each byte is checked before it is used. An object that is missing, damaged, foreign or too large gives an
 //     *ObjectError, within bounded memory.
-//   - Prune keeps all objects that a kept moment needs, and always the newest moment.
+//   - Prune keeps all objects that a kept recovery point needs, and always the newest recovery point.
 //
 // # Non-guarantees
 //

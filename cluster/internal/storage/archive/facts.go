@@ -59,26 +59,27 @@ func (a *Archive) allFacts(ctx context.Context) []noted {
 	return list
 }
 
-// findRestorePoint returns the position that the newest note gives a mark, and those of some chains that agree with it.
+// findRestorePoint returns the position that the newest note gives a restore point, and those of some chains that agree
+// with it.
 func (a *Archive) findRestorePoint(ctx context.Context, name string, chains []*Chain) (at logfile.Position, agreeing []*Chain, err error) {
 	for _, n := range a.allFacts(ctx) {
 		own, _ := logfile.ParsePosition(n.facts.Marks[name]) // the zero position is none
 		switch {
 		case !slices.Contains(chains, n.Chain):
 		case n.err != nil && agreeing == nil:
-			return at, nil, fmt.Errorf("%w; it has the marks of its branch: give a time, or another --branch", n.err)
+			return at, nil, fmt.Errorf("%w; it lists the restore points of its branch, so give a time, or another --branch", n.err)
 		case !own.Log.IsZero() && (agreeing == nil || own == at):
 			at, agreeing = own, append(agreeing, n.Chain)
 		}
 	}
 	if agreeing == nil {
-		err = fmt.Errorf("the archive has no mark %s; %s", name, nearest(chains, time.Time{}))
+		err = fmt.Errorf("the archive has no restore point %s; %s", name, nearest(chains, time.Time{}))
 	}
 	return at, agreeing, err
 }
 
-// MissingRestorePoints returns the marks of continuous archives that no chain leads through. It leaves out those from before the
-// first moment of their archive, and after its last one.
+// MissingRestorePoints returns the restore points of continuous archives that no chain leads through. It leaves out
+// those from before the first recovery point of their archive, and after its last one.
 func (a *Archive) MissingRestorePoints(ctx context.Context) (names []string) {
 	for _, n := range a.allFacts(ctx) {
 		if n.facts.Policy.Keep <= 0 || len(n.order) == 0 {
@@ -97,8 +98,8 @@ func (a *Archive) MissingRestorePoints(ctx context.Context) (names []string) {
 	return slices.Compact(names)
 }
 
-// Abandoned returns the chains of the continuous archives of a resource whose writers give no sign of life any more. Prune
-// applies their own policies and marks to them, so that no later writer shortens them.
+// Abandoned returns the chains of the continuous archives of a resource whose writers have stopped storing notes. Prune
+// applies their own policies and restore points to them, so that no later writer shortens them.
 func (a *Archive) Abandoned(ctx context.Context, resource int64) (chains []string) {
 	for _, n := range a.allFacts(ctx) {
 		if p := n.facts.Policy; n.note() != nil && p.Keep > 0 && n.facts.Resource == resource && a.listed.Sub(n.note().stored.Stored) > 2*NoteInterval(p) {

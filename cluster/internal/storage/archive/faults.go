@@ -193,7 +193,7 @@ func (c *Chain) without(ctx context.Context, faults faultSet) (*Chain, error) {
 	return rest, nil
 }
 
-// SoundSpans is Spans without the moments that need an object which is known to be faulty.
+// SoundSpans returns the time ranges that can be restored without any object that is known to be faulty.
 func (a *Archive) SoundSpans(ctx context.Context) ([]Span, error) {
 	var sound Archive
 	for _, c := range a.Chains {

@@ -94,7 +94,8 @@ func TestRestoreTakesSoundSource(t *testing.T) {
 	}
 }
 
-// After a check, each moment of a sound span can be restored. A check of the headers keeps the findings in the data.
+// After a check, each recovery point of an intact span can be restored. A check of the headers keeps the findings in
+// the data.
 func TestCheckIsRemembered(t *testing.T) {
 	w := newAuthor(t, testutil.Seed(t), 8*blockSize)
 	w.days(1)

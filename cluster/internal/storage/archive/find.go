@@ -16,7 +16,7 @@ import (
 	"mars/logfile"
 )
 
-// Place is one moment of an archive.
+// Place is a recovery point that a search has found. It knows the objects that a restore or a View has to read.
 type Place struct {
 	Chain      *Chain
 	At         logfile.Position
@@ -26,7 +26,7 @@ type Place struct {
 
 	state *state
 	next  *entry // a log after state; nil: none
-	count int    // how many records of that log belong to the moment
+	count int    // how many records of that log belong to the recovery point
 	recipe
 	search *search
 	fault  error // why only Salvage and View can use it; nil: none is known
@@ -39,7 +39,7 @@ func (c *Chain) placeOf(s *state) *Place {
 // Resource returns the name of the resource.
 func (p *Place) Resource() string { return p.Chain.archive.Resource() }
 
-// recordsOf returns the records of an object that belong to the moment.
+// recordsOf returns the records of an object that belong to the recovery point.
 func (p *Place) recordsOf(o *object) []Record {
 	if o.entry == p.next {
 		return o.records[:p.count]
@@ -47,23 +47,23 @@ func (p *Place) recordsOf(o *object) []Record {
 	return o.records
 }
 
-// Query describes the moment that Search looks for.
+// Query describes the recovery point that Search looks for.
 type Query struct {
 	timeline.PointInTime              // zero: the newest one
 	Branch               string       // a chain, or the host that has written it; "": all
-	First                string       // the chain that decides what the moment means; "": all of the branch
-	Earlier              bool         // a time after a backup, or after the end of the archive, means the last moment before it
-	Damaged              bool         // a moment with lost objects counts, if it has no sound source
-	WithLoss             bool         // a moment with lost sectors counts likewise, because only their reads fail
-	Warn                 func(string) // gets what the user of the moment has to know, also during its restore; can be nil
+	First                string       // the chain that decides what the point in time means; "": all of the branch
+	Earlier              bool         // a time after a backup, or after the end of the archive, means the last recovery point before it
+	Damaged              bool         // a recovery point with lost objects counts, if it has no intact source
+	WithLoss             bool         // a recovery point with lost sectors counts likewise, because only their reads fail
+	Warn                 func(string) // gets what the user of the recovery point has to know, also during its restore; can be nil
 }
 
-// Find is Search for an exact and complete moment.
+// Find returns the place of a recovery point. Unlike Search, it accepts only an exact and complete one.
 func (a *Archive) Find(ctx context.Context, m timeline.PointInTime, branch string) (*Place, error) {
 	return a.Search(ctx, Query{PointInTime: m, Branch: branch})
 }
 
-// Search returns the place of a moment. An error names the nearest moments.
+// Search returns the place of a recovery point. An error names the nearest recovery points.
 func (a *Archive) Search(ctx context.Context, q Query) (*Place, error) {
 	if !a.key.decrypts() {
 		return nil, ErrWriterKey
@@ -83,7 +83,7 @@ func (a *Archive) Search(ctx context.Context, q Query) (*Place, error) {
 			p = s.adopt(ctx, s.found[0])
 		}
 	}
-	if errors.Is(err, errBadBlocks) { // the nearest moment without a faulty object is this one
+	if errors.Is(err, errBadBlocks) { // the nearest recovery point without a faulty object is this one
 		return nil, err
 	}
 	if err != nil {
@@ -92,7 +92,7 @@ func (a *Archive) Search(ctx context.Context, q Query) (*Place, error) {
 	return p, nil
 }
 
-// locate finds the places that the moment means.
+// locate finds the places that match the query.
 func (s *search) locate(ctx context.Context, a *Archive) (err error) {
 	m := s.PointInTime
 	chains := lists.Filter(s.chains, func(c *Chain) bool { return onBranch(c.Name, s.First) })
@@ -124,7 +124,7 @@ func (s *search) locate(ctx context.Context, a *Archive) (err error) {
 			return p.Chain == log.log.chain || log.passes(p.At) || log.parent.entry().At == p.At
 		}
 		if found == nil && s.Damaged {
-			s.warn("%v, so the moment before its writes is taken", log.err)
+			s.warn("%v, so the recovery point before its writes is used", log.err)
 			found = append(found, log.log.chain.placeOf(log.parent))
 		}
 		s.faults.add(log.err)
@@ -138,7 +138,7 @@ func (s *search) locate(ctx context.Context, a *Archive) (err error) {
 	if found == nil && s.Earlier {
 		found = lastBefore(chains, m.Time)
 		if found != nil {
-			s.warn("the target has no moment of %s; the last one before it lacks any writes after %s", m.Text(), timeline.ExactText(found[0].Time.Local()))
+			s.warn("the backup target has no recovery point at %s; the last one before it lacks any writes after %s", m.Text(), timeline.ExactText(found[0].Time.Local()))
 		}
 	}
 	if found == nil {
@@ -154,7 +154,7 @@ func (s *search) locate(ctx context.Context, a *Archive) (err error) {
 	return err
 }
 
-// locateParts is locate for a branch without any image.
+// locateParts searches a branch that has no complete image yet.
 func (s *search) locateParts(a *Archive) error {
 	branch := cmp.Or(s.First, s.Branch)
 	hasParts := false
@@ -173,9 +173,9 @@ func (s *search) locateParts(a *Archive) error {
 	case !hasParts && branch != "":
 		return fmt.Errorf("%s has no branch %s", a.Resource(), branch)
 	case !hasParts:
-		return fmt.Errorf("the target has no data of %s, because its first image has not stored any", a.Resource())
+		return fmt.Errorf("the backup target has no data of %s, because its first image has not stored any", a.Resource())
 	case s.Damaged:
-		return fmt.Errorf("the first image of %s is not complete, and is not of that moment", a.Resource())
+		return fmt.Errorf("the first image of %s is not complete, and is not from that point in time", a.Resource())
 	}
 	return fmt.Errorf("the first image of %s is not complete; restore --salvage gives its parts", a.Resource())
 }
@@ -227,13 +227,13 @@ func lastBefore(chains []*Chain, at time.Time) []*Place {
 	return ends
 }
 
-// unreadLog is a state whose log has a moment, and is faulty.
+// unreadLog is a state whose log contains the wanted point in time, and is faulty.
 type unreadLog struct {
 	*state
 	err error
 }
 
-// find returns the places that a moment can mean in the chain.
+// find returns the places in the chain that match a point in time.
 func (c *Chain) find(ctx context.Context, m timeline.PointInTime) (found []*Place, unread []unreadLog, _ error) {
 	if m.IsZero() {
 		return []*Place{c.placeOf(c.order[len(c.order)-1])}, nil, nil
@@ -350,10 +350,10 @@ func checkUnique(found []*Place, m timeline.PointInTime) error {
 	choices := lists.Map(found, func(p *Place) string {
 		return fmt.Sprintf("--branch %s --at %v (%s)", p.Chain.Name, p.At, timeline.ExactText(p.Time.Local()))
 	})
-	return fmt.Errorf("%s has several meanings; choose %s", cmp.Or(m.Text(), "the newest moment"), strings.Join(choices, " or "))
+	return fmt.Errorf("%s has several meanings; choose %s", cmp.Or(m.Text(), "the newest recovery point"), strings.Join(choices, " or "))
 }
 
-// nearest names the moments before and after a time. For the zero time it names the first and the last one.
+// nearest names the recovery points before and after a time. For the zero time it names the first and the last one.
 func nearest(chains []*Chain, at time.Time) string {
 	var times []time.Time
 	for _, c := range chains {
@@ -362,7 +362,7 @@ func nearest(chains []*Chain, at time.Time) string {
 		}
 	}
 	if len(times) == 0 {
-		return "no moment is complete"
+		return "no recovery point is complete"
 	}
 	slices.SortFunc(times, time.Time.Compare)
 	before, after := times[0], times[len(times)-1]
@@ -370,7 +370,7 @@ func nearest(chains []*Chain, at time.Time) string {
 		before, after = times[max(0, i-1)], times[min(i, len(times)-1)]
 	}
 	if before.Equal(after) {
-		return fmt.Sprintf("the nearest moment is '%s'", timeline.ExactText(before.Local()))
+		return fmt.Sprintf("the nearest recovery point is '%s'", timeline.ExactText(before.Local()))
 	}
-	return fmt.Sprintf("the nearest moments are '%s' and '%s'", timeline.ExactText(before.Local()), timeline.ExactText(after.Local()))
+	return fmt.Sprintf("the nearest recovery points are '%s' and '%s'", timeline.ExactText(before.Local()), timeline.ExactText(after.Local()))
 }

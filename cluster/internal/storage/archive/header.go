@@ -14,7 +14,7 @@ import (
 const (
 	firstVersion     = 1
 	groupsVersion    = 2 // an index, and an image with indexes or covers
-	badBlocksVersion = 3 // an image with lost ranges
+	badBlocksVersion = 3 // an image with bad blocks
 	formatVersion    = badBlocksVersion
 )
 
@@ -40,7 +40,7 @@ type Header struct {
 	Lost       extent.Ranges    `json:"lost,omitempty"`        // of an image: the blocks that no member could read
 
 	// SameLayoutSince is the ID of the oldest backup in this chain from which on all backups up to this one have the
-	// same layout, block sizes and lost ranges.
+	// same layout, block sizes and bad blocks.
 	SameLayoutSince string `json:"alike,omitempty"`
 
 	Gap     string   `json:"gap,omitempty"`     // why no log leads to an image
@@ -66,20 +66,21 @@ type PartRef struct {
 	Group Amount `json:"group,omitzero"` // the parts of an index
 }
 
-// Policy says how long moments are kept.
+// Policy is the retention of an archive.
 type Policy struct {
-	Keep  time.Duration `json:"keep,omitempty"`  // every write of so long; 0: nothing expires
-	Daily int           `json:"daily,omitempty"` // one moment of each of so many days
-	Lock  time.Duration `json:"lock,omitempty"`  // the store refuses to delete a moment for so long
+	Keep  time.Duration `json:"keep,omitempty"`  // every write is kept for this duration; 0: nothing expires
+	Daily int           `json:"daily,omitempty"` // number of days of which one recovery point is kept
+	Lock  time.Duration `json:"lock,omitempty"`  // the store refuses to delete a recovery point for this duration
 }
 
-// Facts are the facts about a chain that can change.
+// Facts has the metadata of a chain that can change. Objects are immutable, so the writer stores it in a new note each
+// time.
 type Facts struct {
 	Policy    Policy            `json:"policy"`
 	Marks     map[string]string `json:"marks,omitempty"`     // positions by name
-	Discarded [][2]time.Time    `json:"discarded,omitempty"` // spans whose writes the resource has given up
-	// Former has the chains that this one has continued after a move or a change of the key. Its policy and its marks
-	// apply to them, too.
+	Discarded [][2]time.Time    `json:"discarded,omitempty"` // time ranges whose writes the resource has discarded
+	// Former has the chains that this one has continued after a move or a change of the key. Its policy and its restore
+	// points apply to them, too.
 	Former []string `json:"former,omitempty"`
 	// Differed is the time at which the writer's copy was last known to be wrong. Earlier images can have wrong blocks.
 	Differed time.Time `json:"differed,omitzero"`

@@ -100,7 +100,7 @@ func sample(list []*entry, n int, turn int64) []*entry {
 }
 
 // Losses returns the objects of an image that no further image may need: they are missing, have a wrong size, or are at
-// risk. It reads no data. Unless thorough is set, it looks at the listing and at the sample of a turn, and at all
+// risk. It reads no data. Unless thorough is set, it looks at the listing and at the sample for this turn, and at all
 // headers and groups only if those show a loss.
 func (c *Chain) Losses(ctx context.Context, id string, covers Covers, thorough bool, turn int64) (losses []*ObjectError, err error) {
 	images, err := c.path(id)

@@ -37,7 +37,7 @@ func (k Kind) isPart() bool { return k == Part || k == Index }
 
 func (k Kind) hasData() bool { return k == Log || k == Part || k.isImage() }
 
-// Name is the name of an object. A listing alone shows which moments exist, and which objects they need.
+// Name is the name of an object. A listing alone shows which recovery points exist, and which objects they need.
 type Name struct {
 	State  string // of the device, from NewID
 	Kind   Kind

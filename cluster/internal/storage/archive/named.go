@@ -28,7 +28,7 @@ type Named struct {
 	Unshared   bool     `json:"unshared,omitempty"`   // other nodes have other places on purpose; since version 0.6
 	Revision   string   `json:"revision"`
 
-	MaxLock time.Duration `json:"max_lock,omitempty"` // the longest lock that a wish can set
+	MaxLock time.Duration `json:"max_lock,omitempty"` // the longest lock that the desired state can set
 }
 
 const (

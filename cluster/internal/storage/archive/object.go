@@ -53,7 +53,7 @@ func (e *entry) ofAnySize() *entry {
 	return e
 }
 
-// risk returns an *ObjectError if it is known without a request that new moments must not need the object.
+// risk returns an *ObjectError if it is known without a request that new recovery points must not need the object.
 func (e *entry) risk() error {
 	switch {
 	case e.lost != nil:
@@ -106,7 +106,7 @@ const firstRead = 16 << 10
 // open reads the header. It checks the signature first, so a foreign object costs one small read.
 func (e *entry) open(ctx context.Context) (*object, error) { return e.openWith(ctx, firstRead) }
 
-// openOrLost is open, but gives a faulty object as a lost one with an empty header.
+// openOrLost reads the header. It returns a faulty object as a lost one with an empty header, instead of an error.
 func (e *entry) openOrLost(ctx context.Context) (*object, error) {
 	o, err := e.open(ctx)
 	if isFault(err) {
@@ -115,7 +115,7 @@ func (e *entry) openOrLost(ctx context.Context) (*object, error) {
 	return o, err
 }
 
-// openWith is open with a first request for so many bytes.
+// openWith reads the header, with a first request of the given size.
 func (e *entry) openWith(ctx context.Context, first int64) (*object, error) {
 	o, err := anyVersion(ctx, e, func(v *entry) (*object, error) { return v.openVersion(ctx, first) })
 	if err == nil {
@@ -249,10 +249,10 @@ func (o *object) unseal(dst, sealed []byte) ([]byte, error) {
 	return plain, nil
 }
 
-// openMap is open, and reads the records, too.
+// openMap reads the header and the records.
 func (e *entry) openMap(ctx context.Context) (*object, error) { return e.openMapWith(ctx, firstRead) }
 
-// openAll is openMap with one request that serves readData, too.
+// openAll reads the whole object in one request, so that readData needs no further one.
 func (e *entry) openAll(ctx context.Context) (*object, error) { return e.openMapWith(ctx, maxObject) }
 
 func (e *entry) openMapWith(ctx context.Context, first int64) (*object, error) {

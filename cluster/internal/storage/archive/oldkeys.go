@@ -7,8 +7,8 @@ import (
 )
 
 // pruneOtherKeys prunes chains of other keys by their names alone: those that a chain of this key has continued, by its
-// policy and marks, and those that the caller names with a span. notes has the newest facts first, and ends has
-// the newest moments of this key.
+// policy and restore points, and those that the caller names with a retention. notes has the newest facts first, and
+// ends has the newest recovery points of this key.
 func (a *Archive) pruneOtherKeys(ctx context.Context, o Pruning, notes []noted, ends []*Place, result *Pruned) error {
 	for _, c := range a.others {
 		next := slices.IndexFunc(notes, func(n noted) bool { return slices.Contains(n.facts.Former, c.Name) })
@@ -24,7 +24,7 @@ func (a *Archive) pruneOtherKeys(ctx context.Context, o Pruning, notes []noted, 
 			if continued {
 				continue
 			}
-			return fmt.Errorf("the branch %s has newer moments than this key: give its own key", c.Name)
+			return fmt.Errorf("the branch %s has newer recovery points than this key: give its own key", c.Name)
 		}
 		p := pruner{Pruning: o, Chain: c, result: result, needed: make(map[*entry]bool)}
 		if !o.AtOnce { // this key cannot sign a notice there, so the objects stay longer instead
@@ -37,7 +37,7 @@ func (a *Archive) pruneOtherKeys(ctx context.Context, o Pruning, notes []noted, 
 	return nil
 }
 
-// endsAfter reports whether the chain has a later moment than all of some places.
+// endsAfter reports whether the chain has a later recovery point than all of some places.
 func (c *Chain) endsAfter(places []*Place) bool {
 	spans := c.Spans()
 	return len(spans) > 0 && !slices.ContainsFunc(places, func(p *Place) bool { return !p.Time.Before(spans[len(spans)-1].To.Time) })

@@ -7,7 +7,7 @@ import (
 	"mars/internal/storage/timeline"
 )
 
-// A chain of another key expires only in favour of a whole moment, and if its successor or the caller names it.
+// A chain of another key expires only in favour of a whole recovery point, and if its successor or the caller names it.
 func TestOldKeyExpires(t *testing.T) {
 	for _, c := range []struct {
 		name  string

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// HasData reports whether a moment of the archive can have anything but zeroes. It reads headers until one names data, so
-// the writer key suffices.
+// HasData reports whether a recovery point of the archive can have anything but zeroes. It reads headers until one
+// names data, so the writer key suffices.
 func (a *Archive) HasData(ctx context.Context) bool {
 	for _, c := range a.Chains {
 		if c.Missing() != nil {
@@ -34,8 +34,8 @@ func (a *Archive) ResourceID(ctx context.Context) int64 {
 	return notes[0].facts.Resource
 }
 
-// Origin returns the directory of the moment, and the time of the last moment there. That includes those that the listing
-// has left out.
+// Origin returns the directory of the recovery point, and the time of the last recovery point there. That includes
+// those that the listing has left out.
 func (p *Place) Origin() (dir string, last time.Time) {
 	return p.Chain.archive.Dir, p.Chain.archive.last
 }

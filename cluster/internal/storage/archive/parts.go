@@ -53,7 +53,7 @@ func (t Tiling) Bytes() (n int64) {
 	return n
 }
 
-// AllBytes is Bytes with the parts that have no index yet.
+// AllBytes returns the stored size, including the parts that have no index yet.
 func (t Tiling) AllBytes() int64 { return t.Bytes() + Tiling{Refs: t.group}.Bytes() }
 
 // Upload is an object that is ready to be stored.

@@ -15,13 +15,14 @@ import (
 	"mars/logfile"
 )
 
-// noticePeriod is the time between the announcement and the deletion of an object, in which running restores can end.
+// noticePeriod is the time between the announcement and the deletion of an object, in which running restores can
+// finish.
 const noticePeriod = 24 * time.Hour
 
 // uploadTimeout is how long the parts of an unfinished image stay after the last one.
 const uploadTimeout = 7 * 24 * time.Hour
 
-// NoteInterval returns how often the writer of an archive prunes it, and stores a note as a sign of life.
+// NoteInterval returns how often the writer of an archive prunes it, and stores a note as a heartbeat.
 func NoteInterval(p Policy) time.Duration { return min(24*time.Hour, p.Keep/2) }
 
 // Pruning describes one call of Prune.
@@ -29,7 +30,7 @@ type Pruning struct {
 	Now    time.Time
 	Chains []string // only these are pruned; nil: all are
 	Live   string   // a chain whose writer continues it
-	Policy Policy   // if it has a span, it replaces the policies of the chains, and applies to backups, too
+	Policy Policy   // if it has a retention, it replaces the policies of the chains, and applies to backups, too
 	AtOnce bool     // delete without a notice
 	DryRun bool
 
@@ -57,12 +58,12 @@ type Pruned struct {
 	Spared    Amount `json:"spared,omitzero"` // images and logs with sectors that the newest image lacks
 }
 
-// Prune announces the deletion of the objects that no kept moment needs, and deletes those that were announced a day ago.
-// The listing is out of date afterwards.
+// Prune announces the deletion of the objects that no kept recovery point needs, and deletes those that were announced
+// a day ago. The listing is out of date afterwards.
 func (a *Archive) Prune(ctx context.Context, o Pruning) (result Pruned, err error) {
 	ends := a.newestEnds()
 	var lost extent.Ranges
-	for _, end := range ends { // nothing expires in favour of a moment that cannot be restored
+	for _, end := range ends { // nothing expires in favour of a recovery point that cannot be restored
 		id := end.state.entry().State
 		objects, err := end.Chain.recipe(ctx, id)
 		soundErr := end.Chain.CheckSound(ctx, id)
@@ -76,7 +77,7 @@ func (a *Archive) Prune(ctx context.Context, o Pruning) (result Pruned, err erro
 		if o.Chains != nil && !slices.Contains(o.Chains, n.Name) {
 			continue
 		}
-		if n.err != nil && len(n.order) > 0 { // its marks are not known
+		if n.err != nil && len(n.order) > 0 { // its restore points are not known
 			err = cmp.Or(err, n.err)
 			continue
 		}
@@ -86,7 +87,7 @@ func (a *Archive) Prune(ctx context.Context, o Pruning) (result Pruned, err erro
 			return result, err
 		}
 	}
-	if ends != nil && lost == nil { // this key cannot tell which images of another one have the lost ranges
+	if ends != nil && lost == nil { // this key cannot tell which images of another one have the bad blocks
 		othersErr := a.pruneOtherKeys(ctx, o, notes, ends, &result)
 		err = cmp.Or(err, othersErr)
 	}
@@ -99,7 +100,7 @@ func (a *Archive) Prune(ctx context.Context, o Pruning) (result Pruned, err erro
 	return result, err
 }
 
-// newestEnds returns the newest moments whose objects are listed.
+// newestEnds returns the newest recovery points whose objects are listed.
 func (a *Archive) newestEnds() (ends []*Place) {
 	for _, c := range a.Chains {
 		if spans := c.Spans(); len(spans) > 0 {
@@ -132,7 +133,7 @@ type pruner struct {
 	swept  map[string]error // the results of deleteGroups, by directory
 }
 
-// older reports whether an object is older than a span by the clock of this node and by that of the store.
+// older reports whether an object is older than a duration by the clock of this node and by that of the store.
 func (p *pruner) older(e *entry, span time.Duration) bool {
 	return p.Now.Sub(e.Time) > span && p.archive.listed.Sub(e.stored.Stored) > span
 }
@@ -161,7 +162,8 @@ func (p *pruner) choose(facts Facts, hasNewest bool) {
 		restorePoints = append(restorePoints, at)
 	}
 	p.keepPointsInTime(policy, restorePoints)
-	// The writer of a chain with a recent note can continue its last state, however short the span of this call is.
+	// The writer of a chain with a recent note can continue its last state, however short the retention of this call
+	// is.
 	note := p.note()
 	recentNote := note != nil && facts.Policy.Keep > 0 && !p.older(note, 2*NoteInterval(facts.Policy))
 	live := p.Name == p.Live || p.young(note, policy) || recentNote
@@ -179,7 +181,7 @@ func (p *pruner) young(e *entry, policy Policy) bool {
 	return e != nil && (policy.Keep == 0 || !p.older(e, max(policy.Keep, policy.Lock)))
 }
 
-// keepPointsInTime keeps the logs and images that a policy or a mark needs.
+// keepPointsInTime keeps the logs and images that a policy or a restore point needs.
 func (p *pruner) keepPointsInTime(policy Policy, restorePoints []logfile.Position) {
 	dailySpan := time.Duration(policy.Daily) * 24 * time.Hour
 	days := make(map[string]bool) // those that have their daily image
@@ -349,7 +351,7 @@ func (p *pruner) deleteGroups(ctx context.Context, e *entry) error {
 }
 
 // DeleteIncomplete deletes the parts of the incomplete images of the chain, and the files of its interrupted uploads.
-// No recovery point needs them. Only the writer of the chain may call it, after it has durably given up these images.
+// No recovery point needs them. Only the writer of the chain may call it, after it has durably abandoned these images.
 // Locked objects are left to Prune.
 func (c *Chain) DeleteIncomplete(ctx context.Context) error {
 	p := pruner{Chain: c}

@@ -27,8 +27,9 @@ type loaded struct {
 	onDisk bool // the disks have the data, so it was not fetched
 }
 
-// Restore writes the moment to the disks of its volumes, whatever they contain. The caller syncs them. With resumed it
-// fetches only the parts of images that the disks lack. After a faulty object it goes on with another source, if there is one.
+// Restore writes the recovery point to the disks of its volumes, whatever they contain. The caller syncs them. With
+// resumed it fetches only the parts of images that the disks lack. After a faulty object it goes on with another
+// source, if there is one.
 func (p *Place) Restore(ctx context.Context, disks map[string]Disk, resumed bool, progress Progress) error {
 	if p.fault != nil {
 		return p.fault
@@ -143,7 +144,7 @@ func (r *restorer) apply(o loaded) (err error) {
 func (r *restorer) write(addr, length int64, data []byte) (err error) {
 	for piece := range r.Layout.Pieces(addr, length) {
 		switch {
-		case piece.Hole || piece.Len == 0: // the volume was removed before the moment
+		case piece.Hole || piece.Len == 0: // the volume was removed before the recovery point
 		case data == nil:
 			err = r.disks[piece.Volume].Zero(piece.Off, piece.Len)
 		default:

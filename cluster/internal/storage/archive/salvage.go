@@ -82,7 +82,7 @@ func (c *Chain) headless() *Place {
 	return nil
 }
 
-// loadRemains is load for a place with a fault. The last readable header gives the layout.
+// loadRemains finds the objects of a place that has a fault. The last readable header gives the layout.
 func (p *Place) loadRemains(ctx context.Context, fault error) error {
 	list, err := p.remains(ctx)
 	if err != nil {
@@ -104,8 +104,8 @@ func (p *Place) loadRemains(ctx context.Context, fault error) error {
 	return fault
 }
 
-// Salvage is Restore that goes on after faulty objects. It returns the addresses at which the disks can be wrong. Each other
-// byte is exact.
+// Salvage restores as much as possible, and skips faulty objects. It returns the addresses at which the disks can be
+// wrong. Every other byte is exact.
 func (p *Place) Salvage(ctx context.Context, disks map[string]Disk, resumed bool, progress Progress) (extent.Ranges, error) {
 	if p.fault == nil {
 		if err := p.Restore(ctx, disks, resumed, progress); !isFault(err) {

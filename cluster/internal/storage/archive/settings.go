@@ -2,7 +2,7 @@ package archive
 
 import "context"
 
-// End tells why a writer has ended its chain.
+// End tells why a writer has stopped writing its chain.
 type End string
 
 // The reasons. A chain whose writer has died or left has none.

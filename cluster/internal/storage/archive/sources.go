@@ -13,13 +13,14 @@ import (
 	"mars/internal/sys/lists"
 )
 
-// A moment can have several sources: other chains, and within one chain an earlier image with the logs after it.
+// A recovery point can have several sources: other chains, and within one chain an earlier image with the logs after
+// it.
 
 // search is one call of Search. The restore continues it if an object turns out to be faulty.
 type search struct {
 	Query
 	chains []*Chain
-	found  []*Place // that the moment means, the preferred one first
+	found  []*Place // that match the query, the preferred one first
 	faults faultSet // that it has met
 	warned []string
 }
@@ -32,7 +33,7 @@ func (s *search) warn(format string, args ...any) {
 	}
 }
 
-// sources returns the found places and the others with their position. Those that verify has doubted come last.
+// sources returns the found places and the others with their position. Those that a scrub has cast doubt on come last.
 func (s *search) sources(ctx context.Context) ([]*Place, error) {
 	all, first := slices.Clone(s.found), s.found[0]
 	for _, c := range s.chains {
@@ -92,7 +93,7 @@ func (s *search) choose(ctx context.Context) (_ *Place, failed error) {
 func (s *search) adopt(ctx context.Context, p *Place) *Place {
 	p.search = s
 	if p.Chain != s.found[0].Chain {
-		s.warn("the branch %s is not sound at this position, so %s is read instead", s.found[0].Chain.Name, p.Chain.Name)
+		s.warn("the branch %s is not intact at this position, so %s is read instead", s.found[0].Chain.Name, p.Chain.Name)
 	}
 	for _, text := range p.warnings(ctx, s.Time) {
 		s.warn("%s", text)
@@ -112,7 +113,7 @@ func (p *Place) load(ctx context.Context, avoid faultSet) error {
 		}
 		failed = cmp.Or(failed, broken[s])
 		usable := s.whole && broken[s] == nil
-		if usable && errors.Is(failed, errBadBlocks) { // an image from before the loss gives the moment with its logs
+		if usable && errors.Is(failed, errBadBlocks) { // an image from before the loss gives the recovery point with its logs
 			usable = !s.image.hasBadBlocks(ctx)
 		}
 		if usable {
@@ -151,7 +152,7 @@ func (p *Place) loadLogs(ctx context.Context, logs []*entry) (err error) {
 	return p.checkNoBadBlocks(ctx)
 }
 
-// withNearest adds the nearest moments without a known fault to an error.
+// withNearest adds the nearest recovery points without a known fault to an error.
 func (s *search) withNearest(ctx context.Context, err error, at time.Time) error {
 	return fmt.Errorf("%w; %s", err, nearest(lists.Map(s.chains, func(c *Chain) *Chain {
 		faults := maps.Clone(s.faults)
@@ -161,19 +162,19 @@ func (s *search) withNearest(ctx context.Context, err error, at time.Time) error
 	}), at))
 }
 
-// doubt tells why verify has doubted the content of the place; "" if it has not.
+// doubt tells why a scrub has cast doubt on the content of the place; "" if none has.
 func (p *Place) doubt(facts Facts) string {
 	switch {
 	case !p.Time.After(facts.Differed):
-		return fmt.Sprintf("verify has found the copy of %s different, so moments up to %s can have wrong blocks",
+		return fmt.Sprintf("a scrub has found the copy of %s different, so recovery points up to %s can have wrong blocks",
 			p.Chain.Host, timeline.TimeText(facts.Differed.Local()))
 	case p.state.entry().State <= facts.Outdated:
-		return fmt.Sprintf("verify has found that the disk of %s has changed outside of the log, so this moment can lack that change", p.Chain.Host)
+		return fmt.Sprintf("a scrub has found that the disk of %s has changed outside of the log, so this recovery point can lack that change", p.Chain.Host)
 	}
 	return ""
 }
 
-// warnings returns what the user of the moment has to know. asked is the time by which it was found, if any.
+// warnings returns what the user of the recovery point has to know. asked is the time by which it was found, if any.
 func (p *Place) warnings(ctx context.Context, asked time.Time) (list []string) {
 	facts, factsErr := p.Chain.Facts(ctx)
 	expired, _, err := p.Chain.notices(ctx)
@@ -182,7 +183,7 @@ func (p *Place) warnings(ctx context.Context, asked time.Time) (list []string) {
 	}
 	for _, span := range facts.Discarded {
 		if p.Time.After(span[0]) && !p.Time.After(span[1]) {
-			list = append(list, "this moment is on a discarded branch: the resource has given up these writes after "+
+			list = append(list, "this recovery point is on a discarded branch: the resource has discarded the writes after "+
 				timeline.ExactText(span[0].Local()))
 		}
 	}
@@ -190,11 +191,11 @@ func (p *Place) warnings(ctx context.Context, asked time.Time) (list []string) {
 		list = append(list, text)
 	}
 	if e := p.Chain.postdated(asked); e != nil {
-		list = append(list, fmt.Sprintf("a clock was wrong, so this moment can lack writes: those up to %v have the time %s, but were stored at %s. "+
+		list = append(list, fmt.Sprintf("a clock was wrong, so this recovery point can lack writes: those up to %v have the time %s, but were stored at %s. "+
 			"--at takes a position, too", e.At, timeline.TimeText(e.Time.Local()), timeline.TimeText(e.stored.Stored.Local())))
 	}
 	if slices.ContainsFunc(p.all(), func(e *entry) bool { return !expired[e.noticeKey()].IsZero() }) {
-		list = append(list, "this moment has expired, and can be deleted at any time")
+		list = append(list, "this recovery point has expired, and can be deleted at any time")
 	}
 	return list
 }

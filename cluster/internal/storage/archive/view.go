@@ -10,7 +10,7 @@ import (
 	"mars/internal/storage/extent"
 )
 
-// View reads a moment on demand. It is safe for concurrent use.
+// View reads a recovery point on demand. It is safe for concurrent use.
 type View struct {
 	place  *Place
 	writes *extent.Index // of the logs. Pos is the index of the object, shifted by objectShift, plus the offset in its data
@@ -31,7 +31,7 @@ type runKey struct {
 	first  int // frame
 }
 
-// View reads the maps of the logs of the moment, and no data yet. A read that needs a lost part fails.
+// View reads the maps of the logs of the recovery point, and no data yet. A read that needs a lost part fails.
 func (p *Place) View(ctx context.Context) (*View, error) {
 	if !p.complete {
 		return nil, p.fault

@@ -19,7 +19,7 @@ type Client struct {
 	err error
 }
 
-// NewClient greets marsd. A request that marsd does not take within patience fails with os.ErrDeadlineExceeded.
+// NewClient greets marsd. A request that marsd does not take within the timeout fails with os.ErrDeadlineExceeded.
 func NewClient(conn net.Conn, token string, timeout time.Duration) *Client {
 	c := &Client{conn: conn, timeout: timeout}
 	_ = c.exchange(nil, []byte(greeting(token))) // the next request returns the error

@@ -1,5 +1,5 @@
-// Package lastwrite tells from a log which content sectors must have: a copy is right in a sector if it has the last
-// write to that sector.
+// Package lastwrite uses a log as evidence of which copy is correct: a copy is correct in a sector if it has the last
+// logged write to that sector.
 package lastwrite
 
 import (

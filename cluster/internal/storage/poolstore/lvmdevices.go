@@ -63,7 +63,7 @@ func (g *volumeGroup) findDevices(ctx context.Context, id string) error {
 	return nil
 }
 
-// servedDevices returns the names of the block devices that any marsd on this machine serves, by the marks that the
+// servedDevices returns the names of the block devices that any marsd on this machine serves, by the markers that the
 // rules of udev use.
 func servedDevices() (names []string) {
 	disks, _ := os.ReadDir("/sys/block")

@@ -1,4 +1,5 @@
-// Package poolstore makes, enlarges and deletes the disks of one pool.
+// Package poolstore creates, enlarges and deletes the disks of one pool, so that marsd can treat directories, volume
+// groups and thin pools alike.
 //
 // # Guarantees
 //
@@ -6,7 +7,7 @@
 //   - The sizes of all disks stay within the limit, except that LVM rounds the last one up to whole extents.
 //   - A store sees only the disks that it has made for its node: regular files in a directory of that node, or logical
 //     volumes with its tag, whose name is a pool.Name. It changes no other disk.
-//   - A store changes nothing while another directory or volume group is in the place of the one that it knows.
+//   - A store changes nothing while another directory or volume group has replaced the one that it knows.
 //   - A missing physical volume stops all changes, but only the disks on it count as failed.
 //
 // # Non-guarantees
@@ -42,7 +43,7 @@ type disk struct {
 	damaged   bool // a part of it is on storage that is missing
 }
 
-// content is what a pool has at one moment.
+// content is what a pool has at one instant.
 type content struct {
 	id          string // "": the storage has none yet
 	mounted     bool   // it is the root of a file system

@@ -1,5 +1,5 @@
-// Package rootimage keeps the space of the file in which "setup --dir" makes the file system of the logs. That file lies
-// beside the disks of a pool, which can take each byte that it has not allocated.
+// Package rootimage preallocates the image file in which "setup --dir" creates the file system for the logs. The file
+// shares its file system with the disks of a pool, which could otherwise use up the space that it has not allocated.
 package rootimage
 
 import (

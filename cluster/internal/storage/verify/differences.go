@@ -15,7 +15,7 @@ import (
 type Difference struct {
 	extent.Range
 	Odd        []string // the members that are not in Good
-	Good       []string // those with the remembered digest, or else the majority; empty: there is none
+	Good       []string // those with the scrub checksum, or else the majority; empty: there is none
 	Unreadable []string // the members that cannot read all of the range
 	Most       []string // without Good: the majority if copies did not vote with their sources
 	ByDigest   bool     // the votes alone would not have chosen Good

@@ -1,6 +1,7 @@
-// Package verify finds the ranges in which replicas differ. Each member scans a snapshot of the same log position into
-// a digest file (Scan). Members whose summaries have the same digest are equal. Otherwise one of them compares the
-// files (Compare). docs/internals/VERIFY-FORMAT.md describes the file.
+// Package verify does the comparison of a scrub: it finds the ranges in which replicas differ, without sending their
+// data over the network. Each member scans a snapshot of the same log position into a digest file (Scan). Members whose
+// summaries have the same digest are equal. Otherwise one of them compares the files (Compare).
+// docs/internals/VERIFY-FORMAT.md describes the file.
 //
 // # Guarantees
 //

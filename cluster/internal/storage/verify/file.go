@@ -69,7 +69,7 @@ func openComplete(fsys vfs.FS, file, token string) (_ *completeFile, err error) 
 			f.Close()
 		}
 	}()
-	other := fmt.Errorf("%s is incomplete, or belongs to another verify: %w", file, fs.ErrNotExist)
+	other := fmt.Errorf("%s is incomplete, or belongs to another scrub: %w", file, fs.ErrNotExist)
 	if f.length, err = f.Size(); err != nil {
 		return nil, err
 	} else if f.length < headerSize+trailerSize {
@@ -107,7 +107,7 @@ type fileWriter struct {
 	durable int64 // length of the file at the last sync
 }
 
-// openWriter continues a file that has header h after its last sound frame, and replaces any other.
+// openWriter continues a file that has header h after its last intact frame, and replaces any other.
 func openWriter(fsys vfs.FS, file string, h header) (*fileWriter, error) {
 	dir := filepath.Dir(file)
 	if err := fsys.Mkdir(dir, 0o700); err == nil {
@@ -132,7 +132,7 @@ func openWriter(fsys vfs.FS, file string, h header) (*fileWriter, error) {
 	return w, nil
 }
 
-// resume reads the sound frames of the file, and cuts off the rest.
+// resume reads the intact frames of the file, and cuts off the rest.
 func (w *fileWriter) resume() error {
 	r, err := newFrameReader(io.NewSectionReader(w.file, 0, maxSize))
 	for err == nil && r.header == w.header && !r.complete() {

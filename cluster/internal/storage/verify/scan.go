@@ -26,7 +26,7 @@ type Job struct {
 	Holes    []extent.Range    // of removed volumes, in order, the same on all members; they count as zeroes
 	Rate     func() int64      // bytes to read in a second; nil or 0: no limit. It may change at any time
 	Progress func(done int64)  // called often with the offset before which everything is scanned; may be nil
-	Sums     *scrubsums.Writer // gets digests that do not depend on the token, so that they can be remembered; may be nil
+	Sums     *scrubsums.Writer // gets digests that do not depend on the token, so that they can be stored as scrub checksums; may be nil
 	// SumsSuffice makes the digest file repeat the Sums, so the data is hashed once. It is the same on all members.
 	SumsSuffice bool
 
@@ -54,7 +54,7 @@ func Scan(ctx context.Context, job Job) (Summary, error) {
 	return scan(ctx, job, job.Snapshot, info.At, info.Size)
 }
 
-// scan is Scan for any source.
+// scan does the work of Scan, on a source that tests can replace.
 func scan(ctx context.Context, job Job, src source, at logfile.Position, size int64) (s Summary, err error) {
 	h := header{size: size, chunk: scrubsums.ChunkSize(size), at: at, token: derive("token", job.Token)}
 	scope := h.wholeChunks(job.Only)

@@ -7,7 +7,7 @@ import (
 	"mars/internal/storage/scrubsums"
 )
 
-// This file decides which content of a chunk is right: that with the remembered digest, or else that of the majority.
+// This file decides which content of a chunk is right: that with the scrub checksum, or else that of the majority.
 
 // Vote tells how much the content of a member counts for the majority.
 type Vote int
@@ -22,9 +22,9 @@ const (
 
 // Origin tells where a copy comes from. Its times are Lamport times.
 type Origin struct {
-	Source string // the member from which a sync has copied all of it; "": none is known
+	Source string // the member from which the initial sync or a resync has copied all of it; "": none is known
 	Made   int64
-	Proven int64 // when a verify has last found it equal; 0: never
+	Proven int64 // when a scrub has last found it equal; 0: never
 }
 
 // ballot is what one member has read in a chunk.
@@ -64,7 +64,7 @@ func attribute(members []Member, chunks []entry, r extent.Range) Difference {
 	return d
 }
 
-// remembered returns the digest that members remember for a chunk. It is unknown if they remember different ones.
+// remembered returns the scrub checksum that the members have for a chunk. It is unknown if their checksums differ.
 func remembered(members []Member, r extent.Range) scrubsums.Sum {
 	found := scrubsums.Unknown
 	for _, m := range members {
@@ -125,7 +125,8 @@ func itself(b ballot, _ []ballot) voter {
 	return voter{content: b.content, name: b.Name}
 }
 
-// byNumber is itself for a count in which unverified copies have votes, and had them in earlier verifies.
+// byNumber returns the voter of a ballot for a count in which unverified copies have votes, and had them in earlier
+// scrubs.
 func byNumber(b ballot, all []ballot) voter {
 	if b.vote == Outnumbered {
 		b.vote = Suspect

@@ -155,7 +155,7 @@ func parseVersionHead(s string) (Version, error) {
 }
 
 // Faked is the value of a link faked-H. It describes which part of H's disk was declared equal without a comparison, so
-// that H may be the source of a sync.
+// that H may be the source of a resync.
 type Faked struct {
 	All   bool  // the whole disk was declared equal (fake-sync, set-replay)
 	Grown int64 // offset at which the device has grown while H was primary; -1: it has not

@@ -11,7 +11,7 @@ import (
 // received all data up to there. The zero value is async.
 type SyncMode struct {
 	Members int
-	// Patience is the maximum wait (near); 0 = no limit (sync). Whole milliseconds.
+	// Patience is the maximum wait in semi-synchronous mode; 0 = no limit (synchronous mode). Whole milliseconds.
 	Patience time.Duration
 }
 

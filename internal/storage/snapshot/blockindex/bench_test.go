@@ -24,7 +24,7 @@ func (s scattered) Entries(from, to int64) (entries []Entry, next int64, err err
 	return entries, next, nil
 }
 
-// BenchmarkMonth indexes 720 periods with 21 million blocks, and measures Open and lookups.
+// BenchmarkMonth indexes 720 deltas with 21 million blocks, and measures Open and lookups.
 func BenchmarkMonth(b *testing.B) {
 	const count, entries = 720, 30_000
 	cfg := Config{FS: vfs.OS, Room: func(string, int64) error { return nil }, Log: slog.Default()}

@@ -21,7 +21,7 @@ type builder struct {
 	err     error
 }
 
-// newMemoryRun returns a run with sorted entries of one period.
+// newMemoryRun returns a run with sorted entries of one delta.
 func newMemoryRun(w row, entries []Entry) *run {
 	b := builder{run: &run{rows: []row{w}}}
 	for _, e := range entries {

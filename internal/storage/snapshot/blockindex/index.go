@@ -19,13 +19,13 @@ import (
 // ErrBehind: the index lacks entries that a lookup needs. CatchUp adds them.
 var ErrBehind = fmt.Errorf("the index of the saved blocks is incomplete: %w", syscall.EIO)
 
-// Entry says that a period has the blocks [First, End). The index does not interpret Slot and Sum.
+// Entry says that a delta has the blocks [First, End). The index does not interpret Slot and Sum.
 type Entry struct {
 	First, End int64
 	Slot, Sum  uint32
 }
 
-// List has the entries of one period. They do not overlap, and the list only grows. Its first position is 0.
+// List has the entries of one delta. They do not overlap, and the list only grows. Its first position is 0.
 type List interface {
 	// Entries returns some thousand entries of the positions [from, to), and the position after them. They are durable.
 	Entries(from, to int64) (entries []Entry, next int64, err error)
@@ -33,7 +33,7 @@ type List interface {
 
 // Delta is a List in an Index.
 type Delta struct {
-	ID   uint64 // an older period has a smaller one
+	ID   uint64 // an older delta has a smaller one
 	Tag  uint64 // differs between lists with the same ID
 	Dir  string // may get files of the index
 	List List
@@ -43,10 +43,10 @@ type Delta struct {
 	dropped atomic.Bool
 }
 
-// Range selects the periods whose ID is in [From, Before).
+// Range selects the deltas whose ID is in [From, Before).
 type Range struct{ From, Before uint64 }
 
-// All selects all periods.
+// All selects all deltas.
 var All = Range{0, math.MaxUint64}
 
 func (r Range) has(p *Delta) bool { return r.From <= p.ID && p.ID < r.Before }
@@ -59,7 +59,7 @@ type Config struct {
 	Log  *slog.Logger
 }
 
-// Index has the entries of all periods of a store. It is safe for concurrent use.
+// Index has the entries of all deltas of a store. It is safe for concurrent use.
 type Index struct {
 	cfg        Config
 	ctx        context.Context // ends with Close
@@ -71,7 +71,7 @@ type Index struct {
 	deltas      []*Delta
 	memoryLimit int64    // entries
 	merges      []*merge // in the background
-	discards    int      // of damaged files, since the last new period
+	discards    int      // of damaged files, since the last new delta
 
 	// reading is held for reading during a lookup, and for writing, after writing, to change the fields below.
 	reading sync.RWMutex
@@ -109,7 +109,7 @@ func (x *Index) Close() {
 	x.runs, x.behind = nil, slices.Clone(x.deltas)
 }
 
-// Add adds a new period. If its list has entries, CatchUp has to follow.
+// Add adds a new delta. If its list has entries, CatchUp has to follow.
 func (x *Index) Add(p *Delta) {
 	x.writing.Lock()
 	defer x.writing.Unlock()
@@ -117,7 +117,7 @@ func (x *Index) Add(p *Delta) {
 	x.setBehind(p, p.End > 0)
 }
 
-// Drop removes a period. Its entries leave the files with the next merge.
+// Drop removes a delta. Its entries leave the files with the next merge.
 func (x *Index) Drop(p *Delta) {
 	x.writing.Lock()
 	defer x.writing.Unlock()
@@ -130,7 +130,7 @@ func (x *Index) Drop(p *Delta) {
 	x.startMerge()
 }
 
-// Extend adds the entries by which the list of a period has grown up to a position.
+// Extend adds the entries by which the list of a delta has grown up to a position.
 func (x *Index) Extend(p *Delta, end int64) (err error) {
 	x.writing.Lock()
 	defer x.writing.Unlock()
@@ -141,7 +141,7 @@ func (x *Index) Extend(p *Delta, end int64) (err error) {
 	return err
 }
 
-// CatchUp reads the entries that the index lacks for some periods. Lookups and changes can run meanwhile.
+// CatchUp reads the entries that the index lacks for some deltas. Lookups and changes can run meanwhile.
 func (x *Index) CatchUp(ctx context.Context, deltas Range) error {
 	step := func() (done bool, err error) {
 		x.writing.Lock()
@@ -161,7 +161,7 @@ func (x *Index) CatchUp(ctx context.Context, deltas Range) error {
 	return context.Cause(ctx)
 }
 
-// readList adds the next entries of a period. writing is held.
+// readList adds the next entries of a delta. writing is held.
 func (x *Index) readList(p *Delta) error {
 	if err := context.Cause(x.ctx); err != nil {
 		return err
@@ -186,7 +186,7 @@ func (x *Index) readList(p *Delta) error {
 	return nil
 }
 
-// setBehind notes whether lookups have to wait for a period. writing is held.
+// setBehind notes whether lookups have to wait for a delta. writing is held.
 func (x *Index) setBehind(p *Delta, behind bool) {
 	switch i := slices.Index(x.behind, p); {
 	case behind && i < 0:

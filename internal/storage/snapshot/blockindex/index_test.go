@@ -69,7 +69,7 @@ func (m *model) open(fs *crashfs.FS) {
 	m.Open([]string{dir}, slices.Clone(m.live))
 }
 
-// add adds a period. It can get the ID of a dropped one.
+// add adds a delta. It can get the ID of a dropped one.
 func (m *model) add() *Delta {
 	p := &Delta{ID: 1, Tag: m.rng.Uint64(), Dir: dir, List: new(list)}
 	if len(m.live) > 0 {
@@ -171,7 +171,7 @@ func (m *model) check(deltas Range, at, end int64) {
 	}
 }
 
-// Lookups are exact while periods come, grow and go, through power cuts, failed writes and damaged files.
+// Lookups are exact while deltas come, grow and go, through power cuts, failed writes and damaged files.
 func TestModel(t *testing.T) {
 	seed, rounds := testutil.Seed(t), uint64(12)
 	if testutil.Short() {
@@ -194,7 +194,7 @@ func TestModel(t *testing.T) {
 	}
 }
 
-// While periods expire as fast as they come, the files stay few, and their space follows the remaining entries.
+// While deltas expire as fast as they come, the files stay few, and their space follows the remaining entries.
 func TestSteadyState(t *testing.T) {
 	m := newModel(t, testutil.Seed(t))
 	for i := range 400 {

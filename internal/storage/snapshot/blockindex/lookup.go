@@ -5,13 +5,13 @@ import (
 	"slices"
 )
 
-// Hit is a part of an entry of a period. Without a Delta it is a range of blocks that no period has.
+// Hit is a part of an entry of a delta. Without a Delta it is a range of blocks that no delta has.
 type Hit struct {
 	Entry
 	Delta *Delta
 }
 
-// Lookup divides the blocks [first, end) by the oldest of some periods that has them. It calls visit for each part in
+// Lookup divides the blocks [first, end) by the oldest of some deltas that has them. It calls visit for each part in
 // order, until that returns false. It reads few pages between two calls, so consecutive parts can be alike. visit must
 // not call the Index. The parts before an error are right.
 func (x *Index) Lookup(deltas Range, first, end int64, visit func(Hit) bool) error {
@@ -59,7 +59,7 @@ func (x *Index) lookup(deltas Range, at, end int64, visit func(Hit) bool) error 
 	return nil
 }
 
-// insert adds an entry to a list in the order of the periods, unless the one before it hides the rest of it.
+// insert adds an entry to a list in the order of the deltas, unless the one before it hides the rest of it.
 func insert(list []Hit, hit Hit) []Hit {
 	i, _ := slices.BinarySearchFunc(list, hit.Delta.ID, func(h Hit, id uint64) int { return cmp.Compare(h.Delta.ID, id) })
 	if i > 0 && list[i-1].End >= hit.End {

@@ -14,7 +14,7 @@ const (
 	// ratio is how many times more entries a run has than all later ones together. Otherwise they are merged.
 	ratio = 8
 
-	// The runs in memory become a file at so many entries or periods. Open reads that much from the lists.
+	// The runs in memory become a file at so many entries or deltas. Open reads that much from the lists.
 	memoryEntries = 8 << 10
 	memoryDeltas  = 16
 	// overflowEntries is how many entries stay in memory while no file can be written.
@@ -89,7 +89,7 @@ func (x *Index) limitMemory() error {
 	return nil
 }
 
-// dir returns the directory for new files: that of the last period. writing is held, and a period exists.
+// dir returns the directory for new files: that of the last delta. writing is held, and a delta exists.
 func (x *Index) dir() string { return x.deltas[len(x.deltas)-1].Dir }
 
 func (x *Index) hasRoom(entries int64) bool { return x.cfg.Room(x.dir(), entries*(itemSize+1)) == nil }
@@ -147,7 +147,7 @@ func (x *Index) startMerge() {
 	})
 }
 
-// replace puts the result of a merge in the place of its parts, unless one of these has left. writing is held.
+// replace replaces the parts of a merge by its result, unless one of these has left. writing is held.
 func (x *Index) replace(parts []*run, merged *run) {
 	i := slices.Index(x.runs, parts[0])
 	if end := i + len(parts); i >= 0 && end <= len(x.runs) && slices.Equal(x.runs[i:end], parts) {

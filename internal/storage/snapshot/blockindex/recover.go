@@ -11,10 +11,10 @@ import (
 // nameFormat is the name of a file, with its number.
 const nameFormat = "snapshot-%d.index"
 
-// errRearranged: a damaged run was discarded, so the positions of the periods have changed.
+// errRearranged: a damaged run was discarded, so the positions of the deltas have changed.
 var errRearranged = errors.New("the index has discarded a damaged file")
 
-// Open gives an empty Index its periods, oldest first, and the files in some directories that fit them. It removes the
+// Open gives an empty Index its deltas, oldest first, and the files in some directories that fit them. It removes the
 // other files, and reads the missing entries in the background.
 func (x *Index) Open(dirs []string, deltas []*Delta) {
 	x.writing.Lock()
@@ -71,7 +71,7 @@ func (x *Index) arrange(files []*run) {
 	}
 }
 
-// continuesLists reports whether the run begins where the index ends, for each of its periods.
+// continuesLists reports whether the run begins where the index ends, for each of its deltas.
 func (r *run) continuesLists() bool {
 	return !r.obsolete() && !slices.ContainsFunc(r.rows, func(w row) bool {
 		return w.live() && (w.from != w.delta.indexed || w.to > w.delta.End)

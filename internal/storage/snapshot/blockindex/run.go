@@ -62,7 +62,7 @@ func (p *page) add(it item) {
 	p[countAt]++
 }
 
-// row says that a run has the positions [from, to) of the list of a period.
+// row says that a run has the positions [from, to) of the list of a delta.
 type row struct {
 	delta    *Delta // nil: it was dropped before Open
 	id       uint64
@@ -88,7 +88,7 @@ type run struct {
 
 func (r *run) inMemory() bool { return r.path == "" }
 
-// obsolete reports whether all periods of the run were dropped.
+// obsolete reports whether all deltas of the run were dropped.
 func (r *run) obsolete() bool { return !slices.ContainsFunc(r.rows, row.live) }
 
 // liveEntries returns how many entries a merge would keep.

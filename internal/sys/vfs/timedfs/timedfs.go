@@ -53,7 +53,7 @@ func call[T any](t *timedFS, name string, op func() (T, error)) (T, error) {
 	return result, err
 }
 
-// do is call for an operation without a result.
+// do runs an operation that has no result, with the same limit.
 func (t *timedFS) do(name string, op func() error) error {
 	_, err := call(t, name, func() (struct{}, error) { return struct{}{}, op() })
 	return err

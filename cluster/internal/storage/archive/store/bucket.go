@@ -86,7 +86,7 @@ func (b *bucket) RoundTrip(r *http.Request) (*http.Response, error) {
 	return answer, nil
 }
 
-// watched is the body of an answer. A read fails if no byte arrives for the span patience.
+// watched is the body of an answer. A read fails if no byte arrives within the timeout.
 type watched struct{ io.ReadCloser }
 
 func (w watched) Read(p []byte) (int, error) {

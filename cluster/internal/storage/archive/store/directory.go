@@ -50,7 +50,7 @@ func (d *directory) late() error {
 	return classify(fmt.Errorf("%s does not answer in time", d.root), errUnreachable)
 }
 
-// do is call for operations without a result.
+// do runs file operations that have no result, with the time limit of call.
 func (d *directory) do(ctx context.Context, bytes int, operations func() error) error {
 	_, err := call(ctx, d, bytes, func() (any, error) { return nil, operations() })
 	return err

@@ -35,10 +35,10 @@ var (
 	errShort      = classify(errors.New("is shorter than expected"), ErrUnreadable)
 )
 
-// IsTemporary reports whether the same call can succeed a moment later.
+// IsTemporary reports whether the same call can succeed shortly afterwards.
 func IsTemporary(err error) bool { return isAny(err, errUnreachable, errBusy) }
 
-// IsRefusal reports whether the target is in its place, and has refused a call: it is full, throttles, or denies a right.
+// IsRefusal reports whether the target is reachable, and has refused a call: it is full, throttles, or denies a right.
 func IsRefusal(err error) bool {
 	e, _ := errors.AsType[serverError](err)
 	throttles := strings.HasPrefix(e.code, "SlowDown")
@@ -132,7 +132,7 @@ func cause(err error) error {
 
 var errNoS3 = errors.New("the request has failed; check the name of the bucket, and http:// or https:// in AWS_ENDPOINT_URL")
 
-// connectionFault is cause for the errors of a network; nil for others.
+// connectionFault returns a publishable error for a network failure; nil for other errors.
 func connectionFault(err error) error {
 	if _, ok := errors.AsType[*net.DNSError](err); ok {
 		return errors.New("the name of the server cannot be resolved")

@@ -144,7 +144,7 @@ func ownerOf(info fs.FileInfo) uint32 { return info.Sys().(*syscall.Stat_t).Uid 
 // maxProfiles is the size of the largest file of profiles.
 const maxProfiles = 1 << 20
 
-// readProfile is parseProfile for a file that can be missing, or in the closed home of another user.
+// readProfile reads a profile from a file that can be missing, or in the unreadable home of another user.
 func readProfile(path, name string) (p profile, err error) {
 	if _, err := os.Stat(path); isAny(err, fs.ErrNotExist, fs.ErrPermission, syscall.ENOTDIR) {
 		return p, nil

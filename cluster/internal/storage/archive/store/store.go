@@ -1,4 +1,5 @@
-// Package store keeps named objects in a directory or in an S3 bucket. It knows nothing about their content.
+// Package store hides the differences between the two kinds of backup target, a directory and an S3 bucket. It stores
+// named objects, and knows nothing about their content.
 //
 // # Guarantees
 //
@@ -35,7 +36,7 @@ type Object struct {
 	versions []string // oldest first. Objects never change, so the oldest version is the genuine one
 }
 
-// AtRisk returns why new moments must not depend on a listed object: ErrCold, ErrDeleted, or nil.
+// AtRisk returns why new recovery points must not depend on a listed object: ErrCold, ErrDeleted, or nil.
 func (o Object) AtRisk() error {
 	switch {
 	case o.Cold:
@@ -90,14 +91,14 @@ func topDirs(ctx context.Context, s Store) (names []string, err error) {
 	return slices.Compact(names), err
 }
 
-// Store is a target. It is safe for concurrent use.
+// Store is an open backup target. It is safe for concurrent use.
 type Store interface {
 	// Create makes the target an archive, unless it is one.
 	Create(ctx context.Context) error
 	// Check returns an error that wraps ErrNoArchive unless Create has been called for the target.
 	Check(ctx context.Context) error
-	// Bind is Check for a writer, and returns the identity of the target. That has to be among the known ones, if there
-	// are any. Put and Delete fail from then on while another target is in its place.
+	// Bind checks the target before a writer uses it, and returns its identity. That has to be among the known ones, if
+	// there are any. From then on, Put and Delete fail while the path leads to another target.
 	Bind(ctx context.Context, known []string) (string, error)
 	// Put stores an object, and locks it until a time unless that is zero.
 	Put(ctx context.Context, name string, data []byte, lockedUntil time.Time) error
@@ -108,7 +109,7 @@ type Store interface {
 	Dirs(ctx context.Context) ([]string, error)
 	// List returns all objects below a directory, and the present time by the clock of the store.
 	List(ctx context.Context, dir string) ([]Object, time.Time, error)
-	// Select is List for a Query. Both sort by name.
+	// Select returns the objects that match a Query. Like List, it sorts by name.
 	Select(ctx context.Context, q Query) ([]Object, time.Time, error)
 	// Delete deletes an object, or returns ErrLocked.
 	Delete(ctx context.Context, o Object) error

@@ -1,4 +1,5 @@
-// Package storetest has an S3 server for tests. It keeps one bucket in memory, listens on loopback, and falters on request.
+// Package storetest has an S3 server for tests. It keeps one bucket in memory, listens on loopback, and injects faults
+// on request.
 package storetest
 
 import (
