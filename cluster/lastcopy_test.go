@@ -58,7 +58,8 @@ func TestRepairByLog(t *testing.T) {
 	})
 }
 
-// The kept log of a secondary decides after the primary has deleted its log. It also stops a rewind to a corrupted past.
+// The kept log of a secondary decides after the primary has deleted its log. It also stops a rollback to a corrupted
+// recovery point.
 func TestKeptLogDecides(t *testing.T) {
 	fakeTime(t, func(t *testing.T) {
 		const off = 5 << 20
@@ -85,7 +86,7 @@ func TestKeptLogDecides(t *testing.T) {
 		pointInTime := a.logEnd()
 		b.flip(off)
 		v.writeBlock(off, 'Y')
-		a.order(rewindTo(pointInTime), "no,(b) the past of b contradicts its kept log")
+		a.order(rewindTo(pointInTime), "no,(b) the recovery point on b contradicts the retained log")
 	})
 }
 
@@ -109,8 +110,8 @@ func TestRepairKeepsOverwritten(t *testing.T) {
 	})
 }
 
-// A primary does not undo a rewind with content that verify has found wrong. A sound member does it, and does not
-// continue its own rewind when it gets the role back.
+// A primary does not undo a rollback with content that a scrub has found wrong. A healthy member does it, and does not
+// continue its own rollback when it is promoted again.
 func TestUndoKeepsWrongContentBack(t *testing.T) {
 	testutil.Long(t)
 	fakeTime(t, func(t *testing.T) {
@@ -128,7 +129,7 @@ func TestUndoKeepsWrongContentBack(t *testing.T) {
 	})
 }
 
-// After a takeover, verify works and counts as no write.
+// After a failover, a scrub works and counts as no write.
 func TestVerifyAfterFailover(t *testing.T) {
 	fakeTime(t, func(t *testing.T) {
 		v := newVerified(t, nil, "a", "b", "c")
@@ -174,7 +175,8 @@ func TestCopyIsNoSecondVote(t *testing.T) {
 	})
 }
 
-// The past of the primary has corruption that no verify can find any more. One witness stops a rewind, and two correct it.
+// The recovery window of the primary has corruption that no scrub can find any more. One cross-check stops a rollback,
+// and two correct it.
 func TestRewindAsksWitnesses(t *testing.T) {
 	fakeTime(t, func(t *testing.T) {
 		const off = 5 << 20
@@ -192,14 +194,14 @@ func TestRewindAsksWitnesses(t *testing.T) {
 			a.awaitLink(d0+"todo-c/allow-replay", on)
 		}
 		allowReplay("0")
-		a.order(rewindTo(pointInTime), "no,the pasts of a and b differ")
+		a.order(rewindTo(pointInTime), "no,a and b have different data for that point in time")
 		allowReplay("1")
 		a.order(rewindTo(pointInTime), "done,")
 		v.wantByte(off, 'A')
 	})
 }
 
-// A rewind does not begin if --max-size would drop its target.
+// A rollback does not begin if --max-size would drop its target.
 func TestRewindKeepsItsTarget(t *testing.T) {
 	testutil.Long(t)
 	fakeTime(t, func(t *testing.T) {
@@ -210,7 +212,7 @@ func TestRewindKeepsItsTarget(t *testing.T) {
 		limit := line.Bytes + size/2
 		r.c.put(schema.Retention.Of("r0", "c").To(schema.RetentionPolicy{Keep: time.Hour, MaxSize: limit}))
 		r.c.await("has the limit", func() bool { return r.c.pitr().Timeline().Policy.MaxSize == limit })
-		r.a.order(rewindTo(line.Points[0].At), "no,(c) the rewind can push its target")
+		r.a.order(rewindTo(line.Points[0].At), "no,(c) the rollback can push its recovery point")
 		if r.a.firstContent() != r.sum {
 			t.Error("the refused rewind has changed the device")
 		}

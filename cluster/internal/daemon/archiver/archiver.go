@@ -1,10 +1,11 @@
-// Package archiver is the part of marsd that writes archives. It reads only snapshots and the kept log, so neither clients
-// nor replication ever wait for a store.
+// Package archiver writes archives and backups to backup targets, so that a resource survives the loss of the whole
+// cluster. It reads only snapshots and the retained log, so neither clients nor replication ever wait for a target.
 //
 // # Guarantees
 //
-//   - An object is stored after all objects that it needs, and a moment is published after its last object.
-//   - No image has content of a copy that verify has found different, or of a moment inside a rewind or a full sync.
+//   - An object is stored after all objects that it needs, and a recovery point is published after its last object.
+//   - No image has content of a copy that a scrub has found different, or content from the middle of a rollback or a
+//     full resync.
 //   - A resource without a continuous archive costs no goroutine and no timer.
 package archiver
 
@@ -45,7 +46,7 @@ type Turns chan struct{}
 // NewTurns returns the Turns of a node.
 func NewTurns() Turns { return make(Turns, maxUploads+reservedTurns) }
 
-// reservedTurns are left to writers that have no turn, so that one target that hangs does not stop the others.
+// reservedTurns are left to writers that have no turn, so that one hanging target does not stop the others.
 const reservedTurns = 2
 
 // takeSpare takes a further turn for a writer, if enough are free.
@@ -61,7 +62,7 @@ func (t Turns) takeSpare() bool {
 	}
 }
 
-// take waits for a turn, which release ends.
+// take waits for a turn. The caller returns it with release.
 func (t Turns) take(ctx context.Context) error {
 	select {
 	case t <- struct{}{}:
@@ -73,7 +74,8 @@ func (t Turns) take(ctx context.Context) error {
 
 func (t Turns) release() { <-t }
 
-// Archiver writes the archives of one resource. Its methods can be called from any goroutine.
+// Archiver writes the continuous archive and the backups of one resource, and carries out the commands about them. Its
+// methods can be called from any goroutine.
 type Archiver struct {
 	r    *local.Replica
 	cfg  Config
@@ -82,7 +84,7 @@ type Archiver struct {
 	wg   sync.WaitGroup
 
 	file        stateFile
-	orders      Turns // one order changes the targets at a time
+	orders      Turns // one request changes the targets at a time
 	continuous  atomic.Pointer[follower]
 	demands     atomic.Int64
 	ending      atomic.Bool            // see End
@@ -97,7 +99,7 @@ type Archiver struct {
 	verifiedAtStart schema.VerifyToken
 }
 
-// New returns the Archiver of a resource. Close has to follow.
+// New returns the Archiver of a resource. The caller must call Close.
 func New(r *local.Replica, cfg Config) *Archiver {
 	a := &Archiver{r: r, cfg: cfg, orders: make(Turns, 1), comparing: make(Turns, 1)}
 	a.ctx, a.stop = context.WithCancel(context.Background())
@@ -109,8 +111,8 @@ func New(r *local.Replica, cfg Config) *Archiver {
 // drainLimit is how long a stop of marsd waits for the archive.
 const drainLimit = 10 * time.Second
 
-// Drain stores the writes that the past has and the continuous archive lacks, before marsd stops. It does not wait for a
-// target that fails, nor for an image.
+// Drain stores the writes that are in the recovery window but not yet in the continuous archive, before marsd stops. It
+// waits neither for a failing target nor for an image.
 func (a *Archiver) Drain() {
 	f := a.continuous.Load()
 	if f == nil || !a.r.Member() {
@@ -121,7 +123,8 @@ func (a *Archiver) Drain() {
 	}
 }
 
-// drainForEnd is Drain for an archive that is switched off. It returns why that lacks writes, if it does. orders is held.
+// drainForEnd stores the last writes of an archive that is being switched off. If the archive still lacks writes, it
+// returns the reason. orders is held.
 func (a *Archiver) drainForEnd(ctx context.Context, t target) string {
 	if !a.r.Member() {
 		return ""
@@ -159,8 +162,8 @@ func (a *Archiver) Close() {
 	}
 }
 
-// End lets Round switch off all targets, because this node has neither a replica nor a past any more. It reports whether
-// that is done.
+// End lets Round switch off all targets, because this node has neither a replica nor a recovery window any more. It
+// reports whether that is done.
 func (a *Archiver) End(resourceDeleted bool) (done bool) {
 	a.deleted.Store(resourceDeleted)
 	done = len(a.file.all()) == 0
@@ -220,8 +223,8 @@ func (a *Archiver) link() *schema.Link[schema.ArchiveState] {
 	return schema.Archived.Of(a.r.Res, a.r.Node)
 }
 
-// publishLoss reports an archive that the tree knows, and this node does not. It was installed again, or its file is
-// damaged.
+// publishLoss reports an archive that is in the tree although this node has no settings for it. That happens when the
+// node was reinstalled, or its file of targets is damaged.
 func (a *Archiver) publishLoss() {
 	if s, ok := a.link().Lookup(a.r.Tree); ok && s.Keep == 0 { // of a handover that has failed
 		a.publish(a.link(), schema.ArchiveState{})
@@ -243,7 +246,7 @@ func (a *Archiver) publish(link *schema.Link[schema.ArchiveState], s schema.Arch
 	pitr.Publish(a.r, link, s)
 }
 
-// shortened returns the end of a long problem, which has its cause.
+// shortened returns the end of a long error text, because the cause comes last.
 func shortened(problem string) string {
 	if text := []rune(problem); len(text) > maxProblem {
 		return "..." + string(text[len(text)-maxProblem:])

@@ -5,7 +5,8 @@ import (
 	"mars/internal/format/schema"
 )
 
-// problemFindings is a problem of a backup. Like archivestate.Away, it ends when a listing shows the backup sound.
+// problemFindings is a problem of a backup. Like archivestate.Away, it is cleared when a listing shows that the backup
+// is intact.
 const problemFindings = "archive check has found faulty objects"
 
 func backupsOf(targets []target) (list []archivestate.Backup) {
@@ -36,8 +37,8 @@ func (a *Archiver) showProblem(name, problem string) {
 	}
 }
 
-// judgeBackup corrects and returns the status of the last backup. If that is unsound, the status has the newest backup that
-// can be restored.
+// judgeBackup corrects and returns the status of the last backup. If that backup is damaged, the status has the newest
+// backup that can be restored.
 func (w *writer) judgeBackup() archivestate.Backup {
 	b := &w.Backup
 	if b.Target == "" || (w.Tip.ID == "" && w.Gap == "") { // there is none with this key

@@ -56,8 +56,8 @@ func (t *target) badBlocksBelow() extent.Ranges {
 	return t.Step.Lost
 }
 
-// forOlderReleases returns the target as its file has it. Version 0.5 would take an image with lost ranges for a whole
-// one, and build on it. So it finds a target without images.
+// forOlderReleases returns the target in the form in which it is saved. Version 0.5 would mistake an image with bad
+// blocks for a complete one, and build on it. So that version is shown a target without images.
 func (t target) forOlderReleases() target {
 	if len(t.Day.Lost)+len(t.Step.Lost)+len(t.Pending.Lost) == 0 {
 		return t

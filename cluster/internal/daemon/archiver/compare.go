@@ -18,22 +18,22 @@ import (
 	"mars/internal/sys/wait"
 )
 
-// After a verify has judged the disk of this member, the archiver compares each target with that disk. So a target is one
-// more copy, and has no vote.
+// After a scrub has checked the disk of this member, the archiver compares each backup target with that disk. So a
+// target is checked like any other copy, but has no vote.
 
-// verdict returns what the last verify has found about this disk.
+// verdict returns what the last scrub has found about this disk.
 func (a *Archiver) verdict() schema.VerifyVerdict {
 	return schema.Verified.Of(a.r.Res, a.r.Node).Get(a.r.Tree)
 }
 
-// startComparison compares the targets in the background, if a verify has ended since their last comparison.
+// startComparison compares the targets in the background, if a scrub has ended since their last comparison.
 func (a *Archiver) startComparison() {
 	if !wait.TrySend(a.comparing) {
 		return
 	}
 	v := a.verdict()
 	link := schema.ArchivesCompared.Of(a.r.Res, a.r.Node)
-	// A target of release 0.4 waits for the next verify, so that an upgrade reads no disk.
+	// A target of release 0.4 waits for the next scrub, so that an upgrade reads no disk.
 	due := func(t target) bool {
 		return t.Verified < v.Order && (t.Digests.Image != "" || v.Order > a.verifiedAtStart)
 	}
@@ -77,7 +77,7 @@ func (a *Archiver) compare(ctx context.Context, name string, v schema.VerifyVerd
 	difference, readErr := a.differenceToDisk(ctx, t, v)
 	unpin()
 	if readErr != nil && ctx.Err() == nil {
-		a.r.Log.Info("verify: a target was not compared", logkey.Path, name, logkey.Err, readErr)
+		a.r.Log.Info("verify: a backup target was not compared", logkey.Path, name, logkey.Err, readErr)
 	}
 	outcome = schema.CopySkipped
 	err = a.change(ctx, name, func(w *writer) error {
@@ -110,7 +110,7 @@ func (a *Archiver) compare(ctx context.Context, name string, v schema.VerifyVerd
 			return context.Cause(ctx) // a stop says nothing about the target, so the next marsd compares it
 		}
 		if outcome != schema.CopyDifferent && (listErr != nil || w.hasLostTip()) {
-			a.r.Log.Warn("verify: a target cannot be restored", logkey.Path, name, logkey.Err, cmp.Or(listErr, errors.New(windowHoleLostObject)))
+			a.r.Log.Warn("verify: a backup target cannot be restored", logkey.Path, name, logkey.Err, cmp.Or(listErr, errors.New(windowHoleLostObject)))
 			outcome = schema.CopySkipped
 		}
 		w.judgeBackup()
@@ -135,8 +135,9 @@ func (a *Archiver) pinStep(name string) (t target, unpin func()) {
 	}
 }
 
-// differenceToDisk reads the anchor of the newest image, which has the present blocks of the disk unless they were
-// overwritten since. It returns the XOR of their digests and the stored ones.
+// differenceToDisk compares the disk with what the target has stored. It reads the anchor of the newest image, which
+// shares the current blocks of the disk unless they were overwritten since. It returns the XOR of their digests and the
+// stored digests.
 func (a *Archiver) differenceToDisk(ctx context.Context, t target, v schema.VerifyVerdict) (digests, error) {
 	snap, eng := a.cfg.Store.Get(t.anchorName(t.Step.ID)), a.r.Engine()
 	switch {
@@ -151,7 +152,7 @@ func (a *Archiver) differenceToDisk(ctx context.Context, t target, v schema.Veri
 	h := newHasher(device.LayoutOf(eng).Cut(size).Pad(size), t.stepDigests().digests) // without volumes that were removed since
 	err := h.add(ctx, pacedReader{snap, func(bytes int, took time.Duration) error {
 		if verifystate.Read(a.r.Tree, a.r.Res).Latest().Token > v.Order {
-			return errors.New("the verify was stopped or repeated")
+			return errors.New("the scrub was stopped or restarted")
 		}
 		if rate := a.cfg.ReadRate(); rate > 0 {
 			return wait.Sleep(ctx, time.Duration(bytes)*time.Second/time.Duration(rate)-took)
@@ -161,7 +162,7 @@ func (a *Archiver) differenceToDisk(ctx context.Context, t target, v schema.Veri
 	return h.digests, err
 }
 
-// pacedReader reads past the page cache, as verify does.
+// pacedReader bypasses the page cache, as a scrub does.
 type pacedReader struct {
 	*snapshot.Snapshot
 	pause func(bytes int, took time.Duration) error // follows each read

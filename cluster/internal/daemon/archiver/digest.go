@@ -164,7 +164,7 @@ func (w *writer) digestUpTo(ctx context.Context, end int64) (err error) {
 	case last == nil || snapshot.DeltaOf(last) > snapshot.DeltaOf(snap) || !leadsTo(w.Step.Layout, img.Layout):
 		d.Origin = img.ID
 	case d.Origin == "" && h.addChanges(ctx, last, snap, d.End, end) != nil:
-		d.Origin, err = img.ID, context.Cause(ctx) // old blocks that cannot be read must not stop an image
+		d.Origin, err = img.ID, context.Cause(ctx) // unreadable old blocks must not stop an image
 	}
 	if err != nil {
 		return err

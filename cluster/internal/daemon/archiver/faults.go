@@ -27,7 +27,7 @@ const (
 
 const windowHoleDifferent = "verify has found that it differs from the disks"
 
-// scrub reads objects back, if that is due.
+// scrub reads objects back from the target, if that is due.
 func (w *writer) scrub(ctx context.Context, c *archive.Chain) error {
 	count := 1
 	if w.Policy.Keep > 0 {
@@ -52,8 +52,8 @@ func (w *writer) scrub(ctx context.Context, c *archive.Chain) error {
 	return nil
 }
 
-// avoidFaults makes the next objects independent of the faults that a check or this writer has found, and works out which
-// moments can still be restored.
+// avoidFaults makes the next objects independent of the faults that a check or this writer has found, and works out
+// which recovery points can still be restored.
 func (w *writer) avoidFaults(ctx context.Context, a *archive.Archive, c *archive.Chain) error {
 	addErr := c.AddFaults(ctx, lists.Map(w.Findings, archive.Reported)...)
 	scrubErr := w.scrub(ctx, c)
@@ -97,8 +97,8 @@ func (w *writer) avoidFaults(ctx context.Context, a *archive.Archive, c *archive
 	return nil
 }
 
-// noteDifference lets the next image store ranges in which the target differs from the disk. If the disk itself is suspect,
-// the logs go on until an image is possible.
+// noteDifference makes the next image store the ranges in which the target differs from the disk. If the disk itself is
+// suspect, the archive stores only logs until an image is possible again.
 func (w *writer) noteDifference(ranges extent.Ranges, suspect bool) {
 	if suspect {
 		for _, r := range w.Again {
@@ -108,7 +108,7 @@ func (w *writer) noteDifference(ranges extent.Ranges, suspect bool) {
 		w.setPending(image{})
 		return
 	}
-	w.r.Log.Warn("verify: a target differs from the disk, and gets these ranges again", logkey.Path, w.Target, "bytes", ranges.Bytes())
+	w.r.Log.Warn("verify: a backup target differs from the disk, so marsd uploads these ranges again", logkey.Path, w.Target, "bytes", ranges.Bytes())
 	w.storeAgain(ranges...)
 	w.dropTip()
 	w.Gap, w.Outdated = windowHoleDifferent, w.newID()
@@ -133,20 +133,20 @@ func (a *Archiver) change(ctx context.Context, name string, run func(*writer) er
 	return nil
 }
 
-// learn lists a target after a check. It does not wait for a long backup.
+// learn lists a target after a check, to pick up its findings. It does not wait for a long backup.
 func (a *Archiver) learn(ctx context.Context, name string, file archive.OrderFile) (result archive.Stored, err error) {
 	limited, cancel := context.WithTimeoutCause(ctx, lagPolls*a.cfg.Poll, job.Busy.Errorf("a backup of %s runs", a.r.Res))
 	defer cancel()
 	err = a.change(limited, name, func(w *writer) (err error) {
 		if own := lists.Filter(file.Findings, func(object string) bool { return strings.Contains(object, "/"+w.Chain+"/") }); len(own) > 0 {
-			// The listing ends this problem if the last backup needs none of them.
+			// The listing clears this problem if the last backup needs none of the faulty objects.
 			w.Findings, w.Backup.Problem = archive.LimitFindings(append(own, w.Findings...)), problemFindings
 			if err := w.save(); err != nil {
 				return err
 			}
 		}
 		if err = w.revisit(ctx, file.Access); err == nil && w.hasLostTip() {
-			result.Lost = "the newest moment that " + a.r.Node + " has stored cannot be restored"
+			result.Lost = "the newest recovery point that " + a.r.Node + " has stored cannot be restored"
 		}
 		return err
 	})
@@ -182,7 +182,7 @@ func (w *writer) revisit(ctx context.Context, access archive.Access) (err error)
 		return err
 	}
 	if err := opened.storeFacts(ctx, false); err != nil {
-		w.r.Log.Warn("cannot store the marks and the verdicts of verify", logkey.Path, w.Target, logkey.Err, err)
+		w.r.Log.Warn("cannot store the restore points and the scrub results", logkey.Path, w.Target, logkey.Err, err)
 	}
 	opened.judgeBackup()
 	w.target = opened.target

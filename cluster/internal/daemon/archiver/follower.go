@@ -22,7 +22,7 @@ import (
 	"mars/symlinktree"
 )
 
-// follower is the goroutine that writes the continuous archive.
+// follower is the goroutine that writes the continuous archive, by following the retained log.
 type follower struct {
 	cancel   context.CancelFunc
 	done     chan struct{}
@@ -33,12 +33,12 @@ type follower struct {
 	// These belong to the goroutine.
 	*writer
 	listed    bool      // list has succeeded, and nothing was deleted since
-	collected time.Time // when the kept log was last read to its end
+	collected time.Time // when the retained log was last read to its end
 	complete  time.Time // the archive has each write up to then
 	served    *demand
-	tried     uint64 // the point of the last image, which is not tried again
+	tried     uint64 // the base snapshot of the last image, which is not tried again
 	removed   int64  // bytes of removed volumes, when bridge has last looked
-	doubtful  uint64 // the points up to this one can be older than the last of these removals
+	doubtful  uint64 // the base snapshots up to this one can be older than the last of these removals
 	problem   error
 	pruneErr  error
 
@@ -62,7 +62,7 @@ type followerState struct {
 	room     roomDemand       // zero unless it is a second archive
 }
 
-// noticeWrites wakes the follower if it has published as current an archive that lacks writes now.
+// noticeWrites wakes the follower if the archive is published as current but lacks new writes.
 func (f *follower) noticeWrites(eng *device.Engine) {
 	if at := f.progress.Load().current; !at.Log.IsZero() && at != eng.Status().IngestEnd {
 		wait.TrySend(f.wake)
@@ -113,7 +113,7 @@ func (f *follower) run(ctx context.Context) {
 		}
 		f.show()
 		limited, cancel := context.WithTimeout(ctx, pause)
-		_ = wait.For(limited, f.wake) // the next step notices the end
+		_ = wait.For(limited, f.wake) // the next step notices the cancellation
 		cancel()
 	}
 	if f.store != nil {
@@ -121,7 +121,8 @@ func (f *follower) run(ctx context.Context) {
 	}
 }
 
-// interval returns the time between two uploads. The retention is their queue, so no write may expire meanwhile.
+// interval returns the time between two uploads. Writes wait for their upload in the recovery window, so none may
+// expire during that time.
 func (f *follower) interval() time.Duration {
 	return min(f.Interval, cmp.Or(f.timeline().Policy.Keep/2, f.Interval))
 }
@@ -175,7 +176,8 @@ func (f *follower) connect(ctx context.Context) error {
 			return err
 		}
 	}
-	// A target that refuses uploads is listed once, when that has ended. One that throttles needs no listing.
+	// A target that refuses uploads is listed once, when it accepts them again. One that only throttles needs no
+	// listing.
 	refused := store.IsRefusal(f.problem)
 	throttled := refused && store.IsTemporary(f.problem)
 	f.failed = (f.failed && !throttled) || errors.Is(f.problem, store.ErrNoArchive)
@@ -217,7 +219,7 @@ func (f *follower) advance(ctx context.Context, d *demand) (more bool, err error
 	return false, nil
 }
 
-// storeWrites stores the next writes of the kept log, if it has any.
+// storeWrites stores the next writes of the retained log, if it has any.
 func (f *follower) storeWrites(ctx context.Context) (*collector, error) {
 	f.show() // the upload can hang
 	if err := f.cfg.Turns.take(ctx); err != nil {
@@ -261,12 +263,12 @@ func (f *follower) storeIdleTime(ctx context.Context, until time.Time) error {
 	return f.storeLog(ctx, archive.NewBuilder(f.key), next, f.Cursor)
 }
 
-// beginAt begins the image of a point.
+// beginAt begins the image of a base snapshot.
 func (f *follower) beginAt(ctx context.Context, p timeline.Point, next image) error {
 	if _, err := f.list(ctx); err != nil || (next.Gap == "" && f.Tip.ID == "") {
 		return err
 	}
-	// Each image gets a new state, so that it cannot take the parts of an abandoned one for its own.
+	// Each image gets a new state, so that it cannot mistake the parts of an abandoned image for its own.
 	if next.Gap != "" {
 		next.ID = f.newID()
 	} else {
@@ -277,7 +279,7 @@ func (f *follower) beginAt(ctx context.Context, p timeline.Point, next image) er
 	}
 	f.tried = p.ID
 	if _, err := snapshot.Anchor(f.cfg.Store, f.anchorName(next.ID), p); err != nil {
-		return fmt.Errorf("keep a point of the past for an image: %w", err)
+		return fmt.Errorf("take a base snapshot for an image: %w", err)
 	}
 	next.Cursor = startOf(p)
 	f.LogBytes = 0
@@ -285,16 +287,17 @@ func (f *follower) beginAt(ctx context.Context, p timeline.Point, next image) er
 	return err
 }
 
-// usualWindowHoles lose no write that the administrator expects in the archive.
+// usualWindowHoles are the gaps that lose no write that the administrator expects in the archive.
 var usualWindowHoles = []string{windowHoleFirst, timeline.HoleRewind.String(), timeline.HoleResize.String(), timeline.HoleFullSync.String()}
 
-// bridge begins an image at the first usable point after a gap. A new archive begins at the newest point.
+// bridge begins an image at the first usable base snapshot after a gap. A new archive begins at the newest base
+// snapshot.
 func (f *follower) bridge(ctx context.Context, gap string) error {
 	line := f.queue(ctx)
 	eng, err := f.cfg.PITR.ConsistentEngine()
 	switch {
 	case line.Policy.Keep == 0:
-		return fmt.Errorf("%s keeps no past: marsadm set-retention %s 1h", f.r.Node, f.r.Res)
+		return fmt.Errorf("%s has no retention: marsadm set-retention %s 1h", f.r.Node, f.r.Res)
 	case err != nil:
 		return err
 	case f.Cursor == cursor{}:
@@ -317,7 +320,7 @@ func (f *follower) bridge(ctx context.Context, gap string) error {
 		}
 		s.Time = p.Time.Truncate(time.Microsecond)
 		if p.Length() == 0 {
-			s.Time = f.timeOf(p.At, p.Time) // a member that lags has taken the point later
+			s.Time = f.timeOf(p.At, p.Time) // a member that lags has taken the base snapshot later
 		}
 		f.Gap = gap
 		if slices.Contains(usualWindowHoles, gap) {
@@ -331,9 +334,9 @@ func (f *follower) bridge(ctx context.Context, gap string) error {
 	if !line.Growing() {
 		why := cmp.Or(line.Loss.Detail, gap)
 		if why == windowHoleFirst {
-			return fmt.Errorf("%s has not begun to keep the past yet", f.r.Node)
+			return fmt.Errorf("%s has no recovery window yet", f.r.Node)
 		}
-		return fmt.Errorf("the past of %s is interrupted: %s", f.r.Node, why)
+		return fmt.Errorf("the recovery window on %s is interrupted: %s", f.r.Node, why)
 	}
 	err = f.cfg.PITR.TakePoint(ctx)
 	sleepErr := wait.Sleep(ctx, f.cfg.Poll/10)
@@ -418,7 +421,7 @@ func (f *follower) show() {
 		s.Successor = *to
 	}
 	if f.pruneErr != nil {
-		s.Problem = "old moments cannot be deleted: " + f.pruneErr.Error()
+		s.Problem = "old recovery points cannot be deleted: " + f.pruneErr.Error()
 	}
 	if f.problem != nil {
 		s.Problem, p.text = f.problem.Error(), f.problem.Error()

@@ -12,8 +12,9 @@ import (
 // maxIdentities is how many disks can alternate under the name of one target. The oldest one is forgotten for a further one.
 const maxIdentities = 64
 
-// bind checks that the target has one of some identities, or with none that it exists. An identity that another
-// resource of this node accepts there is as good. The writer accepts it from then on.
+// bind checks that the target has one of the given identities; without any, it checks only that the target exists. An
+// identity that another resource of this node accepts there is also valid. The writer accepts that identity from then
+// on.
 func (w *writer) bind(ctx context.Context, known []string) error {
 	id, err := w.store.Bind(ctx, known)
 	if errors.Is(err, store.ErrNoArchive) {

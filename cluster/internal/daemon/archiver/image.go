@@ -18,7 +18,7 @@ import (
 
 const (
 	day = 24 * time.Hour
-	// A step follows after so much time or log, so that a moment opens quickly.
+	// A step image follows after this much time or log, so that a recovery point opens quickly.
 	stepInterval = time.Hour
 	stepBytes    = 1 << 30
 )
@@ -31,7 +31,7 @@ const (
 	windowHoleLostObject = "the target has lost an object"
 )
 
-// anchor returns the snapshot of an image; nil if it has ended.
+// anchor returns the snapshot of an image; nil if that snapshot is gone.
 func (w *writer) anchor(id string) *snapshot.Snapshot {
 	if snap := w.cfg.Store.Get(w.anchorName(id)); snapshot.DeltaOf(snap) != 0 {
 		return snap
@@ -39,12 +39,13 @@ func (w *writer) anchor(id string) *snapshot.Snapshot {
 	return nil
 }
 
-// older reports whether a time lies more than a span back, or in the future of a clock that was set back.
+// older reports whether a time lies more than a duration back, or in the future of a clock that was set back.
 func (a *Archiver) older(at time.Time, span time.Duration) bool {
 	return a.cfg.Now().Sub(at).Abs() >= span
 }
 
-// begin makes an image, whose anchor exists, the pending one. It returns why that is a base; "" if it is none.
+// begin makes an image the pending one; its anchor must exist. If the image has to be a base, begin returns the reason;
+// else "".
 func (w *writer) begin(next image) (full string, err error) {
 	supports := func(below image) bool {
 		period := snapshot.DeltaOf(w.anchor(below.ID))
@@ -65,7 +66,7 @@ func (w *writer) begin(next image) (full string, err error) {
 	case supports(w.Step):
 		next.Below = w.Step.ID
 	default:
-		full = "the hidden snapshot of the last one has ended"
+		full = "the hidden snapshot of the last one is gone"
 	}
 	w.Outlined = cmp.Or(w.Outlined, next.ID)
 	if next.Kind != archive.Step {
@@ -143,7 +144,7 @@ func (w *writer) readPart(ctx context.Context, b *archive.Builder, start int64) 
 	snap := w.anchor(img.ID)
 	below := w.anchor(img.Below)
 	if snap == nil || (below == nil && img.Below != "") {
-		return 0, fmt.Errorf("%w: its hidden snapshot has ended, as snapshots do when space is short", errUnusable)
+		return 0, fmt.Errorf("%w: its hidden snapshot was dropped, which happens when space is short", errUnusable)
 	}
 	return w.fillPart(ctx, b, w.cfg.ScrubSums.CheckSnapshot(ctx, snap), func(visit func(addr, end int64) error) error {
 		inVolumes := func(addr, length int64) error {
@@ -231,7 +232,7 @@ type content interface {
 // rangeWalk calls visit for the ranges that an image still needs, in order, up to the first error.
 type rangeWalk func(visit func(addr, end int64) error) error
 
-// fillPart is readPart for some ranges of a content.
+// fillPart adds some ranges of a content to an object, and returns the address at which the object ends.
 func (w *writer) fillPart(ctx context.Context, b *archive.Builder, src content, ranges rangeWalk) (at int64, err error) {
 	buf := make([]byte, archive.MaxAdd)
 	err = ranges(func(addr, end int64) error {

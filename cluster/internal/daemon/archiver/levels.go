@@ -6,14 +6,15 @@ import (
 	"mars/cluster/internal/storage/archive"
 )
 
-// Two rules bound the cost of a restore, and the space that one moment needs. A new base follows when the images above
-// the old one have its size. And the upper images are merged when too many lie on each other.
+// Two rules bound the cost of a restore, and the space that one recovery point needs. A new base follows when the
+// incremental images above the old base have reached its size. And the upper images are merged when too many are
+// stacked.
 const (
 	minAbove = 64 << 20 // bytes that can lie on any base
 	maxDepth = 128
 	minMerge = 32 // images
-	// A merge includes an image if those above it have so many times its size. So a block is merged again only after the
-	// changes have multiplied.
+	// A merge includes an image if the images above it are this many times as large. So a block is merged again only
+	// after the changes have multiplied.
 	mergeRatio = 4
 )
 
@@ -29,7 +30,7 @@ func levelsUpTo(levels []archive.Level, id string) []archive.Level {
 	return slices.Clip(levels[:slices.IndexFunc(levels, func(l archive.Level) bool { return l.ID == id })+1])
 }
 
-// baseDue reports whether the next image is a base instead of lying on some levels.
+// baseDue reports whether the next image has to be a base instead of an increment on these levels.
 func baseDue(levels []archive.Level) bool {
 	return len(levels) > 0 && bytesOf(levels[1:]) >= max(levels[0].Bytes, minAbove)
 }

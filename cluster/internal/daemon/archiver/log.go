@@ -15,7 +15,7 @@ import (
 	"mars/logfile"
 )
 
-// collector reads the kept log into one object. That has records of one logfile and one layout.
+// collector reads the retained log into one object, which has the records of one logfile and one layout.
 type collector struct {
 	line    timeline.Timeline
 	builder *archive.Builder
@@ -24,7 +24,7 @@ type collector struct {
 	plain   bool      // the resource has never had a further volume
 	latest  time.Time // a later time is that of a wrong clock
 
-	// Why it has ended, unless the object is full.
+	// These fields tell why the collector has stopped, unless the object is full.
 	atEnd      bool
 	atPoint    *timeline.Point // an image is due there
 	windowHole string
@@ -39,7 +39,7 @@ func (w *writer) newCollector(ctx context.Context) *collector {
 		plain: eng != nil && device.LayoutOf(eng).IsPlain(), latest: w.cfg.Now().Add(clockLead)}
 }
 
-// collect reads until the object is full, or up to a point at which imageDue returns true.
+// collect reads until the object is full, or up to a base snapshot at which imageDue returns true.
 func (c *collector) collect(ctx context.Context, imageDue func() bool) error {
 	for {
 		i := slices.IndexFunc(c.line.Points, func(p timeline.Point) bool { return p.ID == c.cursor.Point })

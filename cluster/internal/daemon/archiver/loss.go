@@ -19,7 +19,7 @@ const maxCovers = 512
 // this writer expects, it takes a fixed number of requests.
 func (w *writer) forgetLosses(ctx context.Context, c *archive.Chain) error {
 	warn := func(err error) {
-		w.r.Log.Warn("the archive has lost an object, and gets its content again", logkey.Err, err)
+		w.r.Log.Warn("the archive has lost an object, so marsd uploads its content again", logkey.Err, err)
 	}
 	if w.Policy.Keep == 0 && w.Tip.ID != "" && c.Expired(w.Tip.Time) { // another node makes the backups now
 		w.dropImage(w.Day.ID)
@@ -73,7 +73,7 @@ func (w *writer) replace(c *archive.Chain, objects ...string) {
 	}
 }
 
-// storeAgain orders an image that has some ranges whole, whether they have changed or not.
+// storeAgain makes the next image include some ranges in full, whether they have changed or not.
 func (w *writer) storeAgain(ranges ...extent.Range) {
 	again := slices.Clone(w.Again) // the saved target shares the list
 	for _, r := range ranges {

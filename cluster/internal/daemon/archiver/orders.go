@@ -80,7 +80,7 @@ func (a *Archiver) carryOut(ctx context.Context, o archive.Order, progress func(
 	case archive.BackUp:
 		return a.carryOutBackup(ctx, o, file.Access, progress)
 	}
-	return none, job.Unsupported.Errorf("marsd does not know the order %q", o.Action)
+	return none, job.Unsupported.Errorf("marsd does not know the request %q", o.Action)
 }
 
 // carryOutOff stores the last writes and forgets a target, or with "" all of them. orders is held.
@@ -98,8 +98,8 @@ func (a *Archiver) carryOutOff(ctx context.Context, name string, progress func(s
 	return result, a.switchOff(name)
 }
 
-// carryOutSet begins or changes the continuous archive. It ends the encryption or shortens the lock only if the order
-// says so. orders is held.
+// carryOutSet begins or changes the continuous archive. It turns encryption off or shortens the lock only if the
+// request says so. orders is held.
 func (a *Archiver) carryOutSet(ctx context.Context, o archive.Order, access archive.Access) (err error) {
 	t, set := a.file.continuous()
 	encrypted := set && t.Key != (archive.Key{}).Fingerprint()
@@ -108,7 +108,7 @@ func (a *Archiver) carryOutSet(ctx context.Context, o archive.Order, access arch
 	}
 	if o.Policy.Lock < t.Policy.Lock && !o.Shorten {
 		return job.NeedsForce.Errorf(
-			"the archive has --lock %s: give that again; --shorten shortens or ends it for new moments",
+			"the archive has --lock %s: give that again; --shorten shortens or removes it for new recovery points",
 			input.FormatSpan(t.Policy.Lock))
 	}
 	s := settings{Target: o.Target, Name: o.Name, Policy: o.Policy, Interval: o.Interval}
@@ -126,7 +126,7 @@ func (a *Archiver) carryOutBackup(
 ) (none archive.Stored, err error) {
 	switch t, set := a.file.continuous(); {
 	case set && t.Target == o.Target:
-		return none, fmt.Errorf("%s has the continuous archive: marsadm archive wait %s stores all writes, and marsadm mark keeps a moment",
+		return none, fmt.Errorf("%s has the continuous archive: marsadm archive wait %s stores all writes, and marsadm mark sets a restore point",
 			o.Target, a.r.Res)
 	case set && a.continuous.Load() == nil:
 		a.follow(t) // Round cannot start it during the backup
@@ -134,14 +134,14 @@ func (a *Archiver) carryOutBackup(
 	return a.backUp(ctx, o, access, progress)
 }
 
-const fullAdvice = "add space, or delete old moments with marsadm archive prune TARGET SPAN --force"
+const fullAdvice = "add space, or delete old recovery points with marsadm archive prune TARGET SPAN --force"
 
 func errEncrypted(target string) error {
 	return fmt.Errorf("%s is encrypted: give --key FILE, or --no-encryption to go on without it", target)
 }
 
-// open returns a writer that has listed its target. A target that this node has written before has to exist, and each one
-// keeps its encryption, unless the order says otherwise.
+// open returns a writer that has listed its target. A target that this node has written before has to exist, and each
+// one keeps its encryption, unless the request says otherwise.
 func (a *Archiver) open(ctx context.Context, s settings, access archive.Access, o archive.Order, progress func(string)) (*writer, error) {
 	t, known := a.file.find(func(t target) bool { return t.Target == s.Target })
 	keyOmitted := access.Key == "" && !o.Plain
@@ -420,7 +420,7 @@ func (w *writer) anchorPresent(ctx context.Context) (s state, err error) {
 			return s, err
 		}
 		if snapshot.InsideRewind(snap) {
-			return s, job.Busy.Errorf("a rewind of %s is unfinished", w.r.Res)
+			return s, job.Busy.Errorf("a rollback of %s is unfinished", w.r.Res)
 		}
 		info := snap.Info()
 		s.At = info.At

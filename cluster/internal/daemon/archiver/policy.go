@@ -16,7 +16,8 @@ import (
 	"mars/internal/format/schema"
 )
 
-// policyState is the state of the changes that no command waits for: those of a wish, and of the file of a named target.
+// policyState tracks the changes that no command waits for. They come from the backup policy, or from the file of a
+// named target.
 type policyState struct {
 	problem atomic.Pointer[string] // of the last attempt
 
@@ -30,19 +31,19 @@ type policyState struct {
 }
 
 // The longest pauses between two attempts, in multiples of Config.Poll. An attempt interrupts the uploads of a running
-// archive, so a stream of wishes must not cause a stream of attempts.
+// archive, so frequent changes of the policy must not cause frequent attempts.
 const (
 	maxBeginPolls  = 30
 	maxChangePolls = 600
 )
 
-// Setting returns the target and the spans of the continuous archive; zero if there is none.
+// Setting returns the target and the durations of the continuous archive; zero if there is none.
 func (a *Archiver) Setting() schema.ArchiveState {
 	t, _ := a.file.continuous()
 	return t.state()
 }
 
-// IsFromPolicy reports whether a wish, and no command, has last changed the continuous archive.
+// IsFromPolicy reports whether the last change of the continuous archive came from the policy, not from a command.
 func (a *Archiver) IsFromPolicy() bool {
 	t, _ := a.file.continuous()
 	return t.Wished
@@ -115,7 +116,8 @@ func (a *Archiver) dueChange(t target) func() error {
 	}
 }
 
-// applyPolicy applies a wish, and the file of the target. Only a new archive takes its target from the wish. orders is held.
+// applyPolicy applies the backup policy and the file of the target. Only a new archive takes its target from the
+// policy. orders is held.
 func (a *Archiver) applyPolicy(w schema.ArchiveWish) error {
 	t, set := a.file.continuous()
 	s := settings{Target: t.Target, Name: t.Name, Policy: t.Policy, Interval: t.Interval, Wished: t.Wished}
@@ -141,15 +143,15 @@ func (a *Archiver) applyPolicy(w schema.ArchiveWish) error {
 	if unmet != nil && s.state() == t.state() && s.Revision == t.Revision {
 		return unmet
 	}
-	// The file decides about the encryption of its running archive, and set-target guards that.
+	// The file of the target decides about the encryption of its running archive, and set-target guards changes of it.
 	if err := a.set(a.ctx, s, access, archive.Order{Plain: set}); err != nil {
 		return err
 	}
 	return unmet
 }
 
-// limitLock reduces a wished lock to the present one, or to what the file of the target allows, and then returns an error.
-// The limit is local, because each node can write a wish, and a bucket never shortens a lock.
+// limitLock reduces the lock that a policy asks for to the present one, or to what the file of the target allows, and
+// then returns an error. The limit is local, because any node can write a policy, and a bucket never shortens a lock.
 func (a *Archiver) limitLock(s *settings, name string, present time.Duration) error {
 	wanted, limit := s.Policy.Lock, present
 	if n, _ := a.named().Read(name); n.Address == s.Target { // a file that cannot be read allows nothing
@@ -159,7 +161,7 @@ func (a *Archiver) limitLock(s *settings, name string, present time.Duration) er
 		return nil
 	}
 	s.Policy.Lock = limit
-	return fmt.Errorf("it lacks the wished lock: to allow that, repeat set-target %s on %s with --max-lock %s", name, a.r.Node, input.FormatSpan(wanted))
+	return fmt.Errorf("it lacks the requested lock: to allow that, repeat set-target %s on %s with --max-lock %s", name, a.r.Node, input.FormatSpan(wanted))
 }
 
 // resolve completes settings from the file of their named target.
@@ -171,7 +173,7 @@ func (a *Archiver) resolve(s *settings) (archive.Access, error) {
 	return n.Access, err
 }
 
-// maxFirstImages is how many first images of named targets a node stores at a time. So each one ends soon, and the
+// maxFirstImages is how many first images of named targets a node stores at a time. So each one completes soon, and the
 // running archives get their Turns.
 const maxFirstImages = 4
 

@@ -11,8 +11,9 @@ import (
 	"mars/logfile"
 )
 
-// queue returns the timeline from which the archive continues. A mark keeps its point and the log up to itself after
-// both have expired. So the queue has such a point again while the mark lies after the cursor.
+// queue returns the timeline from which the archive continues. A restore point keeps its base snapshot and the log up
+// to its own position, even after both have expired. So the queue includes such a base snapshot as long as the restore
+// point lies after the cursor.
 func (w *writer) queue(ctx context.Context) timeline.Timeline {
 	line := w.timeline()
 	for _, m := range line.RestorePoints {
@@ -37,7 +38,7 @@ func (c cursor) precedes(p timeline.Place) bool {
 	return c != cursor{} && cmp.Or(cmp.Compare(c.Point, p.Point), cmp.Compare(c.Segment, len(p.Log)-1), cmp.Compare(c.At.Offset, p.At.Offset)) < 0
 }
 
-// pointBelow returns the point of a place, with a log that ends at the place.
+// pointBelow returns the base snapshot of a place, with a log that ends at the place.
 func pointBelow(ctx context.Context, files timeline.Files, place timeline.Place) timeline.Point {
 	p := timeline.Point{ID: place.Point, Time: place.Time, Log: place.Log, Hole: windowHoleExpired}
 	if len(p.Log) == 0 {

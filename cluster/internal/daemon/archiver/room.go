@@ -17,5 +17,5 @@ func (w *writer) checkRoom(objects int) error {
 	}
 	w.failed = true // as with a full store, the target is pruned and listed again
 	return fmt.Errorf("the target has %d objects of the resource and needs up to %d more, but the limit is %d: "+
-		"delete marks and run marsadm archive prune, or use another target", w.objects, objects, maxObjects)
+		"delete restore points and run marsadm archive prune, or use another target", w.objects, objects, maxObjects)
 }

@@ -14,8 +14,8 @@ import (
 	"mars/internal/sys/wait"
 )
 
-// A second archive continues that of a drained member. It must not take the space that the first one needs, so this file
-// decides whether it fits. withdraw.go ends one that does not.
+// A second archive continues that of a drained member. It must not take the space that the first one needs, so this
+// file decides whether it fits. withdraw.go deletes one that does not.
 
 // second is the state of a second archive.
 type second struct {
@@ -64,7 +64,7 @@ func (f *follower) demandOnRoom() roomDemand {
 	return d
 }
 
-// Room tells whether a second archive fits into its target.
+// Room tells whether a second archive fits into its backup target.
 type Room struct {
 	Waits bool // it must not begin now
 

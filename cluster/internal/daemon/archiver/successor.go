@@ -19,8 +19,8 @@ import (
 )
 
 // The new replica of a move continues the archive of the old one. It fetches the settings and the secrets through the
-// authenticated transport. The old node gives them only to the member that a request on that node has named, because any
-// member can order a move.
+// authenticated transport. The old node gives them only to the member that a request on that node has named, because
+// any member can request a move.
 
 // SuccessorKey is the parameter of that question.
 const SuccessorKey = "archive"

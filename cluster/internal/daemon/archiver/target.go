@@ -25,7 +25,7 @@ import (
 	"mars/symlinktree"
 )
 
-// settings are what set-archive has ordered for a target. A target of backups has only its name.
+// settings are what set-archive has configured for a target. A target of backups has only its name.
 type settings struct {
 	Target   string
 	Dir      string // of the resource in the target
@@ -40,8 +40,8 @@ type settings struct {
 	Wished   bool   `json:",omitempty"` // see IsFromPolicy
 }
 
-// target is what this node knows about one target. It is saved after each upload, so the store can be ahead of it by
-// one object, which then leads nowhere.
+// target is what this node knows about one backup target. It is saved after each upload, so the store can be ahead of
+// it by one object. Nothing refers to that object then.
 type target struct {
 	settings
 	Key    string // fingerprint
@@ -50,7 +50,7 @@ type target struct {
 	Number int64 // of the last ID
 
 	Tip      state  // the newest one that is stored
-	Cursor   cursor // its place in the kept log; zero: it has none
+	Cursor   cursor // its place in the retained log; zero: it has none
 	LogBytes int64  // since the last image
 
 	Day, Step image  // on which the next images lie
@@ -73,7 +73,7 @@ type target struct {
 	Backup archivestate.Backup `json:",omitzero"` // the status of the last one
 
 	Digests, PendingDigests imageDigests       // of Step and of Pending
-	Verified                schema.VerifyToken // the last verify after which the target was compared
+	Verified                schema.VerifyToken // the last scrub after which the target was compared
 	Outdated                string             // see archive.Facts
 
 	Oldest, From   time.Time // see schema.ArchiveState
@@ -84,7 +84,7 @@ type target struct {
 	Withheld *target `json:",omitempty"` // only in the file; see forOlderReleases
 }
 
-// state is one content of the device.
+// state identifies the content of the device at one point in time.
 type state struct {
 	ID     string // "": none
 	At     logfile.Position
@@ -92,7 +92,7 @@ type state struct {
 	Layout volume.Layout
 }
 
-// cursor is a place in the kept log.
+// cursor is a place in the retained log.
 type cursor struct {
 	Point   uint64
 	Segment int
@@ -237,7 +237,7 @@ func (a *Archiver) accessPath() string {
 // accessFile is the content of a file with secrets.
 type accessFile struct {
 	archive.OrderFile
-	Target, Chain string // to which they belong; empty in that of an order
+	Target, Chain string // to which they belong; empty in that of a request
 }
 
 // readAccess reads such a file; the zero one for the path "".

@@ -69,7 +69,7 @@ func (w *writer) presentFacts(ctx context.Context) archive.Facts {
 	facts := archive.Facts{Policy: w.Policy, Former: w.Former, Marks: make(map[string]string),
 		Discarded: slices.Clone(w.facts.Discarded), Differed: w.facts.Differed, Outdated: max(w.facts.Outdated, w.Outdated),
 		Resource: cmp.Or(w.facts.Resource, int64(schema.ResourceID.Of(r).Get(t)))}
-	// Another node can delete the link of a mark, but not the mark that this member keeps.
+	// Another node can delete the link of a restore point, but not the data that this member keeps for it.
 	maps.Copy(facts.Marks, w.facts.Marks)
 	maps.DeleteFunc(facts.Marks, func(name, _ string) bool { return w.r.Member() && !schema.Mark.Of(r, name).Exists(t) })
 	for at := range schema.Mark.Row.In(t.List(r.Dir())) {
@@ -94,7 +94,8 @@ func (w *writer) presentFacts(ctx context.Context) archive.Facts {
 	return facts
 }
 
-// storeFacts stores a note if the facts have changed. always: it shows that the writer lives.
+// storeFacts stores a note if the facts have changed. With always it stores one anyway, to show that the writer is
+// alive.
 func (w *writer) storeFacts(ctx context.Context, always bool) error {
 	facts := w.presentFacts(ctx)
 	var err error

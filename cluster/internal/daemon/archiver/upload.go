@@ -16,7 +16,7 @@ const (
 	// roundTime is for how long one call of storePart begins further parts. Logs and the progress wait meanwhile.
 	roundTime = 3 * time.Second
 	// maxUploads is how many parts a writer builds and uploads at a time. With more, a group could be stored before any
-	// part in the chain, and pruning would not find it.
+	// part in the chain, and pruning would not find that group.
 	maxUploads = archive.ChainParts
 )
 
@@ -107,7 +107,7 @@ type round struct {
 	err     error    // of the first upload that has failed
 }
 
-// upload is an object on its way.
+// upload is an object that is being uploaded.
 type upload struct {
 	done  chan error
 	bytes int64
@@ -137,7 +137,7 @@ func (r *round) await(n int) error {
 	return r.err
 }
 
-// makeRoom waits until the round has a turn for the next part. On a slow line, logs wait for one part only.
+// makeRoom waits until the round has a turn for the next part. On a slow connection, logs wait for one part only.
 func (r *round) makeRoom() error {
 	if r.turns < maxUploads && (!r.slow || r.Pending.Gap != "") && r.cfg.Turns.takeSpare() {
 		r.turns++

@@ -10,13 +10,15 @@ import (
 	"mars/internal/sys/logkey"
 )
 
-// A second archive without a recovery point ends in three steps, and marsd continues with them after a crash:
+// A second archive without a recovery point is withdrawn in three steps, which marsd continues after a crash:
 //
-//  1. The follower gives up its image, and saves that with the cause. So no release continues an image that lacks parts.
+//  1. The follower abandons its image, and saves that fact with the cause. So no release continues an image that lacks
+//     parts.
 //  2. withdraw deletes the parts.
-//  3. It forgets the target. The note of the chain stays, by which the first writer prunes any parts that are left.
+//  3. withdraw forgets the target. The note of the chain stays, so that the first writer can prune any parts that are
+//     left.
 
-// withdrawal is the cause for which a second archive ends. The file of the targets has these values.
+// withdrawal is the reason why a second archive is withdrawn. The file of the targets stores these values.
 type withdrawal string
 
 const (
@@ -60,7 +62,7 @@ func (f *follower) withdrawIfDue(ctx context.Context, failure error) bool {
 		f.Withdrawal = ""
 		return false
 	}
-	f.r.Log.Info("the second archive ends, and its incomplete first image is deleted", "cause", cause)
+	f.r.Log.Info("stopping the second archive, and deleting its incomplete first image", "cause", cause)
 	f.r.Wake()
 	return true
 }

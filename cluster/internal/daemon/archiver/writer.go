@@ -13,7 +13,7 @@ import (
 	"mars/internal/format/volume"
 )
 
-// writer writes one chain. It belongs to one goroutine.
+// writer uploads the objects of one chain to a backup target. It belongs to one goroutine.
 type writer struct {
 	*Archiver
 	target
@@ -25,7 +25,7 @@ type writer struct {
 	unchanged *archive.Union  // the ranges that Pending has beside its changes; nil: they are not read yet
 	slow      bool            // the last round has taken long
 
-	sound    *archive.Name  // the newest moment without a known fault, which can be zero; nil: nothing was listed
+	sound    *archive.Name  // the newest recovery point without a known fault, which can be zero; nil: nothing was listed
 	facts    archive.Facts  // of the newest note
 	noted    bool           // the target has that note
 	failed   bool           // an upload has failed, so the target may be another one now
@@ -104,7 +104,7 @@ func (w *writer) list(ctx context.Context) (*archive.Archive, error) {
 	return a, err
 }
 
-// reach returns the oldest moment of some chains, and the time since which they have each write.
+// reach returns the oldest recovery point of some chains, and the time since which they have each write.
 func reach(spans []archive.Span, chains []string) (oldest, from time.Time) {
 	var last archive.Span
 	for _, s := range spans {
@@ -123,7 +123,7 @@ func reach(spans []archive.Span, chains []string) (oldest, from time.Time) {
 	return oldest, from
 }
 
-// lockMargin is by how much locks are longer than ordered. They are extended after half of that.
+// lockMargin is by how much locks are longer than configured. They are extended after half of that.
 func (w *writer) lockMargin() time.Duration { return min(w.Policy.Lock/4, 14*day) }
 
 func (w *writer) lockedUntil() time.Time {

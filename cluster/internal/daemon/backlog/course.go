@@ -8,8 +8,8 @@ import (
 	"mars/symlinktree"
 )
 
-// course has the samples of a member since its last sync began. A sync moves the position of the member past log that
-// the line has never carried.
+// course has the samples of a member since its last resync began. A resync moves the position of the member past log
+// that the network has never carried.
 type course struct {
 	totals samples.List[totals]
 	cursor syncCursor
@@ -26,7 +26,8 @@ func readCursor(s *symlinktree.Snapshot, r symlinktree.Resource, member string) 
 	return syncCursor{link.V, link.Stamp}
 }
 
-// add appends a sample. If a sync has begun, it drops all samples, also this one: the new position can still be under way.
+// add appends a sample. If a resync has begun, it drops all samples, also this one: the new position can still be under
+// way.
 func (c *course) add(now time.Time, sample totals, cursor syncCursor, keep time.Duration) {
 	syncHasBegun := cursor.stamp != c.cursor.stamp && cursor.bytes <= c.cursor.bytes // a short one has ended, too
 	c.cursor = cursor

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// The line carries 5 bytes a second. In second 20 the cursor changes, and then the position can skip log.
+// The network carries 5 bytes a second. In second 20 the cursor changes, and then the position can skip log.
 func TestSkippedLogIsNoTraffic(t *testing.T) {
 	for name, c := range map[string]struct {
 		cursor, skipAt, skipped int64

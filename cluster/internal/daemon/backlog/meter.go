@@ -28,7 +28,7 @@ type Config struct {
 	WritebackAge time.Duration // for which replayed data can wait for the disk
 }
 
-// Meter is a replica.Part.
+// Meter measures the backlogs of one resource in the rounds of its worker. It implements replica.Part.
 type Meter struct {
 	replica.NopPart
 	r         *replica.Local
@@ -69,7 +69,7 @@ func (m *Meter) Finish(s *symlinktree.Snapshot, f *planning.Facts, _ message.Set
 			continue
 		}
 		own.growth = max(own.growth, rates.Growth())
-		if f.Alive[member] { // status shows no forecast for a silent member
+		if f.Alive[member] { // status shows no forecast for an unreachable member
 			all[member] = rates
 		}
 	}

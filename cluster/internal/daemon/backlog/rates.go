@@ -12,7 +12,7 @@ const (
 	minLag      = 5 * time.Second  // a member keeps up while it has fetched all writes of this age
 	longWindow  = time.Minute      // of the rates
 	burstWindow = 10 * time.Minute // of the write rate if the load comes in bursts
-	shortWindow = 10 * time.Second // of the rates after the load or the line has changed
+	shortWindow = 10 * time.Second // of the rates after the load or the network has changed
 )
 
 // totals counts the bytes of log that the primary has written, and that a member has fetched and replayed, all from the

@@ -9,7 +9,7 @@ import (
 	"mars/internal/format/schema"
 )
 
-// phase is some seconds in which bytes are written, and in which line and disk take at most so many, all per second.
+// phase is some seconds in which bytes are written, and in which network and disk take at most so many, all per second.
 type phase struct{ seconds, written, line, disk int64 }
 
 func play(phases []phase) (list samples.List[totals]) {
@@ -53,7 +53,7 @@ func TestRates(t *testing.T) {
 	}
 }
 
-// Checkpoints exceed the line on average, so no pause between them promises an end.
+// Checkpoints exceed the bandwidth on average, so no pause between them promises an end.
 func TestPeriodicLoad(t *testing.T) {
 	for _, period := range []int64{30, 120} {
 		checkpoint := phase{1, 100 * period, 50, 1000}

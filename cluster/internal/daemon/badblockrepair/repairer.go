@@ -1,5 +1,6 @@
-// Package badblockrepair is the part of a worker that publishes the lost ranges of its disk, and tries to heal them. Package
-// badblockplan decides, and internal/storage/badblocks has the design.
+// Package badblockrepair publishes the bad blocks of a disk, which no member could supply, and keeps trying to repair
+// them. It runs in the worker of a resource. Package badblockplan decides, and internal/storage/badblocks has the
+// design.
 package badblockrepair
 
 import (
@@ -20,10 +21,11 @@ import (
 	"mars/symlinktree"
 )
 
-// longestPause lies between two attempts while nothing changes. Each read of a bad sector holds up a disk for seconds.
+// longestPause is the longest pause between two attempts while nothing changes. Each read of a bad sector stalls a disk
+// for seconds.
 const longestPause = time.Hour
 
-// Repairer is a replica.Part.
+// Repairer runs the repair attempts of one resource in the background, one at a time. It implements replica.Part.
 type Repairer struct {
 	replica.NopPart
 	r          *replica.Local
@@ -32,7 +34,7 @@ type Repairer struct {
 
 	attempts sync.WaitGroup
 	last     *attempt      // nil: there was none since the last range was lost
-	logged   extent.Ranges // the lost ranges as the log of marsd has them
+	logged   extent.Ranges // the bad blocks as the log of marsd has them
 
 	inherited atomic.Value // see planning.BadBlockFacts
 }
@@ -52,7 +54,7 @@ func New(ctx context.Context, r *replica.Local, firstPause time.Duration) *Repai
 	return &Repairer{r: r, ctx: ctx, firstPause: firstPause}
 }
 
-// Collect adds the facts for package badblockplan while the open disk has lost ranges, or is going to inherit some.
+// Collect adds the facts for package badblockplan while the open disk has bad blocks, or is going to inherit some.
 func (h *Repairer) Collect(s *symlinktree.Snapshot, f *planning.Facts) {
 	eng := h.r.Engine()
 	if eng == nil {
@@ -135,7 +137,7 @@ func (h *Repairer) forgetAttempt() {
 	}
 }
 
-// Finish publishes the lost ranges. The link of a closed disk stays as it is.
+// Finish publishes the bad blocks. The link of a closed disk stays as it is.
 func (h *Repairer) Finish(s *symlinktree.Snapshot, _ *planning.Facts, _ message.Set) {
 	eng := h.r.Engine()
 	if eng == nil || !h.r.Member() {
@@ -165,7 +167,7 @@ func (h *Repairer) logChanges(lost extent.Ranges) {
 		h.r.Log.Error("a range is lost, because no reachable member can read it; see marsadm why", "offset", r.Off, "bytes", r.Len)
 	}
 	for _, r := range h.logged.Subtract(lost) {
-		h.r.Log.Info("a lost range was healed or overwritten", "offset", r.Off, "bytes", r.Len)
+		h.r.Log.Info("a lost range was repaired or overwritten", "offset", r.Off, "bytes", r.Len)
 	}
 	h.logged = lost
 }

@@ -1,5 +1,6 @@
-// Package blankcheck is the part of marsd that publishes up to which position the logs of a new resource have only marks.
-// Package unwritten reads the result. The part rests for good after the first write.
+// Package blankcheck lets other nodes tell that a new resource is still blank. It publishes the position up to which
+// the logs have only barriers and no writes. Package unwritten reads the result. The check stops for good after the
+// first write.
 package blankcheck
 
 import (
@@ -71,7 +72,7 @@ func WithdrawDiscarded(local *replica.Local, current, next logfile.Name) error {
 	return local.Tree.Delete(link.Path)
 }
 
-// scan returns nil if a log has only marks up to a position.
+// scan returns nil if a log has only barriers up to a position.
 func (p *Part) scan(end logfile.Position) error {
 	chain, _ := p.local.Storage()
 	switch {

@@ -51,7 +51,7 @@ func (c *Part) finishJob() {
 	c.job = nil
 	c.failed = j.err != nil
 	if c.failed {
-		c.r.Log.Warn("the record of changed blocks is not exact, so a sync can compare more than has changed",
+		c.r.Log.Warn("the dirty bitmap is not exact, so a resync can compare more than has changed",
 			logkey.Action, j.action.String(), logkey.Err, j.err)
 		c.cfg.Retry.Fail(j.err.Error(), c.r.Wake)
 		return
@@ -62,13 +62,13 @@ func (c *Part) finishJob() {
 	}
 }
 
-// The engine enters a log a moment before its links are published, so extend looks for them several times.
+// The engine enters a log shortly before its links are published, so extend looks for them several times.
 const (
 	linkTries = 20
 	linkPause = 10 * time.Millisecond
 )
 
-// extend adds the logs from first on to the record.
+// extend adds the logs from first on to the dirty bitmap.
 func (c *Part) extend(ctx context.Context, eng *device.Engine, first logfile.Name) error {
 	return replica.ControlsOf(eng).RecordFrom(ctx, first.Seq, func(last logfile.Name) ([]device.LogPart, error) {
 		for try := 1; ; try++ {
@@ -90,7 +90,8 @@ type measurement struct {
 	next    time.Time        // no other one is due before
 }
 
-// measurePause is the pause after a measurement, in multiples of its duration: writeback waits while the record is read.
+// measurePause is the pause after a measurement, in multiples of its duration: writeback waits while the dirty bitmap
+// is read.
 const measurePause = 200
 
 func (m *measurement) isDue(eng *device.Engine) bool {

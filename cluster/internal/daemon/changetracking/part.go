@@ -1,5 +1,6 @@
-// Package changetracking is the part of a worker that keeps the record of changed blocks for members that are far behind.
-// Package absenceplan decides, and model/absence has the design.
+// Package changetracking keeps a dirty bitmap for members that are far behind, so that their logs can be deleted and a
+// resync still copies only the changed blocks. It runs in the worker of a resource. Package absenceplan decides, and
+// model/absence has the design.
 package changetracking
 
 import (
@@ -28,7 +29,8 @@ type Config struct {
 	Retry    local.Backoff // after a failed job
 }
 
-// Part is a replica.Part. It runs one job at a time, beside the transitions of the worker.
+// Part updates and measures the dirty bitmap of one resource. It implements replica.Part, and runs one job at a time,
+// beside the transitions of the worker.
 type Part struct {
 	r   *replica.Local
 	cfg Config
@@ -102,7 +104,7 @@ func (c *Part) publishVerdict(s *symlinktree.Snapshot, a absenceplan.Judge) {
 		return
 	}
 	if a.Verdict.GivenUp && !link.Get(s).GivenUp {
-		c.r.Log.Warn("keeping no more logs for a member, because space runs out; a sync will copy the changed blocks",
+		c.r.Log.Warn("keeping no more logs for a member, because space is running out; a resync will copy the changed blocks",
 			logkey.Peer, a.Member)
 	}
 	c.r.Wake()

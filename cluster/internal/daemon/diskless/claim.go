@@ -17,8 +17,9 @@ type claimState struct {
 	retry   local.Backoff
 }
 
-// finishCount admits the successor unless the reported users can include a file system. A hidden one is reported only for
-// seconds after a claim, so a command that has missed it has to wait for the next claim.
+// finishCount admits the successor unless the reported users can include a file system. A hidden file system is
+// reported only for a few seconds after a claim, so a command that has missed the report has to wait for the next
+// claim.
 func (p *Part) finishCount() {
 	if due := p.claims.due; due > p.claims.counted {
 		if users := p.Devices.Summary().Users; !schema.HasFileSystem(users) && !schema.OnlyKernelWrites(users) {

@@ -45,7 +45,7 @@ func (p *Part) Execute(s *symlinktree.Snapshot, a planning.Action) (background r
 	return background, true
 }
 
-// executeRoute carries out the actions on the gate and the route. None of them is a transition.
+// executeRoute carries out the actions on the writer lock and the route. None of them is a transition.
 func (p *Part) executeRoute(s *symlinktree.Snapshot, a planning.Action) (handled bool) {
 	switch a := a.(type) {
 	case remoteplan.ForgetUsers:
@@ -96,7 +96,7 @@ func (p *Part) executeHandover(s *symlinktree.Snapshot, a planning.Action) (hand
 			p.failHandover(running.HandoverGoal, err)
 		}
 		p.live.stop()
-		p.Wake() // after an error the next round opens the gate again
+		p.Wake() // after an error the next round opens the writer lock again
 	case remoteplan.CancelHandover, remoteplan.AbandonHandover:
 		p.live.stop()
 	case remoteplan.Hurry:
@@ -116,7 +116,7 @@ func (p *Part) executeHandover(s *symlinktree.Snapshot, a planning.Action) (hand
 		p.returnRole(a.To)
 	case remoteplan.NoteReturn:
 		p.live.followed = 0
-		p.live.published.Problem = a.From + " has returned the role"
+		p.live.published.Problem = a.From + " has returned the primary role"
 		p.live.retry.Fail(p.live.published.Problem, p.Wake)
 	case remoteplan.AllowStop:
 		p.stop.end()

@@ -15,7 +15,7 @@ import (
 	"mars/symlinktree"
 )
 
-// returnWindow is how long after a live handover the role can return.
+// returnWindow is how long after a live handover the primary role can return.
 const returnWindow = 2 * time.Minute
 
 // Collect adds the facts for package remoteplan.
@@ -54,7 +54,7 @@ func (p *Part) Collect(s *symlinktree.Snapshot, f *planning.Facts) {
 	p.live.polls = roleCanReturn || facts.Stop.Wanted
 }
 
-// routeFacts describes the gate and the route. It follows ownFacts, which reads the state of the opening.
+// routeFacts describes the writer lock and the route. It follows ownFacts, which reads the state of the attachment.
 func (p *Part) routeFacts() *planning.RouteFacts {
 	layout, open := p.WriterLock.Layout()
 	facts := &planning.RouteFacts{
@@ -77,7 +77,7 @@ func (p *Part) routeFacts() *planning.RouteFacts {
 	return facts
 }
 
-// ownFacts describes the opening of this node; nil if there is none.
+// ownFacts describes the attachment of this node; nil if there is none.
 func (p *Part) ownFacts(s *symlinktree.Snapshot, f *planning.Facts, unused bool) *planning.OwnAttachment {
 	if p.own == nil {
 		return nil

@@ -29,7 +29,7 @@ type handover struct {
 	writerLock *forward.WriterLock
 	engine     *device.Engine
 	began      symlinktree.Stamp
-	since      time.Time // the same moment
+	since      time.Time // the same point in time
 	ctx        context.Context
 	cancel     context.CancelFunc
 	started    bool
@@ -60,7 +60,7 @@ func (h *handover) facts() *planning.RunningHandover {
 }
 
 // run lets the disks catch up in rounds. After a slow round it halves the rate of the writer, and after a quick one it
-// tries a round without writes. That gets half of MaxPause: the rest is for the change of the role.
+// tries a round with the writes paused. That round gets half of MaxPause; the rest is for moving the primary role.
 func (h *handover) run() {
 	defer h.r.Wake()
 	defer h.writerLock.Throttle(0)

@@ -22,7 +22,7 @@ import (
 type liveState struct {
 	running   *handover           // on the old primary
 	hurry     context.CancelFunc  // on the next one
-	retry     local.Backoff       // of the handovers without an order
+	retry     local.Backoff       // of the handovers without a request
 	published schema.ServingState // without the writer
 
 	designation symlinktree.Stamp // of this node ...
@@ -44,7 +44,7 @@ func (l *liveState) stop() {
 	l.published.Began = 0
 }
 
-// failHandover ends a handover if it runs, and publishes why it has failed.
+// failHandover cancels a handover if it runs, and publishes why it has failed.
 func (p *Part) failHandover(goal planning.HandoverGoal, err error) {
 	attempted := p.live.running != nil
 	if attempted && goal.Repeats() {
@@ -58,7 +58,7 @@ func (p *Part) failHandover(goal planning.HandoverGoal, err error) {
 	p.live.published.Problem = brief(err)
 }
 
-// startHandover gives the clients of this node an opening, so that they can stay.
+// startHandover moves the clients of this node to a remote attachment, so that they stay connected.
 func (p *Part) startHandover(goal planning.HandoverGoal, list []remote.Attachment) error {
 	now := p.Tree.Clock().Now()
 	timeout := goal.Patience
@@ -66,7 +66,7 @@ func (p *Part) startHandover(goal planning.HandoverGoal, list []remote.Attachmen
 		timeout -= time.Duration(now - goal.Order)
 	}
 	if timeout <= 0 {
-		return errors.New("the order has expired")
+		return errors.New("the request has expired")
 	}
 	if order := schema.OpenOrder.Of(p.Res, p.Node); !order.Exists(p.Tree) {
 		id := uint64(now)
@@ -115,14 +115,14 @@ func (p *Part) handOver(h *handover) error {
 func (p *Part) returnRole(old string) {
 	// With this stamp, a failover of which this node does not know yet wins.
 	if err := p.designate(old, change.JustAfter(p.live.designation)); err != nil {
-		p.Log.Error("cannot return the role", logkey.Err, err)
+		p.Log.Error("cannot return the primary role", logkey.Err, err)
 		return
 	}
-	p.Log.Warn("live handover: this node has not become primary, and returns the role", logkey.Peer, old)
+	p.Log.Warn("live handover: this node has not become primary, and returns the primary role", logkey.Peer, old)
 	p.Wake()
 }
 
-// hurry keeps the disk of the next primary close to its log, or ends that.
+// hurry keeps the disk of the next primary close to its log, or stops doing so.
 func (p *Part) hurry(on bool) {
 	p.live.stop()
 	if !on {
@@ -136,8 +136,8 @@ func (p *Part) hurry(on bool) {
 	}(p.Engine())
 }
 
-// designate passes the designation of this node on. Once the link primary is written, the role moves. So a failure of
-// the other links is only logged.
+// designate passes the designation of this node on. Once the link primary is written, the primary role moves. So a
+// failure of the other links is only logged.
 func (p *Part) designate(host string, stamp symlinktree.Stamp) error {
 	designation := rolerules.Designation{Host: host, Stamp: stamp, Previous: p.Node}
 	for _, link := range designation.Links(p.Res) {

@@ -22,7 +22,7 @@ import (
 	"mars/transport"
 )
 
-// attachment is the opening of this node.
+// attachment is the state of this node's remote attachment.
 type attachment struct {
 	*forward.Client
 	id      uint64
@@ -30,21 +30,21 @@ type attachment struct {
 	adopted forward.State // the records of the clients have its epoch
 	seen    forward.State // on which the plan of this round rests
 
-	readOnly      bool // by its order
-	looksReadOnly bool // by its order, its block devices are read-only
+	readOnly      bool // as requested
+	looksReadOnly bool // as requested, its block devices are read-only
 	revoked       bool // by a plan
 	epochFailed   bool // the last adoptEpoch has failed
 }
 
 func (p *Part) memoryPath() string { return filepath.Join(p.Memory, "."+string(p.Res)+".opening") }
 
-// open begins the opening of this node.
+// open begins the attachment of this node.
 func (p *Part) open(s *symlinktree.Snapshot, a remoteplan.BeginAttachment) error {
 	id := a.ID
 	if id == 0 {
 		id = uint64(p.Tree.Clock().Now())
 	}
-	// From this link the next marsd knows that the devices are not those of a primary.
+	// This link tells the next marsd that the devices are not those of a primary.
 	link, order := schema.Opened.Of(p.Res, p.Node), schema.OpenOrder.Of(p.Res, p.Node).Get(s)
 	again := link.Get(s).ID == id
 	if !again {
@@ -82,7 +82,7 @@ func (p *Part) connect(ctx context.Context, node string, use func(io.ReadWriteCl
 	return err
 }
 
-// closeDevices returns the transition that removes the unused devices of the opening.
+// closeDevices returns the transition that removes the unused devices of the attachment.
 func (p *Part) closeDevices(leftover bool) replica.Transition {
 	p.closes.Store(true)
 	if leftover {
@@ -142,7 +142,7 @@ func (p *Part) closeVolumes() replica.Transition {
 	}
 }
 
-// adoptEpoch lets the clients of this node reconnect for as long as the opening continues.
+// adoptEpoch lets the clients of this node reconnect for as long as the attachment continues.
 func (p *Part) adoptEpoch(state forward.State) error {
 	if state.Stale || !state.HasEpoch || (p.logging && state.Primary != p.Node) {
 		return nil
@@ -155,7 +155,7 @@ func (p *Part) adoptEpoch(state forward.State) error {
 	return p.Clients.AdoptEpoch(symlinktree.Stamp(state.Epoch), symlinktree.Stamp(proven))
 }
 
-// endAttachment ends the opening, unless a request or a read-only block device has come since the decision.
+// endAttachment ends the attachment, unless a request or a read-only block device has come since the decision.
 func (p *Part) endAttachment(needsClaim bool) {
 	if !p.own.Drained() || (needsClaim && !p.WriterLock.Claimed()) || p.Devices.HasReadOnlyBlock() {
 		p.Wake()
@@ -168,7 +168,7 @@ func (p *Part) endAttachment(needsClaim bool) {
 	}
 }
 
-// forget deletes the opening.
+// forget deletes the attachment.
 func (p *Part) forget() {
 	p.publishMu.Lock()
 	defer p.publishMu.Unlock()
@@ -189,7 +189,7 @@ func (p *Part) forget() {
 		p.Route.UseEngine(p.Space(p.Engine()))
 	}
 	own.Close()
-	_ = p.MemoryFS.Remove(p.memoryPath()) // another opening ignores it
+	_ = p.MemoryFS.Remove(p.memoryPath()) // another attachment ignores it
 }
 
 // leave returns the transition that closes the devices, or leaves them to the next marsd.
@@ -251,7 +251,7 @@ func (p *Part) publishOwn(s *symlinktree.Snapshot, msgs message.Set) {
 	state.Stalled = c.Stalled
 	state.Refuses = c.Refuses
 	state.Counted = p.claims.counted
-	if p.closes.Load() { // commands wait for an unused opening that ends, and refuse a used one
+	if p.closes.Load() { // commands wait for an unused attachment that ends, and refuse a used one
 		state.OpenCount, state.Users = 0, ""
 	}
 	awaitsRemake := p.own.looksReadOnly && state.OpenCount == 0 && p.Devices.HasWritableBlock()

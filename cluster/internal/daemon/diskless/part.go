@@ -1,5 +1,6 @@
-// Package diskless is the part of marsd for openings: it keeps the device of this node's opening, and on the primary it
-// grants the right to write and hands the role over. Package remoteplan decides when.
+// Package diskless lets a node use a device without being its primary. On a diskless client, it runs the devices of the
+// remote attachment. On the primary, it grants the right to write, and carries out live handovers. Package remoteplan
+// decides when.
 package diskless
 
 import (
@@ -37,7 +38,8 @@ type Config struct {
 	Retry    local.Backoff
 }
 
-// Part is used by the goroutine of the worker. Route and WriterLock can be used by any goroutine.
+// Part manages the remote attachments and live handovers of one resource on this node. Only the goroutine of the worker
+// uses it, but any goroutine can use Route and WriterLock.
 type Part struct {
 	Config
 	Route      *forward.Route
@@ -65,10 +67,10 @@ func New(cfg Config) *Part {
 		live: liveState{retry: local.Backoff{Min: time.Minute, Max: time.Hour}}}
 }
 
-// IsDisklessClient reports whether the devices of this node belong to an opening, and so do not depend on its role.
+// IsDisklessClient reports whether the devices of this node belong to an attachment, and so do not depend on its role.
 func (p *Part) IsDisklessClient() bool { return p.own != nil }
 
-// LooksReadOnly reports whether the opening of this node needs read-only block devices.
+// LooksReadOnly reports whether the attachment of this node needs read-only block devices.
 func (p *Part) LooksReadOnly() bool { return p.own != nil && p.own.looksReadOnly }
 
 // IsStale reports whether the devices of this node fail all requests.
@@ -94,7 +96,7 @@ func (p *Part) Layout() volume.Layout {
 	return nil
 }
 
-// Prepare notes a new designation, and permits another attempt to begin an opening.
+// Prepare notes a new designation, and permits another attempt to begin an attachment.
 func (p *Part) Prepare(s *symlinktree.Snapshot) {
 	p.tried = false
 	if stamp := schema.Primary.Of(p.Res).Read(s).Stamp; stamp != p.live.designation {

@@ -58,7 +58,8 @@ func RecordOf(s *symlinktree.Snapshot, r symlinktree.Resource, t *lineage.Tracke
 	return record
 }
 
-// informWriterLock gives the gate the facts from which it derives the right to write: the orders, the users and the log.
+// informWriterLock gives the writer lock the facts from which it derives the right to write: the attachment requests,
+// the users and the log.
 func (p *Part) informWriterLock(s *symlinktree.Snapshot, f *planning.Facts, list []remote.Attachment, unused bool) {
 	orders := make(map[string]schema.Attachment, len(list))
 	for _, o := range list {

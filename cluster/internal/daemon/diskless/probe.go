@@ -10,10 +10,11 @@ import (
 	"mars/symlinktree"
 )
 
-// probeTimeout is how long a handover waits for the probe of an opener. After that the opener counts as silent.
+// probeTimeout is how long a handover waits for the probe of a diskless client. After that the client counts as
+// unreachable.
 const probeTimeout = 2 * forward.Silence
 
-// probe is the test whether this opener reaches the next primary of a live handover. Its methods accept nil.
+// probe tests whether this diskless client can reach the next primary of a live handover. Its methods accept nil.
 type probe struct {
 	handover symlinktree.Stamp // see schema.ServingState.Began
 	cancel   context.CancelFunc

@@ -15,7 +15,7 @@ const StopTimeout = remoteplan.Timeout
 // stopState is the state of the handover before marsd stops.
 type stopState struct {
 	wanted atomic.Bool
-	failed []string // the members that have not got the role
+	failed []string // the members that could not be promoted
 	unused bool     // the device had no users at some time. While it closes, its own connections count as users
 	done   chan struct{}
 }
@@ -26,9 +26,9 @@ func (s *stopState) end() {
 	}
 }
 
-// PrepareStop hands the role over if this node does not use the device, and either set-follow is on and other nodes use
-// it, or a takeover would follow the stop. The channel is closed when marsd may stop; it is nil if there is nothing to wait
-// for. PrepareStop can be called from any goroutine.
+// PrepareStop hands the primary role over if this node does not use the device, and either set-follow is on and other
+// nodes use it, or a failover would follow the stop. The channel is closed when marsd may stop; it is nil if there is
+// nothing to wait for. PrepareStop can be called from any goroutine.
 func (p *Part) PrepareStop(failoverFollows bool) <-chan struct{} {
 	s := p.Tree.Snapshot()
 	followsDisklessClients := schema.Follow.Of(p.Res).Get(s) && len(remote.Attachments(s, p.Res)) > 0

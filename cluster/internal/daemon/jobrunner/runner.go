@@ -1,4 +1,5 @@
-// Package jobrunner runs the jobs that commands on this node order for one resource.
+// Package jobrunner runs the jobs that marsadm on this node requests for one resource. Such work, as a backup or a
+// rollback, needs the open disk, which only marsd has.
 //
 // # Guarantees
 //
@@ -7,8 +8,8 @@
 //
 // # Non-guarantees
 //
-//   - A job that the end of marsd interrupts starts again with the same token. Its handler has to allow for that,
-//     or to fail with job.Unconfirmed.
+//   - A job that the end of marsd interrupts starts again with the same token. Its handler has to allow for that, or to
+//     fail with job.Unconfirmed.
 //   - Jobs run at the same time. Their handlers exclude each other where that is needed.
 package jobrunner
 
@@ -64,7 +65,7 @@ func New(r *local.Replica, cfg Config) *Runner {
 	return x
 }
 
-// Start starts the goroutine of the Runner. Stop and Wait have to follow.
+// Start starts the goroutine of the Runner. The caller must call Stop and Wait.
 func (x *Runner) Start() { x.wg.Go(x.run) }
 
 // Wake starts a round soon. It does not block.

@@ -20,7 +20,7 @@ type authority struct {
 	sender   string
 	before   *symlinktree.Snapshot // the tree before the Batch
 	standing trust.Standing        // of the sender
-	strict   func() bool           // reports whether links need proofs
+	strict   func() bool           // reports whether links need signatures
 
 	refused  []symlinktree.Entry
 	outdated []symlinktree.Entry // entries of the sender about itself, of which this node has newer ones
@@ -38,10 +38,10 @@ func (a *authority) maySend(link *incoming) bool {
 	return trust.MaySend(a.before, a.sender, a.standing, link.Entry, link.at)
 }
 
-// hasRules are the traits of the links of this node from which a rule can learn, however old they are.
+// hasRules are the traits of this node's links for which a rule has to see a peer's entry, however old that entry is.
 const hasRules = schema.OwnPosition | schema.ProvesLog | schema.Membership
 
-// accepts reports whether an entry goes on to the other rules. wire is the same entry with its proof.
+// accepts reports whether an entry goes on to the other rules. wire is the same entry with its signature.
 func (a *authority) accepts(link *incoming, wire transport.TreeEntry) bool {
 	known, _ := a.before.Entry(link.Path)
 	if a.maySend(link) {
@@ -56,8 +56,8 @@ func (a *authority) accepts(link *incoming, wire transport.TreeEntry) bool {
 	return false
 }
 
-// checkAuthor judges an entry by its author and its proof; known is the entry of this node. An entry that is neither
-// accepted nor refused is dropped without a report.
+// checkAuthor judges an entry by its author and its signature; known is the entry of this node. An entry that is
+// neither accepted nor refused is dropped without a report.
 func (a *authority) checkAuthor(link *incoming, known symlinktree.Entry, wire transport.TreeEntry) (accepted, refused bool) {
 	author := trust.Author(link.Entry, link.at)
 	own := author == a.m.cfg.Node
@@ -70,7 +70,7 @@ func (a *authority) checkAuthor(link *incoming, known symlinktree.Entry, wire tr
 		}
 		return true, false
 	case link.Stamp > a.m.tree.Clock().Limit():
-		return true, false // the tree refuses it, so its proof must not be kept
+		return true, false // the tree refuses it, so its signature must not be kept
 	case own && link.Entry == known:
 		return true, false
 	case older && author != a.sender && (!own || !link.at.Traits.Has(hasRules)):
@@ -90,13 +90,14 @@ func (a *authority) checkAuthor(link *incoming, known symlinktree.Entry, wire tr
 	return false, true
 }
 
-// correct replaces the links of the sender that it has not written by its older ones. They were set on this node, by
-// hand or with a wrong stamp, or a power cut has taken the link from the sender and its proof from this node.
+// correct replaces links that the sender has not written, although it is their author, by the older ones that it has.
+// Such links were set on this node, by hand or with a wrong stamp. Or the sender has lost the link in a power cut, and
+// this node has lost its signature.
 func (a *authority) correct() (err error) {
 	for _, right := range a.outdated {
 		wrong, _ := a.m.tree.Entry(right.Path)
 		proven := a.m.cfg.Signatures.Newest(right.Path)
-		current := proven == right || (right.IsDeleted() && proven.Stamp < right.Stamp) // a tombstone has no proof
+		current := proven == right || (right.IsDeleted() && proven.Stamp < right.Stamp) // a tombstone has no signature
 		overridden := wrong.Stamp > right.Stamp && !wrong.IsDeleted()
 		if overridden && current && a.strict() {
 			a.m.log.Warn("a link of another node was changed here; its value is restored",
@@ -107,8 +108,8 @@ func (a *authority) correct() (err error) {
 	return err
 }
 
-// orderedLinks returns the links of this node that a member orders with a new entry: marsadm --host cannot write them.
-// They have passed the rules for entries of peers.
+// orderedLinks returns the links of this node that a member requests with a new entry: marsadm --host cannot write
+// them. They have passed the rules for entries of peers.
 func (m *Merger) orderedLinks(order *incoming) (list []symlinktree.Entry) {
 	r, node := order.at.Res, m.cfg.Node
 	if order.at.Row != schema.LinkOrder.Row || order.at.Host != node || m.protects(r) {
@@ -128,7 +129,7 @@ func (m *Merger) orderedLinks(order *incoming) (list []symlinktree.Entry) {
 	return list
 }
 
-// mayBeOrdered reports whether a member may order a link. A volume can only keep its disk, or get that of a resource.
+// mayBeOrdered reports whether a member may request a link. A volume can only keep its disk, or get that of a resource.
 func (m *Merger) mayBeOrdered(link *incoming) bool {
 	at, s := link.at, m.tree.Snapshot()
 	if at.Row != schema.VolumeDisk.Row || at.Host != m.cfg.Node {
@@ -147,8 +148,8 @@ func isStatusDir(dir, host string) bool {
 	return row != nil && row.Traits.Has(schema.Authored) && at.Host == host
 }
 
-// DropUnproven removes the status links of a peer that have no proof although the peer has just sent these directories:
-// it does not have them. before is the tree from before that request.
+// DropUnproven removes the status links of a peer that still lack a signature after the peer has sent these
+// directories. That shows that the peer does not have them. before is the tree from before that request.
 func (m *Merger) DropUnproven(peer string, before *symlinktree.Snapshot, dirs []string) (err error) {
 	if len(dirs) == 0 || trust.StandingOf(before, peer) < trust.Backup || len(trust.Unpinned(before)) > 0 {
 		return nil

@@ -50,7 +50,7 @@ func (p *pinned) set(path, value string) {
 
 func (p *pinned) get(path string) string { v, _ := p.tree.Get(path); return v }
 
-// entry returns a new entry with the proof of signer; without one if that is "".
+// entry returns a new entry with the signature of signer; without one if that is "".
 func (p *pinned) entry(signer, path, value string) transport.TreeEntry {
 	e := transport.TreeEntry{Path: path, Value: value, Stamp: int64(p.tree.Clock().Now())}
 	if signer != "" {
@@ -133,7 +133,7 @@ func TestAuthority(t *testing.T) {
 	}
 }
 
-// A proof is valid for exactly one path, value and stamp.
+// A signature is valid for exactly one path, value and stamp.
 func TestChangedEntryIsRefused(t *testing.T) {
 	p := newPinned(t)
 	right := p.entry("c", r0+"syncstatus-c", "4096")
@@ -238,7 +238,8 @@ func TestWrongLinkIsCorrected(t *testing.T) {
 	}
 }
 
-// A status link of b without a proof gives way to an older tombstone from b, unless a value after that has a proof.
+// A status link of b without a signature gives way to an older tombstone from b, unless a value after that has a
+// signature.
 func TestLostStatusGetsOlderTombstone(t *testing.T) {
 	for _, c := range []struct {
 		about, path, sender string
@@ -344,7 +345,7 @@ func TestMergeStops(t *testing.T) {
 	}
 }
 
-// A proof is kept before its entry is merged. Meanwhile peers get the entry before, with its proof.
+// A signature is kept before its entry is merged. Meanwhile peers get the entry before, with its signature.
 func TestEntryBeforeIsStillProven(t *testing.T) {
 	p := newPinned(t)
 	first := p.entry("c", r0+"replay-c", ownReplay)
@@ -355,7 +356,8 @@ func TestEntryBeforeIsStillProven(t *testing.T) {
 	}
 }
 
-// After a restart a node passes links on with their proofs. If the last one is lost, it also sends the value before.
+// After a restart a node passes links on with their signatures. If the last one is lost, it also sends the value
+// before.
 func TestSignaturesSurviveRestart(t *testing.T) {
 	p := newPinned(t)
 	first := p.entry("c", r0+"replay-c", ownReplay)
@@ -383,8 +385,8 @@ func TestSignaturesSurviveRestart(t *testing.T) {
 	}
 }
 
-// BenchmarkMergeProven compares the merge of links with and without the checks of their author, for single links and for
-// as many as one proof covers. The time is that of one link.
+// BenchmarkMergeProven compares the merge of links with and without the checks of their author, for single links and
+// for as many as one signature covers. The time is that of one link.
 func BenchmarkMergeProven(b *testing.B) {
 	for _, count := range []int{1, transport.MaxProven} {
 		for _, sender := range []string{"unchecked", "c", "b"} { // from the author, and from a relay

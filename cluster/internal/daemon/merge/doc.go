@@ -1,7 +1,8 @@
-// Package merge merges the links of peers into the tree of a node. It takes only those that the peer may send, and that
-// their author has written (authority.go). Of these the newer stamp wins, except for the links with which a peer could
-// damage what this node has: its position, its memberships, its logs, and the links that it uses. The row of a link in
-// package schema names its rules; merge.go has the table of their functions.
+// Package merge protects a node against wrong or outdated links while it merges the links of peers into its tree. It
+// takes only those that the peer may send, and that their author has written (authority.go). Of these the newer stamp
+// wins, except for the links with which a peer could damage what this node has: its position, its memberships, its
+// logs, and the links that it uses. The row of a link in package schema names its rules; merge.go has the table of
+// their functions.
 //
 // # Guarantees
 //
@@ -12,5 +13,5 @@
 //
 // # Non-guarantees
 //
-// A member can give every order, and delete the links of other nodes.
+// A member can make any request, and delete the links of other nodes.
 package merge

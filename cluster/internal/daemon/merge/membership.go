@@ -15,17 +15,18 @@ import (
 )
 
 // Peers keep the links of a node. When its machine is installed again, or a node with an old tree starts, they bring
-// back a membership whose disk is gone or in other use. So a link data-H is an order to open a disk only if it was made
-// in the tree of H itself, by whatever program. marsd notes a link from a peer before it merges it: a link without a
-// note was made here.
+// back a membership whose disk is gone or in other use. So a link data-H makes marsd open a disk only if it was made in
+// the tree of H itself, by whatever program. marsd notes a link from a peer before it merges it: a link without a note
+// was made here.
 
 // memberNote is the content of the file local-H/member of a resource.
 type memberNote struct {
 	Disk  string            `json:"disk,omitempty"`  // the disk with which this node has become a member
 	Peers symlinktree.Stamp `json:"peers,omitempty"` // stamp of the newest link data-H that has come from a peer only
 
-	// Incomplete takes the place of Disk while that disk lacks lost ranges. Releases before 0.6 would serve the bytes that
-	// it has there. They do not know this field, so they take the membership for unconfirmed, and leave the disk closed.
+	// Incomplete is used instead of Disk while that disk has bad blocks. Releases before 0.6 would serve whatever bytes
+	// the disk has there. They do not know this field, so they treat the membership as unconfirmed, and leave the disk
+	// closed.
 	Incomplete string `json:"incomplete,omitempty"`
 }
 
@@ -140,7 +141,7 @@ func (m *Merger) NoteMembership(r symlinktree.Resource) {
 	}
 }
 
-// SetIncomplete is badblocks.Config.SetIncomplete for the disk of a resource.
+// SetIncomplete records whether the disk of a resource has bad blocks; see badblocks.Config.SetIncomplete.
 func (m *Merger) SetIncomplete(r symlinktree.Resource, incomplete bool) error {
 	data, known := m.tree.Entry(schema.Disk.Of(r, m.cfg.Node).Path)
 	if !known || data.IsDeleted() {
@@ -171,7 +172,7 @@ func (m *Merger) noteMembershipFromPeer(link *incoming) bool {
 	}
 	r := link.at.Res
 	if err := m.changeMemberNote(r, func(note memberNote) memberNote { return note.afterPeer(own, link.Entry) }); err != nil {
-		m.log.Error("cannot take a membership of this node over", logkey.Peer, link.from.Name(), logkey.Path, link.Path, logkey.Err, err)
+		m.log.Error("cannot accept a membership of this node from a peer", logkey.Peer, link.from.Name(), logkey.Path, link.Path, logkey.Err, err)
 		link.from.NoteUnstored(err)
 		return false
 	}

@@ -55,7 +55,8 @@ type Sender interface {
 	NoteUnstored(err error)
 }
 
-// Merger merges the links of peers into the tree of a node. Its methods may be called concurrently.
+// Merger is the only way in for the links of peers, so that all of them pass the same rules. It merges them into the
+// tree of a node. Its methods may be called concurrently.
 type Merger struct {
 	cfg        Config
 	log        *slog.Logger
@@ -83,7 +84,7 @@ func (m *Merger) put(path, value string) { local.Put(m.tree, m.log, path, value)
 type Batch struct {
 	From    Sender
 	Entries []transport.TreeEntry
-	// Joining is set for the first tree of a node that joins. It needs no proofs, because the keys come with it.
+	// Joining is set for the first tree of a node that joins. It needs no signatures, because the keys come with it.
 	Joining bool
 }
 
@@ -92,7 +93,7 @@ type Result struct {
 	// Ahead is the newest stamp of a link about the primary that is too far in the future for the clock of this node;
 	// 0: there is none.
 	Ahead symlinktree.Stamp
-	// Refused are the new entries that the sender may not write, or has not proven.
+	// Refused are the new entries that the sender may not write, or that lack a valid signature.
 	Refused []symlinktree.Entry
 }
 
@@ -118,7 +119,7 @@ func (m *Merger) Merge(ctx context.Context, b Batch) (result Result, err error) 
 		if !m.keepLastCopy(link) {
 			continue
 		}
-		if !limit.allows(link) || !auth.accepts(link, b.Entries[i]) { // in this order, so that no proof is kept in vain
+		if !limit.allows(link) || !auth.accepts(link, b.Entries[i]) { // in this order, so that no signature is kept in vain
 			continue
 		}
 		if link.Stamp > latest && link.designates() {

@@ -153,7 +153,7 @@ var policy = []struct {
 	{situation{}, []string{r0 + "todo-b/links", order(r0+"syncstatus-a", "0")}, r0 + "syncstatus-a", "4096"},
 }
 
-// order returns the value of a link that orders another one.
+// order returns the value of a link that requests another one.
 func order(path, value string) string {
 	_, text := schema.LinkOrder.Of("r0", "a").To([]schema.LinkValue{{Path: path, Value: value}})
 	return text

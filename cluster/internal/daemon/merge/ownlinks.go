@@ -16,8 +16,8 @@ import (
 // writer took the node for dead, or made a mistake. Nodes of older releases also write tombstones for links that a
 // cleanup job removes. A tombstone from a time when this node was unreachable is accepted.
 
-// keptLinks are the links of resources that this node has set again after it refused a tombstone. The order to delete a
-// whole resource can arrive after the tombstones of its links. It then deletes these links, too.
+// keptLinks are the links of resources that this node has set again after it refused a tombstone. The request to delete
+// a whole resource can arrive after the tombstones of its links. It then deletes these links, too.
 type keptLinks struct {
 	mu sync.Mutex
 	of map[symlinktree.Resource]*keptMember
@@ -44,7 +44,7 @@ func (k *keptLinks) add(r symlinktree.Resource, joined symlinktree.Stamp, path s
 	}
 }
 
-// take removes and returns the links of r that an order with that stamp deletes.
+// take removes and returns the links of r that a request with that stamp deletes.
 func (k *keptLinks) take(r symlinktree.Resource, order symlinktree.Stamp) []string {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -56,8 +56,8 @@ func (k *keptLinks) take(r symlinktree.Resource, order symlinktree.Stamp) []stri
 	return m.paths
 }
 
-// mergeFirst merges the key of a node before its proofs are checked, and the order to delete a whole resource before the
-// tombstones of its links.
+// mergeFirst merges the key of a node before its signatures are checked, and the request to delete a whole resource
+// before the tombstones of its links.
 func (m *Merger) mergeFirst(order *incoming) {
 	if order.IsDeleted() {
 		return
@@ -73,7 +73,8 @@ func (m *Merger) mergeFirst(order *incoming) {
 	}
 }
 
-// deletesResource reports whether an entry is the order to delete the resource that this node has, and not an earlier one.
+// deletesResource reports whether an entry is the request to delete the resource that this node has, and not an earlier
+// one.
 func (m *Merger) deletesResource(link *incoming) bool {
 	if link.IsDeleted() || link.at.Row != schema.Deleted.Row {
 		return false
@@ -82,7 +83,7 @@ func (m *Merger) deletesResource(link *incoming) bool {
 	return !membership.Outlives(m.tree, r, m.cfg.Node, schema.Deleted.Of(r).Parse(link.Value).V)
 }
 
-// keepName gives a peer whose root was emptied under its marsd the present uuid back.
+// keepName restores the current uuid for a peer whose root was emptied while its marsd was running.
 func (m *Merger) keepName(link *incoming) bool {
 	named := func(e symlinktree.Entry) bool {
 		return e.Value != "" && e.Value != symlinktree.AnyUUID && !e.IsDeleted()

@@ -15,10 +15,10 @@ import (
 	"mars/symlinktree"
 )
 
-// The position of the disk is that of the replay link in the root of this node, which is as old as the disk. Peers have a newer
-// link if machine and disk were restored from a snapshot, or if a power cut came before the link was durable. Their
-// position is not taken over, because the log between the two would never be replayed. If only the tree was restored,
-// the disk can have everything up to their position, so the replica is consistent only after that.
+// The position of the disk is that of the replay link in the root of this node, which is as old as the disk. Peers have
+// a newer link if machine and disk were restored from a snapshot, or if a power cut came before the link was durable.
+// Their position is not adopted, because the log between the two would never be replayed. If only the tree was
+// restored, the disk can have everything up to their position, so the replica is consistent only after that.
 
 // restored are positions of this node's replicas that peers have and the logs here do not reach. The zero value is
 // ready.
@@ -70,7 +70,7 @@ func (m *Merger) noteRestored(r symlinktree.Resource, remembered string) error {
 		return err
 	}
 	m.log.Warn("other nodes remember a newer position of this replica: it was restored from an older state, "+
-		"and is consistent when it has got there again",
+		"and is inconsistent until replay reaches that position again",
 		logkey.Resource, string(r), logkey.Pos, in.Pos.String(), "remembered", remembered)
 	m.restored.mu.Lock()
 	if m.restored.at == nil {

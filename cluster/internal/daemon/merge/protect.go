@@ -10,10 +10,11 @@ import (
 	"mars/symlinktree"
 )
 
-// A member that protects its past stays a node and a member in its own tree, whatever other nodes delete: without its disk it
-// could not open its snapshots. It does not set the links again, so the other nodes go on without it.
+// A member that protects its recovery window stays a node and a member in its own tree, whatever other nodes delete:
+// without its disk it could not open its snapshots. It does not set the links again, so the other nodes go on without
+// it.
 
-// keptWhileProtected are the traits of the links that a replica needs, and of the order to delete its resource.
+// keptWhileProtected are the traits of the links that a replica needs, and of the request to delete its resource.
 const keptWhileProtected = schema.KeptWhileOpen | schema.KeptWhilePrimary | schema.Authored | schema.MergedFirst
 
 func (m *Merger) protects(r symlinktree.Resource) bool {
@@ -32,7 +33,7 @@ func (m *Merger) isProtected(at schema.Place) bool {
 }
 
 // keepProtected refuses an entry that would take a protected replica away. The entry is fetched again, so it takes
-// effect when the protection has ended.
+// effect when the protection is lifted.
 func (m *Merger) keepProtected(link *incoming) bool {
 	_, live := m.tree.Get(link.Path)
 	deletesLink := link.IsDeleted() && live
@@ -53,7 +54,7 @@ func (m *Merger) keepProtected(link *incoming) bool {
 }
 
 // keepLastCopy refuses the links of a new resource while this node protects a deleted one of that name. Their size and
-// logs do not belong to its replica. The orders for its pool arrive, so that it can answer them.
+// logs do not belong to its replica. The requests for its pool arrive, so that it can answer them.
 func (m *Merger) keepLastCopy(link *incoming) bool {
 	if link.at.Res == "" || link.IsDeleted() || link.at.Row == schema.Release.Row || !trust.KeepsDeleted(m.tree, link.at.Res, m.cfg.Node) {
 		return true

@@ -1,4 +1,5 @@
-// Package owned gives a component of a resource the right to write single links, so that it does not need the tree.
+// Package owned gives a component of a resource the right to write single links. The component then needs no access to
+// the tree, and cannot change other links.
 package owned
 
 import (

@@ -33,7 +33,7 @@ func (d *differences) forget() {
 	d.rights, d.fetched = [2][16]byte{}, nil
 }
 
-// dirsToFetch returns the directories that can have new links at the peer, or proofs that this node lacks. root and
+// dirsToFetch returns the directories that can have new links at the peer, or signatures that this node lacks. root and
 // theirs are the digests of the peer.
 func (d *differences) dirsToFetch(s *Set, gap bool, root [16]byte, theirs map[string][16]byte) (list []string) {
 	links := s.tree.Snapshot()
@@ -84,8 +84,9 @@ func with[V any](m map[string]V, key string, value V) map[string]V {
 	return m
 }
 
-// isSuspect reports whether a refused entry is a sign of a forgery. A peer can have lost the proof of a link, and cannot
-// get it again while the author is down. The last heartbeat before a change of the key has a proof by the old one.
+// isSuspect reports whether a refused entry points to a forgery. Not each one does: a peer may have lost the signature
+// of a link, and cannot get it again while the author is down. And the last heartbeat before a change of the key is
+// signed with the old key.
 func (s *Set) isSuspect(e symlinktree.Entry) bool {
 	author := trust.Author(e, schema.Find(e.Path))
 	if schema.Time.Row.Matches(e.Path) {

@@ -17,7 +17,7 @@ import (
 )
 
 func (p *peer) antiEntropy(ctx context.Context, cancel context.CancelCauseFunc) {
-	// The sessions of nodes that start together must not all compare at the same moment.
+	// The sessions of nodes that start together must not all compare at the same time.
 	tick := time.NewTicker(local.Scatter(p.set.cfg.AntiEntropy * 2 / 3))
 	defer tick.Stop()
 	for {
@@ -178,7 +178,7 @@ func (s *Set) merge(ctx context.Context, b merge.Batch) (merge.Result, error) {
 	from := b.From.Name()
 	got, err := s.merger.Merge(ctx, b)
 	if i := slices.IndexFunc(got.Refused, func(e symlinktree.Entry) bool { return !schema.Time.Row.Matches(e.Path) }); i >= 0 {
-		s.quiet.Warn("authority "+from, "ignoring links that the peer may not write, or has not proven",
+		s.quiet.Warn("authority "+from, "ignoring links that the peer may not write, or that lack a valid signature",
 			logkey.Peer, from, "count", len(got.Refused), logkey.Path, got.Refused[i].Path)
 	}
 	if err == nil || ctx.Err() != nil {

@@ -108,7 +108,7 @@ func (s *Set) TreeDirs(_ context.Context, peer string, dirs []string) ([]transpo
 	return s.toWire(peer, list), nil
 }
 
-// toWire returns the entries that a peer may see and would take from this node, with their proofs.
+// toWire returns the entries that a peer may see and would take from this node, with their signatures.
 func (s *Set) toWire(peer string, list []symlinktree.Entry) []transport.TreeEntry {
 	links := s.tree.Snapshot()
 	node := s.cfg.Node

@@ -103,8 +103,8 @@ func (s *Set) follow(ctx context.Context, resourcePeers map[string]bool) (left [
 	return left
 }
 
-// resourcePeers returns the members and openers of the resources of this node; nil in a small cluster, where all peers are
-// followed.
+// resourcePeers returns the members and diskless clients of the resources of this node; nil in a small cluster, where
+// all peers are followed.
 func (s *Set) resourcePeers() map[string]bool {
 	if s.count() <= FullMesh {
 		return nil
@@ -122,7 +122,7 @@ func (s *Set) resourcePeers() map[string]bool {
 	return members
 }
 
-// visitSilent starts sessions with peers that have been silent for AliveWindow, because perhaps only this node can
+// visitSilent starts sessions with peers that have been unreachable for AliveWindow, because perhaps only this node can
 // reach them: with all that have greeted this node, and with one of the others at random. mu is held.
 func (s *Set) visitSilent(ctx context.Context, list []*peer) {
 	if time.Since(s.visited) < s.cfg.RetryMax {

@@ -9,8 +9,8 @@ import (
 	"mars/internal/sys/wait"
 )
 
-// DrainTimeout is how long a stopping node waits until its last changes are sent. Without them other nodes would
-// notice only its silence, and a command that asks all peers for changes would wait half of AliveWindow for it.
+// DrainTimeout is how long a stopping node waits until its last changes are sent. Without them other nodes would notice
+// only that it is unreachable, and a command that asks all peers for changes would wait half of AliveWindow for it.
 const DrainTimeout = 300 * time.Millisecond
 
 // followers are the peers that follow the change feed of this node. The zero value is ready.

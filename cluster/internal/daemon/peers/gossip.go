@@ -60,7 +60,7 @@ func (s *Set) gossip(ctx context.Context) (again bool) {
 	for {
 		select {
 		case <-ctx.Done():
-			if !s.cfg.HandsOver() { // the next marsd takes its place at once
+			if !s.cfg.HandsOver() { // the next marsd replaces it at once
 				g.Leave(LeaveTimeout)
 			}
 			return false

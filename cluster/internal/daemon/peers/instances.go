@@ -55,7 +55,7 @@ type contact struct {
 	answers uint64    // epoch of the instance with which this node has a session now; 0: none
 }
 
-// greet answers a greeting. A waiting instance is admitted if the other one does not greet within patience.
+// greet answers a greeting. A waiting instance is admitted if the other one does not greet within the timeout.
 func (l *instances) greet(in instance, c contact, now time.Time, timeout time.Duration) admission {
 	switch {
 	case l.refused[in.epoch]:
@@ -187,7 +187,7 @@ func (s *Set) admit(peer string, in transport.Hello) error {
 			"%w: another machine runs as node %s, and that one stays. Switch this one off, or give it a name of its own",
 			transport.ErrDuplicate, peer)
 	case instanceWaits:
-		return fmt.Errorf("%w: a marsd was connected as node %s a moment ago", transport.ErrContested, peer)
+		return fmt.Errorf("%w: a marsd was connected as node %s until just now", transport.ErrContested, peer)
 	}
 	return nil
 }
@@ -196,7 +196,7 @@ func (s *Set) admit(peer string, in transport.Hello) error {
 const duplicateReportWindows = 10
 
 func (s *Set) reportDuplicate(peer, addr string) {
-	s.log.Error("two machines run under one node name; the second one is sent away", logkey.Peer, peer, logkey.Addr, addr)
+	s.log.Error("two machines run under one node name; the second one is told to stop", logkey.Peer, peer, logkey.Addr, addr)
 	key := message.KeyDuplicate + peer
 	s.messages.Say(key, fmt.Sprintf("two machines run as node %s; one of them was told to stop. "+
 		"Switch it off, or give it a name of its own (--node); writes that it acknowledged are on its disk only", peer))

@@ -49,7 +49,7 @@ func (p *peer) heardWithin(age time.Duration) bool {
 	return !p.lastNews.IsZero() && time.Since(p.lastNews) <= age
 }
 
-// sendsHeartbeats reports whether a node is a peer that is not silent.
+// sendsHeartbeats reports whether a node is a peer whose heartbeats arrive.
 func (s *Set) sendsHeartbeats(name string) bool {
 	p := s.get(name)
 	return p != nil && p.heardWithin(silentBeats*s.cfg.Heartbeat)
@@ -60,7 +60,7 @@ func (s *Set) sendsHeartbeats(name string) bool {
 func (s *Set) Alive() map[string]bool { return s.HeardWithin(s.cfg.AliveWindow) }
 
 // Awaited returns which peers may still act on an older designation: those that are alive and were not stopped. Once
-// the designation is settled, a peer that sends heartbeats has had time to process it. A silent one may not have
+// the designation is settled, a peer that sends heartbeats has had time to process it. An unreachable one may not have
 // received it.
 func (s *Set) Awaited(alive map[string]bool, settled bool) map[string]bool {
 	out := make(map[string]bool, len(alive))
@@ -71,7 +71,7 @@ func (s *Set) Awaited(alive map[string]bool, settled bool) map[string]bool {
 	return out
 }
 
-// silentBeats is after how many heartbeats without contact a peer counts as silent.
+// silentBeats is the number of missed heartbeats after which a peer counts as unreachable.
 const silentBeats = 3
 
 // FirstContactDone reports whether this node has exchanged trees with every member since it started, or need not wait
@@ -107,10 +107,10 @@ func (c *Config) firstContact() time.Duration {
 	return max(c.FirstContact, ContactRetries*c.RetryMax)
 }
 
-// PendingMember returns a member that has greeted this node, but whose changes from before are not here yet; "" if
-// there is none. It has asked this node already, so it can have become primary without this node's tree telling so. For
-// last, the last known primary, this node waits without a limit, for others during FirstContact. It also waits for a
-// connected member whose links it could not store.
+// PendingMember returns a member that has greeted this node, but whose earlier changes have not arrived yet; "" if
+// there is none. That member has already asked this node, so it may have become primary although this node's tree does
+// not say so. This node waits without a limit for last, the last known primary, and during FirstContact for the others.
+// It also waits for a connected member whose links it could not store.
 func (s *Set) PendingMember(members []string, last string) string {
 	for _, m := range members {
 		p := s.get(m)

@@ -48,7 +48,7 @@ func TestSharedHeartbeats(t *testing.T) {
 	}
 }
 
-// A starting node waits longer for a member that has answered than for a silent one, but not forever.
+// A starting node waits longer for a member that has answered than for an unreachable one, but not forever.
 func TestFirstContactDone(t *testing.T) {
 	for _, c := range []struct {
 		name     string
@@ -79,8 +79,8 @@ func TestFirstContactDone(t *testing.T) {
 	}
 }
 
-// A new primary waits for a member whose links about the role were refused, as long as that member is reachable. An
-// exchange that began before the refusal does not clear it.
+// A new primary waits for a member whose links about the primary role were refused, as long as that member is
+// reachable. An exchange that began before the refusal does not clear it.
 func TestRefused(t *testing.T) {
 	s := newSet(t, "c")
 	p := s.get("c")

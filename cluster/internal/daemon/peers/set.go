@@ -47,8 +47,8 @@ type Config struct {
 	Duplicate    func(error)                   // stops the node, because another machine runs under its name
 }
 
-// Set is the peers of a node: all other nodes of its cluster. Call Attach and NewServer before Start; until then
-// it has no peers.
+// Set keeps a node in contact with all other nodes of its cluster, and tracks which of them are alive. Call Attach and
+// NewServer before Start; until then it has no peers.
 type Set struct {
 	cfg           Config
 	log           *slog.Logger
@@ -71,7 +71,7 @@ type Set struct {
 
 	mu           sync.Mutex // also guards the sessions of the peers
 	known        map[string]*peer
-	visited      time.Time // when visitSilent last looked for silent ones
+	visited      time.Time // when visitSilent last looked for unreachable peers
 	uncompressed bool      // peers are asked not to compress frames
 }
 
@@ -81,8 +81,8 @@ func New(cfg Config) *Set {
 		heartbeatPhase: rand.IntN(1 << 16), secretsChanged: make(chan struct{}, 1)}
 }
 
-// Attach sets the tree of the node, the merger through which the links of peers get into it, their proofs, and the gate
-// that admits peers.
+// Attach sets the tree of the node, the merger through which the links of peers get into it, their signatures, and the
+// authenticator that admits peers.
 func (s *Set) Attach(tree *symlinktree.Tree, merger *merge.Merger, signatures *signing.Keeper, g *auth.Authenticator) {
 	s.tree = tree
 	s.merger = merger
@@ -118,7 +118,7 @@ func (s *Set) all() []*peer {
 	return s.byName()
 }
 
-// byName is all with mu held.
+// byName returns the peers sorted by name. mu is held.
 func (s *Set) byName() []*peer {
 	return slices.SortedFunc(maps.Values(s.known), func(a, b *peer) int { return strings.Compare(a.name, b.name) })
 }

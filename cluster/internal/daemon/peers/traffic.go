@@ -70,7 +70,7 @@ func (s *Set) UsedCompression() int64 {
 	return 0
 }
 
-// Sent returns how much of logs and syncs this marsd has sent.
+// Sent returns how much log and resync data this marsd has sent.
 func (s *Set) Sent() schema.SentBytes {
 	log, sync := s.server.Sent(transport.ClassLog), s.server.Sent(transport.ClassSync)
 	return schema.SentBytes{Content: log.Content + sync.Content, Line: log.Wire + sync.Wire}

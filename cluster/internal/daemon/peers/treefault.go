@@ -14,9 +14,9 @@ import (
 	"mars/symlinktree"
 )
 
-// A node that cannot write its tree still runs, and can serve devices. If it were silent, its peers would take it for
-// dead. So it sends them its heartbeat and the cause from memory. It cannot store their links either, and fetches
-// these again after the repair.
+// A node that cannot write its tree still runs, and can serve devices. If it sent no heartbeats, its peers would
+// consider it dead. So it sends them its heartbeat and the cause from memory. It cannot store their links either, and
+// fetches these again after the repair.
 
 // unwritten has the links that this node sends to its peers although it cannot write them. The zero value is ready.
 type unwritten struct {
@@ -87,7 +87,7 @@ func (u *unwritten) next() <-chan struct{} {
 	return u.sent
 }
 
-// NoteTreeFault takes the place of a heartbeat that could not be written.
+// NoteTreeFault sends a heartbeat from memory, with the cause, when the heartbeat could not be written.
 func (s *Set) NoteTreeFault(err error) {
 	cause := treefault.Describe(s.cfg.FS, s.tree.Root(), err)
 	cause.Reason = cause.Reason.With(message.Fences, "1")

@@ -49,7 +49,7 @@ func (a *applier) write(want []byte, addr int64) error {
 	})(addr, int64(len(want)))
 }
 
-// writePiece is write within one volume.
+// writePiece logs the differing blocks of a piece that lies within one volume.
 func (a *applier) writePiece(want []byte, off int64) error {
 	have := a.have[:len(want)]
 	readable := a.eng.ReadAt(have, off) == nil // the write repairs a bad sector

@@ -13,7 +13,8 @@ import (
 	"mars/internal/storage/snapshot"
 )
 
-// A moment can lack blocks. A rewind leaves their present content alone, and a clone has them as lost ranges.
+// A recovery point can lack blocks. A rollback leaves the current content of these blocks alone, and a clone gets them
+// as bad blocks.
 
 // namedRanges is how many ranges a message names.
 const namedRanges = 4
@@ -22,9 +23,10 @@ func firstSpans(ranges extent.Ranges) schema.Spans {
 	return schema.Spans(ranges[:min(len(ranges), namedRanges)])
 }
 
-// lackError returns why a rewind to a moment that lacks ranges needs --force. other is a further risk, or nil.
+// lackError returns why a rollback to a recovery point that lacks ranges needs --force. other is a further risk, or
+// nil.
 func (p *Controller) lackError(lacking extent.Ranges, other error) error {
-	text := fmt.Sprintf("%s lacks %d bytes of that moment, first %v; they keep their present content (--force accepts that)",
+	text := fmt.Sprintf("%s lacks %d bytes of that point in time, first %v; they keep their present content (--force accepts that)",
 		p.r.Node, lacking.Bytes(), firstSpans(lacking))
 	if other != nil {
 		return job.NeedsForce.Errorf("%s; %w", text, other)
@@ -32,25 +34,25 @@ func (p *Controller) lackError(lacking extent.Ranges, other error) error {
 	return job.NeedsForce.Errorf("%s", text)
 }
 
-// leftOut returns the ranges of a moment that a rewind does not write, and logs them. Without force there are none, so the
-// rewind fails at a block that the moment lacks.
+// leftOut returns the ranges of a recovery point that a rollback does not write, and logs them. Without force there are
+// none, so the rollback fails at a block that the recovery point lacks.
 func (p *Controller) leftOut(ctx context.Context, snap *snapshot.Snapshot, force bool) (extent.Ranges, error) {
 	if !force {
 		return nil, nil
 	}
 	lacking, err := snapshot.Lacking(ctx, snap)
 	for _, r := range lacking {
-		p.r.Log.Error("a rewind or its undo leaves a range as it is, because its earlier content is lost", "offset", r.Off, "bytes", r.Len)
+		p.r.Log.Error("a rollback or its undo leaves a range as it is, because its earlier content is lost", "offset", r.Off, "bytes", r.Len)
 	}
 	return lacking, err
 }
 
-// noteIncompleteUndo orders the warning of ReportUndo, if an undo leaves ranges out.
+// noteIncompleteUndo triggers the warning of ReportUndo, if an undo leaves ranges out.
 func (p *Controller) noteIncompleteUndo(leftOut extent.Ranges) {
 	if len(leftOut) == 0 {
 		return
 	}
-	text := fmt.Sprintf("the undo of a rewind of %s has left out %d lost bytes, first %v, so reads can return outdated content there; "+
+	text := fmt.Sprintf("the undo of a rollback of %s has left out %d lost bytes, first %v, so reads can return outdated content there; "+
 		"restore their files, and then run on %s: marsadm clear-disk-error %s",
 		p.r.Res, leftOut.Bytes(), firstSpans(leftOut), p.r.Node, p.r.Res)
 	p.undoWarning.Store(&text)

@@ -30,7 +30,7 @@ import (
 
 // Config connects a Controller with its node.
 type Config struct {
-	// BeforeRewind is called before a rewind changes the content. An error ends the rewind.
+	// BeforeRewind is called before a rollback changes the content. An error cancels the rollback.
 	BeforeRewind func() error
 	// ScrubSums checks the source of a clone. It may be nil.
 	ScrubSums *scrubsums.Store
@@ -60,10 +60,11 @@ type Config struct {
 	ReadRate func() int64
 
 	Poll    time.Duration // between two attempts, and between two updates of a status link
-	Timeout time.Duration // how long a rewind waits for a member that makes no progress
+	Timeout time.Duration // how long a rollback waits for a member that makes no progress
 }
 
-// Controller controls the past of one resource. Its methods can be called from any goroutine.
+// Controller runs point-in-time recovery for one resource: retention, restore points, rollbacks, clones and transfers.
+// Its methods can be called from any goroutine.
 type Controller struct {
 	r        *local.Replica
 	cfg      Config
@@ -82,7 +83,7 @@ type Controller struct {
 	undoWarning atomic.Pointer[string] // nil: there is none that the tree lacks
 }
 
-// New returns the Controller of a resource. Close has to follow.
+// New returns the Controller of a resource. The caller must call Close.
 func New(r *local.Replica, cfg Config) *Controller {
 	p := &Controller{r: r, cfg: cfg, store: snapshot.RecoveryWindowOf(cfg.Store)}
 	p.ctx, p.stop = context.WithCancel(context.Background())
@@ -128,7 +129,7 @@ func (p *Controller) engine() (*device.Engine, error) {
 	return nil, job.NotReady.Wrap(snapshot.ErrDetached)
 }
 
-// ConsistentEngine is engine for a disk that has to be consistent.
+// ConsistentEngine returns the engine, or an error if the disk is closed or inconsistent.
 func (p *Controller) ConsistentEngine() (*device.Engine, error) {
 	if order, incomplete := schema.CloneOf(p.r.Tree, p.r.Res); incomplete {
 		return nil, job.NotReady.Errorf("it is %s", order.Describe())
@@ -142,7 +143,7 @@ func (p *Controller) ConsistentEngine() (*device.Engine, error) {
 	return p.engine()
 }
 
-// Open takes the snapshot of a past moment.
+// Open takes a snapshot of an earlier point in time.
 func (p *Controller) Open(ctx context.Context, spec snapshot.Spec, pointInTime string) (*snapshot.Snapshot, error) {
 	if m, ok := schema.ParseSnapshotPointInTime(pointInTime); ok {
 		return p.reopen(ctx, spec, m)
@@ -162,7 +163,7 @@ func (p *Controller) Open(ctx context.Context, spec snapshot.Spec, pointInTime s
 	return p.open(ctx, spec, m)
 }
 
-// reopen is Open for the moment of a snapshot of this node.
+// reopen takes a new snapshot with the content of an existing snapshot of this node.
 func (p *Controller) reopen(ctx context.Context, spec snapshot.Spec, m schema.SnapshotPointInTime) (*snapshot.Snapshot, error) {
 	from, err := p.userSnapshot(m.Name)
 	if err != nil {
@@ -174,19 +175,19 @@ func (p *Controller) reopen(ctx context.Context, spec snapshot.Spec, m schema.Sn
 	return p.store.Reopen(ctx, spec, from)
 }
 
-// userSnapshot returns a snapshot that a user has taken, if that is one moment.
+// userSnapshot returns a snapshot that a user has taken, unless it mixes two points in time.
 func (p *Controller) userSnapshot(name string) (*snapshot.Snapshot, error) {
 	snap := p.cfg.Store.Get(name)
 	switch {
 	case snap == nil || snapshot.IsInternal(name):
 		return nil, fmt.Errorf("the snapshot %s was deleted", name)
 	case snapshot.InsideRewind(snap):
-		return nil, fmt.Errorf("the snapshot %s was taken during a rewind, so it is a mixture of two moments", name)
+		return nil, fmt.Errorf("the snapshot %s was taken during a rollback, so it mixes two points in time", name)
 	}
 	return snap, nil
 }
 
-// open is Open for a moment up to which this member is known to have every write.
+// open takes the snapshot of a point in time up to which this member is known to have every write.
 func (p *Controller) open(ctx context.Context, spec snapshot.Spec, m timeline.PointInTime) (*snapshot.Snapshot, error) {
 	eng, err := p.engine()
 	if err != nil {
@@ -210,7 +211,7 @@ func (p *Controller) open(ctx context.Context, spec snapshot.Spec, m timeline.Po
 	return p.store.Open(ctx, spec, m)
 }
 
-// Jobs returns the handlers of the jobs about the past.
+// Jobs returns the handlers of the jobs of point-in-time recovery.
 func (p *Controller) Jobs() job.Handlers {
 	return job.Handlers{
 		job.RestorePoint.Handler(p.setRestorePoint),

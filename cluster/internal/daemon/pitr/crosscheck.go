@@ -23,14 +23,15 @@ import (
 	"mars/logfile"
 )
 
-// A past has what the disk of its member had, including corruption that was overwritten before a verify could find it.
-// So the other members that have the moment are witnesses: each sends a digest of what the rewind would write.
+// A recovery window holds whatever the disk of its member held, including corruption that was overwritten before a
+// scrub could find it. So a rollback is cross-checked: each other member that has the recovery point sends a digest of
+// what the rollback would write.
 
-// crossCheckPolls is how long a witness may take to replay the log, in multiples of Config.Poll.
+// crossCheckPolls is how long a cross-checking member may take to replay the log, in multiples of Config.Poll.
 const crossCheckPolls = 3
 
 // digestOf returns a digest of the blocks in which a snapshot differs from the device. It does not depend on when the
-// member has taken its points.
+// member has taken its base snapshots.
 func (p *Controller) digestOf(ctx context.Context, eng *device.Engine, snap *snapshot.Snapshot) (string, error) {
 	sum := sha256.New()
 	then := make([]byte, pieceSize)
@@ -63,7 +64,7 @@ func (p *Controller) digestOf(ctx context.Context, eng *device.Engine, snap *sna
 // sectorSize is the unit of a digest, in bytes. Holes can begin at any sector.
 const sectorSize = 512
 
-// crossCheckers returns the members whose past can confirm a moment now.
+// crossCheckers returns the members whose recovery window can confirm a recovery point now.
 func (w *rewinder) crossCheckers(source string, at logfile.Position) []string {
 	s, r := w.r.Links(), w.r.Res
 	faked := func(m string) bool { return schema.Faked.Of(r, m).Get(s).All } // then the blocks that were never written can differ
@@ -79,8 +80,8 @@ func (w *rewinder) crossCheckers(source string, at logfile.Position) []string {
 	})
 }
 
-// confirm compares the source of a rewind with the witnesses, while the device is closed. It returns the rewind from a
-// member of their majority. If they differ without a majority, only force keeps the source.
+// confirm cross-checks the source of a rollback with the other members, while the device is closed. It returns the
+// rollback from a member of the majority. If the members differ and there is no majority, only force keeps the source.
 func (w *rewinder) confirm(ctx context.Context, pointInTime string, planned schema.RewindResult, force bool) (schema.RewindResult, error) {
 	at, err := logfile.ParsePosition(planned.At)
 	since, sinceErr := logfile.ParsePosition(planned.Before)
@@ -95,14 +96,14 @@ func (w *rewinder) confirm(ctx context.Context, pointInTime string, planned sche
 			var err error
 			q := query{PointInTime: pointInTimeOn(m, pointInTime, planned.At), Since: since, Force: true, Digest: true}
 			if answers[i], _, err = w.askAmount(ctx, m, q); err != nil {
-				w.r.Log.Info("a member cannot confirm the moment of a rewind", logkey.Peer, m, logkey.Err, err)
+				w.r.Log.Info("a member cannot confirm the recovery point of a rollback", logkey.Peer, m, logkey.Err, err)
 			}
 		})
 	}
 	wg.Wait()
 	chosen, err := chooseSource(planned, answers)
 	if err != nil || chosen.Source != planned.Source {
-		w.r.Log.Error("the pasts of the members differ", "at", planned.At, "source", chosen.Source)
+		w.r.Log.Error("the members have different data for the recovery point", "at", planned.At, "source", chosen.Source)
 	}
 	if err == nil && chosen.Risk != "" {
 		err = errors.New(chosen.Risk)
@@ -137,7 +138,7 @@ func chooseSource(planned schema.RewindResult, answers []schema.RewindResult) (s
 			return a, nil
 		}
 	}
-	return planned, fmt.Errorf("the pasts of %s differ at that moment, and no majority tells which one is right; "+
-		"check them with marsadm snapshot --at, and run marsadm down on the wrong member for the rewind. --force takes that of %s",
+	return planned, fmt.Errorf("%s have different data for that point in time, and no majority tells which one is right; "+
+		"check them with marsadm snapshot --at, and run marsadm down on the wrong member for the rollback. --force uses the data of %s",
 		strings.Join(names, " and "), planned.Source)
 }

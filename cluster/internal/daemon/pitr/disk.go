@@ -17,7 +17,7 @@ func (p *Controller) drain(ctx context.Context, eng *device.Engine) error {
 	return snapshots.AwaitDisk(ctx, p.r, eng, func() error { return eng.WriteBack(ctx) })
 }
 
-// awaitWriteBack is writeBack for a command.
+// awaitWriteBack writes the log to the disk for a command, and waits while the disk hangs.
 func (p *Controller) awaitWriteBack(ctx context.Context, eng *device.Engine) (at logfile.Position, err error) {
 	err = snapshots.AwaitDisk(ctx, p.r, eng, func() (err error) {
 		at, err = writeBack(ctx, eng)
@@ -26,7 +26,7 @@ func (p *Controller) awaitWriteBack(ctx context.Context, eng *device.Engine) (at
 	return at, err
 }
 
-// awaitPosition is Position for a command.
+// awaitPosition returns the Position for a command, and waits while the disk hangs.
 func (p *Controller) awaitPosition(ctx context.Context) (at logfile.Position, err error) {
 	err = snapshots.AwaitDisk(ctx, p.r, p.r.Engine(), func() (err error) {
 		at, err = p.Position(ctx)

@@ -1,22 +1,24 @@
-// Package pitr is the control path of the past of one resource on one node. It applies the retention that the
-// administrator has set, serves past content to a primary, rewinds, and transfers the past in a move. Package snapshot
-// keeps the data.
+// Package pitr controls point-in-time recovery for one resource on one node. It applies the retention that the
+// administrator has set, serves earlier content to a primary, carries out rollbacks, and transfers the recovery window
+// in a move. Package snapshot stores the data.
 //
 // # Guarantees
 //
-//   - Only a link that is not replicated shortens the retention, and only a request on this node deletes a mark here.
-//   - A primary exports no device while its disk is inside a rewind. It undoes a rewind that was interrupted, also one
-//     of another primary, and needs no other member for that.
-//   - A rewind covers all volumes that existed at its moment. It writes neither to later volumes nor to removed ones.
-//   - A rewind and a transfer continue after a network outage of up to an hour, and report that they wait.
-//   - A rewind reports success when a FLUSH after it would.
-//   - A mark is a record in the log of the primary, if that answers.
-//   - A time opens only if this member knows that it has every write up to then.
-//   - A resource without retention and without a rewind costs no goroutine and no timer.
+//   - Only a link that is not replicated shortens the retention, and only a request on this node deletes a restore
+//     point here.
+//   - A primary exports no device while its disk is in the middle of a rollback. It undoes an interrupted rollback,
+//     even one of another primary, and needs no other member for that.
+//   - A rollback covers all volumes that existed at its recovery point. It writes neither to later volumes nor to
+//     removed ones.
+//   - A rollback and a transfer continue after a network outage of up to an hour, and report that they are waiting.
+//   - A rollback reports success when a FLUSH after it would.
+//   - A restore point is a record in the log of the primary, if the primary is reachable.
+//   - A point in time can be opened only if this member knows that it has every write up to then.
+//   - A resource without retention and without a rollback costs no goroutine and no timer.
 //
 // # Non-guarantees
 //
-//   - A member that was not consistent when a rewind began, or has lost its snapshots since, cannot undo it. As a
-//     primary it waits for the administrator.
-//   - A member of an older release exports its device also inside a rewind.
+//   - A member that was inconsistent when a rollback began, or has lost its snapshots since, cannot undo the rollback.
+//     As a primary it waits for the administrator.
+//   - A member of an older release exports its device even in the middle of a rollback.
 package pitr

@@ -26,7 +26,7 @@ var errOtherFill = errors.New("another command has taken the copy over, or has d
 func (p *Controller) fill(ctx context.Context, token string, report func(string)) (result job.Filled, err error) {
 	f := filler{Controller: p, token: token, report: report}
 	begin := time.Now()
-	err = p.rewinder.await(ctx, func() (bool, error) { // the request can overtake its order
+	err = p.rewinder.await(ctx, func() (bool, error) { // the job can arrive before the link that requests the fill
 		if err := f.checkOrder(); err == nil || time.Since(begin) > p.cfg.Timeout {
 			return true, err
 		}
@@ -51,7 +51,8 @@ func (p *Controller) fill(ctx context.Context, token string, report func(string)
 	return result, awaitConfirmed(ctx, eng, "the copy")
 }
 
-// skipCopy interrupts the timeline of a resource that has become an incomplete clone. A part of a copy is no moment.
+// skipCopy interrupts the timeline of a resource that has become an incomplete clone. A partial copy is not a recovery
+// point.
 func (p *Controller) skipCopy() error {
 	if _, incomplete := schema.CloneOf(p.r.Tree, p.r.Res); !incomplete {
 		return nil

@@ -112,7 +112,7 @@ func (t feedTarget) each(name string, off, length int64, visit func(volume.Piece
 	return nil
 }
 
-// Read gives zeroes for a piece in which an earlier attempt has left a lost range, so that the restore sends it again.
+// Read gives zeroes for a piece in which an earlier attempt has left a bad block, so that the restore sends it again.
 func (t feedTarget) Read(name string, p []byte, off int64) error {
 	return t.each(name, off, int64(len(p)), func(x volume.Piece) error {
 		part := p[x.Off-off:][:x.Len]

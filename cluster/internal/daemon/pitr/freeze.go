@@ -18,19 +18,20 @@ import (
 )
 
 // marsadm consistent runs a command while the disk stays at one log position. marsadm renews its request as long as the
-// command runs, so a marsadm that was killed holds the disk for HoldLease at most. marsd changes its answer before the
-// disk changes: if the answer is the same after the command as before, the copy is good, even if marsd was restarted
-// meanwhile.
+// command runs, so a marsadm that was killed freezes the disk for HoldLease at most. marsd changes its answer before
+// the disk changes: if the answer is the same after the command as before, the copy is good, even if marsd was
+// restarted meanwhile.
 
-// freezePollInterval is how often marsd checks a request, and how often it tries to hold a disk that is not ready.
+// freezePollInterval is how often marsd checks a request, and how often it tries to freeze a disk that is not ready.
 const freezePollInterval = 100 * time.Millisecond
 
 var errFreezeDone = errors.New("the command has ended")
 
-// msgHeld is published while the disk is held.
+// msgHeld is published while the disk is frozen.
 const msgHeld = "inf-disk-held"
 
-// Freezer holds the disk of one resource for marsadm consistent. Its methods can be called from any goroutine.
+// Freezer freezes writeback to the disk of one resource, so that the command of marsadm consistent can copy the disk at
+// one log position. Its methods can be called from any goroutine.
 type Freezer struct {
 	*local.Replica
 	holding atomic.Bool
@@ -39,7 +40,7 @@ type Freezer struct {
 // Claim reports whether no request is being served. Serve has to follow then.
 func (h *Freezer) Claim() bool { return h.holding.CompareAndSwap(false, true) }
 
-// Serve serves one request until marsadm has withdrawn it, it has expired, or the disk cannot be held any longer.
+// Serve serves one request until marsadm has withdrawn it, it has expired, or the disk cannot stay frozen any longer.
 func (h *Freezer) Serve(ctx context.Context, request symlinktree.Entry) {
 	defer h.holding.Store(false)
 	token := request.Value
@@ -90,7 +91,7 @@ func (h *Freezer) watch(ctx context.Context, request symlinktree.Entry) error {
 		}
 		l.Observe(now.Stamp, time.Now())
 	}
-	return fmt.Errorf("marsadm has given no sign of life for %v", symlinktree.HoldLease)
+	return fmt.Errorf("marsadm has not renewed its request for %v", symlinktree.HoldLease)
 }
 
 // start brings the disk to a log position. While the disk is not ready it tries again, and answers with the reason.
@@ -103,7 +104,7 @@ func (h *Freezer) start(ctx context.Context, token string, ended func(error)) (*
 		case !in.Member || !in.Attach:
 			return nil, fmt.Errorf("%s is detached on %s", h.Res, h.Node)
 		case !in.Consistent():
-			return nil, fmt.Errorf("the disk of %s on %s is not consistent: its full sync has not finished", h.Res, h.Node)
+			return nil, fmt.Errorf("the disk of %s on %s is not consistent: its initial sync or resync has not finished", h.Res, h.Node)
 		case eng != nil:
 			freeze, err := eng.Hold(ctx, func(why error) {
 				h.answer(schema.HoldEnded, token, why.Error())
@@ -144,7 +145,7 @@ func (h *Freezer) answer(verdict schema.Verdict, token, text string) {
 	}
 }
 
-// EndStale answers that the hold of an earlier marsd has ended. It is called before the disk is written.
+// EndStale answers that the freeze of an earlier marsd has ended. It is called before the disk is written.
 func (h *Freezer) EndStale() {
 	if freeze := h.answerLink().Get(h.Tree); freeze.Verdict == schema.HoldStands {
 		h.answer(schema.HoldEnded, freeze.Token, "marsd was restarted")

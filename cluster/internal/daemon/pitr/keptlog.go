@@ -20,8 +20,8 @@ import (
 	"mars/logfile"
 )
 
-// The kept log has checksums and does not come from the disk. So it tells which content is right: for a repair without a
-// majority, and for the source of a rewind.
+// The retained log has checksums and does not come from the disk. So it tells which content is right: for a repair
+// without a majority, and for the source of a rollback.
 
 // writesKey is the parameter with the ranges whose last writes a primary asks for.
 const writesKey = "writes"
@@ -32,7 +32,7 @@ const (
 	maxSumsAnswer  = 48 * lastwrite.MaxBytes / lastwrite.SectorSize
 )
 
-// KeptWrites returns the last writes to ranges from the kept log of a member, when that has reached a position.
+// KeptWrites returns the last writes to ranges from the retained log of a member, when that has reached a position.
 func (p *Controller) KeptWrites(ctx context.Context, member string, ranges []extent.Range, since logfile.Position) (lastwrite.Sums, error) {
 	if member == p.r.Node {
 		return p.keptWrites(ctx, ranges, since)
@@ -78,15 +78,15 @@ func (p *Controller) keptWrites(ctx context.Context, ranges []extent.Range, sinc
 	}
 	line, sums := p.store.Timeline(), make(lastwrite.Sums)
 	if !line.Growing() {
-		return nil, errors.New("the kept log does not lead to the present")
+		return nil, errors.New("the retained log does not reach the current position")
 	}
 	return sums, line.Records(ctx, line.Points[len(line.Points)-1].End(), math.MaxInt64, sums.Collector(ranges))
 }
 
-// checkedLog is how many bytes of the log before a moment a rewind reads. The device is closed meanwhile.
+// checkedLog is how many bytes of log a rollback checks before its recovery point. The device is closed meanwhile.
 const checkedLog = 2 << 30
 
-// checkByLog returns an error if ranges of the snapshot of a moment lack their last write in the kept log.
+// checkByLog returns an error if ranges of the snapshot of a recovery point lack their last write in the retained log.
 func (p *Controller) checkByLog(ctx context.Context, snap *snapshot.Snapshot, ranges []extent.Range) error {
 	line := p.store.Timeline()
 	place, kept := line.Cut(snap.Info().At)
@@ -117,11 +117,11 @@ func (p *Controller) checkByLog(ctx context.Context, snap *snapshot.Snapshot, ra
 	}
 	err := line.Records(ctx, place, checkedLog, func(rec *logfile.Record) error { return lastwrite.Sectors(rec, ranges, compare) })
 	if err != nil { // it can have expired meanwhile
-		p.r.Log.Warn("cannot compare a moment with the kept log", logkey.Err, err)
+		p.r.Log.Warn("cannot compare a recovery point with the retained log", logkey.Err, err)
 	}
 	if err != nil || len(wrong) == 0 {
 		return nil
 	}
-	return job.NeedsForce.Errorf("the past of %s contradicts its kept log near offset %d, so its disk was corrupted there (--force accepts that)",
+	return job.NeedsForce.Errorf("the recovery point on %s contradicts the retained log near offset %d, so the disk was corrupted there (--force accepts that)",
 		p.r.Node, slices.Min(slices.Collect(maps.Keys(wrong))))
 }

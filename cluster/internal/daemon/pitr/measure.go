@@ -21,8 +21,8 @@ import (
 	"mars/transport"
 )
 
-// measure finds a member that has a moment, and returns the amount of the rewind. It takes a member whose copy has differed
-// only with force, and if no other member has the moment.
+// measure finds a member that has a recovery point, and returns how much the rollback would write. It takes a member
+// whose copy has differed only with force, and if no other member has the recovery point.
 func (w *rewinder) measure(ctx context.Context, eng *device.Engine, pointInTime string, force bool) (schema.RewindResult, error) {
 	present, err := w.awaitWriteBack(ctx, eng)
 	if err != nil {
@@ -55,15 +55,16 @@ func (w *rewinder) measure(ctx context.Context, eng *device.Engine, pointInTime 
 	if rest := append(wholeFirst(risky), wholeFirst(doubtful)...); force && len(rest) > 0 {
 		return rest[0], nil
 	}
-	return schema.RewindResult{}, job.NoPointInTime.Wrap(cmp.Or(errors.Join(reasons...), errors.New("no member keeps the past")))
+	return schema.RewindResult{}, job.NoPointInTime.Wrap(cmp.Or(errors.Join(reasons...), errors.New("no member has a recovery window")))
 }
 
-// wholeFirst sorts sources by how much of the moment they lack. Equal ones keep their order.
+// wholeFirst sorts sources by how much of the recovery point they lack. Equal ones keep their order.
 func wholeFirst(sources []schema.RewindResult) []schema.RewindResult {
 	return slices.SortedStableFunc(slices.Values(sources), func(a, b schema.RewindResult) int { return cmp.Compare(a.Lacking, b.Lacking) })
 }
 
-// pointInTimeOn returns how a member finds a moment whose position is known: by its snapshot, or else by that position.
+// pointInTimeOn returns how a member finds a recovery point whose position is known: by its snapshot, or else by that
+// position.
 func pointInTimeOn(member, pointInTime, at string) string {
 	if m, ok := schema.ParseSnapshotPointInTime(pointInTime); ok && m.Host == member {
 		return pointInTime
@@ -71,7 +72,7 @@ func pointInTimeOn(member, pointInTime, at string) string {
 	return at
 }
 
-// askAmount returns the amount of a rewind from a member, and the position of its moment.
+// askAmount asks a member how much a rollback would write, and for the position of its recovery point.
 func (w *rewinder) askAmount(ctx context.Context, member string, q query) (result schema.RewindResult, at logfile.Position, err error) {
 	var answer bytes.Buffer
 	if err := w.ask(ctx, member, q, LimitedWriter(&answer, blockSize)); err != nil {
@@ -102,8 +103,8 @@ func (w limitedWriter) Write(p []byte) (int, error) {
 	return w.Buffer.Write(p)
 }
 
-// sources returns the members that keep the past: this node first, then the other members, then backup nodes, which
-// are trusted less. Members that hold their replay back come last, because a query waits for them.
+// sources returns the members that have a recovery window: this node first, then the other members, then backup nodes,
+// which are trusted less. Members that have paused or delayed their replay come last, because a query waits for them.
 func (w *rewinder) sources() []string {
 	s := w.r.Links()
 	var list, backups, held []string

@@ -13,7 +13,7 @@ import (
 	"mars/internal/sys/wait"
 )
 
-// outageTimeout is how long a rewind or a transfer that has begun waits for the other member.
+// outageTimeout is how long a rollback or a transfer that has begun waits for the other member.
 const outageTimeout = time.Hour
 
 // outageError is the error of a request that has not reached a member, or whose answer was lost.
@@ -21,7 +21,7 @@ type outageError struct{ error }
 
 func (e outageError) Unwrap() error { return e.error }
 
-// supplier is the member from which a rewind or a transfer gets its data. It is safe for concurrent use.
+// supplier is the member from which a rollback or a transfer gets its data. It is safe for concurrent use.
 type supplier struct {
 	*Controller
 	name    string
@@ -49,12 +49,12 @@ func (s *supplier) answered() {
 	defer s.mu.Unlock()
 	if !s.since.IsZero() {
 		s.since = time.Time{}
-		s.r.Log.Info("the copy of the past continues", logkey.Peer, s.name)
+		s.r.Log.Info("the transfer from the recovery window continues", logkey.Peer, s.name)
 		s.report("it continues")
 	}
 }
 
-// pause is a window.Pause.
+// pause implements window.Pause.
 func (s *supplier) pause(ctx context.Context, err error) error {
 	if err := s.tolerate(err); err != nil {
 		return err
@@ -73,7 +73,7 @@ func (s *supplier) tolerate(err error) error {
 	}
 	if s.since.IsZero() {
 		s.since = time.Now()
-		s.r.Log.Warn("the copy of the past waits for a member; restore it or its network", logkey.Peer, s.name, logkey.Err, err)
+		s.r.Log.Warn("the transfer from the recovery window waits for an unreachable member; bring that member or its network back", logkey.Peer, s.name, logkey.Err, err)
 	}
 	if time.Since(s.since) > outageTimeout {
 		return fmt.Errorf("%s has not answered for %v: %w", s.name, outageTimeout, err)

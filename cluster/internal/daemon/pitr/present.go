@@ -20,16 +20,16 @@ import (
 	"mars/transport"
 )
 
-// Only the primary knows the present. A secondary asks it for its position: to set a mark there, and to know that it has
-// all writes up to a time.
+// Only the primary knows the current end of the log. A secondary asks for it to set a restore point there, and to know
+// that it has all writes up to a time.
 
-// presentKey is the parameter of that question. Its value is the name of a mark, or empty.
+// presentKey is the parameter of that question. Its value is the name of a restore point, or empty.
 const presentKey = "present"
 
 // AsksPresent reports whether Serve takes a query for that question, whose answer has no content.
 func AsksPresent(query url.Values) bool { return query.Has(presentKey) }
 
-// refusalPrefix begins the answer of a primary that refuses a mark. Any error counts as errNoPrimary.
+// refusalPrefix begins the answer of a primary that refuses a restore point. Any error counts as errNoPrimary.
 const refusalPrefix = "refused: "
 
 // timeout returns how long a secondary waits for the primary, and then for its own replay.
@@ -48,7 +48,7 @@ func (p *Controller) logging() *device.Engine {
 	return nil
 }
 
-// present returns the end of the log of this primary. With a name it writes that mark first.
+// present returns the end of the log of this primary. If a name is given, it first writes a restore point of that name.
 func (p *Controller) present(ctx context.Context, eng *device.Engine, name string) (logfile.Position, error) {
 	if name != "" {
 		return p.restorePointLog(ctx, eng, name)
@@ -66,7 +66,7 @@ func (p *Controller) servePresent(ctx context.Context, name string, mayRestorePo
 	case eng == nil:
 		return fmt.Errorf("%s is not the primary", p.r.Node)
 	case name != "" && (!mayRestorePoint || timeline.CheckRestorePointName(name) != nil):
-		return errors.New("the primary does not take this mark")
+		return errors.New("the primary does not accept this restore point")
 	}
 	at, err := p.present(ctx, eng, name)
 	text := at.String()
@@ -77,8 +77,8 @@ func (p *Controller) servePresent(ctx context.Context, name string, mayRestorePo
 	return err
 }
 
-// AskPrimary returns the result of present on the primary, which can be this node. The error wraps errNoPrimary if the
-// primary is unreachable, or of an older release.
+// AskPrimary returns the end of the log of the primary, which can be this node. Like present, it can set a restore
+// point first. The error wraps errNoPrimary if the primary is unreachable, or runs an older release.
 func (p *Controller) AskPrimary(ctx context.Context, name string) (logfile.Position, error) {
 	if eng := p.logging(); eng != nil {
 		return p.present(ctx, eng, name)
@@ -101,7 +101,7 @@ func (p *Controller) AskPrimary(ctx context.Context, name string) (logfile.Posit
 	return logfile.ParsePosition(answer)
 }
 
-// askBriefly returns the answer of a primary to a question that it answers within patience.
+// askBriefly returns the answer of a primary to a question that it answers within the timeout.
 func (p *Controller) askBriefly(ctx context.Context, peer *transport.Peer, query url.Values) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, p.timeout())
 	defer cancel()

@@ -11,8 +11,8 @@ import (
 	"mars/internal/sys/window"
 )
 
-// receiver applies the moment of another member. It reads the list of changes in parts, and fetches their data in a
-// window.
+// receiver applies the recovery point of another member. It reads the list of changes in parts, and fetches their data
+// in a window.
 type receiver struct {
 	to     *applier
 	source *supplier
@@ -23,7 +23,7 @@ type receiver struct {
 	listed []frame // that are not in the queue yet
 }
 
-// run returns when the device has the moment.
+// run returns when the device has the recovery point.
 func (r *receiver) run(ctx context.Context) error {
 	pause := window.Pause(r.source.pause)
 	return window.Run(ctx, r.source.cfg.Transfers, window.MaxJobs, pause, func(q *window.Queue) (err error) {

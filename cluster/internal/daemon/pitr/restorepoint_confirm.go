@@ -13,18 +13,19 @@ import (
 	"mars/logfile"
 )
 
-// In mode sync with automatic failover, a mark waits for the standbys as a FLUSH does, so that no takeover loses it. That
-// can take longer than a request may, so a secondary asks the primary repeatedly.
+// In synchronous mode with automatic failover, a restore point waits for the standbys as a FLUSH does, so that no
+// failover loses it. That can take longer than a request may, so a secondary asks the primary repeatedly.
 
 const (
-	// confirmKey is the parameter of that question. Its value is the position of the mark.
+	// confirmKey is the parameter of that question. Its value is the position of the restore point.
 	confirmKey = "confirm"
 	// stillWaiting is the answer after confirmWait. Any other one is a confirmation.
 	stillWaiting = "waiting"
 	confirmWait  = time.Second
 )
 
-// confirmRestorePoint waits until no automatic takeover can lose the mark at a position, if the sync mode promises that.
+// confirmRestorePoint waits until no automatic failover can lose the restore point at a position, if the sync mode
+// promises that.
 func (p *Controller) confirmRestorePoint(ctx context.Context, at logfile.Position) error {
 	if !auto.Enabled(p.r.Tree, p.r.Res) || auto.Limits(p.r.Tree, p.r.Res).Sync == 0 {
 		return nil
@@ -34,13 +35,13 @@ func (p *Controller) confirmRestorePoint(ctx context.Context, at logfile.Positio
 		await = p.askForConfirmation
 	}
 	if err := await(ctx, at); err != nil {
-		return job.Busy.Errorf("the standbys of %s have not confirmed the mark: %v", p.r.Res, err)
+		return job.Busy.Errorf("the standbys of %s have not confirmed the restore point: %v", p.r.Res, err)
 	}
 	return nil
 }
 
-// askForConfirmation is Config.AwaitStandbys on the writer of a log. A primary of release 0.5 sees only the question about
-// the present, and answers at once.
+// askForConfirmation calls Config.AwaitStandbys on the node that writes a log. A primary of release 0.5 sees only the
+// question for its position, and answers at once.
 func (p *Controller) askForConfirmation(ctx context.Context, at logfile.Position) error {
 	peer := p.cfg.Peer(at.Log.Host)
 	if peer == nil {

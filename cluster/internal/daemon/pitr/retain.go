@@ -19,15 +19,15 @@ import (
 	"mars/symlinktree"
 )
 
-// retainer applies the retention: it takes points, keeps marks, lets the past expire, and publishes its state. Its
-// goroutine runs only while retention is on.
+// retainer applies the retention: it takes base snapshots, keeps restore points, expires old recovery points, and
+// publishes its state. Its goroutine runs only while retention is on.
 type retainer struct {
 	*Controller
 	running atomic.Bool
 	wake    chan struct{}
 
 	// These belong to the goroutine.
-	problem   error // why the last point could not be taken
+	problem   error // why the last base snapshot could not be taken
 	tried     time.Time
 	published time.Time
 	faked     symlinktree.Stamp // of the last fake-sync that this marsd knows
@@ -106,8 +106,8 @@ func (t *retainer) step() time.Duration {
 	return snapshot.Interval(line.Policy) / 2
 }
 
-// applyPolicy passes the link to the store. A member that has left keeps its past if another node has removed it, until
-// all of it has expired.
+// applyPolicy passes the link to the store. A member that has left keeps its recovery window if another node has
+// removed it, until all of it has expired.
 func (t *retainer) applyPolicy() error {
 	policy, set := t.link().Lookup(t.r.Tree)
 	if plan.HasLeft(t.r.Links(), t.r.Res, t.r.Node) {
@@ -117,7 +117,7 @@ func (t *retainer) applyPolicy() error {
 			defer t.r.Wake()
 			return t.store.SetPolicy(timeline.Policy{})
 		}
-		set = t.store.On() // the worker can just have ended the past
+		set = t.store.On() // the worker may have just deleted the recovery window
 	}
 	if !set {
 		return nil
@@ -125,7 +125,7 @@ func (t *retainer) applyPolicy() error {
 	return t.store.SetPolicy(timeline.Policy(policy))
 }
 
-// takePoint takes a point if one is due and the disk is consistent.
+// takePoint takes a base snapshot if one is due and the disk is consistent.
 func (t *retainer) takePoint() {
 	if !snapshot.WantsPoint(t.store.Timeline(), t.cfg.Now()) {
 		t.problem = nil
@@ -146,12 +146,12 @@ func (t *retainer) takePoint() {
 		err = nil
 	}
 	if err != nil && t.problem == nil {
-		t.r.Log.Warn("cannot take a point of the past", logkey.Err, err)
+		t.r.Log.Warn("cannot take a base snapshot", logkey.Err, err)
 	}
 	t.problem, t.tried = err, time.Now()
 }
 
-// TakePoint takes a point now, unless the disk is inconsistent or inside a rewind.
+// TakePoint takes a base snapshot now, unless the disk is inconsistent or in the middle of a rollback.
 func (p *Controller) TakePoint(ctx context.Context) error {
 	eng, err := p.ConsistentEngine()
 	if err != nil || p.Unfinished() {
@@ -188,7 +188,7 @@ func (t *retainer) publish(line timeline.Timeline) bool {
 	return true
 }
 
-// stateOf describes a timeline. problem is why its next point cannot be taken.
+// stateOf describes a timeline. problem is why its next base snapshot cannot be taken.
 func stateOf(line timeline.Timeline, problem error, now time.Time) (s schema.TimelineState) {
 	if line.Policy.Keep == 0 {
 		return s

@@ -11,20 +11,20 @@ import (
 	"mars/logfile"
 )
 
-// restorePointKey identifies a mark. The name of a deleted mark can be used again.
+// restorePointKey identifies a restore point. The name of a deleted restore point can be used again.
 type restorePointKey struct {
 	name string
 	at   logfile.Position
 }
 
-// refusedRestorePoint is a failure to keep a mark.
+// refusedRestorePoint is a failure to keep a restore point.
 type refusedRestorePoint struct {
 	why   string
 	tried time.Time // each attempt reads a log, so the next one waits
 }
 
-// pinRestorePoints keeps the positions of the marks that the timeline has. A mark that fails counts as refused until it is kept
-// or deleted, also after its position has expired.
+// pinRestorePoints keeps the positions of the restore points that the timeline has. A restore point that fails counts
+// as refused until it is kept or deleted, also after its position has expired.
 func (t *retainer) pinRestorePoints() (err error) {
 	line := t.store.Timeline()
 	before := t.refused
@@ -56,19 +56,19 @@ func (t *retainer) pinRestorePoints() (err error) {
 	return err
 }
 
-// pin keeps a mark that was set at a time, or notes the failure.
+// pin keeps a restore point that was set at a time, or notes the failure.
 func (t *retainer) pin(key restorePointKey, set time.Time) error {
 	switch err := t.store.Pin(t.ctx, timeline.RestorePoint{Name: key.name, Place: timeline.Place{At: key.at, Time: set}}); {
 	case err == nil:
 		delete(t.refused, key)
 	case t.ctx.Err() == nil && !errors.Is(err, snapshot.ErrDetached):
 		t.refused[key] = refusedRestorePoint{err.Error(), time.Now()}
-		return fmt.Errorf("keep mark %s: %w", key.name, err)
+		return fmt.Errorf("keep restore point %s: %w", key.name, err)
 	}
 	return nil
 }
 
-// unkept sums up the refused marks.
+// unkept sums up the refused restore points.
 func (t *retainer) unkept() (u schema.UnkeptMarks) {
 	for key, r := range t.refused {
 		u.Count++

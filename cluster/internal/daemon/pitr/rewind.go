@@ -27,32 +27,32 @@ type Device struct {
 	Log     logfile.Name // that it writes
 }
 
-// rewinder rewinds the device of a primary, and undoes interrupted rewinds.
+// rewinder rolls the device of a primary back, and undoes interrupted rollbacks.
 type rewinder struct {
 	*Controller
-	turn chan struct{} // has a value while a rewind, an undo or a fill runs
+	turn chan struct{} // has a value while a rollback, an undo or a fill runs
 
 	mu       sync.Mutex
 	device   Device
-	closing  bool               // a rewind needs the device closed
+	closing  bool               // a rollback needs the device closed
 	inUse    bool               // ... and the device has users
-	state    schema.RewindState // of the running rewind or undo
+	state    schema.RewindState // of the running rollback or undo
 	failed   error              // of the last undo
 	failedAt time.Time
-	abort    context.CancelCauseFunc // ends the writes of the last rewind or undo; nil: there was none
+	abort    context.CancelCauseFunc // cancels the writes of the last rollback or undo; nil: there was none
 }
 
-// Unfinished reports whether the disk is inside a rewind.
+// Unfinished reports whether the disk is in the middle of a rollback.
 func (p *Controller) Unfinished() bool { return p.store.Rewinding() != nil }
 
-// WantsClosed reports whether a rewind waits for the worker to remove the device, or runs.
+// WantsClosed reports whether a rollback waits for the worker to remove the device, or runs.
 func (p *Controller) WantsClosed() bool {
 	p.rewinder.mu.Lock()
 	defer p.rewinder.mu.Unlock()
 	return p.rewinder.closing
 }
 
-// DeviceInUse tells a waiting rewind that the device cannot be removed.
+// DeviceInUse tells a waiting rollback that the device cannot be removed.
 func (p *Controller) DeviceInUse() {
 	p.rewinder.update(func(w *rewinder) { w.closing, w.inUse = false, true })
 }
@@ -65,7 +65,7 @@ func (w *rewinder) update(change func(*rewinder)) {
 	w.r.Wake()
 }
 
-// round publishes the state, and undoes a rewind that nothing continues.
+// round publishes the state, and undoes an interrupted rollback that no job continues.
 func (w *rewinder) round(d Device) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -101,8 +101,8 @@ func (w *rewinder) round(d Device) {
 
 var errNotPrimary = job.NotPrimary.Errorf("this node has stopped logging as the primary")
 
-// whilePrimary returns a context that ends with the role. A rewind that has waited for its source must not go on when the
-// role comes back: another primary can have undone it, and clients can have written.
+// whilePrimary returns a context that is cancelled when this node is demoted. A rollback that has waited for its source
+// must not continue when the node is promoted again: another primary may have undone it, and clients may have written.
 func (w *rewinder) whilePrimary(ctx context.Context) (context.Context, context.CancelCauseFunc) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -142,7 +142,7 @@ func (w *rewinder) await(ctx context.Context, ready func() (bool, error)) error 
 
 // begin takes the turn, and returns the engine when this node is primary. finish has to follow unless it fails.
 func (w *rewinder) begin(ctx context.Context, progress func(string)) (*device.Engine, error) {
-	progress("marsd waits until it is primary, and for an earlier rewind")
+	progress("marsd waits until this node is primary and any earlier rollback has finished")
 	err := w.await(ctx, func() (bool, error) {
 		if !w.device.Primary {
 			return false, nil
@@ -159,7 +159,7 @@ func (w *rewinder) begin(ctx context.Context, progress func(string)) (*device.En
 	return eng, err
 }
 
-// logBarrier appends a mark of a rewind, and waits until the disk has it.
+// logBarrier appends a barrier of a rollback to the log, and waits until the disk has it.
 func (w *rewinder) logBarrier(ctx context.Context, eng *device.Engine, prefix string) (token string, at logfile.Position, err error) {
 	token = prefix + rand.Text()
 	if at, err = eng.Mark(ctx, token); err == nil {
@@ -182,11 +182,11 @@ func (w *rewinder) run(ctx context.Context, args job.RewindArgs, r job.Run) (sch
 	if err != nil || args.Measure {
 		return result, err
 	}
-	r.Progress("the rewind is complete here, and marsd waits until members confirm it, as for a FLUSH")
-	return result, job.Unconfirmed.Wrap(awaitConfirmed(ctx, eng, "the rewind"))
+	r.Progress("the rollback is complete here, and marsd waits until members confirm it, as for a FLUSH")
+	return result, job.Unconfirmed.Wrap(awaitConfirmed(ctx, eng, "the rollback"))
 }
 
-// awaitConfirmed waits until as many members have the log as the sync mode wants. what has written it.
+// awaitConfirmed waits until as many members have the log as the sync mode wants. what names the operation in errors.
 func awaitConfirmed(ctx context.Context, eng *device.Engine, what string) error {
 	done := make(chan error, 1)
 	eng.Backend().Sync(func(err error) { done <- err })
@@ -201,7 +201,7 @@ func awaitConfirmed(ctx context.Context, eng *device.Engine, what string) error 
 	}
 }
 
-// checkRunning refuses a rewind that another operation excludes. The device is closed, so none begins from now on.
+// checkRunning refuses a rollback that another operation excludes. The device is closed, so none begins from now on.
 func (w *rewinder) checkRunning() error {
 	stale := func(op exclusion.Operation) bool { // these links can lag behind this marsd
 		return op.Kind == exclusion.Rewind || op.Kind == exclusion.Handover
@@ -212,7 +212,7 @@ func (w *rewinder) checkRunning() error {
 	return nil
 }
 
-// rewind is run while the caller has the turn.
+// rewind carries out a rollback. The caller has the turn.
 func (w *rewinder) rewind(
 	ctx context.Context, eng *device.Engine, request string, args job.RewindArgs, progress func(string),
 ) (result schema.RewindResult, err error) {
@@ -227,11 +227,11 @@ func (w *rewinder) rewind(
 	}
 	ctx, cancel := w.whilePrimary(ctx)
 	defer cancel(nil)
-	progress("marsd looks for the moment")
+	progress("marsd looks for the recovery point")
 	if result, err = w.measure(ctx, eng, args.Moment, args.Force || args.Measure); err != nil || args.Measure {
 		return result, err
 	}
-	progress("marsd compares the moment with the other members")
+	progress("marsd compares the recovery point with the other members")
 	if result, err = w.confirm(ctx, args.Moment, result, args.Force); err != nil {
 		return result, err
 	}
@@ -243,20 +243,21 @@ func (w *rewinder) rewind(
 		return result, errors.Join(err, w.dropPresent(taken))
 	}
 	if _, _, err := w.logBarrier(w.ctx, eng, snapshot.EndRewind); err != nil {
-		return result, job.Unconfirmed.Errorf("the end of the rewind is not confirmed, so it may be undone: %w", err)
+		return result, job.Unconfirmed.Errorf("the end of the rollback is not confirmed, so it may be undone: %w", err)
 	}
-	w.r.Log.Warn("rewind is complete", "to", result.At, "bytes", result.Written)
+	w.r.Log.Warn("rollback is complete", "to", result.At, "bytes", result.Written)
 	return result, nil
 }
 
-// overwrite begins a rewind, and writes the moment. After an error the content is unchanged, or the rewind is undone.
+// overwrite begins a rollback, and writes the content of the recovery point. After an error the content is unchanged,
+// or the rollback is undone.
 func (w *rewinder) overwrite(ctx context.Context, eng *device.Engine, pointInTime string, result *schema.RewindResult, progress func(string)) error {
 	if err := w.cfg.BeforeRewind(); err != nil {
 		return err
 	}
 	wasOpen, prefix := w.Unfinished(), snapshot.BeginRewind
 	if wasOpen {
-		result.Before, prefix = "", snapshot.ContinueRewind // the present content is a mixture
+		result.Before, prefix = "", snapshot.ContinueRewind // the present content mixes two points in time
 	}
 	token, at, err := w.logBarrier(ctx, eng, prefix)
 	if err != nil {
@@ -264,9 +265,9 @@ func (w *rewinder) overwrite(ctx context.Context, eng *device.Engine, pointInTim
 	}
 	if open := w.store.Rewinding(); open != nil && open.Info().Ended != "" && !wasOpen {
 		_, _, err := w.logBarrier(w.ctx, eng, snapshot.EndRewind)
-		return errors.Join(fmt.Errorf("nothing was changed, because the rewind could not be undone: %s", open.Info().Detail), err)
+		return errors.Join(fmt.Errorf("nothing was changed, because the rollback could not be undone: %s", open.Info().Detail), err)
 	}
-	w.r.Log.Warn("rewind begins", "to", result.At, "source", result.Source, logkey.Pos, at.String())
+	w.r.Log.Warn("rollback begins", "to", result.At, "source", result.Source, logkey.Pos, at.String())
 	tell := w.teller(schema.RewindRunning, progress)
 	a := newApplier(eng, w.reporter(result.Data+result.Zeroes, tell))
 	q := query{PointInTime: pointInTimeOn(result.Source, pointInTime, result.At), Since: at, Token: token, Force: result.Lacking > 0}
@@ -277,14 +278,14 @@ func (w *rewinder) overwrite(ctx context.Context, eng *device.Engine, pointInTim
 		err = r.run(ctx)
 	}
 	if err != nil {
-		w.r.Log.Error("rewind has failed", logkey.Err, err)
-		return fmt.Errorf("the rewind has failed, and is being undone: %w", err)
+		w.r.Log.Error("rollback has failed", logkey.Err, err)
+		return fmt.Errorf("the rollback has failed, and is being undone: %w", err)
 	}
 	result.Written = a.written
 	return nil
 }
 
-// usersTimeout is how long a rewind waits until marsd has noticed that the last client has gone.
+// usersTimeout is how long a rollback waits until marsd has noticed that the last client has gone.
 const usersTimeout = time.Second
 
 // closeDevice returns when the worker has removed the device.
@@ -307,7 +308,7 @@ func (w *rewinder) closeDevice(ctx context.Context) error {
 	})
 }
 
-// reporter returns the function that reports the progress of a rewind or an undo of total bytes; 0: it is not known.
+// reporter returns the function that reports the progress of a rollback or an undo of total bytes; 0: it is not known.
 func (w *rewinder) reporter(total int64, tell func(string)) func(compared int64) {
 	var meter progress.Meter
 	var last time.Time
@@ -320,7 +321,7 @@ func (w *rewinder) reporter(total int64, tell func(string)) func(compared int64)
 	}
 }
 
-// teller returns the function that passes a text to the command and to the status.
+// teller returns the function that shows a text to the command and in the status.
 func (w *rewinder) teller(phase schema.RewindPhase, report func(string)) func(string) {
 	return func(text string) {
 		report(text)

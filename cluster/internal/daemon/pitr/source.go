@@ -24,12 +24,12 @@ import (
 	"mars/transport"
 )
 
-// query is what a primary asks a member that keeps the past or a snapshot.
+// query is what a primary asks a member that has a recovery window or a snapshot.
 type query struct {
 	PointInTime string
 	Since       logfile.Position // of the primary; the member has to reach it first
-	Token       string           // of the mark at Since that has begun a rewind; "": only the amount is wanted
-	Force       bool             // the amount names its risks instead of failing; the stream leaves out what the moment lacks
+	Token       string           // of the barrier at Since that has begun a rollback; "": only the amount is wanted
+	Force       bool             // the amount names its risks instead of failing; the stream leaves out what the recovery point lacks
 	Digest      bool             // the amount comes with a digest
 }
 
@@ -38,8 +38,8 @@ func (q query) values() url.Values {
 		"digest": {fmt.Sprint(q.Digest)}}
 }
 
-// Serve answers the query of a primary: with a schema.RewindResult, or during a rewind with the stream of the moment.
-// It also answers the questions about the present, a transfer, a damaged block and the kept log.
+// Serve answers the query of a primary: with a schema.RewindResult, or during a rollback with the stream of the
+// recovery point. It also answers the questions about the present, a transfer, a damaged block and the retained log.
 func (p *Controller) Serve(ctx context.Context, peer string, values url.Values, w io.Writer) error {
 	switch {
 	case values.Has(confirmKey):
@@ -75,7 +75,7 @@ func (p *Controller) Serve(ctx context.Context, peer string, values url.Values, 
 	return err
 }
 
-// openSource takes a temporary snapshot of the moment of a query. The caller deletes it.
+// openSource takes a temporary snapshot of the recovery point of a query. The caller deletes it.
 func (p *Controller) openSource(ctx context.Context, q query) (*snapshot.Snapshot, error) {
 	if _, ofSnapshot := schema.ParseSnapshotPointInTime(q.PointInTime); !ofSnapshot && !p.store.On() {
 		return nil, errors.New("retention is off")
@@ -114,7 +114,7 @@ func (p *Controller) serve(ctx context.Context, q query, w io.Writer) (err error
 	return json.NewEncoder(w).Encode(result)
 }
 
-// openReached is Open after reach.
+// openReached waits until the disk has reached the position of the primary, and then opens the recovery point.
 func (p *Controller) openReached(ctx context.Context, spec snapshot.Spec, pointInTime string) (*snapshot.Snapshot, error) {
 	if m, ok := schema.ParseSnapshotPointInTime(pointInTime); ok {
 		return p.reopen(ctx, spec, m)
@@ -126,8 +126,8 @@ func (p *Controller) openReached(ctx context.Context, spec snapshot.Spec, pointI
 	return p.open(ctx, spec, m)
 }
 
-// describe returns the amount of a rewind to a snapshot. Unless the query is forced, it fails if the rewind does not fit,
-// if the snapshot lacks blocks, or if the kept log contradicts it.
+// describe returns how much a rollback to a snapshot would write. Unless the query is forced, it fails if the rollback
+// does not fit, if the snapshot lacks blocks, or if the retained log contradicts the snapshot.
 func (p *Controller) describe(ctx context.Context, eng *device.Engine, snap *snapshot.Snapshot, q query) (schema.RewindResult, error) {
 	info := snap.Info()
 	result := schema.RewindResult{Source: p.r.Node, At: info.At.String(), Time: info.Time, Size: info.Size}
@@ -154,10 +154,10 @@ func (p *Controller) describe(ctx context.Context, eng *device.Engine, snap *sna
 	}
 	risk := p.checkRoom(result)
 	if err := p.store.CheckMaxSize(snap, result.Data+result.Zeroes); err != nil {
-		risk = job.NeedsForce.Errorf("the rewind can push its target and its undo out of the past of %s (--force accepts that): %w", p.r.Node, err)
+		risk = job.NeedsForce.Errorf("the rollback can push its recovery point and the data for its undo out of the recovery window on %s (--force accepts that): %w", p.r.Node, err)
 	}
 	if err := p.checkByLog(ctx, snap, ranges); err != nil {
-		risk, result.Digest = err, "" // it is no witness
+		risk, result.Digest = err, "" // it takes no part in the cross-check
 	}
 	if len(lacking) > 0 {
 		result.Lacking = lacking.Bytes()
@@ -169,11 +169,11 @@ func (p *Controller) describe(ctx context.Context, eng *device.Engine, snap *sna
 	return result, risk
 }
 
-// checkRoom returns an error if this member may lose snapshots during a rewind. It saves what the rewind overwrites, and
-// needs the log of the rewind and that of an undo.
+// checkRoom returns an error if this member may lose snapshots during a rollback. It saves what the rollback
+// overwrites, and needs the log of the rollback and that of an undo.
 func (p *Controller) checkRoom(r schema.RewindResult) error {
 	if err := p.cfg.Room(r.Data+r.Zeroes, 2*r.Data+r.Zeroes); err != nil {
-		return job.NeedsForce.Errorf("the space on %s may not suffice for the rewind (--force tries it): %w", p.r.Node, err)
+		return job.NeedsForce.Errorf("the space on %s may not suffice for the rollback (--force tries it): %w", p.r.Node, err)
 	}
 	return nil
 }
@@ -189,8 +189,8 @@ func (p *Controller) drainFor(ctx context.Context, eng *device.Engine, q query) 
 	return eng.WriteBack(ctx)
 }
 
-// reach waits until the disk has everything that the primary has written. Only then the blocks that were overwritten
-// here since a moment are all that differ.
+// reach waits until the disk has everything that the primary has written. Only then does a recovery point differ from
+// the primary in just those blocks that were overwritten here since.
 func (p *Controller) reach(ctx context.Context, q query) error {
 	var last logfile.Position
 	begin := time.Now()
@@ -211,13 +211,13 @@ func (p *Controller) reach(ctx context.Context, q query) error {
 		case q.Token == "" && !extent.After(q.Since, at), q.Token != "" && open != nil && open.Info().Token == q.Token:
 			return nil
 		case protection.Text != "":
-			return fmt.Errorf("it stands still to protect its past; copy from marsadm snapshot --at there, or see marsadm why %s", p.r.Res)
+			return fmt.Errorf("it has stopped replicating to protect its recovery window; copy from marsadm snapshot --at there, or see marsadm why %s", p.r.Res)
 		case q.Digest && time.Since(begin) > crossCheckPolls*p.cfg.Poll:
 			return errors.New("it lags")
 		case at != last:
 			last, moved = at, time.Now()
 		case time.Since(moved) > p.cfg.Timeout:
-			return fmt.Errorf("its replay stands at %v, and does not reach %v; marsadm why %s there names the cause", at, q.Since, p.r.Res)
+			return fmt.Errorf("its replay has stalled at %v, and does not reach %v; marsadm why %s there names the cause", at, q.Since, p.r.Res)
 		}
 	}
 }

@@ -22,7 +22,7 @@ import (
 	"mars/symlinktree"
 )
 
-// The members heal the damaged blocks in the snapshots of each other.
+// The members repair damaged blocks in each other's snapshots.
 
 // blockKey is the parameter with the offset of a block whose versions a member asks for.
 const blockKey = "block"
@@ -30,7 +30,7 @@ const blockKey = "block"
 // spareTimeout is how long a read of a damaged block waits for one member.
 const spareTimeout = 10 * time.Second
 
-// Spare is that of snapshot.Config.
+// Spare asks the other members for their versions of a damaged block; see snapshot.Config.
 func (p *Controller) Spare(at logfile.Position, off int64) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		s := p.r.Links()

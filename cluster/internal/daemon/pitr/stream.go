@@ -40,8 +40,8 @@ const (
 	blockSize       = 4096     // the unit in which content is compared
 )
 
-// inVolumes returns a function that calls visit for the parts of a range that belong to volumes. A rewind must not write
-// to a removed volume: a replica can still have its disk.
+// inVolumes returns a function that calls visit for the parts of a range that belong to volumes. A rollback must not
+// write to a removed volume: a replica can still have its disk.
 func inVolumes(l volume.Layout, visit func(off, length int64) error) func(off, length int64) error {
 	return func(off, length int64) error {
 		for p := range l.Pieces(off, length) {
@@ -153,7 +153,7 @@ func (p *Controller) send(ctx context.Context, snap *snapshot.Snapshot, l volume
 // maxListed is how many frames sendList writes at most. Their data fills a window.
 const maxListed = 16384
 
-// sendList writes a part of the stream of a moment from an offset on, without the data.
+// sendList writes a part of the stream of a recovery point from an offset on, without the data.
 func sendList(ctx context.Context, m *openPointInTime, l volume.Layout, from int64, w io.Writer) error {
 	var list []frame
 	errFull, last := errors.New("the list is full"), frame{Kind: kindEnd}

@@ -15,7 +15,8 @@ import (
 	"mars/internal/sys/wait"
 )
 
-// The source of a rewind answers many short requests: for a part of the list of changes, or for the data of some ranges.
+// The source of a rollback answers many short requests: for a part of the list of changes, or for the data of some
+// ranges.
 
 // Parameters of these requests. A member of version 0.4 ignores fromKey, and sends the whole stream with its data.
 const (
@@ -27,7 +28,7 @@ const (
 // maxRanges is how many ranges a request can have. Together they have at most pieceSize bytes.
 const maxRanges = pieceSize / blockSize
 
-// supply keeps the moment of a rewind open between the requests, because opening it reads the kept log.
+// supply keeps the recovery point of a rollback open between the requests, because opening it reads the retained log.
 type supply struct {
 	*Controller
 	turn chan struct{}    // has a value while a goroutine uses open
@@ -41,7 +42,7 @@ type openPointInTime struct {
 	asked   time.Time
 }
 
-// pointInTime returns the moment for the query of a running rewind.
+// pointInTime returns the recovery point for the query of a running rollback.
 func (s *supply) pointInTime(ctx context.Context, q query) (*openPointInTime, error) {
 	select {
 	case s.turn <- struct{}{}:
@@ -70,7 +71,7 @@ func (s *supply) pointInTime(ctx context.Context, q query) (*openPointInTime, er
 	return s.open, nil
 }
 
-// expire drops a moment when its rewind has ended, or the primary has given up.
+// expire closes the open recovery point when its rollback has finished, or the primary has abandoned it.
 func (s *supply) expire(m *openPointInTime) {
 	for open := true; open; {
 		closing := wait.Sleep(s.ctx, s.cfg.Poll/minPause) != nil
@@ -87,13 +88,13 @@ func (s *supply) expire(m *openPointInTime) {
 	}
 }
 
-// drop deletes the snapshot of the open moment. The caller has the turn.
+// drop deletes the snapshot of the open recovery point. The caller has the turn.
 func (s *supply) drop() {
 	if s.open == nil {
 		return
 	}
 	if err := s.cfg.Store.Delete(s.open.snap.Info().Name); err != nil {
-		s.r.Log.Error("cannot delete the snapshot of a rewind", logkey.Err, err)
+		s.r.Log.Error("cannot delete the snapshot of a rollback", logkey.Err, err)
 	}
 	s.open = nil
 }

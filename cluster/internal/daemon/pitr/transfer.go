@@ -31,12 +31,13 @@ const transferKey = "transfer"
 // transferAttempts is how often a transfer begins before it counts as failed.
 const transferAttempts = 4
 
-// mover takes part in the transfer of a move: the new replica copies the snapshots and the past of the old one.
+// mover takes part in the transfer of a move: the new replica copies the snapshots and the recovery window of the old
+// one.
 type mover struct {
 	*Controller
 
 	mu     sync.Mutex
-	token  string             // of the order that the goroutine carries out
+	token  string             // of the transfer request that the goroutine carries out
 	cancel context.CancelFunc // nil: no goroutine runs
 	asked  time.Time          // when the receiver has sent its last request
 }
@@ -45,12 +46,12 @@ func (m *mover) link() *schema.Link[schema.TransferReport] {
 	return schema.Transfer.Of(m.r.Res, m.r.Node)
 }
 
-// ordered reports whether a transfer to a replica is ordered, and has not ended.
+// ordered reports whether a transfer to a replica is requested, and has not ended.
 func (m *mover) ordered(to schema.PlacedReplica) bool {
 	return to.Replaces != "" && to.Transfer != "" && !schema.TransferTo(m.r.Tree, m.r.Res, to).Ended()
 }
 
-// round starts an ordered transfer, and ends one that is not ordered any more.
+// round starts a requested transfer, and cancels one that is no longer requested.
 func (m *mover) round() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -86,7 +87,7 @@ func (m *mover) start(token string, work func(context.Context)) {
 	})
 }
 
-// end lets the past of this node merge and expire again.
+// end lets the recovery window of this node merge and expire again.
 func (m *mover) end() {
 	if err := snapshot.EndTransfer(m.cfg.Store); err != nil {
 		m.r.Log.Error("cannot delete the snapshot of a transfer", logkey.Err, err)
@@ -96,11 +97,11 @@ func (m *mover) end() {
 
 // serve answers a request of the replica that replaces this one.
 func (m *mover) serve(ctx context.Context, peer, request string, w io.Writer) error {
-	for end := time.Now().Add(m.timeout()); ; wait.Sleep(ctx, m.cfg.Poll/minPause) { // the request can overtake its order
+	for end := time.Now().Add(m.timeout()); ; wait.Sleep(ctx, m.cfg.Poll/minPause) { // the receiver can ask before the link that requests the transfer has arrived
 		if to, _ := schema.Placed.Of(m.r.Res).Get(m.r.Tree).Replacing(m.r.Node); to.Host == peer && m.ordered(to) {
 			break
 		} else if time.Now().After(end) || ctx.Err() != nil {
-			return fmt.Errorf("no transfer to %s is ordered", peer)
+			return fmt.Errorf("no transfer to %s was requested", peer)
 		}
 	}
 	m.mu.Lock()
@@ -113,7 +114,7 @@ func (m *mover) serve(ctx context.Context, peer, request string, w io.Writer) er
 	return err
 }
 
-// receive carries out an order, and publishes the result.
+// receive carries out a transfer request, and publishes the result.
 func (m *mover) receive(ctx context.Context, order schema.PlacedReplica) {
 	report := func(phase schema.TransferPhase, text string) {
 		Publish(m.r, m.link(), schema.TransferReport{Token: order.Transfer, Phase: phase, Text: fmt.Sprintf("%.500s", text)})
@@ -127,7 +128,7 @@ func (m *mover) receive(ctx context.Context, order schema.PlacedReplica) {
 			report(schema.TransferDone, "")
 			return
 		case attempt == transferAttempts:
-			m.r.Log.Error("cannot copy the snapshots and the past", logkey.Peer, order.Replaces, logkey.Err, err)
+			m.r.Log.Error("cannot copy the snapshots and the recovery window", logkey.Peer, order.Replaces, logkey.Err, err)
 			report(schema.TransferFailed, err.Error())
 			return
 		}
@@ -146,13 +147,13 @@ func (m *mover) attempt(ctx context.Context, order schema.PlacedReplica, report 
 		return err
 	}
 	if setting.Protection.InForce(m.r.Tree, m.r.Res, m.r.Node) {
-		return fmt.Errorf("%s protects its own past", m.r.Node)
+		return fmt.Errorf("%s protects its own recovery window", m.r.Node)
 	}
 	if err := m.adoptRetention(ctx, from); err != nil {
 		return err
 	}
 	for points := m.store.Timeline().Points; len(points) > 0 && m.lags(from, points[0].At) && ctx.Err() == nil; {
-		report(schema.TransferWaits, fmt.Sprintf("%s has not replayed the log up to %v, where the past of %s begins", from, points[0].At, m.r.Node))
+		report(schema.TransferWaits, fmt.Sprintf("%s has not replayed the log up to %v, where the recovery window on %s begins", from, points[0].At, m.r.Node))
 		wait.Sleep(ctx, m.cfg.Poll/minPause)
 	}
 	if _, err := eng.TakeSnapshot(ctx, snapshot.TransferSpec); err != nil {
@@ -191,8 +192,8 @@ func (m *mover) copyFrom(ctx context.Context, from string, report func(string)) 
 	}.Run(ctx)
 }
 
-// adoptRetention extends the retention of this node to that of a member, and waits for the first point. It never
-// shortens the retention.
+// adoptRetention extends the retention of this node to that of a member, and waits for the first base snapshot. It
+// never shortens the retention.
 func (m *mover) adoptRetention(ctx context.Context, from string) error {
 	link, want := m.retainer.link(), schema.Retained.Of(m.r.Res, from).Get(m.r.Tree).Policy()
 	if want.Keep == 0 {
@@ -206,17 +207,18 @@ func (m *mover) adoptRetention(ctx context.Context, from string) error {
 			return nil
 		}
 	}
-	return errors.New("the new replica cannot keep a past; marsadm status names the cause")
+	return errors.New("the new replica cannot keep a recovery window; marsadm status names the cause")
 }
 
-// lags reports whether the past of a member still grows, and has not reached a position.
+// lags reports whether the recovery window of a member still grows, and has not reached a position.
 func (m *mover) lags(from string, at logfile.Position) bool {
 	s := m.r.Links()
 	in := plan.ReadIntent(s, m.r.Res, from)
 	return in.Attach && schema.Retained.Of(m.r.Res, from).Get(s).Growing && extent.After(at, in.DiskPosition())
 }
 
-// adoptVerdict publishes durably that the moments from a member can have wrong content, if verify has found that.
+// adoptVerdict publishes durably that the recovery points from a member can have wrong content, if a scrub has found
+// that.
 func (m *mover) adoptVerdict(from string) error {
 	s, link := m.r.Links(), schema.Differed.Of(m.r.Res, m.r.Node)
 	until, in := schema.Differed.Of(m.r.Res, from).Get(s), plan.ReadIntent(s, m.r.Res, from)

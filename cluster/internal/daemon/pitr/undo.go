@@ -18,9 +18,9 @@ import (
 	"mars/symlinktree"
 )
 
-// keepPresent takes a snapshot before a rewind to a snapshot, unless the past of this node has the present content.
-// The past of another member does not count: that member can lag, and never get the content. It returns the name of a
-// new snapshot.
+// keepPresent takes a snapshot before a rollback to a snapshot, unless the recovery window of this node has the current
+// content. The window of another member does not count: that member can lag, and never get the content. keepPresent
+// returns the name of the new snapshot.
 func (w *rewinder) keepPresent(
 	ctx context.Context, eng *device.Engine, request string, args job.RewindArgs, result *schema.RewindResult,
 ) (taken string, err error) {
@@ -50,10 +50,10 @@ func (w *rewinder) keepPresent(
 	return spec.Name, nil
 }
 
-// withoutUndo refuses a rewind whose former content is not kept, unless it is forced.
+// withoutUndo refuses a rollback whose former content is not kept, unless it is forced.
 func withoutUndo(args job.RewindArgs, result *schema.RewindResult, why error) error {
 	if !args.Force {
-		return job.NeedsForce.Errorf("the present content cannot be kept, so nothing could undo the rewind (--force accepts that): %w", why)
+		return job.NeedsForce.Errorf("the present content cannot be kept, so nothing could undo the rollback (--force accepts that): %w", why)
 	}
 	result.Before, result.Risk = "", "the former content is not kept: "+why.Error()
 	return nil
@@ -85,12 +85,12 @@ func (w *rewinder) dropPresent(name string) error {
 	return w.cfg.Store.Delete(name)
 }
 
-// undo writes the content from before an unfinished rewind, if this node has that. The caller has taken the turn.
+// undo writes the content from before an unfinished rollback, if this node has that. The caller has taken the turn.
 func (w *rewinder) undo() {
 	defer w.finish()
 	err := w.writeUndo()
 	if err != nil && w.ctx.Err() == nil {
-		w.r.Log.Error("cannot undo the rewind", logkey.Err, err)
+		w.r.Log.Error("cannot undo the rollback", logkey.Err, err)
 	}
 	w.update(func(w *rewinder) {
 		w.failed = err
@@ -111,9 +111,10 @@ func (w *rewinder) writeUndo() error {
 	}
 	wrong := w.checkUndo(eng)
 	if open := w.store.Rewinding(); wrong != nil && open != nil && open.Info().At.Log == eng.Status().Applied.Log {
-		return wrong // this log has its mark
+		return wrong // this log has its barrier
 	}
-	// Each log gets a mark, also without an undo: a member that joins learns of the rewind from the log that it starts in.
+	// Each log gets a barrier, even without an undo: a member that joins learns of the rollback from the log in which
+	// it starts.
 	if _, _, err := w.logBarrier(w.ctx, eng, snapshot.ContinueRewind); err != nil {
 		return err
 	}
@@ -121,12 +122,12 @@ func (w *rewinder) writeUndo() error {
 	if before == nil || before.Info().Ended != "" || wrong != nil {
 		return wrong
 	}
-	w.r.Log.Warn("undoing a rewind that was interrupted")
+	w.r.Log.Warn("undoing a rollback that was interrupted")
 	w.update(func(w *rewinder) { w.state = schema.RewindState{Phase: schema.RewindUndoing, Text: "it begins"} })
 	a := newApplier(eng, w.reporter(0, w.teller(schema.RewindUndoing, func(string) {})))
 	ctx, cancel := w.whilePrimary(w.ctx)
 	defer cancel(nil)
-	const force = true // a block that was lost before the rewind must not keep the device away
+	const force = true // a block that was lost before the rollback must not keep the device unavailable
 	leftOut, err := w.leftOut(ctx, before, force)
 	if err != nil {
 		return err
@@ -142,7 +143,7 @@ func (w *rewinder) writeUndo() error {
 	return err
 }
 
-// checkUndo returns an error if the undo would spread ranges in which verify has found this copy different.
+// checkUndo returns an error if the undo would spread ranges in which a scrub has found this copy different.
 func (w *rewinder) checkUndo(eng *device.Engine) error {
 	s, before := w.r.Links(), w.store.Rewinding()
 	verdict := verifystate.Verdicts(s, w.r.Res, symlinktree.Members(s, w.r.Res))[w.r.Node]
@@ -151,13 +152,14 @@ func (w *rewinder) checkUndo(eng *device.Engine) error {
 	}
 	return changes(w.ctx, before, device.LayoutOf(eng), 0, func(f frame) error {
 		if verifystate.Touches(verdict.Defect, extent.Range{Off: f.Off, Len: f.Len}) {
-			return fmt.Errorf("it would write content of %s that verify has found different", w.r.Node)
+			return fmt.Errorf("it would write content of %s that a scrub has found different", w.r.Node)
 		}
 		return nil
 	})
 }
 
-// keepContent ends an unfinished rewind as it is. Without force it only ends that of other members.
+// keepContent declares an unfinished rollback complete, and leaves the content as it is. Without force it does so only
+// for the unfinished rollbacks of other members.
 func (w *rewinder) keepContent(ctx context.Context, force bool, progress func(string)) error {
 	eng, err := w.begin(ctx, progress)
 	if err != nil {
@@ -165,7 +167,7 @@ func (w *rewinder) keepContent(ctx context.Context, force bool, progress func(st
 	}
 	defer w.finish()
 	if !force && w.Unfinished() {
-		return job.NeedsForce.Errorf("the device is a mixture of two moments; --force keeps that")
+		return job.NeedsForce.Errorf("the device mixes two points in time; --force keeps that content")
 	}
 	_, _, err = w.logBarrier(ctx, eng, snapshot.EndRewind)
 	return err

@@ -1,5 +1,6 @@
-// Package policyctl is the part of marsd that gives a replica the retention and the archive that package policy has chosen.
-// It has no goroutine, and a timer only while a member is silent or about to begin.
+// Package policyctl applies the retention and backup policy of a resource to a replica, as package policy has chosen.
+// So the settings continue when members come and go. It has no goroutine, and a timer only while a member is
+// unreachable or about to begin.
 package policyctl
 
 import (
@@ -19,7 +20,8 @@ import (
 	"mars/symlinktree"
 )
 
-// Controller meets the wishes of one resource. It belongs to the goroutine of the worker.
+// Controller brings the retention and the archive of one resource to their desired state. It belongs to the goroutine
+// of the worker.
 type Controller struct {
 	*replica.Local
 	Storage  *snapshots.Storage
@@ -34,7 +36,7 @@ type Controller struct {
 // settleScans is how long a choice has to last, in multiples of Scan. The links of a command or a peer arrive one by one.
 const settleScans = 3
 
-// Round begins or lengthens the settings that are due, and publishes which ones come from wishes.
+// Round begins or lengthens the settings that are due, and publishes which ones come from policies.
 func (w *Controller) Round(s *symlinktree.Snapshot) {
 	w.forgetEnded(s)
 	var state schema.WishState

@@ -1,14 +1,15 @@
-// Package preresync keeps the state of a consistent replica from its invalidation until it is consistent again, and
-// restores it for a forced failover. The content is a snapshot; a note has the links that describe it.
+// Package preresync keeps a replica usable for a failover while a resync overwrites it. It takes a pre-resync snapshot
+// when a consistent replica is invalidated, keeps it until the replica is consistent again, and restores it for a
+// forced failover. A note beside the snapshot has the links that describe its content.
 //
 // # Guarantees
 //
-// The state is durable before marsadm discards the replica, and stays until the new content is durably consistent.
-// During a restore the replica counts as not synced at all, and its cursor is the last link to change. So after a crash
-// it either has the state with its position and lineage, or still keeps that state.
+// The snapshot is durable before marsadm discards the replica, and stays until the new content is consistent and
+// durable. During a restore the replica counts as not synced at all, and its resync cursor is the last link to change.
+// So after a crash the replica either is restored, with its position and lineage, or still has the snapshot.
 //
 // # Non-guarantees
 //
-// The state ends like any snapshot, and when a volume leaves the replica. It holds no logs back: after a restore, replay
-// continues only with the logs that still exist.
+// The pre-resync snapshot can be dropped like any other snapshot, and is dropped when a volume leaves the replica. It
+// does not keep logs from being deleted: after a restore, replay continues only with the logs that still exist.
 package preresync

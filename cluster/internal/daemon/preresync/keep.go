@@ -21,7 +21,8 @@ import (
 	"mars/symlinktree"
 )
 
-// keepStep returns the step that keeps the state of the closed disk. A failure is published, and does not delay the sync.
+// keepStep returns the step that takes the pre-resync snapshot of the closed disk. A failure is published, and does not
+// delay the resync.
 func (k *Keeper) keepStep(s *symlinktree.Snapshot, order symlinktree.Entry) replica.Transition {
 	return func(ctx context.Context) (func(), error) {
 		in := plan.ReadIntent(s, k.r.Res, k.r.Node)
@@ -29,7 +30,7 @@ func (k *Keeper) keepStep(s *symlinktree.Snapshot, order symlinktree.Entry) repl
 		n.Token = order.Stamp.String()
 		if err := k.keep(ctx, s, in, n); err != nil {
 			n.Why = err.Error()
-			k.r.Log.Warn("cannot keep the state of the replica during its sync", logkey.Err, errors.Join(err, k.storeNote(n)))
+			k.r.Log.Warn("cannot take the pre-resync snapshot", logkey.Err, errors.Join(err, k.storeNote(n)))
 		}
 		return func() {
 			k.note = &n
@@ -39,8 +40,8 @@ func (k *Keeper) keepStep(s *symlinktree.Snapshot, order symlinktree.Entry) repl
 	}
 }
 
-// keepAgainStep returns the step for another invalidation during the sync. That makes the evidence of the disk useless,
-// so the disk is checked now. It also replaces the links of an unfinished restore.
+// keepAgainStep returns the step for another invalidation during the resync. That makes the fingerprint of the disk
+// useless, so the disk is checked now. It also replaces the links of an unfinished restore.
 func (k *Keeper) keepAgainStep(s *symlinktree.Snapshot, order symlinktree.Entry) replica.Transition {
 	n := *k.note
 	n.Restored = false
@@ -53,7 +54,7 @@ func (k *Keeper) keepAgainStep(s *symlinktree.Snapshot, order symlinktree.Entry)
 			err = k.cfg.Storage.EndAll(snapshot.ByOtherDisk, err.Error())
 		}
 		if err := errors.Join(err, k.storeNote(n)); err != nil {
-			k.r.Log.Warn("cannot check the kept state", logkey.Err, err)
+			k.r.Log.Warn("cannot check the pre-resync snapshot", logkey.Err, err)
 		}
 		return func() {
 			k.note = &n
@@ -63,8 +64,8 @@ func (k *Keeper) keepAgainStep(s *symlinktree.Snapshot, order symlinktree.Entry)
 	}
 }
 
-// stillOrdered reports whether invalidate still waits for marsd. Memory can get the withdrawal of its order after its
-// other links, so this reads the file system.
+// stillOrdered reports whether invalidate still waits for marsd. The tree in memory can get the withdrawal of the
+// request after the other links of that command, so this reads the file system.
 func (k *Keeper) stillOrdered() bool {
 	text, err := k.r.FS.Readlink(k.r.Path(schema.KeptStateOrder))
 	return err == nil && text != symlinktree.Deleted
@@ -98,7 +99,7 @@ func (k *Keeper) keep(ctx context.Context, s *symlinktree.Snapshot, in plan.Inte
 	return err
 }
 
-// obstacle returns why the position of a consistent replica does not name its content.
+// obstacle returns why the position of a consistent replica does not identify its content.
 func (k *Keeper) obstacle(s *symlinktree.Snapshot, in plan.Intent) error {
 	switch {
 	case !k.stillOrdered(): // s can have links of the new replica
@@ -106,7 +107,7 @@ func (k *Keeper) obstacle(s *symlinktree.Snapshot, in plan.Intent) error {
 	case in.Pos.Len > 0, k.cfg.Tainted(in.DiskPosition().Log):
 		return errors.New("the disk had only a part of its last writes")
 	case snapshot.RecoveryWindowOf(k.cfg.Storage.Store).Rewinding() != nil:
-		return errors.New("the disk was inside a rewind")
+		return errors.New("the disk was in the middle of a rollback")
 	case !schema.OtherLog.Of(k.r.Res, k.r.Node).Get(s).IsZero():
 		return errors.New("two logs have the name of its position")
 	}

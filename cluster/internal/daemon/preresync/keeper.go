@@ -32,21 +32,22 @@ type Config struct {
 	ErrOtherDisk error
 	// Tainted reports whether the disk can have parts of writes that a log has lost.
 	Tainted func(logfile.Name) bool
-	// ForgetMap makes the next sync compare everything, durably.
+	// ForgetMap makes the next resync compare everything, durably.
 	ForgetMap func() error
 }
 
-// Keeper has the kept state of one resource. Its methods are for the goroutine of the worker.
+// Keeper takes, restores and releases the pre-resync snapshot of one resource. Its methods are for the goroutine of the
+// worker.
 type Keeper struct {
 	replica.NopPart
 	r   *replica.Local
 	cfg Config
 
-	note      *note             // nil: no state was to be kept
-	done      symlinktree.Entry // the order that was carried out last
+	note      *note             // nil: no pre-resync snapshot was requested
+	done      symlinktree.Entry // the request that was carried out last
 	failure   string            // of the last restore
 	tried     symlinktree.Stamp // of the switch attach at the last restore
-	reviewed  bool              // this round has tried to release or end the state
+	reviewed  bool              // this round has tried to release or drop the snapshot
 	restoring bool
 	restored  atomic.Int64 // about so many bytes
 
@@ -68,7 +69,7 @@ func New(r *replica.Local, cfg Config) *Keeper {
 // UsesDisk reports whether a restore has the disk open.
 func (k *Keeper) UsesDisk() bool { return k.restoring }
 
-// content returns the snapshot of the state, or why there is none.
+// content returns the pre-resync snapshot, or why there is none.
 func (k *Keeper) content() (snap *snapshot.Snapshot, why string) {
 	snap = k.cfg.Storage.Get(snapshot.PreResyncSnapshotName)
 	switch {
@@ -90,13 +91,13 @@ func (k *Keeper) consistentSize(s *symlinktree.Snapshot) int64 {
 	return growth.ConsistentSize(s, k.r.Res, k.r.Node)
 }
 
-// superseded reports whether the replica is consistent, at least with the volumes of the kept state.
+// superseded reports whether the replica is consistent, at least with the volumes of the pre-resync snapshot.
 func (k *Keeper) superseded(s *symlinktree.Snapshot) bool {
 	size := k.consistentSize(s)
 	return size > 0 && (k.note == nil || size >= min(k.note.Size, growth.Read(s, k.r.Res, k.r.Node).Replica))
 }
 
-// Prepare permits another attempt to release the state.
+// Prepare permits another attempt to release the snapshot.
 func (k *Keeper) Prepare(*symlinktree.Snapshot) { k.reviewed = false }
 
 // Collect adds the facts for package preresyncplan.
@@ -157,7 +158,7 @@ func (k *Keeper) Execute(s *symlinktree.Snapshot, a planning.Action) (background
 	return nil, false
 }
 
-// Finish writes the status link, and then deletes an order that is done. It follows the other status links of a round.
+// Finish writes the status link, and then deletes a request that is done. It follows the other status links of a round.
 func (k *Keeper) Finish(s *symlinktree.Snapshot, _ *planning.Facts, _ message.Set) {
 	if link := schema.KeptState.Of(k.r.Res, k.r.Node); k.note != nil && k.r.Member() {
 		k.r.Put(link.To(k.status(s)))

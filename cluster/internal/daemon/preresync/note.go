@@ -19,7 +19,7 @@ const (
 	maxNote     = 16 << 20 // bytes
 )
 
-// note is what a replica needs beside its content to be as it was. It is not changed after it was stored.
+// note has the metadata that a restore needs in addition to the content. It is not changed after it was stored.
 type note struct {
 	Version int               `json:"version"`
 	Token   string            `json:"token"` // of its snapshot

@@ -15,17 +15,18 @@ import (
 	"mars/symlinktree"
 )
 
-// errStopping: the order stays for the next marsd.
+// errStopping leaves the request to the next marsd.
 var errStopping = errors.New("marsd stops")
 
-// restoreStep returns the step that makes the replica as it was. After a failure the state stays kept.
+// restoreStep returns the step that restores the replica from its pre-resync snapshot. After a failure the snapshot
+// stays.
 func (k *Keeper) restoreStep(snap *snapshot.Snapshot, order symlinktree.Entry) replica.Transition {
 	n := *k.note
 	n.Restored = true
 	k.restoring, k.failure = true, ""
 	k.restored.Store(0)
 	return func(ctx context.Context) (func(), error) {
-		k.r.Log.Warn("giving up the sync, and restoring the kept state", logkey.Pos, n.at.String())
+		k.r.Log.Warn("cancelling the resync, and restoring the pre-resync snapshot", logkey.Pos, n.at.String())
 		err := k.withDisk(k.r.Links(), n, func(disk *device.Disk) error { return k.restoreContent(ctx, snap, n, disk) })
 		if err == nil {
 			err = k.storeNote(n)
@@ -43,14 +44,14 @@ func (k *Keeper) restoreStep(snap *snapshot.Snapshot, order symlinktree.Entry) r
 			case err == nil:
 				k.done = order
 			case !errors.Is(err, errStopping):
-				k.r.Log.Error("cannot restore the kept state", logkey.Err, err)
+				k.r.Log.Error("cannot restore the pre-resync snapshot", logkey.Err, err)
 				k.failure, k.done = err.Error(), order
 			}
 		}, nil
 	}
 }
 
-// Vouch tells the snapshots whether a disk that is being attached matches its evidence. A step may call it.
+// Vouch tells the snapshots whether a disk that is being attached matches its fingerprint. A step may call it.
 func (k *Keeper) Vouch(in plan.Intent, disk *device.Disk) {
 	if store := k.cfg.Storage.Store; store.Get(snapshot.PreResyncSnapshotName) != nil {
 		c := device.OpenEvidence(k.r.FS, k.r.Path(schema.SamplesFile), in.DiskPosition(), in.Pos.End()).Check(disk)
@@ -58,7 +59,8 @@ func (k *Keeper) Vouch(in plan.Intent, disk *device.Disk) {
 	}
 }
 
-// withDisk calls use while the snapshots have the disk of the inconsistent replica. They end if it is another disk.
+// withDisk calls use while the snapshots have the disk of the inconsistent replica. They are dropped if it is another
+// disk.
 func (k *Keeper) withDisk(s *symlinktree.Snapshot, n note, use func(*device.Disk) error) error {
 	store, window := k.cfg.Storage, snapshot.RecoveryWindowOf(k.cfg.Storage.Store)
 	in := plan.ReadIntent(s, k.r.Res, k.r.Node)
@@ -80,7 +82,7 @@ func (k *Keeper) withDisk(s *symlinktree.Snapshot, n note, use func(*device.Disk
 	return use(disk)
 }
 
-// restoreContent writes the state back to the disk.
+// restoreContent writes the snapshot back to the disk.
 func (k *Keeper) restoreContent(ctx context.Context, snap *snapshot.Snapshot, n note, disk *device.Disk) error {
 	err := snapshot.CheckPreResyncSnapshot(ctx, snap)
 	if info := snap.Info(); info.Ended != "" {
@@ -131,7 +133,7 @@ func (k *Keeper) interruption() error {
 	return nil
 }
 
-// restoreLinks publishes the history and the position of the state, and then that the replica is consistent.
+// restoreLinks publishes the history and the position of the snapshot, and then that the replica is consistent.
 func (k *Keeper) restoreLinks(n note) error {
 	t := k.r.Tree
 	r := k.r.Res
@@ -148,8 +150,8 @@ func (k *Keeper) restoreLinks(n note) error {
 	return t.SetDurable(schema.SyncStatus.Of(r, node).To(n.Size))
 }
 
-// restoreHistory replaces the links that describe the content. Each is durable before a peer has it: after a power cut
-// this node would take itself for a machine that was restored from a backup.
+// restoreHistory replaces the links that describe the content. Each link is durable before a peer has it. Otherwise,
+// after a power cut, this node would conclude that it was restored from a backup.
 func (k *Keeper) restoreHistory(n note) (err error) {
 	for _, e := range k.r.Tree.List(k.r.Res.Dir()) {
 		if _, kept := n.Links[e.Path]; !kept && k.describesContent(schema.Find(e.Path)) {

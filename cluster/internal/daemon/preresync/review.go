@@ -46,7 +46,7 @@ func (k *Keeper) reviewFacts(s *symlinktree.Snapshot) *planning.PreResyncReviewF
 func (k *Keeper) noteReview(err error) {
 	k.reviewed = true
 	if err != nil {
-		k.r.Log.Error("cannot release the kept state", logkey.Err, err)
+		k.r.Log.Error("cannot release the pre-resync snapshot", logkey.Err, err)
 	}
 }
 

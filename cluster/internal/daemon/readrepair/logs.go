@@ -12,7 +12,8 @@ import (
 	"mars/symlinktree"
 )
 
-// ReadLog is that of replicaread.Source. The state of a member's disk does not matter for its logs.
+// ReadLog reads a range of a log from another member; see replicaread.Source. The state of that member's disk does not
+// matter for its logs.
 func (x *Replicas) ReadLog(ctx context.Context, log logfile.Name, r extent.Range, use func(replicaread.LogCopy) error) error {
 	sources := func() (list []string, refusals error) {
 		s := x.r.Links()

@@ -1,4 +1,5 @@
-// Package readrepair lets a member read from the others where its own disk or log fails or is wrong. See DESIGN.md.
+// Package readrepair keeps a bad sector or a damaged log record from becoming an I/O error: it reads the data from
+// another member instead. See DESIGN.md.
 package readrepair
 
 import (
@@ -38,8 +39,8 @@ const (
 	maxRequests   = 32                     // of a resource at a time
 )
 
-// Replicas is the replicaread.Source of a resource, and answers that of other members. It is safe for concurrent use,
-// except for Round.
+// Replicas chooses and asks the members that can supply data of a resource, and answers their requests in turn. It
+// implements replicaread.Source, and is safe for concurrent use, except for Round.
 type Replicas struct {
 	r     *local.Replica
 	cfg   Config
@@ -54,7 +55,7 @@ func New(r *local.Replica, cfg Config) *Replicas {
 	return &Replicas{r: r, cfg: cfg, slots: make(chan struct{}, maxRequests)}
 }
 
-// Read is that of replicaread.Source.
+// Read reads a range from another member; see replicaread.Source.
 func (x *Replicas) Read(ctx context.Context, q replicaread.Request, use func(replicaread.Answer) error) error {
 	sources := func() ([]string, error) { return x.sources(q) }
 	return x.askUntilUsed(ctx, sources, func(ctx context.Context, m string) (func() error, error) {
@@ -160,8 +161,8 @@ func (x *Replicas) ask(ctx context.Context, m string, q replicaread.Request) (re
 	return replicaread.Decode(encoded, q.Len)
 }
 
-// askOlder is ask for an older release, which tells neither its position before the read nor the identity of its log. Its
-// links stand in for both.
+// askOlder asks a member of an older release, which reports neither its position before the read nor the identity of
+// its log. Both are taken from its links instead.
 func (x *Replicas) askOlder(ctx context.Context, peer *transport.Peer, m string, r extent.Range) (a replicaread.Answer, err error) {
 	s, h := x.r.Links(), x.r.History()
 	if err := checkOlder(s, h, x.r.Res, m, x.r.Node); err != nil {

@@ -41,7 +41,7 @@ func (x *Replicas) sources(q replicaread.Request) (list []string, refusals error
 		case !alive[m] && !q.WantsPresent(): // writeback can wait behind such a read
 			refusals = errors.Join(refusals, fmt.Errorf("%s is unreachable", m))
 		case differs(verdicts[m], q.Range): // with EIO, the engine asks for smaller ranges
-			refusals = errors.Join(refusals, fmt.Errorf("verify has found %s different there: %w", m, syscall.EIO))
+			refusals = errors.Join(refusals, fmt.Errorf("a scrub has found %s different there: %w", m, syscall.EIO))
 		default:
 			list = append(list, m)
 		}
@@ -112,18 +112,18 @@ func (x *Replicas) checkOwn(eng *device.Engine, r extent.Range) error {
 	return nil
 }
 
-// Consistent is that of replicaread.Source.
+// Consistent implements replicaread.Source.
 func (x *Replicas) Consistent() bool {
 	in := plan.ReadIntent(x.r.Links(), x.r.Res, x.r.Node)
 	return in.Usable() && in.Consistent() && !in.OtherDisk
 }
 
-// RepairedFile is that of replicaread.Source.
+// RepairedFile implements replicaread.Source.
 func (x *Replicas) RepairedFile() replicaread.File {
 	return replicaread.File{FS: x.r.FS, Path: x.cfg.RepairedFile}
 }
 
-// Defects is that of replicaread.Source.
+// Defects implements replicaread.Source.
 func (x *Replicas) Defects() *replicaread.Defects { return x.defects.Load() }
 
 // Round updates the Defects. The worker calls it before it acts.
@@ -135,7 +135,8 @@ func (x *Replicas) Round(s *symlinktree.Snapshot) {
 	}
 }
 
-// defects returns where verify has found the copy of node wrong, and that of a member that follows it right.
+// defects returns the ranges in which a scrub has found the copy of node wrong, and the copy of one of its followers
+// right.
 func defects(s *symlinktree.Snapshot, res symlinktree.Resource, node string, own schema.VerifyVerdict) *replicaread.Defects {
 	spans := own.Defect.Spans
 	if !verifystate.HasWrongContent(own) || own.Defect.Kind == schema.DefectTie || len(spans) == 0 {

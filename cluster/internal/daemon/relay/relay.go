@@ -1,5 +1,5 @@
-// Package relay observes how the logs of a resource arrive at the site of this node, and publishes the relay that
-// package siteplan chooses.
+// Package relay saves WAN bandwidth by letting the members of a site fetch the log from a neighbour. It observes how
+// the logs of a resource arrive at the site of this node, and publishes the relay that package siteplan chooses.
 package relay
 
 import (
@@ -16,11 +16,11 @@ import (
 	"mars/symlinktree"
 )
 
-// Part is a replica.Part.
+// Part tracks the relay of one resource in the rounds of its worker. It implements replica.Part.
 type Part struct {
 	replica.NopPart
 	r    *replica.Local
-	scan time.Duration // the unit of the spans of siteplan
+	scan time.Duration // the unit of the durations of siteplan
 
 	ends  samples.List[planning.LogEnds]
 	trial time.Time // when the last one began

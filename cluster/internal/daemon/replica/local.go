@@ -1,4 +1,5 @@
-// Package replica has what all parts of the worker of a resource share.
+// Package replica lets each feature of marsd live in a package of its own. It defines how such a part joins the rounds
+// of a resource's worker, and holds the state that all parts share.
 package replica
 
 import (
@@ -16,25 +17,27 @@ import (
 	"mars/symlinktree"
 )
 
-// Local is a resource on this node. Its methods can be called from any goroutine.
+// Local gives the parts of a worker access to the links, the logs and the engine of their resource on this node. Its
+// methods can be called from any goroutine.
 type Local struct {
 	*local.Replica
 	DiskGracePeriod time.Duration          // see cluster.Config
 	DiskDeadline    time.Duration          // see cluster.Config
 	DiscardZeroes   func(disk string) bool // see cluster.Config
-	// Confirmed reports whether all members have sent their links or are silent, and the disk still counts as the replica.
+	// Confirmed reports whether all members have sent their links or are unreachable, and the disk still counts as the
+	// replica.
 	Confirmed func(*symlinktree.Snapshot) bool
 	Closing   atomic.Bool // marsd is stopping
 	Fencing   fencing.Enforcer
 }
 
-// Space returns an engine as clients and openers use it.
+// Space returns an engine in the form in which local and diskless clients use it.
 func (r *Local) Space(e *device.Engine) device.Space {
 	return r.Fencing.Around(ControlsOf(e))
 }
 
-// Transition is a step that waits for the disk or the log. apply runs in the goroutine of the worker, also after an
-// error: it stores what has become true.
+// Transition is a step that waits for the disk or the log, and so runs in the background. Afterwards apply runs in the
+// goroutine of the worker, even after an error, and records what the step has changed.
 type Transition = func(ctx context.Context) (apply func(), err error)
 
 // Chain returns the logs; nil while they are closed.

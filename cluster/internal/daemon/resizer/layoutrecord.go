@@ -30,9 +30,9 @@ func (rs *Resizer) LogLayout(ctx context.Context) (func(), error) {
 
 // atOnePosition calls change, which gives the engine the layout next, at one position of the log.
 //
-// Earlier writes reach the disk first if a volume is removed, or if the past has to keep them with the old layout. A
-// growth waits for a failed disk. A removal does not, because it can remove that disk. A primary writes a layout record
-// afterwards; plan.LogLayout repeats that if it fails.
+// Earlier writes reach the disk first if a volume is removed, or if the recovery window has to keep them with the old
+// layout. A growth waits for a failed disk. A removal does not, because it can remove that disk. A primary writes a
+// layout record afterwards; plan.LogLayout repeats that if it fails.
 func (rs *Resizer) atOnePosition(ctx context.Context, next volume.Layout, change func() error) error {
 	eng := rs.Engine()
 	old := device.LayoutOf(eng)

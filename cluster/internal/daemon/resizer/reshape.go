@@ -89,8 +89,8 @@ func (rs *Resizer) changeLayout(next volume.Layout, a plan.Reshape) (problems ma
 	return disks.problems, nil
 }
 
-// dropFinishedSource deletes the source of a sync that a crash has interrupted after its last step: with a longer layout
-// the link would make that sync unfinished again. It returns the links.
+// dropFinishedSource deletes the source of a resync that a crash has interrupted after its last step: with a longer
+// layout the link would make that resync unfinished again. It returns the links.
 func (rs *Resizer) dropFinishedSource(l volume.Layout) *symlinktree.Snapshot {
 	s, source := rs.Links(), schema.SyncSource.Of(rs.Res, rs.Node)
 	if source.Exists(s) && schema.SyncStatus.Of(rs.Res, rs.Node).Get(s) >= l.Size() {
@@ -99,7 +99,7 @@ func (rs *Resizer) dropFinishedSource(l volume.Layout) *symlinktree.Snapshot {
 	return rs.Links()
 }
 
-// syncedAfter returns the sync progress with the next layout. It ends before the first volume that had no open disk,
+// syncedAfter returns the resync progress with the next layout. It ends before the first volume that had no open disk,
 // unless that is new and its disk has the content with which it begins. A consistent replica need not copy holes.
 func (rs *Resizer) syncedAfter(s *symlinktree.Snapshot, old, next volume.Layout, closed []volume.Volume, disks volumeDisks) int64 {
 	synced := schema.SyncStatus.Of(rs.Res, rs.Node).Get(s)
@@ -121,7 +121,7 @@ func (rs *Resizer) syncedAfter(s *symlinktree.Snapshot, old, next volume.Layout,
 }
 
 // recordReshape makes the links of the replica durable for the next layout, in an order that a crash can interrupt: the
-// progress of the sync never covers a volume that the recorded layout has and the disks lack.
+// progress of the resync never covers a volume that the recorded layout has and the disks lack.
 func (rs *Resizer) recordReshape(next volume.Layout, synced int64, a plan.Reshape) error {
 	s, cursor := rs.Links(), schema.SyncStatus.Of(rs.Res, rs.Node)
 	if in := plan.ReadIntent(s, rs.Res, rs.Node); !a.Awaited.IsZero() && (!in.SyncPosOK || in.SyncPos.Seq < a.Awaited.Seq) {
@@ -146,7 +146,7 @@ func (rs *Resizer) recordReshape(next volume.Layout, synced int64, a plan.Reshap
 	return nil
 }
 
-// UndoUnfinishedOrder lowers the sync progress that an interrupted add-volume has raised beyond the recorded layout.
+// UndoUnfinishedOrder lowers the resync progress that an interrupted add-volume has raised beyond the recorded layout.
 // Otherwise it would cover whatever gets these addresses later.
 func (rs *Resizer) UndoUnfinishedOrder() error {
 	s, cursor := rs.Links(), schema.SyncStatus.Of(rs.Res, rs.Node)
@@ -158,7 +158,7 @@ func (rs *Resizer) UndoUnfinishedOrder() error {
 	return rs.Tree.SetDurable(cursor.To(size))
 }
 
-// endSyncOfRemoved ends the unfinished sync of volumes that have become holes.
+// endSyncOfRemoved ends the unfinished resync of volumes that have become holes.
 func (rs *Resizer) endSyncOfRemoved(l volume.Layout) error {
 	if err := errors.Join(rs.Syncer.ForgetMap(), rs.Tree.SetDurable(schema.SyncStatus.Of(rs.Res, rs.Node).To(l.Size()))); err != nil {
 		return err

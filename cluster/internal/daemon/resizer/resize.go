@@ -54,7 +54,7 @@ func (rs *Resizer) Prepare(s *symlinktree.Snapshot) {
 	}
 	sizes, postponed := growth.Read(s, rs.Res, rs.Node), int64(0)
 	if sizes.ZeroTo > 0 && schema.Primary.Of(rs.Res).Is(s, rs.Node) && eng.Status().Growth.Err != nil {
-		postponed = min(sizes.ZeroTo, sizes.Device) // a disk that cannot grow must not block a takeover
+		postponed = min(sizes.ZeroTo, sizes.Device) // a disk that cannot grow must not block a failover
 	}
 	device.AnnounceLayout(eng, schema.Layout.Of(rs.Res).Get(s), postponed)
 	zero := sizes.ZeroTo > 0 && eng.Size() == sizes.Replica && rs.Confirmed(s)
@@ -152,8 +152,8 @@ func (rs *Resizer) PublishSize(a plan.PublishSize) error {
 	return rs.Tree.SetDurable(schema.Layout.Of(rs.Res).To(next))
 }
 
-// MarkZeroed raises the sync progress to size. The link keeps its age, which tells when the disk was last compared
-// with another one; and an invalidate that is on its way wins.
+// MarkZeroed raises the resync progress to size. The link keeps its age, which tells when the disk was last compared
+// with another one; and an invalidate that is pending wins.
 func (rs *Resizer) MarkZeroed(size int64) error {
 	s, synced := rs.Links(), schema.SyncStatus.Of(rs.Res, rs.Node)
 	if growth.Read(s, rs.Res, rs.Node).ZeroTo < size {
@@ -174,7 +174,8 @@ func (rs *Resizer) MarkTailSynced(size int64) error {
 	return rs.Tree.Set(schema.SyncStatus.Of(rs.Res, rs.Node).To(size))
 }
 
-// AnnounceGrowth tells the past that the disk is going to be used with a size, if its new part has been zeroed.
+// AnnounceGrowth tells the recovery window that the disk is going to be used with a size, if its new part has been
+// zeroed.
 func (rs *Resizer) AnnounceGrowth(s *symlinktree.Snapshot, size int64) {
 	if zeroed := schema.GrownByZeroes.Of(rs.Res).Get(s); size <= min(zeroed.To, schema.SyncStatus.Of(rs.Res, rs.Node).Get(s)) {
 		snapshot.RecoveryWindowOf(rs.Snapshots).GrewByZeroes(zeroed.From, size)

@@ -75,7 +75,7 @@ func OpenVolumes(r *replica.Local, s *symlinktree.Snapshot, first *device.Disk, 
 	return openVolumes(r, s, first, l, schema.SyncStatus.Of(r.Res, r.Node).Get(s))
 }
 
-// OpenAllVolumes is OpenVolumes that fails unless each volume has its disk.
+// OpenAllVolumes adds the disks of the further volumes to the first one, and fails unless each volume has its disk.
 func OpenAllVolumes(r *replica.Local, s *symlinktree.Snapshot, first *device.Disk, l volume.Layout) error {
 	_, err := openVolumes(r, s, first, l, l.Size())
 	return err
@@ -153,8 +153,8 @@ func (rs *Resizer) PublishDiskSize() {
 	}
 }
 
-// PublishNewDiskSize is PublishDiskSize if the size has changed. It is called for all resources at each heartbeat,
-// and an unchanged size costs one system call.
+// PublishNewDiskSize publishes the size of the disk if it has changed. It is called for all resources at each
+// heartbeat, and an unchanged size costs one system call.
 func (rs *Resizer) PublishNewDiskSize() {
 	if eng := rs.Engine(); eng != nil && sizeOfDisks(eng) != rs.size.Load() {
 		rs.PublishDiskSize()

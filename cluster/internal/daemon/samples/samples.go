@@ -1,4 +1,5 @@
-// Package samples remembers the recent values of something that the rounds of a worker observe.
+// Package samples keeps a short history of a value that the rounds of a worker observe, so that a part can compute
+// rates and notice stalls.
 package samples
 
 import (

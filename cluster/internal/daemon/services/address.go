@@ -10,11 +10,12 @@ import (
 	"mars/internal/sys/wait"
 )
 
-// renewInterval is the time between two renewals of an address. They also restore one that another program has removed.
+// renewInterval is the time between two renewals of a virtual IP. A renewal also restores one that another program has
+// removed.
 const renewInterval = 500 * time.Millisecond
 
-// addressKeeper gives the address of a service the lifetime that the guard permits. The kernel then removes the address
-// at the end of the lease, also if marsd is frozen or dead.
+// addressKeeper gives the virtual IP of a service the lifetime that the fencing enforcer permits. The kernel then
+// removes the address when the lease expires, even if marsd is frozen or dead.
 type addressKeeper struct {
 	network      Network
 	guard        *fencing.Enforcer
@@ -59,7 +60,7 @@ func (k *addressKeeper) state() (held netip.Prefix, fault string) {
 	return k.address, k.fault
 }
 
-// run ends with a renewal, which has to last until the next marsd holds the address.
+// run ends with a renewal, which has to last until the next marsd holds the virtual IP.
 func (k *addressKeeper) run(ctx context.Context) {
 	defer k.renew()
 	for ctx.Err() == nil {
@@ -95,7 +96,7 @@ func (k *addressKeeper) renew() (held bool) {
 	return true
 }
 
-// follow applies the rules of the guard to the address. The caller holds mu.
+// follow applies the rules of the fencing enforcer to the virtual IP. The caller holds mu.
 func (k *addressKeeper) follow(rules fencing.Rules, restartEnd time.Time) error {
 	if rules.Deposed || k.guard.Fence.Raised() {
 		return k.drop()
@@ -114,7 +115,7 @@ func (k *addressKeeper) follow(rules fencing.Rules, restartEnd time.Time) error 
 	case rules.Leased(now) && rest > 0:
 		return k.set(rest)
 	case k.permanent:
-		return k.set(time.Second) // the first promise of a new standby can still come in time
+		return k.set(time.Second) // the first lease grant of a new standby can still come in time
 	}
 	return nil
 }

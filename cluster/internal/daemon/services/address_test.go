@@ -11,7 +11,7 @@ import (
 	"mars/cluster/internal/daemon/serve/fencing"
 )
 
-// fakeNetwork lets an address expire as the kernel does.
+// fakeNetwork lets a virtual IP expire as the kernel does.
 type fakeNetwork struct {
 	Network
 	noteErr error

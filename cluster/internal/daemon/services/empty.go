@@ -25,7 +25,8 @@ type content interface {
 	ReadAt(p []byte, off int64) error
 }
 
-// isEmpty finds data without a signature. A program can have written it while the order to format was waiting.
+// isEmpty detects data that has no signature. A program may have written such data while the request to format was
+// pending.
 func (p *Part) isEmpty(ctx context.Context, name string) (bool, error) {
 	engine := p.Engine()
 	if engine == nil {

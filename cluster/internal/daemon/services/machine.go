@@ -1,12 +1,12 @@
-// Package services is the part of a worker that mounts the volumes of a resource, runs its units and holds its address.
-// It collects the facts for package serviceplan, and executes its actions on a Machine.
+// Package services makes the application follow the primary role: it mounts the volumes of a resource, runs its systemd
+// units and holds its virtual IP. It collects the facts for package serviceplan, and executes its actions on a Machine.
 //
 // # Guarantees
 //
 //   - A round of the worker never waits for the machine.
-//   - The order to format is spent durably before mkfs begins, and before the first mount.
-//   - Under a lease, the address never gets a lifetime beyond that lease, except for the kernel's minimum of a second.
-//     An announced restart counts as a lease.
+//   - The request to format is consumed durably before mkfs begins, and before the first mount.
+//   - Under a lease, the virtual IP never gets a lifetime beyond that lease, except for the kernel's minimum of a
+//     second. An announced restart counts as a lease.
 //   - The end of marsd stops nothing.
 //
 // # Non-guarantees
@@ -70,19 +70,19 @@ type Filesystems interface {
 	Grow(ctx context.Context, t Target, volume string) error
 }
 
-// Network has the address of a service. Its methods do not block, and can be repeated. They run beside the Steps.
+// Network has the virtual IP of a service. Its methods do not block, and can be repeated. They run beside the Steps.
 type Network interface {
-	// SetAddress adds and announces the address, or renews it. The lifetime is Forever, or has whole seconds.
+	// SetAddress adds and announces the virtual IP, or renews it. The lifetime is Forever, or has whole seconds.
 	SetAddress(address netip.Prefix, lifetime time.Duration) error
 	// DropAddress removes it, also if an earlier marsd has added it.
 	DropAddress() error
-	// NoteRestart records for the next marsd that the address gets the lifetime of an announced restart.
+	// NoteRestart records for the next marsd that the virtual IP gets the lifetime of an announced restart.
 	NoteRestart(lifetime time.Duration) error
-	// RestartRest returns for how long the address can still live by that record.
+	// RestartRest returns for how long the virtual IP can still live by that record.
 	RestartRest() time.Duration
 }
 
-// Forever is the lifetime of an address that does not expire.
+// Forever is the lifetime of a virtual IP that does not expire.
 const Forever time.Duration = 0
 
 // Target is what a machine has to run.

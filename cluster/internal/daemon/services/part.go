@@ -36,13 +36,14 @@ type PartConfig struct {
 	Devices Devices
 	// RestartLease returns until when the standbys wait for the next marsd; zero if they do not.
 	RestartLease func() time.Time
-	// EndRestart tells that the address has no lifetime of an earlier marsd any more.
+	// EndRestart reports that the virtual IP no longer has the lifetime that an earlier marsd gave it.
 	EndRestart func()
 	// Exclude refuses each new connection to a volume until admit is called, also those of former clients.
 	Exclude func(volume, reason string) (admit func())
 }
 
-// Part is the replica.Part for the service of a resource. It costs nothing while the resource has never had one.
+// Part starts and stops the service of a resource in the rounds of its worker. It implements replica.Part, and costs
+// nothing while the resource has never had one.
 type Part struct {
 	replica.NopPart
 	PartConfig

@@ -146,7 +146,7 @@ func (r *runner) work(ctx context.Context) (stepped bool) {
 	return true
 }
 
-// nextLook lets all resources look at the same moment, so that they can share a question to systemd.
+// nextLook lets all resources look at the same time, so that they can share a question to systemd.
 func (r *runner) nextLook() <-chan time.Time {
 	r.mu.Lock()
 	defer r.mu.Unlock()

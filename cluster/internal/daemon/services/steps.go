@@ -20,7 +20,7 @@ func (p *Part) prepare(ctx context.Context, t Target) error {
 	return p.machine.Prepare(ctx, t)
 }
 
-// start spends each order to format, because a volume that has been mounted has data.
+// start consumes each request to format, because a volume that has been mounted has data.
 func (p *Part) start(ctx context.Context, t Target) error {
 	for _, v := range t.Wish.Volumes {
 		if !service.FormatLink(p.Res, v.Name).Exists(p.Tree) {
@@ -48,7 +48,7 @@ func (p *Part) probe(ctx context.Context, t Target) error {
 	return p.machine.Probe(ctx, t)
 }
 
-// format needs a reserved volume. It leaves the order if a client has come before the reservation.
+// format needs a reserved volume. It leaves the request pending if a client has connected before the reservation.
 func (p *Part) format(ctx context.Context, t Target, name string) error {
 	if !service.FormatDue(p.Tree.Snapshot(), p.Res, p.Node, name) {
 		return nil

@@ -8,7 +8,7 @@ import (
 	"mars/internal/format/schema"
 )
 
-// comparison is the result of one mark.
+// comparison is the result of one barrier.
 type comparison struct {
 	census
 	run     schema.VerifyRun

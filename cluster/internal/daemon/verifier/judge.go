@@ -49,7 +49,7 @@ func judge(run schema.VerifyRun, c census, diffs verify.Differences, before verd
 	return after
 }
 
-// withoutMost returns the differences with ties in the place of the majorities that need unverified copies.
+// withoutMost returns the differences, and turns each majority that depends on unverified copies into a tie.
 func withoutMost(diffs verify.Differences) verify.Differences {
 	return func(yield func(verify.Difference) bool) {
 		for d := range diffs {
@@ -77,8 +77,8 @@ func isOneSided(order schema.VerifyOrder, c census, before verdicts) bool {
 	})
 }
 
-// judgeRecheck is judge after a repair. Only the repaired ranges were read, so a copy is equal only if the first
-// comparison has covered the rest of it.
+// judgeRecheck returns the verdicts after a repair. Only the repaired ranges were read, so a copy is equal only if the
+// first comparison has covered the rest of it.
 func judgeRecheck(run schema.VerifyRun, c census, diffs verify.Differences, before verdicts) verdicts {
 	after := make(verdicts)
 	names := c.names()
@@ -175,8 +175,8 @@ func (d *defectBuilder) add(kind schema.DefectKind, found schema.VerifyToken, r 
 }
 
 // sources returns the members whose content repairs a range, in the order in which node, the primary, asks them. They
-// all have the same content. The list is empty if the order does not tell which content is right. absent: a member was
-// not compared, and could make a majority against the primary.
+// all have the same content. The list is empty if the request does not tell which content is right. absent: a member
+// was not compared, and could make a majority against the primary.
 func sources(order schema.VerifyOrder, node string, participants []string, d verify.Difference, absent bool) []string {
 	preferred := slices.Contains(participants, order.Host) && !slices.Contains(d.Unreadable, order.Host)
 	switch {
@@ -217,7 +217,8 @@ func cover(diffs verify.Differences) (list schema.Spans) {
 	return list
 }
 
-// A verdict belongs to the content. It passes to each copy that is made from that content, and counts in the next verify.
+// A verdict belongs to the content. It passes to each copy that is made from that content, and counts in the next
+// scrub.
 
 // voteOf returns how a copy with a verdict counts. copied: a move has just made it from another copy, or the reverse.
 func voteOf(before schema.VerifyVerdict, copied bool) func(extent.Range) verify.Vote {

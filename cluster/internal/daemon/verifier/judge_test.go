@@ -115,7 +115,7 @@ func TestSources(t *testing.T) {
 	const repair, force = schema.VerifyRepair, schema.VerifyForce
 	for name, c := range map[string]struct {
 		mode                      schema.VerifyMode
-		primary                   string // a was primary at the order
+		primary                   string // a was primary at the request
 		members, good, unreadable string
 		want                      string
 	}{

@@ -123,8 +123,8 @@ func (k keptSectors) restore(ctx context.Context, eng *device.Engine, member str
 	return len(restored), err
 }
 
-// A member saves what a repair or a full sync overwrites, so wrong content stays in its past after its verdict is cleared.
-// The link Differed records up to which position; see verifystate.CheckRecoveryWindow.
+// A member saves what a repair or a full resync overwrites, so wrong content stays in its recovery window after its
+// verdict is cleared. The link Differed records up to which position; see verifystate.CheckRecoveryWindow.
 
 // hasDiffered reports whether the copy of m had wrong content up to the comparison that has found the verdicts after. A forced
 // repair from a copy that differs declares all others wrong.
@@ -135,7 +135,8 @@ func hasDiffered(m string, order schema.VerifyOrder, before, after verdicts) boo
 	return wrong(m) || (order.Mode == schema.VerifyForce && wrong(order.Host))
 }
 
-// recordDiffered publishes that the moments of m before a position can have wrong content. The link never goes back.
+// recordDiffered publishes that the recovery points of m before a position can have wrong content. The link never goes
+// back.
 func (e *env) recordDiffered(m string, until logfile.Position) error {
 	if link := owned.By(e.r, schema.Differed.Of(e.r.Res, m)); extent.After(until, link.Read().V) {
 		return link.Set(until)
@@ -143,7 +144,7 @@ func (e *env) recordDiffered(m string, until logfile.Position) error {
 	return nil
 }
 
-// afterOwnRecoveryWindow returns a position after all moments that this node keeps; zero if it keeps none.
+// afterOwnRecoveryWindow returns a position after all recovery points that this node keeps; zero if it keeps none.
 func (e *env) afterOwnRecoveryWindow() (after logfile.Position) {
 	for _, p := range snapshot.RecoveryWindowOf(e.cfg.Snapshots).Timeline().Points {
 		end := p.End().At

@@ -17,7 +17,7 @@ import (
 	"mars/symlinktree"
 )
 
-// leader carries out the orders while this node is primary.
+// leader carries out the scrub requests while this node is primary.
 type leader struct {
 	*env
 	busy bool
@@ -26,12 +26,12 @@ type leader struct {
 	jobOrder schema.VerifyToken
 	retry    local.Backoff
 
-	subject [2]schema.VerifyToken // the order and the mark that watches, failure and failing are about
+	subject [2]schema.VerifyToken // the request and the barrier that watches, failure and failing are about
 	watches map[string]*watch
 	failure error // of the last step
 	failing stopwatch
 
-	alarm *time.Timer // wakes the resource when the next order is due
+	alarm *time.Timer // wakes the resource when the next request is due
 }
 
 // watch has what the leader remembers of a member.
@@ -143,8 +143,8 @@ func (e *env) survey(s *symlinktree.Snapshot) survey {
 	return survey{links: s, res: e.r.Res, primary: e.r.Node, alive: e.cfg.Alive(), maxDelay: e.cfg.Timeout / 2}
 }
 
-// due reports whether the interval has passed since the last order. If it has not, the resource is woken then. The
-// stamp of the link counts: its token stays in the future after a clock was ahead.
+// due reports whether the interval has passed since the last scrub request. If not, it arranges to wake the resource
+// then. It goes by the stamp of the link, because the token stays in the future after a clock was ahead.
 func (l *leader) due(s *symlinktree.Snapshot) bool {
 	seconds, last := schema.VerifyInterval.Of(l.r.Res).Get(s), schema.Verify.Of(l.r.Res).Read(s)
 	if seconds <= 0 || schema.IsEmergency.Of(l.r.Res, l.r.Node).Get(s) {

@@ -36,8 +36,8 @@ func scanLog(ctx context.Context, chain *logfile.Chain, end logfile.Position, vi
 	}
 }
 
-// lastWrites returns the last writes to some ranges. Where the logs of this node have none, it asks the kept logs of
-// members.
+// lastWrites returns the last writes to some ranges. Where the logs of this node have none, it asks the retained logs
+// of members.
 func (r *repairer) lastWrites(ctx context.Context, members []string, ranges []extent.Range) lastwrite.Sums {
 	sums := r.readLogs(ctx, ranges)
 	wanted := int64(0)
@@ -56,7 +56,7 @@ func (r *repairer) lastWrites(ctx context.Context, members []string, ranges []ex
 		}
 		kept, err := r.cfg.KeptWrites(ctx, m, ranges, r.eng.Status().IngestEnd)
 		if err != nil {
-			r.r.Log.Warn("verify: cannot read the kept log of a member", logkey.Peer, m, logkey.Err, err)
+			r.r.Log.Warn("verify: cannot read the retained log of a member", logkey.Peer, m, logkey.Err, err)
 			continue
 		}
 		maps.Copy(sums, kept)

@@ -21,7 +21,7 @@ type survey struct {
 	maxDelay time.Duration
 }
 
-// obstacle returns what keeps a member from reaching a mark of the primary and reading its disk there; "" if nothing
+// obstacle returns what keeps a member from reaching a barrier of the primary and reading its disk there; "" if nothing
 // does.
 func (v survey) obstacle(m string) schema.VerifyReason {
 	s, r := v.links, v.res
@@ -62,7 +62,7 @@ func (v survey) rival() string {
 	return ""
 }
 
-// scan returns what a member has published about a mark; zero if nothing.
+// scan returns what a member has published about a barrier; zero if nothing.
 func (v survey) scan(m string, barrier schema.VerifyToken) schema.VerifyScan {
 	if scan := schema.VerifyScanning.Of(v.res, m).Get(v.links); scan.Mark == barrier {
 		return scan
@@ -70,7 +70,7 @@ func (v survey) scan(m string, barrier schema.VerifyToken) schema.VerifyScan {
 	return schema.VerifyScan{}
 }
 
-// progress is how far a member has come in a run. Positions end at the mark, so that later writes do not count.
+// progress is how far a member has come in a run. Positions end at the barrier, so that later writes do not count.
 type progress struct {
 	fetched, replayed logfile.Position
 	state             schema.ScanState

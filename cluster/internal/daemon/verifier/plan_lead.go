@@ -14,7 +14,7 @@ import (
 // member is what the primary knows about one member of a run, itself included.
 type member struct {
 	name     string
-	scan     schema.VerifyScan   // zero unless it is about the mark of the run
+	scan     schema.VerifyScan   // zero unless it is about the barrier of the run
 	obstacle schema.VerifyReason // what keeps it from taking part now
 	blocked  time.Duration       // for how long it has had an obstacle
 	stalled  time.Duration       // for how long it has made no progress
@@ -33,8 +33,8 @@ type leadFacts struct {
 	node     string
 	layout   volume.Layout // of this node
 	members  []member
-	due      bool          // the interval has passed since the last order
-	excluded bool          // another operation keeps the pending order from starting
+	due      bool          // the interval has passed since the last request
+	excluded bool          // another operation keeps the pending request from starting
 	failure  string        // why the last step has failed; "": it has not
 	failing  time.Duration // for how long it has failed
 }
@@ -44,8 +44,8 @@ type step int
 
 const (
 	stepWait     step = iota
-	stepOrder         // write an order, because the interval has passed
-	stepBarrier       // append a mark, and publish run
+	stepOrder         // write a request, because the interval has passed
+	stepBarrier       // append a barrier, and publish run
 	stepConclude      // compare the participants, publish the verdicts, and repair if run asks for it
 	stepAbort         // end run without a comparison
 )
@@ -63,7 +63,7 @@ type census struct {
 	absent       []absentee
 }
 
-// participant is a member that has read its disk at the mark.
+// participant is a member that has read its disk at the barrier.
 type participant struct {
 	name   string
 	scan   schema.VerifyScan
@@ -78,7 +78,7 @@ type absentee struct {
 	detail string
 }
 
-// maxTries limits the marks of one phase.
+// maxTries limits the barriers of one phase.
 const maxTries = 3
 
 // planLead decides the next step of the primary.
@@ -96,7 +96,7 @@ func planLead(f leadFacts) leadPlan {
 	case run.Tries < maxTries && slices.ContainsFunc(f.members, func(m member) bool {
 		return m.name == f.node && m.scan.Reason == schema.ReasonMissedMark
 	}):
-		return f.repeatBarrier(run) // the mark was lost in a failover
+		return f.repeatBarrier(run) // the barrier was lost in a failover
 	case run.KeyOnly && slices.ContainsFunc(f.members, func(m member) bool { return m.lacksKey }):
 		return f.repeatBarrier(run) // a member went back to an earlier version, and computes other digests
 	case f.failure != "" && f.failing >= f.timeout:
@@ -112,7 +112,7 @@ func planLead(f leadFacts) leadPlan {
 	return leadPlan{stepConclude, run, c}
 }
 
-// repeatBarrier lets the members read at another mark.
+// repeatBarrier lets the members read at another barrier.
 func (f leadFacts) repeatBarrier(run schema.VerifyRun) leadPlan {
 	if run.Phase == schema.PhaseRepair {
 		run.Phase = schema.PhaseCompare

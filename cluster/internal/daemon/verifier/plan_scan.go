@@ -11,7 +11,7 @@ import (
 // limits are the times after which a run stops waiting. See Config.
 type limits struct{ grace, timeout time.Duration }
 
-// barrierSnapshot is a snapshot that this node has taken at a mark.
+// barrierSnapshot is a snapshot that this node has taken at a barrier.
 type barrierSnapshot struct {
 	barrier schema.VerifyToken
 	at      logfile.Position
@@ -26,15 +26,15 @@ type scanFacts struct {
 	own       schema.VerifyScan // as published
 	snapshots []barrierSnapshot
 	attached  bool
-	complete  bool          // the full sync has ended before the mark, so the disk at the mark is a state of the device
-	passed    time.Duration // for how long the disk has been at or after the mark
+	complete  bool          // the resync has finished before the barrier, so the disk at the barrier is a state of the device
+	passed    time.Duration // for how long the disk has been at or after the barrier
 	failure   string        // why reading has failed for good
 }
 
 // scanPlan is what a member does now.
 type scanPlan struct {
 	publish schema.VerifyScan    // zero: the link stays
-	read    bool                 // the snapshot of the run's mark is read
+	read    bool                 // the snapshot of the run's barrier is read
 	remove  []schema.VerifyToken // snapshots
 }
 
@@ -47,7 +47,7 @@ func planScan(f scanFacts) (p scanPlan) {
 			p.remove = append(p.remove, s.barrier)
 		case s.barrier == f.Run.Mark:
 			current = &f.snapshots[i]
-		case s.known >= f.timeout: // its primary has died before it could publish the mark
+		case s.known >= f.timeout: // its primary has died before it could publish the barrier
 			p.remove = append(p.remove, s.barrier)
 		}
 	}
@@ -65,7 +65,7 @@ func planScan(f scanFacts) (p scanPlan) {
 	return p
 }
 
-// nextScan returns the state of this member at the mark of the run. current is its snapshot there, or nil.
+// nextScan returns the state of this member at the barrier of the run. current is its snapshot there, or nil.
 func nextScan(f scanFacts, current *barrierSnapshot) schema.VerifyScan {
 	failed := func(reason schema.VerifyReason, detail string) schema.VerifyScan {
 		return schema.VerifyScan{Mark: f.Run.Mark, State: schema.ScanFailed, Reason: reason, Detail: detail}
@@ -95,7 +95,7 @@ func nextScan(f scanFacts, current *barrierSnapshot) schema.VerifyScan {
 	return schema.VerifyScan{Mark: f.Run.Mark, State: schema.ScanReads}
 }
 
-// reached reports whether a disk at the position now has the mark, or will never get it.
+// reached reports whether a disk at the position now has the barrier, or will never get it.
 func reached(now, barrier logfile.Position) bool {
 	if now.Log == barrier.Log {
 		return now.Offset >= barrier.Offset

@@ -16,7 +16,7 @@ var (
 	markAt     = logfile.Position{Log: logfile.Name{Seq: 3, Host: "a"}, Offset: 4096}
 )
 
-// running returns a comparison with the order 10 at the mark 20.
+// running returns a comparison with the request 10 at the barrier 20.
 func running() verifystate.State {
 	order := schema.VerifyOrder{Token: 10, Mode: schema.VerifyCompare, Host: "a"}
 	return verifystate.State{Order: order, Run: schema.VerifyRun{Order: order, Phase: schema.PhaseCompare, Began: 20, Mark: 20, Tries: 1, At: markAt}}

@@ -20,9 +20,9 @@ import (
 	"mars/symlinktree"
 )
 
-// This file has the steps of a run that use and renew the remembered digests. A run goes on if they cannot be stored.
+// This file has the steps of a run that use and renew the scrub checksums. A run goes on if they cannot be stored.
 
-// withKey returns a run that has a new mark with the key of the last agreement. The first mark becomes the key.
+// withKey returns a run that has a new barrier with the key of the last agreement. The first barrier becomes the key.
 func (e *env) withKey(run schema.VerifyRun) schema.VerifyRun {
 	s := e.r.Tree.Snapshot()
 	run.Key = cmp.Or(schema.VerifyAgreed.Of(e.r.Res).Get(s).Key, run.Mark)
@@ -30,7 +30,7 @@ func (e *env) withKey(run schema.VerifyRun) schema.VerifyRun {
 	return run
 }
 
-// scanAndReview scans the disk, and publishes where it contradicts the remembered digests.
+// scanAndReview scans the disk, and publishes where it contradicts the scrub checksums.
 func (e *env) scanAndReview(ctx context.Context, run schema.VerifyRun, scan verify.Job) (verify.Summary, error) {
 	e.adopt() // the scan replaces the sums of the last one
 	if run.Key == 0 {
@@ -54,11 +54,11 @@ func (e *env) scanAndReview(ctx context.Context, run schema.VerifyRun, scan veri
 
 func (e *env) warnOfScrubSums(err error) {
 	if err != nil {
-		e.r.Log.Warn("verify: cannot remember the digests; the next verify tries again", logkey.Err, err)
+		e.r.Log.Warn("verify: cannot store the scrub checksums; the next scrub tries again", logkey.Err, err)
 	}
 }
 
-// publishChange publishes where this copy contradicts the remembered digests. The zero Defect withdraws that.
+// publishChange publishes where this copy contradicts the scrub checksums. The zero Defect withdraws that.
 func publishChange(r *local.Replica, change schema.Defect) {
 	link := owned.By(r, schema.ContentChanged.Of(r.Res, r.Node))
 	if change.Kind != "" {
@@ -66,7 +66,7 @@ func publishChange(r *local.Replica, change schema.Defect) {
 			"bytes", change.Bytes, "ranges", change.Spans.String())
 		link.Put(change)
 	} else if link.Read().State != schema.Missing {
-		_ = link.Delete() // the next verify tries again
+		_ = link.Delete() // the next scrub tries again
 	}
 }
 
@@ -127,10 +127,10 @@ func (c *scanner) followAgreement(s *symlinktree.Snapshot, state verifystate.Sta
 	}
 }
 
-// tableSeparator stands between the mark and the name of a table, in a request for a digest file.
+// tableSeparator stands between the barrier and the name of a table, in a request for a digest file.
 const tableSeparator = "-"
 
-// digestsDecide reports whether remembered digests may overrule this primary. They may not after the administrator has
+// digestsDecide reports whether the scrub checksums may overrule this primary. They may not after the administrator has
 // given it other content.
 func (e *env) digestsDecide(own schema.VerifyVerdict) bool {
 	isFaked := schema.Faked.Of(e.r.Res, e.r.Node).Get(e.r.Tree).All && own.Equal == 0
@@ -164,7 +164,7 @@ func (e *env) origin(m string, verdict schema.VerifyVerdict) verify.Origin {
 	return origin
 }
 
-// publishOrigin publishes that a full sync copies all of a source.
+// publishOrigin publishes that a full resync copies all of a source.
 func (e *env) publishOrigin(source string) error {
 	joined := schema.Disk.Of(e.r.Res, e.r.Node).Read(e.r.Tree).Stamp
 	invalidated := schema.SkipCheck.Of(e.r.Res, e.r.Node).Read(e.r.Tree).Stamp

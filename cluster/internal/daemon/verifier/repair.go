@@ -133,7 +133,7 @@ func (e *env) repair(ctx context.Context, run schema.VerifyRun, c census, diffs 
 	return r.overruled.Load(), cmp.Or(err, jobsErr, r.first)
 }
 
-// startJobs starts the jobs of a piece, at the rate of verify.
+// startJobs starts the jobs of a piece, at the rate of a scrub.
 func (r *repairer) startJobs(ctx context.Context, jobs *window.Window, p piece) error {
 	for off, end := p.Off, p.End(); off < end; off = p.End() {
 		p.Range = extent.Between(off, min(end, off+repairJob-off%repairJob))

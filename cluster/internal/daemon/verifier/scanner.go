@@ -25,7 +25,7 @@ import (
 	"mars/symlinktree"
 )
 
-// scanner reads the disk of this node at the mark of a run, and removes the snapshots and digests of finished runs.
+// scanner reads the disk of this node at the barrier of a run, and removes the snapshots and digests of finished runs.
 type scanner struct {
 	*env
 	link owned.Link[schema.VerifyScan]
@@ -43,7 +43,7 @@ type scanner struct {
 	noFile   bool                             // the digest file is known to be removed
 
 	adoption    *job               // the last one that adopts an agreement
-	sumsRemoved schema.VerifyToken // the last mark whose sums were removed
+	sumsRemoved schema.VerifyToken // the last barrier whose sums were removed
 }
 
 // reading is a running scan.
@@ -125,7 +125,7 @@ func (c *scanner) facts(s *symlinktree.Snapshot, state verifystate.State) scanFa
 	return f
 }
 
-// snapshots lists those that were taken at marks.
+// snapshots lists those that were taken at barriers.
 func (c *scanner) snapshots() (list []barrierSnapshot) {
 	var seen map[schema.VerifyToken]time.Time
 	for _, info := range c.cfg.Snapshots.List() {

@@ -57,7 +57,7 @@ func (e *env) execute(ctx context.Context, p leadPlan) error {
 		return err
 	}
 	overruled, err := e.repair(ctx, run, p.census, diffs)
-	if overruled { // so the past of these copies is wrong, too
+	if overruled { // so the recovery windows of these copies have wrong content, too
 		maps.Copy(found, judge(run, p.census, withoutMost(diffs), before))
 	}
 	if err != nil {
@@ -84,8 +84,8 @@ func (e *env) execute(ctx context.Context, p leadPlan) error {
 	return e.publish(ctx, run, found)
 }
 
-// barrier appends a mark with a new token to the log, and returns run with it. A token is never used twice: members would
-// take their snapshots at different positions.
+// barrier appends a barrier record with a new token to the log, and returns run with that token. A token is never used
+// twice: members would take their snapshots at different positions.
 func (e *env) barrier(ctx context.Context, run schema.VerifyRun) (_ schema.VerifyRun, err error) {
 	eng := e.r.Engine()
 	if eng == nil {
@@ -101,7 +101,7 @@ func (e *env) barrier(ctx context.Context, run schema.VerifyRun) (_ schema.Verif
 		run.Began = schema.VerifyToken(now)
 	}
 	if run.At, err = eng.Mark(ctx, run.Mark.String()); err != nil {
-		return run, fmt.Errorf("write a mark to the log: %w", err)
+		return run, fmt.Errorf("write a barrier to the log: %w", err)
 	}
 	e.noteOnlyBarriers(ctx, run.At)
 	return run, nil
@@ -110,7 +110,7 @@ func (e *env) barrier(ctx context.Context, run schema.VerifyRun) (_ schema.Verif
 // maxIdleLogs is how many logs the link VerifyOnly names.
 const maxIdleLogs = 32
 
-// noteOnlyBarriers publishes that the log has only marks of verify up to a position, if that is so and a split brain is
+// noteOnlyBarriers publishes that the log has only scrub barriers up to a position, if that is so and a split brain is
 // possible. marsadm why can then still recommend to discard this branch, which has no data.
 func (e *env) noteOnlyBarriers(ctx context.Context, end logfile.Position) {
 	chain, _ := e.r.Storage()
@@ -142,8 +142,8 @@ func (e *env) verdicts() verdicts {
 	return verifystate.Verdicts(s, e.r.Res, symlinktree.Members(s, e.r.Res))
 }
 
-// publish writes the verdicts and then the run, durably. Sound copies come last: if the node dies in between, no defect
-// has been cleared that another verdict replaces.
+// publish writes the verdicts and then the run, durably. Intact copies come last: if the node dies in between, no
+// defect has been cleared that another verdict replaces.
 func (e *env) publish(ctx context.Context, run schema.VerifyRun, found verdicts) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)

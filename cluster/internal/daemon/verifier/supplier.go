@@ -27,7 +27,7 @@ type Peers interface {
 	Alive() map[string]bool
 }
 
-// NewScrubSums returns the remembered digests of a resource on this node.
+// NewScrubSums returns the scrub checksums of a resource on this node.
 func NewScrubSums(r *local.Replica, peers Peers) *scrubsums.Store {
 	return scrubsums.New(scrubsums.Config{
 		FS:         r.FS,
@@ -52,10 +52,11 @@ const (
 	maxMisses = 32
 	missPause = time.Minute
 
-	maxReported = 16 << 20 // bytes of changed chunks that checks publish; a verify finds all
+	maxReported = 16 << 20 // bytes of changed chunks that checks publish; a scrub finds all
 )
 
-// supplier is the scrubsums.Cluster of a resource. It gets chunks for a sync, a clone or a backup whose source has changed.
+// supplier fetches intact chunks from other members when the source of a resync, a clone or a backup no longer matches
+// its scrub checksums. It implements scrubsums.Cluster.
 type supplier struct {
 	r     *local.Replica
 	peers Peers
@@ -65,7 +66,7 @@ type supplier struct {
 	lastMiss time.Time
 }
 
-// Overrule is that of scrubsums.Cluster.
+// Overrule implements scrubsums.Cluster.
 func (x *supplier) Overrule(chunk extent.Range) bool {
 	s := x.r.Links()
 	ordered := slices.ContainsFunc(symlinktree.Members(s, x.r.Res), func(m string) bool {
@@ -79,14 +80,14 @@ func (x *supplier) Overrule(chunk extent.Range) bool {
 	return ordered
 }
 
-// MayJudge is that of scrubsums.Cluster. A sync replaces the content of a disk that is not consistent.
+// MayJudge implements scrubsums.Cluster. A resync replaces the content of a disk that is not consistent.
 func (x *supplier) MayJudge() bool {
 	s := x.r.Links()
 	in := plan.ReadIntent(s, x.r.Res, x.r.Node)
 	return schema.VerifyAgreed.Of(x.r.Res).Exists(s) && in.Consistent()
 }
 
-// Replace is that of scrubsums.Cluster. The digest proves an answer, so the position of its member does not matter.
+// Replace implements scrubsums.Cluster. The digest proves an answer, so the position of its member does not matter.
 func (x *supplier) Replace(ctx context.Context, p []byte, off int64, isRight func() bool) bool {
 	x.report(extent.Range{Off: off, Len: int64(len(p))})
 	if x.pauses() {
@@ -163,7 +164,7 @@ func (x *supplier) request(ctx context.Context, m string, p []byte, off int64) (
 	if isPrimary(m) && !isPrimary(x.r.Node) { // a primary checks its answer, so two of them would ask each other
 		return peer.ReadRange(ctx, string(x.r.Res), off, p)
 	}
-	since := transport.Position{Log: replicaread.AnyLog} // also the target of a sync can have the right content
+	since := transport.Position{Log: replicaread.AnyLog} // also the target of a resync can have the right content
 	if in.Consistent() {
 		since.Log = in.DiskPosition().Log.String()
 	}

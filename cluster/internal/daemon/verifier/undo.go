@@ -15,8 +15,8 @@ import (
 	"mars/internal/sys/wait"
 )
 
-// A repair can choose the wrong copy. So the primary first stores the sectors that differ, as each member has them. It
-// has to store those for which it only guesses. Of the others it stores what fits, and goes on.
+// A repair can choose the wrong copy. So the primary first saves the sectors that differ, as each member has them. It
+// must save those for which it only guesses the right content. Of the others it saves what fits, and continues.
 
 // errCannotKeep ends a repair.
 var errCannotKeep = errors.New("keep the content that the repair overwrites (--from HOST does without that)")

@@ -44,7 +44,7 @@ type Config struct {
 	Age   func(symlinktree.Stamp) time.Duration // real time since a Lamport time
 	Room  func() error                          // why a repair must not log more; nil: it may
 	Spare func(bytes int64) error               // why the file system of the logs cannot spare so much; nil: it can
-	// KeptWrites returns the last writes to ranges from the kept log of a member that has reached a position.
+	// KeptWrites returns the last writes to ranges from the retained log of a member that has reached a position.
 	KeptWrites func(ctx context.Context, member string, ranges []extent.Range, since logfile.Position) (lastwrite.Sums, error)
 }
 
@@ -68,8 +68,8 @@ func (s *Shared) Share() int64 {
 	return 0
 }
 
-// Verifier is the part of one node in the verifies of one resource. Its methods are for the run goroutine of the
-// resource, unless they say otherwise.
+// Verifier carries out this node's share of the scrubs of one resource, and leads them while the node is primary. Its
+// methods are for the run goroutine of the resource, unless they say otherwise.
 type Verifier struct {
 	*env
 	scanner scanner
@@ -87,7 +87,7 @@ type env struct {
 	jobs sync.WaitGroup
 
 	adopting wait.Mutex
-	adopted  atomic.Int64 // the mark of the last agreement that this marsd has carried out
+	adopted  atomic.Int64 // the barrier of the last agreement that this marsd has carried out
 }
 
 // New returns a Verifier that does nothing before Round. Its work in the background ends with ctx.
@@ -126,7 +126,7 @@ func (v *Verifier) Close() {
 	v.leader.resign()
 }
 
-// snapshotPrefix begins the names of the snapshots at marks. The token follows.
+// snapshotPrefix begins the names of the snapshots at barriers. The token follows.
 const snapshotPrefix = ".verify-"
 
 func snapshotName(barrier schema.VerifyToken) string { return snapshotPrefix + barrier.String() }
@@ -138,20 +138,21 @@ func barrierOf(name string) (barrier schema.VerifyToken, ok bool) {
 	return schema.VerifyToken(n), ok && err == nil && schema.VerifyToken(n).String() == token
 }
 
-// AtBarrier returns the snapshot that the engine takes at a mark; false if the run of the mark has ended. It can be called
-// from any goroutine, and does not block.
+// AtBarrier returns the snapshot that the engine takes at a barrier; false if the run of the barrier has ended. It can
+// be called from any goroutine, and does not block.
 func (v *Verifier) AtBarrier(token string) (snapshot.Spec, bool) {
 	barrier, ok := barrierOf(snapshotPrefix + token)
 	return snapshot.Spec{Name: snapshotName(barrier), Token: token}, ok && int64(barrier) >= v.oldestNeeded.Load()
 }
 
-// ReadDigests fills p from the complete digest file of a mark, and returns the length of the file. It can be called from
-// any goroutine.
+// ReadDigests fills p from the complete digest file of a barrier, and returns the length of the file. It can be called
+// from any goroutine.
 func (v *Verifier) ReadDigests(token string, p []byte, off int64) (length int64, err error) {
 	return v.readDigests(token, p, off)
 }
 
-// readDigests reads a table of the ledger instead of the digest file if its name follows the mark in the token.
+// readDigests reads a table of the scrub checksums instead of the digest file if its name follows the barrier in the
+// token.
 func (e *env) readDigests(token string, p []byte, off int64) (length int64, err error) {
 	if barrier, table, found := strings.Cut(token, tableSeparator); found {
 		return e.cfg.ScrubSums.ReadTable(scrubsums.Table(table), barrier, p, off)
@@ -159,8 +160,8 @@ func (e *env) readDigests(token string, p []byte, off int64) (length int64, err 
 	return verify.ReadAt(e.r.FS, e.digestFile(), token, p, off)
 }
 
-// Forget replaces the verdict about this copy by that about the primary, because a full sync copies all of it. It can be
-// called from any goroutine.
+// Forget replaces the verdict about this copy by the verdict about the primary, because a full resync copies all data
+// of the primary. It can be called from any goroutine.
 func (v *Verifier) Forget() error {
 	source := schema.Primary.Of(v.r.Res).Get(v.r.Tree)
 	if err := v.publishOrigin(source); err != nil {
@@ -183,7 +184,7 @@ func (v *Verifier) Forget() error {
 	return nil
 }
 
-// Doubt withdraws the proof and the scan of this copy if they are older than a stamp, at which its disk was accepted
+// Doubt withdraws the verdict and the scan of this copy if they are older than a stamp, at which its disk was accepted
 // without a comparison. A known difference stays. It can be called from any goroutine.
 func (v *Verifier) Doubt(accepted symlinktree.Stamp) (err error) {
 	link := schema.Verified.Of(v.r.Res, v.r.Node)

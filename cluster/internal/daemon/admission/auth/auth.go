@@ -1,7 +1,9 @@
-// Package auth decides by their keys which nodes a node talks to, and pins the keys of nodes that join.
+// Package auth keeps strangers and impostors out of the cluster. It authenticates each peer by its node key, and pins
+// the key of a node when that node joins.
 //
-// A member needs the cluster secret and the key that is pinned for its name. A backup node has only its key. A node
-// joins with the secret, unless the cluster requires a token, or with the token of an invitation (invitation.go).
+// A full node needs the cluster secret and the key that is pinned for its name. A backup node has only its key. A new
+// node joins with the token of an invitation (invitation.go), or with the secret if the cluster does not require
+// tokens.
 package auth
 
 import (
@@ -19,7 +21,8 @@ import (
 	"mars/transport"
 )
 
-// Authenticator is the transport.Gate of a node. Its methods may be called concurrently.
+// Authenticator decides for each connection whether the peer belongs to the cluster. It implements transport.Gate. Its
+// methods may be called concurrently.
 type Authenticator struct {
 	Node    string
 	Tree    *symlinktree.Tree
@@ -61,8 +64,9 @@ func (g *Authenticator) Admit(c transport.Credential) error {
 	return nil
 }
 
-// AdmitGreeting is Admit for the greeting of a node. A machine is told to stop if its key has been replaced, or if it is a
-// copy of one that runs. pinnedRuns: the machine with the pinned key is connected.
+// AdmitGreeting checks a node that greets this one. Beyond the checks of Admit, it tells a machine to stop if its key
+// has been replaced, or if it is a clone of a running one. pinnedRuns says that the machine with the pinned key is
+// connected.
 func (g *Authenticator) AdmitGreeting(c transport.Credential, in transport.Hello, pinnedRuns bool) error {
 	err := g.Admit(c)
 	replaced := in.KeyStamp != 0 && in.KeyStamp < int64(schema.Key.Of(c.Node).Read(g.Tree).Stamp)
@@ -74,13 +78,15 @@ func (g *Authenticator) AdmitGreeting(c transport.Credential, in transport.Hello
 	return err
 }
 
-// HasValidKey reports whether a node has the pinned key, and that is not revoked. It also does if no key is pinned.
+// HasValidKey reports whether a node has the pinned key, and that key is not revoked. It also returns true if no key is
+// pinned.
 func (g *Authenticator) HasValidKey(c transport.Credential) bool {
 	pinned, exists := schema.Key.Of(c.Node).Lookup(g.Tree)
 	return !exists || pinned == schema.NodeKey{Key: c.Key}
 }
 
-// Join pins the key of a node that enters the cluster, or returns why it must not. proves: see transport.Hello.
+// Join pins the key of a node that enters the cluster, or returns why the node must not join. For proves, see
+// transport.Hello.
 func (g *Authenticator) Join(c transport.Credential, proves bool) error {
 	link := schema.Key.Of(c.Node)
 	switch pinned := link.Read(g.Tree); {
@@ -96,7 +102,7 @@ func (g *Authenticator) Join(c transport.Credential, proves bool) error {
 	return nil
 }
 
-// PinFirst pins a key for a node of the cluster that has none: it has run an older release until now.
+// PinFirst pins a key for a node of the cluster that has none, because it has run an older release until now.
 func (g *Authenticator) PinFirst(node, key string) error {
 	if schema.Key.Of(node).Exists(g.Tree) || !schema.Address.Of(node).Exists(g.Tree) {
 		return nil
@@ -107,8 +113,8 @@ func (g *Authenticator) PinFirst(node, key string) error {
 // firstStamp is older than the stamp of every link that an administrator has written.
 const firstStamp = symlinktree.Stamp(1e9)
 
-// pin sets a key with the oldest stamp that replaces the link here. So it loses against a decision of an administrator
-// that this node does not know yet.
+// pin sets a key with the oldest stamp that still replaces the local link. So the key loses against any decision of an
+// administrator that has not reached this node yet.
 func (g *Authenticator) pin(node, key string) error {
 	link := schema.Key.Of(node)
 	path, text := link.To(schema.NodeKey{Key: key})

@@ -15,7 +15,7 @@ import (
 
 var right, wrong = strings.Repeat("a", 52), strings.Repeat("b", 52)
 
-// newAuthenticator returns the gate of node a in a cluster with each kind of node.
+// newAuthenticator returns the Authenticator of node a in a cluster with each kind of node.
 func newAuthenticator(t *testing.T) (g *Authenticator, set func(path, value string)) {
 	tree, err := symlinktree.Open(t.TempDir(), symlinktree.Options{Node: "a"})
 	if err != nil {

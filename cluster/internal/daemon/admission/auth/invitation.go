@@ -20,7 +20,7 @@ func (g *Authenticator) invitation(node string) (schema.Invitation, bool) {
 	return in, ok && g.Now().Before(in.Expires.Time())
 }
 
-// errToken does not tell which part of a token is wrong.
+// errToken deliberately does not tell which part of a token is wrong.
 var errToken = fmt.Errorf("%w: the token is wrong, used or expired, or it was made for a node of another name", fs.ErrPermission)
 
 // Redeem pins the key of an invited node. That node can repeat its request, because the answer can get lost, but not

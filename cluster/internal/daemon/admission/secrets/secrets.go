@@ -2,8 +2,8 @@
 //
 // A cluster changes its secret without an outage: marsadm rotate-secret puts the new one into the file as a second
 // line, and the operator copies that file to all nodes. Both secrets admit peers until every node has the new one and
-// presents it. Then marsd removes the old one from the file. Each node publishes the marks of its secrets in
-// schema.Secrets, that of the presented one first.
+// presents it. Then marsd removes the old one from the file. Each node publishes short identifiers (marks) of its
+// secrets in schema.Secrets, beginning with the secret that it presents.
 package secrets
 
 import (
@@ -27,7 +27,7 @@ import (
 // has.
 const keyFile = "wrn-secret-file"
 
-// Config is what a Keeper needs of its node.
+// Config connects a Keeper with its node.
 type Config struct {
 	Node     string
 	File     string
@@ -40,7 +40,7 @@ type Config struct {
 	Messages message.Board // about the node
 }
 
-// Keeper makes the identity of a node use the secrets in its file.
+// Keeper watches the secret file, so that a node takes part in a rotation of the secret without a restart.
 type Keeper struct {
 	cfg     Config
 	file    os.FileInfo // as it was when it was read
@@ -120,7 +120,7 @@ func (k *Keeper) choose() error {
 		}
 	}
 	if len(k.marks) > 1 && slices.Equal(k.used, k.marks[1:]) {
-		return nil // the old secret has ended, even if it is still in the file
+		return nil // the old secret is retired, even if it is still in the file
 	}
 	use := secretsToUse(k.marks, k.publishedMarks())
 	if !slices.Equal(use, k.used) {
@@ -160,8 +160,8 @@ func (k *Keeper) change(marks []string) error {
 	return k.changed(oldestFirst)
 }
 
-// removeOld removes a secret that has ended from the file. It returns why it cannot, if so. The change of the secret
-// does not depend on it.
+// removeOld removes a retired secret from the file, and returns the reason if it cannot. The rotation completes either
+// way.
 func (k *Keeper) removeOld() (problem message.Message) {
 	if len(k.used) == len(k.marks) {
 		return message.Message{}

@@ -22,8 +22,8 @@ import (
 	"mars/transport"
 )
 
-// The file has one JSON object a line: a proof with its entries. Later lines replace earlier ones. A line that cannot be
-// read is skipped, and a wrong one does no harm, because peers check each proof.
+// The file has one JSON object a line: a signature with its entries. Later lines replace earlier ones. A line that
+// cannot be read is skipped, and a wrong one does no harm, because peers check each signature.
 
 // record is a line of the file.
 type record struct {
@@ -41,11 +41,11 @@ type storedEntry struct {
 	Stamp int64  `json:"stamp,string"`
 }
 
-// file is the state of the stored proofs. Only one goroutine at a time stores.
+// file is the state of the stored signatures. Only one goroutine at a time stores.
 type file struct {
 	size    int64
 	compact int64            // size after the last rewrite
-	lacking map[string]int64 // stamps of the proofs whose links the tree lacked at the last rewrite
+	lacking map[string]int64 // stamps of the signatures whose links the tree lacked at the last rewrite
 	queued  chan struct{}    // there is something to store
 	urgent  chan struct{}    // ... and it must not wait
 	overrun bool             // the queue was dropped, so the file has to be rewritten; guarded by Keeper.mu
@@ -66,7 +66,7 @@ func (k *Keeper) load() {
 	k.file.queued, k.file.urgent = make(chan struct{}, 1), make(chan struct{}, 1)
 	text, err := vfs.ReadFile(k.cfg.FS, k.path(), maxFile)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		k.cfg.Log.Warn("cannot read the proofs of links; peers send them again", logkey.Path, k.path(), logkey.Err, err)
+		k.cfg.Log.Warn("cannot read the signatures of links; peers will send them again", logkey.Path, k.path(), logkey.Err, err)
 	}
 	for line := range bytes.Lines(text) {
 		var r record
@@ -75,7 +75,7 @@ func (k *Keeper) load() {
 		}
 		for _, e := range r.Entries {
 			if known, _ := k.cfg.Tree.Entry(e.Path); e.Stamp > int64(known.Stamp) {
-				continue // a power cut has taken the link, so the proof of the value before counts
+				continue // a power cut has lost the link, so the signature of its previous value counts
 			}
 			k.signed[e.Path] = signedEntry{TreeEntry: transport.TreeEntry{Path: e.Path, Value: e.Value, Stamp: e.Stamp,
 				Proof: r.Proof}, key: r.Key}
@@ -85,8 +85,8 @@ func (k *Keeper) load() {
 	k.file.overrun = len(text) > 0 && text[len(text)-1] != '\n' // a crash has cut the last line
 }
 
-// enqueue makes Run store a proof; mu is held. Without the links of a log or a membership, a third node cannot follow a
-// history whose writer is dead, so their proofs do not wait.
+// enqueue makes Run store a signature; mu is held. Without the links of a log or a membership, a third node cannot
+// follow a history whose writer is dead, so their signatures do not wait.
 func (k *Keeper) enqueue(p signedEntry) {
 	k.queue = append(k.queue, p)
 	if len(k.queue) > maxQueue {
@@ -98,7 +98,7 @@ func (k *Keeper) enqueue(p signedEntry) {
 	}
 }
 
-// Run stores new proofs until ctx ends. Close stores the rest.
+// Run stores new signatures until ctx ends. Close stores the rest.
 func (k *Keeper) Run(ctx context.Context) {
 	for failed := false; ; {
 		if wait.For(ctx, k.file.queued) != nil {
@@ -106,7 +106,7 @@ func (k *Keeper) Run(ctx context.Context) {
 		}
 		err := k.store()
 		if err != nil && !failed {
-			k.cfg.Log.Warn("cannot store the proofs of links", logkey.Path, k.path(), logkey.Err, err)
+			k.cfg.Log.Warn("cannot store the signatures of links", logkey.Path, k.path(), logkey.Err, err)
 		}
 		failed = err != nil
 		if failed {
@@ -120,7 +120,7 @@ func (k *Keeper) Run(ctx context.Context) {
 	}
 }
 
-// Close stores the last proofs and those of the heartbeats, after Run has returned.
+// Close stores the last signatures and those of the heartbeats, after Run has returned.
 func (k *Keeper) Close() error {
 	k.mu.Lock()
 	for _, host := range symlinktree.Hosts(k.cfg.Tree.Snapshot()) {
@@ -165,14 +165,14 @@ func (k *Keeper) appendToFile(text []byte) error {
 	return errors.Join(err, f.Close())
 }
 
-// rewrite replaces the file by the proofs of other nodes' links that are not deleted.
+// rewrite replaces the file by the signatures of other nodes' links that are not deleted.
 func (k *Keeper) rewrite() error {
 	k.mu.Lock()
 	s, old := k.cfg.Tree.Snapshot(), k.file.lacking
 	k.file.lacking = make(map[string]int64)
 	maps.DeleteFunc(k.signed, func(path string, p signedEntry) bool {
 		e, known := s.Entry(path)
-		if !known && old[path] != p.Stamp { // a proof is kept before its link is merged
+		if !known && old[path] != p.Stamp { // a signature is kept before its link is merged
 			k.file.lacking[path] = p.Stamp
 			return false
 		}
@@ -192,7 +192,7 @@ func (k *Keeper) rewrite() error {
 	return nil
 }
 
-// encode returns the lines for entries. Neighbours with the same proof share a line.
+// encode returns the lines for entries. Neighbours with the same signature share a line.
 func encode(list []signedEntry) []byte {
 	var text bytes.Buffer
 	for enc := json.NewEncoder(&text); len(list) > 0; {

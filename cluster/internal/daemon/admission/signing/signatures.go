@@ -24,7 +24,7 @@ type verification struct {
 	valid   func() bool
 }
 
-// valid reports whether the node with that key has made the proof.
+// valid reports whether the node with that key has made the signature.
 func (s *signatures) valid(p *transport.Proof, key string) bool {
 	s.mu.Lock()
 	v, known := s.recent[string(p.Signature)]

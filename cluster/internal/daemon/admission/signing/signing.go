@@ -1,14 +1,14 @@
-// Package signing signs the links of a node, and keeps the signatures of other nodes, so that their links can be passed
-// on. One signature covers the links that are sent together.
+// Package signing lets a node trust links that reach it through a relay. It signs the links of this node, and keeps the
+// signatures of other nodes so that it can pass their links on. One signature covers the links that are sent together.
 //
 // # Guarantees
 //
-// A proof that a relay has sent is kept only after it was checked, unless the key of its author is not known yet.
+// A signature from a relay is kept only after it was checked, unless the key of its author is not known yet.
 //
 // # Non-guarantees
 //
-// Proofs are stored within a second after their links. After a crash a link can lack its proof: then peers get the last
-// value that has one, and this node asks them for the missing proof (DirsWithout).
+// Signatures are stored within a second after their links, so a link can lack its signature after a crash. Peers then
+// get the last signed value, and this node asks them for the missing signature (DirsWithout).
 package signing
 
 import (
@@ -31,7 +31,8 @@ type Config struct {
 	Tree *symlinktree.Tree
 }
 
-// Keeper has the newest proven entry of each link. Its methods may be called concurrently.
+// Keeper remembers the newest signed entry of each link, because peers accept a relayed link only with the signature of
+// its author. Its methods may be called concurrently.
 type Keeper struct {
 	cfg        Config
 	file       file
@@ -42,17 +43,17 @@ type Keeper struct {
 	queue  []signedEntry          // not stored yet
 }
 
-// signedEntry is an entry with its proof.
+// signedEntry is an entry with its signature.
 type signedEntry struct {
 	transport.TreeEntry
-	key string // that has made the proof; "" if no key was pinned when it arrived
+	key string // that has made the signature; "" if no key was pinned when it arrived
 
-	// before is the entry that this one has replaced. A proof is kept before its entry is merged, so the tree can still
-	// have that one.
+	// before is the entry that this one has replaced. A signature is kept before its entry is merged, so the tree can
+	// still have the older entry.
 	before transport.TreeEntry
 }
 
-// Open returns a Keeper with the stored proofs. Run stores new ones.
+// Open returns a Keeper with the stored signatures. Run stores new ones.
 func Open(cfg Config) *Keeper {
 	k := &Keeper{cfg: cfg, signed: make(map[string]signedEntry)}
 	k.load()
@@ -64,7 +65,7 @@ func EntryOf(e transport.TreeEntry) symlinktree.Entry {
 	return symlinktree.Entry{Path: e.Path, Value: e.Value, Stamp: symlinktree.Stamp(e.Stamp)}
 }
 
-// Attach returns entries with their proofs, for a peer. It signs those of this node.
+// Attach returns entries with their signatures, for a peer. It signs those of this node.
 func (k *Keeper) Attach(id *transport.Identity, list []symlinktree.Entry) []transport.TreeEntry {
 	out := make([]transport.TreeEntry, 0, len(list))
 	var own []int // indexes in out
@@ -100,7 +101,7 @@ func (k *Keeper) Attach(id *transport.Identity, list []symlinktree.Entry) []tran
 	return out
 }
 
-// Check reports whether author has written an entry that sender has sent, and keeps its proof. If both are the same
+// Check reports whether author has written an entry that sender has sent, and keeps its signature. If both are the same
 // node, the connection proves that.
 func (k *Keeper) Check(sender, author string, e transport.TreeEntry) bool {
 	key, direct := schema.Key.Of(author).Get(k.cfg.Tree).Key, author == sender
@@ -120,7 +121,7 @@ func (k *Keeper) Check(sender, author string, e transport.TreeEntry) bool {
 	return direct || key != ""
 }
 
-// keep notes a proof, unless a newer entry has one by the same key.
+// keep notes a signature, unless a newer entry has one by the same key.
 func (k *Keeper) keep(p signedEntry) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -135,14 +136,15 @@ func (k *Keeper) keep(p signedEntry) {
 	}
 }
 
-// Newest returns the newest entry of a link that has a proof.
+// Newest returns the newest entry of a link that has a signature.
 func (k *Keeper) Newest(path string) symlinktree.Entry {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return EntryOf(k.signed[path].TreeEntry)
 }
 
-// DirsWithout returns the directories with links of other nodes that have a key, for which there is no proof by it.
+// DirsWithout returns the directories in which a link lacks a signature by the key of its author. Authors without a key
+// do not count.
 func (k *Keeper) DirsWithout(s *symlinktree.Snapshot) []string {
 	lacks := func(e symlinktree.Entry) bool {
 		author := trust.Author(e, schema.Find(e.Path))

@@ -14,7 +14,7 @@ import (
 
 // This file collects the facts for package recordplan, and carries out its plan. Service.mu is held in all its functions.
 
-// waited reports whether the predecessor of this holder has stopped serving.
+// waited reports whether this holder has waited until its predecessor has stopped serving.
 func (p *Part) waited(now time.Time) bool {
 	r := p.record()
 	if r.Phase != schema.RoleClaimed || !now.Before(r.leaseEnd) {
@@ -78,7 +78,7 @@ func (p *Part) preview(now time.Time) (o outcome) {
 	return o
 }
 
-// expiredWithoutRecord is outcome.expired for a node to which the voters have never answered.
+// expiredWithoutRecord computes outcome.expired for a node to which the voters have never answered.
 func (p *Part) expiredWithoutRecord(now time.Time) bool {
 	g := p.service.group
 	last := p.seen.published // a holder that has started while it is cut off knows no other record
@@ -87,7 +87,7 @@ func (p *Part) expiredWithoutRecord(now time.Time) bool {
 	})
 }
 
-// addStatus adds to an outcome whether this node is fenced, and why it could not take over.
+// addStatus adds to an outcome whether this node is fenced, and why it could not be promoted.
 func (p *Part) addStatus(o *outcome, f *recordplan.Facts, holds bool, now time.Time) {
 	r := p.record()
 	lacksLease := !p.rules.Leased(now) && (f.Logging || p.service.group.failed || p.outcome.expired)
@@ -141,7 +141,7 @@ func (p *Part) act(o outcome, now time.Time) {
 	p.enforce()
 	for _, c := range o.Candidates {
 		if !slices.Contains(before, c) {
-			p.term.other(c.Node).goal = device.LogEnd(p.seen.engine) // after enforce, so that the guard covers all later writes
+			p.term.other(c.Node).goal = device.LogEnd(p.seen.engine) // after enforce, so that the fencing enforcer covers all later writes
 		}
 	}
 	for _, c := range before {

@@ -11,7 +11,7 @@ import (
 	"mars/symlinktree"
 )
 
-// publishRecord writes the link role-record. From it the next marsd knows that it has to ask the voters.
+// publishRecord writes the link role-record, which tells the next marsd that it has to ask the voters.
 func (p *Part) publishRecord(s *symlinktree.Snapshot, r schema.RoleRecord) {
 	link := schema.Role.Of(p.Res, p.Node)
 	last := link.Get(s)
@@ -33,7 +33,7 @@ func (p *Part) publishRecord(s *symlinktree.Snapshot, r schema.RoleRecord) {
 func (p *Part) publishStatus(s *symlinktree.Snapshot, status schema.FailoverStatus) {
 	link := schema.FailoverState.Of(p.Res, p.Node)
 	if status.Fenced && !link.Get(s).Fenced {
-		p.Log.Warn("the lease has ended: requests wait until the standbys or the voters answer")
+		p.Log.Warn("the lease has expired: requests wait until the standbys or the voters answer")
 	}
 	if p.Member() {
 		p.Put(link.To(status))
@@ -50,13 +50,13 @@ func (p *Part) withdrawLinks(s *symlinktree.Snapshot) {
 	}
 }
 
-// takeOver writes the links of marsadm failover.
+// takeOver promotes this node, by writing the same links as marsadm failover.
 func (p *Part) takeOver(s *symlinktree.Snapshot, a autoplan.TakeOver) {
-	p.Log.Warn("taking over", logkey.Peer, a.Event.From, "cause", a.Event.Cause, logkey.Pos, a.Event.End)
+	p.Log.Warn("automatic failover: promoting this node", logkey.Peer, a.Event.From, "cause", a.Event.Cause, logkey.Pos, a.Event.End)
 	end, _ := logfile.ParsePosition(a.Event.End)
 	batch := rolerules.PlanPromotion(s, p.Res, p.Node, rolerules.Failover{Reach: rolerules.Reach{End: end}})
 	if a.Pause {
-		p.Log.Warn("pausing automatic failover, because the role moves too often")
+		p.Log.Warn("pausing automatic failover, because the primary role moves too often")
 		settings := p.seen.Settings
 		settings.Switch = schema.FailoverPause
 		settings.Flapped = true
@@ -66,7 +66,7 @@ func (p *Part) takeOver(s *symlinktree.Snapshot, a autoplan.TakeOver) {
 }
 
 func (p *Part) designateHolder(s *symlinktree.Snapshot) {
-	p.Log.Warn("the designated member cannot take the role, so this node is designated again", logkey.Peer, p.seen.Primary)
+	p.Log.Warn("the designated member cannot be promoted, so this node is designated again", logkey.Peer, p.seen.Primary)
 	batch := rolerules.Designation{Host: p.Node, Stamp: p.collected.Record.Designation}.Links(p.Res)
 	if rolerules.TemplatesMove(s, p.Res) {
 		batch = append(batch, change.Set(schema.SystemdWant.Of(p.Res).To(p.Node)))
@@ -75,15 +75,15 @@ func (p *Part) designateHolder(s *symlinktree.Snapshot) {
 }
 
 func (p *Part) orderHandover(s *symlinktree.Snapshot, order schema.LiveHandover) {
-	p.Log.Warn("the disk has failed: handing the role over", logkey.Peer, order.To)
+	p.Log.Warn("the disk has failed: handing the primary role over", logkey.Peer, order.To)
 	p.moved = p.seen.trouble.since
 	batch := rolerules.PlanHome(s, p.Res, order.To)
 	p.writeDesignation(append(batch, change.Set(schema.LiveOrder.Of(p.Res).To(order))))
 }
 
-// passRole designates a standby. Its stamp lets a command win that designates another member at the same time.
+// passRole designates a standby. The stamp is chosen so that a concurrent command that designates another member wins.
 func (p *Part) passRole(s *symlinktree.Snapshot, to string) {
-	p.Log.Warn("the service has failed: handing the role over", logkey.Peer, to)
+	p.Log.Warn("the service has failed: handing the primary role over", logkey.Peer, to)
 	designation := rolerules.Designation{Host: to, Previous: p.Node, Stamp: change.JustAfter(p.seen.Designation)}
 	p.writeDesignation(append(designation.Links(p.Res), rolerules.PlanHome(s, p.Res, to)...))
 }

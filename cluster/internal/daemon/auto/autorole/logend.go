@@ -10,8 +10,8 @@ import (
 	"mars/symlinktree"
 )
 
-// restingEnd returns the position up to which the logs have all writes of a node that was primary last, and does not log
-// now. It needs no disk. It is zero unless the links and the files prove that position.
+// restingEnd returns the position up to which the logs have all writes of a node that was primary last, and is not
+// logging now. It needs no disk. The result is zero unless the links and the files prove that position.
 func (p *Part) restingEnd(s *symlinktree.Snapshot, f *planning.Facts) logfile.Position {
 	mayGrow := f.Mode == planning.ModeLogging || planning.PartsOf(f).Step.Promotes
 	mayHaveForgotten := f.Unconfirmed || !f.Heard || f.Restored != symlinktree.Replay{} || f.Damage != nil
@@ -37,7 +37,7 @@ func (p *Part) restingEnd(s *symlinktree.Snapshot, f *planning.Facts) logfile.Po
 	return logfile.Position{Log: last.Name, Offset: last.Size}
 }
 
-// isUnfinished reports whether the links tell of a fill or a rewind that has not ended.
+// isUnfinished reports whether the links tell of a fill or a rollback that has not ended.
 func (p *Part) isUnfinished(s *symlinktree.Snapshot) bool {
 	_, fills := schema.CloneOf(s, p.Res)
 	rewinds := func(node string) bool { return schema.Rewinding.Of(p.Res, node).Get(s).Phase != "" }

@@ -12,7 +12,7 @@ import (
 	"mars/logfile"
 )
 
-// memberFacts returns what the beacons and reports tell about another member. Service.mu is held.
+// memberFacts returns what the heartbeats and reports tell about another member. Service.mu is held.
 func (p *Part) memberFacts(listed member, now time.Time) recordplan.Member {
 	g := p.service.group
 	r := p.record()

@@ -46,13 +46,14 @@ type observation struct {
 // member is another member of the resource.
 type member struct {
 	node  string
-	unfit string // why it gets no beacons
+	unfit string // why it gets no heartbeats
 }
 
-// trouble keeps a designated member from serving properly. It becomes a failure after DiskGracePeriod.
+// trouble is a fault that keeps a designated member from serving properly. It counts as a failure after
+// DiskGracePeriod.
 type trouble struct {
 	cause schema.TakeoverCause // "": there is none
-	at    logfile.Position     // at which the recovery or the sync of the log stands still
+	at    logfile.Position     // at which the recovery or the fsync of the log has stalled
 	since time.Time
 }
 
@@ -120,7 +121,7 @@ func (p *Part) otherMembers(s *symlinktree.Snapshot) (list []member) {
 		case node == p.Node:
 		case trust.IsBackup(s, node):
 			list = append(list, member{node, "it is a backup node"})
-		case !schema.FailsOver.Of(node).Exists(s) || buildtag.IsOlder(s, node): // the tags differ for a moment during an upgrade
+		case !schema.FailsOver.Of(node).Exists(s) || buildtag.IsOlder(s, node): // the tags differ briefly during an upgrade
 			list = append(list, member{node, "it runs an older release"})
 		case !buildtag.Has(s, node, buildtag.Level06) && service.Follows(s, p.Res):
 			list = append(list, member{node, "its release cannot run the service"})
@@ -151,11 +152,11 @@ func (p *Part) readTreeState(s *symlinktree.Snapshot, r schema.RoleRecord) recor
 // maxReason is the length at which the reason of a refusal is cut, in characters.
 const maxReason = 160
 
-// checkFit returns why this member could not take over from the holder; "" if it could.
+// checkFit returns why this member could not replace the holder; "" if it could.
 func (p *Part) checkFit(s *symlinktree.Snapshot, f *planning.Facts, usable bool, holder string) string {
 	switch {
 	case f.Closing:
-		return "its marsd stops"
+		return "its marsd is stopping"
 	case f.Mode == planning.ModeDetached || f.Unconfirmed:
 		return "its disk is closed"
 	case f.Mode == planning.ModeLogging:
@@ -170,7 +171,7 @@ func (p *Part) checkFit(s *symlinktree.Snapshot, f *planning.Facts, usable bool,
 	if kind := history.Read(s, p.Res).Relate(p.Node, cmp.Or(holder, p.Node)).Kind; kind == history.Diverged || !f.OtherLog.IsZero() {
 		return "it is on another branch"
 	} else if kind == history.BeforeGap {
-		return "it needs a full sync"
+		return "it needs a full resync"
 	}
 	err := rolerules.CheckPrimary(s, rolerules.PrimaryInput{Res: p.Res, Host: p.Node, IgnoreSync: true})
 	if err == nil {

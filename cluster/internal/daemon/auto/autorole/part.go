@@ -24,11 +24,12 @@ import (
 type PartConfig struct {
 	*replica.Local
 	ID        func() int64            // of the resource
-	HasDevice func() bool             // there is a device that belongs to the role, and not to an opening
+	HasDevice func() bool             // there is a device that belongs to the primary role, and not to an attachment
 	Apply     func([]change.Op) error // changes links durably
 }
 
-// Part is used by the goroutine of the worker, unless a method says otherwise.
+// Part connects one resource with automatic failover: it reports the state of the replica, and enforces the role
+// record. Only the goroutine of the worker uses it, unless a method says otherwise.
 type Part struct {
 	PartConfig
 	replica.NopPart
@@ -44,7 +45,7 @@ type Part struct {
 	sendsLog  bool                   // by the plan of this round
 
 	designated schema.Takeover // the last one for which this marsd has written the links. New voters repeat the terms
-	moved      time.Time       // the start of the last trouble for which it has ordered a handover
+	moved      time.Time       // the start of the last trouble for which it has requested a handover
 }
 
 // NewPart returns the part of a resource.
@@ -82,7 +83,7 @@ func (p *Part) Collect(s *symlinktree.Snapshot, f *planning.Facts) {
 	p.take(seen)
 	p.noteUnsent()
 	p.expectVersion(published.Version)
-	// Services can hold an address, so they must stop even if this node cannot learn of its successor.
+	// Services can hold a virtual IP, so they must stop even if this node cannot learn of its successor.
 	servicesMustStop := services && p.outcome.expired
 	lostRecord := p.rules.Deposed && p.record().Active()
 	deposed := serves && (p.deposed || lostRecord || servicesMustStop)
@@ -114,7 +115,7 @@ func (p *Part) failoverFacts() planning.FailoverFacts {
 		facts.Choice = new(p.facts(now))
 	}
 	if !p.seen.Logging {
-		// Only a holder is permitted, and the needs of the planners never make a holder release the role.
+		// Only a holder is permitted, and the needs of the planners never make a holder release the primary role.
 		facts.MayPromote = p.preview(now).permitted
 	}
 	return facts
@@ -241,8 +242,8 @@ func (p *Part) Execute(s *symlinktree.Snapshot, a planning.Action) (_ replica.Tr
 	return nil, true
 }
 
-// updateRecord proposes the planned role record, and publishes the present one. The service confirms writes and gives
-// promises also while the worker plans. If that has outdated the plan, the next round makes another one.
+// updateRecord proposes the planned role record, and publishes the current one. The service confirms writes and grants
+// leases even while the worker plans. If that has outdated the plan, the next round makes another one.
 func (p *Part) updateRecord(s *symlinktree.Snapshot, a autoplan.UpdateRecord) {
 	p.service.enter()
 	a.Needs.AddTo(&p.seen.Replica)
@@ -273,7 +274,7 @@ func (p *Part) updateRecord(s *symlinktree.Snapshot, a autoplan.UpdateRecord) {
 	}
 }
 
-// Alone reports whether no member can take over by itself.
+// Alone reports whether automatic failover has no member that it could promote.
 func (p *Part) Alone() bool {
 	p.service.enter()
 	defer p.service.leave()

@@ -16,13 +16,13 @@ const reportDelay = 100 * time.Millisecond
 
 // peer is what a node knows of another one.
 type peer struct {
-	heard     time.Time         // when this node has last promised. Its start counts as a promise
+	heard     time.Time         // when this node has last granted a lease to the peer. The start of marsd counts as a grant
 	heartbeat heartbeat.Message // the last one
-	answered  time.Time         // when this node has sent the last beacon that the peer has answered
+	answered  time.Time         // when this node has sent the last heartbeat that the peer has answered
 	reports   heartbeat.Reports
 	reported  time.Time // when a report has last changed
 	hurry     chan struct{}
-	cancel    context.CancelFunc // ends the beacons to the peer; nil: there are none
+	cancel    context.CancelFunc // ends the heartbeats to the peer; nil: there are none
 }
 
 // peer returns the state of a node. mu is held.
@@ -33,7 +33,7 @@ func (g *group) peer(node string) *peer {
 	return g.peers[node]
 }
 
-// steady reports whether all needed peers send and answer beacons, and have reported no recent change. mu is held.
+// steady reports whether all needed peers send and answer heartbeats, and have reported no recent change. mu is held.
 func (g *group) steady(now time.Time) bool {
 	for _, p := range g.peers {
 		if p.cancel != nil && (max(now.Sub(p.heard), now.Sub(p.answered)) > maxTickInterval || now.Sub(p.reported) < idleAfter) {
@@ -43,7 +43,7 @@ func (g *group) steady(now time.Time) bool {
 	return true
 }
 
-// keepConnections sends beacons to exactly the needed nodes. During a stop they outlast the workers. mu is held.
+// keepConnections sends heartbeats to exactly the needed nodes. During a stop they outlast the workers. mu is held.
 func (s *Service) keepConnections(g *group, needed map[string]bool) {
 	for node := range needed {
 		g.peer(node)
@@ -77,7 +77,7 @@ func (s *Service) sendHeartbeats(ctx context.Context, node string, p *peer) {
 		err := s.connect(attempt, node, heartbeatChannel, heartbeat.Silence, sender.Run)
 		connecting.Stop()
 		cancel()
-		s.cfg.Log.Debug("the connection for beacons has ended", logkey.Peer, node, logkey.Err, err)
+		s.cfg.Log.Debug("the heartbeat connection has closed", logkey.Peer, node, logkey.Err, err)
 	}
 }
 
@@ -90,7 +90,7 @@ func (s *Service) nextHeartbeat() (heartbeat.Message, time.Time) {
 	return b, s.now()
 }
 
-// takeReply is heartbeat.Sender.Take. mu is held.
+// takeReply handles a reply to a heartbeat; see heartbeat.Sender.Take. mu is held.
 func (s *Service) takeReply(node string, from *peer, changed heartbeat.Reports, sent time.Time) {
 	if len(changed) > 0 {
 		from.reported = s.now()
@@ -124,7 +124,7 @@ type listener struct {
 	delayed bool // a timer will send on hurry
 }
 
-// leaseGrant answers the beacons of a peer.
+// leaseGrant answers the heartbeats of a peer.
 func (s *Service) leaseGrant(g *group, node string, conn io.ReadWriteCloser) {
 	defer context.AfterFunc(g.ctx, func() { conn.Close() })()
 	l := &listener{node: node, changed: heartbeat.Reports{}, hurry: make(chan struct{}, 1)}
@@ -154,7 +154,7 @@ func (s *Service) leaseGrant(g *group, node string, conn io.ReadWriteCloser) {
 			return changed
 		},
 	}.Run(conn)
-	s.cfg.Log.Debug("the beacons of a peer have ended", logkey.Peer, node, logkey.Err, err)
+	s.cfg.Log.Debug("the heartbeats of a peer have stopped", logkey.Peer, node, logkey.Err, err)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(g.listeners, l)

@@ -2,8 +2,8 @@ package autorole
 
 import "mars/cluster/internal/planning"
 
-// withdraws reports whether the present facts forbid what the collected ones have permitted to a plan with these needs.
-// The service changes the role record also while the worker plans.
+// withdraws reports whether a plan with these needs has lost a permission since its facts were collected. That can
+// happen because the service changes the role record while the worker plans.
 func withdraws(present, collected planning.FailoverFacts, needs planning.RoleNeeds) bool {
 	roleMoved := present.Record.Term != collected.Record.Term || present.Record.Holder != collected.Record.Holder
 	lostPromotion := needs.Promotes && collected.MayPromote && !present.MayPromote
@@ -11,7 +11,8 @@ func withdraws(present, collected planning.FailoverFacts, needs planning.RoleNee
 	return roleMoved || lostPromotion || gainedStandby
 }
 
-// grants reports whether the present facts meet a need that the collected ones have not met.
+// grants reports whether the current facts permit something that the plan needs, and that the collected facts did not
+// permit.
 func grants(present, collected planning.FailoverFacts, needs planning.RoleNeeds) bool {
 	becamePermitted := needs.Promotes && present.MayPromote && !collected.MayPromote
 	becameAlone := needs.Alone && present.Alone && !collected.Alone

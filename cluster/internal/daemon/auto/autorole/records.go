@@ -17,17 +17,18 @@ import (
 	"mars/symlinktree"
 )
 
-// The limits of a call of the arbiter. Its Delay extends both.
+// The limits of a call of the Raft store. Its Delay extends both.
 const (
 	swapLimit = 5 * time.Second
-	// slowSwap is the time of a call from which on the voters count as having been away. An election takes less.
+	// slowSwap is the duration of a call from which on the voters count as having been unreachable. An election takes
+	// less.
 	slowSwap = 3 * time.Second
 )
 
-// records is what a node knows from the voters.
+// records is what a node has learned from the voters.
 type records struct {
 	known    map[string]record
-	ask      chan struct{} // a call of the arbiter is due
+	ask      chan struct{} // a call of the Raft store is due
 	answered time.Time     // zero: not since the start, so known is incomplete
 	failed   bool          // the last call
 	returned time.Time     // the end of the last outage
@@ -91,7 +92,8 @@ func (s *Service) swap(g *group) {
 	}
 }
 
-// call is raftstore.Store.Swap with a time limit. It also returns the part of its time that slow disks of the voters explain.
+// call runs raftstore.Store.Swap with a timeout. It also returns how much of the duration is due to slow disks of the
+// voters.
 func (g *group) call(changes []raftstore.Entry) (changed []raftstore.Entry, delay time.Duration, err error) {
 	ctx, cancel := context.WithCancelCause(g.ctx)
 	delays := make(chan time.Duration, 1)
@@ -117,7 +119,8 @@ func awaitLimit(call context.Context, currentDelay func() time.Duration) (delay 
 	}
 }
 
-// leaderTimeout is raftstore.Config.Timeout. An election ends before the holder has to drop a standby that was the leader.
+// leaderTimeout implements raftstore.Config.Timeout. It is so short that an election finishes before the holder has to
+// drop a standby that was the leader.
 func (s *Service) leaderTimeout(e raftstore.Entry) time.Duration {
 	var r schema.RoleRecord
 	if json.Unmarshal(e.Value, &r) != nil || !r.Active() {
@@ -170,7 +173,7 @@ func (s *Service) learn(g *group, changed []raftstore.Entry, sent []*Part) {
 			r.leaseEnd = old.leaseEnd
 		case r.Forced: // the standbys give no further lease once they know this record
 			r.leaseEnd = s.now().Add(r.Limits.After)
-		case r.Phase == schema.RoleClaimed: // later promises carry the new term
+		case r.Phase == schema.RoleClaimed: // later lease grants carry the new term
 			r.leaseEnd = g.peer(r.Former).heard.Add(r.Limits.After)
 		}
 		g.known[e.Key] = r

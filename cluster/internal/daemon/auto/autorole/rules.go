@@ -11,9 +11,10 @@ import (
 	"mars/logfile"
 )
 
-// This file derives the rules of the guard. Service.mu is held in all its functions.
+// This file derives the rules of the fencing enforcer. Service.mu is held in all its functions.
 
-// enrolled returns the members that can claim. While a swap is undecided, those of both records can.
+// enrolled returns the members that may claim the primary role. While a swap is undecided, the members of both records
+// may.
 func (p *Part) enrolled() []schema.Standby {
 	if p.proposed != nil {
 		return slices.Concat(p.record().Standbys, p.proposed.Standbys)
@@ -21,7 +22,7 @@ func (p *Part) enrolled() []schema.Standby {
 	return p.record().Standbys
 }
 
-// enforce passes the rules that follow from the record on to the guard.
+// enforce passes the rules that follow from the record on to the fencing enforcer.
 func (p *Part) enforce() {
 	switch r := p.record(); {
 	case p.deposed || (r.Active() && !r.HeldBy(p.Node)):

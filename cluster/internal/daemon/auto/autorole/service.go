@@ -1,5 +1,9 @@
-// Package autorole is the part of marsd for automatic failover. The Service of a node talks to the voters and to its
-// peers. The Part of each worker collects the facts for package autoplan, and enforces the role record.
+// Package autorole carries out automatic failover in marsd, so that a standby replaces a failed primary without an
+// administrator. The voters keep a role record for each resource, which names the holder of the primary role and its
+// standbys.
+//
+// The Service of a node talks to the voters and exchanges heartbeats with its peers. The Part of each worker collects
+// the facts for package autoplan, and enforces the role record.
 package autorole
 
 import (
@@ -20,13 +24,13 @@ import (
 	"mars/transport"
 )
 
-// ClockOf returns the clock by which a node measures leases and promises. A simulation replaces it.
+// ClockOf returns the clock by which a node measures the leases that it holds and grants. A simulation replaces it.
 var ClockOf = func(Config) func() time.Time { return time.Now }
 
 const (
 	// tick is how often the service checks whether time alone has changed a decision.
 	tick = 200 * time.Millisecond
-	// maxTickInterval is the delay of a tick from which on this node has stood still, so that it cannot judge its peers.
+	// maxTickInterval is the delay of a tick from which on this node counts as stalled. It cannot judge its peers then.
 	maxTickInterval = time.Second
 	// idleTick replaces tick for a resource that has had no round for idleAfter, as long as the peers are steady.
 	idleTick, idleAfter = 2 * time.Second, 5 * time.Second
@@ -49,7 +53,8 @@ type Config struct {
 	WakeAll   func()      // wakes the workers
 }
 
-// Service is safe for concurrent use. Without voters it does nothing.
+// Service lets all resources of a node share the heartbeats and the calls to the voters. It is safe for concurrent use.
+// Without voters it does nothing.
 type Service struct {
 	cfg     Config
 	now     func() time.Time
@@ -64,14 +69,14 @@ type Service struct {
 	treeFails bool
 }
 
-// group is the state that ends when other voters are founded.
+// group is the state that is discarded when a new group of voters is founded.
 type group struct {
 	id        int64
 	ctx       context.Context
 	raftStore *raftstore.Store // nil: there are no voters
 	started   time.Time
-	awake     time.Time // since then this node has not stood still
-	// majoritySilence is raftstore.Store.MajoritySilence at the last tick.
+	awake     time.Time // since then this node has not stalled
+	// majoritySilence is the result of raftstore.Store.MajoritySilence at the last tick.
 	majoritySilence time.Duration
 	records
 	peers     map[string]*peer
@@ -87,7 +92,8 @@ func New(cfg Config) *Service {
 	}
 }
 
-// enter takes mu for a part. The parts queue before it, so that a beacon never waits behind hundreds of busy workers.
+// enter takes mu for a part. The parts queue before it, so that a heartbeat never waits behind hundreds of busy
+// workers.
 func (s *Service) enter() {
 	s.queue.Lock()
 	s.mu.Lock()
@@ -149,7 +155,7 @@ func (s *Service) connect(ctx context.Context, node, channel string, silence tim
 	return peer.Channel(ctx, channel, silence, use)
 }
 
-// ServeChannel is transport.ChannelServer for a full member.
+// ServeChannel serves a connection from a full node; see transport.ChannelServer.
 func (s *Service) ServeChannel(peer, channel string) (func(io.ReadWriteCloser), error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

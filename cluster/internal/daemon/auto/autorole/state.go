@@ -31,7 +31,7 @@ type shared struct {
 	term     term
 }
 
-// term is the state that ends with the term of the role record.
+// term is the state that is valid for one term of the role record.
 type term struct {
 	others map[string]*other
 
@@ -49,8 +49,8 @@ type term struct {
 
 // other is what a member notes about another one.
 type other struct {
-	instance uint64           // that has given the last promise
-	granted  time.Time        // when the beacon of that promise was sent
+	instance uint64           // that has given the last lease grant
+	granted  time.Time        // when the heartbeat was sent that this grant has answered
 	goal     logfile.Position // the end of the log when the member became a candidate
 	has      logfile.Position // by its last report
 	arriving logfile.Position // likewise
@@ -58,8 +58,8 @@ type other struct {
 	missed   period           // its replies have no report
 	failed   period           // it has a failure
 	away     period           // it is unfit, or has no report
-	stopped  time.Time        // its last beacon that has listed the role as unsent
-	end      logfile.Position // of its log, by that beacon
+	stopped  time.Time        // its last heartbeat that has listed the primary role as unsent
+	end      logfile.Position // of its log, by that heartbeat
 	dropped  time.Time
 	holdoff  time.Duration
 }
@@ -76,7 +76,7 @@ func (t *term) other(node string) *other {
 
 func (p *Part) record() record { return p.service.group.known[p.key] }
 
-// reset forgets all that belongs to a role record. The guard keeps its rules until the next round.
+// reset forgets all that belongs to a role record. The fencing enforcer keeps its rules until the next round.
 func (p *Part) reset() { p.shared = shared{deposed: p.deposed, rules: p.rules} }
 
 // expectVersion reads the record again if a member knows a newer one.
@@ -169,14 +169,14 @@ func (p *Part) unfit() string {
 	return p.seen.Unfit
 }
 
-// failure returns why this holder asks for a takeover; "" if it does not.
+// failure returns why this holder asks for a failover; "" if it does not.
 func (p *Part) failure() schema.TakeoverCause {
 	switch t := p.seen.trouble; {
 	case !p.record().HeldBy(p.Node):
 		return ""
 	case p.service.treeFails:
 		return schema.CauseLog
-	case t.cause == schema.CauseDisk && p.seen.handsOver: // a takeover would stop the users on this node
+	case t.cause == schema.CauseDisk && p.seen.handsOver: // a failover would stop the users on this node
 		return ""
 	case p.seen.at.Sub(later(t.since, p.service.group.awake)) >= p.DiskGracePeriod:
 		return t.cause

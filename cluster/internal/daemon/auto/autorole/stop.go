@@ -21,7 +21,7 @@ import (
 	"mars/symlinktree"
 )
 
-// This file tells the peers of an orderly stop of marsd, and collects the facts about it.
+// This file tells the peers of a clean shutdown of marsd, and collects the facts about it.
 
 // ShutsDown reports whether the machine of a node stops. A simulation replaces it.
 var ShutsDown = func(Config) bool { return systemdStops() }
@@ -44,14 +44,15 @@ type stopState struct {
 	changed time.Time
 }
 
-// addTo adds the stop to a beacon. A standby of version 0.5 knows only Restarts.
+// addTo adds the stop to a heartbeat. A standby of version 0.5 knows only Restarts.
 func (s *stopState) addTo(b *heartbeat.Message) {
 	b.ShutsDown = s.kind == shuttingDown
 	b.Restarts = s.kind == reloading || s.kind == stopping || len(s.unsent) > 0
 	b.Unsent = maps.Clone(s.unsent)
 }
 
-// BeginStop notes that marsd stops in order, and reports whether roles have to leave because the machine shuts down.
+// BeginStop notes that marsd is shutting down cleanly. It reports whether the primary roles have to move because the
+// machine shuts down, too.
 func (s *Service) BeginStop(reload bool) (shutsDown bool) {
 	s.mu.Lock()
 	concerned := len(s.parts) > 0
@@ -72,7 +73,7 @@ func (s *Service) BeginStop(reload bool) (shutsDown bool) {
 	return kind == shuttingDown
 }
 
-// AnnounceStop returns when the peers know the present state of the stop, or are silent.
+// AnnounceStop returns when the peers know the present state of the stop, or are unreachable.
 func (s *Service) AnnounceStop() {
 	for list := s.uninformed(); len(list) > 0; list = s.uninformed() {
 		for _, p := range list {
@@ -82,7 +83,7 @@ func (s *Service) AnnounceStop() {
 	}
 }
 
-// uninformed returns the connected members that have answered no beacon since the last change of the stop.
+// uninformed returns the connected members that have answered no heartbeat since the last change of the stop.
 func (s *Service) uninformed() (list []*peer) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -126,8 +127,9 @@ func (p *Part) RestartLease() (end time.Time) {
 	return end
 }
 
-// ContinueRestart lets the beacons go on announcing the restart of the last marsd, for a span or until EndRestart. The
-// address of a resource lives for so long, so the standbys must not return to their short patience. It precedes Run.
+// ContinueRestart keeps announcing the restart of the last marsd in the heartbeats, for a duration or until EndRestart.
+// The virtual IP of a resource lives for that long, so the standbys must not return to their short timeout. Call it
+// before Run.
 func (s *Service) ContinueRestart(r symlinktree.Resource, span time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -211,8 +213,8 @@ func (p *Part) returnOf(node string, now time.Time) recordplan.Return {
 	}
 }
 
-// noteUnsent lets the beacons of a stopping marsd tell whether a standby can lack flushed writes. In mode sync none does.
-// Service.mu is held.
+// noteUnsent lets the heartbeats of a stopping marsd tell whether a standby can lack flushed writes. In synchronous
+// mode none does. Service.mu is held.
 func (p *Part) noteUnsent() {
 	stop := &p.service.stop
 	if stop.kind < stopping || p.key == "" {

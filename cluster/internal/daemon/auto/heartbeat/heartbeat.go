@@ -1,7 +1,8 @@
-// Package heartbeat is the protocol by which two members watch each other, for all their resources together. It touches no disk.
+// Package heartbeat is the protocol by which two members detect each other's failure, for all their resources together.
+// It touches no disk, so a hanging disk does not delay it.
 //
-// A node sends beacons on a connection that it has opened. The peer answers each with a promise, and sends the reports that
-// have changed, at first all. Each message is one line of JSON.
+// A node sends heartbeats on a connection that it has opened. The peer answers each one with a lease grant, and sends
+// the reports that have changed, at first all of them. Each message is one line of JSON.
 package heartbeat
 
 import (
@@ -19,19 +20,19 @@ import (
 )
 
 const (
-	// Interval is the time between two beacons.
+	// Interval is the time between two heartbeats.
 	Interval = 500 * time.Millisecond
-	// Silence is the time without a message after which a connection ends.
+	// Silence is the time without a message after which a connection is closed.
 	Silence = 3 * time.Second
 
 	maxMessage = 16 << 20
 )
 
-// Message is the sign of life of a node.
+// Message is a heartbeat.
 type Message struct {
 	Group     int64 `json:"group,string"`
-	Restarts  bool  `json:"restarts,omitempty"`   // marsd stops in order, and the next one follows
-	ShutsDown bool  `json:"shuts_down,omitempty"` // the machine stops in order. It overrides Restarts
+	Restarts  bool  `json:"restarts,omitempty"`   // marsd shuts down cleanly, and the next one follows
+	ShutsDown bool  `json:"shuts_down,omitempty"` // the machine shuts down cleanly. It overrides Restarts
 	// Unsent has the keys of the roles whose standbys can lack flushed writes of this stopping marsd. The value is the end of
 	// the log; zero while that can grow.
 	Unsent map[string]logfile.Position `json:"unsent,omitempty"`
@@ -57,20 +58,20 @@ type Report struct {
 type Reports map[string]Report
 
 type reply struct {
-	Promise bool    `json:"promise,omitempty"` // it answers the last beacon
+	Promise bool    `json:"promise,omitempty"` // it answers the last heartbeat
 	Reports Reports `json:"reports,omitempty"`
 }
 
-// Sender is the side that sends beacons.
+// Sender is the side that sends heartbeats.
 type Sender struct {
 	Next  func() (b Message, now time.Time)
-	Hurry <-chan struct{} // the next beacon is due at once
-	// Take gets each reply. For a promise, sent is the time from Next; otherwise it is zero.
+	Hurry <-chan struct{} // the next heartbeat is due at once
+	// Take gets each reply. For a lease grant, sent is the time from Next; otherwise it is zero.
 	Take func(changed Reports, sent time.Time)
 }
 
-// Run sends beacons until the connection fails, and closes it. Each beacon waits for the answer to the last one, so a node
-// that receives nothing also falls silent.
+// Run sends heartbeats until the connection fails, and closes it. Each heartbeat waits for the answer to the last one,
+// so a node that receives nothing also stops sending.
 func (s Sender) Run(conn io.ReadWriteCloser) error {
 	open := make(chan time.Time, 1)
 	answered := make(chan struct{}, 1)
@@ -108,7 +109,7 @@ func (s Sender) Run(conn io.ReadWriteCloser) error {
 		case !r.Promise:
 			s.Take(r.Reports, time.Time{})
 		case len(open) == 0:
-			return errors.New("a promise answers no beacon")
+			return errors.New("received a lease grant without a pending heartbeat")
 		default:
 			s.Take(r.Reports, <-open)
 			wait.TrySend(answered)
@@ -117,14 +118,14 @@ func (s Sender) Run(conn io.ReadWriteCloser) error {
 	})
 }
 
-// Responder is the side that promises.
+// Responder is the side that answers heartbeats with lease grants.
 type Responder struct {
-	Hear    func(Message) error // runs before the promise; an error ends the connection instead
+	Hear    func(Message) error // runs before the lease grant; an error ends the connection instead
 	Changed func() Reports      // since the last call
-	Hurry   <-chan struct{}     // the changed reports must not wait for a beacon
+	Hurry   <-chan struct{}     // the changed reports must not wait for a heartbeat
 }
 
-// Run answers beacons until the connection fails or is silent, and closes it.
+// Run answers heartbeats until the connection fails or times out, and closes it.
 func (r Responder) Run(conn io.ReadWriteCloser) (err error) {
 	heard, ended := make(chan struct{}, 1), make(chan struct{})
 	go func() {

@@ -12,7 +12,7 @@ import (
 
 func next() (Message, time.Time) { return Message{Group: 7}, time.Now() }
 
-// A promise counts from the sending of its beacon, and has the reports from after its arrival.
+// A lease grant counts from the sending of its heartbeat, and has the reports from after its arrival.
 func TestLeaseGrant(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		near, far := net.Pipe()
@@ -51,7 +51,7 @@ func TestSenderWithoutRepliesFallsSilent(t *testing.T) {
 	})
 }
 
-// Whatever a peer sends, one beacon gets at most one promise.
+// Whatever a peer sends, one heartbeat gets at most one lease grant.
 func FuzzReplies(f *testing.F) {
 	f.Add([]byte("{\"promise\":true}\n{\"promise\":true}\n"))
 	f.Add([]byte(`{"reports":{"r/1":{"term":1,"instance":"3"}}}` + "\n{"))

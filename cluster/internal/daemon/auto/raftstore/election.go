@@ -35,8 +35,8 @@ func (v *voter) nextTicks() (ticks int, after time.Duration) {
 	return 1, tick
 }
 
-// tick lets time pass in Raft, unless the votes of an election are still being written. A voter that waits for its disk
-// begins no election, because it would take the votes from one that can use them.
+// tick advances the clock of Raft, unless the votes of an election are still being written. A voter that waits for its
+// disk begins no election, because it would take the votes from a voter that can use them.
 func (v *voter) tick(ticks int) {
 	if v.shown.leader == raft.None && v.saving.done != nil {
 		v.greet() // the candidate has to know how long this takes
@@ -98,8 +98,8 @@ func (v *voter) answerPreVote(m *pb.Message) {
 	}
 }
 
-// winsTie reports whether m has crossed an equal request of this voter, which has the higher ID. On a long line, each
-// would otherwise grant the pre-vote of the other, and then vote for itself.
+// winsTie reports whether m has crossed an equal request of this voter, which has the higher ID. Over a WAN, each would
+// otherwise grant the pre-vote of the other, and then vote for itself.
 func (v *voter) winsTie(m *pb.Message) bool {
 	equalRequest := m.GetFrom() < v.id && m.GetIndex() == v.lastIndex()
 	if !equalRequest {

@@ -17,7 +17,7 @@ const (
 	firstIndex uint64 = 1
 	// regroupPause is the time between two changes of the members.
 	regroupPause = 500 * time.Millisecond
-	// probation is how long a started voter waits for the greetings that could prove its store outdated.
+	// probation is how long a voter waits after its start for greetings that could prove that its store is outdated.
 	probation = 1500 * time.Millisecond
 )
 
@@ -45,7 +45,8 @@ func (v *voter) meet(d delivery) error {
 	return nil
 }
 
-// isForeign reports whether a peer stems from another founding. A founder that loses its store at once founds twice.
+// isForeign reports whether a peer belongs to another founding of the group. That happens if a founder loses its store
+// right away, and founds the group again.
 func (v *voter) isForeign(g greeting) bool {
 	return g.Origin != 0 && v.table.Origin != 0 && g.Origin != v.table.Origin
 }
@@ -56,7 +57,7 @@ func (v *voter) abstains(m *pb.Message) bool {
 		slices.ContainsFunc(v.a.voters().Nodes, func(node string) bool { return v.idOf(node) == 0 })
 }
 
-// idOf returns the present Raft ID of a node; 0 if it is silent.
+// idOf returns the present Raft ID of a node; 0 if it is unreachable.
 func (v *voter) idOf(node string) uint64 {
 	if node == v.a.cfg.Node {
 		return v.id
@@ -107,7 +108,8 @@ func (v *voter) found() error {
 	return v.node.Campaign()
 }
 
-// isDismissed reports whether all wanted voters know that this node is none. Until then one can need its vote.
+// isDismissed reports whether all wanted voters know that this node is no longer a voter. Until then one of them may
+// need its vote.
 func (v *voter) isDismissed(wanted []string) bool {
 	return !slices.Contains(wanted, v.a.cfg.Node) && !slices.ContainsFunc(wanted, func(node string) bool {
 		s := auto.VoterOf(v.a.cfg.Tree, node)

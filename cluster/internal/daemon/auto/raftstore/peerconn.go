@@ -12,11 +12,12 @@ import (
 
 const (
 	keepAlive = time.Second
-	// silence ends a connection or a dial, because TCP waits ever longer before it repeats a packet.
+	// silence is the timeout of a connection or a dial. It is needed because TCP waits ever longer before it
+	// retransmits a packet.
 	silence = 2500 * time.Millisecond
 	// The time between two dials doubles from minRedial to keepAlive.
 	minRedial = 100 * time.Millisecond
-	// connLifetime is how long a line to a node that is no voter stays unused.
+	// connLifetime is how long an unused connection to a node that is not a voter stays open.
 	connLifetime = 10 * time.Second
 )
 
@@ -49,7 +50,7 @@ func (a *Store) deliver(d delivery) {
 	}
 }
 
-// queueTo returns the queue of the line to another node, and starts that line if necessary.
+// queueTo returns the queue of the connection to another node, and opens that connection if necessary.
 func (a *Store) queueTo(node string) chan<- frame {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -169,7 +170,7 @@ func untilBeat() time.Duration {
 	return now.Add(keepAlive).Round(keepAlive).Sub(now)
 }
 
-// watchedReader restarts a timer with each read, so that a long frame is no silence.
+// watchedReader restarts a timer with each read, so that a long frame causes no timeout.
 type watchedReader struct {
 	io.Reader
 	limit *time.Timer

@@ -1,5 +1,5 @@
-// Package raftstore is a map with compare-and-swap on which the voters agree by Raft. DESIGN.md has the formats and the
-// limits.
+// Package raftstore lets the voters agree on which member is primary, even during a network partition. It is a
+// key-value map with compare-and-swap, replicated by Raft. DESIGN.md has the formats and the limits.
 package raftstore
 
 import (
@@ -41,7 +41,7 @@ type Config struct {
 	// Connect calls use with a connection to Serve on another node. The caller writes first. A read fails after silence,
 	// and the end of ctx closes the connection.
 	Connect func(ctx context.Context, node string, silence time.Duration, use func(io.ReadWriteCloser) error) error
-	// Timeout returns how long a leader may be silent for the sake of an entry; 0 if the entry does not matter.
+	// Timeout returns the leader timeout that an entry asks for; 0 if the entry does not matter.
 	Timeout func(Entry) time.Duration
 }
 
@@ -52,7 +52,8 @@ type Entry struct {
 	Value   []byte
 }
 
-// Store is the client of a node, and its voter if it has one. It is safe for concurrent use.
+// Store gives a node access to the replicated map, and runs its voter if the node is one. It is safe for concurrent
+// use.
 type Store struct {
 	cfg    Config
 	ctx    context.Context // ends with Run
@@ -74,7 +75,7 @@ type Store struct {
 	dialers sync.WaitGroup
 }
 
-// New returns the arbiter of one start of marsd. It does no I/O.
+// New returns the Store for one start of marsd. It does no I/O.
 func New(cfg Config) *Store {
 	a := &Store{cfg: cfg, turn: make(chan struct{}, 1), last: call{Node: cfg.Node, Start: newID()},
 		answers: make(chan frame, queueLength), inbox: make(chan delivery, queueLength), changed: make(chan struct{}, 1),
@@ -151,9 +152,9 @@ func (a *Store) publish() {
 // Swap gives each key its Value if it still has that Version. A nil Value deletes the key. One call runs at a time, and
 // tries all voters until ctx ends.
 //
-// It returns the entries that have changed since its last success, at first all, as of a moment during the call and after
-// its changes. Deleted keys are not among them. After a success no earlier call of this node takes effect any more, not even
-// one of an earlier start. After an error the changes are undecided.
+// It returns the entries that have changed since its last success, at first all, as of some time during the call and
+// after its changes. Deleted keys are not among them. After a success no earlier call of this node takes effect any
+// more, not even one of an earlier start. After an error the changes are undecided.
 func (a *Store) Swap(ctx context.Context, changes []Entry) ([]Entry, error) {
 	select {
 	case a.turn <- struct{}{}:

@@ -20,7 +20,7 @@ const (
 	maxSync = 30 * time.Second
 )
 
-var errHangs = fmt.Errorf("a sync of its store takes more than %v", maxSync)
+var errHangs = fmt.Errorf("an fsync of its store takes more than %v", maxSync)
 
 // batch is the part of the state that one frame makes durable.
 type batch struct {

@@ -127,7 +127,7 @@ func (s *store) append(b []byte) error {
 	return s.write(s.active, b, at)
 }
 
-// rebase is append for a base. It also reserves space, because logs can fill the file system.
+// rebase stores a base durably in the other file. It also reserves space, because logs can fill the file system.
 func (s *store) rebase(b []byte) error {
 	s.active, s.end = 1-s.active, 0
 	if err := s.append(b); err != nil {

@@ -44,8 +44,8 @@ func newTable() table {
 	return table{Nodes: map[uint64]string{}, Sessions: map[string]session{}, Entries: map[string]Entry{}}
 }
 
-// apply carries out the call in the entry Index. A start replaces only the session that it names, and an earlier start
-// cannot know the session of a later one.
+// apply carries out the call in the entry Index. A new start of marsd replaces only the session that it names, and an
+// earlier start cannot know the session of a later one.
 func (t *table) apply(c *call) {
 	s := t.Sessions[c.Node]
 	if s.Start != c.Start && s.Index == c.Session {

@@ -8,10 +8,10 @@ import (
 )
 
 const (
-	// syncLife is how long a measured sync counts. An idle voter measures no other one.
+	// syncLife is how long the measured duration of an fsync stays valid. An idle voter takes no new measurement.
 	syncLife = 10 * time.Minute
-	// syncsPerCall is the most that a call waits for: the vote, the first entry of the new leader, and its own entry. Each
-	// can find the disk busy.
+	// syncsPerCall is the most fsyncs that a call waits for: the vote, the first entry of the new leader, and its own
+	// entry. Each can find the disk busy.
 	syncsPerCall = 6
 	// contactLife is how long a node tells the others of a new connection.
 	contactLife = 5 * time.Second
@@ -120,7 +120,7 @@ func (t *timing) greetings(since time.Time) (list []news) {
 	return list
 }
 
-// silence returns the time since the last greeting of a voter. That of a new voter begins with the first call.
+// silence returns the time since the last greeting of a voter. For a new voter, that time counts from the first call.
 func (t *timing) silence(node string) time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -172,8 +172,8 @@ func (a *Store) MajoritySilence() time.Duration {
 	return silences[majority-1]
 }
 
-// ConnectedWithin reports whether a node has got a new connection to this node or a voter in the last span. That proves
-// that it has both sent and received, which further frames on an old connection do not.
+// ConnectedWithin reports whether a node has got a new connection to this node or a voter within the last span. That
+// proves that it has both sent and received, which further frames on an old connection do not.
 func (a *Store) ConnectedWithin(node string, span time.Duration) bool {
 	a.timing.mu.Lock()
 	defer a.timing.mu.Unlock()

@@ -19,7 +19,7 @@ import (
 // callLife is how long a voter passes a call on to new leaders.
 const callLife = 2 * time.Second
 
-// errOutdated means that the store has forgotten votes or entries, so that its Raft ID must not be used again.
+// errOutdated means that the store has lost votes or entries, so its Raft ID must not be used again.
 var errOutdated = errors.New("the store of this voter is outdated")
 
 // voter connects a replica with the other nodes. One goroutine runs it, and another one waits for its disk.
@@ -37,7 +37,7 @@ type voter struct {
 
 	leaderTimeout        time.Duration             // the silence of the leader after which an election begins within a second
 	timeoutRequests      map[string]timeoutRequest // by key
-	timeoutRequestsIndex uint64                    // table.Index of the wishes
+	timeoutRequestsIndex uint64                    // table.Index of timeoutRequests
 
 	// Of the present term:
 	electionBegan time.Time          // zero: the term has had a leader, or has begun before this start

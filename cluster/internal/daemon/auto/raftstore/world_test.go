@@ -28,7 +28,7 @@ type world struct {
 	names  []string
 	nodes  map[string]*node
 	group  schema.VoterGroup
-	client func(context.Context, *Store) // runs beside each arbiter
+	client func(context.Context, *Store) // runs beside each Store
 
 	mu    sync.Mutex
 	calls []*call // all that were sent
@@ -89,7 +89,7 @@ func (w *world) run(name string, n *node) {
 	w.must(err)
 	a := New(Config{Node: name, Group: w.group.ID, Tree: n.tree, FS: n.disk, Log: slog.New(slog.DiscardHandler),
 		Timeout: func(e Entry) time.Duration {
-			timeout, _ := time.ParseDuration(string(e.Value)) // other values have no wish
+			timeout, _ := time.ParseDuration(string(e.Value)) // other values ask for no timeout
 			return timeout
 		},
 		Connect: func(ctx context.Context, to string, _ time.Duration, use func(io.ReadWriteCloser) error) error {

@@ -34,7 +34,7 @@ type Config struct {
 	Block export.BlockDevices // nil: none
 	Fuse  export.FuseMaker    // nil: none; used if Block is nil
 
-	// OpenRecoveryWindow takes the snapshot of a past moment.
+	// OpenRecoveryWindow takes a snapshot of an earlier point in time.
 	OpenRecoveryWindow func(ctx context.Context, spec snapshot.Spec, pointInTime string) (*snapshot.Snapshot, error)
 
 	Leftovers map[schema.SnapshotPart]Leftover // the Keeper owns them
@@ -80,7 +80,8 @@ type attempt struct {
 	indexed  string
 }
 
-// describe tells how much of the kept log is read. The text changes once a second, because each change writes a link.
+// describe tells how much of the retained log is read. The text changes once a second, because each change writes a
+// link.
 func (t *attempt) describe(store *snapshot.Store) string {
 	if read, total := snapshot.Indexed(store, t.spec.Name); total > 0 && time.Since(t.measured) >= time.Second {
 		t.measured = time.Now()
@@ -104,7 +105,7 @@ func New(r *local.Replica, cfg Config) *Keeper {
 	return k
 }
 
-// Start starts the goroutine of the Keeper. Close has to follow.
+// Start starts the goroutine of the Keeper. The caller must call Close.
 func (k *Keeper) Start() { k.wg.Go(k.run) }
 
 // Wake starts a round soon. It does not block.
@@ -249,7 +250,7 @@ func Refusal(in plan.Intent) string {
 	case in.OtherDisk:
 		return "the disk is not the one that this node has written"
 	case !in.Consistent():
-		return "the disk is not consistent: its full sync has not finished"
+		return "the disk is not consistent: its initial sync or resync has not finished"
 	}
 	return ""
 }
@@ -286,7 +287,7 @@ func (k *Keeper) beginTake(a take, eng *device.Engine) {
 		a.Spec = snapshot.EndingAt(a.Spec, end)
 		_, err := eng.TakeSnapshot(ctx, a.Spec)
 		if err == nil && ctx.Err() == nil {
-			limit, why := k.extent(k.r.Intent()) // a full sync can have begun meanwhile
+			limit, why := k.extent(k.r.Intent()) // a full resync can have begun meanwhile
 			volumesChanged := limit != 0 && limit != end
 			if why != "" || volumesChanged {
 				err = errors.Join(errors.New(cmp.Or(why, "the volumes have changed meanwhile")), k.cfg.Store.Delete(a.Name))

@@ -14,7 +14,7 @@ type facts struct {
 	Orphans   []string  // tokens of answers without a request
 	Snapshots []kept    // without those that marsd keeps for itself
 	Taking    string    // token of the request whose snapshot is being taken
-	Indexed   string    // how much of the kept log that snapshot has read; "": not known
+	Indexed   string    // how much of the retained log that snapshot has read; "": not known
 
 	Closed  string // why snapshots cannot be read; "": the disk is open
 	Refusal string // why no snapshot can be taken; "": one can, as soon as the disk is open
@@ -29,7 +29,7 @@ type request struct {
 	Doubtful      bool   // it is older than this marsd and has not been renewed yet, so its marsadm may be gone
 	Expired       bool   // its lease has ended
 	InGracePeriod bool   // it is so new that marsd may not have noticed an earlier link, or the end of a client
-	Pause         string // why the engine could not take the snapshot a moment ago
+	Pause         string // why the engine could not take the snapshot just now
 }
 
 // kept is a snapshot of the store.
@@ -54,7 +54,7 @@ type (
 		snapshot.Spec
 		PointInTime string // "": the present
 	}
-	// cancelTake ends the attempt to take one.
+	// cancelTake cancels the attempt to take a snapshot.
 	cancelTake struct{}
 	// remove deletes a snapshot, and answers the request with Token, if that is not "".
 	remove struct {
@@ -142,12 +142,12 @@ func (d *decision) checkTemporary(s kept) {
 
 func (d *decision) take(r request) {
 	say := func(v schema.SnapshotVerdict, text string) { d.emit(answer{r.Token, v, text}) }
-	refused := d.Refusal != "" && (r.PointInTime == "" || d.Closed != "") // the past is exact, whatever the disk has now
+	refused := d.Refusal != "" && (r.PointInTime == "" || d.Closed != "") // the recovery window is exact, whatever the disk has now
 	switch s, badName := d.snapshot(r.Name), snapshot.CheckName(r.Name); {
 	case d.Taking == r.Token && d.Indexed != "":
 		say(schema.SnapshotWaits, "reading the log: "+d.Indexed)
 	case d.Taking == r.Token && r.PointInTime != "":
-		say(schema.SnapshotWaits, "marsd reads the kept log")
+		say(schema.SnapshotWaits, "marsd reads the retained log")
 	case d.Taking == r.Token:
 		say(schema.SnapshotWaits, "marsd brings the disk to a log position")
 	case s != nil && s.Token != r.Token:
@@ -175,7 +175,7 @@ func (d *decision) take(r request) {
 	}
 }
 
-// borrowed handles a request whose temporary snapshot has been taken.
+// borrowed handles a request whose temporary snapshot exists already.
 func (d *decision) borrowed(r request) {
 	switch s := d.snapshot(r.Name); {
 	case r.Answer.Verdict == schema.SnapshotEnded || r.Answer.Verdict == schema.SnapshotDeleted:

@@ -70,7 +70,7 @@ func (r *Room) deviceOf(dir string) uint64 {
 // makeTimeout limits how long the check of the space for logs waits for the file system of the snapshots.
 const makeTimeout = time.Second
 
-// Make ends snapshots that have to give their space back, beginning with the store that has the oldest one. It returns
+// Make drops snapshots that have to give their space back, beginning with the store that has the oldest one. It returns
 // when the space is free, or after makeTimeout.
 func (r *Room) Make(stores []*snapshot.Store) {
 	if len(stores) == 0 {

@@ -63,7 +63,7 @@ func (x *served) steer(eng *device.Engine, poll bool) {
 	}
 }
 
-// open opens the export, and takes over the clients and the device that an earlier marsd has left.
+// open opens the export, and adopts the clients and the device that an earlier marsd has left.
 func (x *served) open(eng *device.Engine) {
 	k := x.k
 	left, inherited := k.cfg.Leftovers[x.part]
@@ -207,7 +207,7 @@ func (x *served) detachUnused() (users string) {
 	if x.dev == nil {
 		return ""
 	}
-	err := x.detach(export.Patience) // a busy disk can need more than patience, and the device would count as in use
+	err := x.detach(export.Patience) // a busy disk can need more than the timeout, and the device would count as in use
 	if !errors.Is(err, kernel.ErrInUse) {
 		return "" // close handles other errors
 	}
@@ -259,7 +259,7 @@ func (x *served) stop() (flushed bool) {
 		err = errors.Join(err, x.snap.Flush())
 	}
 	if err != nil {
-		x.k.r.Log.Warn("the export of a snapshot has not ended in order", keySnapshot, x.name, logkey.Err, err)
+		x.k.r.Log.Warn("the export of a snapshot has not shut down cleanly", keySnapshot, x.name, logkey.Err, err)
 	}
 	return err == nil
 }

@@ -67,21 +67,22 @@ func (st *Storage) LacksRoom() string {
 	return ""
 }
 
-// Protected reports whether no order of another node may end the past of the resource here.
+// Protected reports whether the recovery window on this node is protected against the requests of other nodes.
 func (st *Storage) Protected() bool {
 	return setting.Protection.InForce(st.r.Tree, st.r.Res, st.r.Node)
 }
 
-// EndForeign ends the snapshots before a disk is used that need not have its former content: they read the
-// unchanged blocks from the disk. A disk that differs and stays closed ends nothing, because the right one can return.
-// changed: the disk is known not to be as this node has left it. replaced: the evidence does not apply to its content.
+// EndForeign drops the snapshots before marsd uses a disk that may not have its former content, because snapshots read
+// their unchanged blocks from the disk. A different disk that stays closed drops nothing, because the right one can
+// return. changed says that the disk is known not to be as this node has left it. replaced says that the fingerprint
+// does not apply to its content.
 func (st *Storage) EndForeign(ctx context.Context, s *symlinktree.Snapshot, in plan.Intent, adopted, changed, replaced bool) error {
 	faked := schema.Faked.Of(st.r.Res, st.r.Node).Read(s)
 	oldest, has := snapshot.Oldest(st.Store)
 	switch {
 	case adopted:
 		return st.EndAll(snapshot.ByOtherDisk, "primary --force has adopted another disk")
-	case schema.SyncStatus.Of(st.r.Res, st.r.Node).Is(s, 0): // a missing or broken link is no order
+	case schema.SyncStatus.Of(st.r.Res, st.r.Node).Is(s, 0): // a missing or broken link is no request
 		window := snapshot.RecoveryWindowOf(st.Store)
 		return errors.Join(window.ExpectSync(in.DiskPosition(), changed), window.Discard(ctx, branch.Of(s, st.r.Res, in.DiskPosition().Log)))
 	case faked.V.All && replaced && has && !oldest.After(faked.Stamp.Time()):
@@ -90,7 +91,7 @@ func (st *Storage) EndForeign(ctx context.Context, s *symlinktree.Snapshot, in p
 	return nil
 }
 
-// EndOtherLayout ends the snapshots before the disks are opened with a layout in which addresses have another meaning.
+// EndOtherLayout drops the snapshots before the disks are opened with a layout in which addresses have another meaning.
 func (st *Storage) EndOtherLayout(s *symlinktree.Snapshot, l volume.Layout) error {
 	if was := schema.ReplicaLayout.Of(st.r.Res, st.r.Node).Get(s); was.Reads(l) {
 		return nil

@@ -50,7 +50,7 @@ func (a *addresses) anyRecorded() bool { return len(a.recordsOf(a.r.Node)) > 0 }
 // records returns the records that count, of members and former members.
 func (a *addresses) records(v validity) (list []record) {
 	s := a.r.Tree.Snapshot()
-	list = a.recordsOf(a.r.Node) // an opener need not be a member
+	list = a.recordsOf(a.r.Node) // a diskless client need not be a member
 	for at := range schema.Disk.Row.In(s.Dir(a.r.Res.Dir())) {
 		if at.Host != a.r.Node && !trust.IsBackup(s, at.Host) {
 			list = append(list, a.recordsOf(at.Host)...)

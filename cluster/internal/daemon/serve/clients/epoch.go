@@ -21,8 +21,8 @@ func (g *Registry) NewEpoch() error {
 	return g.setEpoch(g.r.Tree.Clock().Now())
 }
 
-// AdoptEpoch gives an opener the epoch of its primary. The clients of the epoch proven pass into it, because the opening
-// has checked that none of their writes is gone.
+// AdoptEpoch gives a diskless client the epoch of its primary. The clients of the epoch proven move to the new one,
+// because the attachment has checked that none of their writes is gone.
 func (g *Registry) AdoptEpoch(epoch, proven symlinktree.Stamp) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -89,7 +89,7 @@ func (g *Registry) BecomePrimary(current, next logfile.Name) error {
 	return nil
 }
 
-// linksForPromotion returns the links. It first reads those of a takeover from the file system, because memory gets
+// linksForPromotion returns the links. It first reads those of a failover from the file system, because memory gets
 // them late and in any order.
 func (g *Registry) linksForPromotion() *symlinktree.Snapshot {
 	_, err := g.r.Tree.Rescan(schema.TodoDir.Of(g.r.Res, g.r.Node).Path, schema.ResourceUserspaceDir.Of(g.r.Res).Path)
@@ -115,8 +115,9 @@ func epochOf(s *symlinktree.Snapshot, r symlinktree.Resource, host string) (epoc
 	return epoch
 }
 
-// mayLoseWrites reports whether an earlier primary may have flushed writes that node does not get, or an epoch that is
-// not known any more. current is the last log of node. lossless: its takeover is known to keep the flushed writes.
+// mayLoseWrites reports whether an earlier primary may have flushed writes that node does not get, or had an epoch that
+// is no longer known. current is the last log of node. lossless says that the failover is known to keep the flushed
+// writes.
 func mayLoseWrites(s *symlinktree.Snapshot, r symlinktree.Resource, node string, current logfile.Name, lossless bool) bool {
 	designated := schema.Primary.Of(r).Read(s).Stamp
 	_, forced := failover.Accepted(s, r, node, current)
@@ -127,20 +128,20 @@ func mayLoseWrites(s *symlinktree.Snapshot, r symlinktree.Resource, node string,
 		return false
 	case remote.HandedOver(s, r, current.Host): // node had the whole log by then
 		return false
-	case current.Host == node: // it takes the role back without the logs of its successor
+	case current.Host == node: // it takes the primary role back without the logs of its successor
 		return forced && schema.PrevPrimary.Of(r).Exists(s) && designated > schema.Epoch.Of(r, node).Read(s).Stamp
 	}
 	return forced || schema.IsPrimary.Of(r, current.Host).Get(s) || schema.GiveUp.Of(r, node).Get(s).Log == current
 }
 
-// isLossless reports whether failover has found that the takeover of node keeps all flushed writes.
+// isLossless reports whether marsadm failover has found that promoting node keeps all flushed writes.
 func isLossless(s *symlinktree.Snapshot, r symlinktree.Resource, node string) bool {
 	lossless := schema.Lossless.Of(r, node).Read(s)
 	return lossless.V && lossless.Stamp > schema.Primary.Of(r).Read(s).Stamp
 }
 
-// replacesInSync reports whether node takes over automatically at end, as a standby in mode sync. The old primary has
-// then answered no FLUSH without node, and could not leave that mode without the voters.
+// replacesInSync reports whether automatic failover promotes node at end, as a standby in synchronous mode. The old
+// primary has then answered no FLUSH without node, and could not leave that mode without the voters.
 func replacesInSync(s *symlinktree.Snapshot, r symlinktree.Resource, node string, end logfile.Position) bool {
 	event, automatic := auto.FailoverOf(schema.Role.Of(r, node).Get(s))
 	return automatic && event.To == node && event.End == end.String() && event.MaxLoss == 0

@@ -7,9 +7,9 @@ import (
 	"mars/logfile"
 )
 
-// Addresses that have flushed all their writes lose nothing in a power cut, or in a takeover in mode sync. When they are
-// idle, the primary records that: it deletes the link unflushed-boot, and makes the promise of promise.go. Their next
-// write withdraws both before it is answered.
+// Addresses that have flushed all their writes lose nothing in a power cut, or in a failover in synchronous mode. When
+// they are idle, the primary records that: it deletes the link unflushed-boot, and makes the promise of promise.go.
+// Their next write withdraws both before it is answered.
 
 // idleSpan is how long a resource has no writes before its addresses count as idle. So the cost of a withdrawal arises
 // at most once in that time.

@@ -332,7 +332,8 @@ func forStories[T any](t *testing.T, prefix string, table map[string]T, check fu
 	}
 }
 
-// After a failover in mode sync a client continues only with the proof that the successor has each answered write.
+// After a failover in synchronous mode a client continues only with the proof that the successor has each answered
+// write.
 func TestIdleClientAfterFailover(t *testing.T) {
 	continues := map[string]bool{
 		"idle":                                true,
@@ -389,7 +390,7 @@ func TestIdleClientAfterFailover(t *testing.T) {
 	})
 }
 
-// An automatic takeover needs the same proof, and mode sync in the role record.
+// An automatic failover needs the same proof, and synchronous mode in the role record.
 func TestIdleClientAfterAutomaticFailover(t *testing.T) {
 	type outcome struct {
 		maxLoss   time.Duration
@@ -448,7 +449,7 @@ func TestIdleClientAfterPowerCut(t *testing.T) {
 	})
 }
 
-// A plain write waits for a sync only to withdraw a promise of mode sync (P10), or if the tree cannot record it.
+// A plain write waits for a sync only to withdraw a promise of synchronous mode (P10), or if the tree cannot record it.
 func TestIdleClientWaitsOnce(t *testing.T) {
 	waits := map[string]int{
 		"sync,1 write flush idle write write":                1,

@@ -10,7 +10,7 @@ import (
 	"mars/logfile"
 )
 
-// A primary keeps mode sync only while a member can rely on its lease.
+// A primary keeps synchronous mode only while a member can rely on its lease.
 func TestIdleClientDelaysWeakerMode(t *testing.T) {
 	inForce := map[string]string{
 		"idle cut async":                            "sync,1",

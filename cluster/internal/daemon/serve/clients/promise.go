@@ -12,12 +12,13 @@ import (
 	"mars/symlinktree"
 )
 
-// A successor cannot see a plain write that was lost with its primary. So a primary in mode sync promises, with the link
-// flushed-at, to answer no further write of an address before the confirming members have a record after that position.
-// A successor that has all confirmed records, and whose log ends exactly there, therefore has each answered write.
+// A successor cannot see a plain write that was lost with its primary. So a primary in synchronous mode promises, with
+// the link flushed-at, to answer no further write of an address before the confirming members have a record after that
+// position. A successor that has all confirmed records, and whose log ends exactly there, therefore has each answered
+// write.
 //
-// The log withdraws the promise, so it does no harm if the link is deleted late. It also ends with the run of a
-// member (run.go), and without voters when its lease expires (lease.go).
+// The log withdraws the promise, so it does no harm if the link is deleted late. It also ends with the run of a member
+// (run.go), and without voters when its lease expires (lease.go).
 
 func (g *Registry) flushedAt() *schema.Link[schema.Flushed] {
 	return schema.FlushedAt.Of(g.r.Res, g.r.Node)
@@ -28,7 +29,7 @@ func (g *Registry) flushedAt() *schema.Link[schema.Flushed] {
 func (g *Registry) promise(batches uint64, end logfile.Position) {
 	t := g.r.Tree
 	if resends(t, g.r.Res, g.r.Node) {
-		return // the clients of an opening need no promise. An earlier one stays, because a successor may rely on it
+		return // the clients of an attachment need no promise. An earlier one stays, because a successor may rely on it
 	}
 	if !g.staysInModeSync() || end.Log.Host != g.r.Node || !buildtag.Has(t, g.r.Node, buildtag.Level06) {
 		return
@@ -76,7 +77,7 @@ func (g *Registry) expirePromise() {
 	}
 }
 
-// modeSync reports whether mode sync is ordered, and whether it is in force on this node.
+// modeSync reports whether synchronous mode is configured, and whether it is in force on this node.
 func (g *Registry) modeSync() (ordered, inForce bool) {
 	return isSync(schema.SyncMode.Of(g.r.Res).Get(g.r.Tree)), isSync(g.modeInForce())
 }
@@ -85,7 +86,8 @@ func (g *Registry) modeInForce() symlinktree.SyncMode {
 	return schema.SyncModeInForce.Of(g.r.Res, g.r.Node).Get(g.r.Tree)
 }
 
-// staysInModeSync reports whether mode sync is in force, and no mode with fewer members or with a timeout is set.
+// staysInModeSync reports whether synchronous mode is in force, and no mode with fewer members or with a timeout is
+// set.
 func (g *Registry) staysInModeSync() bool {
 	inForce := g.modeInForce()
 	return isSync(inForce) && failover.WaitsFor(schema.SyncMode.Of(g.r.Res).Get(g.r.Tree), inForce.Members)
@@ -113,8 +115,8 @@ func isPromised(s *symlinktree.Snapshot, r symlinktree.Resource, end logfile.Pos
 }
 
 // keepsAnswered reports whether a failover at end, which keeps all flushed writes, also keeps all other answered writes
-// of addresses. Only the promise of the last primary proves that. expiry is when the proof ends; it is zero if the voters
-// have given this node the role, because the old primary then cannot answer again.
+// of addresses. Only the promise of the last primary proves that. expiry is when the proof ends; it is zero if the
+// voters have promoted this node, because the old primary then cannot answer again.
 func (g *Registry) keepsAnswered(s *symlinktree.Snapshot, end logfile.Position) (keeps bool, expiry time.Time) {
 	if !g.hasPromiseFor(s, end) {
 		return false, time.Time{}

@@ -1,23 +1,25 @@
-// Package clients keeps a running NBD client from going back in time (P23).
+// Package clients keeps a running NBD client from seeing the device go back in time (P23), which would corrupt its
+// data.
 //
-// NBD does not tell a returning client from a new one. So marsd records each client that has not closed the device, with
-// the epoch of the content. The epoch changes when writes are gone, and a client of another epoch is refused.
+// NBD does not tell a returning client from a new one. So marsd records each client that has not closed the device,
+// with the epoch of the content. The epoch changes when writes are gone, and a client of another epoch is refused.
 //
 // # Guarantees
 //
 //   - A process whose connection marsd has ended counts as a user until it returns or ends.
 //   - A restart and a handover keep the epoch. A client that has closed each of its connections is forgotten.
-//   - A client is also refused if only its unflushed writes can be gone, unless an opening resends them.
-//   - Addresses that have flushed all their writes and are idle continue after a power cut, and after a takeover that
-//     mode sync has made lossless, unless a member has been down since its last contact with the old primary. Only in
-//     mode sync does their next write wait for members.
-//   - Without voters, they must reach the successor before a lease expires. A cut-off primary keeps mode sync until then.
+//   - A client is also refused if only its unflushed writes can be gone, unless an attachment resends them.
+//   - Addresses that have flushed all their writes and are idle continue after a power cut, and after a failover that
+//     synchronous mode has made lossless, unless a member has been down since its last contact with the old primary.
+//     Only in synchronous mode does their next write wait for members.
+//   - Without voters, they must reach the successor before a lease expires. A cut-off primary keeps synchronous mode
+//     until then.
 //   - The epoch is durable before the content changes.
 //
 // # Non-guarantees
 //
-//   - The record of an address is replicated asynchronously. A takeover does not know a client that has connected after
-//     the last contact with the old primary, until that node returns.
+//   - The record of an address is replicated asynchronously. A failover does not know a client that has connected after
+//     the last contact with the old primary, until that node rejoins.
 //   - A cut-off primary does not keep its lease if it goes back to an earlier release before the lease has expired.
 //   - The addresses of a resource are idle only together, and only while its log does not grow.
 //   - Clients behind one address are one client. A process in a PID namespace that marsd cannot see is not recorded.
@@ -37,7 +39,8 @@ import (
 	"mars/symlinktree"
 )
 
-// Registry has the clients of one resource on this node. Its methods can be called from any goroutine.
+// Registry records the clients of one resource on this node, and refuses those that may have seen writes that are gone.
+// Its methods can be called from any goroutine.
 type Registry struct {
 	r      *local.Replica
 	log    logState

@@ -15,12 +15,13 @@ import (
 	"mars/symlinktree"
 )
 
-// A run is a time in which a member is not down. A promise names the run of each other member, and ends with any of them:
-// a member confirms before it syncs, so a power cut can take the withdrawal from it, and while it is down the primary can
-// leave mode sync or go back to version 0.5. A primary that still keeps its promise repeats it for the new run.
+// A run is a period in which a member is up without interruption. A promise names the run of each other member, and
+// ends with any of these runs, for two reasons. A member confirms before it syncs, so it can lose the withdrawal in a
+// power cut. And while it is down, the primary can leave synchronous mode or go back to version 0.5. A primary that
+// still keeps its promise repeats it for the new run.
 
-// maxRestart is the longest orderly restart of marsd that does not end a run. A failover script can restart marsd to
-// give it the address of the port.
+// maxRestart is the longest clean restart of marsd that does not end a run. A failover script can restart marsd to give
+// it the address of the port.
 const maxRestart = 30 * time.Second
 
 // runFile passes a run to the next marsd. It is not synced, because it counts only in one boot.
@@ -69,7 +70,7 @@ func takeRunFile(path string) (file runFile, err error) {
 	return file, err
 }
 
-// LeaveRun lets the next marsd continue the run, if a promise depends on it. It is called at an orderly stop.
+// LeaveRun lets the next marsd continue the run, if a promise depends on it. It is called at a clean shutdown.
 func (g *Registry) LeaveRun() {
 	if g.runPath == "" || !g.hasPromiseOfPeer() {
 		return

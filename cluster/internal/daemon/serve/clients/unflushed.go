@@ -13,20 +13,20 @@ import (
 	"mars/symlinktree"
 )
 
-// A takeover in mode sync and a power cut keep the flushed writes, and so the epoch. They can lose other answered writes.
-// An opener resends those. A client of the primary does not, and its next FLUSH would succeed without them, so it is refused.
-// idle.go exempts the addresses that have no such writes.
+// A failover in synchronous mode and a power cut keep the flushed writes, and so the epoch. They can lose other
+// answered writes. A diskless client resends those. A client of the primary does not, and its next FLUSH would succeed
+// without them, so it is refused. idle.go exempts the addresses that have no such writes.
 
 // noEpoch replaces the epoch of such a client. No content has it.
 const noEpoch symlinktree.Stamp = 1
 
-// resends reports whether the clients of a host write through an opening.
+// resends reports whether the clients of a host write through an attachment.
 func resends(t schema.Getter, r symlinktree.Resource, host string) bool {
 	return schema.OpenOrder.Of(r, host).Exists(t)
 }
 
-// mayLoseUnflushed reports whether node takes over in mode sync. current is its last log. An orderly stop of the old
-// primary proves nothing: it can have started again without contact.
+// mayLoseUnflushed reports whether a failover in synchronous mode promotes node. current is its last log. A clean
+// shutdown of the old primary proves nothing: it can have started again without contact.
 func mayLoseUnflushed(s *symlinktree.Snapshot, r symlinktree.Resource, node string, current logfile.Name) bool {
 	_, forced := failover.Accepted(s, r, node, current)
 	takesOver := forced || current.Host != node // marsadm can have been killed before it wrote accept-loss
@@ -61,8 +61,8 @@ func (g *Registry) NoteLog(s *symlinktree.Snapshot, current logfile.Name) {
 	}
 }
 
-// noteFork refuses the clients of a former primary if it has writes that the designated one lacks. That
-// one knows neither its processes nor its last addresses.
+// noteFork refuses the clients of a former primary if that has writes that the designated primary lacks. The designated
+// primary knows neither the processes nor the last addresses of the former one.
 func (g *Registry) noteFork(s *symlinktree.Snapshot) {
 	p := schema.Primary.Of(g.r.Res).Get(s)
 	if p == g.r.Node || !schema.Disk.Of(g.r.Res, p).Exists(s) || resends(s, g.r.Res, g.r.Node) ||
@@ -116,8 +116,8 @@ func (a *addresses) refuseOwn() (err error) {
 
 func (a *addresses) boot() *schema.Link[string] { return schema.UnflushedBoot.Of(a.r.Res, a.r.Node) }
 
-// noteBoot makes durable that the recorded addresses can write in this boot. An opening on the primary does not protect
-// them, because a power cut ends both.
+// noteBoot makes durable that the recorded addresses can write in this boot. An attachment on the primary does not
+// protect them, because a power cut ends both.
 func (a *addresses) noteBoot() error {
 	t := a.r.Tree
 	r := a.r.Res

@@ -31,7 +31,7 @@ func registryOfB(t *testing.T) (*Registry, func(pairs ...string)) {
 	return New((&local.Replica{Node: "b", Res: "r", Tree: tree, Log: log}).Init(), ""), set
 }
 
-// A takeover in mode sync keeps the epoch, and refuses the clients of the old primary until they are admitted.
+// A failover in synchronous mode keeps the epoch, and refuses the clients of the old primary until they are admitted.
 func TestFailoverRefusesUnflushed(t *testing.T) {
 	g, set := registryOfB(t)
 	const ofDisklessClient = "192.0.2.2"
@@ -54,7 +54,7 @@ func TestFailoverRefusesUnflushed(t *testing.T) {
 	}
 }
 
-// A takeover finds the link lossless, also if the watcher has delivered only accept-loss so far.
+// A failover finds the link lossless, also if the watcher has delivered only accept-loss so far.
 func TestFailoverReadsItsOrders(t *testing.T) {
 	g, set := registryOfB(t)
 	marsadm, err := symlinktree.Open(g.r.Tree.Root(), symlinktree.Options{Node: "b", Log: g.r.Log})
@@ -114,7 +114,7 @@ func TestPowerCutRefusesUnflushed(t *testing.T) {
 	}
 }
 
-// A power cut refuses the client of an opening only if its node was primary.
+// A power cut refuses the client of an attachment only if its node was primary.
 func TestPowerCutBesideAttachment(t *testing.T) {
 	for _, role := range []string{"opener", "primary", "primary again"} {
 		g, set := registryOfB(t)

@@ -119,8 +119,8 @@ func (s *Set) allUsers() string {
 	return text
 }
 
-// SetForwarded tells whether the devices belong to an opening on a node that is not primary. The links of the member then
-// show no device, because it does not depend on the replica.
+// SetForwarded tells whether the devices belong to an attachment on a node that is not primary. The links of the member
+// then show no device, because it does not depend on the replica.
 func (s *Set) SetForwarded(forwarded bool) {
 	s.publishMu.Lock()
 	defer s.publishMu.Unlock()

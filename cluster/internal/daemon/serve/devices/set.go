@@ -1,5 +1,5 @@
-// Package devices makes the devices of all volumes of a resource one unit: they appear together, and the role moves only
-// when all are closed.
+// Package devices makes the devices of all volumes of a resource one unit: they appear together, and the primary role
+// moves only when all are closed.
 package devices
 
 import (
@@ -21,7 +21,8 @@ import (
 	"mars/internal/format/volume"
 )
 
-// Set has a device for each volume. Its methods are those of export.Device, for the same goroutines.
+// Set lets the worker treat the devices of all volumes as one. Its methods are those of export.Device, for the same
+// goroutines.
 type Set struct {
 	r      *local.Replica
 	config func(name string) export.Config

@@ -8,7 +8,7 @@ import (
 	"mars/logfile"
 )
 
-// grain is the span of the writes that share one entry of Ages.
+// grain is the interval within which writes share one entry of Ages.
 const grain = 10 * time.Millisecond
 
 // Ages tells since when a log has extended beyond a position. The result can be too early, but not too late.

@@ -1,5 +1,6 @@
-// Package fencing is the gate that each request of a client or an opener passes on its way to the engine. It enforces the
-// fence, and the rules that follow from a role record.
+// Package fencing keeps a deposed primary from serving I/O, which would cause a split brain. Each request of a local or
+// diskless client passes it on the way to the engine. It enforces the fence, and the rules that follow from a role
+// record.
 //
 // # Guarantees
 //
@@ -7,13 +8,14 @@
 // engine. The fence outlives marsd, like a block device, but not a reboot.
 //
 // A read or write begins only under the lease, and a FLUSH is answered only under it. A write does not begin while a
-// standby lacks one that is older than the limit. In mode sync a FLUSH waits for all standbys. Only the engine holds a
-// FLUSH back: the guard gives it the condition for the answer.
+// standby lacks one that is older than the limit. In synchronous mode a FLUSH waits for all standbys. Only the engine
+// holds a FLUSH back: the fencing enforcer gives it the condition for the answer.
 //
 // # Non-guarantees
 //
 // A write that has begun before Raise can still reach the log, and a request that is blocked stays blocked. A request
-// that has begun can end after the lease. A request waits without a deadline, as it does for a member in mode sync.
+// that has begun can end after the lease. A request waits without a deadline, as it does for a member in synchronous
+// mode.
 package fencing
 
 import (
@@ -29,7 +31,7 @@ import (
 	"mars/logfile"
 )
 
-// The errors are ESHUTDOWN, so that an opener repeats its request on the next primary.
+// The errors are ESHUTDOWN, so that a diskless client repeats its request on the next primary.
 var (
 	errFenced  = fmt.Errorf("this node has lost the primary role: %w", syscall.ESHUTDOWN)
 	errDeposed = fmt.Errorf("this node has lost the role record: %w", syscall.ESHUTDOWN)
@@ -56,7 +58,8 @@ func (r *Rules) confirms(end logfile.Position, now time.Time) bool {
 	return r.Leased(now) && (!r.Sync || position.Reached(r.Confirmed, end))
 }
 
-// Enforcer belongs to one resource. The zero value admits all requests, and is safe for concurrent use.
+// Enforcer delays or fails the requests of one resource as its fence and its rules demand. The zero value admits all
+// requests, and is safe for concurrent use.
 type Enforcer struct {
 	Now   func() time.Time // set it before the first rules
 	Fence Fence
@@ -168,7 +171,7 @@ func (g *Enforcer) result(err error) error {
 	return err
 }
 
-// admit waits until a read or write may begin. It returns that moment; zero if there are no rules.
+// admit waits until a read or write may begin. It returns that time; zero if there are no rules.
 func (g *Enforcer) admit(write bool) (now time.Time, err error) {
 	for changed := (<-chan struct{})(nil); ; changed = g.changed.Wait() {
 		r := g.rules.Load()

@@ -19,7 +19,7 @@ func at(offset int64) logfile.Position {
 	return logfile.Position{Log: logfile.Name{Seq: 1, Host: "a"}, Offset: offset}
 }
 
-// engine answers as soon as the guard allows that. Each write adds one byte to its log.
+// engine answers as soon as the fencing enforcer allows that. Each write adds one byte to its log.
 type engine struct {
 	device.Space
 	length  atomic.Int64

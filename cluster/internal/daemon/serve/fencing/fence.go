@@ -41,7 +41,8 @@ func (f *Fence) State() (none failover.Fenced) {
 	return none
 }
 
-// Raise obeys the designation with this stamp. After an error the fence stands, but ends with this marsd.
+// Raise fences this node because of the designation with this stamp. After an error the fence is in force, but only
+// until this marsd exits.
 func (f *Fence) Raise(order symlinktree.Stamp) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -52,7 +53,7 @@ func (f *Fence) Raise(order symlinktree.Stamp) error {
 	return os.WriteFile(f.file, strconv.AppendInt(nil, int64(order), 10), 0o600)
 }
 
-// NoteEnd adds the end of the durable log to the fence for an order.
+// NoteEnd adds the end of the durable log to the fence that was raised for the designation order.
 func (f *Fence) NoteEnd(order symlinktree.Stamp, end logfile.Position) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -61,7 +62,7 @@ func (f *Fence) NoteEnd(order symlinktree.Stamp, end logfile.Position) {
 	}
 }
 
-// Lift ends the fence, unless it was raised for a newer designation than order.
+// Lift lifts the fence, unless it was raised for a newer designation than order.
 func (f *Fence) Lift(order symlinktree.Stamp) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -7,12 +7,12 @@ import (
 	"mars/logfile"
 )
 
-// Engine is an engine whose requests the guard checks. The methods that it adds to a Space do not block.
+// Engine is an engine whose requests the fencing enforcer checks. The methods that it adds to a Space do not block.
 type Engine interface {
 	device.Space
 	// LogEnd returns a position that is not before any write whose Submit has returned.
 	LogEnd() logfile.Position
-	// SyncWhen is Sync whose answer also waits until allowed returns true or an error.
+	// SyncWhen flushes the log, and delays the answer until allowed returns true or an error.
 	SyncWhen(allowed func() (bool, error), done func(error))
 	// RecheckFlushes calls allowed again for each FLUSH that waits.
 	RecheckFlushes()
@@ -36,7 +36,7 @@ func (s space) Submit(ops []nbd.Op) error {
 		s.enforcer.noteWrite(s.Engine, began)
 	}
 	if r := s.enforcer.rules.Load(); r != nil && r.Deposed {
-		err = errDeposed // the log has stalled for longer than the takeover
+		err = errDeposed // the log has stalled for longer than the failover took
 	}
 	return s.enforcer.result(err)
 }

@@ -21,7 +21,7 @@ import (
 type Config struct {
 	Attachment uint64
 	ReadOnly   bool          // it never gets the right
-	Again      bool          // an earlier marsd of this node has had the opening
+	Again      bool          // an earlier marsd of this node has had the attachment
 	WriterLock *WriterLock   // of this node
 	Layout     volume.Layout // until a primary has answered
 	FS         vfs.FS
@@ -40,14 +40,15 @@ type State struct {
 	Stale      bool
 	Epoch      int64 // of the last primary
 	HasEpoch   bool  // there was one
-	Rebooted   bool  // the opening began in an earlier boot
+	Rebooted   bool  // the attachment began in an earlier boot
 	Overdue    bool  // requests fail at once, because there is no primary
 	Stalled    bool  // a request waits for long, or has failed at its deadline
 	Refuses    bool  // a write has lacked the right
 	Problem    error // why it is stale or stalled, or has no connection
 }
 
-// Client is the device of one opening. It is safe for concurrent use.
+// Client forwards the requests of one remote attachment to the current primary, and resends them after a failover. It
+// is safe for concurrent use.
 type Client struct {
 	cfg   Config
 	shape atomic.Pointer[shape]
@@ -60,13 +61,13 @@ type Client struct {
 	abort        context.CancelFunc // ends the connection, or the attempt
 	link         *link              // nil: requests wait
 	problem      error              // of the last attempt
-	overdue      error              // there has been no link for Timeout
+	overdue      error              // there has been no connection for Timeout
 	final        error              // the client is stale or closed
 	timer        *time.Timer        // sets overdue
 	calls        map[uint64]*call   // without an answer, by tag
 	tags         uint64
 	writes       int // among calls
-	direct       int // running writes that bypass the link
+	direct       int // running writes that bypass the connection
 	health       health
 }
 
@@ -124,7 +125,7 @@ func (c *Client) State() State {
 	return s
 }
 
-// Flushed is Drained without the flush.
+// Flushed reports whether Close would lose no write. Unlike Drained, it starts no flush.
 func (c *Client) Flushed() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -160,7 +161,7 @@ func (c *Client) Close() {
 	c.finish(errEnded)
 }
 
-// makeStale is Revoke with mu held.
+// makeStale makes all requests fail from now on. mu is held.
 func (c *Client) makeStale(why error) {
 	if c.final == nil {
 		c.writeHistory.stale = true
@@ -210,7 +211,7 @@ func (c *Client) takeCalls() (list []*call) {
 	return list
 }
 
-// post sends a call now, or when there is a link. mu is held.
+// post sends a call now, or when there is a connection. mu is held.
 func (c *Client) post(k *call) {
 	if err := cmp.Or(c.final, c.overdue); err != nil {
 		k.done(nil, err)
@@ -264,7 +265,7 @@ func (c *Client) complete(f *frame) error {
 	return nil
 }
 
-// remember notes a point of the primary, and stores the ledger. No write is answered before that. mu is held.
+// remember notes a point of the primary, and stores the write history. No write is answered before that. mu is held.
 func (c *Client) remember(at Point) error {
 	if c.final != nil {
 		return c.final

@@ -94,7 +94,7 @@ func TestTimeout(t *testing.T) {
 	})
 }
 
-// The primary fences an opening without an order. A revoked device stays stale after a restart.
+// The primary fences an attachment without a request. A revoked device stays stale after a restart.
 func TestRevoke(t *testing.T) {
 	inWorld(t, func(w *world) {
 		c := w.open("b", false)
@@ -102,7 +102,7 @@ func TestRevoke(t *testing.T) {
 		w.writerLock().SetAttachments(nil, false)
 		result := beginSubmit(c, writeOp(0, 2))
 		w.idle()
-		if !strings.Contains(fmt.Sprint(c.State().Problem), "no order") {
+		if !strings.Contains(fmt.Sprint(c.State().Problem), "no request to open") {
 			w.t.Errorf("state %+v", c.State())
 		}
 		c.Revoke(errors.New("by force"))
@@ -127,7 +127,7 @@ func TestManyLogs(t *testing.T) {
 	})
 }
 
-// The device of the primary writes only while no opening has the right. A waiting request follows the route.
+// The device of the primary writes only while no attachment has the right. A waiting request follows the route.
 func TestRoute(t *testing.T) {
 	inWorld(t, func(w *world) {
 		r := &Route{WriterLock: w.writerLock()}
@@ -188,7 +188,7 @@ func TestEmergency(t *testing.T) {
 	}
 }
 
-// A mapped memory outlasts its process, but neither its opening nor the boot.
+// A mapped memory outlasts its process, but neither its attachment nor the boot.
 func TestMappedMemory(t *testing.T) {
 	path := filepath.Join(testutil.Tmpfs(t), "memory")
 	stored := memory{attachment: 1, boot: 2, primaryBoot: 3, epoch: 4, needed: Point{5, 6, 7}, newest: Point{8, 9, 10}, held: true, regrant: true}

@@ -10,7 +10,8 @@ import (
 	"time"
 )
 
-// A connection can work and still carry no large frame, so each request has an age, which outlasts its connections.
+// A connection can be up and still fail to carry large frames. So each request has an age, which continues across
+// connections.
 
 const (
 	ageInterval = time.Second      // between two checks of the ages

@@ -1,7 +1,9 @@
-// Package forward carries the requests of a device to the engine of the primary, on this node or on another one.
+// Package forward carries the requests of a device to the engine of the primary, on this node or on another one. So a
+// device can stay open while the primary role moves.
 //
-// The exports of a resource use a Route. On an opener that leads through a Client, which keeps the unflushed writes and
-// checks the history of each primary. The WriterLock of the primary lets one opening write. The package does not know the tree.
+// The exports of a resource use a Route. On a diskless client, the Route leads to a Client, which keeps the unflushed
+// writes and checks the history of each new primary. The WriterLock of the primary lets only one attachment write. The
+// package does not know the tree.
 package forward
 
 import (
@@ -143,7 +145,7 @@ type welcome struct {
 	MinBlock   uint32   `json:"min_block"`
 	FastZeroes bool     `json:"fast_zeroes"`
 
-	// These fields hold for the moment of the hello.
+	// These fields describe the state at the time of the hello.
 	Version      int        `json:"version"`
 	AwaitsWriter bool       `json:"awaits_writer"` // the writer is open, and has not resumed with this primary
 	Resumed      resumption `json:"resumed"`

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// A primary that has stood still executes nothing of an old connection. A client that still wants it connects again.
+// A primary that has stalled executes nothing of an old connection. A client that still wants it connects again.
 func TestFrozenPrimary(t *testing.T) {
 	inWorld(t, func(w *world) {
 		c := w.open("b", false)

@@ -20,7 +20,7 @@ const (
 	maxRetry = time.Second
 )
 
-// link is the connection of a Client to a primary.
+// link is the connection of a Client to a primary. It has nothing to do with the links of the tree.
 type link struct {
 	node  string
 	local *session // if that is this node: most requests then need no frame
@@ -57,7 +57,7 @@ func (c *Client) run() {
 	}
 }
 
-// nextTarget returns the node to connect to, once the ledger has all writes; "" if the client has ended.
+// nextTarget returns the node to connect to, once the write history has all writes; "" if the client has ended.
 func (c *Client) nextTarget(abort context.CancelFunc) string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -113,7 +113,8 @@ func (c *Client) use(l *link, conn io.ReadWriteCloser) (err error) {
 	return err
 }
 
-// Reaches reports whether the WriterLock of another node answers. It asks for no opening, so the answer is a refusal.
+// Reaches reports whether the WriterLock of another node answers. It asks for no attachment, so the answer is a
+// refusal.
 func (c *Client) Reaches(ctx context.Context, node string) (answers bool) {
 	_ = c.cfg.Connect(ctx, node, func(conn io.ReadWriteCloser) error {
 		defer conn.Close()
@@ -178,7 +179,7 @@ func (c *Client) resume(l *link, sent hello, s *shape) error {
 	return nil
 }
 
-// send writes the queue of a link until unlink, or until that fails.
+// send writes the queue of a connection until unlink, or until that fails.
 func (c *Client) send(l *link, w *bufio.Writer) {
 	var batch []frame
 	for range l.kick {
@@ -196,7 +197,7 @@ func (c *Client) send(l *link, w *bufio.Writer) {
 	}
 }
 
-// unlink makes requests wait, and reports whether there was a link. The end of a link is no problem yet.
+// unlink makes requests wait, and reports whether there was a connection. The end of a connection is no problem yet.
 func (c *Client) unlink(cause error) (wasLinked bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -12,7 +12,7 @@ import (
 	"mars/internal/sys/vfs"
 )
 
-// memory is the part of a ledger that outlasts marsd, because the users of the device do.
+// memory is the part of a write history that outlasts marsd, because the users of the device do.
 type memory struct {
 	attachment  uint64
 	boot        uint64 // of this machine
@@ -24,7 +24,7 @@ type memory struct {
 	stale       bool
 	superseded  bool // a primary has named another writer since it was held
 	regrant     bool // see hello
-	rebooted    bool // the opening began in an earlier boot
+	rebooted    bool // the attachment began in an earlier boot
 }
 
 // The file has a version, the number of the valid slot, and two slots. So a kill leaves a whole memory.
@@ -49,7 +49,7 @@ func BootOf(node string) uint64 {
 	return sum.Sum64() | 1
 }
 
-// openMemory returns the stored memory for the opening and the boot of m. If there is none, it stores m.
+// openMemory returns the stored memory for the attachment and the boot of m. If there is none, it stores m.
 func openMemory(fsys vfs.FS, path string, m memory) (*memoryFile, memory, error) {
 	file, err := fsys.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {

@@ -20,7 +20,7 @@ func (c *Client) local() *session {
 	return nil
 }
 
-// here is local without mu.
+// here takes mu, and returns the session on this node if a request can use it.
 func (c *Client) here() *session {
 	c.mu.Lock()
 	defer c.mu.Unlock()

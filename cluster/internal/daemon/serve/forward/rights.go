@@ -7,7 +7,7 @@ import (
 	"mars/internal/format/schema"
 )
 
-// rights decides which opening may write. It has no clock: only an order takes the right from a silent node.
+// rights decides which attachment may write. It has no clock: only a request takes the right from an unreachable node.
 type rights struct {
 	orders    map[string]schema.Attachment // by node
 	writer    uint64                       // as in the current log
@@ -16,7 +16,7 @@ type rights struct {
 	outdated  bool                         // its users may have cached what another node has replaced since, so they never write again
 }
 
-// claim is an opening that is connected to the primary.
+// claim is an attachment that is connected to the primary.
 type claim struct {
 	node       string
 	attachment uint64
@@ -26,10 +26,10 @@ type claim struct {
 	writing    bool // a write waits for the right
 }
 
-// withPrimary reports whether the device of the primary may write without an opening.
+// withPrimary reports whether the device of the primary may write without an attachment.
 func (r *rights) withPrimary() bool { return r.writer == 0 || r.inherited }
 
-// mayWrite is also true for an opening that continues the device of the primary, before a log names it.
+// mayWrite is also true for an attachment that continues the device of the primary, before a log names it.
 func (r *rights) mayWrite(c claim) bool {
 	order := r.orders[c.node]
 	ordinary := !order.Migrate && !order.ReadOnly
@@ -37,7 +37,7 @@ func (r *rights) mayWrite(c claim) bool {
 	return r.writer == c.attachment || continuesPrimary
 }
 
-// mayTake reports whether an opening can get the right, so that its writes wait for that.
+// mayTake reports whether an attachment can get the right, so that its writes wait for that.
 func (r *rights) mayTake(c claim) bool {
 	switch order := r.orders[c.node]; {
 	case (c.held && !c.regrant) || c.attachment == r.writer || order.ReadOnly:
@@ -51,7 +51,7 @@ func (r *rights) mayTake(c claim) bool {
 	}
 }
 
-// next returns the opening that should have the right.
+// next returns the attachment that should have the right.
 func (r *rights) next(claims []claim) uint64 {
 	slices.SortFunc(claims, func(a, b claim) int { return cmp.Compare(a.attachment, b.attachment) })
 	for _, c := range claims {
@@ -82,7 +82,7 @@ func (r *rights) sourceEnded(c claim) bool {
 	return !r.withPrimary() || (started && (c.local || r.unused))
 }
 
-// keepsFromPrimary reports whether an opening has the right, or is next in line.
+// keepsFromPrimary reports whether an attachment has the right, or is next in line.
 func (r *rights) keepsFromPrimary(o schema.Attachment) bool {
 	return o.ID == r.writer || (o.ID > r.writer && !o.Auto)
 }
@@ -92,7 +92,7 @@ func (r *rights) mayReturn() bool {
 	return !r.outdated && !r.any(func(o schema.Attachment) bool { return r.keepsFromPrimary(o) && !o.Auto && !o.Closing })
 }
 
-// any ignores the read-only openings.
+// any ignores the read-only attachments.
 func (r *rights) any(is func(schema.Attachment) bool) bool {
 	for _, o := range r.orders {
 		if !o.ReadOnly && is(o) {

@@ -7,7 +7,7 @@ import (
 	"mars/internal/format/schema"
 )
 
-// The opening 5 is connected. The opening other, if any, is ordered but silent.
+// The attachment 5 is connected. The attachment other, if any, is requested but unreachable.
 func TestRights(t *testing.T) {
 	for _, c := range []struct {
 		name, facts   string

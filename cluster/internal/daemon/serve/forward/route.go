@@ -10,8 +10,9 @@ import (
 	"mars/internal/sys/inplace"
 )
 
-// Route is the device.Space of all exports of a resource, so all volumes switch together. It leads to a Client, or else
-// to the engine of this node. It must lead to one of them while an export exists.
+// Route lets all volumes of a resource switch together between local and forwarded I/O. All exports use it as their
+// device.Space. It leads to a Client, or else to the engine of this node. It must lead to one of them while an export
+// exists.
 type Route struct {
 	WriterLock *WriterLock
 	to         atomic.Pointer[destination]

@@ -23,7 +23,7 @@ const (
 // maxWaiting is the number of reads and flushes of a session that wait for a disk or for members.
 const maxWaiting = 64
 
-// session is the connection of an opening to a WriterLock.
+// session is the connection of an attachment to a WriterLock.
 type session struct {
 	Primary
 	claim

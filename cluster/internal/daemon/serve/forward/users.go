@@ -1,7 +1,7 @@
 package forward
 
-// The count of a device's users is polled, and lacks a file system after umount -l. So a WriterLock takes each request for
-// the sign of a user, until an exclusive claim has proved that the device has none.
+// The count of a device's users is polled, and misses a file system after umount -l. So a WriterLock treats each
+// request as the sign of a user, until an exclusive claim has proved that the device has none.
 
 // The values of WriterLock.use.
 const (

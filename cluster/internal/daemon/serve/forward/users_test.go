@@ -31,7 +31,7 @@ func TestReturnOfTheRight(t *testing.T) {
 				w.orders["b"] = schema.Attachment{ID: writer.cfg.Attachment, Auto: true}
 				w.publishOrders()
 				w.want(w.read(route, 2), nil)
-				result := beginSubmit(route, writeOp(0, 3)) // before the opening has noticed its end
+				result := beginSubmit(route, writeOp(0, 3)) // before the attachment has noticed its end
 				w.close(writer)
 				w.want(w.await(result), c.want)
 			})

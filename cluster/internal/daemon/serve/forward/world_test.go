@@ -120,7 +120,7 @@ type world struct {
 	clients []*Client
 	primary string
 	engine  *engine
-	ids     uint64 // the last identity of a log or an opening
+	ids     uint64 // the last identity of a log or an attachment
 	wake    chan struct{}
 
 	request, disk, reply obstacle
@@ -182,7 +182,7 @@ func (w *world) beginLog(writer uint64) {
 	w.writerLock().SetWriter(writer)
 }
 
-// open orders an opening and starts its client.
+// open requests an attachment and starts its client.
 func (w *world) open(node string, migrate bool) *Client {
 	w.ids++
 	w.orders[node] = schema.Attachment{ID: w.ids, Migrate: migrate}

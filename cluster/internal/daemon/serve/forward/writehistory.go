@@ -46,7 +46,7 @@ type writeHistory struct {
 	fromEpoch int64  // see resumption
 }
 
-// restore returns the ledger of a marsd that has started again, and so has no kept writes.
+// restore returns the write history of a marsd that has started again, and so has no kept writes.
 func restore(m memory) writeHistory {
 	return writeHistory{memory: m, fromEpoch: m.epoch, seen: []uint64{m.needed.Log, m.newest.Log}}
 }
@@ -122,7 +122,8 @@ func (l *writeHistory) awaitsWriter(w *welcome) bool {
 // continueWith checks a primary. It returns the kept writes that this primary lacks, or why the device is stale.
 func (l *writeHistory) continueWith(w *welcome) (lacking []*keptWrite, err error) {
 	common := l.common(w)
-	// A primary can lack the log of the grant. The opening gets the right again if no other device has written meanwhile.
+	// A primary can lack the log of the grant. The attachment gets the right again if no other device has written
+	// meanwhile.
 	regrant := l.held && !l.superseded && w.Writer < l.attachment && endsAt(w.History, l.needed)
 	if err := l.checkPrimary(w, common, regrant); err != nil {
 		return nil, err
@@ -152,7 +153,7 @@ func (l *writeHistory) checkPrimary(w *welcome, common Point, regrant bool) erro
 	case l.regrant && w.Writer <= l.attachment && !endsAt(w.History, l.needed):
 		return errors.New("a failover has lost the right to write, and another device has written since")
 	case newEpoch && !staysWriter && !writerAccepted:
-		return errors.New("the primary may have lost writes, or was rewound")
+		return errors.New("the primary may have lost writes, or was rolled back")
 	}
 	return nil
 }

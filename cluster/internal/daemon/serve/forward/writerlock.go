@@ -30,10 +30,11 @@ var errNotWriter = &deviceError{"the device is open for writing on another node;
 
 var errNoGrant = &deviceError{"the device has not got the right to write in time; see marsadm status", syscall.EIO}
 
-// returnTimeout is how long a write on the primary waits for an opening to notice that its users have ended.
+// returnTimeout is how long a write on the primary waits for an attachment to notice that its users have ended.
 const returnTimeout = 10 * time.Second
 
-// WriterLock admits the requests of openings on a primary, and lets one of them write. It is safe for concurrent use.
+// WriterLock keeps two nodes from writing to a device at once. It admits the requests of attachments on a primary, and
+// lets one of them write. It is safe for concurrent use.
 type WriterLock struct {
 	node    string
 	timeout time.Duration
@@ -42,20 +43,20 @@ type WriterLock struct {
 
 	mu       sync.Mutex
 	changed  sync.Cond
-	primary  Primary // nil: the gate is closed
+	primary  Primary // nil: the writer lock is closed
 	layout   volume.Layout
 	rights   rights
 	sessions map[string]*session  // by node
-	greeted  map[string]time.Time // the last hello of each node since the gate was closed
-	resumed  resumption           // since the gate was closed
+	greeted  map[string]time.Time // the last hello of each node since the writer lock was closed
+	resumed  resumption           // since the writer lock was closed
 	running  int                  // writes
 	pauses   int
 	rate     float64   // limit of writes in bytes/s; 0: none
 	due      time.Time // when that rate allows the next write
 }
 
-// NewWriterLock returns a closed gate. A write waits at most for patience until its opening gets the right. The gate calls wake
-// when NextWriter may have a new result.
+// NewWriterLock returns a closed writer lock. A write waits at most for the timeout until its attachment gets the
+// right. The writer lock calls wake when NextWriter may have a new result.
 func NewWriterLock(node string, timeout time.Duration, wake func()) *WriterLock {
 	g := &WriterLock{node: node, timeout: timeout, wake: wake, sessions: map[string]*session{}, greeted: map[string]time.Time{},
 		rights: rights{outdated: true}}
@@ -73,7 +74,7 @@ func (g *WriterLock) Open(p Primary) {
 	}
 }
 
-// Layout returns the layout with which the gate was opened, and whether it is still open.
+// Layout returns the layout with which the writer lock was opened, and whether it is still open.
 func (g *WriterLock) Layout() (l volume.Layout, open bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -103,7 +104,8 @@ func (g *WriterLock) awaitsRight(s *session, age time.Duration) bool {
 	return s.writing && time.Since(s.writingSince) >= age
 }
 
-// SetAttachments replaces the orders, by node. unused: the device of this node provably has no users that can write.
+// SetAttachments replaces the attachment requests, by node. unused says that the device of this node provably has no
+// users that can write.
 func (g *WriterLock) SetAttachments(orders map[string]schema.Attachment, unused bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -116,7 +118,8 @@ func (g *WriterLock) SetAttachments(orders map[string]schema.Attachment, unused 
 	g.changed.Broadcast()
 }
 
-// SetWriter sets the opening that the current log names. The caller has paused the writes, unless the gate is closed.
+// SetWriter sets the attachment that the current log names. The caller has paused the writes, unless the writer lock is
+// closed.
 func (g *WriterLock) SetWriter(attachment uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -127,7 +130,7 @@ func (g *WriterLock) SetWriter(attachment uint64) {
 	}
 }
 
-// Writer returns the opening that may write; 0: the device of this node may.
+// Writer returns the attachment that may write; 0: the device of this node may.
 func (g *WriterLock) Writer() uint64 {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -137,7 +140,7 @@ func (g *WriterLock) Writer() uint64 {
 	return g.rights.writer
 }
 
-// Inherit passes the right of a closed opening, if it has that, to the device of this node before a log says so.
+// Inherit passes the right of a closed attachment, if it has that, to the device of this node before a log says so.
 func (g *WriterLock) Inherit(attachment uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -146,7 +149,7 @@ func (g *WriterLock) Inherit(attachment uint64) {
 	g.changed.Broadcast()
 }
 
-// NextWriter returns the opening that the next log has to name; due is false if the writer stays.
+// NextWriter returns the attachment that the next log has to name; due is false if the writer stays.
 func (g *WriterLock) NextWriter() (attachment uint64, due bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -202,7 +205,7 @@ func (g *WriterLock) admit(s *session) (w welcome, err error) {
 	case g.primary == nil:
 		return w, fmt.Errorf("%s does not serve the device", g.node)
 	case s.attachment == 0 || g.rights.orders[s.node].ID != s.attachment:
-		return w, fmt.Errorf("%s has no order to open the device on %s", g.node, s.node)
+		return w, fmt.Errorf("%s has no request to open the device on %s", g.node, s.node)
 	}
 	if previous := g.sessions[s.node]; previous != nil {
 		g.end(previous)

@@ -23,7 +23,8 @@ type Fuse interface {
 	Leave()
 }
 
-// Device has the inherited parts of one device. A nil Device has none. All methods can be called concurrently.
+// Device keeps the sockets and the nbdfuse device of one device open across a reload. A nil Device has none. All
+// methods can be called concurrently.
 type Device struct {
 	mu    sync.Mutex
 	parts []nbd.Handed

@@ -1,7 +1,8 @@
 // Package syncmode carries out and publishes the sync mode that package serveplan chooses.
 //
-// In a sync mode a FLUSH on the primary waits until other members have the log. Either they report how much of it their
-// copies have, and the engine counts them, or the guard makes the FLUSH wait for the standbys of the role record.
+// In synchronous and semi-synchronous mode, a FLUSH on the primary waits until other members have the log. Either they
+// report how much of it their copies have, and the engine counts them, or the fencing enforcer makes the FLUSH wait for
+// the standbys of the role record.
 package syncmode
 
 import (
@@ -25,12 +26,12 @@ type Config struct {
 	Scan          time.Duration // see cluster.Config
 	Messages      message.Board
 	SendReports   func(on bool)                    // to the primary
-	HasOwnDevice  func() bool                      // there is a device that belongs to no opening
+	HasOwnDevice  func() bool                      // there is a device that belongs to no attachment
 	EndKnown      func(*symlinktree.Snapshot) bool // this node knows where its own logs end
 	LeasedMembers func() int                       // see planning.SyncModeFacts
 }
 
-// Part is used by the goroutine of the worker.
+// Part applies the sync mode of one resource to its engine, and publishes it. Only the goroutine of the worker uses it.
 type Part struct {
 	replica.NopPart
 	Config
@@ -89,9 +90,9 @@ func (p *Part) noteStandbys(standbys serveplan.Standbys) {
 func (p *Part) refuseFlushes(successor string) {
 	var refusal error
 	if successor != "" {
-		refusal = fmt.Errorf("resource %s: %s has taken over, and does not get these writes: %w", p.Res, successor, syscall.ESHUTDOWN)
+		refusal = fmt.Errorf("resource %s: %s has been promoted, and does not get these writes: %w", p.Res, successor, syscall.ESHUTDOWN)
 		if p.successor == "" && p.HasOwnDevice() {
-			p.Log.Warn("another member has taken over: in mode sync each FLUSH fails; close the device", logkey.Peer, successor)
+			p.Log.Warn("another member has been promoted, so each FLUSH fails in synchronous mode; close the device", logkey.Peer, successor)
 		}
 	}
 	device.RefuseConfirm(p.Engine(), refusal)
@@ -112,7 +113,7 @@ func (p *Part) storePromise(s *symlinktree.Snapshot, set serveplan.SetSyncMode) 
 // countMembers tells the engine for how many members a FLUSH waits.
 func (p *Part) countMembers(mode symlinktree.SyncMode) {
 	if p.standbys > 0 {
-		p.Engine().SetConfirm(device.Confirm{}) // the guard adds the standbys to each FLUSH
+		p.Engine().SetConfirm(device.Confirm{}) // the fencing enforcer adds the standbys to each FLUSH
 		return
 	}
 	changed := p.Engine().SetConfirm(device.Confirm{Members: mode.Members, Patience: mode.Patience})

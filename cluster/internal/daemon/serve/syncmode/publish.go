@@ -41,7 +41,7 @@ func (p *Part) Publish(s *symlinktree.Snapshot, msgs message.Set, st device.Stat
 		if m := p.Messages.Current(msgDegraded); m.Text != "" {
 			msgs[msgDegraded] = m.Message
 		}
-		// In mode near the last run may have degraded, and a power cut may have lost the link that said so.
+		// In semi-synchronous mode the last run may have degraded, and a power cut may have lost the link that said so.
 		if schema.SyncMode.Of(p.Res).Get(s).Patience > 0 && !p.EndKnown(s) && schema.SyncDegraded.Of(p.Res, p.Node).Get(s) == 0 {
 			p.Put(schema.SyncDegraded.Of(p.Res, p.Node).To(symlinktree.Stamp(time.Now().UnixNano())))
 		}
@@ -96,9 +96,9 @@ func (p *Part) unansweredFlush(s *symlinktree.Snapshot, c device.ConfirmStatus) 
 	if len(missing) == 0 {
 		cause = "there are too few"
 	}
-	advice := fmt.Sprintf("marsadm set-sync-mode %s async ends that", p.Res)
+	advice := fmt.Sprintf("marsadm set-sync-mode %s async stops the wait", p.Res)
 	if auto.Enabled(s, p.Res) {
-		advice = fmt.Sprintf("marsadm why %s tells how to end that", p.Res)
+		advice = fmt.Sprintf("marsadm why %s tells how to stop the wait", p.Res)
 	} else if !schema.Primary.Of(p.Res).Is(s, p.Node) {
 		advice += " once " + p.Node + " is designated again"
 	} else if !failover.WaitsFor(schema.SyncMode.Of(p.Res).Get(s), c.Members) {

@@ -3,7 +3,8 @@
 // # Guarantees
 //
 //   - It mounts, starts and takes only what the node allows.
-//   - It stops only units that have its guard, and removes only mounts and addresses that belong to a start of its own.
+//   - It stops only units that have its guard, and removes only mounts and virtual IPs that belong to a start of its
+//     own.
 //   - marsd itself never reads a device or a mounted volume, because that call could wait for marsd. Other programs do.
 //
 // # Non-guarantees

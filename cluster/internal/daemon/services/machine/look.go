@@ -11,7 +11,7 @@ import (
 	"mars/internal/sys/systemd"
 )
 
-// view is what the machine has at one moment.
+// view is the state of the machine at one point in time.
 type view struct {
 	systemdState
 	mounts    mountTable

@@ -172,7 +172,7 @@ func TestObstaclesPreventAllChanges(t *testing.T) {
 		"is no directory":            func(b *bench) { b.write("srv", "") },
 		"another file system":        func(b *bench) { b.write("mounts", "9 1 8:1 / "+b.path("srv/db")+" rw - xfs none rw\n") },
 		"resource web uses":          func(b *bench) { b.must(b.host.For("web").Prepare(b.t.Context(), b.target)) },
-		"takes the place":            func(b *bench) { b.write("etc/"+mountUnit(b.target.Wish.Volumes[0]), "") },
+		"overrides the mount unit":   func(b *bench) { b.write("etc/"+mountUnit(b.target.Wish.Volumes[0]), "") },
 	} {
 		t.Run(want, func(t *testing.T) {
 			b := newBench(t)

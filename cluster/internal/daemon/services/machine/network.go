@@ -13,20 +13,20 @@ import (
 	"mars/internal/sys/uptime"
 )
 
-// announceFor is how long the renewals of a new address announce it. A packet can get lost, and the kernel of the former
-// primary can remove the address a second late.
+// announceFor is how long the renewals of a new virtual IP announce it. A packet can get lost, and the kernel of the
+// former primary can remove the address a second late.
 const announceFor = 5 * time.Second
 
 // network is the services.Network of one resource.
 type network struct {
 	allowed servicespec.Allowance
-	record  record[ipaddr.Address] // written before the address is added
+	record  record[ipaddr.Address] // written before the virtual IP is added
 
 	mu    sync.Mutex
 	added time.Time
 }
 
-// SetAddress adds or renews an address on the interface that has its network.
+// SetAddress adds or renews a virtual IP on the interface that has its network.
 func (n *network) SetAddress(prefix netip.Prefix, lifetime time.Duration) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -49,12 +49,12 @@ func (n *network) SetAddress(prefix netip.Prefix, lifetime time.Duration) error 
 		n.added = time.Now()
 	}
 	if time.Since(n.added) < announceFor {
-		_ = address.Announce() // without it, the neighbours find the address when their entries expire
+		_ = address.Announce() // without it, the neighbours find the virtual IP when their entries expire
 	}
 	return nil
 }
 
-// place chooses the interface for an address, and reports whether the service has the address there.
+// place chooses the interface for a virtual IP, and reports whether the service already has the address there.
 func (n *network) place(prefix netip.Prefix) (address ipaddr.Address, isPresent bool, err error) {
 	ip := prefix.Addr()
 	if !n.allowed.AllowsAddress(ip) {
@@ -73,17 +73,17 @@ func (n *network) place(prefix netip.Prefix) (address ipaddr.Address, isPresent 
 		switch {
 		case a == taken:
 		case a.Prefix.Addr() == ip:
-			return address, false, fmt.Errorf("the node has the address %s already, for another purpose", ip)
+			return address, false, fmt.Errorf("the node has the virtual IP %s already, for another purpose", ip)
 		case a.Prefix.Contains(ip) && a.Prefix.Bits() > best.Prefix.Bits():
 			best = a
 		}
 	}
 	if !best.Prefix.IsValid() {
-		return address, false, fmt.Errorf("no interface is in the network of the address %s", prefix)
+		return address, false, fmt.Errorf("no interface is in the network of the virtual IP %s", prefix)
 	}
-	// Another length would add a route, or make a neighbour a broadcast address.
+	// Another prefix length would add a route, or turn the address of a neighbour into a broadcast address.
 	if prefix.Bits() != best.Prefix.Bits() && !prefix.IsSingleIP() {
-		return address, false, fmt.Errorf("the address %s needs the length of its network %s", prefix, best.Prefix.Masked())
+		return address, false, fmt.Errorf("the virtual IP %s needs the prefix length of its network %s", prefix, best.Prefix.Masked())
 	}
 	return ipaddr.Address{Interface: best.Interface, Prefix: prefix}, false, nil
 }
@@ -95,7 +95,7 @@ func (n *network) checkAddress(prefix netip.Prefix) error {
 	return err
 }
 
-// DropAddress removes the address that marsd has added.
+// DropAddress removes the virtual IP that marsd has added.
 func (n *network) DropAddress() error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -129,7 +129,7 @@ func (n *network) RestartRest() time.Duration {
 	return max(0, end-uptime.Now())
 }
 
-// takenAddress returns the address that marsd has added, also if that has expired.
+// takenAddress returns the virtual IP that marsd has added, also if that has expired.
 func (n *network) takenAddress() netip.Prefix {
 	taken, _ := n.record.read()
 	return taken.Prefix

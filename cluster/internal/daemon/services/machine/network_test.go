@@ -16,7 +16,8 @@ import (
 	"mars/internal/testkit/testutil"
 )
 
-// inOwnNetwork moves the test into a new network namespace with the two ends of a line. It returns a function that runs ip.
+// inOwnNetwork moves the test into a new network namespace with the two ends of a connection. It returns a function
+// that runs ip.
 func inOwnNetwork(t *testing.T) (ip func(args string) string) {
 	program := testutil.Program(t, "ip")
 	runtime.LockOSThread() // the thread ends with the test
@@ -62,15 +63,15 @@ func TestAddressInKernel(t *testing.T) {
 				c.own:              "already",
 				c.elsewhere:        "no interface",
 				forbidden.String(): "lacks",
-				netip.PrefixFrom(address.Addr(), address.Bits()+6).String(): "needs the length",
-				netip.PrefixFrom(address.Addr(), address.Bits()-8).String(): "needs the length",
+				netip.PrefixFrom(address.Addr(), address.Bits()+6).String(): "needs the prefix length",
+				netip.PrefixFrom(address.Addr(), address.Bits()-8).String(): "needs the prefix length",
 			} {
 				err := n.SetAddress(netip.MustParsePrefix(other), time.Second)
 				if err == nil || !strings.Contains(err.Error(), want) || !isThere() {
 					t.Errorf("%s: %v", other, err)
 				}
 			}
-			if address.Addr().Is6() { // for IPv4 the kernel ignores announcements of its own addresses
+			if address.Addr().Is6() { // for IPv4 the kernel ignores announcements of its own virtual IPs
 				ip("neighbour add dev far lladdr 02:00:00:00:00:99 nud stale " + address.Addr().String())
 				testutil.WaitFor(t, time.Minute, "the neighbour learns the address", func() bool {
 					n.added = time.Now()

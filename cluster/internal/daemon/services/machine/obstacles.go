@@ -29,14 +29,15 @@ func asError(obstacles []service.Obstacle) error {
 	return errors.New(obstacles[0].Text)
 }
 
-// isUninvolved reports whether the node allows no part of a wish, and has nothing of a former one. It needs no systemd then.
+// isUninvolved reports whether the node allows no part of a spec, and has nothing left of a former one. It needs no
+// systemd then.
 func (m *machine) isUninvolved(spec service.Local) bool {
 	_, isStarted := m.started.read()
 	hasRemains := isStarted || m.unloaded || len(m.files()) > 0 || m.takenAddress().IsValid()
 	return !hasRemains && !spec.HasAllowedPart(m.Allowed)
 }
 
-// refusals returns the obstacles with which the machine gets nothing of a wish but guards.
+// refusals returns the obstacles that keep the machine from installing anything of a spec except its guards.
 func (m *machine) refusals(spec service.Local) []service.Obstacle {
 	if list := spec.Obstacles(m.Allowed); len(list) > 0 {
 		return list
@@ -50,7 +51,7 @@ func (m *machine) refusals(spec service.Local) []service.Obstacle {
 			return missing("the resource %s uses the unit %s already", other, f.Unit)
 		}
 		if path := m.engine.Overrider(f); path != "" {
-			return missing("%s takes the place of the mount unit of marsd", path)
+			return missing("%s overrides the mount unit of marsd", path)
 		}
 	}
 	return nil
@@ -87,7 +88,7 @@ func (m *machine) obstacles(ctx context.Context, t services.Target, v view) []se
 	return list
 }
 
-// programsFor returns the programs without which a start fails, or an order to format is spent in vain.
+// programsFor returns the programs without which a start fails, or a request to format is consumed in vain.
 func (m *machine) programsFor(spec service.Local) (programs []string) {
 	for _, v := range spec.Volumes {
 		if !m.HasDriver {

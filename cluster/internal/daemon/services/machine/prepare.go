@@ -18,7 +18,7 @@ import (
 	"mars/internal/sys/systemd"
 )
 
-// Prepare installs the mount units and the guards of a wish, and removes what belongs to a former one. For a wish that
+// Prepare installs the mount units and the guards of a spec, and removes what belongs to a former one. For a spec that
 // the node refuses, it only adds guards.
 func (m *machine) Prepare(ctx context.Context, t services.Target) error {
 	defer m.units.expire()
@@ -63,7 +63,7 @@ func (m *machine) install(ctx context.Context, want []systemd.File) error {
 	return m.replaceFiles(ctx, m.files(), want)
 }
 
-// replaceFiles installs want in the place of old. The other files of the resource stay.
+// replaceFiles installs the files in want instead of those in old. The other files of the resource stay.
 func (m *machine) replaceFiles(ctx context.Context, old, want []systemd.File) error {
 	kept := lists.Filter(m.files(), func(f systemd.File) bool { return !slices.Contains(old, f) })
 	m.host.mu.Lock()
@@ -76,7 +76,7 @@ func (m *machine) replaceFiles(ctx context.Context, old, want []systemd.File) er
 	return err
 }
 
-// filesFor returns the mount units and the guards of a wish.
+// filesFor returns the mount units and the guards of a spec.
 func (m *machine) filesFor(spec service.Local) (files []systemd.File) {
 	after := []string{"marsd.service"}
 	var needs string
@@ -104,7 +104,7 @@ func (m *machine) filesFor(spec service.Local) (files []systemd.File) {
 	return files
 }
 
-// missingGuards returns a guard for each allowed unit of a refused wish that has none.
+// missingGuards returns a guard for each allowed unit of a refused spec that has none.
 func (m *machine) missingGuards(spec service.Local) (files []systemd.File) {
 	if !m.engine.Available() {
 		return nil

@@ -23,7 +23,7 @@ type start struct {
 	Complete bool             `json:"complete"` // all of them have come up, and no stop has begun
 }
 
-// leadsTo reports whether a wish can be met without a stop.
+// leadsTo reports whether a spec can be satisfied without a stop.
 func (s start) leadsTo(spec service.Local) bool {
 	sameMount := func(a, b service.Volume) bool { return a.Name == b.Name && a.Path == b.Path && a.Options == b.Options }
 	isDropped := func(unit string) bool { return !slices.Contains(spec.Units, unit) }
