@@ -41,298 +41,374 @@ func joinTables(tables ...[]finding.Row) ([]Condition, map[string]*finding.Row) 
 
 var replicationConditions = []finding.Row{
 	// marsd
-	{"daemon-awaited", Info, "", "{host} has just become known here, and its first sign of life has not arrived yet",
-		"", "", ""},
+	{"daemon-awaited", Info, "", "{host} has just become known here, and its first heartbeat has not arrived yet", "",
+		"", ""},
 	{"daemon-never", Critical, "", "marsd has never run on {host}", "{host} replicates nothing",
 		"systemctl start marsd", "{host}"},
 	{"daemon-stopped", Critical, "", "marsd does not run on {host}", "{host} replicates nothing and serves no devices",
 		"systemctl start marsd", "{host}"},
-	{"daemon-silent", Warning, "", "no sign of life of marsd on {host} for {age}",
-		"the state of {host} is unknown since then", "systemctl restart marsd", "{host}"},
+	{"daemon-silent", Warning, "", "marsd on {host} has sent no heartbeat for {age}",
+		"the current state of {host} is unknown",
+		"systemctl restart marsd", "{host}"},
 	{"tree-unwritable", Critical, "", "{member} cannot write its tree: {cause}",
-		"{member} takes no orders and stores no changes of other nodes. " +
-			"Its disks get no new data, and writes to its devices can stand still. {repair}", "{command}", "{member}"},
-	{"broken-link", Warning, "", "broken link {error}", "marsd ignores the link. The value before it stays in force{value}",
+		"{member} accepts no commands and stores no changes from other nodes. " +
+			"Its disks get no new data, and writes to its devices can stall. {repair}",
+		"{command}", "{member}"},
+	{"broken-link", Warning, "", "broken link {error}",
+		"marsd ignores the link, and its previous value stays in force{value}",
 		"{command}", "{at}"},
-	{"clock-off", Warning, "", "{text}", "logs and messages show wrong times. Set the clock, and keep it right by NTP",
+	{"clock-off", Warning, "", "a clock is wrong: {text}",
+		"logs and messages show wrong times. Set the clock, and keep it synchronized with NTP",
 		"timedatectl set-ntp true", "{member}"},
-	{"emergency-level", Warning, "", "the filesystem of the tree is {fill} (emergency level {level})",
-		"at level 3 secondaries stop fetching, at level 4 primaries enter emergency mode{use}", "{command}", "{at}"},
-	{"space-used", Warning, "", "the filesystem of the tree is {fill}",
-		"when it is full, primaries enter emergency mode, and secondaries get no new data{use}", "{command}", "{at}"},
-	{"space-free", Warning, "", "the filesystem of the tree is {fill}",
-		"when it is full, primaries enter emergency mode, and secondaries get no new data{use}", "{command}", "{at}"},
-	{"inodes-used", Warning, "", "the filesystem of the tree on {host} uses {percent} % of its inodes",
-		"when none is left, {host} cannot write its tree. The action shows what uses them", "{command}", "{host}"},
-	{"message", Warning, "", "{key}: {text}", "", "journalctl -u marsd -n 20", "{host}"},
+	{"emergency-level", Warning, "", "the file system for logs on {host} is {fill} (emergency level {level})",
+		"at level 3 secondaries stop fetching, at level 4 primaries enter emergency mode{use}",
+		"{command}", "{at}"},
+	{"space-used", Warning, "", "the file system for logs on {host} is {fill}",
+		"when it is full, primaries enter emergency mode, and secondaries get no new data{use}",
+		"{command}", "{at}"},
+	{"space-free", Warning, "", "the file system for logs on {host} is {fill}",
+		"when it is full, primaries enter emergency mode, and secondaries get no new data{use}",
+		"{command}", "{at}"},
+	{"inodes-used", Warning, "", "the file system for logs on {host} uses {percent} % of its inodes",
+		"when none is left, {host} cannot write its tree. The action shows what uses them",
+		"{command}", "{host}"},
+	{"message", Warning, "", "{host} reports {key}: {text}",
+		"look in the journal for the errors that led to this message",
+		"journalctl -u marsd -n 20", "{host}"},
 
 	// Membership
-	{"not-in-cluster", Critical, "", "{host} is not in the cluster: it has left, or was taken out while it was away",
-		"{host} gets no new data, and what it serves is replicated nowhere. To come back: stop marsd, empty {root}, " +
-			"start marsd, then the action",
+	{"not-in-cluster", Critical, "",
+		"{host} is not in the cluster: it has left, or was removed while it was unreachable",
+		"{host} gets no new data, and writes to its devices are not replicated. " +
+			"To rejoin, stop marsd, empty {root}, start marsd, and then run the action",
 		"marsadm join-cluster {peer} {addr}", "{host}"},
-	{"guest", Info, "", "{host} is a guest of {res}: it has no disk for it", "{host} cannot take over",
+	{"guest", Info, "", "{host} is a guest: it has no disk for the resource", "{host} cannot be promoted",
 		"marsadm join-resource {res} {disks}", "{host}"},
-	{"outsider", Info, "", "{host} has no copy of {res}. Members: {members}",
-		"", "marsadm join-resource {res} {disks}", "{host}"},
-	{"unconfirmed", Critical, "disk", "the disk of {member} is not known to be a replica: " +
-		"the machine was installed again or restored, or an old tree came back",
-		"the disk is not used. The action overwrites {memberdisk} with {res}, where they differ. " +
-			"If that disk is in other use now, or {res} was deleted: marsadm leave-resource {res}",
+	{"outsider", Info, "", "{host} has no copy of the resource. Members: {members}", "",
+		"marsadm join-resource {res} {disks}", "{host}"},
+	{"unconfirmed", Critical, "disk",
+		"the disk of {member} is not known to be a replica, because the machine was reinstalled or restored, or an " +
+			"old tree came back",
+		"marsd does not use the disk. The action resyncs {memberdisk}, which overwrites the blocks that differ. " +
+			"If that disk has another use now, or the resource was deleted, run instead: marsadm leave-resource {res}",
 		"marsadm join-resource {res} {memberdisk}", "{member}"},
-	{"primary-replaced", Critical, "", "the primary {lost} was installed again or restored, and does not use its disk. " +
-		"{best} has everything that {lost} had published",
-		"no node serves {res}. After the action run on {lost}: marsadm join-resource {res} {lostdisk}. " +
-			"If the resource was deleted and an old tree has brought it back, run on {lost}: marsadm leave-resource {res}",
+	{"primary-replaced", Critical, "",
+		"the primary {lost} was reinstalled or restored, and does not use its disk. " +
+			"{best} has every write that {lost} had reported",
+		"the resource is down. The action promotes {best}. " +
+			"Afterwards run on {lost}: marsadm join-resource {res} {lostdisk}. " +
+			"If the resource was deleted and an old tree has brought it back, run on {lost}: marsadm leave-resource " +
+			"{res}",
 		"marsadm primary {res}", "{best}"},
 	{"primary-replaced-ahead", Critical, "",
-		"the primary {lost} was installed again or restored, and does not use its disk. " +
+		"the primary {lost} was reinstalled or restored, and does not use its disk. " +
 			"{best} lacks {missing} that {lost} had written",
-		"no node serves {res}. The action adopts the old disk {lostdisk}. " +
-			"If that disk is lost, go on without these writes, on {best}: marsadm pause-fetch {res}; " +
-			"marsadm primary --force {res}",
+		"the resource is down. The action adopts the old disk {lostdisk}. " +
+			"If that disk is lost, continue without these writes, on {best}: marsadm pause-fetch {res}; marsadm primary " +
+			"--force {res}",
 		"marsadm primary --force {res}", "{lost}"},
-	{"primary-replaced-behind", Critical, "", "the primary {lost} was restored from an older state than that of {best}. " +
-		"{best} lacks {missing} that {lost} had written since",
-		"no node serves {res}. If only the tree of {lost} was restored, its disk {lostdisk} can still have them: " +
-			"copy that disk before anything else. The action goes on without them",
+	{"primary-replaced-behind", Critical, "",
+		"the primary {lost} was restored from an older state than that of {best}. " +
+			"{best} lacks {missing} that {lost} had written since",
+		"the resource is down. If only the tree of {lost} was restored, its disk {lostdisk} may still have these " +
+			"writes, so copy that disk first. The action promotes {best} without them",
 		"marsadm pause-fetch {res}; marsadm primary --force {res}", "{best}"},
 	{"primary-replaced-alone", Critical, "",
-		"the primary {lost} was installed again or restored, or an old tree came back, " +
-			"and no other member has a usable copy",
-		"no node serves {res}. The action adopts the old disk {lostdisk}. If the resource was deleted, " +
-			"run on {lost}: marsadm leave-resource {res}",
+		"the primary {lost} was reinstalled or restored, or an old tree came back, and no other member has a usable " +
+			"copy",
+		"the resource is down. The action adopts the old disk {lostdisk}. " +
+			"If the resource was deleted, run on {lost}: marsadm leave-resource {res}",
 		"marsadm primary --force {res}", "{lost}"},
 
 	// Disk
-	{"disk-missing", Critical, "disk", "the disk {disk} is not there, or is neither a block device nor a regular file",
-		"{host} has no replica", "ls -l {disk}", "{host}"},
-	{"disk-lost-primary", Critical, "disk", "the primary {host} has lost its disk {disk}; {sound} has a sound copy",
-		"{host} cannot serve {res} after its next restart. If a mount only hides the disk, unmount that instead. " +
-			"After the action replace the disk: leave-resource, then join-resource with the new one",
+	{"disk-missing", Critical, "disk",
+		"the disk {disk} of {host} is missing, or is neither a block device nor a regular file",
+		"{host} has no replica. Check that the path exists and leads to the right disk",
+		"ls -l {disk}", "{host}"},
+	{"disk-lost-primary", Critical, "disk", "the primary {host} has lost its disk {disk}; {sound} has a healthy copy",
+		"{host} cannot serve the resource after its next restart. If a mount only hides the disk, unmount it. " +
+			"Otherwise hand over with the action, and then replace the disk: leave-resource, then join-resource with " +
+			"the new one",
 		"marsadm primary {res}{live}", "{sound}"},
-	{"primary-without-disk", Critical, "",
-		"no node serves {res}: the designated primary {lost} cannot use its disk{reason}",
-		"applications have no device. {sound} has everything that {lost} had written, or gets the rest from the log there",
+	{"primary-without-disk", Critical, "", "the designated primary {lost} cannot use its disk{reason}",
+		"the resource is down. The action promotes {sound}, which has every write of {lost}, or fetches the rest " +
+			"from its log",
 		"marsadm primary {res}", "{sound}"},
-	{"primary-without-disk-ahead",
-		Critical, "", "no node serves {res}: the designated primary {lost} cannot use its disk{reason}",
-		"applications have no device. {lacks}. To keep these writes, give {lost} its disk {lostdisk} back. " +
-			"The action goes on without them",
+	{"primary-without-disk-ahead", Critical, "", "the designated primary {lost} cannot use its disk{reason}",
+		"the resource is down. {lacks}. To keep these writes, give {lost} its disk {lostdisk} back. " +
+			"The action promotes {sound} without them",
 		finding.ForcedFailover, "{sound}"},
-	{"primary-without-disk-alone",
-		Critical, "", "no node serves {res}: the designated primary {lost} cannot use its disk{reason}",
-		"applications have no device, and no other reachable member has a sound copy. Give {lost} its disk back",
+	{"primary-without-disk-alone", Critical, "", "the designated primary {lost} cannot use its disk{reason}",
+		"the resource is down, and no other reachable member has a healthy copy. Give {lost} its disk back. " +
+			"The action shows whether the path exists",
 		"ls -l {lostdisk}", "{lost}"},
-	{"disk-full", Critical, "", "disk {disk}: no space left in its file system or thin pool",
+	{"disk-full", Critical, "", "disk {disk} of {host} has no space left in its file system or thin pool",
 		"new writes stay in the log{reserve}. Enlarge that file system or pool, or free space in it{escape}",
 		"df -h {disks}", "{host}"},
 	{"disk-failed-primary", Critical, "", "disk {disk} of the primary {host} failed: {error}",
-		"the copy of {sound} is sound{reserve}. After the action replace the disk: " +
-			"leave-resource, then join-resource with the new one",
+		"{sound} has a healthy copy{reserve}. Hand over with the action, and then replace the disk: leave-resource, " +
+			"then join-resource with the new one",
 		"marsadm primary {res}{live}", "{sound}"},
 	{"disk-failed", Critical, "", "disk {disk} of {host} failed: {error}",
-		"{host} cannot take over. Replace the disk: leave-resource, then join-resource with the new one. " +
-			"If it is sound again: marsadm clear-disk-error {res}",
+		"{host} cannot be promoted. Look for I/O errors in the kernel log. " +
+			"To replace the disk, run leave-resource, then join-resource with the new one. " +
+			"If the disk works again: marsadm clear-disk-error {res}",
 		"dmesg | tail", "{host}"},
-	{"disk-failed-last", Critical, "", "disk {disk} of {host} failed: {error}. No other reachable member has a sound copy",
-		"a total loss is possible{reserve}. Bring an absent member back, or let another one join, before you replace the disk. " +
-			"If it is sound again: marsadm clear-disk-error {res}",
+	{"disk-failed-last", Critical, "",
+		"disk {disk} of {host} failed: {error}. No other reachable member has a healthy copy",
+		"all data are at risk{reserve}. Look for I/O errors in the kernel log. " +
+			"Before you replace the disk, bring an absent member back, or let another node join. " +
+			"If the disk works again: marsadm clear-disk-error {res}",
 		"dmesg | tail", "{host}"},
 	{"disk-exchanged", Critical, "disk",
-		"the disk {disk} is not the one that {host} has written: {differ} of {places} sampled places differ",
-		"the disk is not used. Give {host} its own disk back, or overwrite this one by the action",
+		"the disk {disk} is not the one that {host} has written: {differ} of {places} sampled blocks differ",
+		"marsd does not use the disk. Give {host} its own disk back, or overwrite this one with the action",
 		"marsadm invalidate {res}", "{host}"},
 	{"disk-exchanged-primary", Critical, "disk",
-		"the disk {disk} is not the one that {host} has written: {differ} of {places} sampled places differ",
-		"no node serves {res}. Give {host} its own disk back; or let {sound} take over by the action, " +
-			"and copy its disk, on {host}: marsadm invalidate {res}",
+		"the disk {disk} is not the one that {host} has written: {differ} of {places} sampled blocks differ",
+		"the resource is down. Give {host} its own disk back. " +
+			"Or promote {sound} with the action, and then resync, on {host}: marsadm invalidate {res}",
 		"marsadm primary {res}", "{sound}"},
 	{"disk-exchanged-last", Critical, "disk",
-		"the disk {disk} is not the one that {host} has written: {differ} of {places} sampled places differ",
-		"no node serves {res}. Give {host} its own disk back. The action goes on with this one: what differs is lost",
+		"the disk {disk} is not the one that {host} has written: {differ} of {places} sampled blocks differ",
+		"the resource is down. Give {host} its own disk back. " +
+			"The action continues with this disk instead, and loses the data that differ",
 		"marsadm primary --force {res}", "{host}"},
-	{"detaching", Warning, "disk", "{host} is detaching its disk", "the data in the log are being written to the disk",
+	{"detaching", Warning, "disk", "{host} is detaching its disk", "marsd is writing the rest of the log to the disk",
 		"marsadm wait-resource {res} is-attach-off", "{host}"},
 	{"detached", Warning, "disk", "the disk of {host} is detached", "{host} replicates nothing",
 		"marsadm up {res}", "{host}"},
-	{"not-attached", Critical, "disk", "marsd has not opened the disk {disk}{reason}", "{host} replicates nothing",
+	{"not-attached", Critical, "disk", "marsd on {host} has not opened the disk {disk}{reason}",
+		"{host} replicates nothing. Look in the journal for an error about this disk",
 		"journalctl -u marsd -n 20", "{host}"},
 
 	// Histories
 	{"split-brain", Critical, "", "split brain: {reason}. {sides}",
-		"nothing is replicated between them. The action keeps the data of {keep} and discards {loses}{hint}",
+		"nothing is replicated between the sides. The action keeps the data of {keep} and discards {loses}{hint}",
 		"marsadm invalidate {res}", "{losers}"},
 	{"split-brain-empty", Critical, "", "split brain: {lose} {how}, and has written nothing. {sides}",
-		"nothing is replicated between them. The action makes {taker} primary. " +
+		"nothing is replicated between the sides. The action makes {taker} primary. " +
 			"Afterwards run on {losers}, which discards {loses}: marsadm invalidate {res}{hint}. " +
-			"To go on with {primary} and discard the writes that it lacks, run on {others}: marsadm invalidate {res}",
+			"To continue with {primary} and discard the writes that it lacks, run on {others}: marsadm invalidate {res}",
 		finding.ForcedFailover, "{taker}"},
 	{"split-brain-no-primary", Critical, "", "split brain: {reason}. {sides}, and no host is designated to be primary",
-		"no node serves {res}. The action goes on with the data of {taker}. Afterwards run on {losers}, " +
-			"which discards {loses}: marsadm invalidate {res}{hint}",
+		"the resource is down. The action continues with the data of {taker}. " +
+			"Afterwards run on {losers}, which discards {loses}: marsadm invalidate {res}{hint}",
 		finding.ForcedFailover, "{taker}"},
-	{"split-brain-silent", Warning, "", "{lose} has {loses} that {keep} lacks, and has been silent for {age}",
-		"go on with {keep}. When {lose} is back, a split brain is reported: decide then whose data to keep",
+	{"split-brain-silent", Warning, "", "{lose} has {loses} that {keep} lacks, and has been unreachable for {age}",
+		"continue with {keep}, and watch for {lose} to return. " +
+			"MARS then reports a split brain, and you decide whose data to keep",
 		"marsadm view --watch {res}", "{keep}"},
-	{"created-twice", Critical, "", "split brain: {keep} and {lose} have both created {res}, each from its own disk",
-		"nothing is replicated between them. " +
-			"The action keeps the disk of {keep} and overwrites all {size} of {losedisk}{hint}. " +
-			"To keep both, run on {creator}: marsadm down {res}; marsadm leave-resource {res}; " +
+	{"created-twice", Critical, "",
+		"split brain: {keep} and {lose} have both created the resource, each from its own disk",
+		"nothing is replicated between the sides. The action keeps the disk of {keep} and overwrites all {size} of " +
+			"{losedisk}{hint}. To keep both, run on {creator}: marsadm down {res}; marsadm leave-resource {res}; " +
 			"marsadm create-resource OTHERNAME {losedisk}",
 		"marsadm invalidate {res}", "{losers}"},
-	{"history-unknown", Warning, "", "history unknown: {reason}",
-		"a split brain would not be seen. Members publish their histories again when they are connected",
+	{"history-unknown", Warning, "", "the histories of the members cannot be compared: {reason}",
+		"a split brain would go unnoticed. Members publish their histories again when they are connected",
 		"marsadm wait-cluster", "{host}"},
 	{"before-gap", Critical, "disk",
-		"{behind} is out of date: it ends at {position}, and later data of {writer} are in no log (after emergency mode, " +
-			"a discarded log end or a change of disks)",
-		"{behind} gets no new data. The data that it has are consistent",
+		"{behind} needs a resync: its copy ends at {position}, and later writes of {writer} are in no log (after " +
+			"emergency mode, a discarded log end or a change of disks)",
+		"{behind} gets no new data, but its copy is consistent. The action starts the resync",
 		"marsadm invalidate {res}", "{behind}"},
 	{"emergency", Critical, "disk", "{writer} is in emergency mode: {reason}",
-		"{writer} logs nothing, and the other members get no new data{use}. Afterwards run on each of them: " +
-			"marsadm invalidate {res}", "{command}", "{at}"},
+		"{writer} logs nothing, and the other members get no new data{use}. " +
+			"When emergency mode has ended, resync each of them: marsadm invalidate {res}",
+		"{command}", "{at}"},
 	{"log-refused", Critical, "disk", "replay on {host} has refused a log: {text}",
-		"the disk of {host} is unchanged and gets no new data. The action copies the disk of the primary {primary}",
+		"the disk of {host} is unchanged and gets no new data. The action resyncs it from the primary {primary}",
 		"marsadm invalidate {res}", "{host}"},
 	{"log-refused-primary", Critical, "disk", "replay on {host} has refused a log: {text}",
-		"no node serves {res}, and the disk of {host} is unchanged. The action makes {best} primary, " +
-			"which has a usable copy{hint}. Afterwards run on {host}: marsadm invalidate {res}", "{command}", "{best}"},
+		"the resource is down, and the disk of {host} is unchanged. " +
+			"The action promotes {best}, which has a usable copy{hint}. " +
+			"Afterwards run on {host}: marsadm invalidate {res}",
+		"{command}", "{best}"},
 	{"log-refused-last", Critical, "disk", "replay on {host} has refused a log: {text}",
-		"no node serves {res}, and no other member has a usable copy. The action continues with the unchanged disk " +
-			"of {host}, and discards the writes of the refused log and of later ones",
+		"the resource is down, and no other member has a usable copy. " +
+			"The action continues with the unchanged disk of {host}, and discards the writes of the refused log and of " +
+			"later ones",
 		finding.ForcedFailover, "{host}"},
-	{"log-missing", Critical, "disk", "the log at {position}, where replay goes on, is not on {host}",
+	{"log-missing", Critical, "disk", "{host} lacks the log that replay needs next, at {position}",
 		"{host} gets no new data unless a member still has this log. " +
-			"The action copies the disk of the primary {primary} instead",
+			"The action resyncs the disk from the primary {primary} instead",
 		"marsadm invalidate {res}", "{host}"},
-	{"log-damaged-primary", Critical, "", "the log of {host} is damaged at {position}, with {bytes} bytes of log after it",
-		"no node serves {res}. If another member has these bytes, make it primary instead. The action discards them",
+	{"log-damaged-primary", Critical, "",
+		"the log of {host} is damaged at {position}, with {bytes} bytes of log after it",
+		"the resource is down. If another member has these bytes, promote that member instead. " +
+			"The action discards them",
 		"marsadm primary --force {res}", "{host}"},
 	{"log-damaged-elsewhere", Critical, "",
-		"the log of {host} is damaged at {position}. {best} has everything that {host} had published",
-		"no node serves {res}. Afterwards run on {host}: marsadm invalidate {res}", finding.ForcedFailover, "{best}"},
+		"the log of {host} is damaged at {position}. {best} has every write that {host} had reported",
+		"the resource is down. The action promotes {best}. Afterwards run on {host}: marsadm invalidate {res}",
+		finding.ForcedFailover, "{best}"},
 	{"log-damaged", Critical, "", "the log of {host} is damaged at {position}, with {bytes} bytes of log after it",
-		"{host} gets no new data from the primary {primary}", "marsadm invalidate {res}", "{host}"},
-	{"replay-refetch", Critical, "disk", "replay stopped at {position}: {error}",
-		"marsd fetches the log again from there, which repairs a copy that is damaged only on {host}{hint}",
+		"{host} gets no new data from the primary {primary}. The action resyncs its disk",
+		"marsadm invalidate {res}", "{host}"},
+	{"replay-refetch", Critical, "disk", "replay stopped on {host} at {position}: {error}",
+		"marsd fetches the log again from that position, which repairs it if it is damaged only on {host}{hint}",
 		"{command}", "{at}"},
 	{"replay-damaged-paused", Critical, "disk",
-		"replay stopped at {position}: {error}. Fetching is paused, so that no sound copy can come",
-		"{host} gets no new data", "marsadm resume-fetch {res}", "{host}"},
-	{"replay-damaged-elsewhere",
-		Critical, "disk", "replay stopped at {position}: {error}. {where}. {best} has what is after it",
-		"no node serves {res}", "marsadm primary {res}", "{best}"},
-	{"replay-damaged-primary", Critical, "disk", "replay stopped at {position}: {error}. {where}",
-		"no node serves {res}. If another member has what is after the damage, make it primary instead. " +
-			"The action discards that",
+		"replay stopped on {host} at {position}: {error}. Fetching is paused, so marsd cannot get an intact log",
+		"{host} gets no new data",
+		"marsadm resume-fetch {res}", "{host}"},
+	{"replay-damaged-elsewhere", Critical, "disk",
+		"replay stopped on {host} at {position}: {error}. {where}. {best} has the writes after the damage",
+		"the resource is down. The action promotes {best}",
+		"marsadm primary {res}", "{best}"},
+	{"replay-damaged-primary", Critical, "disk", "replay stopped on {host} at {position}: {error}. {where}",
+		"the resource is down. If another member has the writes after the damage, promote that member instead. " +
+			"The action discards them",
 		finding.ForcedFailover, "{host}"},
 	{"replay-damaged-source", Critical, "disk",
-		"replay stopped at {position}: {error}. {where}, and {primary} still writes it",
+		"replay stopped on {host} at {position}: {error}. {where}, and {primary} still writes it",
 		"{host} gets no new data. The action begins a new log. Afterwards run on {host}: marsadm invalidate {res}",
 		"marsadm log-rotate {res}", "{primary}"},
-	{"replay-damaged", Critical, "disk", "replay stopped at {position}: {error}. {where}",
-		"{host} gets no new data. The action copies the disk of the primary {primary} instead",
+	{"replay-damaged", Critical, "disk", "replay stopped on {host} at {position}: {error}. {where}",
+		"{host} gets no new data. The action resyncs its disk from the primary {primary}",
 		"marsadm invalidate {res}", "{host}"},
 
 	// Replication
 	{"secret-differs", Warning, "", "the cluster secret of {wrong} differs from that of {right}",
-		"{wrong} and {right} refuse each other, and no data get from one to the other",
+		"{wrong} and {right} refuse each other's connections, so nothing is replicated between them",
 		"scp {right}:/etc/mars/secret /etc/mars/secret", "{wrong}"},
-	{"primary-silent", Warning, "", "the primary {primary} ({addr}) has been silent for {age}{reason}",
-		"what {primary} has written since is unknown on {host}{hint}. If {primary} stays dead, take over on {taker}: " +
-			"marsadm failover {res}", "{command}", "{at}"},
-	{"primary-silent-partial", Warning, "", "the primary {primary} ({addr}) has been silent for {age}{reason}",
-		"no other member has all volumes{hint}. If {primary} stays dead, take over on {taker}, " +
-			"which removes {volumes} from {res}: marsadm failover {res}", "{command}", "{at}"},
-	{"primary-silent-last", Warning, "", "the primary {primary} ({addr}) has been silent for {age}{reason}",
-		"no other member has a complete copy, so none can take over{hint}", "{command}", "{at}"},
-	{"primary-unheard", Warning, "", "nothing was heard of the primary {primary} ({addr}) yet{reason}",
-		"what {primary} writes is unknown on {host}{hint}", "{command}", "{at}"},
-	{"sync-paused", Critical, "replication", "the full sync of {host} is paused at {done}, {left} left",
-		"{host} cannot take over", "marsadm resume-sync {res}", "{host}"},
-	{"sync-running", Warning, "disk", "the full sync of {host} is running, {left} left{remaining}",
-		"{host} cannot take over until then", "marsadm view --watch {res}", "{host}"},
-	{"sync-starting", Warning, "disk", "the full sync of {host} starts, {left} left",
-		"{host} cannot take over until it has ended", "marsadm view --watch {res}", "{host}"},
-	{"sync-queued", Warning, "disk", "the full sync of {host} waits for its turn, {left} left",
-		"{host} cannot take over until it has ended. How many run at once: marsadm set-global-sync-limit-value",
+	{"primary-silent", Warning, "", "the primary {primary} ({addr}) has been unreachable for {age}{reason}",
+		"{host} does not know what {primary} has written since then{hint}. " +
+			"If {primary} stays down, fail over on {taker}: marsadm failover {res}",
+		"{command}", "{at}"},
+	{"primary-silent-partial", Warning, "", "the primary {primary} ({addr}) has been unreachable for {age}{reason}",
+		"no other member has all volumes{hint}. If {primary} stays down, fail over on {taker}, which removes " +
+			"{volumes} from the resource: marsadm failover {res}",
+		"{command}", "{at}"},
+	{"primary-silent-last", Warning, "", "the primary {primary} ({addr}) has been unreachable for {age}{reason}",
+		"no other member has a complete copy, so a failover is not possible{hint}",
+		"{command}", "{at}"},
+	{"primary-unheard", Warning, "", "no heartbeat has arrived from the primary {primary} ({addr}) yet{reason}",
+		"{host} does not know what {primary} writes{hint}",
+		"{command}", "{at}"},
+	{"sync-paused", Critical, "replication", "syncing is paused on {host} at {done}, {left} left",
+		"{host} cannot be promoted",
+		"marsadm resume-sync {res}", "{host}"},
+	{"sync-running", Warning, "disk", "{host} is syncing its disk, {left} left{remaining}",
+		"{host} cannot be promoted until it has finished. Watch that the remaining amount shrinks",
 		"marsadm view --watch {res}", "{host}"},
-	{"sync-waiting", Critical, "disk", "the full sync of {host} waits, {left} left{reason}",
-		"{host} cannot take over{hint}", "{command}", "{at}"},
+	{"sync-starting", Warning, "disk", "{host} is about to sync its disk, {left} left",
+		"{host} cannot be promoted until it has finished. Watch for the state Syncing",
+		"marsadm view --watch {res}", "{host}"},
+	{"sync-queued", Warning, "disk", "{host} waits for its turn to sync its disk, {left} left",
+		"{host} cannot be promoted until it has finished. Watch for the state Syncing. " +
+			"To let more resources sync at once: marsadm set-global-sync-limit-value",
+		"marsadm view --watch {res}", "{host}"},
+	{"sync-waiting", Critical, "disk", "{host} is waiting to sync its disk, {left} left{reason}",
+		"{host} cannot be promoted{hint}",
+		"{command}", "{at}"},
 	{"source-unreadable", Critical, "",
-		"disk {sourcedisk} of the primary {primary} failed: {error}. No other reachable member has a sound copy of these parts",
-		"the full sync of {host} stops there", "dmesg | tail", "{primary}"},
+		"disk {sourcedisk} of the primary {primary} failed: {error}. " +
+			"No other reachable member has an intact copy of these blocks",
+		"{host} cannot sync beyond these blocks. Look for I/O errors in the kernel log",
+		"dmesg | tail", "{primary}"},
 	{"source-failing", Warning, "", "disk {sourcedisk} of the primary {primary} failed: {error}",
-		"the full sync takes these parts from {sound}, whose copy is sound", "marsadm primary {res}{live}", "{sound}"},
-	{"fetch-paused", Warning, "replication", "fetching is paused on {host}, {left} are known to be missing",
-		"{host} gets no new data", "marsadm resume-fetch {res}", "{host}"},
-	{"fetch-paused-silent", Warning, "replication", "fetching is paused on {host}, {left} are known to be missing, " +
-		"and the primary {primary} has been silent for {age}",
-		"if {primary} stays dead, take over on {host}: marsadm failover {res}. If {primary} comes back instead: " +
-			"marsadm resume-fetch {res}{hint}", "{command}", "{at}"},
+		"the resync reads these blocks from {sound}, which has a healthy copy. The action hands over to that member",
+		"marsadm primary {res}{live}", "{sound}"},
+	{"fetch-paused", Warning, "replication", "fetching is paused on {host}, which lacks at least {left} of log",
+		"{host} gets no new data",
+		"marsadm resume-fetch {res}", "{host}"},
+	{"fetch-paused-silent", Warning, "replication",
+		"fetching is paused on {host}, which lacks at least {left} of log, and the primary {primary} has been " +
+			"unreachable for {age}",
+		"if {primary} stays down, fail over on {host}: marsadm failover {res}. " +
+			"If {primary} comes back instead: marsadm resume-fetch {res}{hint}",
+		"{command}", "{at}"},
 	{"fetch-stalled", Warning, "", "{host} lacks {left} of log and fetches nothing{reason}",
 		"{host} gets no new data{hint}", "{command}", "{at}"},
 	{"fetch-running", Info, "", "{host} fetches {left} of log{remaining}", "", "marsadm view --watch {res}", "{host}"},
-	{"replay-paused", Warning, "replication", "replay is paused on {host}, {left} of fetched log wait",
-		"the data of {host} get older, and all members keep logs for it. A takeover by {host} has to replay them first",
+	{"replay-paused", Warning, "replication", "replay is paused on {host}, with {left} of fetched log waiting",
+		"the disk of {host} falls behind, and all members keep logs for it. " +
+			"A failover to {host} has to replay them first",
 		"marsadm resume-replay {res}", "{host}"},
 	{"replay-stalled", Critical, "", "{host} has {left} of log to replay and replays nothing",
-		"the data of {host} get older", "journalctl -u marsd -n 20", "{host}"},
+		"the disk of {host} falls behind. Look in the journal for an error of replay or of the disk",
+		"journalctl -u marsd -n 20", "{host}"},
 	{"replay-running", Info, "", "{host} replays {left} of log{remaining}", "", "marsadm view --watch {res}", "{host}"},
-	{"not-consistent", Critical, "disk", "the disk of {host} is not consistent yet: replay has to pass the end of the sync",
-		"{host} cannot take over until then", "marsadm view --watch {res}", "{host}"},
+	{"not-consistent", Critical, "disk",
+		"the disk of {host} is not consistent yet: replay has to catch up with the writes that arrived while it was " +
+			"syncing",
+		"{host} cannot be promoted until then. Watch for the state InConsistent to end",
+		"marsadm view --watch {res}", "{host}"},
 	{"behind", Warning, "", "{host} is {age} behind the primary",
-		"a forced takeover by {host} would lose the writes of that time", "marsadm view --watch {res}", "{host}"},
+		"a forced failover to {host} would lose the writes of that period. Watch whether the backlog shrinks",
+		"marsadm view --watch {res}", "{host}"},
 	{"not-replayed", Warning, "", "the disk of {host} is {age} behind the primary. Its log is {log}",
-		"a takeover by {host} has to replay the log first", "marsadm view --watch {res}", "{host}"},
-	{"backlog", Warning, "", "{left} of log not replayed on {host}", "a takeover by {host} has to replay them first",
+		"a failover to {host} has to replay the log first. Watch whether the backlog shrinks",
+		"marsadm view --watch {res}", "{host}"},
+	{"backlog", Warning, "", "{host} has a backlog of {left} of log that it has not replayed",
+		"a failover to {host} has to replay it first. Watch whether the backlog shrinks",
 		"marsadm view --watch {res}", "{host}"},
 
 	// Device
-	{"device-failed", Critical, "", "the device {device} failed: {error}", "applications get I/O errors",
+	{"device-failed", Critical, "", "the device {device} on {host} failed: {error}",
+		"applications get I/O errors. Look in the journal for the first error in writing the log",
 		"journalctl -u marsd -n 20", "{host}"},
-	{"device-hangs", Warning, "", "{count} requests on {device} hang for {age}",
-		"applications wait", "iostat -x 1 3", "{host}"},
+	{"device-hangs", Warning, "", "{count} requests on {device} of {host} have been hanging for {age}",
+		"applications wait. Look for a disk with a high await or %util",
+		"iostat -x 1 3", "{host}"},
 	{"swap-on-device", Warning, "", "{host} swaps to {device}",
-		"{host} can hang when memory is short, because marsd needs memory to write. Move the swap area to another disk",
+		"{host} can hang when memory is short, because marsd needs memory to write. " +
+			"The action lists the swap areas. Move this one to another disk",
 		"swapon --show", "{host}"},
 
 	// Other members
-	{"no-living-copy", Critical, "", "no running node can serve {res}. Members: {members}",
-		"its data are not available until a member with a complete copy returns", "marsadm status {res}", "{host}"},
-	{"old-primary-silent", Warning, "", "no contact with the old primary {member} ({addr}) for {age}{reason}",
-		"what {member} has written since is only on its own disk. " +
-			"When it is back, it follows {host}, or a split brain is reported", "{command}", "{at}"},
+	{"no-living-copy", Critical, "", "no running node has a complete copy. Members: {members}",
+		"the resource is down until a member with a complete copy returns. " +
+			"The action shows which members are unreachable",
+		"marsadm status {res}", "{host}"},
+	{"old-primary-silent", Warning, "", "the old primary {member} ({addr}) has been unreachable for {age}{reason}",
+		"anything that {member} has written since then is only on its own disk. " +
+			"When it is back, it follows {host}, or MARS reports a split brain",
+		"{command}", "{at}"},
 	{"replica-before-gap", Critical, "",
-		"the replica on {member} is out of date: later data of {host} are in no log (after emergency mode, a " +
+		"the replica on {member} needs a resync: later writes of {host} are in no log (after emergency mode, a " +
 			"discarded log end or a change of disks)",
-		"{member} gets no new data", "marsadm invalidate {res}", "{member}"},
-	{"replica-unusable", Critical, "", "the replica on {member} has an error: {state}", "{member} cannot take over",
+		"{member} gets no new data. The action starts the resync",
+		"marsadm invalidate {res}", "{member}"},
+	{"replica-unusable", Critical, "", "the replica on {member} has an error: {state}",
+		"{member} cannot be promoted. The action shows the cause and the repair",
 		"marsadm why {res}", "{member}"},
-	{"replica-full", Critical, "", "the filesystem of the tree on {member} is full (emergency level {level})",
-		"{member} gets no new data, and logs are kept for it", "marsadm why {res}", "{member}"},
+	{"replica-full", Critical, "", "the file system for logs on {member} is full (emergency level {level})",
+		"{member} gets no new data, and logs are kept for it. The action shows what fills the file system",
+		"marsadm why {res}", "{member}"},
 	{"member-tree-unwritable", Critical, "", "{member} runs, but cannot write its tree: {cause}",
-		"the state of {member} is out of date. It can neither hand over nor take over, " +
-			"and writes to its devices can stand still. {repair}", "{command}", "{member}"},
+		"the reported state of {member} is out of date. " +
+			"It can neither hand over nor be promoted, and writes to its devices can stall. {repair}",
+		"{command}", "{member}"},
 	{"replica-stopped", Warning, "", "marsd on {member} is stopped",
 		"its replica gets no new data" + logsKept, "systemctl start marsd", "{member}"},
-	{"replica-unheard", Warning, "", "nothing was heard of the replica on {member} ({addr}) yet{reason}",
-		"{member} cannot take over{hint}", "{command}", "{at}"},
-	{"replica-silent", Warning, "", "the replica on {member} ({addr}) has been silent for {age}{reason}",
-		"it gets no new data" + logsKept + "{hint}", "{command}", "{at}"},
+	{"replica-unheard", Warning, "", "no heartbeat has arrived from the replica on {member} ({addr}) yet{reason}",
+		"{member} cannot be promoted{hint}",
+		"{command}", "{at}"},
+	{"replica-silent", Warning, "", "the replica on {member} ({addr}) has been unreachable for {age}{reason}",
+		"it gets no new data" + logsKept + "{hint}",
+		"{command}", "{at}"},
 	{"not-connected", Warning, "", "{from} cannot connect to {to} ({addr}){reason}",
 		"{from} can get no data from {to}, now or after a handover{hint}", "{command}", "{at}"},
 	{"replica-behind", Warning, "", "the replica on {member} is {age} behind the primary",
-		"a forced takeover by {member} would lose the writes of that time", "marsadm why {res}", "{member}"},
+		"a forced failover to {member} would lose the writes of that period. " +
+			"The action shows whether fetching or replay holds it up",
+		"marsadm why {res}", "{member}"},
 	{"replica-not-replayed", Warning, "", "the disk of {member} is {age} behind the primary. Its log is {log}",
-		"a takeover by {member} has to replay the log first. Logs are kept for it", "marsadm why {res}", "{member}"},
+		"a failover to {member} has to replay the log first. Logs are kept for it. " +
+			"The action shows what holds up replay",
+		"marsadm why {res}", "{member}"},
 
 	// Sync modes
-	{"flush-waits", Critical, "", "applications on {primary} wait for FLUSH: sync mode {mode} needs {needed}, but {cause}",
-		"they stand still until enough members have the log{hint}", "{command}", "{at}"},
-	{"flush-will-wait", Warning, "", "sync mode {mode} cannot be met: it needs {needed}, but {cause}",
-		"applications on {primary} will stand still at their next FLUSH{hint}", "{command}", "{at}"},
+	{"flush-waits", Critical, "",
+		"applications on {primary} wait for FLUSH, because sync mode {mode} needs {needed}, but {cause}",
+		"commits stall until enough members have the log{hint}",
+		"{command}", "{at}"},
+	{"flush-will-wait", Warning, "", "sync mode {mode} needs {needed}, but {cause}",
+		"applications on {primary} will stall at their next FLUSH{hint}",
+		"{command}", "{at}"},
 
 	// Nothing is wrong.
 	{"primary-fine", Info, "", "no problem: {host} is primary, its device {device} is ready and {use}", "", "", ""},

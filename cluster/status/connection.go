@@ -27,8 +27,8 @@ type connection struct {
 // AnswersAt separates, in the message about a missing connection, the address at which the peer does answer.
 const AnswersAt = "; it answers at "
 
-// dialSteps matches what package net and its callers put before the cause of a failed dial.
-var dialSteps = input.Pattern(`^.*\bdial tcp\S*( \S+)?: (connect: )?`)
+// dialSteps matches what package net and its callers put before the root cause of a failed connection.
+var dialSteps = input.Pattern(`^.*\bdial tcp\S*( \S+)?: (connect: )?|^hello from \S+ \(\S+\): `)
 
 // checkConnection evaluates what host from has published about its connection to host to.
 func (c *Context) checkConnection(from, to string) connection {
@@ -50,6 +50,9 @@ func (c *Context) checkConnection(from, to string) connection {
 		l.command, l.commandHost = "systemctl start marsd", to
 	}
 	if m.Text == "" {
+		if l.command == ping {
+			l.hint = pingHint(to)
+		}
 		return l
 	}
 	since := c.Since(m.Real, l.source)
@@ -82,7 +85,7 @@ func (c *Context) checkConnection(from, to string) connection {
 		l.command, l.commandHost = "marsadm lowlevel-set-host-ip "+to+" "+input.ShellWord(m.Reason.Arg(message.Addr)), from
 	case heardSince, c.measured().contactsUs(to), code == message.OtherNode:
 		l.running = true
-		l.hint = ". " + to + " runs: it has another address, or a firewall or NAT closes " + finding.DataPort(l.addr) + ". " +
+		l.hint = ". " + to + " runs, but it has another address, or a firewall or NAT closes " + finding.DataPort(l.addr) + ". " +
 			"The action lists its addresses. Set one that " + from + " can reach: marsadm lowlevel-set-host-ip " + to +
 			" ADDR"
 		l.command, l.commandHost = "ip -brief address", to
@@ -92,14 +95,22 @@ func (c *Context) checkConnection(from, to string) connection {
 		l.command, l.commandHost = "systemctl start marsd", to
 	default:
 		l.hint = ". " + to + " is off, or the network to it is interrupted"
+		if l.command == ping {
+			l.hint += pingHint(to)
+		}
 	}
 	return l
+}
+
+// pingHint tells what to conclude from a ping to an unreachable peer.
+func pingHint(peer string) string {
+	return ". If ping gets replies, check the firewall and marsd on " + peer
 }
 
 // timeoutHint explains why a peer accepts connections although its messages do not arrive. The kernel also accepts them
 // for a frozen marsd, so only fullSizePing tells the causes apart.
 func timeoutHint(peer string) string {
-	return ". Small packets get through: the MTU of a line between them is smaller than that of their interfaces, " +
+	return ". Small packets get through: the MTU of the network between them is smaller than that of their interfaces, " +
 		"or a firewall drops packets. If the action gets answers, check whether marsd on " + peer +
 		" is frozen: stopped by a signal, or short of memory"
 }

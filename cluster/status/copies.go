@@ -87,13 +87,13 @@ func MissingText(bytes int64, why string) string {
 // sync end.
 func Unsynced(t Tree, r symlinktree.Resource, host string) error {
 	if done, all := schema.SyncStatus.Of(r, host).Get(t), growth.Read(t, r, host).Replica; done < all {
-		return fmt.Errorf("the full sync of %s is not finished (%d of %d bytes)", host, done, all)
+		return fmt.Errorf("%s has not finished syncing (%d of %d bytes)", host, done, all)
 	}
 	switch end, at := schema.SyncPos.Of(r, host).Read(t), schema.Replay.Of(r, host).Read(t); {
 	case end.State == schema.Broken:
-		return fmt.Errorf("the end position of the sync of %s cannot be read: %w", host, end.Err)
+		return fmt.Errorf("the sync end of %s cannot be read: %w", host, end.Err)
 	case end.State == schema.Present && (at.State != schema.Present || symlinktree.CompareReplay(at.V, syncEnd(end.V)) < 0):
-		return fmt.Errorf("the disk of %s is not consistent yet: replay stands at %s, but the full sync needs %s",
+		return fmt.Errorf("the disk of %s is not consistent yet: replay is at %s, and has to reach the sync end %s",
 			host, at.Text, syncEnd(end.V))
 	}
 	return nil

@@ -296,7 +296,7 @@ func closeDevice(d DeviceReport) string {
 	return "umount " + input.ShellWord(d.Path)
 }
 
-const noProgress = ", no progress at the moment"
+const noProgress = ", currently no progress"
 
 // remaining tells how long a full sync still takes.
 func remaining(p ProgressReport) string {

@@ -96,7 +96,7 @@ func (x *finder) diskReserve() string {
 // escapeFromFullDisk returns a sentence with the handover from a primary whose disk stays full; "" if there is none.
 func (x *finder) escapeFromFullDisk() string {
 	if sound := x.SoundCopy(x.Host); sound != "" && slices.Contains(x.r.ActualPrimaries, x.Host) {
-		return fmt.Sprintf(". Or move the role, on %s: marsadm primary %s%s", sound, x.Res, x.liveOption(x.Host))
+		return fmt.Sprintf(". Or hand over, on %s: marsadm primary %s%s", sound, x.Res, x.liveOption(x.Host))
 	}
 	return ""
 }

@@ -108,19 +108,19 @@ func (x *finder) flushAdvice(primary string, mode symlinktree.SyncMode, obstacle
 	res := x.r.Resource
 	causes := lists.Map(obstacles, func(o obstacle) string { return o.text })
 	async := auto.AloneCommand(x.Tree, x.Res)
-	hint := ". The action lets " + primary + " answer alone. To keep the mode, "
+	hint := ". The action lets " + primary + " acknowledge writes alone. To keep the mode, "
 	command := async
 	at := primary
 	repair := slices.IndexFunc(obstacles, func(o obstacle) bool { return o.command != "" })
 	switch others := len(x.Members) - 1; {
 	case primary != x.Designated() && x.Designated() != "": // it must not confirm writes that the new primary never gets
-		hint = ". " + x.Designated() + " is designated instead: end the applications on " + primary
+		hint = ". " + x.Designated() + " is designated instead, so stop the applications on " + primary
 		command = x.closeCommand(primary)
 		if next := x.Designated(); x.Silent(next) && !x.c.is(schema.IsPrimary, next) {
-			hint += ". Or, if " + next + " stays dead, on " + primary + ": marsadm failover " + res + "; " + async
+			hint += ". Or, if " + next + " stays down, on " + primary + ": marsadm failover " + res + "; " + async
 		}
 	case x.awaitsLeases(primary):
-		hint = ". The new sync mode " + failover.LeaseDelay
+		hint = ". Watch for all members to be reachable. The new sync mode " + failover.LeaseDelay
 		command = "marsadm view --watch " + res
 	case others < mode.Members:
 		count := "no other member"
@@ -130,11 +130,12 @@ func (x *finder) flushAdvice(primary string, mode symlinktree.SyncMode, obstacle
 		causes = slices.Insert(causes, 0, "the resource has "+count)
 		hint += "run on another node: marsadm join-resource " + res + " DISK"
 	case repair >= 0:
-		hint = ". To let " + primary + " answer alone instead: " + async
+		hint = ". To let " + primary + " acknowledge writes alone instead: " + async
 		command = obstacles[repair].command
 		at = obstacles[repair].at
 	case slices.ContainsFunc(obstacles, func(o obstacle) bool { return o.passes }):
-		hint = ". That should end by itself. To let " + primary + " answer alone instead: " + async
+		hint = ". Watch the members catch up, which needs no command. To let " +
+			+primary + " acknowledge writes alone instead: " + async
 		command = "marsadm view --watch " + res
 	default:
 		hint += "repair " + obstacles[0].member + " as marsadm why " + res + " advises there"
@@ -153,7 +154,7 @@ func (c *Context) obstacleOf(primary, m string) obstacle {
 		return obstacle{text: "marsd on " + m + " is stopped", command: "systemctl start marsd", at: m}
 	case c.Silent(m):
 		l := c.checkConnection(c.Node, m)
-		return obstacle{text: m + " is silent", command: l.command, at: l.commandHost, silent: true}
+		return obstacle{text: m + " is unreachable", command: l.command, at: l.commandHost, silent: true}
 	case Unconfirmed(c.Tree, res, m), OtherDisk(c.Tree, res, m):
 		return obstacle{text: "the disk of " + m + " is not a replica"}
 	case diverged(c.history(), m, primary):
@@ -161,7 +162,7 @@ func (c *Context) obstacleOf(primary, m string) obstacle {
 	case c.is(schema.IsPrimary, m):
 		return obstacle{text: m + " is also primary"}
 	case c.BehindHole(m) != "":
-		return obstacle{text: "the replica on " + m + " is out of date"}
+		return obstacle{text: "the replica on " + m + " needs a resync"}
 	case c.isOff(schema.Attach, m):
 		return obstacle{text: "the disk of " + m + " is detached", command: "marsadm up " + res, at: m}
 	case c.isOff(schema.Connect, m):
@@ -172,9 +173,9 @@ func (c *Context) obstacleOf(primary, m string) obstacle {
 		name := c.withoutVolumeDisk(m)
 		return obstacle{text: m + " has no disk for the volume " + name, command: "marsadm add-volume " + res + " " + name + " DISK", at: m}
 	case c.SyncRest(m) > 0 && c.isOff(schema.AllowSync, m):
-		return obstacle{text: "the full sync of " + m + " is paused", command: "marsadm resume-sync " + res, at: m}
+		return obstacle{text: "syncing is paused on " + m, command: "marsadm resume-sync " + res, at: m}
 	case Unsynced(c.Tree, c.Resource(), m) != nil:
-		return obstacle{text: "the full sync of " + m + " has not ended"}
+		return obstacle{text: m + " has not finished syncing"}
 	case c.is(schema.HasEmergency, m), schema.SpaceLevel.Of(m).Get(c.Tree) >= fetchStopLevel:
 		return obstacle{text: m + " has no space for logs"}
 	}

@@ -47,7 +47,7 @@ const LogStopLevel = 4
 // EmergencyMessage returns the message that marsd of host publishes in emergency mode.
 func EmergencyMessage(res, host, cause string) string {
 	return res + " on " + host + " goes on without a log: " + cause +
-		"; secondaries stay at an old state until that is over and each has been told to copy everything: marsadm invalidate " + res
+		"; secondaries stay at an old state until emergency mode has ended and you resync each of them: marsadm invalidate " + res
 }
 
 // emergencyOn reports why host is in emergency mode, and how to end it.
@@ -65,12 +65,15 @@ func (x *finder) emergencyOn(host string) bool {
 		cause = fmt.Sprintf("less than its emergency limit of %d%% of the space for logs is free", limit)
 		command = "marsadm set-emergency-limit " + x.r.Resource + " 0"
 	case cause != "" && level == 0: // it will end without a command
+		use = ". Watch for the state EmergencyMode to end, which needs no command"
 		command = "marsadm view --watch " + x.r.Resource
 	default:
-		cause = cmp.Or(cause, "its file system of the logs is full")
+		cause = cmp.Or(cause, "its file system for logs is full")
 		full = host == x.Host
 		if host == x.Node {
 			use, command, at = x.c.spaceUse(host)
+		} else {
+			use = ". The action shows what fills the file system"
 		}
 	}
 	x.Add("emergency", schema.HasEmergency.Of(x.Res, host).Path, "writer", host, "reason", cause, "use", use,
@@ -130,7 +133,8 @@ func (x *finder) copyDamage() {
 	name := "replay-damaged"
 	where := ""
 	best := ""
-	l := connection{command: "marsadm view --watch " + r.Resource, commandHost: r.Host}
+	l := connection{command: "marsadm view --watch " + r.Resource, commandHost: r.Host,
+		hint: ". Watch for replay to continue"}
 	switch number := *r.Log.ReplayCode; {
 	case x.Message("wrn-log-refetch").Text != "":
 		where = "The log is damaged at its source, too"
@@ -152,7 +156,7 @@ func (x *finder) copyDamage() {
 		l = x.c.checkConnection(r.Host, at.Origin)
 		l.hint = ", as soon as " + at.Origin + " is back"
 		if p == r.Host {
-			l.hint += ". If it stays away, discard what is after the damage: " + finding.ForcedFailoverOf(r.Resource)
+			l.hint += ". If it stays down, discard the writes after the damage: " + finding.ForcedFailoverOf(r.Resource)
 		}
 	}
 	switch {
@@ -259,7 +263,7 @@ func (x *finder) logRefused(text string) {
 		command = "marsadm primary " + res // it waits for the position of any other primary
 	}
 	if !x.reachable(best) {
-		hint = ". The action needs " + best + ", which is silent"
+		hint = ". The action needs " + best + ", which is unreachable"
 	}
 	x.Add("log-refused-primary", link, "text", text, "best", best, "command", command, "hint", hint)
 }

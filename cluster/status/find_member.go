@@ -189,7 +189,7 @@ func (x *finder) unusable(member string) {
 		x.Add("replica-unusable", disk.Path, "member", member, "state", x.c.Diskstate(member))
 	case x.c.refusedLog(member) != "":
 		x.Add("replica-unusable", message.Of(r, member).Link(message.KeyRefused), "member", member,
-			"state", "replay has refused a log: "+x.c.refusedLog(member))
+			"state", "replay has refused a log ("+x.c.refusedLog(member)+")")
 	case schema.ReplayCode.Of(x.Res, member).Get(x.Tree).Code < 0:
 		x.Add("replica-unusable", schema.ReplayCode.Of(r, member).Path, "member", member, "state", x.c.Diskstate(member))
 	case x.Is(schema.Attach, member) && !x.Is(schema.IsAttached, member) && x.longUnattached(member):

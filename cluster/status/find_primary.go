@@ -87,7 +87,7 @@ func (x *finder) withoutDisk(p string) bool {
 	case damage == schema.Present, damage == schema.Broken, schema.ReplayCode.Of(x.Res, p).Get(x.Tree).Code < 0, x.c.refusedLog(p) != "": // logDamage reports it
 		return false
 	}
-	reason := ": it is another one, or empty"
+	reason := ": it is a different disk, or empty"
 	if !other {
 		reason = AttachError(t, r, p)
 	}
@@ -105,7 +105,7 @@ func (x *finder) withoutDisk(p string) bool {
 		lacks = sound + " lacks " + MissingText(bytes, why) + " that " + p + " had written"
 	case !other && !complete:
 		name = "primary-without-disk-ahead"
-		lacks = sound + " has everything that " + p + " had published, but can lack its last writes"
+		lacks = sound + " has every write that " + p + " had reported, but may lack its last ones"
 	}
 	f := x.Add(name, schema.IsAttached.Of(r, p).Path, "lost", p, "lostdisk", input.ShellWords(x.c.disks(p)...), "sound", sound,
 		"lacks", lacks, "reason", reason)

@@ -23,7 +23,7 @@ func (x *finder) replication() {
 		return
 	}
 	if x.Lacking(r.Host) != nil {
-		finding.AddSync(x.Finder, "sync-running", schema.SyncPos.Of(x.Res, r.Host).Path, "progress", ": replay has to pass the end of the sync")
+		finding.AddSync(x.Finder, "sync-running", schema.SyncPos.Of(x.Res, r.Host).Path, "progress", ": replay has to catch up with the latest writes")
 		return
 	}
 	for i := range x.Findings[first:] { // what delays replay is also the cause of the inconsistency
@@ -33,7 +33,7 @@ func (x *finder) replication() {
 	}
 	f := x.Add("not-consistent", schema.SyncPos.Of(x.Res, x.Host).Path)
 	if delay := x.c.replayDelay(r.Host); delay > 0 {
-		f.Effect += fmt.Sprintf(". Its replay is delayed by %s; marsadm set-replay-delay %s 0 ends that", SpanText(delay), r.Resource)
+		f.Effect += fmt.Sprintf(". Its replay is delayed by %s; marsadm set-replay-delay %s 0 removes the delay", SpanText(delay), r.Resource)
 	}
 }
 
@@ -72,11 +72,11 @@ func (x *finder) advisePrimaryFirst() {
 		if !resumes && !verifies && !invalidates {
 			continue
 		}
-		work := "sync"
+		work := "resync"
 		source := last
 		unfit := f.On
 		if verifies {
-			work, unfit = "verify", ""
+			work, unfit = "scrub", ""
 		}
 		if last == unfit || !slices.Contains(x.Members, last) {
 			source = x.SoundCopy(unfit)
@@ -101,9 +101,9 @@ func (x *finder) syncWaiting(left string) {
 		return
 	}
 	if k := x.c.Contact(p); l.reason == "" && p != "" && !k.Within(x.c.silenceLimit()) {
-		l.reason = ": no contact with the primary " + p
+		l.reason = ": the primary " + p + " is unreachable"
 		if k.Heard {
-			l.reason += " for " + AgeText(k.Silence.Seconds())
+			l.reason = ": the primary " + p + " has been unreachable for " + AgeText(k.Silence.Seconds())
 		}
 	}
 	begun := x.Stamp(schema.AllowSync.Of(x.Res, x.Host).Path)
@@ -119,7 +119,7 @@ func (x *finder) syncWaiting(left string) {
 		m := x.Message(message.KeySyncStart, "wrn-sync-stalled")
 		l.command = "journalctl -u marsd -n 20"
 		l.commandHost = x.Host
-		l.hint = ""
+		l.hint = ". Look in the journal for an error about the resync"
 		l.reason = finding.Quote(m)
 		back, oneWay := x.c.cannotCallBack(p, x.Host)
 		switch {
@@ -129,11 +129,12 @@ func (x *finder) syncWaiting(left string) {
 			return
 		case l.reason == "" && oneWay: // so the primary may not know this member
 			l = back
-			l.reason = ": " + p + " cannot connect to " + x.Host + back.reason
+			l.reason = ", because " + p + " cannot connect to " + x.Host + back.reason
 			x.reported[p] = true
 		case l.reason == "":
 			l.command = "marsadm get-global-sync-limit-value"
-			l.reason = ": for its turn (sync-limit), or for " + wording.List([]string{p})
+			l.hint = ". The action shows how many resources may sync at once"
+			l.reason = ": it waits for its turn (sync-limit), or for " + wording.List([]string{p})
 		}
 	}
 	finding.AddSync(x.Finder, "sync-waiting", schema.IsSyncing.Of(x.Res, x.Host).Path, "left", left, "reason", l.reason,
@@ -201,11 +202,11 @@ func (x *finder) fetchStalled(left string) {
 		l.hint = timeoutHint(p)
 		l.command = fullSizePing(l.command)
 	case m.Text == "":
-		l.hint = ""
+		l.hint = ". Watch whether fetching starts and the backlog shrinks"
 		l.command = "marsadm view --watch " + x.r.Resource
 		l.commandHost = x.Host
 	default:
-		l.hint = ""
+		l.hint = ". Look in the journal for an error in fetching the log"
 		l.command = "journalctl -u marsd -n 20"
 		l.commandHost = x.Host
 	}
@@ -267,7 +268,7 @@ func (x *finder) missingLogAge(host string, rest int64) (lacks bool, text string
 	if !known || x.c.ResourceLimits().Lag.Rising(age) > Info {
 		return true, ""
 	}
-	return false, "complete but for the last " + AgeText(age)
+	return false, "complete except for the last " + AgeText(age)
 }
 
 // replayDelay returns how many seconds host has to stay behind (set-replay-delay).

@@ -59,11 +59,12 @@ func (x *finder) space(n *NodeReport) {
 // spaceUse describes what fills the file system of the tree on a host. It returns the command that frees space, or
 // shows what can be deleted, and the host to type it on.
 func (c *Context) spaceUse(host string) (use, command, at string) {
+	const showsFreeSpace = ". The action shows the free space"
 	if host != c.Node || c.Logs == nil {
 		if c.Root == "" {
-			return "", "df -h", host
+			return showsFreeSpace, "df -h", host
 		}
-		return "", "df -h " + input.ShellWord(c.Root), host
+		return showsFreeSpace, "df -h " + input.ShellWord(c.Root), host
 	}
 	var logs, unused int64
 	var kept laggingMember
@@ -91,7 +92,8 @@ func (c *Context) spaceUse(host string) (use, command, at string) {
 		return fmt.Sprintf(". Only %s of it are logs. The action shows what else fills it", wording.Bytes(logs)),
 			"du -xahd1 " + input.ShellWord(c.mountOfRoot()) + " | sort -h | tail", host
 	case overfull != "":
-		return ". One log of " + overfull + " is larger than the room on " + host + ". Enlarge the file system, or skip that log by a sync",
+		return ". One log of " + overfull + " is larger than the space for logs on " + host +
+				". Enlarge the file system, or skip that log with a resync",
 			"marsadm invalidate " + overfull, host
 	case kept.bytes > 0 && kept.bytes >= logs/2:
 		use = fmt.Sprintf(". %s of it are logs, kept for %s, which has not replayed them", wording.Bytes(logs), kept.member)

@@ -244,13 +244,13 @@ func (x *finder) discarded(r resolution) string {
 func (x *finder) silenceHint(r resolution, reachable, silent []string) (hint string) {
 	needed := cmp.Or(r.taker, x.Designated())
 	if !x.reachable(needed) {
-		hint = ". The action needs " + needed + ", which is silent"
+		hint = ". The action needs " + needed + ", which is unreachable"
 	}
 	if len(silent) > 0 {
-		hint += ". Silent, and possibly with more writes: " + hostList(silent)
+		hint += ". Unreachable, and possibly with more writes: " + hostList(silent)
 	}
 	if len(silent) > 0 && len(reachable) > 0 {
-		hint += ". Run marsadm why again when a silent member is back"
+		hint += ". Run marsadm why again when an unreachable member is back"
 	}
 	return hint
 }

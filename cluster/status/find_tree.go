@@ -49,7 +49,7 @@ func (x *finder) unwritableMember(member string) bool {
 		return false
 	}
 	if sound := x.SoundCopy(member); sound != "" && x.c.designatedOrLast() == member && failover.CanFence(x.Tree, member) {
-		f.Effect += fmt.Sprintf(". Or stop its device and take over, on %s: marsadm failover %s", sound, x.Res)
+		f.Effect += fmt.Sprintf(". Or fence its device and fail over, on %s: marsadm failover %s", sound, x.Res)
 	}
 	x.Findings = append(x.Findings, *f)
 	return true

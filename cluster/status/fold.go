@@ -79,7 +79,7 @@ func differOnlyInNode(a, b Problem) bool {
 // foldOutage joins the problems of one silent node. The action of the whole is the one that brings the node back.
 func foldOutage(parts []Problem) FoldedProblem {
 	node := parts[0].SilentNode
-	whole := Problem{Level: parts[0].Level, Host: node, SilentNode: node, Text: "the node " + node + " does not answer"}
+	whole := Problem{Level: parts[0].Level, Host: node, SilentNode: node, Text: "the node " + node + " is unreachable"}
 	if i := slices.IndexFunc(parts, func(p Problem) bool { return slices.Contains(contactConditions, p.Condition) }); i >= 0 {
 		whole.Command, whole.On = parts[i].Command, parts[i].On
 	}

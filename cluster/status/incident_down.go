@@ -38,9 +38,10 @@ func (x incidentFinder) down() *Incident {
 		return nil
 	}
 	silence := slices.Max(lists.Map(nodes, facts{x.c}.Silence))
-	in.Text = x.nodesText(nodes, " has", " have") + " been silent for " + AgeText(silence.Seconds())
+	whose := roles.whosePrimary(nodes)
+	in.Text = whose + x.nodesText(nodes, " has", " have") + " been unreachable for " + AgeText(silence.Seconds())
 	if !slices.ContainsFunc(nodes, func(h string) bool { return !x.c.Contact(h).Ended }) {
-		in.Text = "marsd is stopped on " + x.nodesText(nodes, "", "")
+		in.Text = "marsd is stopped on " + whose + x.nodesText(nodes, "", "")
 	}
 	first := x.c.checkConnection(x.c.Node, nodes[0])
 	in.Command = first.command
@@ -48,18 +49,19 @@ func (x incidentFinder) down() *Incident {
 	if in.on != x.c.Node {
 		in.on = strings.Join(lists.Filter(nodes, func(h string) bool { return x.c.checkConnection(x.c.Node, h).command == in.Command }), ", ")
 	}
-	if roles.count == 0 {
+	if len(roles.down) == 0 {
 		in.Effect = x.effectWithoutRoles(in)
 		return in
 	}
-	in.Text += ": " + wording.Count(roles.count, "resource is", "resources are") + " not served"
+	in.Text = subject(roles.down, " is", " are") + " down: " + in.Text
 	in.Level = max(severityOf(in.Level), roles.worst).String()
 	effects := roles.exceptions()
 	if len(roles.manual) > 0 {
 		in.Loss = roles.lossText(silence)
 		effects = slices.Insert(effects, 0, x.adviseFailover(in))
-	} else if len(roles.automatic) == roles.count {
+	} else if len(roles.automatic) == len(roles.down) {
 		in.Command, in.on = "marsadm status --watch", ""
+		effects = append(effects, "watch for the new primary in the column RUNS ON")
 	}
 	in.Effect = strings.Join(effects, "; ")
 	return in
@@ -84,17 +86,17 @@ func (x incidentFinder) adviseFailover(in *Incident) string {
 	word := x.nodesWord(in.Nodes)
 	failover := "marsadm failover --from " + word
 	heard := len(lists.Filter(x.Nodes, func(n NodeSummary) bool { return n.State == "alive" }))
-	check := "if only the network has failed, " + word + " still serves: check that first"
+	check := "if only the network has failed, " + word + " is still serving, so check that first"
 	switch {
 	case !slices.ContainsFunc(in.Nodes, func(h string) bool { return !x.c.Contact(h).Ended }):
 		check = "to lose nothing, start marsd there instead"
 	case !slices.ContainsFunc(in.Nodes, func(h string) bool { return !x.c.checkConnection(x.c.Node, h).refused }):
-		check = "connections are refused: rule out a firewall, or start marsd instead"
+		check = "connections are refused, so rule out a firewall, or start marsd instead"
 	case heard == 1 && len(in.Nodes) > 1 && x.label(in.Nodes) == "":
-		in.Text = x.c.Node + " hears no other node, and may be cut off itself"
-		return "the other nodes can still serve. Only if they are dead: " + failover
+		in.Text = x.c.Node + " reaches no other node, and may be cut off itself"
+		return "the other nodes may still be serving. Only if they are down: " + failover
 	case heard < len(in.Nodes):
-		check = x.c.Node + " is in the minority, and may be cut off itself: check first that " + word + " is dead"
+		check = x.c.Node + " is in the minority, and may be cut off itself, so check first that " + word + " is down"
 	}
 	in.Command, in.on = failover, ""
 	return check
@@ -114,7 +116,7 @@ func (x incidentFinder) effectWithoutRoles(in *Incident) string {
 			copies++
 		}
 		if slices.Contains(nodes, x.homeOf(r)) {
-			failback = ". After the return: marsadm failback " + x.nodesWord(nodes)
+			failback = ". After the recovery: marsadm failback " + x.nodesWord(nodes)
 		}
 	}
 	effects := []string{"no resource has a copy there"}
@@ -138,12 +140,12 @@ func (x incidentFinder) fateOfLogs(nodes []string) string {
 			}
 		}
 	}
-	return "no logs are kept for it, so it can need a sync"
+	return "no logs are kept for it, so it may need a resync"
 }
 
 // lostRoles sorts the resources of silent primaries by the way in which they get a new one.
 type lostRoles struct {
-	count                                int
+	down                                 []string // all of them
 	worst                                Severity
 	manual, automatic, blocked, stranded []string
 
@@ -160,7 +162,7 @@ func (x incidentFinder) lostRoles(nodes []string) (l lostRoles) {
 		if len(runningPrimaries(r)) > 0 || slices.Contains(x.LastCopies[x.c.Node], r.Resource) {
 			continue
 		}
-		l.count++
+		l.down = append(l.down, r.Resource)
 		l.worst = max(l.worst, r.Severity())
 		c := x.c.about(r.Resource, x.c.Node)
 		running := lists.Map(lists.Filter(r.Members, func(m MemberSummary) bool { return !m.Silent }),
@@ -178,6 +180,17 @@ func (x incidentFinder) lostRoles(nodes []string) (l lostRoles) {
 		}
 	}
 	return l
+}
+
+// whosePrimary returns the words that introduce a single unreachable node as the primary of the resources that are down.
+func (l *lostRoles) whosePrimary(nodes []string) string {
+	switch {
+	case len(nodes) > 1 || len(l.down) == 0:
+		return ""
+	case len(l.down) == 1:
+		return "its primary "
+	}
+	return "their primary "
 }
 
 // addLoss adds the log that the best copy of a resource is known to lack.
@@ -210,7 +223,7 @@ func (l *lostRoles) lossText(silence time.Duration) string {
 // exceptions describes the resources that need no failover command, or for which it is not enough.
 func (l *lostRoles) exceptions() (list []string) {
 	if len(l.automatic) > 0 {
-		list = append(list, subject(l.automatic, " fails over by itself", " fail over by themselves"))
+		list = append(list, subject(l.automatic, " fails over automatically", " fail over automatically"))
 	}
 	if len(l.blocked) > 0 {
 		list = append(list, subject(l.blocked, " lacks", " lack")+" a standby or a quorum: see marsadm status "+l.blocked[0])

@@ -54,7 +54,7 @@ func (x incidentFinder) returned() *Incident {
 		}
 		return x.lacksOnly(p, f.nodes) && p.within(slices.Concat(f.split, f.disputed))
 	})
-	in.Text = x.nodesText(f.nodes, " is", " are") + " back: " + wording.Count(f.roles, "role", "roles") + " can return"
+	in.Text = x.nodesText(f.nodes, " is", " are") + " back: " + wording.Count(f.roles, "resource", "resources") + " can fail back"
 	in.Command = "marsadm failback " + x.nodesWord(f.nodes)
 	if len(f.split) > 0 {
 		in.Text += ", and " + wording.Count(len(f.split), "resource has", "resources have") + " a split brain"
@@ -65,7 +65,7 @@ func (x incidentFinder) returned() *Incident {
 	}
 	switch {
 	case len(f.disputed) > 0:
-		in.Effect = "before you add --force, end the split brain of " + wording.Names(f.disputed, maxNamed) + " by its own action"
+		in.Effect = "before you add --force, resolve the split brain of " + wording.Names(f.disputed, maxNamed) + " with its own action"
 	case f.lost > 0:
 		in.Command += " --force"
 	}
@@ -110,7 +110,7 @@ func (x incidentFinder) drained() *Incident {
 	}
 	if left := len(x.designatedOn(nodes...)); left > 0 {
 		in.Text += ", but still primary of " + wording.Count(left, "resource", "resources")
-		in.Effect, in.Command = "repeat the drain before you switch off, or end it: "+in.Command, "marsadm drain "+x.nodesWord(nodes)
+		in.Effect, in.Command = "repeat the drain before you switch off, or cancel it: "+in.Command, "marsadm drain "+x.nodesWord(nodes)
 	}
 	return in
 }

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"mars/cluster/internal/finding"
+	"mars/cluster/internal/model/pool"
 	"mars/cluster/internal/model/trust"
 	"mars/internal/sys/lists"
 )
@@ -129,7 +131,7 @@ func (c safetyCheck) runsFact(r ResourceSummary) Fact {
 	case p == "":
 		return fact(FactNone, "no node", "no primary is designated")
 	case c.Silent(p) && !c.Contact(p).Ended:
-		return unknownFact("the primary " + p + " does not answer")
+		return unknownFact("the primary " + p + " is unreachable")
 	default:
 		return fact(FactRisk, "no node", "the designated primary "+p+" does not serve the resource")
 	}
@@ -139,7 +141,7 @@ func copiesFact(copies *CopiesReport, wanted int) Fact {
 	if len(copies.Replicas) == 0 {
 		return fact(FactRisk, "none", "no member has a copy that can be primary")
 	}
-	states := lists.Map(copies.Replicas, func(x CopyReport) string { return x.Host + ": " + x.State })
+	states := lists.Map(copies.Replicas, func(x CopyReport) string { return x.Host + ": " + finding.CopyStateText(pool.CopyState(x.State)) })
 	f := fact(FactGood, fmt.Sprintf("%d of %d", copies.Sound, wanted), strings.Join(states, ", "))
 	if copies.Sound < wanted {
 		f.State = FactRisk

@@ -45,7 +45,7 @@ func (c safetyCheck) loss(r ResourceSummary, copies *CopiesReport) possibleLoss 
 	case someAreSilent:
 		return c.silentLoss(primary, copies)
 	}
-	return possibleLoss{Fact: fact(FactRisk, noStandby, "no other member has a sound copy that can take over")}
+	return possibleLoss{Fact: fact(FactRisk, noStandby, "no other member has a healthy copy that can be promoted")}
 }
 
 // lossByPrimary returns the loss if the state of the primary decides it, whatever logs the other copies have.
@@ -57,7 +57,7 @@ func (c safetyCheck) lossByPrimary(r ResourceSummary, p string) (Fact, bool) {
 	case len(r.Members) == 1 && !slices.ContainsFunc(r.Archives, func(a ArchiveReport) bool { return a.NewestAge != nil }):
 		return fact(FactRisk, "all data", p+" has the only copy, and no archive is known"), true
 	case c.Silent(p):
-		return unknownFact(p + " does not answer, and may have written since the last contact"), true
+		return unknownFact(p + " is unreachable, and may have written since the last contact"), true
 	case slices.ContainsFunc(running, func(h string) bool { return h != p }), len(running) == 0 && c.Designated() != "":
 		return unknownFact(p + " is designated, but is not primary, or not the only one"), true
 	case c.is(schema.HasEmergency, p):
@@ -88,11 +88,11 @@ func (c safetyCheck) emergencyLoss(r ResourceSummary, primary string) Fact {
 func (c safetyCheck) silentLoss(primary string, copies *CopiesReport) possibleLoss {
 	best, _ := c.bestStandby(primary, copies, pool.Silent)
 	if best.lacks == 0 {
-		return possibleLoss{Fact: fact(FactUnknown, noStandby, "no member that answers has a copy that can take over")}
+		return possibleLoss{Fact: fact(FactUnknown, noStandby, "no reachable member has a copy that can be promoted")}
 	}
 	f := c.lossAt(best, primary)
 	f.State = FactUnknown
-	f.Detail += ", and no other copy can take over"
+	f.Detail += ", and no other copy can be promoted"
 	return possibleLoss{Fact: f, silentBytes: best.lacks}
 }
 
@@ -146,7 +146,7 @@ func (c safetyCheck) standby(host string) standby {
 
 // lossAt describes the loss of a failover to s. It is a risk beyond the limits of check, and if s cannot fetch.
 func (c safetyCheck) lossAt(s standby, primary string) Fact {
-	f := Fact{FactGood, "none known", s.host + " has all writes of " + primary + " that are known here; newer ones can be on their way",
+	f := Fact{FactGood, "none known", s.host + " has all writes of " + primary + " that are known here; newer ones may be in transit",
 		new(0.0)}
 	if s.lacks > 0 {
 		f = fact(FactGood, SizeText(s.lacks), "the best copy, on "+s.host+", lacks "+SizeText(s.lacks)+" of the log of "+primary)
@@ -164,7 +164,7 @@ func (c safetyCheck) lossAt(s standby, primary string) Fact {
 		}
 	}
 	if o := c.Context.obstacleOf(primary, s.host); o.text != "" {
-		f.State, f.Detail = FactRisk, f.Detail+". Each write adds to the loss: "+o.text
+		f.State, f.Detail = FactRisk, f.Detail+". The data at risk grow with each write, because "+o.text
 	}
 	return f
 }

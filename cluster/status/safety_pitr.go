@@ -13,18 +13,18 @@ import (
 // pitrFact tells the oldest moment that can be restored. The past on a silent member and an archive with an error do not count.
 // Neither does a writable snapshot, whose content can have changed.
 func (c safetyCheck) pitrFact(r ResourceSummary) Fact {
-	f := fact(FactNone, "none", "no retention, snapshot or archive has an earlier moment")
+	f := fact(FactNone, "none", "no retention, snapshot or archive has a recovery point")
 	offer := func(age *float64, reachable bool, source string) {
 		switch {
 		case age == nil:
 		case reachable && (f.Seconds == nil || *age > *f.Seconds):
-			f = Fact{FactGood, wording.RoughSpan(*age), "the oldest moment is in " + source, age}
+			f = Fact{FactGood, wording.RoughSpan(*age), "the oldest recovery point is in " + source, age}
 		case f.Seconds == nil:
 			f = unknownFact("the state of " + source + " is unknown")
 		}
 	}
 	for _, t := range r.Timelines {
-		offer(t.OldestAge, !c.Silent(t.Host), "the past on "+t.Host)
+		offer(t.OldestAge, !c.Silent(t.Host), "the recovery window on "+t.Host)
 	}
 	for _, s := range r.Snapshots {
 		if s.EndCause == "" && !s.Temporary && !s.Writable {
@@ -43,7 +43,7 @@ func (c safetyCheck) pitrFact(r ResourceSummary) Fact {
 
 // verifyFact tells when all copies were last proven equal.
 func verifyFact(r *verifyreport.Report) Fact {
-	f := fact(FactNone, "never", "no verify has proven the copies equal")
+	f := fact(FactNone, "never", "no scrub has proven the copies equal")
 	if r == nil {
 		return f
 	}
@@ -67,7 +67,7 @@ func verifyFact(r *verifyreport.Report) Fact {
 		f = fact(FactNone, fmt.Sprintf("%d of %d", all-len(unproven), all), "never proven equal: "+strings.Join(unproven, ", "))
 	}
 	if slices.ContainsFunc(r.Copies, func(x verifyreport.Copy) bool { return x.Overdue }) {
-		f.State, f.Detail = FactRisk, f.Detail+". The scheduled verify is overdue"
+		f.State, f.Detail = FactRisk, f.Detail+". The scheduled scrub is overdue"
 	}
 	return f
 }
@@ -77,10 +77,10 @@ func archiveFact(r ResourceSummary, problems []Finding) Fact {
 	if len(r.Archives) == 0 {
 		return fact(FactNone, "none", "no member has reported an archive or a backup")
 	}
-	f := fact(FactRisk, "empty", "the archive has no moment yet")
+	f := fact(FactRisk, "empty", "the archive has no recovery point yet")
 	for _, a := range r.Archives {
 		if age := a.NewestAge; age != nil && (f.Seconds == nil || *age < *f.Seconds) {
-			f = Fact{FactGood, wording.RoughSpan(*age) + " old", "the newest moment is in " + a.Target + ", stored by " + a.Host, age}
+			f = Fact{FactGood, wording.RoughSpan(*age) + " old", "the newest recovery point is in " + a.Target + ", stored by " + a.Host, age}
 		}
 	}
 	unsound := func(a ArchiveReport) bool { return a.Problem != "" && !finding.IsRetired(a, r.Archives) }

@@ -372,7 +372,7 @@ func (p ProgressReport) Progress() float64 {
 // SnapshotLines returns the last rehearsal of the resource, and the snapshots, the past and the archives of each member in words.
 func (r ResourceSummary) SnapshotLines() (lines []string) {
 	if len(r.Rehearsals) > 0 {
-		lines = append(lines, "last rehearsed: "+r.Rehearsals[0].String())
+		lines = append(lines, "last failover test: "+r.Rehearsals[0].String())
 	}
 	for _, m := range r.Members {
 		count, used := 0, int64(0)
@@ -386,7 +386,7 @@ func (r ResourceSummary) SnapshotLines() (lines []string) {
 		}
 	}
 	for _, t := range r.Timelines {
-		lines = append(lines, "past: "+t.String())
+		lines = append(lines, "recovery window: "+t.String())
 	}
 	return append(lines, lists.Map(r.Archives, ArchiveReport.String)...)
 }

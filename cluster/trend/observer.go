@@ -46,7 +46,7 @@ var conditionKinds = map[string]struct {
 
 // endTexts are the texts of events that end a condition; %s is the host.
 var endTexts = map[Kind]string{CaughtUp: "%s caught up", PeerReturned: "%s is back",
-	EmergencyEnded: "emergency mode on %s ended", SyncBegun: "full sync of %s began", SyncEnded: "full sync of %s ended"}
+	EmergencyEnded: "emergency mode on %s ended", SyncBegun: "%s began to sync", SyncEnded: "%s finished syncing"}
 
 // confirmAfter is how long a condition has to last before it becomes an event.
 const confirmAfter = 2 * pollInterval
@@ -148,10 +148,12 @@ func (o *observer) role(r *status.Report, now time.Time) []Event {
 	case primary == "":
 		e.Text = "no node is primary"
 	case len(primaries) > 1:
-		e.Text = primary + " are primary"
+		e.Text = strings.Join(primaries, " and ") + " are primary"
 	}
-	if before != "" {
-		e.Text += ", before: " + before
+	if i := slices.Index(primaries, before); i >= 0 && len(primaries) == 2 {
+		e.Text = fmt.Sprintf("forced failover from %s to %s; %[1]s is not demoted yet", before, primaries[1-i])
+	} else if before != "" {
+		e.Text += " (previously " + strings.ReplaceAll(before, " ", " and ") + ")"
 	}
 	return []Event{e}
 }

@@ -13,22 +13,32 @@ import (
 
 // AbsenceConditions is the part of status.Conditions about members that get the changed blocks in the place of logs.
 var AbsenceConditions = []Row{
-	{"copy-given-up", Info, "", "marsd has given up the copy of {res} on {member}",
-		"no logs are kept for it. If it returns, it can need a sync", "", ""},
-	{"copy-holds-logs", Warning, "", "{keeper} runs a version before 0.5, and keeps logs of {res} for the given-up copy on {member}",
-		"its space for logs can run out. Upgrade it, or remove that copy", "marsadm leave-resource {res} --host {member} --force", "{on}"},
-	{"copy-sync-refused", Critical, "", "marsd does not sync the outdated copy of {res} on {member}, because that could lose data",
-		"it gets no new data. If it only lacks space for its kept state, free some, and marsd tries again",
+	{"copy-given-up", Info, "", "the members keep no more logs for the copy on {member}",
+		"that copy may need a resync when it rejoins",
+		"", ""},
+	{"copy-holds-logs", Warning, "",
+		"{keeper} runs a version before 0.5, and still keeps logs for the copy on {member}, unlike the newer members",
+		"{keeper} can run out of space for logs. Upgrade it, or remove that copy with the action",
+		"marsadm leave-resource {res} --host {member} --force", "{on}"},
+	{"copy-sync-refused", Critical, "",
+		"the copy on {member} needs a resync, but marsd does not start one, because that could lose data",
+		"{member} gets no new data. If it only lacks space for its pre-resync snapshot, free some, and marsd tries " +
+			"again. The action starts the resync anyway",
 		"marsadm invalidate {res}", "{member}"},
-	{"copy-outdated", Critical, "", "the copy of {res} on {member} was given up, and the logs that it needs are deleted",
-		"it gets no new data until it has copied the changed blocks. With set-auto-resync or --replace-after, marsd runs the action, " +
-			"unless the copy is held back or that could lose data",
+	{"copy-outdated", Critical, "",
+		"the copy on {member} needs a resync, because the logs that it lacks have been deleted",
+		"{member} gets no new data until it has copied the changed blocks. " +
+			"With set-auto-resync or --replace-after, marsd runs the action itself, unless the copy is held back or the " +
+			"resync could lose data",
 		"marsadm invalidate {res}", "{member}"},
-	{"kept-state-full", Critical, "", "{member} has paused its automatic sync of {res}, because its kept state cannot grow: {cause}",
-		"the sync continues when you free space there. The action continues it now, and can end the snapshots and the kept state",
+	{"kept-state-full", Critical, "",
+		"{member} has paused its automatic resync, because its pre-resync snapshot cannot grow: {cause}",
+		"the resync continues when you free space on {member}. " +
+			"The action continues it now, which can destroy the snapshots there, including the pre-resync snapshot",
 		"marsadm resume-sync {res}", "{member}"},
-	{"shorter-by-sync", Info, "", "{member} has {log} of log to fetch, but a sync would copy only about {changed}",
-		"the action skips that log. Until its sync has ended, {member} can take over only with its kept state, and its past gets a gap",
+	{"shorter-by-sync", Info, "", "{member} has {log} of log to fetch, but a resync would copy only about {changed}",
+		"the action skips that log, which leaves a gap in the recovery window of {member}. " +
+			"Until the resync has finished, {member} can be promoted only with its pre-resync snapshot",
 		"marsadm invalidate {res} --skip-log", "{member}"},
 }
 

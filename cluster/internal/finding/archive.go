@@ -17,20 +17,25 @@ import (
 // ArchiveConditions is the part of status.Conditions about archives and backups.
 var ArchiveConditions = []Row{
 	{"archive-behind", Warning, "", "the archive of {member} in {target} {lacks}: {cause}",
-		"later writes are lost if all members are. Clients and replication are not affected. The archive catches up by itself, " +
-			"without a gap as long as the retention of {member} has the writes",
+		"newer writes are not in the archive, and are lost if all copies fail. " +
+			"Clients and replication are not affected. The archive catches up by itself, without a gap as long as the " +
+			"recovery window of {member} has the writes",
 		"marsadm archive wait {res}", "{member}"},
 	{"archive-failing", Warning, "", "{member} cannot maintain its archive in {target}: {cause}",
-		"new writes may not reach it, locks may end, and old moments may stay", "marsadm archive wait {res}", "{member}"},
+		"new writes may not be archived, object locks may expire, and expired recovery points may not be deleted",
+		"marsadm archive wait {res}", "{member}"},
 	{"archive-gap", Warning, "", "the archive of {member} in {target} has a gap: {cause}",
-		"the moments before and after it can be restored. A longer retention on {member} bridges longer outages. " +
-			"This warning ends after a day, or when you repeat set-archive",
+		"you can restore points in time before and after the gap. " +
+			"A longer retention on {member} bridges longer outages. " +
+			"This warning clears after a day, or when you repeat set-archive",
 		"marsadm timeline {res}", "{member}"},
-	{"backup-damaged", Warning, "", "the last backup of {member} in {target} is not sound: {cause}",
-		"its restore can fail, or give wrong blocks. The next backup, with the usual key and credentials, stores these blocks again",
+	{"backup-damaged", Warning, "", "the last backup of {member} in {target} is not intact: {cause}",
+		"a restore from it can fail, or return wrong blocks. " +
+			"The next backup, with the usual key and credentials, stores these blocks again",
 		"marsadm backup {res} {target}", "{member}"},
 	{"backup-old", Warning, "", "the last backup of {member} in {target} is older than its --max-age of {cause}",
-		"later writes are lost if all members are", "marsadm backup {res} {target}", "{member}"},
+		"newer writes are in no backup there, and are lost if all copies fail",
+		"marsadm backup {res} {target}", "{member}"},
 }
 
 // ArchiveReport is a continuous archive, or the last backup of a member in a target. Ages are null while the target has no moment.
@@ -62,7 +67,7 @@ func Archives(c *View, hosts ...string) (list []ArchiveReport) {
 				link = schema.BackedUp.Of(c.Res, host)
 			}
 			if at, err := logfile.ParsePosition(s.At); backup && err == nil && verifystate.CheckRecoveryWindow(c.Tree, c.Res, host, at) != nil {
-				s.Problem = cmp.Or(s.Problem, "verify has found the copy of "+host+" different")
+				s.Problem = cmp.Or(s.Problem, "a scrub has found that the copy of "+host+" differs")
 			}
 			if s.LostBytes > 0 && s.Problem == "" {
 				s.Problem = archivestate.LacksSectors
@@ -94,7 +99,7 @@ func Archives(c *View, hosts ...string) (list []ArchiveReport) {
 func ArchivePolicyText(keep time.Duration, daily int) string {
 	text := "every write of " + input.FormatSpan(keep)
 	if daily > 0 {
-		text += fmt.Sprintf(", and a moment of each of %d days", daily)
+		text += fmt.Sprintf(", and a daily recovery point for %d days", daily)
 	}
 	return text
 }
@@ -106,7 +111,7 @@ func (r ArchiveReport) String() string {
 	case r.NewestAge == nil && r.Keep == 0:
 		return "last backup: " + place + "none can be restored"
 	case r.NewestAge == nil:
-		return "archive: " + place + "no moment yet"
+		return "archive: " + place + "no recovery point yet"
 	case r.Keep == 0:
 		return "last backup: " + place + wording.SpanText(*r.NewestAge) + " ago"
 	}
@@ -115,7 +120,7 @@ func (r ArchiveReport) String() string {
 		text = text[:len(text)-len("now")] + wording.SpanText(*r.NewestAge) + " ago"
 	}
 	if *r.OldestAge > *r.ExactAge+1 {
-		text += ", oldest moment " + wording.SpanText(*r.OldestAge) + " ago"
+		text += ", oldest recovery point " + wording.SpanText(*r.OldestAge) + " ago"
 	}
 	return text
 }
@@ -134,15 +139,15 @@ func FindArchives(x *Finder, reports []ArchiveReport) {
 		}
 		cause := r.Problem
 		if x.Silent(r.Host) {
-			cause = r.Host + " does not answer"
+			cause = r.Host + " is unreachable"
 		}
 		switch limit := archiveBehindAfter + r.Interval + schema.ReplayDelay.Of(x.Res, r.Host).Get(x.Tree); {
 		case r.Keep == 0:
 			findBackup(x, r, reports)
 		case r.NewestAge == nil && cause != "":
-			add("archive-behind", cause, "has no moment")
+			add("archive-behind", cause, "has no recovery point")
 		case r.NewestAge == nil && x.Age(x.Stamp(schema.Archived.Of(x.Res, r.Host).Path)) > firstImageLimit:
-			add("archive-behind", "its first image takes more than a day", "has no moment")
+			add("archive-behind", "its first image takes more than a day", "has no recovery point")
 		case r.NewestAge != nil && *r.NewestAge > float64(limit):
 			add("archive-behind", cmp.Or(cause, "the member lags, or the upload is slower than the writes"), "ends "+wording.RoughSpan(*r.NewestAge)+" ago")
 		case x.Silent(r.Host):

@@ -36,8 +36,8 @@ func ReviseFailoverAdvice(x *Finder, r *FailoverReport) {
 			}
 		case "device-stale":
 			if rejoin.Deposed(x.Tree, x.Res, f.About) && !schema.OpenOrder.Of(x.Res, f.About).Exists(x.Tree) {
-				f.Problem = "the device on " + f.About + " is stale: " + r.Holder + " has taken over"
-				f.Effect = "each request fails. Stop its users, and start the application on " + r.Holder + ". The rejoin does not wait for that"
+				f.Problem = "the device on " + f.About + " is stale: the resource has failed over to " + r.Holder
+				f.Effect = "each request fails. Stop the application there, and start it on " + r.Holder + ". The rejoin does not wait for that"
 			}
 		}
 	}
@@ -48,20 +48,21 @@ func ReviseFailoverAdvice(x *Finder, r *FailoverReport) {
 func failoverAdvice(x *Finder, r *FailoverReport) string {
 	switch {
 	case !x.Silent(r.Holder):
-		return r.Holder + " holds the role record"
+		return r.Holder + " holds the primary role according to the voters"
 	case r.Ready:
-		return fmt.Sprintf("%s takes over by itself after %s, or after a minute if marsd was stopped in order. To do it now, on %s: marsadm failover %s",
+		return fmt.Sprintf("%s is promoted automatically after %s, or after a minute if marsd was stopped cleanly. "+
+			"To fail over now, on %s: marsadm failover %s",
 			strings.Join(r.Standbys, " or "), r.afterText(), r.Standbys[0], x.Res)
 	case !auto.QuorumOf(x.Tree, x.Silent).Exists:
-		return "no member can take over without a quorum of the voters"
+		return "no member can be promoted without a quorum of the voters"
 	case len(r.Standbys) > 0:
-		return fmt.Sprintf("%s. If %s stays dead, take over on %s: marsadm failover %s", r.Obstacle, r.Holder, r.Standbys[0], x.Res)
+		return fmt.Sprintf("%s. If %s stays down, fail over on %s: marsadm failover %s", r.Obstacle, r.Holder, r.Standbys[0], x.Res)
 	}
 	if hint := auto.StandbyHint(x.Tree, x.Res, auto.Record(x.Tree, x.Res, x.Members)); hint != "" {
-		return fmt.Sprintf("%s. Otherwise switch %s off, and accept a loss without a bound: marsadm failover --force %s", hint, r.Holder, x.Res)
+		return fmt.Sprintf("%s. Otherwise switch %s off, and accept an unbounded loss: marsadm failover --force %s", hint, r.Holder, x.Res)
 	}
-	return fmt.Sprintf("no member is a standby, so %s can have continued alone. If it stays dead, switch it off, "+
-		"and accept a loss without a bound: marsadm failover --force %s", r.Holder, x.Res)
+	return fmt.Sprintf("no member is a standby, so %s may have continued alone. If it stays down, switch it off, "+
+		"and accept an unbounded loss: marsadm failover --force %s", r.Holder, x.Res)
 }
 
 // FindRejoins reports the losers of a split brain if all of them rejoin without a command.

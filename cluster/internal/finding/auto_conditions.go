@@ -12,22 +12,36 @@ import (
 // AutoFailoverConditions is the part of status.Conditions about automatic failover.
 var AutoFailoverConditions = []Row{
 	{"no-quorum", Critical, "", "{host} sees no quorum of the voters: {cause}",
-		"resources with automatic failover cannot change their primary, and their applications wait if a standby fails or marsd restarts. " +
-			"If these voters are lost for good, switch them off, then: marsadm set-voters --force none", "{command}", "{at}"},
+		"resources with automatic failover cannot change their primary, and their applications wait if a standby " +
+			"fails or marsd restarts{look}. If these voters are lost for good, switch them off, then: marsadm " +
+			"set-voters --force none",
+		"{command}", "{at}"},
 	{"voter-missing", Warning, "", "the voter {member} is missing: {cause}",
-		"a further failure can end the quorum. If it is lost for good, name another node with marsadm set-voters", "{command}", "{member}"},
+		"one more failure can cost the quorum{look}. If {member} is lost for good, name another node with marsadm " +
+			"set-voters",
+		"{command}", "{member}"},
 	{"voter-removed", Warning, "", "the voter {former} has left the cluster",
-		"a further failure can end the quorum. {hint}", "{command}", "{on}"},
-	{"fenced", Critical, "", "the primary {member} is fenced: it reaches neither all its standbys nor the voters",
-		"its requests wait, because a standby can have taken over. Restore the contact with one of the two", "{command}", "{at}"},
-	{"no-standby", Warning, "", "no member may take over by itself: {cause}", "nothing fails over{alone}", "{command}", "{host}"},
-	{"failover-paused", Warning, "", "marsd has paused automatic failover after three takeovers within an hour",
-		"nothing fails over. Before the action, remove the cause that marsadm history {res} shows", "marsadm set-auto-failover {res} on", "{host}"},
-	{"failed-over", Info, "", "{age} ago {event}", "{saved}", "", ""},
-	{"user-missing", Info, "", "the device had a user before {member} took over, and has none now",
-		"a takeover starts an application only if that follows the role. Otherwise start it on {member}", "", ""},
-	{"split-brain-rejoins", Warning, "", "{member} has writes that an automatic takeover has lost",
-		"marsd saves them, and rejoins {primary} without a command", "marsadm view --watch {res}", "{member}"},
+		"one more failure can cost the quorum. {hint}",
+		"{command}", "{on}"},
+	{"fenced", Critical, "",
+		"the primary {member} is fenced, because it reaches neither all its standbys nor the voters",
+		"its requests wait, because a standby may have been promoted. " +
+			"Restore its connection to the standbys or to the voters{look}",
+		"{command}", "{at}"},
+	{"no-standby", Warning, "", "automatic failover is not possible: {cause}",
+		"if the primary fails, the resource stays down until you fail over by hand{alone}",
+		"{command}", "{host}"},
+	{"failover-paused", Warning, "", "marsd has paused automatic failover after three failovers within an hour",
+		"if the primary fails, the resource stays down until you fail over by hand. " +
+			"Before the action, remove the cause that marsadm history {res} shows",
+		"marsadm set-auto-failover {res} on", "{host}"},
+	{"failed-over", Info, "", "{age} ago the resource {event}", "{saved}", "", ""},
+	{"user-missing", Info, "", "the device was in use before the failover to {member}, and is unused now",
+		"a failover starts only an application that follows the primary role. Start any other one on {member}",
+		"", ""},
+	{"split-brain-rejoins", Warning, "", "{member} has writes that were lost in an automatic failover",
+		"marsd saves them, and {member} rejoins {primary} without a command. Watch for the split brain to clear",
+		"marsadm view --watch {res}", "{member}"},
 }
 
 // IsAboutAutoFailover reports whether a condition is about automatic failover.
@@ -52,7 +66,8 @@ func FindAutoFailover(x *Finder, r *FailoverReport) {
 			at = standbys[i]
 		}
 		x.Findings = slices.DeleteFunc(x.Findings, func(f Finding) bool { return f.Name == "device-hangs" }) // an effect
-		x.Add("fenced", schema.FailoverState.Of(x.Res, r.Holder).Path, "member", r.Holder, "command", revive(x, at), "at", at)
+		x.Add("fenced", schema.FailoverState.Of(x.Res, r.Holder).Path, "member", r.Holder, "command", revive(x, at), "at", at,
+			"look", journalHint(x, at))
 	case r.Holder != "" && !x.Silent(r.Holder) && len(r.Standbys) == 0 && set.Enabled():
 		findNoStandby(x, r, set)
 	case !r.Ready && set.Switch == schema.FailoverOn:
@@ -67,7 +82,7 @@ func FindAutoFailover(x *Finder, r *FailoverReport) {
 func findNoStandby(x *Finder, r *FailoverReport, set schema.FailoverSettings) {
 	limits, alone := auto.Limits(x.Tree, x.Res), ""
 	if limits.Sync > 0 && limits.MinCopies < 2 {
-		alone = ", and mode sync continues alone: flushed writes can be only on " + r.Holder
+		alone = ". " + r.Holder + " continues without synchronous replication, so flushed writes may exist only there"
 	}
 	command, change := "marsadm view --watch "+string(x.Res), fmt.Sprintf("marsadm set-auto-failover %s %s", x.Res, set.Switch)
 	switch {
@@ -77,8 +92,10 @@ func findNoStandby(x *Finder, r *FailoverReport, set schema.FailoverSettings) {
 		alone += ". Run on another node: marsadm join-resource " + string(x.Res) + " DISK"
 	case len(set.To) > 0 && !slices.ContainsFunc(set.To, func(m string) bool { return r.Excluded[m] != "" }):
 		command = change + " --to=all"
+	default:
+		alone += ". Watch for the other members to be reachable and UpToDate"
 	}
-	x.Add("no-standby", schema.FailoverState.Of(x.Res, r.Holder).Path, "member", r.Holder, "cause", r.exclusions(x.Members),
+	x.Add("no-standby", schema.FailoverState.Of(x.Res, r.Holder).Path, "member", r.Holder, "cause", r.exclusions(x.View, x.Members),
 		"alone", alone, "command", command, "host", x.OrderingHost(x.Host, x.Members))
 }
 
@@ -90,7 +107,8 @@ func findUndecidable(x *Finder, r *FailoverReport) {
 	unrecorded := r.Holder == "" && x.Is(schema.IsPrimary, primary) && x.Age(lastChange) > policyGrace
 	undecidable := r.Obstacle == r.prospect(x.View).Obstacle
 	if (unrecorded || undecidable) && auto.QuorumOf(x.Tree, x.Silent).Settled {
-		x.Add("no-standby", schema.Voters.Path, "member", primary, "cause", r.Obstacle, "alone", "", "command", revive(x, x.Host))
+		x.Add("no-standby", schema.Voters.Path, "member", primary, "cause", r.Obstacle, "alone", journalHint(x, x.Host),
+			"command", revive(x, x.Host))
 	}
 }
 

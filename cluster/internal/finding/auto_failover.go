@@ -49,18 +49,18 @@ func recentFailovers(v *View, record schema.RoleRecord, members []string) []Take
 }
 
 var causeTexts = map[schema.TakeoverCause]string{
-	schema.CauseSilence: "which was silent", schema.CauseDisk: "whose disk had failed", schema.CauseLog: "whose log had failed",
+	schema.CauseSilence: "was unreachable", schema.CauseDisk: "had a disk failure", schema.CauseLog: "had a log failure",
 }
 
-// Event tells the cause and the bound of the loss.
+// Event tells the cause and the upper limit of the data loss. The subject of the text is the resource.
 func (t TakeoverReport) Event() string {
-	return fmt.Sprintf("%s took over from %s, %s, and lost %s",
-		t.To, t.From, cmp.Or(causeTexts[schema.TakeoverCause(t.Cause)], "which had failed"), lossText(t.MaxLoss))
+	cause := cmp.Or(causeTexts[schema.TakeoverCause(t.Cause)], "had failed")
+	return fmt.Sprintf("failed over from %s to %s because %s %s, and lost %s", t.From, t.To, t.From, cause, lossText(t.MaxLoss))
 }
 
 // String adds the age and the saved writes to Event.
 func (t TakeoverReport) String() string {
-	return strings.TrimSuffix(wording.RoughSpan(t.Age)+" ago "+t.Event()+"; "+t.savedText(), "; ")
+	return strings.TrimSuffix(wording.RoughSpan(t.Age)+" ago it "+t.Event()+"; "+t.savedText(), "; ")
 }
 
 func (t TakeoverReport) savedText() string {

@@ -42,5 +42,6 @@ func lacksFormerUser(v *View, record schema.RoleRecord) bool {
 
 // MissingUserNote returns the note of status about the resources with UserMissing.
 func MissingUserNote(resources []string) string {
-	return "the device of " + wording.List(resources) + " had a user before the takeover, and has none now: start the application on the new primary"
+	return "the device of " + wording.List(resources) + " was in use before the failover, and is unused now: " +
+		"start the application on the new primary"
 }

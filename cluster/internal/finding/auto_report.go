@@ -106,13 +106,13 @@ func (r *FailoverReport) obstacle(v *View, set schema.FailoverSettings, members 
 	case !set.Enabled():
 		return "automatic failover is being turned off"
 	case r.Holder == "" || v.Designated() == "":
-		return "no member has the role"
+		return "the voters have recorded no primary"
 	case len(r.Standbys) == 0:
-		return "there is no standby (" + r.exclusions(members) + ")"
+		return "there is no standby (" + r.exclusions(v, members) + ")"
 	case set.Switch == schema.FailoverPause:
 		return "automatic failover is paused"
 	case r.awaitsReboot(v):
-		return fmt.Sprintf("%s has stopped in order before its standbys had all flushed writes, so they wait up to %g minutes for it",
+		return fmt.Sprintf("%s was stopped cleanly before its standbys had all flushed writes, so they wait up to %g minutes for it",
 			r.Holder, auto.RebootGrace.Minutes())
 	}
 	return prospect.Obstacle
@@ -123,11 +123,19 @@ func (r *FailoverReport) awaitsReboot(v *View) bool {
 	return !slices.ContainsFunc(r.Standbys, func(m string) bool { return !schema.FailoverState.Of(v.Res, m).Get(v.Tree).AwaitsReboot })
 }
 
-func (r *FailoverReport) exclusions(members []string) string {
+// exclusions tells why the members are no standbys. It names a problem of the voters once, because that concerns all.
+func (r *FailoverReport) exclusions(v *View, members []string) string {
 	var list []string
+	ofVoters := r.prospect(v).Obstacle
 	for _, m := range members {
-		if why := r.Excluded[m]; why != "" {
-			list = append(list, m+": "+why)
+		why := r.Excluded[m]
+		if predicate, aboutMember := strings.CutPrefix(why, "it "); aboutMember {
+			why = m + " " + predicate
+		} else if why != "" && why != ofVoters {
+			why = m + " is excluded, because " + why
+		}
+		if why != "" && !slices.Contains(list, why) {
+			list = append(list, why)
 		}
 	}
 	return cmp.Or(strings.Join(list, "; "), "the resource has no other member")
@@ -156,7 +164,7 @@ func lossText(bound float64) string {
 	if bound == 0 {
 		return "no flushed write"
 	}
-	return fmt.Sprintf("the writes of at most %g s", bound)
+	return fmt.Sprintf("at most %g s of writes", bound)
 }
 
 // recentFailover is how long the last takeover is shown without saved writes.

@@ -54,9 +54,10 @@ func FindVoters(x *Finder, r *VotersReport) {
 	for _, node := range revivable {
 		cause := cmp.Or(auto.VoterOf(x.Tree, node).Problem, "it does not follow the leader of the voters")
 		if x.Silent(node) {
-			cause = "it does not answer"
+			cause = "it is unreachable"
 		}
-		x.Add("voter-missing", schema.Voters.Path, "member", node, "cause", cause, "command", revive(x, node))
+		x.Add("voter-missing", schema.Voters.Path, "member", node, "cause", cause, "command", revive(x, node),
+			"look", journalHint(x, node))
 	}
 	for _, node := range removed {
 		hint := "Add or start a node; then marsadm set-voters replaces the voter"
@@ -80,7 +81,15 @@ func findNoQuorum(x *Finder, r *VotersReport, revivable []string) {
 	if len(revivable) > 0 {
 		at = revivable[0]
 	}
-	x.Add("no-quorum", schema.Voters.Path, "cause", cause, "command", revive(x, at), "at", at)
+	x.Add("no-quorum", schema.Voters.Path, "cause", cause, "command", revive(x, at), "at", at, "look", journalHint(x, at))
+}
+
+// journalHint tells what to look for if revive returns a command that only shows the journal; otherwise it returns "".
+func journalHint(x *Finder, node string) string {
+	if x.Silent(node) {
+		return ""
+	}
+	return ". Look in the journal for failed connections and for errors of the voters"
 }
 
 // revive returns the command that brings a node back, or shows why it takes no part.

@@ -12,12 +12,14 @@ import (
 
 // BadBlockConditions is the part of status.Conditions about ranges that no member could supply.
 var BadBlockConditions = []Row{
-	{"sectors-lost", Critical, "", "{amount} of {res} are lost, because no reachable member can read them: {ranges}",
-		"reads fail there until a client writes them, or an absent member returns with them. The manual page SECTORS shows " +
-			"how to find their files. The action searches for further bad sectors",
+	{"sectors-lost", Critical, "", "{amount} of data are lost, because no reachable member can read them: {ranges}",
+		"reads of these ranges fail until a client overwrites them, or an absent member returns with the data. " +
+			"The manual page SECTORS shows how to find the affected files. " +
+			"The action scrubs the copies for further bad sectors",
 		"marsadm verify {res}", "{host}"},
 	{"copy-lacks-sectors", Warning, "", "the copy of {member} lacks {amount} that no member could supply: {ranges}",
-		"after a failover to {member}, reads can fail there. marsd fetches them while {member} follows a member that has them",
+		"after a failover to {member}, reads of these ranges can fail. " +
+			"marsd fetches them as soon as {member} replicates from a member that has them",
 		"marsadm up {res}", "{member}"},
 }
 

@@ -15,8 +15,10 @@ import (
 
 // DrainConditions is the part of status.Conditions about drained nodes.
 var DrainConditions = []Row{
-	{"drain-overdue", Warning, "", "the drained node {member} has been silent for {age}",
-		"marsd does not replace it. Start it, and run marsadm failback {member}. If it is lost for good, {hint}", "{command}", "{on}"},
+	{"drain-overdue", Warning, "", "the drained node {member} has been unreachable for {age}",
+		"marsd does not replace its copies. Start it, and run marsadm failback {member}. " +
+			"If it is lost for good, {hint}",
+		"{command}", "{on}"},
 }
 
 // MayBeOff reports whether a drain excuses the silence of a node.
@@ -59,7 +61,7 @@ func howToReplace(x *Finder, node string) (hint, command string) {
 	removal := "marsadm leave-cluster --host=" + input.ShellWord(node) + " --force"
 	switch {
 	case anyResource(func(r symlinktree.Resource) bool { return schema.Primary.Of(r).Is(x.Tree, node) }):
-		return "the action first moves its roles", "marsadm failover --from " + input.ShellWord(node)
+		return "the action first fails its resources over", "marsadm failover --from " + input.ShellWord(node)
 	case anyResource(func(r symlinktree.Resource) bool { return pool.IsMember(x.Tree, r, node) }):
 		return "the action replaces its copies in the pools of other nodes", "marsadm evacuate " + input.ShellWord(node) + " --force"
 	case anyResource(func(r symlinktree.Resource) bool { return schema.Disk.Of(r, node).Exists(x.Tree) }):

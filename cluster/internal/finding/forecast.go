@@ -78,7 +78,7 @@ func (f ForecastReport) course() string {
 }
 
 func (f ForecastReport) rates() string {
-	text := fmt.Sprintf("%s writes %s/s, and the line carries %s/s", f.Primary, wording.SizeText(f.WriteRate), wording.SizeText(f.LineRate))
+	text := fmt.Sprintf("%s writes %s/s, and the network carries %s/s", f.Primary, wording.SizeText(f.WriteRate), wording.SizeText(f.LineRate))
 	if f.Bottleneck == BottleneckReplay {
 		text += fmt.Sprintf(", while %s replays %s/s", f.Host, wording.SizeText(f.ReplayRate))
 	}

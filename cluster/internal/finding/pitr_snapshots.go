@@ -156,7 +156,7 @@ func FindSnapshots(x *Finder, snapshots []SnapshotReport, drills []RehearsalRepo
 		if len(ended) > 0 {
 			last, others := ended[len(ended)-1], ""
 			if len(ended) > 1 {
-				others = fmt.Sprintf(". Older ones that have ended: %d", len(ended)-1)
+				others = fmt.Sprintf(". Older snapshots that are unusable, too: %d", len(ended)-1)
 			}
 			x.Add("snapshot-ended", schema.Snapshot.Of(x.Res, host, last.Name).Path,
 				"member", host, "name", last.Name, "cause", last.Problem, "others", others, "names", input.ShellWords(names...))

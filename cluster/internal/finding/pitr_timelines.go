@@ -48,7 +48,7 @@ func Timelines(c *View, hosts ...string) (list []TimelineReport) {
 	return list
 }
 
-// String returns the timeline in words: "on hostb, every moment of the last 3:00:00, 1.2 GiB".
+// String returns the timeline in words: "on hostb, any point in the last 3:00:00, 1.2 GiB".
 func (r TimelineReport) String() string {
 	return fmt.Sprintf("on %s, %s, %s", r.Host, r.reach(), wording.SizeText(r.UsedBytes))
 }
@@ -59,18 +59,18 @@ func (r TimelineReport) reach() string {
 	case r.ExactAge == nil:
 		return "nothing yet"
 	case !r.Growing:
-		return "moments of the last " + wording.SpanText(*r.OldestAge) + ", now interrupted"
+		return "recovery points of the last " + wording.SpanText(*r.OldestAge) + ", now interrupted"
 	case *r.OldestAge > *r.ExactAge:
-		return fmt.Sprintf("moments of the last %s, without a gap for %s", wording.SpanText(*r.OldestAge), wording.SpanText(*r.ExactAge))
+		return fmt.Sprintf("recovery points of the last %s, without a gap for %s", wording.SpanText(*r.OldestAge), wording.SpanText(*r.ExactAge))
 	}
-	return "every moment of the last " + wording.SpanText(*r.ExactAge)
+	return "any point in the last " + wording.SpanText(*r.ExactAge)
 }
 
 // Wanted returns the retention in words.
 func (r TimelineReport) Wanted() string {
-	text := "every moment of " + input.FormatSpan(time.Duration(r.Keep)*time.Second)
+	text := "any point in the last " + input.FormatSpan(time.Duration(r.Keep)*time.Second)
 	if r.Daily > 0 {
-		text += fmt.Sprintf(", %d daily points", r.Daily)
+		text += fmt.Sprintf(", %d daily recovery points", r.Daily)
 	}
 	if r.MaxSize > 0 {
 		text += ", in at most " + wording.SizeText(r.MaxSize)
@@ -95,7 +95,7 @@ func FindTimelines(x *Finder, timelines []TimelineReport) {
 			name = "snapshot-dir-missing"
 		}
 		x.Add(name, schema.Retained.Of(x.Res, t.Host).Path, "member", t.Host, "cause", t.Problem,
-			"wanted", input.FormatSpan(time.Duration(t.Keep)*time.Second), "range", "it has "+t.reach())
+			"wanted", input.FormatSpan(time.Duration(t.Keep)*time.Second), "range", "the window covers "+t.reach())
 	}
 	for _, host := range x.Members {
 		findUnkeptRestorePoints(x, host)
@@ -103,9 +103,9 @@ func FindTimelines(x *Finder, timelines []TimelineReport) {
 		switch s := link.Get(x.Tree); {
 		case s.Phase == "" || x.Silent(host):
 		case s.Phase == schema.RewindRunning:
-			x.Add("rewind-running", link.Path, "member", host, "does", "rewinds the device", "progress", s.Text)
+			x.Add("rewind-running", link.Path, "member", host, "does", "is rolling the device back", "progress", s.Text)
 		case s.Phase == schema.RewindUndoing:
-			x.Add("rewind-running", link.Path, "member", host, "does", "undoes an interrupted rewind", "progress", s.Text)
+			x.Add("rewind-running", link.Path, "member", host, "does", "is undoing an interrupted rollback", "progress", s.Text)
 		case s.Phase == schema.RewindStuck && !rewindGoesOn(x):
 			x.Add("rewind-stuck", link.Path, "member", host, "cause", s.Text, "primary", cmp.Or(x.Designated(), host))
 		}

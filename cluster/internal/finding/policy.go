@@ -14,31 +14,39 @@ import (
 
 // PolicyConditions is the part of status.Conditions about wishes, and settings that have ended with their member.
 var PolicyConditions = []Row{
-	{"retention-unmet", Warning, "", "no member keeps the wished past of {wish}: {cause}",
-		"new moments cannot be opened or rewound to. marsd begins when the cause has ended",
+	{"retention-unmet", Warning, "", "no member keeps the desired retention of {wish}: {cause}",
+		"no new recovery points are kept, so you cannot open them or roll back to them. " +
+			"marsd begins as soon as the cause is gone",
 		"marsadm set-retention {res} {wish}", "{on}"},
-	{"archive-unmet", Warning, "", "no member writes the wished archive {wish}: {cause}",
-		"writes can be lost if all members are. marsd tries again", "marsadm archive wait {res}", "{on}"},
-	{"archive-paused", Warning, "", "{cause}",
-		"later writes are lost if all members are. The archive catches up when {writer} runs again. Start it, and then run the action",
+	{"archive-unmet", Warning, "", "no member writes the desired archive {wish}: {cause}",
+		"new writes are not archived, and can be lost if all copies fail. marsd tries again",
+		"marsadm archive wait {res}", "{on}"},
+	{"archive-paused", Warning, "", "the archive gets no new writes: {cause}",
+		"these writes are lost if all copies fail. The archive catches up when {writer} runs again. " +
+			"Start it, and then run the action",
 		"marsadm failback {writer}", ""},
-	{"target-missing", Warning, "", "no member that could write the wished archive has the target {name}",
-		"writes are lost if all members are. Check the address, and add the usual --key and --credentials",
+	{"target-missing", Warning, "",
+		"the backup target {name} is not set up on any member that could write the desired archive",
+		"writes are not archived, and are lost if all copies fail. " +
+			"Check the address in the action, and add the usual --key and --credentials",
 		"marsadm set-target {name} {address}", "{on}"},
-	{"wish-differs", Warning, "", "{member} has the {kind} {own}, but the wish is {wish}",
-		"only a command on {member} changes that, and it can delete moments. If you did not set this wish, set the right one instead",
+	{"wish-differs", Warning, "", "{member} has the {kind} {own}, but the desired state is {wish}",
+		"only a command on {member} changes that, because it can delete recovery points. " +
+			"If you did not ask for this desired state, set the right one instead",
 		"marsadm set-{kind}-wish {res} {wish} --force", "{member}"},
 	{"archive-twice", Warning, "", "{members} write the same archive in {name}",
-		"it takes more space and traffic. If one of them stops, its moments stay until they expire",
+		"that takes more space and bandwidth. If one of them stops, its recovery points stay until they expire",
 		"marsadm set-archive {res} {address} off", "{member}"},
 	{"archive-relieved", Info, "", "{members} write the archive in {name} since a drain",
-		"so the next drain needs no full image. To save the space instead, on {member}: marsadm set-archive {res} {address} off", "", ""},
-	{"retention-ended", Warning, "", "the retention has ended with the replica on {former}",
-		"no member keeps the past. To accept that: marsadm set-retention {res} off",
+		"the next drain therefore needs no full image. To save the space instead, on {member}: marsadm set-archive " +
+			"{res} {address} off",
+		"", ""},
+	{"retention-ended", Warning, "", "point-in-time recovery stopped when the replica on {former} was removed",
+		"no member keeps a recovery window. To accept that: marsadm set-retention {res} off",
 		"marsadm set-retention {res} {own}", "{on}"},
-	{"archive-ended", Warning, "", "the archive in {address} has ended with the replica on {former}",
-		"it gets no further writes. Check the address, and add the usual --key and --credentials. " +
-			"To accept the end: marsadm set-archive {res} {address} off",
+	{"archive-ended", Warning, "", "archiving to {address} stopped when the replica on {former} was removed",
+		"the archive gets no further writes. Check the address in the action, and add the usual --key and " +
+			"--credentials. To do without the archive: marsadm set-archive {res} {address} off",
 		"marsadm set-archive {res} {own}", "{on}"},
 }
 
@@ -98,7 +106,7 @@ func findUnmetPolicy(x *Finder, res policy.Resource, k policy.Kind, link string)
 			if res.Member(m).Has(k) {
 				x.Add("archive-failing", link, "member", m, "target", schema.Archived.Of(x.Res, m).Get(x.Tree).Target, "cause", problem)
 			} else {
-				unmet(m, "on "+m+": "+problem)
+				unmet(m, problem+" (on "+m+")")
 			}
 			return
 		}
@@ -117,11 +125,11 @@ func findUnmetPolicy(x *Finder, res policy.Resource, k policy.Kind, link string)
 			unmet(chosen, chosen+" has not begun yet")
 		}
 	case x.Designated() != "" && x.Silent(x.Designated()):
-		unmet(advisedMember(x), "the primary does not answer")
+		unmet(advisedMember(x), "the primary is unreachable")
 	case k == policy.Archive && len(free) > 0:
 		x.Add("target-missing", link, "name", name, "address", append(policy.Addresses(x.Tree, name), "ADDRESS")[0], "on", memberNames(free))
 	default:
-		unmet(advisedMember(x), "each member is silent, is a backup node, runs an older release, or has its own "+string(k))
+		unmet(advisedMember(x), "each member is unreachable, is a backup node, runs an older release, or has its own "+string(k))
 	}
 }
 

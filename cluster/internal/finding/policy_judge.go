@@ -125,11 +125,11 @@ func (j Judge) suffice(holds func([]pool.Copy) bool, lack string) setting.Judgme
 	switch {
 	case !holds(slices.Concat(sound, arriving, drained)):
 		for _, c := range census.In(pool.Impaired, pool.Silent, pool.Failed) {
-			lack += fmt.Sprintf("; %s is %s", c.Host, c.State)
+			lack += fmt.Sprintf("; %s is %s", c.Host, CopyStateText(c.State))
 		}
 		return setting.Failing(lack)
 	case len(arriving) > 0:
-		return setting.Pending(arriving[0].Host + " gets its copy")
+		return setting.Pending(arriving[0].Host + " is syncing")
 	}
 	return setting.Pending(drained[0].Host + " is drained")
 }
@@ -142,7 +142,7 @@ func (j Judge) copies(*desired.Key) setting.Judgment {
 		return met
 	}
 	enough := func(list []pool.Copy) bool { return len(list) >= j.Copies.Wanted }
-	return j.suffice(enough, fmt.Sprintf("%d of %d copies are sound", j.Copies.Sound, j.Copies.Wanted))
+	return j.suffice(enough, fmt.Sprintf("%d of %d copies are healthy", j.Copies.Sound, j.Copies.Wanted))
 }
 
 // labels leaves a lack of copies to that key.
@@ -180,7 +180,7 @@ func (j Judge) flush(*desired.Key) setting.Judgment {
 		return met
 	}
 	enough := func(list []pool.Copy) bool { return len(list) > mode.Members }
-	if verdict := j.suffice(enough, fmt.Sprintf("it needs %d sound copies", mode.Members+1)); verdict != met {
+	if verdict := j.suffice(enough, fmt.Sprintf("it needs %d healthy copies", mode.Members+1)); verdict != met {
 		return verdict
 	}
 	if f := j.found("flush-waits", "flush-will-wait", "no-primary"); f != nil {

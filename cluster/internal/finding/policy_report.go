@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"mars/cluster/internal/model/setting"
 	"mars/cluster/internal/model/wording"
 	"mars/internal/sys/lists"
 )
@@ -62,5 +63,9 @@ func (s policyStatement) sentence(keys []string) string {
 	if last > 0 {
 		subject = strings.Join(keys[:last], ", ") + " and " + subject
 	}
-	return fmt.Sprintf("the wish for %s%s is %s: %s", subject, s.ofResources, s.state, s.cause)
+	state := "not satisfied"
+	if s.state == string(setting.OnItsWay) {
+		state = "pending"
+	}
+	return fmt.Sprintf("the desired state for %s%s is %s: %s", subject, s.ofResources, state, s.cause)
 }

@@ -82,14 +82,14 @@ func findStalledSyncMode(x *Finder) {
 		return
 	}
 	f := x.Add("flush-will-wait", wanted.Path, "member", primary, "mode", wanted.Get(x.Tree).String(),
-		"needed", "marsd on "+primary, "cause", "that has not put it in force", "command", revive(x, primary), "at", primary)
-	f.Effect = "flushed writes can be only on " + primary
+		"needed", "marsd on "+primary, "cause", "that marsd has not put the mode in force", "command", revive(x, primary), "at", primary)
+	f.Effect = "flushed writes may exist only on " + primary + ". Look in the journal for an error about the sync mode"
 }
 
 func findStalledChecks(x *Finder) {
 	for _, m := range uncheckedMembers(x) {
 		if isOverdue(x, m, serviceLinks(x)...) {
-			x.Add("service-unfit", schema.Service.Of(x.Res, m).Path, "member", m, "cause", "its marsd has not checked the keys")
+			x.Add("service-unfit", schema.Service.Of(x.Res, m).Path, "member", m, "cause", "its marsd has not checked the settings of the service")
 		}
 	}
 }

@@ -34,6 +34,21 @@ type CopyReport struct {
 	Label string        `json:"label,omitempty"` // its value of the label of the spread
 }
 
+// CopyStateText returns the state of a copy for a sentence. Scripts rely on the values themselves, which are older words.
+func CopyStateText(state pool.CopyState) string {
+	switch state {
+	case pool.Sound:
+		return "healthy"
+	case pool.Arriving:
+		return "syncing"
+	case pool.Impaired:
+		return "degraded"
+	case pool.Silent:
+		return "unreachable"
+	}
+	return string(state)
+}
+
 // Copies reports on the copies of the resource.
 func Copies(c *View) *CopiesReport {
 	census := takeCensus(c)

@@ -75,24 +75,24 @@ func beingCreated(x *Finder) bool {
 func howToAdd(x *Finder, census pool.Census) []string {
 	t := x.Tree
 	states := lists.Map(census.In(pool.Arriving, pool.Impaired, pool.Silent, pool.Failed), func(c pool.Copy) string {
-		return fmt.Sprintf("; %s is %s", c.Host, c.State)
+		return fmt.Sprintf("; %s is %s", c.Host, CopyStateText(c.State))
 	})
 	offers := slices.DeleteFunc(pool.Offers(t), func(o pool.Offer) bool { return x.Silent(o.Host) })
 	_, noPool := pool.Choose(offers, pool.FurtherReplica(t, x.Res, offers, pool.Labels(census.Counted(0))))
 	hint, command := "", "marsadm view "+string(x.Res)
 	switch primary := x.Designated(); {
 	case census.Missing(0) == 0:
-		hint = "The present replicas suffice when they are sound"
+		hint = "The present replicas suffice once they are healthy. The action shows their states"
 	case noPool != nil:
-		hint = "No replica can be added: " + noPool.Error()
+		hint = "No replica can be added (" + noPool.Error() + "). The action shows the states of the present ones"
 	case x.Silent(primary) || !x.Is(schema.IsPrimary, primary):
-		hint = "A new replica needs a primary"
+		hint = "A new replica needs a primary. The action shows whether there is one"
 	case exclusion.Check(t, x.Res, exclusion.Move, isMove) != nil:
-		hint = "A new replica has to wait for a running operation"
+		hint = "A new replica has to wait for a running operation. The action shows the states of the present ones"
 	default:
 		hint, command = "The action adds a replica", fmt.Sprintf("marsadm set-copies %s %d", x.Res, census.Copies)
 		if census.ReplaceAfter > 0 && !pool.HearsHalf(t, x.Silent) {
-			hint += ". marsd adds none while most nodes of the cluster are silent"
+			hint += ". marsd adds none while most nodes of the cluster are unreachable"
 		} else if census.ReplaceAfter > 0 && len(pool.StalledHosts(t, x.Res)) < pool.MaxStalled {
 			hint += ", as marsd does after " + input.FormatDuration(time.Duration(census.ReplaceAfter)*time.Second)
 		}

@@ -41,13 +41,13 @@ func howToChangePool(x *Finder, census pool.Census, host string) (hint, command,
 	moves := slices.ContainsFunc(pool.Replicas(t, r), func(p schema.PlacedReplica) bool { return p.Replaces != "" })
 	switch {
 	case !allSound || moves:
-		return "It can move when all copies are sound, and no other one moves", "", ""
+		return "It can move when all copies are healthy, and no other one moves", "", ""
 	case noSpare == nil:
 		return "The action moves it to another node", fmt.Sprintf("marsadm move %s %s", r, input.ShellWord(host)), host
 	case !hasRoom || len(others) == 0:
 		return "A move needs a further node with room in that pool", "", ""
 	case host == x.Designated():
-		return "No node is free for a move, so the role has to move first", "marsadm primary " + string(r), others[0].Host
+		return "No node is free for a move, so the primary has to hand over first", "marsadm primary " + string(r), others[0].Host
 	}
 	hint = "No node is free for a move, so the action makes the copy again, and the resource lacks it meanwhile"
 	if lost := loss.Of(t, r, loss.Step{Hosts: []string{host}, Destroys: loss.Everything}, x.Real); len(lost) > 0 {

@@ -138,10 +138,10 @@ func findRemoval(x *Finder) (found bool) {
 func unfinishedMove(x *Finder, to schema.PlacedReplica) {
 	nodes, hint := input.ShellWords(to.Replaces, to.Host), ""
 	if lost := loss.Of(x.Tree, x.Res, loss.Replacement(x.Tree, x.Res, to), x.Real); len(lost) > 0 {
-		nodes, hint = input.ShellWords(to.Host, to.Replaces), ". The action cancels the move, because its end would lose "+lost.String()
+		nodes, hint = input.ShellWords(to.Host, to.Replaces), ". The action cancels the move, because completing it would lose "+lost.String()
 	}
 	if report := schema.TransferTo(x.Tree, x.Res, to); report.Text != "" {
-		hint += fmt.Sprintf(". Transfer of the snapshots and the past (%s): %s", report.Phase, report.Text)
+		hint += fmt.Sprintf(". Transfer of the snapshots and the recovery window (%s): %s", report.Phase, report.Text)
 	}
 	x.Add("move-unfinished", schema.Placed.Of(x.Res).Path, "from", to.Replaces, "to", to.Host, "nodes", nodes, "hint", hint)
 }

@@ -11,15 +11,18 @@ import (
 
 // AttachmentConditions is the part of status.Conditions about openings.
 var AttachmentConditions = []Row{
-	{"device-waits", Warning, "", "the device on {member} gets no answer: {cause}",
-		"its requests wait, and fail after nbd-dead-timeout{hint}", "{command}", "{at}"},
+	{"device-waits", Warning, "", "the device on {member} gets no answer from a primary: {cause}",
+		"its requests wait, and fail after nbd-dead-timeout{hint}",
+		"{command}", "{at}"},
 	{"device-stale", Critical, "", "the device on {member} is stale: {cause}",
-		"each request fails, so that its users never get older data. Stop them, close the device, and open it again",
+		"each request fails, so that applications never read older data. " +
+			"Stop them, close the device, and open it again",
 		"{command}", "{member}"},
 	{"device-read-only", Warning, "", "the device on {member} is in use, but {cause}",
-		"its users get errors when they write, and what they have cached is out of date. Stop them", "{command}", "{member}"},
-	{"opener-silent", Warning, "", "the device is open on {member}, which is silent",
-		"it stays {state} for {member}. If that node stays dead: marsadm close-device {res} --host={member} --force",
+		"applications get errors when they write, and their caches are out of date. Stop them",
+		"{command}", "{member}"},
+	{"opener-silent", Warning, "", "the device is open on {member}, which is unreachable",
+		"it stays {state} for {member}. If that node stays down: marsadm close-device {res} --host={member} --force",
 		"systemctl start marsd", "{member}"},
 }
 
@@ -74,7 +77,7 @@ func findWaitingAttachment(x *Finder, r OpeningReport) {
 		return
 	}
 	cause := cmp.Or(r.Problem, primary+" has not answered")
-	hint := ""
+	hint := ". Look in the journal for errors of the connection to the primary"
 	command := "journalctl -u marsd -n 20"
 	at := r.Host
 	source, hasSource := remote.Writer(x.Tree, x.Res)
@@ -82,28 +85,32 @@ func findWaitingAttachment(x *Finder, r OpeningReport) {
 	switch taker := x.SoundCopy(primary); {
 	case primary == "" && taker != "":
 		cause = "none is designated"
+		hint = ""
 		command = "marsadm primary " + res
 		at = taker
 	case primary == "":
 		cause = "none is designated"
+		hint = ". The action shows why no member has a healthy copy"
 		command = "marsadm status " + res
 	case x.Silent(primary):
-		cause = primary + " is silent"
+		cause = primary + " is unreachable"
+		hint = ""
 		command = "systemctl start marsd"
 		at = primary
 		if taker != "" {
-			hint = ". If " + primary + " stays dead, take over on " + taker + ": marsadm failover " + res
+			hint = ". If " + primary + " stays down, fail over on " + taker + ": marsadm failover " + res
 		}
 	case !x.Is(schema.IsPrimary, primary):
 		cause = primary + " is not ready"
+		hint = ". The action shows what " + primary + " is waiting for"
 		command = "marsadm why " + res
 		at = primary
 	case r.Owner != "" && !r.Writes && !r.Waits && !isSource:
-		cause = "the source of its migration on " + cmp.Or(source.Host, primary) + " has not ended"
-		hint = ". Stop the guest on one of the two nodes"
+		cause = "the source of its migration on " + cmp.Or(source.Host, primary) + " has not stopped"
+		hint = ". The action shows where the device is open. Stop the guest on one of the two nodes"
 		command = "marsadm status " + res
 	case r.Stalled:
-		hint = ". If " + primary + " reports no problem, check that large packets reach it (MTU)"
+		hint += ". If " + primary + " reports no problem, check that large packets reach it (MTU)"
 	}
 	f := x.Add("device-waits", link, "member", r.Host, "cause", cause, "hint", hint, "command", command, "at", at)
 	if r.OpenCount > 0 {

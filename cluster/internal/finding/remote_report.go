@@ -52,7 +52,7 @@ func attachmentReport(c *View, o remote.Attachment) OpeningReport {
 	case r.Waits || r.Silent: // only the primary knows
 		r.Writes = serving.Writer == o.ID
 	case r.Writes && r.Forwarded && r.Problem == "" && serving.Problem != "":
-		r.Problem = "the role stays on " + c.Designated() + ": " + serving.Problem
+		r.Problem = "the primary role stays on " + c.Designated() + ": " + serving.Problem
 	}
 	return r
 }
@@ -62,7 +62,7 @@ func (r OpeningReport) String() string {
 	text := "open on " + r.Host
 	switch {
 	case r.Silent:
-		return text + ", which is silent"
+		return text + ", which is unreachable"
 	case r.Stale:
 		return text + ", stale"
 	case r.Waits:

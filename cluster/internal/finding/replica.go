@@ -15,16 +15,14 @@ import (
 
 // ReplicaConditions is the part of status.Conditions about unfinished commands that create, join, leave or delete.
 var ReplicaConditions = []Row{
-	{"create-unfinished", Warning, "", "the creation of {res} on {member} has not finished",
+	{"create-unfinished", Warning, "", "the creation of the resource on {member} has not finished",
 		"it has no device. The action completes it; marsadm delete-resource {res} cancels it",
 		"marsadm create-resource {res} {disks}", "{member}"},
-	{"join-unfinished", Warning, "", "{member} has not finished joining {res}",
-		"it copies nothing. The action completes that; marsadm leave-resource {res} cancels it",
+	{"join-unfinished", Warning, "", "{member} has not finished joining the resource",
+		"{member} replicates nothing. The action completes the join; marsadm leave-resource {res} cancels it",
 		"marsadm join-resource {res} {disks}", "{member}"},
-	{"leave-unfinished", Warning, "", "{member} has not finished leaving {res}",
-		"{hint}", "{command}", "{on}"},
-	{"delete-unfinished", Warning, "", "the deletion of {res} has not finished",
-		"{hint}", "{command}", "{on}"},
+	{"leave-unfinished", Warning, "", "{member} has not finished leaving the resource", "{hint}", "{command}", "{on}"},
+	{"delete-unfinished", Warning, "", "the deletion of the resource has not finished", "{hint}", "{command}", "{on}"},
 	{"former-device-open", Warning, "", "a client on {host} has the device of a former replica of {former} open",
 		"nothing replicates its writes, and {host} cannot create or join {former} until the client has closed the device",
 		"umount /dev/mars/{former}", "{host}"},
@@ -117,7 +115,7 @@ func findDeletion(x *Finder, end membership.End) {
 }
 
 func findLeave(x *Finder, end membership.End) {
-	hint, command := "it is no member any more. The action deletes its remaining links and logs", "marsadm leave-resource "+string(x.Res)
+	hint, command := "it is no longer a member. The action deletes its remaining links and logs", "marsadm leave-resource "+string(x.Res)
 	if end.State == membership.Announced && schema.Disk.Of(x.Res, end.Host).Exists(x.Tree) {
 		hint, command = "it is still a member. The action cancels that; the repeated leave-resource completes it", "marsadm up "+string(x.Res)
 	}

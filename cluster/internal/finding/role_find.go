@@ -120,7 +120,7 @@ func (x *RoleFinder) NotYetPrimary() {
 		at := x.BestCopy(x.Host)
 		if at == "" {
 			hint = ". No member has a complete copy. If none will come back, marsadm fake-sync " + string(x.Res) +
-				" accepts this one without what it lacks"
+				" accepts this one without the missing blocks. The action shows the state of each copy"
 			command, at = "marsadm view "+string(x.Res), x.Host
 		}
 		x.Add("primary-syncing", schema.SyncStatus.Of(x.Res, x.Host).Path, "left", wording.Bytes(x.SyncRest),

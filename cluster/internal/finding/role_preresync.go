@@ -62,15 +62,15 @@ func lacksSuccessor(x *Finder) bool {
 
 // qualifySyncFindings corrects the effect of the sync of a member that keeps its state.
 func qualifySyncFindings(x *Finder, member, primary string) {
-	effect := member + " can take over only with its kept state"
+	effect := member + " can be promoted only with its pre-resync snapshot"
 	if x.Silent(primary) && !lacksSuccessor(x) {
-		effect = "if " + primary + " stays dead, run marsadm failover on " + usableMember(x) + ", which is consistent. " + effect
+		effect = "if " + primary + " stays down, run marsadm failover on " + usableMember(x) + ", which is consistent. " + effect
 	}
 	for i := range x.Findings {
 		f := &x.Findings[i]
 		isOfSync := strings.Contains(f.Name, "sync") || f.Name == "not-consistent"
 		if f.About == member && isOfSync {
-			f.Effect = strings.Replace(f.Effect, member+" cannot take over", effect, 1)
+			f.Effect = strings.Replace(f.Effect, member+" cannot be promoted", effect, 1)
 		}
 	}
 }

@@ -15,34 +15,46 @@ import (
 // ServiceConditions is the part of status.Conditions about the application of a resource.
 var ServiceConditions = []Row{
 	{"service-failed", Critical, "", "the service has failed on {member}: {cause}",
-		"the application is down. Remove the cause first; the action starts it again. On another member, it moves it there",
+		"the application is down. Remove the cause first. " +
+			"The action then starts it again, or moves it if you run the action on another member",
 		"marsadm primary {res}", "{member}"},
 	{"service-stuck", Critical, "", "the service cannot be stopped on {member}: {cause}",
-		"a handover cannot start it elsewhere. Remove the cause, or reboot that node; marsd keeps trying",
+		"a handover cannot start it elsewhere. Remove the cause, or reboot that node; marsd keeps trying. " +
+			"Watch for {member} to close its device",
 		"marsadm view --watch {res}", "{member}"},
 	{"service-starting", Warning, "", "the service does not run on {member} yet: {cause}",
-		"clients cannot use the application", "marsadm view --watch {res}", "{member}"},
-	{"service-unfit", Warning, "", "{member} could not start the service: {cause}",
-		"the application cannot fail over to {member}. marsd notices when the cause has ended; a changed setting needs a reload",
+		"clients cannot use the application. Watch for the device to be opened; marsadm why {res} shows when the " +
+			"service runs",
 		"marsadm view --watch {res}", "{member}"},
-	{"service-not-installed", Info, "", "{member} could not start the service: {cause}",
-		"the data is replicated, but install the units there before you move {res} to {member}", "", ""},
-	{"service-cannot-restart", Warning, "", "the service keeps running on {member}, but could not start again: {cause}",
-		"changed keys have no effect, and the next stop leaves the application down there. Correct the keys, or remove the cause",
+	{"service-unfit", Warning, "", "{member} would not be able to start the service: {cause}",
+		"the application cannot fail over to {member}. Remove the cause, and reload marsd if you change one of its " +
+			"settings. The action shows only the replication; marsadm why {res} shows when the cause is gone",
+		"marsadm view --watch {res}", "{member}"},
+	{"service-not-installed", Info, "", "{member} would not be able to start the service: {cause}",
+		"the data is replicated, but install the units there before you move the resource to {member}",
+		"", ""},
+	{"service-cannot-restart", Warning, "",
+		"the service keeps running on {member}, but would not be able to start again: {cause}",
+		"changes to its settings have no effect, and the application stays down there after its next stop. " +
+			"Correct the settings, or remove the cause. The action shows only the replication; marsadm why {res} shows " +
+			"when the cause is gone",
 		"marsadm view --watch {res}", "{member}"},
 	{"service-failed-before", Warning, "", "the last start of the service on {member} has failed: {cause}",
-		"it can fail there again after a takeover. Remove the cause first; the action moves the application there",
+		"it can fail there again after a failover. Remove the cause first; the action moves the application there",
 		"marsadm primary {res}", "{member}"},
 	{"service-filesystem", Warning, "", "{member} cannot use all space of a volume: {cause}",
-		"the service runs without that space. Remove the cause; marsd checks again each minute",
+		"the service runs without that space. Remove the cause; marsd checks again each minute. " +
+			"The action shows only the replication; marsadm why {res} shows when the cause is gone",
 		"marsadm view --watch {res}", "{member}"},
 	{"service-dormant", Info, "", "no member allows the service",
 		"marsd formats, mounts and starts nothing. " +
 			"To change that, run marsadm setup --allow-services {words} on each member, the primary first", "", ""},
-	{"service-held-archive", Warning, "", "the service is held back, because the target {name} has an archive of that name",
-		"nothing is formatted or started. The action gets the data back. To begin with an empty volume instead: " +
-			"marsadm start-service {res}", "{command}", "{on}"},
-	{"service-held-restored", Warning, "", "the units and the address are held back since the restore",
+	{"service-held-archive", Warning, "",
+		"the service is held back, because the backup target {name} has an archive of a resource with this name",
+		"nothing is formatted or started. The action restores the data. " +
+			"To begin with an empty volume instead: marsadm start-service {res}",
+		"{command}", "{on}"},
+	{"service-held-restored", Warning, "", "the units and the virtual IP have been held back since the restore",
 		"clients cannot use the application. Before the action, make sure that the original does not run",
 		"marsadm start-service {res}", "{on}"},
 }
@@ -106,7 +118,7 @@ func allowanceAdvice(x *Finder, members, unfit string) string {
 	if len(words) == 0 {
 		return ""
 	}
-	return ". If the keys are right, run on " + members + ": marsadm setup --allow-services " + input.ShellWord(strings.Join(words, ","))
+	return ". If the settings of the service are right, run on " + members + ": marsadm setup --allow-services " + input.ShellWord(strings.Join(words, ","))
 }
 
 func findStuckService(x *Finder) {

@@ -20,7 +20,7 @@ func (j Judge) service(k *desired.Key) setting.Judgment {
 		return met
 	}
 	if !service.Wanted(j.Tree, j.Res).Exists() {
-		return setting.Blocked("the key has no effect while the resource has units from templates")
+		return setting.Blocked("the setting has no effect while the resource has units from templates")
 	}
 	if f := j.found("service-dormant"); f != nil {
 		return setting.Blocked(f.Problem + ", so " + f.Effect)
@@ -59,7 +59,7 @@ func (j Judge) serviceObstacles() string {
 	}
 	for _, cause := range slices.Compact(slices.Sorted(maps.Values(r.Unfit))) {
 		members := strings.Join(lists.Filter(j.Members, func(m string) bool { return r.Unfit[m] == cause }), ", ")
-		parts = append(parts, members+" cannot run the service with these keys: "+cause+allowanceAdvice(j.Finder, members, cause))
+		parts = append(parts, members+" cannot run the service with these settings: "+cause+allowanceAdvice(j.Finder, members, cause))
 	}
 	return strings.Join(parts, "; ")
 }

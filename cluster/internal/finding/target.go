@@ -16,13 +16,20 @@ import (
 
 // TargetConditions is the part of status.Conditions about named targets.
 var TargetConditions = []Row{
-	{"target-differs", Warning, "", "the target {name} is another directory on {on} than on {others}, although all have it at {address}",
-		"a restore from one of them lacks the archives in the other. Mount the share where it is missing, and run the action there. " +
+	{"target-differs", Warning, "",
+		"the backup target {name} is a different directory on {on} than on {others}, although all have it at " +
+			"{address}",
+		"a restore from one directory lacks the archives in the other. " +
+			"Mount the share where it is missing, and run the action there. " +
 			"If the directories differ on purpose, add --unshared",
 		"marsadm set-target {name} {name} --create", "{on}"},
-	{"target-unshared", Info, "", "the backup target {name} is another directory on {on} than on {others}, although all have it at {address}",
-		"a restore from one of them lacks the archives in the other. If a share was not mounted, mount it and run on that node: " +
-			"marsadm set-target {name} {name} --create. If the directories differ on purpose, use --unshared instead of --create", "", ""},
+	{"target-unshared", Info, "",
+		"the backup target {name} is a different directory on {on} than on {others}, although all have it at " +
+			"{address}",
+		"a restore from one directory lacks the archives in the other. " +
+			"If a share was not mounted, mount it and run on that node: marsadm set-target {name} {name} --create. " +
+			"If the directories differ on purpose, use --unshared instead of --create",
+		"", ""},
 }
 
 // FindTargets warns of a node that writes archives to a directory of its own, while the others share one at that path.

@@ -19,10 +19,12 @@ import (
 // UnfinishedConditions is the part of status.Conditions about commands that give resources their settings.
 var UnfinishedConditions = []Row{
 	{"command-unfinished", Warning, "", "the command {verb} on {on} {end}",
-		"resources or settings can be missing. The action does the rest. To do without it: marsadm delete-file --force {link}",
+		"resources or settings may be missing. The action does the rest. " +
+			"To dismiss the warning instead: marsadm delete-file --force {link}",
 		"{command}", "{on}"},
-	{"settings-unfinished", Warning, "", "{res} lacks settings, because its {verb} has not finished",
-		"it can be without its archive, its retention or its failover. The action sets them", "{command}", "{on}"},
+	{"settings-unfinished", Warning, "", "the resource lacks settings, because its {verb} has not finished",
+		"it may lack its archive, its retention or its automatic failover. The action sets them",
+		"{command}", "{on}"},
 }
 
 // repeatable is a command for all resources that records how to repeat it.

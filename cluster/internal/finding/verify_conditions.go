@@ -5,29 +5,33 @@ import "slices"
 // VerifyConditions is the part of status.Conditions about verify.
 var VerifyConditions = []Row{
 	{"copy-differs", Critical, "", "the copy of {member} differs from the majority in {ranges}",
-		"as primary, {member} needs a replica for right data there. " +
-			"The action writes the content of the majority to these ranges",
+		"as primary, {member} would depend on a replica for correct data in these ranges. " +
+			"The action overwrites them with the content of the majority",
 		"marsadm verify --repair {res}", "{host}"},
-	{"copy-changed", Critical, "", "the copy of {member} has changed without a write in {ranges}, and another copy has not",
-		"as primary, {member} needs a replica for right data there. The action restores the content that was verified last. " +
-			"To keep the change, add --from {member}",
+	{"copy-changed", Critical, "",
+		"the copy of {member} has changed without a write in {ranges}, and another copy has not",
+		"as primary, {member} would depend on a replica for correct data in these ranges. " +
+			"The action restores the content that the last scrub has confirmed. To keep the change, add --from {member}",
 		"marsadm verify --repair {res}", "{host}"},
 	{"content-changed", Warning, "", "the copy of {member} has changed without a write in {ranges}",
-		"its disk has corrupted these data, or another program has written there. The action restores the content that was " +
-			"verified last. If all members take part and none has that content, it accepts the change",
+		"its disk has corrupted these data, or another program has written there. " +
+			"The action restores the content that the last scrub has confirmed. " +
+			"If all members take part and none has that content, the action accepts the change",
 		"marsadm verify --repair {res}", "{host}"},
-	{"copies-differ", Critical, "", "the copies of {members} differ in {ranges}, and no majority tells which one is right",
-		"a handover changes the data there. The action keeps the copy that agrees with the log, or else that of the primary " +
-			"{primary}. To keep that of another member, add --from HOST",
+	{"copies-differ", Critical, "",
+		"the copies of {members} differ in {ranges}, and no majority tells which one is right",
+		"after a handover, applications would read different data there. " +
+			"The action keeps the copy that agrees with the log, or else that of the primary {primary}. " +
+			"To keep that of another member, add --from HOST",
 		"marsadm verify --repair {res}", "{host}"},
 	{"copy-unreadable", Critical, "", "the copy of {member} {defect}",
-		"as primary, {member} needs a replica to read there. The action writes these ranges again from " +
-			"another copy. If they stay unreadable, replace the disk",
+		"as primary, {member} would depend on a replica to read these ranges. " +
+			"The action rewrites them from another copy. If they stay unreadable, replace the disk",
 		"marsadm verify --repair {res}", "{host}"},
 	{"verify-overdue", Warning, "",
-		"verify is scheduled every {interval}, but has not proven {members} equal for two intervals{hint}",
+		"a scrub is scheduled every {interval}, but none has confirmed the data of {members} for two intervals{hint}",
 		"a difference or a bad sector would stay unnoticed. " +
-			"If a verify takes longer than the interval, raise the setting verify-rate",
+			"If a scrub takes longer than the interval, raise the setting verify-rate",
 		"marsadm verify {res}", "{host}"},
 }
 

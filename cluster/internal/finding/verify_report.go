@@ -159,7 +159,7 @@ func verdictText(v schema.VerifyVerdict, d *verifyreport.Defect) string {
 	}
 	defect := defectText(d)
 	if d != nil && v.Defect.Kind == schema.DefectOutnumbered {
-		defect += "; it can still be right, because a copy of that majority was not verified since its sync"
+		defect += "; it can still be right, because a copy of that majority has not been scrubbed since its resync"
 	}
 	switch {
 	case v.Outcome == "":
@@ -179,7 +179,7 @@ func verdictText(v schema.VerifyVerdict, d *verifyreport.Defect) string {
 	case v.Outcome == schema.CopyDifferent:
 		return defect + "; the repair was not checked: " + why
 	case defect != "":
-		return "not compared: " + why + "; an earlier verify found that it " + defect
+		return "not compared: " + why + "; an earlier scrub found that it " + defect
 	}
 	return "not compared: " + why
 }
@@ -236,18 +236,18 @@ var verifyReasons = map[schema.VerifyReason]string{
 	schema.ReasonOldRelease:   "its marsd is of an older release",
 	schema.ReasonUnreachable:  "its marsd was stopped or unreachable",
 	schema.ReasonDetached:     "its disk was detached",
-	schema.ReasonInconsistent: "its full sync had not finished",
+	schema.ReasonInconsistent: "it had not finished syncing",
 	schema.ReasonSplitBrain:   "it is in a split brain with the primary",
-	schema.ReasonBeforeGap:    "it is out of date after a gap in the log",
+	schema.ReasonBeforeGap:    "it needs a resync after a gap in the log",
 	schema.ReasonPaused:       "its fetch or replay was paused",
 	schema.ReasonDelayed:      "its replay is delayed",
 	schema.ReasonMissedMark:   "its disk passed the position of the comparison without a snapshot",
-	schema.ReasonEnded:        "its snapshot has ended",
+	schema.ReasonEnded:        "its snapshot was lost",
 	schema.ReasonOtherSize:    "its size differed during a resize",
 	schema.ReasonStalled:      "it made no progress",
 	schema.ReasonFailed:       "an error occurred",
 	schema.ReasonReplaced:     "its disk was accepted without a comparison",
 	schema.ReasonCopied:       "it was copied from a copy that differs",
-	schema.ReasonAlone:        "no other sound copy took part",
+	schema.ReasonAlone:        "no other healthy copy took part",
 	schema.ReasonNotRepaired:  "the repair has failed",
 }

@@ -17,9 +17,9 @@ func FindVolumeDisks(x *Finder, member string, volumes []VolumeReport) {
 	if x.Unconfirmed(member) || KnowsNoVolumes(x.View, member) || HasOtherVolumes(x.View, member) {
 		return // it can take no disk before that is repaired
 	}
-	failover := member + " cannot take over"
+	failover := member + " cannot be promoted"
 	if names := x.Lacking(member); names != nil {
-		failover = member + " can take over only without " + wording.Volumes(names)
+		failover = member + " can be promoted only without " + wording.Volumes(names)
 	}
 	for _, v := range volumes {
 		values := []string{"member", member, "volume", v.Name, "takeover", failover}
@@ -120,9 +120,9 @@ func choosePrimary(x *Finder, member, how string) (values []string) {
 	forced := ForcedFailoverOf(string(x.Res))
 	best := x.BestCopy(member)
 	if best == "" {
-		return []string{"choice", "No other member has a complete copy. The action goes on " + how, "command", forced, "at", member}
+		return []string{"choice", "No other member has a complete copy. The action continues " + how, "command", forced, "at", member}
 	}
-	return []string{"choice", "The action makes " + best + " primary, which has all volumes. To go on " + how +
+	return []string{"choice", "The action makes " + best + " primary, which has all volumes. To continue " + how +
 		", run on " + member + ": " + forced,
 		"command", "marsadm primary " + string(x.Res), "at", best}
 }
@@ -142,7 +142,7 @@ func OfferPartialCopy(x *Finder, p string, successor func(primary string) string
 		}
 		if taker := successor(p); taker != "" {
 			f.Effect += ". " + taker + " has a consistent copy without " + wording.Volumes(x.Lacking(taker)) +
-				". To go on with that copy instead, run on " + taker + ": " + ForcedFailoverOf(string(x.Res))
+				". To continue with that copy instead, run on " + taker + ": " + ForcedFailoverOf(string(x.Res))
 		}
 	}
 }

@@ -3,6 +3,7 @@ package auto
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"mars/cluster/internal/model/buildtag"
@@ -36,12 +37,23 @@ type Prospect struct {
 	Delay    time.Duration // that their slow disks would add
 }
 
+// shortage tells why the voters cannot afford another failure.
+func (q Quorum) shortage() string {
+	switch len(q.Missing) {
+	case 0:
+		return "there are too few voters"
+	case 1:
+		return "voter " + q.Missing[0] + " is unavailable"
+	}
+	return "voters " + strings.Join(q.Missing, ", ") + " are unavailable"
+}
+
 // Without returns the prospect after the death of a node.
 func (q Quorum) Without(t schema.Getter, node string) Prospect {
 	majority := len(q.Voters)/2 + 1
 	left := lists.Filter(q.Voters, func(v string) bool { return v != node && !slices.Contains(q.Missing, v) })
 	if len(left) < majority {
-		return Prospect{Obstacle: fmt.Sprintf("without %s the voters have no majority; missing: %s", node, wording.List(q.Missing))}
+		return Prospect{Obstacle: fmt.Sprintf("%s, so losing the primary %s would also lose the quorum", q.shortage(), node)}
 	}
 	states := map[string]VoterState{}
 	for _, v := range left {
@@ -54,14 +66,14 @@ func (q Quorum) Without(t schema.Getter, node string) Prospect {
 		return len(reached) >= majority
 	}
 	if !slices.ContainsFunc(left, couldLead) {
-		return Prospect{Obstacle: fmt.Sprintf("without %s no majority of the voters reach each other", node)}
+		return Prospect{Obstacle: fmt.Sprintf("the voters other than %s cannot reach each other, so they would have no quorum", node)}
 	}
 	syncs := lists.Map(left, func(v string) time.Duration { return states[v].Sync })
 	slices.Sort(syncs)
 	slowest := syncs[majority-1]
 	older := lists.Filter(left, func(v string) bool { return !buildtag.Has(t, v, buildtag.Level06) })
 	if slowest > 0 && len(left)-len(older) < majority {
-		return Prospect{Obstacle: fmt.Sprintf("a voter needs %g s for a sync, and the older release on %s does not wait so long in an election",
+		return Prospect{Obstacle: fmt.Sprintf("a voter needs %g s for an fsync, and the older release on %s does not wait so long in an election",
 			slowest.Seconds(), wording.List(older))}
 	}
 	return Prospect{Delay: syncsPerFailover * slowest}

@@ -33,7 +33,7 @@ func StandbyHint(t schema.Getter, r symlinktree.Resource, record schema.RoleReco
 		return ""
 	}
 	node := record.Standbys[0].Node
-	return fmt.Sprintf("the primary has waited for %s, so a takeover there loses least, and needs no force if you can end its obstacle (%s)",
+	return fmt.Sprintf("the primary has waited for %s, so a failover to it loses the least, and needs no force if you can remove the obstacle (%s)",
 		node, cmp.Or(WhyNoStandby(t, r, record, node), "it does not answer"))
 }
 

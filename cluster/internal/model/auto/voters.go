@@ -74,7 +74,7 @@ func QuorumOf(t schema.Getter, silent func(node string) bool) Quorum {
 }
 
 // ErrMergeEndsVoters is the result of a probe of another cluster for which MergeEndsVoters holds.
-var ErrMergeEndsVoters = errors.New("the merge would end the voters of one cluster, because the other one has set its own later")
+var ErrMergeEndsVoters = errors.New("the merge would discard the voters of one cluster, because the other one has set its own later")
 
 // MergeEndsVoters reports whether a merge of two clusters replaces a group that has nodes.
 func MergeEndsVoters(a, b schema.VoterGroup) bool {

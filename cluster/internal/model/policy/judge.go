@@ -28,11 +28,11 @@ func (r Resource) Judge(k Kind, off func(host string) bool) setting.Judgment {
 	case len(keepers) == 0:
 		return setting.Failing("no member can begin it")
 	case !keepers[0].departs():
-		return setting.Failing(keepers[0].Host + " does not answer")
+		return setting.Failing(keepers[0].Host + " is unreachable")
 	case k == Retention: // the others keep their logs, from which it continues
 		return setting.Pending(keepers[0].Host + " is drained")
 	}
-	return setting.Blocked(fmt.Sprintf("beside %s, no working member has release 0.6 and the target %s", keepers[0].Host, r.Wanted.Archive.Target))
+	return setting.Blocked(fmt.Sprintf("apart from %s, no working member has release 0.6 and the backup target %s", keepers[0].Host, r.Wanted.Archive.Target))
 }
 
 // judgeMember judges a keeper, or the member that has to begin.
@@ -45,7 +45,7 @@ func (r Resource) judgeMember(k Kind, m Member) setting.Judgment {
 	case !r.Next(m).Covers(k, r.Wanted):
 		return setting.Blocked(fmt.Sprintf("%s has the %s %s", m.Host, k, m.Words(k)))
 	case k == Archive && m.Able && m.ArchiveProblem != "": // an older release leaves a problem of its wishes as it was
-		return setting.Failing("on " + m.Host + ": " + m.ArchiveProblem)
+		return setting.Failing(m.ArchiveProblem + " (on " + m.Host + ")")
 	case covers && works:
 		return setting.Judgment{}
 	case covers && k == Archive:

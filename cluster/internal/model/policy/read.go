@@ -115,7 +115,7 @@ func CheckTarget(t readonly.Tree, w schema.ArchiveWish) error {
 	switch addresses := Addresses(t, w.Target); {
 	case w.Keep == 0:
 	case addresses == nil:
-		return refusal.NotFound.New("on each node: marsadm set-target "+input.ShellWord(w.Target)+" ADDRESS", "no node has the target %s", w.Target)
+		return refusal.NotFound.New("on each node: marsadm set-target "+input.ShellWord(w.Target)+" ADDRESS", "no node has the backup target %s", w.Target)
 	case w.Lock > 0 && slices.ContainsFunc(addresses, filepath.IsAbs):
 		return ErrLockedDirectory
 	}

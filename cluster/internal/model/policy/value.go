@@ -58,7 +58,7 @@ func CheckArchive(w schema.ArchiveWish) error {
 	if w == (schema.ArchiveWish{}) {
 		return nil
 	} else if symlinktree.ValidName(w.Target) != nil { // the text is not repeated, because an address can contain a password
-		return refusal.Usage("a wish takes the name that marsadm set-target has given a target")
+		return refusal.Usage("the desired archive takes the name that marsadm set-target has given a backup target")
 	}
 	return CheckSpans(Span(w.Keep), w.Daily, Span(w.Lock), Span(WithInterval(w).Interval))
 }

@@ -46,9 +46,9 @@ func (w Spec) On(t readonly.Tree, host string) Local {
 	case found:
 		l.Address = address
 	case site == "":
-		l.Problem = "the address depends on the site, but no pool of the node has that label"
+		l.Problem = "the virtual IP depends on the site, but no pool of the node has that label"
 	default:
-		l.Problem = "the service has no address for the site " + site
+		l.Problem = "the service has no virtual IP for the site " + site
 	}
 	return l
 }

@@ -150,7 +150,7 @@ func parseDelay(words []string) (seconds int64, err error) {
 
 func parseInterval(words []string) (time.Duration, error) {
 	seconds, err := input.WholeSpan(offAs("0", words[0]), time.Second, MaxSpan)
-	return time.Duration(seconds) * time.Second, usage("%v; 0 ends the schedule", err)
+	return time.Duration(seconds) * time.Second, usage("%v; 0 switches the schedule off", err)
 }
 
 func parseRetention(words []string) (p schema.RetentionPolicy, err error) {
@@ -165,11 +165,11 @@ func parseArchive(words []string) (w ArchivePolicy, err error) {
 	w = ArchivePolicy{Target: strings.Join(words[:len(words)-1], ""), Off: IsOff(last) || last == "0"}
 	switch {
 	case w.Off && words[0] == "":
-		return w, refusal.Usage("the target is empty")
+		return w, refusal.Usage("the backup target is empty")
 	case w.Off:
 		return w, nil
 	case len(words) < 2:
-		return w, refusal.Usage("set-archive takes a target, and then a span like 7d")
+		return w, refusal.Usage("set-archive takes a backup target, and then a duration like 7d")
 	}
 	w.Keep, err = input.Span(last)
 	return w, usage("set-archive: %v", err)
@@ -178,7 +178,7 @@ func parseArchive(words []string) (w ArchivePolicy, err error) {
 // parseTarget returns a name and its address, which is empty for none.
 func parseTarget(words []string) (Pair[string], error) {
 	if words[1] == "" {
-		return Pair[string]{}, refusal.Usage("the target is empty")
+		return Pair[string]{}, refusal.Usage("the backup target is empty")
 	}
 	return Pair[string]{words[0], either(strings.EqualFold(words[1], "none") || strings.EqualFold(words[1], "off"), "", words[1])}, nil
 }

@@ -23,7 +23,7 @@ func parseServiceKey(usualForm func(string) (string, error)) func([]string) (str
 		case err != nil:
 			return "", refusal.Usage("%v", err)
 		case usual == "": // an unset variable of a script must not stop a service
-			return "", refusal.Usage("the value is empty; off ends the setting")
+			return "", refusal.Usage("the value is empty; off removes the setting")
 		case len(usual) > maxServiceText:
 			return "", refusal.Usage("the value has more than %d bytes", maxServiceText)
 		}
