@@ -16,9 +16,10 @@ import (
 func topVerbs() []verb {
 	return []verb{{
 		name: "top", suggestFor: "iostat monitor",
-		help: "the same, live, with curves of write rate and lag; keys sort, filter and explain",
-		about: "Up and down choose a resource, Enter tells why it is in its state, s changes the order, / filters by name, q ends. " +
-			"The curves show the last minutes, as marsd has recorded them. --watch=SECONDS sets the pause between two looks.",
+		help: "show the status live, with graphs of write rate and lag",
+		about: "The up and down keys select a resource, Enter explains its state, s changes the sort order, / " +
+			"filters by name, and q quits. The graphs show the last minutes, as marsd has recorded them. " +
+			"--watch=SECONDS sets the refresh interval.",
 		example:  "marsadm top",
 		options:  uses(optWatch.withHelp("time between two updates (2)"), limitOptions),
 		readOnly: true, unlimited: true, check: refuseJSON, run: topVerb,
@@ -99,5 +100,5 @@ func (t *topSource) why(res string) string {
 		}
 	}
 	r := c.Report(c.Host)
-	return whyText(r, reasons(c, causes(c, r)))
+	return whyText(r, reasons(c, causes(c, r)), t.s.showsLinks())
 }

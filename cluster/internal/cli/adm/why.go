@@ -13,9 +13,11 @@ import (
 func explainVerbs() []verb {
 	return []verb{{
 		name: "why", args: "[RES]",
-		help: "why a resource is in its state, what it waits for, and what to type next",
-		about: "Looks at the tree only. For each reason: the link that says so and since when, which host or process it waits for, " +
-			"and the next command to type. With --host=NAME for another member; --json for programs.",
+		help: "explain the state of a resource, what it waits for, and what to run next",
+		about: "Reads only the local tree. For each problem it prints the effect and the next command to run, with " +
+			"the host on which to run it. With --verbose, or if the output is not a terminal, it also prints the " +
+			"link that shows the problem, with its raw value and its age. --host=NAME explains another member, and " +
+			"--json is for programs.",
 		example:  "marsadm why r0",
 		options:  limitOptions,
 		explains: true, res: optRes, readOnly: true, anyResource: true, json: true, each: whyVerb,
@@ -93,17 +95,21 @@ func whyVerb(_ context.Context, j *job) error {
 		list := reasons(c, findingsByNode(causes(c, r)))
 		return j.printJSON(j.out.write, whyDocument{j.jsonHead(), r.Resource, r.Host, r.Role, r.DiskState, r.ReplicationState, list, r.AutoFailover})
 	}
-	list := reasons(c, causes(c, r))
+	list, withLinks := reasons(c, causes(c, r)), j.showsLinks()
 	if slices.ContainsFunc(list, isOutsider) {
-		j.print("%s", outsiderText(c, r, list))
+		j.print("%s", outsiderText(c, r, list, withLinks))
 		return nil
 	}
-	j.print("%s", whyText(r, list))
+	j.print("%s", whyText(r, list, withLinks))
 	return nil
 }
 
+// showsLinks reports whether why prints the link behind each reason. Raw values, such as JSON and Unix times, distract
+// a person at a terminal, but scripts can rely on them.
+func (s *session) showsLinks() bool { return !s.env.OutTerminal || s.opt.verbose > 0 }
+
 // whyText returns the output of `marsadm why`.
-func whyText(r *status.Report, list []reason) string {
+func whyText(r *status.Report, list []reason, withLinks bool) string {
 	var b strings.Builder
 	b.WriteString(stateLine(r))
 	if r.AutoFailover != nil {
@@ -112,7 +118,7 @@ func whyText(r *status.Report, list []reason) string {
 	for _, o := range r.Openings {
 		fmt.Fprintf(&b, "the device is %s\n", printable(o.String()))
 	}
-	return b.String() + reasonsText(list)
+	return b.String() + reasonsText(list, withLinks)
 }
 
 func stateLine(r *status.Report) string {
@@ -120,7 +126,7 @@ func stateLine(r *status.Report) string {
 }
 
 // reasonsText returns a paragraph for each reason.
-func reasonsText(list []reason) string {
+func reasonsText(list []reason, withLinks bool) string {
 	var b strings.Builder
 	for _, e := range list {
 		label := "problem"
@@ -136,7 +142,7 @@ func reasonsText(list []reason) string {
 		line(label, e.Text)
 		line("effect", e.Effect)
 		line("action", e.Next)
-		if e.Value != "" {
+		if withLinks && e.Value != "" {
 			says := e.Link + " = " + e.Value
 			if e.Since != nil {
 				says += ", for " + status.SpanText(*e.Since)
