@@ -46,8 +46,8 @@ func Manual() (page, reference, differences string) {
 // CompletionScript returns the completion of marsadm for bash, zsh or fish.
 func CompletionScript(shell string) (string, error) { return adm.CompletionScript(shell) }
 
-// Maintain carries out the orders for the pools of a running node, removes the links of deleted logs, and runs cron at an
-// interval (0: never), until ctx ends. pools and aliveWindow are the settings of marsd.
+// Maintain carries out the requests for the pools of a running node, removes the links of deleted logs, and runs cron
+// at an interval (0: never), until ctx ends. pools and aliveWindow are the settings of marsd.
 func Maintain(ctx context.Context, tree *symlinktree.Tree, pools string, cron, aliveWindow time.Duration, log *slog.Logger) {
 	specs, err := poolspec.Append(nil, pools)
 	if err != nil {

@@ -19,27 +19,29 @@ var (
 func admissionVerbs() []verb {
 	return []verb{{
 		name: "invite", args: "NODE", suggestFor: "node-add",
-		help: "print the command with which a node joins once, without a copy of the secret",
-		about: "The token is valid for one node of that name, only at this member, and for 15 minutes or for --valid, up to 24h. " +
-			"With --backup the node does not get the cluster secret, stores only these resources, and can give no orders. " +
-			"--force invites a machine that replaces a node of the cluster.",
+		help: "print a command that lets a new node join once, without copying the cluster secret",
+		about: "The token works for one node of that name, and only with this node. It expires after 15 minutes, or " +
+			"after --valid (at most 24h). With --backup the new node does not get the cluster secret, stores only " +
+			"the listed resources, and cannot administer the cluster. Use --force to invite a machine that replaces " +
+			"a node of the cluster.",
 		example: "marsadm invite hostc --backup r0,r1",
 		bare:    "It prints the token as text also with --json.",
 		options: uses(optBackup, optValid),
 		min:     1, max: 1, run: invite,
 	}, setVerb(setting.Key, setKey, verb{
-		help: "accept a node with another key, or with none",
-		about: "The key of a node is pinned when it joins. A machine that was installed again has a new key, which join-cluster and " +
-			"why show. none revokes the key: the node gets no more data, and its changes are ignored, also while it runs.",
+		help: "replace or revoke the key of a node",
+		about: "The key of a node is pinned when it joins. A reinstalled machine has a new key, which join-cluster " +
+			"and why show. The value none revokes the key: the node gets no more data and its changes are ignored, " +
+			"even while it is running.",
 		example: "marsadm set-key hostb none",
 	}), setVerb(setting.Backup, setBackup, verb{
 		help:    "set the resources that a backup node may store",
-		about:   "The list replaces the former one. The backup node then stores a resource after join-resource there.",
+		about:   "The list replaces the previous one. To store a resource on the backup node, then run join-resource there.",
 		example: "marsadm set-backup hostc r0,r1,r2",
 	}), setVerb(setting.Admission, setAdmission, verb{
-		help: "whether a new node needs a token, or the cluster secret is enough",
-		about: "With token, a machine that has the cluster secret can neither join nor read the tree, even if it was a member. " +
-			"merge-cluster needs secret in both clusters.",
+		help: "set whether a new node needs a token, or only the cluster secret",
+		about: "With the value token, the cluster secret alone lets a machine neither join nor read the tree, even " +
+			"if it was a member. merge-cluster needs the value secret in both clusters.",
 		example: "marsadm set-admission token",
 	})}
 }

@@ -27,27 +27,29 @@ import (
 
 var (
 	optKey = textOption(option{name: "key", value: "FILE", nonEmpty: true, strict: true, complete: files,
-		help: "a key that archive key has made"})
+		help: "a writer key or restore key, as created by archive key"})
 	optCredentials = textOption(option{name: "credentials", value: "FILE", nonEmpty: true, complete: files,
-		help: "variables AWS_* or profiles for a bucket (the environment)"})
-	optNoEncryption = switchOption(option{name: "no-encryption", help: "write to a bucket without a key"})
+		help: "file with AWS_* variables or profiles for a bucket (the environment)"})
+	optNoEncryption = switchOption(option{name: "no-encryption", help: "write to a bucket without encryption"})
 	optLock         = newOption(0, input.Span, option{name: "lock", value: "SPAN", strict: true, complete: offer("30d"),
-		help: "nobody can delete a moment from the bucket for so long"})
+		help: "protect each recovery point in the bucket from deletion for this long"})
 	optInterval = newOption(policy.DefaultInterval, input.Span, option{name: "interval", value: "SPAN", complete: offer("10s", "1m"),
 		help: "time between two uploads (10s)"})
-	optResource = textOption(option{name: "resource", value: "NAME", nonEmpty: true, strict: true, help: "one of several in the target"})
-	optBranch   = textOption(option{name: "branch", value: "NAME", nonEmpty: true, strict: true,
+	optResource = textOption(option{name: "resource", value: "NAME", nonEmpty: true, strict: true,
+		help: "the resource, if the backup target has several"})
+	optBranch = textOption(option{name: "branch", value: "NAME", nonEmpty: true, strict: true,
 		help: "only this branch, or those of this host"})
 	optStoredBefore = textOption(option{name: "stored-before", value: "TIME", nonEmpty: true, strict: true,
-		help: "ignore later uploads, after a break-in"})
-	optAs      = textOption(option{name: "as", value: "RES", strict: true, help: "make this new resource in the pools"})
+		help: "ignore uploads after this time, for example after a break-in"})
+	optAs = textOption(option{name: "as", value: "RES", strict: true,
+		help: "restore to a new resource of this name in the pools"})
 	optRead    = switchOption(option{name: "read", help: "check: read all data"})
-	optSalvage = switchOption(option{name: "salvage", strict: true, help: "go on without lost objects or sectors"})
+	optSalvage = switchOption(option{name: "salvage", strict: true, help: "continue despite lost objects or sectors"})
 	optMaxAge  = newOption(0, input.Span, option{name: "max-age", value: "SPAN", strict: true, complete: offer("26h", "8d"),
 		help: "from now on, warn when the last backup is older; 0: never"})
 
-	optCreate  = switchOption(option{name: "create", help: "accept an empty or another target in the place of a known one"})
-	optShorten = switchOption(option{name: "shorten", help: "accept a shorter span, --daily or --lock"})
+	optCreate  = switchOption(option{name: "create", help: "accept an empty or different backup target instead of the known one"})
+	optShorten = switchOption(option{name: "shorten", help: "accept a shorter retention, --daily or --lock"})
 
 	targetOptions = uses(optKey, optCredentials, optNoEncryption, optFull.withHelp("store all blocks again"), optCreate)
 	sourceOptions = uses(optKey, optCredentials, optResource, optBranch, optStoredBefore, optAt, optSalvage)
@@ -56,62 +58,65 @@ var (
 func archiveVerbs() []verb {
 	return []verb{{
 		name: "backup", args: "RES TARGET", suggestFor: "send backup-create",
-		help: "store the present content in a directory or s3://BUCKET/PREFIX",
-		about: "It covers all volumes at one moment, while clients go on. The next backup of this host to the same target stores only " +
-			"the changes. To find them the host keeps a hidden snapshot, which set-archive RES TARGET off " +
-			"deletes. A bucket needs --key or --no-encryption, and --credentials or the variables AWS_*. " +
-			"Backups stay until archive prune TARGET SPAN. --force means --full and --create, and accepts a host that lags.",
+		help: "back up the current content to a directory or s3://BUCKET/PREFIX",
+		about: "The backup covers all volumes at one point in time, and clients keep running. Later backups from " +
+			"this host to the same backup target are incremental. To find the changes, the host keeps a hidden " +
+			"snapshot, which set-archive RES TARGET off deletes. A bucket needs --key or --no-encryption, and " +
+			"--credentials or the AWS_* variables. Backups are kept until you run archive prune TARGET SPAN. --force " +
+			"implies --full and --create, and accepts a host that lags.",
 		example:  "marsadm backup r0 /backup",
 		options:  uses(targetOptions, optMaxAge),
 		complete: files,
 		res:      oneRes, min: 1, max: 1, unlimited: true, json: true, each: backup,
 	}, setVerb(setting.Archive, setArchive, verb{
-		help: "store every write there, and keep it for a span like 7d",
-		about: "This host uploads an image, and then the new writes after each --interval. Choose a secondary. " +
-			"Its past is the queue during an outage of the target, so a host without retention gets one hour. " +
-			"Marks stay beyond the span. --force means --full, --create and --shorten. " +
-			"off stores the last writes, ends the archive, and deletes nothing in the target.",
+		help: "archive every write to a backup target, with a retention such as 7d",
+		about: "This host uploads a full image, and then the new writes after each --interval. Choose a secondary. " +
+			"While the backup target is unavailable, the writes queue in the recovery window of this host, so a host " +
+			"without retention gets a window of one hour. Named restore points are kept beyond the retention. " +
+			"--force implies --full, --create and --shorten. The value off uploads the last writes and stops " +
+			"archiving, but deletes nothing in the target.",
 		example:  "marsadm set-archive r0 s3://backups/mars 7d --daily 90 --key writer.key",
 		options:  uses(targetOptions, optDaily, optLock, optInterval, optShorten),
 		complete: files,
 		json:     true,
 	}), {
 		name: "restore", args: "TARGET DISK [NAME=DISK ...] | TARGET --as RES|--all", suggestFor: "receive recv recover backup-restore",
-		help: "write a stored moment to disks, or to a new resource",
-		about: "With disks it needs no marsd and no cluster. Without --at it takes the newest moment. " +
-			"A file that does not exist is created; a disk with data needs --force. " +
-			"--salvage lists the ranges that are lost, with exit code 6. " +
-			"After an interruption the same command continues. --as makes a resource in the pools, with this node as its primary. " +
-			"RES has no device until all its replicas have the data; delete-resource cancels the restore. " +
-			"--all does that for each resource that the cluster lacks or has never written, with its settings.",
+		help: "restore from a backup target to disks, or to a new resource",
+		about: "A restore to disks needs neither marsd nor a cluster. Without --at it restores the newest recovery " +
+			"point. A file that does not exist is created, and a disk with data needs --force. --salvage lists the " +
+			"lost ranges, with exit code 6. After an interruption, repeat the command to resume. --as creates a " +
+			"resource in the pools, with this node as its primary. RES has no device until all its replicas have the " +
+			"data, and delete-resource cancels the restore. For disaster recovery, --all does the same for each " +
+			"resource that the cluster lacks or has never written, and restores its settings.",
 		example:  "marsadm restore /backup --at 10:42 r0.img",
 		options:  uses(sourceOptions, optAs, optAll, optRehearsal, optStartServices, placeOptions),
 		complete: files,
 		min:      1, max: -1, noTree: true, writesFiles: true, run: restore,
 	}, {
 		name: "archive", args: "list|check|prune|open TARGET | wait RES | key DIR",
-		help: "look into a target, wait for an archive, or make a key",
-		about: "list shows the moments. check looks for missing and damaged objects, with --read in all data. prune TARGET [SPAN] " +
-			"announces the deletion of expired moments, and deletes those that it has announced a day ago, with --force at once; " +
-			"SPAN and --daily also let backups expire. open TARGET [-- COMMAND] gives a device that fetches its blocks on demand, " +
-			"with the environment of snapshot. wait returns when the archive has all writes up to now. " +
-			"key writes restore.key and writer.key.",
+		help: "inspect or prune a backup target, wait for an archive, or create its keys",
+		about: "list shows the recovery points. check looks for missing and damaged objects, and with --read it " +
+			"reads all data. prune TARGET [SPAN] announces the deletion of expired recovery points, and deletes " +
+			"those that it announced a day ago, or at once with --force. SPAN and --daily also expire backups. open " +
+			"TARGET [-- COMMAND] provides a device that fetches its blocks on demand; COMMAND gets the same " +
+			"environment as with snapshot. wait returns when the archive has all writes up to now. key writes the " +
+			"files restore.key and writer.key.",
 		example: "marsadm archive list /backup",
 		forms:   archiveForms,
-		options: uses(sourceOptions, optRead, optDaily.withHelp("prune: keep one backup of each of so many days"),
-			optWritable.withHelp("open: the device takes writes, which are not stored")),
+		options: uses(sourceOptions, optRead, optDaily.withHelp("prune: keep one backup per day for this many days"),
+			optWritable.withHelp("open: make the device writable; the writes are not stored")),
 		complete: byPlace(offerForms(archiveForms), files),
 		min:      2, max: -1, noTree: true, writesFiles: true, json: true, run: archiveVerb,
 	}}
 }
 
-// target returns a target to write to, with targetOptions.
+// target returns the backup target to write to, as targetOptions describe it.
 func (s *session) target(name string) archiveops.Target {
 	return archiveops.Target{Name: name, KeyFile: optKey.of(s), CredentialsFile: optCredentials.of(s), NoEncryption: optNoEncryption.of(s),
 		Choices: archive.Choices{Full: optFull.of(s), Create: optCreate.of(s)}}
 }
 
-// source returns a target to read from, with sourceOptions.
+// source returns the backup target to read from, as sourceOptions describe it.
 func (s *session) source(name string) archiveops.Source {
 	return archiveops.Source{
 		Target:   archiveops.Target{Name: name, KeyFile: optKey.of(s), CredentialsFile: optCredentials.of(s)},
@@ -143,7 +148,8 @@ func setArchive(ctx context.Context, j *job, w setting.ArchivePolicy) error {
 	return archiveops.Set(ctx, j.Session, target, policy, optInterval.of(j))
 }
 
-// onResource runs a function like a verb with a resource, for a command that needs the tree only in some of its forms.
+// onResource opens the tree and runs v on one resource. It serves commands that need the tree only in some of their
+// forms.
 func (s *session) onResource(ctx context.Context, v verb, res string) error {
 	s.Host = s.opt.host
 	v.name = s.Command
@@ -176,7 +182,7 @@ func restore(ctx context.Context, s *session, args []string) error {
 	}}, res)
 }
 
-// restoreAs makes the resource of the job.
+// restoreAs creates the resource of the job from a backup target.
 func (j *job) restoreAs(ctx context.Context, src archiveops.Source) error {
 	q := pool.Request{Pool: optPool.of(j), Spread: optSpread.of(j), Nodes: []string{j.Node}, Copies: cmp.Or(optCopies.of(j), 2)}
 	if optOn.of(j) != "" {
@@ -214,7 +220,7 @@ func archiveVerb(ctx context.Context, s *session, args []string) (err error) {
 			return refusal.Usage("archive prune: %v", err)
 		}
 		if policy.Keep == 0 {
-			return refusal.Usage("archive prune: %q is not a span like 30d", rest[0])
+			return refusal.Usage("archive prune: %q is not a duration such as 30d", rest[0])
 		}
 		rest = rest[1:]
 	}
@@ -224,7 +230,7 @@ func archiveVerb(ctx context.Context, s *session, args []string) (err error) {
 	case len(rest) > 0:
 		return refusal.Usage("archive %s: surplus word %q", word, rest[0])
 	case policy.Daily < 0 || policy.Daily > schema.MaxDaily || (policy.Daily > 0 && policy.Keep == 0):
-		return refusal.Usage("archive prune: --daily takes 0 to %d days, and needs a span", schema.MaxDaily)
+		return refusal.Usage("archive prune: --daily takes 0 to %d days, and needs a retention such as 30d", schema.MaxDaily)
 	case word == "list":
 		return s.listArchive(ctx, src)
 	case word == "check":
@@ -246,7 +252,7 @@ type openedReport struct {
 	URI    string `json:"uri"`
 }
 
-// openArchive runs the command of the job on a moment. Without one it waits for a signal.
+// openArchive runs the command of the job on a recovery point. Without a command it waits for a signal.
 func (j *job) openArchive(ctx context.Context, src archiveops.Source) (err error) {
 	var program string
 	if len(j.args) > 0 {
@@ -313,11 +319,11 @@ func (s *session) listArchive(ctx context.Context, src archiveops.Source) error 
 	return err
 }
 
-// archiveTable writes the moments of one resource, by branch.
+// archiveTable writes the recovery points of one resource, by branch.
 func (s *session) archiveTable(p *page, l archiveops.Listing) {
 	fmt.Fprintf(&p.b, "%s: %s in %s\n", printable(l.Resource), size(l.Bytes), printable(l.Directory))
 	if len(l.Spans) == 0 {
-		p.b.WriteString("no moment is complete yet\n")
+		p.b.WriteString("no recovery point is complete yet\n")
 		return
 	}
 	for _, v := range l.Spans[len(l.Spans)-1].Volumes {

@@ -13,28 +13,30 @@ import (
 
 var (
 	optAfter = spanOption(0, time.Second, option{name: "after", value: "SECONDS", strict: true, complete: offer("5s", "30s"),
-		help: "silence of the primary before a takeover (5)"})
+		help: "how long the primary must be unreachable before a failover (5)"})
 	optDropAfter = spanOption(0, time.Second, option{name: "drop-after", value: "SECONDS", strict: true, complete: offer("2s", "15s"),
-		help: "silence, or standstill in mode sync, that drops a standby (0: two fifths of --after)"})
+		help: "drop a standby that is unreachable, or stalls in synchronous mode, for this long (0: two fifths of --after)"})
 	optStandbys = textOption(option{name: "to", value: "HOST,...", nonEmpty: true, strict: true, complete: hostNames,
-		help: "the members that may take over (all)"})
+		help: "the members that may be promoted (all)"})
 	optMinCopies = newOption(0, input.Count, option{name: "min-copies", value: "N", strict: true, complete: offer("1", "2"),
-		help: "in mode sync a FLUSH waits for N copies, with that of the primary (1)"})
+		help: "in synchronous mode a FLUSH waits for N copies, including that of the primary (1)"})
 )
 
 func autoFailoverVerbs() []verb {
 	return []verb{setVerb(setting.AutoFailover, setAutoFailover, verb{
 		suggestFor: "auto-failover auto-promote",
-		help:       "let a standby take over from a failed primary",
-		about: "It needs set-voters. Mode sync loses no flushed write, but continues alone while it has no standby. A primary that " +
-			"reaches neither its standbys nor the voters stops answering. pause keeps that fence, and starts no takeover. " +
-			"Options that you leave out keep their values. view-standbys lists the members that may take over now.",
+		help:       "set up automatic failover to a standby, for high availability",
+		about: "Run set-voters first. Synchronous mode loses no flushed write, but the primary continues alone while " +
+			"it has no standby. A primary that reaches neither its standbys nor the voters fences itself: it stops " +
+			"answering requests. The value pause keeps this fencing, but starts no failover. Options that you leave " +
+			"out keep their values. view-standbys lists the members that can be promoted now.",
 		example:  "marsadm set-auto-failover r0 on --max-loss=5s",
 		complete: offer("on", "pause", "off"),
-		options: uses(optMaxLoss.withHelp("span of the writes that a takeover may lose; the modes async and near need it"),
+		options: uses(optMaxLoss.withHelp("RPO limit: how many seconds of writes a failover may lose; required in "+
+			"the modes async and near"),
 			optAfter, optDropAfter, optStandbys, optMinCopies),
 	}), getVerb(setting.AutoFailover.Row, verb{
-		help:        "print it, with its options",
+		help:        "print the setting for automatic failover, with its options",
 		example:     "marsadm get-auto-failover r0",
 		anyResource: true,
 		each: func(_ context.Context, j *job) error {

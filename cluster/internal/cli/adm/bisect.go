@@ -17,19 +17,20 @@ import (
 	"mars/logfile"
 )
 
-var optFrom = textOption(option{name: "from", value: "MOMENT", nonEmpty: true, strict: true, complete: pointsInTime,
-	help: "a moment at which the command succeeds (the oldest one)"})
+var optFrom = textOption(option{name: "from", value: "TIME", nonEmpty: true, strict: true, complete: pointsInTime,
+	help: "a point in time at which the command succeeds (the oldest one)"})
 
 func bisectVerb() verb {
 	return verb{
 		name: "bisect", args: "RES -- COMMAND [ARGS]",
-		help: "find the last moment at which a command succeeds on a snapshot",
-		about: "Runs COMMAND on temporary writable snapshots of this host, with the environment of snapshot. " +
-			"Its exit codes are those of git bisect run: 0 good, 125 skip this moment, 1 to 127 bad, any other ends the search. " +
-			"--from and --to limit the search. Exit code 0: the moment was found.",
+		help: "find the last point in time at which a command succeeds on a snapshot",
+		about: "Runs COMMAND on temporary writable snapshots of this host, with the environment of snapshot. The " +
+			"exit codes of COMMAND are read as in git bisect run: 0 is good, 125 skips this point in time, 1 to 127 " +
+			"is bad, and any other aborts the search. --from and --to limit the search. Exit code 0 means that the " +
+			"point in time was found.",
 		example: "marsadm bisect r0 -- /usr/local/sbin/check-database",
 		bare:    childKeepsOutput,
-		options: uses(optFrom, optTo.withHelp("a moment at which the command fails (now)")),
+		options: uses(optFrom, optTo.withHelp("a point in time at which the command fails (now)")),
 		res:     oneRes, min: 1, max: -1, single: true, unlimited: true, each: bisect,
 	}
 }
@@ -60,10 +61,11 @@ func bisect(ctx context.Context, j *job) error {
 	})
 	switch {
 	case errors.Is(err, timeline.ErrEndsGood):
-		return refusal.New("--to names a moment at which it fails", "the command succeeds at the last moment, %s", j.placeText(found.Good))
+		return refusal.New("--to names a point in time at which it fails", "the command succeeds at the last "+
+			"recovery point, %s", j.placeText(found.Good))
 	case errors.Is(err, timeline.ErrNeverGood):
-		return refusal.NotFound.New("--from names a moment at which it succeeds; try it with marsadm snapshot --at",
-			"the command has failed at all %d moments that were tried", runs)
+		return refusal.NotFound.New("--from names a point in time at which it succeeds; try it with marsadm snapshot --at",
+			"the command has failed at all %d recovery points that were tried", runs)
 	case err != nil && !found.Good.At.Log.IsZero():
 		j.print("to continue: --from %v --to %v\n", found.Good.At, found.Bad.At)
 	}
@@ -73,7 +75,7 @@ func bisect(ctx context.Context, j *job) error {
 	return err
 }
 
-// bisectRange returns the timeline, and the places that the options name.
+// bisectRange returns the recovery window, and the positions in it that the options name.
 func (j *job) bisectRange(ctx context.Context) (line timeline.Timeline, from, to timeline.Place, err error) {
 	ctx, cancel := j.deadline(ctx)
 	defer cancel()
@@ -81,7 +83,7 @@ func (j *job) bisectRange(ctx context.Context) (line timeline.Timeline, from, to
 		return line, from, to, err
 	}
 	if len(line.Points) == 0 {
-		return line, from, to, refusal.NotFound.New(fmt.Sprintf("marsadm why %s", j.Res), "the timeline is empty")
+		return line, from, to, refusal.NotFound.New(fmt.Sprintf("marsadm why %s", j.Res), "the recovery window is empty")
 	}
 	from, to = line.Points[0].Start(), line.Points[len(line.Points)-1].End()
 	for _, end := range []struct {
@@ -115,7 +117,7 @@ func (j *job) testPlace(ctx context.Context, name string, at timeline.Place, lab
 	case err != nil || ctx.Err() != nil:
 		return verdict, cmp.Or(err, context.Cause(ctx))
 	case code > lastBadExit:
-		return verdict, refusal.New("", "the command has ended the search with exit code %d at %v", code, at.At)
+		return verdict, refusal.New("", "the command has aborted the search with exit code %d at %v", code, at.At)
 	case code == exitSkip:
 		verdict, word = timeline.Skip, "skipped"
 	case code == 0:
@@ -146,9 +148,9 @@ func (j *job) printBoundary(b timeline.Boundary) {
 	j.print("\nlast good: %s\nfirst bad: %s\n", j.placeText(b.Good), j.placeText(b.Bad))
 	switch w := b.Write; {
 	case b.Skipped > 0:
-		j.print("between them: %s\n", countOf(b.Skipped, "skipped moment", "skipped moments"))
+		j.print("between them: %s\n", countOf(b.Skipped, "skipped recovery point", "skipped recovery points"))
 	case b.Hole != "":
-		j.print("between them: a gap of the timeline (%s)\n", printable(b.Hole.String()))
+		j.print("between them: a gap in the recovery window (%s)\n", printable(b.Hole.String()))
 	case w.Code == logfile.CodeWrite:
 		j.print("between them: a write of %d bytes at %s\n", w.Len, j.addressText(w.Off))
 	case w.Len > 0:
@@ -157,5 +159,5 @@ func (j *job) printBoundary(b timeline.Boundary) {
 		j.print("between them: no write, so the command does not always give the same result\n")
 	}
 	j.print("to open it:   marsadm snapshot %s rescue --writable --at %v\n", j.Res, b.Good.At)
-	j.print("to return to it, on the primary: marsadm rewind %s --to %v\n", j.Res, b.Good.At)
+	j.print("to roll back to it, on the primary: marsadm rewind %s --to %v\n", j.Res, b.Good.At)
 }

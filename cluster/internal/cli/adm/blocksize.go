@@ -36,7 +36,7 @@ func setBlockSize(_ context.Context, j *job, n int64) error {
 	t := j.snap()
 	for _, m := range symlinktree.Members(t, j.Res) {
 		if dev := operation.BlockDevice(t, j.Res, m, v.Name); dev != "" {
-			j.Warn("%s on %s keeps its block size until it is made again: umount it, then marsadm secondary %s, "+
+			j.Warn("%s on %s keeps its block size until it is recreated: umount it, then marsadm secondary %s, "+
 				"marsadm primary %s", dev, m, j.Res, j.Res)
 		}
 	}

@@ -21,10 +21,11 @@ func (v checkExit) Error() string { return status.Severity(v).String() }
 func checkVerbs() []verb {
 	return []verb{{
 		name: "check", args: "[RES...]",
-		help: "monitoring plugin: exit 0 OK, 1 WARNING, 2 CRITICAL, 3 UNKNOWN, with performance data",
-		about: "A plugin for Nagios and its kin: one line of summary with performance data, then one line for each problem, the worst " +
-			"first, in at most 4,096 bytes. Of many resources the performance data have sums, or the largest lag: check them one " +
-			"by one, or take --json. Each of the --check options is WARN:CRIT. RES may be several words; all if left out.",
+		help: "run as a monitoring plugin: exit 0 OK, 1 WARNING, 2 CRITICAL, 3 UNKNOWN, with performance data",
+		about: "A plugin for Nagios and compatible systems. It prints a summary line with performance data, and then " +
+			"one line for each problem, the worst first, in at most 4,096 bytes. With many resources, the " +
+			"performance data have only sums or the largest lag, so check them one by one or use --json. Each " +
+			"--check option takes WARN:CRIT. RES can be several words, and the default is all resources.",
 		example:  "marsadm check --check-lag=60:600 --check-rest=1G:10G",
 		options:  limitOptions,
 		readOnly: true, anyResource: true, max: -1, json: true, run: checkVerb,

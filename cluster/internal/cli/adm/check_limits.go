@@ -8,10 +8,13 @@ import (
 
 var (
 	optCheckLag    = limitOption("lag", status.DefaultLimits().Lag, "seconds that a secondary may be behind (300:3600)")
-	optCheckRest   = limitOption("rest", status.DefaultLimits().Rest, "bytes of log that may wait for replay (1G:10G)")
-	optCheckSilent = limitOption("silent", status.DefaultLimits().Silent, "seconds without contact with a host (60:300; a primary 10:30)")
-	optCheckUsed   = limitOption("used", status.DefaultLimits().Used, "fill level of the tree's filesystem in percent (70:85)")
-	optCheckFree   = limitOption("free", status.DefaultLimits().Free, "bytes left there (8G:4G, at most 10%:5% of it)")
+	optCheckRest   = limitOption("rest", status.DefaultLimits().Rest, "backlog: bytes of log that may wait for replay (1G:10G)")
+	optCheckSilent = limitOption("silent", status.DefaultLimits().Silent,
+		"seconds that a host may be unreachable (60:300; a primary 10:30)")
+	optCheckUsed = limitOption("used", status.DefaultLimits().Used,
+		"used space in the file system of the tree, in percent (70:85)")
+	optCheckFree = limitOption("free", status.DefaultLimits().Free,
+		"free bytes in that file system (8G:4G, at most 10%:5% of it)")
 
 	limitOptions = uses(optCheckLag, optCheckRest, optCheckSilent, optCheckUsed, optCheckFree)
 )
@@ -35,7 +38,7 @@ func (s *session) limits() status.Limits {
 	return l
 }
 
-// withLimits is context for a command that rates problems by limitOptions.
+// withLimits returns a context that rates the problems of a resource by the thresholds of the --check options.
 func (s *session) withLimits(res string) *macro.Context {
 	c := s.context(res)
 	c.Limits = new(s.limits())

@@ -14,7 +14,7 @@ import (
 var (
 	optIP    = textOption(option{name: "ip", value: "ADDR[:PORT]", repeated: replaces, help: "address of this node"})
 	optToken = textOption(option{name: "token", value: "TOKEN", strict: true,
-		help: "as marsadm invite has printed it; the node then needs no copy of the secret"})
+		help: "the token from marsadm invite; the node then needs no copy of the secret"})
 	// optHostIP stands for one option for each host. normalise collects their values.
 	optHostIP = &typedOption[map[string]string]{option: option{name: "ip-HOST", value: "ADDR", help: "address of that host"}}
 )
@@ -22,18 +22,20 @@ var (
 func clusterVerbs() []verb {
 	return []verb{{
 		name: "create-cluster",
-		help: "make a new cluster of this one node",
-		about: "Needs an empty, mounted root. Makes the cluster secret if there is none; copy that to every node that is to join. " +
-			"marsd is started afterwards.",
+		help: "create a new cluster with this node as its only member",
+		about: "Needs an empty, mounted root. Creates the cluster secret if there is none; copy it to every node " +
+			"that is to join. Start marsd afterwards.",
 		example:   "marsadm create-cluster --ip=10.0.0.1",
 		options:   uses(optIP, optHostIP),
 		noCluster: true, mounted: true, run: createCluster,
 	}, {
 		name: "join-cluster", args: "PEER [IP[:PORT]]",
 		help: "make this node a member of PEER's cluster",
-		about: "Needs a token of marsadm invite on PEER or the secret of PEER's cluster, an empty root and a running marsd, which " +
-			"fetches the tree of PEER. With --no-wait the request is only written, and carried out when marsd starts. " +
-			"While it is pending (wrong address, wrong peer) it can be repeated with the right words, or cancelled: leave-cluster.",
+		about: "Needs an empty root, a running marsd, and either a token from marsadm invite on PEER or the secret " +
+			"of PEER's cluster. marsd fetches the tree from PEER. With --no-wait the command only writes the " +
+			"request, and marsd carries it out when it starts. While the request is pending, for example because of " +
+			"a wrong address or peer, you can repeat the command with the right arguments, or cancel it with " +
+			"leave-cluster.",
 		example:  "marsadm join-cluster hosta 10.0.0.1 --ip=10.0.0.2",
 		options:  uses(optIP, optHostIP, optToken),
 		complete: byPlace(hostNames, nil),
@@ -41,9 +43,9 @@ func clusterVerbs() []verb {
 	}, {
 		name: "leave-cluster", suggestFor: "node-delete",
 		help: "leave the cluster, or cancel a pending join-cluster",
-		about: "Refused as long as this node stores resources. A pending join-cluster is cancelled. " +
-			"--host=NAME --force takes out a node that is gone for good and does not answer, also out of its resources. " +
-			"marsd may be stopped afterwards.",
+		about: "Refused while this node stores resources. A pending join-cluster is cancelled. --host=NAME --force " +
+			"removes a node that is unreachable and gone for good, from both the cluster and its resources. You can " +
+			"stop marsd afterwards.",
 		example: "marsadm leave-cluster",
 		joining: true, run: leaveCluster,
 	}, {
@@ -55,8 +57,8 @@ func clusterVerbs() []verb {
 	}, {
 		name: "lowlevel-set-host-ip", args: "HOST [IP[:PORT]]",
 		help: "change the address of a host",
-		about: "Run it on the host itself after its address has changed: the other nodes hear of it from there. " +
-			"Without an address the name is looked up.",
+		about: "Run it on the host itself after its address has changed, because the other nodes learn the new " +
+			"address from that host. Without an address the name is looked up.",
 		example:  "marsadm lowlevel-set-host-ip hostb 10.0.0.7",
 		options:  uses(optHostIP),
 		complete: byPlace(hostNames, nil),

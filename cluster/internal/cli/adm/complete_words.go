@@ -91,7 +91,7 @@ func pointsInTime(c *completer) (words []string, _ cobra.ShellCompDirective) {
 	return append(words, "15m", "1h", "10:42"), noFiles
 }
 
-// namedPointsInTime returns the names of the marks and snapshots of a resource.
+// namedPointsInTime returns the names of the restore points and snapshots of a resource.
 func (c *completer) namedPointsInTime(res string) (names []string) {
 	s, ok := c.tree()
 	if !ok || symlinktree.ValidName(res) != nil {

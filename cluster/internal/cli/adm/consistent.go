@@ -22,13 +22,14 @@ import (
 func consistentVerbs() []verb {
 	return []verb{{
 		name: "consistent", args: "RES -- COMMAND [ARGS]",
-		help: "run a command while the disk here stays at one log position: for snapshots and copies of it",
-		about: "On a primary the disk then has everything written so far; clients go on, their writes wait in the log. " +
-			"--timeout is for getting there, the command may take longer. The exit code is that of the command. It is 1 with an " +
-			"error if the disk had to change meanwhile: after 5 seconds in which clients, a handover or the end of marsd waited " +
-			"for it. Then the copy is worthless. COMMAND gets MARS_RESOURCE, MARS_DISK and MARS_POSITION in its environment. The " +
-			"disks of all volumes stay at that position: MARS_VOLUMES has the names of the further ones, and MARS_DISK_NAME the " +
-			"disk of each, with _ for a - in NAME.",
+		help: "freeze the local disk at one log position while a command snapshots or copies it",
+		about: "On a primary the disk then has everything written so far. Clients keep running, and their writes " +
+			"wait in the log. --timeout limits only the wait for the freeze, so COMMAND may take longer. The exit " +
+			"code is that of COMMAND. If clients, a handover or a shutdown of marsd have waited 5 seconds for the " +
+			"disk, marsd releases it. The copy is then unusable, and marsadm exits with 1 and an error. COMMAND gets " +
+			"MARS_RESOURCE, MARS_DISK and MARS_POSITION in its environment. The disks of all volumes are frozen at " +
+			"the same position. MARS_VOLUMES lists the additional volumes, and MARS_DISK_NAME is the disk of each, " +
+			"with _ for each - in NAME.",
 		example: "marsadm consistent r0 -- lvcreate -s -n r0-backup -L 10G vg/r0",
 		bare:    childKeepsOutput,
 		whySingle: "separate resources have no common write order; " +

@@ -14,49 +14,52 @@ import (
 )
 
 var (
-	optFull        = switchOption(option{name: "full", help: "compare everything, also what cannot differ"})
+	optFull = switchOption(option{name: "full",
+		help: "full resync: compare the whole disk, including blocks that cannot differ"})
 	optSkipLog     = switchOption(option{name: "skip-log", help: "on a replica that is far behind, compare only the blocks that have changed"})
 	optKeepContent = switchOption(option{name: "keep-content",
-		help: "the new part keeps what the disk of the primary has there, and the other members copy it"})
+		help: "keep the data that the primary's disk has in the new part, and copy it to the other members"})
 )
 
 func dataVerbs() []verb {
 	return []verb{{
 		name: "invalidate", args: "RES", suggestFor: "resync resilver",
-		help: "discard this replica and copy what differs",
-		about: "For the loser of a split brain, or a replica that is broken. Refused on the primary. Prints what only this host has " +
-			"and will be lost, and how much will be compared: after a split brain only what this host has written since, because " +
-			"it replays the log of the primary; after an emergency or the loss of a log only what either side has written since; " +
-			"else (or with --full) everything. Use --full after an exchange of the disk, or if another program has written to it. " +
-			"Use --skip-log when marsadm why advises it. The copy goes on by itself; " +
-			"--watch shows it until it is complete. Until then a replica that was consistent keeps that state and its snapshots, " +
-			"as far as space allows: if the primary is lost, failover --force returns to it. " +
-			"With all, it asks before it discards a sound replica; a script gets a warning.",
+		help: "discard this replica and resync it",
+		about: "Use it for the losing side of a split brain, or for a broken replica. Refused on the primary. It " +
+			"prints the writes that only this host has and will lose, and how much it will compare. After a split " +
+			"brain, that is what this host has written since the fork, because it replays the primary's log. After " +
+			"emergency mode or the loss of a log, it is what either side has written since. Otherwise it is the " +
+			"whole disk. Use --full to compare the whole disk after you have replaced it, or if another program has " +
+			"written to it. Use --skip-log when marsadm why advises it. The resync runs in the background, and " +
+			"--watch follows it. Meanwhile a replica that was consistent keeps a pre-resync snapshot and its other " +
+			"snapshots, if space allows, so failover --force still works if the primary is lost. With all, it asks " +
+			"before it discards a healthy replica; a script gets a warning.",
 		example: "marsadm invalidate r0",
 		options: uses(optFull, optSkipLog, watchCopy),
 		res:     oneRes, each: invalidate,
 	}, {
 		name: "fake-sync", args: "RES",
-		help: "declare the disk equal to the primary's without looking (only for fresh disks)",
-		about: "A lie, unless the disks are equal: invalidate --full repairs it. For a file system that is made only after all " +
-			"members have joined.",
+		help: "skip the initial sync: declare the disk equal to the primary's (only for fresh disks)",
+		about: "Use it only if you create the file system after all members have joined. Nothing is compared, so the " +
+			"replica is wrong unless the disks are equal. invalidate --full repairs it.",
 		example: "marsadm fake-sync r0",
 		res:     oneRes, each: expert(replicaops.FakeSync),
 	}, setVerb(setting.Replay, setReplay, verb{
-		help:    "let replay go on at the start of log NR (for experts)",
-		about:   "For experts. The resource must be down. Going forward leaves logs out and needs --force: no member has such a disk.",
+		help: "continue replay at the start of log NR (for experts)",
+		about: "For experts. The resource must be down. Moving forward skips logs and needs --force, because the " +
+			"resulting disk matches that of no other member.",
 		example: "marsadm down r0 && marsadm set-replay r0 12 && marsadm up r0",
 		hidden:  true,
 	}), {
 		name: "resize", args: "RES[.NAME] [[+]SIZE]", suggestFor: "grow extend expand lvextend lvresize resource-resize volume-resize",
 		help: "enlarge a resource or a volume whose disks have grown",
-		about: "On the primary, after the disks of all members have grown; without SIZE as much as the smallest holds. Never shrinks. " +
-			"+SIZE adds to the present size, each time that the command runs. " +
-			"RES.NAME enlarges a further volume, RES the first one; both are refused while a member lacks a volume. " +
-			"Each member zeroes the new part of its disk, and its replica stays consistent. " +
-			"With --keep-content the members copy the new part from the primary instead, and cannot take over meanwhile. " +
-			"A device of attach-fuse keeps its size until it is detached and attached again. " +
-			"With replicas in pools it runs on any node, and enlarges their disks to SIZE first.",
+		about: "Run it on the primary, after the disks of all members have grown. Without SIZE the resource grows to " +
+			"the size of the smallest disk. It never shrinks. +SIZE adds to the current size each time that the " +
+			"command runs. RES.NAME enlarges an additional volume, and RES the first one; both are refused while a " +
+			"member lacks a volume. Each member zeroes the new part of its disk, and its replica stays consistent. " +
+			"With --keep-content the members copy the new part from the primary instead, and cannot be promoted " +
+			"meanwhile. A device of attach-fuse keeps its size until you detach and attach it again. With replicas " +
+			"in pools, the command runs on any node and first enlarges their disks to SIZE.",
 		example: "lvextend -L +10G /dev/vg/r0 && marsadm resize r0",
 		options: uses(optKeepContent),
 		res:     oneRes, ofVolume: true, placed: true, max: 1, each: resize,

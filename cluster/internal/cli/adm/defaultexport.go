@@ -13,14 +13,14 @@ import (
 
 func defaultExportVerbs() []verb {
 	return []verb{setVerb(setting.DefaultExport, setDefaultExport, verb{
-		help: "resource that clients of the NBD port get when they name none; nothing = unset",
-		about: "marsd sets it when such a client comes while the cluster has exactly one resource, and never changes it. " +
-			"A node that does not serve that resource refuses the client. (none): clients have to name a resource. " +
-			"marsd --nbd-default-export wins on its node.",
+		help: "set the resource for NBD clients that name no export; no value unsets it",
+		about: "marsd sets it when such a client connects while the cluster has exactly one resource, and never " +
+			"changes it. A node that does not serve that resource refuses the client. With the value (none), clients " +
+			"have to name a resource. marsd --nbd-default-export overrides the setting on its node.",
 		example:  "marsadm set-global-nbd-default-export r0",
 		complete: orNone(resourceNames(&verb{})),
 	}), getVerb(setting.DefaultExport.Row, verb{
-		help:    "print it (nothing if unset)",
+		help:    "print the default NBD export (nothing if unset)",
 		example: "marsadm get-global-nbd-default-export",
 	})}
 }

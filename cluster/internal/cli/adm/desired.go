@@ -10,25 +10,29 @@ import (
 	"mars/cluster/internal/model/refusal"
 )
 
-var optAll = switchOption(option{name: "all", strict: true, help: "make all resources of the target, with their settings"})
+var optAll = switchOption(option{name: "all", strict: true,
+	help: "restore all resources of the backup target, with their settings"})
 
-var optRehearsal = switchOption(option{name: "rehearsal", strict: true, help: "it is a test: a later --all passes over its archives"})
+var optRehearsal = switchOption(option{name: "rehearsal", strict: true,
+	help: "restore as a DR drill: a later --all ignores the archives of this test"})
 
-var optWait = switchOption(option{name: "wait", strict: true, help: "wait until each wish is met in fact"})
+var optWait = switchOption(option{name: "wait", strict: true, help: "wait until the cluster has reached the desired state"})
 
 func desiredVerbs() []verb {
 	return []verb{{
 		name: "apply", args: "FILE|-", suggestFor: "import diff",
-		help: "create, enlarge and set what a file in YAML describes",
-		about: "It checks the whole file first; --dry-run shows the difference. A key that neither a resource nor the defaults have " +
-			"stays as it is. It deletes nothing, and shortens a retention or an archive only with --force. A repetition does the rest. " +
-			"It lists the wishes that are not met yet; only with --wait do they change the exit code.",
+		help: "bring the cluster to the desired state that cluster.yaml describes",
+		about: "It validates all of FILE first, and then creates and enlarges resources and changes settings. " +
+			"--dry-run shows the differences. A setting that neither the resource nor the defaults have stays as it " +
+			"is. The command deletes nothing, and shortens a retention or an archive only with --force. Repeat it to " +
+			"complete what is left. It lists the settings that are not satisfied yet, which affect the exit code " +
+			"only with --wait.",
 		example: "marsadm apply cluster.yaml",
 		options: uses(optWait), complete: files,
 		min: 1, max: 1, mounted: true, unlimited: true, run: apply,
 	}, {
 		name:     "export",
-		help:     "print the file for apply: voters, defaults and resources",
+		help:     "print the desired state as cluster.yaml: voters, defaults and resources",
 		example:  "marsadm export",
 		readOnly: true, run: export,
 	}}
@@ -52,7 +56,7 @@ func apply(ctx context.Context, s *session, args []string) error {
 	}
 	var file []byte
 	read := make(chan error, 1)
-	go func() { // a signal does not end the read of a terminal
+	go func() { // a signal does not interrupt a read from a terminal
 		var err error
 		file, err = io.ReadAll(io.LimitReader(from, desiredfile.MaxSize+1))
 		read <- err
@@ -71,7 +75,7 @@ func apply(ctx context.Context, s *session, args []string) error {
 	return awaitPolicies(ctx, s, file)
 }
 
-// awaitPolicies carries out --wait, and records the unmet wishes for --json.
+// awaitPolicies carries out --wait, and records the settings that are not satisfied for --json.
 func awaitPolicies(ctx context.Context, s *session, file []byte) error {
 	o := s.options()
 	o.NoWait = !optWait.of(s)

@@ -1,6 +1,7 @@
-// Package adm has the commands of marsadm: it parses their words, runs hooks, and prints views and messages. The
-// packages in command/ops carry out the operations. A command calls them through package mars/cluster/admin if that
-// offers the operation, and else directly. This package itself writes only links of settings and of systemd units.
+// Package adm is the command line of marsadm. It keeps everything that concerns people and scripts out of the
+// operations: it parses arguments, runs hooks, and prints help, views and messages. The packages in command/ops carry
+// out the operations. A command calls them through package mars/cluster/admin if that offers the operation, and
+// otherwise directly. This package itself writes only the links of settings and of systemd units.
 //
 // # Guarantees
 //
@@ -13,6 +14,6 @@
 //
 // # Non-guarantees
 //
-//   - The state of another host is as old as its last sign of life. Commands for which that matters ask the other hosts
+//   - The state of another host is as old as its last heartbeat. Commands for which that matters ask the other hosts
 //     first.
 package adm

@@ -16,25 +16,24 @@ import (
 
 var (
 	optMaxLoss = spanOption(0, time.Second, option{name: "max-loss", value: "SECONDS", strict: true, complete: offer("0", "10s", "1m"),
-		help: "refuse if the known loss spans a longer time (no limit)"})
+		help: "RPO limit: refuse if more than this many seconds of writes are known to be lost (no limit)"})
 	optAdmitClients = switchOption(option{name: "admit-clients",
-		help: "the NBD clients of the old primary are stopped, so admit their addresses"})
+		help: "confirm that the NBD clients of the old primary are stopped, and admit their addresses"})
 )
 
 func failoverVerbs() []verb {
 	return []verb{{
 		name: "failover", args: "RES", suggestFor: "takeover take-over promote fail-over switchover handover",
-		help: "make this node primary with the least loss, whether the old primary answers or not",
-		about: "If the old primary answers, directly or through another member, this is a planned handover, or a refusal. If it has " +
-			"been silent for 10 seconds, this node first fetches all that the other members have, states the loss, and takes over; " +
-			"the others follow. Make sure that a silent primary serves no clients any more. " +
-			"Of several resources (a comma list, or all) all are checked before one changes. " +
-			"--max-loss=10s refuses if the known loss spans more than 10 seconds; --dry-run only tells. " +
-			"--force passes over a primary that answers; during a sync it returns to the state before invalidate. " +
-			"NBD clients of the old primary are refused if writes can be lost; if you have stopped them, add --admit-clients. " +
-			"Separate resources have no common write order: see add-volume. Volumes that this node lacks leave the resource; " +
-			"that is refused with --max-loss, and needs --force if a member that answers has them. " +
-			"--from runs on any node, and chooses the best copies.",
+		help: "promote this node with the least data loss, whether or not the old primary is reachable",
+		about: "If the old primary is reachable, even through another member, this is a planned handover, or is " +
+			"refused. If it has been unreachable for 10 seconds, this node fetches all that the other members have, " +
+			"reports the data loss, and is promoted; the others follow it. Make sure that the old primary serves no " +
+			"clients. Several resources (a comma list, or all) are all checked before any changes. --dry-run only " +
+			"reports the data at risk. --force overrides a reachable primary; during a resync it reverts to the " +
+			"pre-resync snapshot. If writes can be lost, the NBD clients of the old primary are refused; once you " +
+			"have stopped them, add --admit-clients. Separate resources have no common write order: see add-volume. " +
+			"Volumes that this node lacks leave the resource; that is refused with --max-loss, and needs --force if " +
+			"a reachable member has them. --from runs on any node, and chooses the best copies.",
 		example: "marsadm failover r0 --max-loss=10s",
 		options: uses(optFromNodes, optMaxLoss, optAdmitClients), noResWith: uses(optFromNodes),
 		res: oneRes, json: true, check: checkFailoverWords, run: failover,
@@ -92,7 +91,8 @@ func failover(ctx context.Context, s *session, args []string) error {
 	return hooks("all-post", together...)
 }
 
-// suggestFrom replaces the hints about resources whose primaries answer, if the primaries of others are silent.
+// suggestFrom suggests --from in the hints about resources with a reachable primary, if the primaries of other
+// resources are unreachable.
 func suggestFrom(s *session, reports []admin.FailoverReport, err error) {
 	c := s.Status()
 	silent := lists.Filter(status.Hosts(c.Tree), func(node string) bool {
@@ -101,7 +101,7 @@ func suggestFrom(s *session, reports []admin.FailoverReport, err error) {
 	for _, one := range refusal.Split(err) {
 		refused, ok := errors.AsType[*refusal.Error](one)
 		if ok && len(silent) > 0 && !slices.Contains(silent, s.For(refused.Resource).Status().Designated()) {
-			refused.Hint = "to move only the roles of silent nodes: marsadm failover --from " + strings.Join(silent, ",")
+			refused.Hint = "to fail over only from the unreachable nodes: marsadm failover --from " + strings.Join(silent, ",")
 		}
 	}
 }

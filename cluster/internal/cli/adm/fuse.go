@@ -16,7 +16,7 @@ import (
 func fuseVerbs() []verb {
 	return []verb{{
 		name: "attach-fuse", args: "RES",
-		help: "have a block device by way of FUSE where the kernel has no NBD driver",
+		help: "provide the block device through FUSE, if the kernel has no NBD driver",
 		about: "The device exists whenever this host is primary, until detach-fuse. Each snapshot on this host gets one, too. " +
 			"Run it on each member that can become primary. " +
 			"It needs nbdfuse and loop devices, and is slower than a device of the NBD driver. It survives a reload; " +
@@ -25,8 +25,8 @@ func fuseVerbs() []verb {
 		res:     oneRes, anyResource: true, each: attachFuse,
 	}, {
 		name: "detach-fuse", args: "RES",
-		help:    "do without it again",
-		about:   "Refused while it is in use.",
+		help:    "remove the block device of attach-fuse",
+		about:   "Refused while the device is in use.",
 		example: "umount /mnt && marsadm detach-fuse r0",
 		res:     oneRes, anyResource: true, each: detachFuse,
 	}}
@@ -34,13 +34,13 @@ func fuseVerbs() []verb {
 
 func checkHere(j *job) error {
 	if j.Host != j.Node {
-		return refusal.New(fmt.Sprintf("run it on %s", j.Host), "a block device is a matter of the host that has it")
+		return refusal.New(fmt.Sprintf("run it on %s", j.Host), "only the host that has a block device can change it")
 	}
 	return nil
 }
 
-// attachFuse asks marsd for a block device by way of FUSE whenever this host is primary. It has no effect where the kernel has an NBD
-// driver, because there is a device already.
+// attachFuse asks marsd for a block device through FUSE whenever this host is primary. It has no effect where the
+// kernel has an NBD driver, because there is a device already.
 func attachFuse(ctx context.Context, j *job) error {
 	if err := checkHere(j); err != nil {
 		return err

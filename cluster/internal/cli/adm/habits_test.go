@@ -57,7 +57,7 @@ func (c *column) runCut(links int64, out io.Writer, command []string) (code int,
 var errSignal = errors.New("signal hangup")
 
 var (
-	someStamp  = regexp.MustCompile(`\b\d{9,}\.?\d{9}\b`) // without the point it is the ID of an opening
+	someStamp  = regexp.MustCompile(`\b\d{9,}\.?\d{9}\b`) // without the point it is the ID of a remote attachment
 	statusFlag = regexp.MustCompile(`^. resource-r0/actual-(\w+)/(is-|if-on)`)
 	deletedLog = regexp.MustCompile(`^x .*/log-\d+-`) // each command deletes logs that no member needs any more
 )
@@ -94,7 +94,8 @@ func TestHabitsOfScripts(t *testing.T) {
 			defer c.end()
 			cut := 0
 			for _, row := range matrixRows(t) {
-				// These refuse a repetition: an unknown host can be a typing error, and a snapshot or mark that exists has an older content.
+				// These refuse a repetition: an unknown host can be a typing error, and a snapshot or restore point
+				// that exists has an older content.
 				once := strings.HasPrefix(row.command, "lowlevel-delete-host") || strings.HasPrefix(row.command, "snapshot r0 s") || row.command == "mark r0 m"
 				if row.verdicts[x] == 'D' && !once {
 					cut += c.habits(t, row.commands()[0])

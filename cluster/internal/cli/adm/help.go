@@ -86,7 +86,7 @@ func needsOf(v *verb) string {
 	case v.res == oneRes:
 		out = append(out, "RES is a resource, a comma list, or all.")
 	case v.res == optRes:
-		out = append(out, "Without RES it is done for all.")
+		out = append(out, "Without RES the command applies to all resources.")
 	}
 	if !v.changes() && !v.writesFiles {
 		out = append(out, "Changes nothing.")
@@ -127,9 +127,9 @@ func allCommands() string {
 			}
 		}
 	}
-	b.WriteString("\nOf commands that work on a list of resources one by one\n")
+	b.WriteString("\nOptions of commands that process a list of resources one by one\n")
 	helpLine(&b, optParallel.String(), optParallel.help)
-	b.WriteString("\nGlobal options; each option can stand before or after the command\n")
+	b.WriteString("\nGlobal options; each option can come before or after the command\n")
 	for _, o := range globalOptions {
 		helpLine(&b, o.String(), o.help)
 	}
@@ -144,6 +144,6 @@ func viewHelp() string {
 	for _, m := range macro.All() {
 		helpLine(&b, strings.TrimSpace("view-"+m.Name+" "+m.Args), m.Help)
 	}
-	helpLine(&b, "view-wait-CONDITION", "waits as wait-resource does, and is 1")
+	helpLine(&b, "view-wait-CONDITION", "waits as wait-resource does, and prints 1")
 	return b.String()
 }

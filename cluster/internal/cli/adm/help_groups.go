@@ -13,28 +13,28 @@ type task struct{ command, args, purpose string }
 // mainTasks has the commands with which the manual runs a cluster, from its setup to its restore.
 var mainTasks = []task{
 	{"setup", "", "make this machine a node of a cluster"},
-	{"apply", "FILE", "create, grow and set what a file describes"},
-	{"export", "", "print the cluster as such a file"},
+	{"apply", "FILE", "apply the desired state in cluster.yaml"},
+	{"export", "", "print the desired state as cluster.yaml"},
 	{"status", "", "show the problems, nodes and resources"},
 	{"why", "RES", "explain a resource, and what to type next"},
-	{"drain", "NODE", "move its services away before you stop it"},
-	{"failover", "--from NODE", "move them away after it has failed"},
-	{"failback", "NODE", "return them when it is back"},
+	{"drain", "NODE", "hand over its services before maintenance"},
+	{"failover", "--from NODE", "fail over its services after it has failed"},
+	{"failback", "NODE", "move its services back after its return"},
 	{"evacuate", "NODE", "move its copies to other nodes"},
 	{"leave-cluster", "", "remove this node, or with --host a dead one"},
-	{"timeline", "RES", "show which moments of the past are kept"},
-	{"snapshot", "RES NAME --at TIME", "open such a moment as a device"},
-	{"snapshot-delete", "RES NAME", "delete that device"},
-	{"rewind", "RES --to TIME", "make such a moment the present"},
-	{"verify", "RES", "compare the copies; --repair corrects them"},
-	{"archive", "key|list|check|open", "make the keys of an archive, or look into it"},
-	{"restore", "TARGET --all", "bring all resources back from their archive"},
+	{"timeline", "RES", "show the recovery window and restore points"},
+	{"snapshot", "RES NAME --at TIME", "open an earlier point in time as a device"},
+	{"snapshot-delete", "RES NAME", "delete a snapshot"},
+	{"rewind", "RES --to TIME", "point-in-time recovery: roll a resource back"},
+	{"verify", "RES", "scrub the copies; --repair corrects them"},
+	{"archive", "key|list|check|open", "create archive keys, or inspect an archive"},
+	{"restore", "TARGET --all", "disaster recovery from a backup target"},
 }
 
 // overview returns the help for the main commands. It fits a screen of 24 lines.
 func overview() string {
 	var b strings.Builder
-	b.WriteString(synopsis + "\n")
+	b.WriteString(synopsis + "Disaster recovery and high availability for block devices. Main commands:\n")
 	for _, t := range mainTasks {
 		fmt.Fprintf(&b, "  %-28s %s\n", t.command+" "+t.args, t.purpose)
 	}

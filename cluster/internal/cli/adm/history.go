@@ -16,16 +16,16 @@ import (
 func historyVerbs() []verb {
 	return []verb{{
 		name: "history", args: "[RES]", suggestFor: "events events2",
-		help: "lag, write rate and events of a resource during the last days",
-		about: "marsd records it on each member. What is usual is the median of the time in which anything was written or copied. " +
-			"--verbose lists all events, else the last 20.",
+		help: "show the lag, write rate and events of a resource over the last days",
+		about: "marsd records the history on each member. USUAL is the median over the time in which anything was " +
+			"written or copied. The command lists the last 20 events, or all with --verbose.",
 		example: "marsadm history r0",
 		options: uses(optWatch, limitOptions),
 		res:     optRes, readOnly: true, anyResource: true, json: true, run: historyVerb,
 	}}
 }
 
-// Curves of `history` have a mark for every 4 minutes of an hour, and one for every hour of a day.
+// Curves of `history` have a character for every 4 minutes of an hour, and one for every hour of a day.
 const (
 	hourTicks, hourStep = 15, 4 * time.Minute
 	dayTicks, dayStep   = 24, time.Hour
@@ -101,7 +101,8 @@ func historyOf(t *trend.Trend, res string, now time.Time) resourceHistory {
 	return h
 }
 
-// eventsByHost returns events that name at most one host each. A recorded change of role lists all primaries.
+// eventsByHost returns events that name at most one host each. A recorded change of the primary role lists all
+// primaries.
 func eventsByHost(recorded []trend.Event) []trend.Event {
 	list := []trend.Event{}
 	for _, e := range recorded {
@@ -200,13 +201,13 @@ func highest(value func(trend.Sample) float64, curves ...[]trend.Sample) (top fl
 	return top
 }
 
-// Marks of curves, from nothing to the highest value.
+// Characters of curves, from nothing to the highest value.
 var (
 	blockSymbols = []rune("▁▂▃▄▅▆▇█")
 	asciiSymbols = []rune("_.-=+*#%")
 )
 
-// curve draws one mark for each sample, and a blank where the value is unknown.
+// curve draws one character for each sample, and a blank where the value is unknown.
 func (p *page) curve(list []trend.Sample, value func(trend.Sample) float64, top float64) string {
 	marks := blockSymbols
 	if p.ascii {

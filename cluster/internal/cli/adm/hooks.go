@@ -35,11 +35,12 @@ func etcDir(env Env) string {
 	return "/etc/marsadm"
 }
 
-// hooks returns the executables for a moment (pre, post, all-pre, all-post) of a command, in the order in which they run.
-func hooks(env Env, pointInTime, command string) []string {
+// hooks returns the executables for a phase (pre, post, all-pre, all-post) of a command, in the order in which they
+// run.
+func hooks(env Env, phase, command string) []string {
 	var out []string
 	for _, dir := range searchPath(env) {
-		for _, name := range []string{"hook-" + pointInTime + "-" + command, "hook-" + pointInTime} {
+		for _, name := range []string{"hook-" + phase + "-" + command, "hook-" + phase} {
 			if executable(filepath.Join(dir, name)) {
 				out = append(out, filepath.Join(dir, name))
 			}
@@ -77,9 +78,10 @@ func trusted(path string) error {
 	return nil
 }
 
-// runHooks runs the hooks of one moment as COMMAND RESOURCE ARGS. If one fails, the command stops for that resource, unless it is forced.
-func (s *session) runHooks(ctx context.Context, pointInTime, res string, args []string) error {
-	for _, hook := range hooks(s.env, pointInTime, s.Command) {
+// runHooks runs the hooks of one phase as COMMAND RESOURCE ARGS. If one fails, the command stops for that resource,
+// unless it is forced.
+func (s *session) runHooks(ctx context.Context, phase, res string, args []string) error {
+	for _, hook := range hooks(s.env, phase, s.Command) {
 		if s.DryRun {
 			s.Plan("would run hook '%s'", strings.Join(append([]string{hook, s.Command, res}, args...), " "))
 			continue

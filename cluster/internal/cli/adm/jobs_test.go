@@ -9,7 +9,7 @@ import (
 	"mars/symlinktree"
 )
 
-// answerJob is the part of the simulated marsd that runs jobs. The mark fail-CODE fails with that code.
+// answerJob is the part of the simulated marsd that runs jobs. The restore point fail-CODE fails with that code.
 func answerJob(tree *symlinktree.Tree, e symlinktree.Entry) (isJob, acted bool) {
 	call, isJob := jobs.ReadCall(e.Path, e.Value)
 	if !isJob || call.Reply.Get(tree).Final() {

@@ -23,7 +23,7 @@ type jsonOutput struct {
 	stream *lineWriter
 	held   strings.Builder
 
-	streams bool // the first text takes the place of the document
+	streams bool // the first text replaces the document
 	toChild bool // a program that the command runs gets the output
 	several bool // the documents of the resources form a list
 	bare    bool // text passes

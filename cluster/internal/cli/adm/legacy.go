@@ -24,27 +24,27 @@ import (
 func legacyVerbs() []verb {
 	out := []verb{{
 		name: "show", args: "[RES]",
-		help:    "links of a resource as PATH=VALUE lines",
+		help:    "print the links of a resource as PATH=VALUE lines",
 		about:   "Paths are relative to the root.",
 		example: "marsadm show all | grep is-primary",
 		res:     optRes, readOnly: true, anyResource: true, each: showVerb,
 	}, {
 		name: "show-errors", args: "RES",
-		help:    "its error messages; exit 1 if there are any",
+		help:    "print the error messages of a resource; exit 1 if there are any",
 		example: "marsadm show-errors r0",
 		res:     oneRes, readOnly: true, anyResource: true, each: showErrors,
 	}, {
 		name: "cat", args: "PATH...",
 		help:     "print files or links of the tree with readable times and errors",
-		about:    "Stamps become local times, error numbers names.",
+		about:    "Timestamps are shown as local times, and error numbers as names.",
 		example:  "marsadm cat /mars/resource-r0/actual-hosta/msg-err-replay-stop",
 		bare:     staysText,
 		complete: files,
 		min:      1, max: -1, noTree: true, run: catVerb,
 	}, {
 		name: "show-state", args: "RES", aliases: []string{"mars-state"},
-		help:    "the state of a resource in words",
-		about:   "is_primary, becoming_primary, or secondary with inconsistent, outdated or uptodate.",
+		help:    "print the state of a resource in words",
+		about:   "Prints is_primary, becoming_primary, or secondary followed by inconsistent, outdated or uptodate.",
 		example: "marsadm show-state r0",
 		hidden:  true, res: oneRes, readOnly: true, anyResource: true, each: showState,
 	}}

@@ -15,63 +15,66 @@ import (
 func linkVerbs() []verb {
 	return []verb{storeVerb(setting.EmergencyLimit, verb{
 		aliases: []string{"emergency-limit"},
-		help:    "how much space must be left, or the resource enters emergency mode",
-		about: "When less than PERCENT of the space beyond the reserves of marsd is left on this host, the resource goes on without a " +
-			"log: the higher, the earlier. 0 takes the limit away.",
+		help:    "set how much space must stay free before the resource enters emergency mode",
+		about: "When less than PERCENT of the space beyond the reserves of marsd is free on this host, the resource " +
+			"continues without a log. A higher value triggers emergency mode earlier, and 0 removes the limit.",
 		example:  "marsadm set-emergency-limit r0 20",
 		complete: offer("0", "5", "10", "20", "30", "50"),
 	}), getVerb(setting.EmergencyLimit.Row, verb{
-		help:    "print it (nothing if unset)",
+		help:    "print the emergency limit (nothing if unset)",
 		example: "marsadm get-emergency-limit r0",
 	}), setVerb(setting.SyncMode, setSyncMode, verb{
-		help: "what a FLUSH of the primary waits for beyond its own log",
-		about: "With async, a FLUSH waits for no other member. With sync, it waits until MEMBERS (1) others have received the log, so " +
-			"a failover loses no confirmed write. With near, it waits at most MILLISECONDS (100). " +
-			"After a timeout the resource is degraded: it works as with async until the members have caught up.",
+		help: "choose asynchronous, semi-synchronous or synchronous replication",
+		about: "In asynchronous mode (async), a FLUSH waits only for the log of the primary. In synchronous mode " +
+			"(sync), it also waits until MEMBERS (1) other members have received the log, so a failover loses no " +
+			"confirmed write (RPO 0). In semi-synchronous mode (near), it waits at most MILLISECONDS (100). After a " +
+			"timeout the resource is degraded, and replicates asynchronously until the members have caught up.",
 		example: "marsadm set-sync-mode r0 near 1 50",
 	}), getVerb(setting.SyncMode.Row, verb{
-		help:    "print it",
+		help:    "print the sync mode",
 		example: "marsadm get-sync-mode r0",
 	}), setVerb(setting.BlockSize, setBlockSize, verb{
-		help: "logical block size of the block devices of a resource or volume, on every member",
-		about: "create-resource takes that of the disk, 512 for a file. A partition table, and most file systems, can only be used " +
-			"with the block size that they were made for. A device that exists keeps its own: the new one counts when the resource " +
-			"becomes primary again. --nbd-block-size of marsd overrides it.",
+		help: "set the logical block size of a resource or volume, on every member",
+		about: "create-resource uses the block size of the disk, or 512 for a file. A partition table and most file " +
+			"systems work only with the block size that they were created for. An existing device keeps its block " +
+			"size, and the new one applies at the next promotion. --nbd-block-size of marsd overrides the setting.",
 		example:  "marsadm set-block-size r0 4096",
 		ofVolume: true,
 	}), getVerb(setting.BlockSize.Row, verb{
 		help:     "print the block size of a resource or volume",
-		about:    "Nothing if it was never stored: marsd chooses when it makes the next block device.",
+		about:    "Prints nothing if no block size was ever stored. marsd then chooses one when it creates the next block device.",
 		example:  "marsadm get-block-size r0",
 		ofVolume: true, each: getBlockSize,
 	}), setVerb(setting.CheckLimits, setCheckLimits, verb{
-		help: "from where on why and check report the resource",
-		about: "NAME is lag (seconds behind the primary), rest (bytes of log not replayed) or silent (seconds without contact with a " +
-			"member). Options of check come first.",
+		help: "set the thresholds at which why and check report a resource",
+		about: "NAME is lag (seconds behind the primary), rest (backlog: bytes of log not yet replayed) or silent " +
+			"(seconds that a member is unreachable). The options of check take precedence.",
 		example: "marsadm set-check-limits r0 lag=60:600 silent=30:120",
 	}), getVerb(setting.CheckLimits.Row, verb{
-		help:    "print them",
+		help:    "print the thresholds of a resource",
 		example: "marsadm get-check-limits r0",
 	}), setVerb(setting.ReplayDelay, setReplayDelay, verb{
-		help: "let this replica stay so far behind, as a way back; 0 = catch up",
-		about: "The log is fetched at once, and replayed when it is SECONDS old: what was deleted by mistake is still here. " +
-			"pause-replay keeps it, 0 catches up.",
+		help: "delay replay on this replica, to guard against mistakes; 0 = catch up",
+		about: "The replica fetches the log at once, but replays it only when it is SECONDS old, so it still has " +
+			"data that was deleted by mistake. pause-replay preserves that state, and the value 0 lets the replica " +
+			"catch up.",
 		example: "marsadm set-replay-delay r0 3600",
 	}), getVerb(setting.ReplayDelay.Row, verb{
-		help:    "print it",
+		help:    "print the replay delay",
 		example: "marsadm get-replay-delay r0",
 	}), storeVerb(setting.SyncLimit, verb{
 		aliases: []string{"set-sync-limit-value"},
-		help:    "how many syncs may run at once here, 0 = any number",
+		help:    "limit how many initial syncs and resyncs run at once here; 0 = no limit",
 		example: "marsadm set-global-sync-limit-value 2",
 	}), getVerb(setting.SyncLimit.Row, verb{
 		aliases: []string{"get-sync-limit-value"},
-		help:    "print it",
+		help:    "print the limit for concurrent initial syncs and resyncs",
 		example: "marsadm get-global-sync-limit-value",
 		run:     getSyncLimit,
 	}), setVerb(setting.AnyLink, setLink, verb{
-		help:    "set a link below a userspace directory",
-		about:   "PATH is absolute or relative to the root. Outside of userspace only with --force: marsd acts upon links.",
+		help: "set a link below a userspace directory",
+		about: "PATH is absolute or relative to the root. A link outside of userspace needs --force, because marsd " +
+			"acts on such links.",
 		example: "marsadm set-link yes userspace/backup-done",
 	}), {
 		name: "get-link", args: "PATH",
@@ -80,15 +83,16 @@ func linkVerbs() []verb {
 		min:     1, max: 1, readOnly: true, run: getLink,
 	}, {
 		name: "delete-file", args: "PATH",
-		help:    "delete a link or a logfile: put a tombstone there",
-		about:   "What is not there is no error. Outside of userspace only with --force: marsd does not check whether it is needed.",
+		help: "delete a link or a logfile, and leave a tombstone",
+		about: "A missing path is not an error. A path outside of userspace needs --force, because marsd does not " +
+			"check whether it is still needed.",
 		example: "marsadm delete-file userspace/backup-done",
 		min:     1, max: 1, run: deleteFile,
 	}}
 }
 
 func setCheckLimits(_ context.Context, j *job, t setting.Text) error {
-	if t.Stored == "" { // the tombstone also ends limits that have not arrived here
+	if t.Stored == "" { // the tombstone also deletes limits that have not arrived here
 		return j.Apply([]change.Op{change.Delete(schema.CheckLimits.Of(j.Res).Path)})
 	}
 	return j.store(setting.CheckLimits.Row, t)

@@ -41,10 +41,11 @@ func listWords() []string { return lists.Map(listKinds, func(k listKind) string 
 func listVerbs() []verb {
 	return []verb{{
 		name: "list", args: "KIND [RES]",
-		help: "a table of one kind: " + strings.Join(listWords(), ", "),
-		about: "On any node, for the whole cluster. With RES, which can be a comma list, only what belongs to it. " +
-			"settings shows each value that a set-* command has stored, also if create-resource or marsd has chosen it; " +
-			"what is missing has its default. --json is for programs.",
+		help: "print a table of one kind: " + strings.Join(listWords(), ", "),
+		about: "Runs on any node, and covers the whole cluster. RES, which can be a comma list, limits the table to " +
+			"those resources. marks are the named restore points. settings shows each value that a set-* command has " +
+			"stored, including those that create-resource or marsd has chosen; a setting that is not listed has its " +
+			"default. --json is for programs.",
 		example: "marsadm list settings r0",
 		forms: []form{
 			{word: "resources", suggestFor: "ls lvs lvdisplay sh-resources"},

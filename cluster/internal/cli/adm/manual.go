@@ -17,16 +17,17 @@ var Differences string
 
 // Manual returns the manual page marsadm(8).
 func Manual() string {
-	p := roff.New("marsadm", 8, "tell a MARS cluster what to do, and see what it does")
+	p := roff.New("marsadm", 8, "administer MARS, disaster recovery and high availability for block devices")
 	p.Section("SYNOPSIS")
 	p.Para("`marsadm` [options] COMMAND [RESOURCE | RESOURCE,RESOURCE | `all`] [ARGS]")
 	p.Section("DESCRIPTION")
-	p.Para("MARS replicates block devices asynchronously, over any distance. " +
-		"`marsadm` writes what an administrator wants into a tree of symlinks, usually /mars; " +
-		"marsd(8) on each node carries it out, exchanges the tree with the other nodes, and reports back through it. " +
-		"`marsadm` talks to no daemon directly, and needs none but for commands that wait for one.")
-	p.Para("Options may stand before or after the command. Unknown options and surplus words are refused before " +
-		"anything is looked at. A command that is refused has changed nothing.")
+	p.Para("MARS provides disaster recovery and high availability for block devices. It replicates them over any " +
+		"distance, asynchronously by default, and offers failover, point-in-time recovery and backups. `marsadm` " +
+		"writes the desired state into a tree of symlinks, usually /mars. marsd(8) on each node acts on it, " +
+		"exchanges the tree with the other nodes, and reports back through it. `marsadm` never talks to a daemon " +
+		"directly, and needs a running one only for commands that wait for it.")
+	p.Para("Options may come before or after the command. Unknown options and surplus words are refused before " +
+		"anything is read. A command that is refused has changed nothing.")
 	p.Section("OPTIONS")
 	for _, o := range globalOptions {
 		p.Item(o.String(), upperFirst(o.help)+".")
@@ -72,9 +73,9 @@ var exitMeanings = []struct {
 	code int
 	text string
 }{
-	{ExitDone, "Done."}, {ExitFailed, "Refused or failed. The error says why, the hint what to do."},
-	{ExitUsage, "The command line says nothing sensible."},
-	{ExitTimeout, "What was waited for did not come within --timeout. A timeout is never reported as success."},
+	{ExitDone, "Done."}, {ExitFailed, "Refused or failed. The error gives the cause, and the hint says what to do."},
+	{ExitUsage, "The command line is invalid."},
+	{ExitTimeout, "The awaited state was not reached within --timeout. A timeout is never reported as success."},
 	{ExitDifferent, "verify has found a copy that differs or is unreadable."},
 	{ExitIncomplete, "verify has not compared all copies, or archive check has left out a branch."},
 	{ExitSalvaged, "backup, clone or restore has left out lost ranges."},
@@ -85,16 +86,16 @@ func manualEnd(p *roff.Page) {
 	for _, c := range exitMeanings {
 		p.Item(fmt.Sprint(c.code), c.text)
 	}
-	p.Para("With several resources each is tried; one that fails does not keep the others from being done.")
+	p.Para("With several resources, marsadm tries each one, and a failure of one does not stop the others.")
 	p.Section("ENVIRONMENT")
 	for _, e := range [][2]string{
 		{"MARS_ROOT", "Root of the tree, /mars if unset."}, {"MARS_NODE", "Name of this node, the host name if unset."},
 		{"MARS_SECRET", "The file with the cluster secret, or the secret itself."},
-		{"MARS_CONFIG", "The settings of marsd, /etc/mars/marsd.conf if unset. " +
-			"Its root, node and secret count where no option and no variable gives them, unless another root is named."},
+		{"MARS_CONFIG", "The settings of marsd, /etc/mars/marsd.conf if unset. Its root, node and secret apply if no " +
+			"option or variable sets them, unless another root is named."},
 		{"MARS_PATH", "Directories with hooks, macros and templates, separated by colons; " +
 			"else ~/.marsadm, /etc/marsadm, /usr/lib/marsadm and /usr/local/lib/marsadm."},
-		{"ETC_MARSADM", "Instead of /etc/marsadm."},
+		{"ETC_MARSADM", "The directory to use instead of /etc/marsadm."},
 		{"SYSTEMCTL, SYSTEMD_SUBDIR, SYSTEMD_SCRIPTS_SUBDIR, SYSTEMD_TARGET_DIR, SYSTEMD_ESCAPE, SYSTEMD_INCAPE, SYSTEMD_DEPENDENCIES",
 			"Places and characters of the systemd templates, see mars(5)."},
 		{"SYSTEMD_RECURSIVE_CALL", "Set for programs that units run: marsadm then leaves units alone."},

@@ -36,9 +36,10 @@ func Reference() string {
 
 // referenceSettings adds the table of the settings that an operation concerns.
 func referenceSettings(b *strings.Builder) {
-	b.WriteString("\n## Settings that follow\n\n" + wrap("", "With \"no\", the command names the setting; for a replacement, the log "+
-		"of the new node does. With \"new\", the operation chooses the value. A value that the new replica has already is kept. "+
-		"Settings of a node or of the cluster stay, and so do links in userspace."))
+	b.WriteString("\n## Settings that follow\n\n" + wrap("", "With \"no\", the setting is not carried over, and the "+
+		"command reports that; after a replacement, the log of the new node does. With \"new\", the operation "+
+		"chooses the value. A value that the new replica has already is kept. Settings of a node or of the cluster "+
+		"stay, and so do links in userspace."))
 	b.WriteString("\n| setting | default | move | replacement | clone | restore --as |\n|---|---|---|---|---|---|\n")
 	for _, r := range setting.Rows() {
 		if f := r.Fates; r.Scope != setting.OfCluster && r.Scope != setting.OfNode {

@@ -91,8 +91,8 @@ func TestSilentDaemon(t *testing.T) {
 	}
 }
 
-// TestSilentDaemonKeepsItsDisk: commands that also work without marsd change nothing while a silent marsd may be using the
-// disk.
+// TestSilentDaemonKeepsItsDisk: commands that also work without marsd change nothing while an unresponsive marsd may be
+// using the disk.
 func TestSilentDaemonKeepsItsDisk(t *testing.T) {
 	for _, line := range []string{"set-disk r0 $DIR/new", "set-replay r0 1 --force", "fake-sync r0", "detach-fuse r0"} {
 		r, lock := lateHeartbeat(t)

@@ -11,15 +11,15 @@ import (
 )
 
 var optBackupDir = textOption(option{name: "backup-dir", value: "DIR", repeated: replaces, complete: directories,
-	help: "write all links of before into a file there"})
+	help: "first save all links to a file in this directory"})
 
 func mergeVerbs() []verb {
 	return []verb{{
 		name: "merge-cluster", args: "PEER [IP[:PORT]]",
-		help: "make one cluster of this one and PEER's; both have the same secret",
-		about: "marsd looks at the cluster of PEER first: no host and no resource may have the same name in both. " +
-			"Then the trees flow together; the newer uuid wins, and nodes that are down now are admitted when they come back. " +
-			"Run it on one node of one cluster. --backup-dir=DIR keeps the links of before.",
+		help: "merge this cluster with PEER's; both must have the same secret",
+		about: "marsd first checks the cluster of PEER: no host and no resource may have the same name in both. Then " +
+			"it merges the trees. The newer uuid wins, and nodes that are down are admitted when they come back. Run " +
+			"the command on one node of one cluster. --backup-dir=DIR saves the links before the merge.",
 		example:  "marsadm merge-cluster hostx 10.0.1.1 --backup-dir=/root",
 		options:  uses(optHostIP, optBackupDir),
 		complete: byPlace(hostNames, nil),
@@ -27,7 +27,7 @@ func mergeVerbs() []verb {
 	}, {
 		name: "merge-cluster-check", args: "PEER [IP[:PORT]]",
 		help:     "check whether merge-cluster would work, and change nothing",
-		about:    "Looks at the cluster of PEER and says what merge-cluster would say.",
+		about:    "Checks the cluster of PEER, and reports what merge-cluster would report.",
 		example:  "marsadm merge-cluster-check hostx 10.0.1.1",
 		options:  uses(optHostIP),
 		complete: byPlace(hostNames, nil),
@@ -40,13 +40,13 @@ func mergeVerbs() []verb {
 		readOnly: true, run: mergeList,
 	}, {
 		name:    "create-uuid",
-		help:    "give a tree without identity one",
-		about:   "For a tree that was made before clusters had an identity. Refused if there is one.",
+		help:    "create a uuid for a tree that has none",
+		about:   "For a tree that was created before clusters had a uuid. Refused if the tree has one.",
 		example: "marsadm create-uuid",
 		hidden:  true, noCluster: true, mounted: true, run: createUUID,
 	}, {
 		name: "lowlevel-delete-host", args: "HOST",
-		help:     "forget the address of a host",
+		help:     "delete the address of a host",
 		about:    "The other nodes stop talking to HOST. Refused while it stores resources; leave-cluster is the orderly way.",
 		example:  "marsadm lowlevel-delete-host hostz",
 		complete: hostNames,

@@ -14,25 +14,25 @@ import (
 )
 
 var optFromNodes = textOption(option{name: "from", value: "NODES", nonEmpty: true, strict: true, complete: hostNames,
-	help: "in place of RES: all that these silent nodes have served, as a,b or site=east"})
+	help: "instead of RES: all resources that these unreachable nodes were serving, as a,b or site=east"})
 
 func nodeVerbs() []verb {
 	return []verb{{
 		name: "drain", args: "NODES", suggestFor: "cordon standby",
-		help: "hand over all roles of nodes; exit code 0 means that they may be switched off",
-		about: "On any node. NODES is a,b or a label of pools, such as site=east. The command fails while a device is in use on these " +
-			"nodes, also after --live, or while they have the only sound copy, or a sync mode or the quorum needs them. " +
-			"It waits until other members write their wished archives. " +
-			"Until failback they get no new replica, and their copies are not replaced.",
+		help: "hand over all primary roles of nodes; exit code 0 means that you can switch them off",
+		about: "Runs on any node. NODES is a,b or a label of pools, such as site=east. The command fails while a " +
+			"device is in use on these nodes (even after --live), while they have the only healthy copy, or while a " +
+			"sync mode or the quorum needs them. It waits until other members write the archives that the desired " +
+			"state requires. Until failback, drained nodes get no new replica, and their copies are not replaced.",
 		example: "marsadm drain hosta",
 		options: uses(optLive, optMaxPause), complete: hostNames,
 		min: 1, max: 1, json: true, check: checkMaxPause, run: drain,
 	}, {
 		name: "failback", args: "NODES", suggestFor: "uncordon undrain fail-back",
-		help: "end the drain of nodes, rejoin their replicas, and return their roles",
-		about: "On any node. Returns the roles that drain or a takeover has moved, unless primary has placed them since. " +
-			"Only replicas that cannot follow the primary are invalidated. " +
-			"If they have writes that a takeover has lost, that needs --force, and marsd saves these first.",
+		help: "undo a drain or failover: rejoin the replicas of nodes, and move their primary roles back",
+		about: "Runs on any node. It moves back the primary roles that drain or a failover has moved, unless marsadm " +
+			"primary has placed them since. It resyncs only replicas that cannot follow the primary. If they have " +
+			"writes that were lost in a failover, the command needs --force, and marsd saves these writes first.",
 		example: "marsadm failback site=east",
 		options: uses(optLive, optMaxPause), complete: hostNames,
 		min: 1, max: 1, json: true, check: checkMaxPause, run: failback,
@@ -48,12 +48,13 @@ func failoverFrom(ctx context.Context, s *session) error {
 	result, err := s.client().FailoverFrom(ctx, optFromNodes.of(s), o)
 	err = s.printRoles(result, err)
 	if slices.ContainsFunc(result.Resources, func(r admin.NodeReport) bool { return len(r.Unknown) > 0 && !r.KeepsConfirmed }) {
-		s.Inform("LOSS is the known part: the last writes of a silent node can be unknown")
+		s.Inform("LOSS is the known part: the last writes of an unreachable node can be unknown")
 	}
 	if err == nil && s.DryRun && len(result.Resources) == 0 {
-		s.Inform("there is no role on %s", strings.Join(result.Nodes, ", "))
+		s.Inform("no resource is primary on %s", strings.Join(result.Nodes, ", "))
 	} else if err == nil {
-		s.Done("no role is left on %s; after the repair: marsadm failback %s", strings.Join(result.Nodes, ", "), input.ShellWord(optFromNodes.of(s)))
+		s.Done("no primary role is left on %s; after the repair: marsadm failback %s",
+			strings.Join(result.Nodes, ", "), input.ShellWord(optFromNodes.of(s)))
 	}
 	return err
 }
@@ -96,8 +97,8 @@ type roleReport struct {
 	Result         string       `json:"result"`
 }
 
-// printRoles prints the table of a command for nodes. That has all reasons, so of the errors of resources it returns
-// only the first one of each code, for its hint.
+// printRoles prints the result table of drain, failover --from or failback. The table shows every reason, so printRoles
+// returns only the first error of each code, for its hint.
 func (s *session) printRoles(result admin.NodeResult, err error) error {
 	t := table{page: s.newPage(true), head: []string{"RESOURCE", "FROM", "TARGET", "LOSS", "RESULT"}}
 	for _, r := range result.Resources {

@@ -36,7 +36,8 @@ type option struct {
 	parse func(text string, before any) (any, error)
 }
 
-// typedOption is an option with the type of its value. It is a variable beside the commands that list it in verb.options.
+// typedOption is an option with the type of its value. It is declared next to the commands that list it in
+// verb.options.
 type typedOption[T any] struct {
 	option
 	standard T

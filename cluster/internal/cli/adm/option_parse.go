@@ -24,7 +24,7 @@ func allOptions() optionList {
 	return all
 }
 
-// findOption returns an option of any command, because an option can stand before its command. So options of one name
+// findOption returns an option of any command, because an option can come before its command. So options of one name
 // must agree in the form of their value.
 func findOption(name string) *option {
 	if o := globalOptions.find(name); o != nil {

@@ -23,16 +23,17 @@ var (
 	optTimeout = spanOption(defaults.Timeout, time.Second, option{name: "timeout", value: "SECONDS", repeated: replaces,
 		complete: offer("10", "60", "600"), help: "how long a command may wait (600)"})
 	optWindow = spanOption(defaults.Window, time.Second, option{name: "window", value: "SECONDS", repeated: replaces,
-		complete: offer("10", "60"), help: "a node that was silent for longer counts as unreachable (60)"})
-	optForce   = levelOption(option{name: "force", short: "f", help: "skip the checks that may be skipped (-f)"})
-	optDryRun  = switchOption(option{name: "dry-run", short: "d", help: "state effects and losses, change nothing; in a script or with --verbose also each link (-d)"})
+		complete: offer("10", "60"), help: "a node counts as unreachable after this long without contact (60)"})
+	optForce  = levelOption(option{name: "force", short: "f", help: "skip the checks that may be skipped (-f)"})
+	optDryRun = switchOption(option{name: "dry-run", short: "d",
+		help: "report effects and data loss, but change nothing; in a script or with --verbose, also print each link (-d)"})
 	optVerbose = levelOption(option{name: "verbose", short: "v", value: "N", implied: "+1", repeated: replaces,
-		complete: offer("0", "1", "2"), help: "say more (-v)"})
+		complete: offer("0", "1", "2"), help: "print more detail (-v)"})
 	optNoWait     = switchOption(option{name: "no-wait", help: "do not wait for marsd to carry the request out"})
 	optSinglestep = switchOption(option{name: "singlestep", help: "show each batch of links and wait for Enter before it is written"})
 	optSystemd    = newOption(1, parseLevel, option{name: "systemd-enable", value: "0|1", repeated: replaces, complete: offer("0", "1"),
 		help: "whether services follow the primary, where they are set up (1)"})
-	optJSON = switchOption(option{name: "json", help: "JSON for programs (docs/reference/CLI-JSON.md)"})
+	optJSON = switchOption(option{name: "json", help: "print JSON for programs (docs/reference/CLI-JSON.md)"})
 )
 
 // globalOptions set up the session in which any command runs.

@@ -12,46 +12,51 @@ import (
 	"mars/symlinktree"
 )
 
-const aboutFlags = "Flags are names or numbers, joined by |. They concern nodes that run the original; marsd chooses for itself."
+const aboutFlags = "Flags are names or numbers, joined by |. They apply to nodes that run the original MARS, because " +
+	"marsd chooses its own algorithms."
 
 func paramVerbs() []verb {
 	out := []verb{setVerb(setting.PreferredSources, setPrefList, verb{
-		help: "peers in the order in which logs are fetched from them; nothing = no order",
-		about: "The first one that has as much of the log as this host is asked; if none has, another host that has it. " +
-			"Without a list, members whose pools have the same label site pass the logs on to each other.",
+		help: "set the preferred order of peers to fetch logs from; no value unsets it",
+		about: "This host fetches from the first listed peer that has as much of the log as itself, and otherwise " +
+			"from another host that has the log. Without a list, members whose pools have the same site label relay " +
+			"the logs to each other.",
 		example:  "marsadm set-connect-pref-list r0 hostc,hosta",
 		complete: byPlace(hostNames, nil),
 	}), getVerb(setting.PreferredSources.Row, verb{
-		help:    "print it (nothing if unset)",
+		help:    "print the preferred order of peers (nothing if unset)",
 		example: "marsadm get-connect-pref-list r0",
 	}), setVerb(setting.DisabledDigests, setFlags(setting.DisabledDigests.Row), verb{
-		help:     "digests that nodes of the original must not use for a resource",
+		help:     "set the digests that nodes of the original MARS must not use for a resource",
 		about:    aboutFlags,
 		example:  "marsadm set-disabled-digests r0 'CHKSUM_MD5|CHKSUM_SHA1'",
 		complete: offer(setting.Digests.Names()...),
 		hidden:   true,
 	}), getVerb(setting.DisabledDigests.Row, verb{
-		help:    "print them",
+		help:    "print the disabled digests of a resource",
 		example: "marsadm get-disabled-digests r0",
 		hidden:  true,
 	})}
 	return slices.Concat(out,
-		flagVerbs(setting.LogCompressions, setting.Compressions, "compressions of log records that the original may use"),
+		flagVerbs(setting.LogCompressions, setting.Compressions, "set the compressions of log records that the "+
+			"original MARS may use"),
 		flagVerbs(setting.NetCompressions, setting.Compressions,
-			"compressions of the network traffic of log and sync: COMPRESS_LZ4 or none set allows it, 0 forbids it"),
-		flagVerbs(setting.DisabledLogDigests, setting.Digests, "digests of log records that the original must not use"),
-		flagVerbs(setting.DisabledNetDigests, setting.Digests, "digests of its network traffic"))
+			"set the compression of network traffic for logs and resyncs: COMPRESS_LZ4 or no setting allows it, 0 forbids it"),
+		flagVerbs(setting.DisabledLogDigests, setting.Digests, "set the digests of log records that the original "+
+			"MARS must not use"),
+		flagVerbs(setting.DisabledNetDigests, setting.Digests, "set the digests of network traffic that the original "+
+			"MARS must not use"))
 }
 
 // flagVerbs returns the commands for flags of the cluster.
 func flagVerbs(s setting.Setting[setting.Text], flags setting.Flags, help string) []verb {
 	return []verb{setVerb(s, setFlags(s.Row), verb{
-		help:     help + "; nothing = unset",
+		help:     help + "; no value unsets it",
 		about:    aboutFlags,
 		example:  "marsadm " + s.Row.Command + " " + flags.Names()[1],
 		complete: offer(flags.Names()...),
 	}), getVerb(s.Row, verb{
-		help:    "print them",
+		help:    "print the flags of " + s.Row.Command,
 		example: "marsadm get-global-" + s.Row.Key,
 		hidden:  true,
 	})}

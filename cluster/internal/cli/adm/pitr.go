@@ -18,51 +18,54 @@ import (
 
 var (
 	optDaily = newOption(0, input.Count, option{name: "daily", value: "DAYS", strict: true, complete: offer("7", "30"),
-		help: "also keep one point of each of so many days (0)"})
+		help: "also keep one recovery point per day for this many days (0)"})
 	optMaxSize = textOption(option{name: "max-size", value: "SIZE", strict: true, complete: offer("10G", "200G"),
-		help: "the most space that the past may take (no limit)"})
-	optDelete = switchOption(option{name: "delete", strict: true, help: "delete the mark"})
-	optTo     = textOption(option{name: "to", value: "MOMENT", nonEmpty: true, strict: true, complete: pointsInTime,
-		help: "the moment that becomes the present"})
+		help: "the most space that the recovery window may use (no limit)"})
+	optDelete = switchOption(option{name: "delete", strict: true, help: "delete the named restore point"})
+	optTo     = textOption(option{name: "to", value: "TIME", nonEmpty: true, strict: true, complete: pointsInTime,
+		help: "the point in time to roll back to"})
 )
 
 func pitrVerbs() []verb {
 	return []verb{setVerb(setting.Retention.Setting, setRetention, verb{
-		help: "keep every moment of a span like 24h on this host; 0 = off",
-		about: "The past begins now, and belongs to this host alone: choose a secondary, so that the primary pays nothing. " +
-			"It takes up to twice the bytes that are written, in /mars or below the snapshot-dir of marsd. " +
-			"Of older days --daily keeps one point each, and marks stay. When --max-size or the free space is reached, the oldest " +
-			"moments are dropped, and status warns. A retention that deletes moments needs --force.",
+		help: "enable point-in-time recovery on this host, with a retention such as 24h; 0 = off",
+		about: "The recovery window starts now, and exists only on this host. Choose a secondary, so that the " +
+			"primary has no extra load. The window uses up to twice the amount of data written, in /mars or below " +
+			"the snapshot-dir of marsd. Beyond the retention, --daily keeps one recovery point per day, and named " +
+			"restore points are kept. When --max-size is reached or free space runs out, marsd drops the oldest " +
+			"recovery points, and status warns. A change that deletes recovery points needs --force.",
 		example: "marsadm set-retention r0 24h --daily 30 --max-size 200G",
 		options: uses(optDaily, optMaxSize),
 	}), setVerb(setting.Protection.Setting, setProtection, verb{
-		help: "let no order of another node end the past or a snapshot on this host",
-		about: "It needs a retention without --max-size, on a secondary. The host keeps its replica when other nodes delete the " +
-			"resource or remove it. It stands still instead of becoming primary, removing a volume, or dropping moments for lack " +
-			"of space.",
+		help: "protect the recovery window and snapshots of this host from requests of other nodes",
+		about: "It needs a secondary with a retention and without --max-size. The host keeps its replica when other " +
+			"nodes delete the resource or remove the host from it. The replica stalls instead of being promoted, " +
+			"removing a volume, or dropping recovery points for lack of space.",
 		example: "marsadm set-protection r0 on",
 	}), timelineVerb(), {
 		name: "mark", args: "RES NAME", suggestFor: "bookmark tag mark-create",
-		help: "give the present position a name that all members know",
-		about: "The mark covers all writes so far, wherever it is typed. If no primary answers, it gets the position of this host, " +
-			"and a warning says how old that is. Members with retention keep a mark beyond their span. " +
-			"--delete deletes the name on all members, and the content on this host only.",
+		help: "create a named restore point at the current position, on all members",
+		about: "The restore point covers all writes so far, on whichever member you run the command. If no primary " +
+			"is reachable, it gets the position of this host, and a warning says how old that is. Members with a " +
+			"retention keep a restore point beyond that retention. --delete deletes the name on all members, but the " +
+			"content only on this host.",
 		example: "marsadm mark r0 before-upgrade",
 		undo:    "mark --delete",
 		forms:   []form{{word: "--delete", suggestFor: "unmark"}},
 		options: uses(optDelete),
 		res:     oneRes, min: 1, max: 1, openers: true, each: restorePoint,
 	}, bisectVerb(), {
-		name: "rewind", args: "RES --to MOMENT",
+		name: "rewind", args: "RES --to TIME",
 		suggestFor: "rollback roll-back revert undo snapshot-rollback snapshot-revert snapshot-restore lvconvert",
-		help:       "make a moment of the past the present, on all members",
-		about: "Run it on the primary while the device is closed. MOMENT can be a snapshot of any member, also without retention. " +
-			"It writes the blocks that differ as new writes, with data from any member that has the moment. " +
-			"If verify has found that member's copy different, it needs --force. Replicas follow, and another rewind undoes it. " +
-			"--dry-run shows the amount. If marsadm, marsd or the primary ends meanwhile, the rewind is completed or undone before " +
-			"the device appears. There is no time limit unless --timeout is given.",
+		help:       "point-in-time recovery: roll a resource back on all members",
+		about: "Run it on the primary while the device is closed. TIME can also name a restore point, or a snapshot " +
+			"of any member, even without a retention. The rollback writes the blocks that differ as new writes, with " +
+			"data from any member that has the recovery point. If a scrub has found that this member's copy differs, " +
+			"the command needs --force. The replicas follow, and another rewind undoes the rollback. --dry-run shows " +
+			"the amount of data. If marsadm, marsd or the primary stops meanwhile, the rollback is completed or " +
+			"undone before the device appears. There is no time limit unless you give --timeout.",
 		example: "marsadm rewind r0 --to before-upgrade",
-		options: uses(optTo, optKeepContent.withHelp("end an interrupted rewind as it is")),
+		options: uses(optTo, optKeepContent.withHelp("abandon an interrupted rollback, and keep the content as it is")),
 		res:     oneRes, single: true, unlimited: true, json: true, each: rewind,
 	}}
 }
@@ -74,7 +77,7 @@ func setProtection(ctx context.Context, j *job, on bool) error {
 	return pitrops.SetProtection(ctx, j.Session, on)
 }
 
-// retention adds the options to a span.
+// retention combines the duration with the options --daily and --max-size.
 func (j *job) retention(p schema.RetentionPolicy) (r admin.Retention, err error) {
 	r = admin.Retention{Keep: p.Keep, Daily: optDaily.of(j)}
 	if optMaxSize.given(j) {
@@ -119,7 +122,7 @@ func rewind(ctx context.Context, j *job) error {
 	j.liftTimeout()
 	switch {
 	case optKeepContent.of(j) == (optTo.of(j) != ""):
-		return refusal.Usage("rewind needs either --to MOMENT, or --keep-content")
+		return refusal.Usage("rewind needs either --to TIME, or --keep-content")
 	case optKeepContent.of(j):
 		ctx, cancel := j.deadline(ctx)
 		defer cancel()
@@ -132,7 +135,7 @@ func rewind(ctx context.Context, j *job) error {
 	return err
 }
 
-// protection writes a sentence for each node that protects a past.
+// protection writes a sentence for each node that protects a recovery window.
 func (p *page) protection(list []status.ResourceSummary) {
 	byHost := make(map[string][]string)
 	for _, r := range list {
@@ -150,6 +153,6 @@ func (p *page) protection(list []status.ResourceSummary) {
 		if n := len(byHost[host]); n > manyResources && !p.all {
 			names = countOf(n, "resource", "resources")
 		}
-		p.b.WriteString(wrapAt("", printable(host+" protects its past of "+names+"."), "  ", p.columns()))
+		p.b.WriteString(wrapAt("", printable(host+" protects its recovery window of "+names+"."), "  ", p.columns()))
 	}
 }

@@ -65,10 +65,10 @@ func TestBisectCommand(t *testing.T) {
 	}{
 		{"-- $DIR/test 5960 - 0", 0, "last good: log-000000002-hosta,5960 (2026-11-23 11:40:00.000000 +0000)\nfirst bad: log-000000002-hosta,6556"},
 		{"-- $DIR/test 5960 - 0", 0, "between them: a write of 512 bytes at offset 40960"},
-		{"-- $DIR/test 5960 5960 125", 0, "between them: 1 skipped moment"},
-		{"-- $DIR/test -1 - 0", 0, "between them: a gap of the timeline (full sync)"},
+		{"-- $DIR/test 5960 5960 125", 0, "between them: 1 skipped recovery point"},
+		{"-- $DIR/test -1 - 0", 0, "between them: a gap in the recovery window (full sync)"},
 		{"-- $DIR/test 5960 5960 130", 1, "exit code 130"},
-		{"--to 11:40 -- $DIR/test 5960 - 0", 1, "the command succeeds at the last moment"},
+		{"--to 11:40 -- $DIR/test 5960 - 0", 1, "the command succeeds at the last recovery point"},
 		{"--from 11:41 -- $DIR/test 5960 - 0", 1, "the command has failed at all"},
 		{"--from 11:00 -- true", 1, "which has a gap from"},
 	} {

@@ -11,10 +11,11 @@ import (
 	"mars/internal/format/schema"
 )
 
-var optUnshared = switchOption(option{name: "unshared", strict: true, help: "other hosts have other directories on purpose"})
+var optUnshared = switchOption(option{name: "unshared", strict: true,
+	help: "the directory is deliberately not shared with the other hosts"})
 
 var optMaxLock = newOption(0, input.Span, option{name: "max-lock", value: "SPAN", strict: true, complete: offer("30d"),
-	help: "the longest lock that a wish can set in the bucket (0 at first)"})
+	help: "the longest lock that the desired state may set in the bucket (initially 0)"})
 
 // maxLock returns nil without the option.
 func maxLock(s valueSource) *time.Duration {
@@ -26,21 +27,21 @@ func maxLock(s valueSource) *time.Duration {
 
 func policyVerbs() []verb {
 	return []verb{setVerb(setting.Target, setTarget, verb{
-		help: "give a directory or bucket a name on this host",
-		about: "The name then stands for the address, the writer key and the credentials, which stay in a file beside the cluster secret. " +
-			"Running archives follow a change; another address or key needs --force.",
+		help: "define a directory or bucket as a named backup target on this host",
+		about: "The name stands for the address, the writer key and the credentials, which are stored in a file next " +
+			"to the cluster secret. Running archives follow a change. A different address or key needs --force.",
 		example:  "marsadm set-target offsite s3://backups/mars --key writer.key",
 		options:  uses(optKey, optCredentials, optNoEncryption, optMaxLock, optCreate, optUnshared),
 		complete: files,
 	}), setVerb(setting.WantedArchive, setArchivePolicy, verb{
-		help: "let marsd choose a member that archives in a named target",
-		about: "It prefers a secondary, and chooses again when that has left, or has been silent for 30 minutes. " +
-			"A shorter wish, or another target, needs --force on that member.",
+		help: "let marsd choose a member that archives the resource to a named backup target",
+		about: "marsd prefers a secondary, and chooses again when that member has left or has been unreachable for " +
+			"30 minutes. A shorter retention or a different target needs --force on that member.",
 		example: "marsadm set-archive-wish r0 offsite 7d --daily 90",
 		options: uses(optDaily, optLock, optInterval),
 	}), setVerb(setting.WantedRetention, setRetentionPolicy, verb{
-		help:    "let marsd choose a member that keeps the past; 0 = off",
-		about:   "It chooses as for set-archive-wish. A shorter wish needs --force on that member.",
+		help:    "let marsd choose a member that provides point-in-time recovery; 0 = off",
+		about:   "marsd chooses as for set-archive-wish. A shorter retention needs --force on that member.",
 		example: "marsadm set-retention-wish r0 24h --daily 30",
 		options: uses(optDaily, optMaxSize),
 	})}

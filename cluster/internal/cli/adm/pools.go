@@ -19,16 +19,16 @@ import (
 
 var (
 	optSize = textOption(option{name: "size", value: "SIZE", strict: true, complete: offer("1G", "20G"),
-		help: "make disks of this size in pools"})
+		help: "create disks of this size in pools"})
 	optCopies = newOption(0, input.Count, option{name: "copies", value: "N", strict: true, complete: offer("2", "3"),
 		help: "number of replicas (as many as --on names, else 2)"})
 	optPool = textOption(option{name: "pool", value: "POOL", nonEmpty: true, strict: true, help: "use pools of this name"})
 	optOn   = textOption(option{name: "on", value: "HOST,HOST...", repeated: addsUp, strict: true, complete: hostNames,
 		help: "these nodes get a replica; the first one becomes primary"})
 	optSpread = textOption(option{name: "spread", value: "LABEL", nonEmpty: true, strict: true, complete: offer("site"),
-		help: "the pools of the replicas differ in this label"})
+		help: "place the replicas in pools that differ in this label"})
 	optReplaceAfter = textOption(option{name: "replace-after", value: "SPAN", complete: offer("0", "30m"),
-		help: "replace a copy that is away for so long (never)"})
+		help: "replace a copy that is unavailable for this long (never)"})
 	optLift = switchOption(option{name: "lift", strict: true, help: "move nothing, and let the node get new replicas again"})
 
 	// placeOptions choose the pools of a new resource.
@@ -38,13 +38,15 @@ var (
 func poolVerbs() []verb {
 	return []verb{{
 		name: "move", args: "RES FROM [TO]", suggestFor: "migrate mv pvmove replace",
-		help: "replace the replica on one node by a new one in a pool",
-		about: "On any node. TO, or the node with most space, makes disks in a pool and copies the resource. " +
-			"After a verify FROM leaves, and deletes its pool disks; other disks stay. The settings of the replica follow, or are named. " +
-			"Snapshots, the past and the protection move along; if they cannot, their loss needs --force. " +
-			"If FROM is the primary, TO takes the role over, for which the device must be closed; " +
-			"with --live its users go on, and their requests cross the network. A silent FROM needs --force, and keeps its disks. " +
-			"After an interruption, repeat the command; the opposite move cancels it. Only an explicit --timeout limits the time.",
+		help: "move a replica from one node to a pool of another",
+		about: "Runs on any node. TO, by default the node with the most space, creates disks in a pool and syncs " +
+			"them. After a scrub, FROM leaves the resource and deletes its pool disks; other disks stay. The " +
+			"settings of the replica move along, and the command names those that do not. Snapshots, the recovery " +
+			"window and its protection also move; if they cannot, you need --force to accept their loss. If FROM is " +
+			"the primary, it hands over to TO, for which the device must be closed. With --live its users keep " +
+			"running, and their requests cross the network. An unreachable FROM needs --force, and keeps its disks. " +
+			"After an interruption, repeat the command, or cancel it with the opposite move. Only an explicit " +
+			"--timeout limits the time.",
 		example:  "marsadm move r0 hostb hostc",
 		options:  uses(optPool, optLive, optMaxPause),
 		complete: hostNames,
@@ -52,39 +54,41 @@ func poolVerbs() []verb {
 	}, {
 		name: "evacuate", args: "HOST",
 		help: "move all replicas of a node to pools of other nodes",
-		about: "Runs marsadm move for each resource with a replica on HOST, also with --live, and goes on after a failure. " +
-			"From then on, also after a failure, HOST gets a new replica only from a command that names it; --lift ends that. " +
-			"A script also gets HOST if no other node fits, except from evacuate.",
+		about: "Runs marsadm move for each resource with a replica on HOST, passes --live on, and continues after a " +
+			"failure. From then on, even if a move has failed, HOST gets a new replica only from a command that " +
+			"names it. --lift removes this restriction. In a script, commands other than evacuate also use HOST if " +
+			"no other node fits.",
 		example:  "marsadm evacuate hostb",
 		options:  uses(optPool, optLift, optLive, optMaxPause),
 		complete: hostNames,
 		min:      1, max: 1, unlimited: true, run: evacuate,
 	}, setVerb(setting.Copies, setCopies, verb{
-		help: "ask for a number of copies, and add the missing replicas in pools",
-		about: "On any node. The command returns when the missing replicas are ordered; " +
-			"a silent node and a lost disk count as missing. A lower number removes no replica. " +
-			"With --replace-after, the primary adds a replica by itself when a copy has been away for that long. " +
-			"It then keeps no logs for the old copy, and marsd syncs outdated copies again. " +
-			"Options that you leave out keep their values; the value off removes one. " +
-			"--force stores a wish that the pools cannot meet now.",
+		help: "set the desired number of copies, and add the missing replicas in pools",
+		about: "Runs on any node, and returns when the missing replicas are requested. A copy on an unreachable node " +
+			"or a lost disk counts as missing. A lower number removes no replica. With --replace-after, the primary " +
+			"automatically adds a replica when a copy has been unavailable for that long. It then keeps no logs for " +
+			"the old copy, and marsd resyncs copies that can no longer follow the log. Options that you leave out " +
+			"keep their values, and the value off removes one. --force stores a setting that the pools cannot " +
+			"satisfy now.",
 		example: "marsadm set-copies r0 3 --spread site --replace-after 30m",
 		options: uses(optPool, optSpread, optReplaceAfter),
 	}), setVerb(setting.AutoResync, setAutoResync, verb{
-		help: "whether a member that cannot follow the log any more syncs by itself",
-		about: "That concerns a member whose logs were deleted for lack of space, and each secondary after emergency mode. " +
-			"marsd runs invalidate there, which copies the changed blocks, unless the member is held back or data could be lost. " +
-			"The sync pauses before it would lose its kept state. set-copies --replace-after includes this setting.",
+		help: "set whether a member that can no longer follow the log resyncs automatically",
+		about: "This applies to a member whose logs were deleted for lack of space, and to each secondary after " +
+			"emergency mode. marsd runs invalidate there, which copies the changed blocks, unless the member is held " +
+			"back or data could be lost. The resync pauses before it would lose the pre-resync snapshot. set-copies " +
+			"--replace-after includes this setting.",
 		example: "marsadm set-auto-resync r0 on",
 	}), setVerb(setting.Activation, setActivation, verb{
-		help: "whether the host activates volume groups and RAIDs on the devices",
-		about: "It is off for a resource of create-resource --size, whose content may belong to a guest, and on for others. " +
-			"The packaged rules of udev apply it when a device appears.",
+		help: "set whether the host activates volume groups and RAID arrays on the devices",
+		about: "The default is off for a resource from create-resource --size, whose content may belong to a virtual " +
+			"machine, and on for others. The packaged udev rules apply the setting when a device appears.",
 		example: "marsadm set-activation r0 on",
 	}), {
 		name: "reset-pool", args: "POOL",
-		help: "accept new storage in the place of a broken pool of this node",
-		about: "marsd does not use a pool whose directory or volume group is not the one that it knows. " +
-			"Do not reset a pool that is only not mounted: its disks would count as lost.",
+		help: "accept new storage as the replacement for a broken pool of this node",
+		about: "marsd does not use a pool whose directory or volume group is not the one that it knows. Do not reset " +
+			"a pool that is merely unmounted, because its disks would count as lost.",
 		example: "marsadm reset-pool fast",
 		min:     1, max: 1, run: resetPool,
 	}}

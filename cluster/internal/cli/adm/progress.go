@@ -138,7 +138,7 @@ func (j *job) followCopy(ctx context.Context) error {
 	})
 	switch {
 	case err != nil && ctx.Err() != nil:
-		return fmt.Errorf("not waiting any longer, the copy goes on: %w", context.Cause(ctx))
+		return fmt.Errorf("stopped waiting, but the copy continues: %w", context.Cause(ctx))
 	case err != nil:
 		return err
 	}

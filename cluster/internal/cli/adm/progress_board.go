@@ -36,7 +36,7 @@ func (b *board) set(owner *waitProgress, text string) {
 		b.lines = append(b.lines, boardLine{owner, text})
 	}
 	var texts []string
-	if questionMu.TryLock() { // else the cursor stands behind a question
+	if questionMu.TryLock() { // otherwise a question is waiting for its answer
 		defer questionMu.Unlock()
 		for _, l := range b.lines[:min(len(b.lines), maxBoardLines)] {
 			texts = append(texts, l.text)

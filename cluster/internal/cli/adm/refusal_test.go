@@ -317,7 +317,8 @@ func (c *column) ofCommand(diff string) string {
 	return strings.Join(out, "\n")
 }
 
-// ofNow matches stamps of the present, also as the ID of an opening. They differ in the number of earlier ones.
+// ofNow matches stamps of the present, also as the ID of a remote attachment. They differ in the number of earlier
+// ones.
 var ofNow = regexp.MustCompile(fmt.Sprintf(`\b%d\.?\d{9}\b`, base.Unix()))
 
 // withoutHeartbeats returns the changes of a tree without heartbeats.

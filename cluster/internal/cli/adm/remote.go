@@ -9,42 +9,43 @@ import (
 )
 
 var (
-	optMigrate = switchOption(option{name: "migrate", help: "as the successor of the present user"})
-	optOwner   = textOption(option{name: "owner", value: "GUEST", nonEmpty: true,
-		help: "with --migrate: writes wait until the present user has ended"})
-	optReadOnly = switchOption(option{name: "read-only", help: "only for reading, beside users on any nodes"})
+	optMigrate = switchOption(option{name: "migrate",
+		help: "prepare to replace the current user of the device, as in a live migration"})
+	optOwner = textOption(option{name: "owner", value: "GUEST", nonEmpty: true,
+		help: "with --migrate: writes wait until the current user has exited"})
+	optReadOnly = switchOption(option{name: "read-only", help: "attach read-only, alongside users on any nodes"})
 )
 
 func remoteVerbs() []verb {
 	return []verb{{
 		name: "open-device", args: "RES",
-		help: "have the device on this node, with or without a replica",
-		about: "The device forwards its requests to the primary, and stays while the role moves. " +
-			"One node writes, so the command is refused while another node uses the device. " +
-			"--migrate opens it beside that user, but not beside a mounted file system. The right to write moves here when that " +
-			"user has ended; without --owner, also with the first write here. " +
-			"If a failover loses a flushed write, each request fails until close-device.",
+		help: "attach the device on this node, as a diskless client or a secondary",
+		about: "The device forwards its requests to the primary, and stays attached while the primary role moves. " +
+			"Only one node may write, so the command is refused while another node uses the device. --migrate " +
+			"attaches it alongside that user, unless the user is a mounted file system. Write access moves here when " +
+			"that user has exited, or without --owner also at the first write here. If a failover loses a flushed " +
+			"write, every request fails until you run close-device.",
 		example: "marsadm open-device r0",
 		options: uses(optMigrate, optOwner, optReadOnly),
 		res:     oneRes, anyResource: true, each: openDevice,
 	}, {
 		name: "close-device", args: "RES",
-		help: "close the device that open-device has opened",
+		help: "close a remote attachment of open-device",
 		about: "Refused while the device is in use. For a node that has died, run it on another one with --host and --force. " +
 			"Users that still run there get errors.",
 		example: "marsadm close-device r0",
 		res:     oneRes, anyResource: true, each: call((*admin.Client).CloseDevice),
 	}, setVerb(setting.Follow, setFollow, verb{
-		help: "whether the role follows the node that writes",
-		about: "With on, the primary makes a live handover to the node that writes through open-device, if that has a consistent " +
-			"replica. Requests then no longer cross the network. A primary whose device only other nodes use also hands over " +
-			"before its marsd stops.",
+		help: "set whether the primary role follows the node that writes",
+		about: "With on, the primary makes a live handover to the node that writes through open-device, if that node " +
+			"has a consistent replica. Requests then no longer cross the network. A primary whose device only other " +
+			"nodes use also hands over before its marsd stops.",
 		example: "marsadm set-follow r0 on",
 	}), setVerb(setting.ReadOnlyDevices, setReadOnlyDevices, verb{
-		help: "whether open-device --read-only makes a read-only block device",
-		about: "With off, that block device looks writable, and each write fails. With on, QEMU needs readonly=on for it. " +
-			"The setting counts for later openings on all nodes. " +
-			"It is off by default, and setup turns it on if you create a cluster at a terminal.",
+		help: "set whether open-device --read-only creates a read-only block device",
+		about: "With off, that block device looks writable, and each write fails. With on, QEMU needs readonly=on " +
+			"for it. The setting applies to later attachments on all nodes. It is off by default, and setup turns it " +
+			"on if you create a cluster at a terminal.",
 		example: "marsadm set-read-only-devices on",
 	})}
 }

@@ -18,13 +18,15 @@ import (
 func resourceVerbs() []verb {
 	return []verb{{
 		name: "create-resource", args: "RES DISK [DEVICE [SIZE]]", suggestFor: "create lvcreate",
-		help: "make a new resource of a disk; this node becomes its primary",
-		about: "What is on DISK stays; a size instead makes a sparse file below /mars, for tests. " +
-			"The size is that of the disk unless given (suffixes k m g t for thousands, K M G T for 1024s; a multiple of 4096). " +
-			"DEVICE is the name of the device, RES if left out. Does not wait: see wait-resource. With --size instead of DISK, " +
-			"--copies nodes make disks of zeroes in their pools, and the command waits for all replicas: marsadm create-resource " +
-			"r0 --size 20G --copies 2. --pool, --on and --spread choose the pools. It gets the defaults of apply. " +
-			"It asks about an image such as qcow2, a SIZE that cuts a file system off, and a sparse file beside pools; a script gets a warning.",
+		help: "create a resource from a disk, with this node as its primary",
+		about: "The data on DISK is preserved. A size instead of DISK creates a sparse file below /mars, for tests. " +
+			"SIZE defaults to the size of the disk, and must be a multiple of 4096 (suffixes k m g t for powers of " +
+			"1000, K M G T for 1024). DEVICE is the name of the device, by default RES. The command does not wait: " +
+			"see wait-resource. With --size instead of DISK, --copies nodes create zeroed disks in their pools, and " +
+			"the command waits for all replicas: marsadm create-resource r0 --size 20G --copies 2. --pool, --on and " +
+			"--spread choose the pools, and the resource gets the defaults of apply. The command asks before it uses " +
+			"an image such as qcow2, a SIZE that truncates a file system, or a sparse file although pools exist; a " +
+			"script gets a warning.",
 		example:     "marsadm create-resource r0 /dev/vg/r0 && marsadm wait-resource r0 is-device",
 		options:     uses(optSize, placeOptions, optReplaceAfter),
 		noWordsWith: uses(optSize, placeOptions, optReplaceAfter),
@@ -32,11 +34,11 @@ func resourceVerbs() []verb {
 		res: oneRes, min: 1, max: 3, single: true, newResource: true, mounted: true, each: createResource,
 	}, {
 		name: "join-resource", args: "RES DISK [DEVICE [SIZE]] [NAME=DISK...]",
-		help: "make a disk of this node a replica; its content is lost",
-		about: "DISK must be at least as big as the resource, and loses its content. Each further volume needs a word NAME=DISK. " +
-			"It asks before it overwrites a file system or the like; a script gets a warning. " +
-			"With --pool instead of disks, marsd makes them in that pool. The copy begins at once and goes on by itself; " +
-			"--watch shows it until it is complete.",
+		help: "add a disk of this node as a replica, and overwrite its content",
+		about: "DISK must be at least as big as the resource, and loses its content. Each additional volume needs an " +
+			"argument NAME=DISK. The command asks before it overwrites a file system or the like; a script gets a " +
+			"warning. With --pool instead of disks, marsd creates the disks in that pool. The initial sync starts at " +
+			"once and runs in the background, and --watch follows it to its end.",
 		example:     "marsadm join-resource r0 /dev/vg/r0",
 		options:     uses(optPool, watchCopy),
 		noWordsWith: uses(optPool),
@@ -44,26 +46,26 @@ func resourceVerbs() []verb {
 		res: oneRes, min: 1, max: -1, single: true, newResource: true, mounted: true, each: joinResource,
 	}, setVerb(setting.Disk, setDisk, verb{
 		help: "use another path for a disk of this node, with the same content",
-		about: "For a disk that has another name now, or was copied as a whole while it was detached. NAME= names a further volume. " +
-			"Nothing is copied. The disk is closed for a moment, and compared with what marsd remembers of it.",
+		about: "Use it for a disk that was renamed, or copied as a whole while it was detached. NAME= selects an " +
+			"additional volume. Nothing is copied. marsd closes the disk briefly, and compares it with what it has " +
+			"recorded about the disk.",
 		example:  "marsadm set-disk r0 /dev/vg2/r0",
 		complete: volumeDisksOr(files),
 		single:   true,
 	}), {
 		name: "leave-resource", args: "RES",
-		help: "end the membership of this node; its disk stays as it is",
-		about: "Only for a secondary that is down; its logs are deleted, its disk is not touched. " +
-			"--force leaves all the same and says what that loses; with --host=NAME it takes out a host that does not answer any " +
-			"more.",
+		help: "remove this node from a resource; its disk stays as it is",
+		about: "Only for a secondary that is down; its logs are deleted, and its disk is not touched. --force leaves " +
+			"anyway and reports what is lost; with --host=NAME it removes a host that does not answer any more.",
 		example: "marsadm down r0 && marsadm leave-resource r0",
 		res:     oneRes, ends: true, each: call((*admin.Client).LeaveResource),
 	}, {
 		name: "delete-resource", args: "RES", suggestFor: "delete lvremove",
 		help: "delete a resource in pools, or what is left of one without members",
-		about: "Deletes all replicas in pools with their disks and data, unless the device is open. " +
-			"It states the loss first, and asks unless a script runs it. Refused while a node stores the resource on another disk. --force " +
-			"deletes it under its members after they have written their logs to their disks, and says what each of them loses; " +
-			"given twice, also while a device is open.",
+		about: "Deletes all replicas in pools with their disks and data, unless the device is open. It reports the " +
+			"data loss first, and asks unless a script runs it. Refused while a node stores the resource on a disk " +
+			"outside of pools. --force deletes the resource even then, after the members have replayed their logs, " +
+			"and reports what each of them loses. Given twice, --force deletes it even while a device is open.",
 		example: "marsadm delete-resource r0",
 		options: uses(optKeepContent.withHelp("refuse a resource in pools, whose disks would be deleted; other disks always stay")),
 		res:     oneRes, anyResource: true, ends: true, deletes: true, each: deleteResource,
@@ -195,7 +197,7 @@ func deleteResource(ctx context.Context, j *job) error {
 func guestVerbs() []verb {
 	return []verb{{
 		name: "activate-guest", args: "RES",
-		help:    "follow a resource closely without storing it",
+		help:    "follow the state of a resource without storing a copy",
 		about:   "The node gets the changes of the resource as fast as its members, without a disk.",
 		example: "marsadm activate-guest r0",
 		offers:  otherResources,

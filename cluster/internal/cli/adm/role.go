@@ -9,30 +9,32 @@ import (
 )
 
 var (
-	optLive     = switchOption(option{name: "live", strict: true, help: "hand the role over while the device is open"})
+	optLive     = switchOption(option{name: "live", strict: true, help: "hand over the primary role while the device is open"})
 	optMaxPause = spanOption(0, time.Second, option{name: "max-pause", value: "SPAN", complete: offer("1s", "10s"),
 		help: "with --live: how long requests may wait (2s)"})
-	optIgnoreSync = switchOption(option{name: "ignore-sync", help: "other members need not have finished their sync"})
+	optIgnoreSync = switchOption(option{name: "ignore-sync",
+		help: "do not require other members to finish their initial sync or resync"})
 )
 
 func roleVerbs() []verb {
 	return []verb{{
 		name: "primary", args: "RES", suggestFor: "switchover handover",
-		help: "get the role by a handover; --force, after pause-fetch: at once, with the logs that are here",
-		about: "Planned handover: refused while the device is in use, while this replica is not consistent, and in split brain. " +
-			"Waits until the old primary has let go and everything is replayed here; " +
-			"on failure the old primary is designated again. Services with systemd units move along. " +
-			"--force takes the role without the old primary's consent: pause-fetch first; prints what is lost. " +
-			"With --live the device can stay open: its users pause, and then their requests go to the new primary. " +
-			"After the death of a primary, failover loses less. --ignore-sync: a sync of a third host may start over.",
+		help: "promote this node by a planned handover; with --force, after pause-fetch, at once with the local logs",
+		about: "A planned handover (switchover) is refused while the device is in use, while this replica is " +
+			"inconsistent, and in a split brain. It waits until the old primary is demoted and this node has " +
+			"replayed everything. If it fails, the old primary is designated again. Services with systemd units move " +
+			"along. --force promotes this node without the consent of the old primary, and prints what is lost; run " +
+			"pause-fetch first. With --live the device can stay open: its users pause, and then their requests go to " +
+			"the new primary. If the primary has failed, marsadm failover loses less data. With --ignore-sync, the " +
+			"resync of a third host may start over.",
 		example: "marsadm primary r0",
 		options: uses(optLive, optMaxPause, optIgnoreSync),
 		res:     oneRes, each: primary,
 	}, {
 		name: "secondary", args: "RES", suggestFor: "demote",
-		help: "make sure that this node is not primary",
-		about: "No host is designated afterwards, and replication stops on all hosts. " +
-			"For a handover use primary on the other host instead.",
+		help: "demote this node, if it is primary",
+		about: "Afterwards no host is the designated primary, and replication stops on all hosts. For a handover, " +
+			"run marsadm primary on the other host instead.",
 		example: "marsadm secondary r0",
 		res:     oneRes, each: call((*admin.Client).Secondary),
 	}}
@@ -56,11 +58,12 @@ func primary(ctx context.Context, j *job) error {
 func clientVerbs() []verb {
 	return []verb{{
 		name: "admit-clients", args: "RES",
-		help: "let the addresses of NBD clients connect again that were refused after a rewind or a takeover",
-		about: "After a rewind, or a takeover that may have lost writes, the primary refuses the processes and addresses that had the " +
-			"device open. Stop these clients first: one that still runs would read older data, and write on top of it. " +
-			"The command forgets all addresses that are not connected. A process that marsd has disconnected no longer counts as a " +
-			"user, but one that is refused stays refused until it ends.",
+		help: "admit the addresses of NBD clients that were fenced after a rollback or a failover",
+		about: "After a rollback, or a failover that may have lost writes, the primary refuses the processes and " +
+			"addresses that had the device open. Stop these clients first, because a client that still runs would " +
+			"read older data and write on top of it. The command clears all addresses that are not connected. A " +
+			"process that marsd has disconnected no longer counts as a user, but a refused process stays refused " +
+			"until it exits.",
 		example: "marsadm admit-clients r0",
 		res:     oneRes, each: admitClients,
 	}}

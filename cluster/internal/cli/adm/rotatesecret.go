@@ -18,7 +18,7 @@ func secretVerbs() []verb {
 	return []verb{{
 		name: "rotate-secret", args: "[status]",
 		help: "change the cluster secret without an outage; status names the nodes that do not have the new one",
-		about: "The first call adds a new secret to the file of this node; copy that to the others. " +
+		about: "The first call adds a new secret to the secret file of this node; copy that file to the other nodes. " +
 			"marsd removes the old one when all nodes have the new one; --force removes it now.",
 		example: "marsadm rotate-secret",
 		max:     1, run: rotateSecret,
@@ -71,12 +71,13 @@ func (r *secretRotation) newest() transport.Secret {
 	return r.secrets[len(r.secrets)-1]
 }
 
-// isUnknown reports whether this node lacks the secret with that mark.
+// isUnknown reports whether this node lacks the secret with that fingerprint.
 func (r *secretRotation) isUnknown(mark string) bool {
 	return !slices.ContainsFunc(r.secrets, func(x transport.Secret) bool { return x.Mark() == mark })
 }
 
-// reportOtherRotation ends the command because host has two secrets, and this node lacks one. known has their marks.
+// reportOtherRotation stops the command because host has two secrets, and this node lacks one. known has their
+// fingerprints.
 func (r *secretRotation) reportOtherRotation(host string, known []string) error {
 	hint := "copy " + r.file + " from " + host + " to this node and to all others"
 	switch {
@@ -131,13 +132,13 @@ func (r *secretRotation) addNew() error {
 		return refusal.Failed.New("make "+file+" and its directory writable, or run the command on another node", "%v", err)
 	}
 	s.ChangeSet.NoteChange()
-	s.Done("%s has a new secret beside the old one; both are valid. Next: copy that file, mode 0600, to %s. "+
-		"The old secret ends when all nodes have the new one",
+	s.Done("%s has a new secret beside the old one; both are valid. Next: copy that file, mode 0600, to %s. The old "+
+		"secret expires when all nodes have the new one",
 		file, rules.Words(otherMembers(s)))
 	return nil
 }
 
-// removeOld ends the rotation on this node without waiting for the others.
+// removeOld finishes the rotation on this node without waiting for the others.
 func (r *secretRotation) removeOld() error {
 	s, file := r.s, r.file
 	s.ChangeSet.NoteChange()

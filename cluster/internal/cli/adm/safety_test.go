@@ -68,7 +68,7 @@ func TestForceNeverLies(t *testing.T) {
 // default timeout is 600 s.
 const testSlack = 20 * time.Second
 
-// TestTimeouts: if a peer has just become silent, every command still ends in time, for any --timeout.
+// TestTimeouts: if a peer has just become unreachable, every command still ends in time, for any --timeout.
 func TestTimeouts(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {

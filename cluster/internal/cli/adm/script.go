@@ -29,7 +29,7 @@ type readings struct {
 }
 
 // resolve replaces the ambiguous values of a script by their released meanings, so that all parsers can be strict. It
-// leaves those of a person for the parsers to refuse. pitrops does the same for moments.
+// leaves those of a person for the parsers to refuse. pitrops does the same for points in time.
 func (n *normalised) resolve(person bool) (readings, error) {
 	r := readings{twice: n.twice}
 	for _, name := range slices.Sorted(maps.Keys(n.twice)) {
@@ -108,8 +108,8 @@ func (j *job) checkReadings() error {
 	return nil
 }
 
-// checkRetentionReadings refuses a policy with an ambiguous value that would delete a part of the past, also with
-// --force. If the timeline cannot be read, each shorter policy counts as such.
+// checkRetentionReadings refuses a policy with an ambiguous value that would delete a part of the recovery window, also
+// with --force. If the window cannot be read, each shorter policy counts as such.
 func (j *job) checkRetentionReadings(p schema.RetentionPolicy) error {
 	r := j.readings
 	ambiguous := r.span > 0 || r.twice[optDaily.name] != "" || r.twice[optMaxSize.name] != ""
@@ -132,5 +132,5 @@ func (j *job) checkRetentionReadings(p schema.RetentionPolicy) error {
 
 func (j *job) refuseAmbiguous() error {
 	return refusal.WouldLoseData.New("write minutes as m, and give each option once",
-		"an ambiguous value would shorten the past that %s keeps", j.Host)
+		"an ambiguous value would shorten the recovery window on %s", j.Host)
 }

@@ -15,16 +15,16 @@ import (
 
 var (
 	optMountOptions = textOption(option{name: "options", value: "OPTION,...", repeated: addsUp, nonEmpty: true, strict: true,
-		help: "of the mount, like noatime; marsd adds nosuid and nodev"})
+		help: "mount options, such as noatime; marsd adds nosuid and nodev"})
 	optStartServices = switchOption(option{name: "start-services", strict: true,
-		help: "with --all: also start the units, and take the addresses"})
+		help: "with --all: also start the units, and bring up the virtual IPs"})
 )
 
 func serviceVerbs() []verb {
 	return []verb{setVerb(setting.Filesystem, setFilesystem, verb{
-		help: "name the file system of a volume, which then grows with it",
-		about: "This command formats nothing. marsd makes a file system only on a volume that marsadm apply has created " +
-			"with the key filesystem, and only once.",
+		help: "declare the file system of a volume, so that it grows with the volume",
+		about: "This command formats nothing. marsd creates a file system only on a volume that marsadm apply has " +
+			"created with the key filesystem, and only once.",
 		example:  "marsadm set-filesystem r0 xfs",
 		complete: offer(servicespec.Ext4, servicespec.XFS, desired.Off),
 		ofVolume: true,
@@ -32,29 +32,30 @@ func serviceVerbs() []verb {
 		help: "let the primary mount a volume",
 		about: "The setting allow-services of each member has to include the path. Options that are left out are reset. " +
 			"A change restarts the service.",
-		example:  "marsadm set-mount r0 /srv/db --owner postgres",
-		options:  uses(optMountOptions, optOwner.withValue("USER[:GROUP]").withHelp("of the root of the file system")),
+		example: "marsadm set-mount r0 /srv/db --owner postgres",
+		options: uses(optMountOptions, optOwner.withValue("USER[:GROUP]").withHelp("owner of the root directory of "+
+			"the file system")),
 		complete: directories,
 		ofVolume: true, single: true,
 	}), setVerb(setting.ServiceUnits, setUnits, verb{
-		help: "let the primary run units of systemd",
-		about: "It starts them in this order after the mounts, and stops them in the reverse order. Set the mounts first. " +
-			"The setting allow-services of each member has to include the units.",
+		help: "let the primary run systemd units",
+		about: "The primary starts the units in this order after the mounts, and stops them in the reverse order. " +
+			"Set the mounts first. The setting allow-services of each member has to include the units.",
 		example:  "marsadm set-units r0 postgresql@15-main.service",
 		complete: offer(desired.Off),
 		single:   true,
 	}), setVerb(setting.ServiceAddress, setAddress, verb{
-		help: "let the primary take the address of a service",
-		about: "It takes and announces the address when the units run. SITE is the label site of its pools. " +
-			"The setting allow-services of each member has to include the address.",
+		help: "let the primary bring up the virtual IP of a service",
+		about: "The primary adds and announces the virtual IP once the units are running. SITE is the site label of " +
+			"its pools. The setting allow-services of each member has to include the address.",
 		example:  "marsadm set-address r0 192.0.2.10/24",
 		complete: offer(desired.Off),
 		single:   true,
 	}), {
 		name: "start-service", args: "RES",
 		help: "start a service that apply or restore --all has held back",
-		about: "After restore --all, units and addresses wait for this command. A new resource whose name an archive has " +
-			"waits for either this command, with which it begins empty, or for the restore.",
+		about: "After restore --all, the units and virtual IPs wait for this command. A new resource that has the " +
+			"name of an archived one also waits: either restore it, or run this command to start it empty.",
 		example: "marsadm start-service r0",
 		res:     oneRes, anyResource: true, each: startService,
 	}}

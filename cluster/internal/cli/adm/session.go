@@ -18,7 +18,7 @@ import (
 	"mars/symlinktree"
 )
 
-// session is the run of one command.
+// session holds what one run of a command needs: its options, its tree and its output streams.
 type session struct {
 	*control.Session
 	env            Env
@@ -73,7 +73,7 @@ func (s *session) open(v *verb) error {
 	return err
 }
 
-// job is the run of a command on one resource.
+// job is the part of a session that works on one resource, so that several resources can run in parallel.
 type job struct {
 	*session
 	args []string
@@ -238,8 +238,8 @@ func (j *job) runWithHooks(ctx context.Context, v *verb) error {
 	return j.runHooks(ctx, "post", string(j.Res), j.args)
 }
 
-// deadline returns a context with the time of one command on one resource. Waits check the time themselves; the context ends a moment
-// later, for calls that block.
+// deadline returns a context with the time of one command on one resource. Waits check the time themselves; the context
+// expires slightly later, for calls that block.
 func (s *session) deadline(ctx context.Context) (context.Context, context.CancelFunc) {
 	if s.opt.watch > 0 {
 		return context.WithCancel(ctx) // --watch ends by a signal

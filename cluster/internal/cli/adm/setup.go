@@ -16,25 +16,29 @@ var (
 	optDir = textOption(option{name: "dir", value: "DIR", nonEmpty: true, strict: true, complete: directories,
 		help: "directory for /mars and the disks"})
 	optLogSize = newOption(0, func(text string) (int64, error) { return input.Size(text, input.Binary) },
-		option{name: "log-size", value: "SIZE", strict: true, complete: offer("20G", "100G"), help: "of a new /mars (a tenth of the free space)"})
-	optSite    = textOption(option{name: "site", value: "NAME", nonEmpty: true, strict: true, help: "label of the pool (the name of the node)"})
+		option{name: "log-size", value: "SIZE", strict: true, complete: offer("20G", "100G"),
+			help: "size of a new /mars (a tenth of the free space)"})
+	optSite = textOption(option{name: "site", value: "NAME", nonEmpty: true, strict: true,
+		help: "site label of the pool (the name of the node)"})
 	optArchive = textOption(option{name: "archive", value: "[NAME=]ADDRESS", nonEmpty: true, strict: true,
-		help: "a directory or bucket, as the target NAME (offsite)"})
+		help: "a directory or bucket, as the backup target NAME (offsite)"})
 	optInvite = textOption(option{name: "invite", value: "NODE[=SITE],...", repeated: addsUp, nonEmpty: true, strict: true,
-		help: "print the command for each further node"})
+		help: "print the join command for each of these nodes"})
 	optAllowServices = textOption(option{name: "allow-services", value: "WORD,...", repeated: addsUp, nonEmpty: true, strict: true,
-		help: "directories, units and addresses that services may use here"})
-	optJoin = textOption(option{name: "join", value: "TOKEN", nonEmpty: true, strict: true, help: "as --invite has printed it"})
+		help: "directories, units and virtual IPs that services may use here"})
+	optJoin = textOption(option{name: "join", value: "TOKEN", nonEmpty: true, strict: true,
+		help: "join a cluster with the token that --invite has printed"})
 )
 
 func setupVerbs() []verb {
 	return []verb{{
 		name: "setup", suggestFor: "init bootstrap",
 		help: "make this machine a node with a pool, and create or join a cluster",
-		about: "It shows its plan, makes and mounts the file system for /mars unless there is one, starts marsd, and checks ports, " +
-			"clocks and the driver. It formats only what it has created. After a failure, repeat it. " +
-			"The commands of --invite bring along the allowed services of this node, and its targets with their writer keys and credentials; " +
-			"they replace earlier invitations. --force asks no question, and invites a machine that replaces a node.",
+		about: "It shows its plan, creates and mounts the file system for /mars unless there is one, starts marsd, " +
+			"and checks ports, clocks and the driver. It formats only what it has created. After a failure, repeat " +
+			"the command. The commands that --invite prints carry the allowed services of this node, and its backup " +
+			"targets with their writer keys and credentials. They replace earlier invitations. --force skips the " +
+			"questions, and can invite a machine that replaces a node.",
 		example: "marsadm setup --vg vg0 --site east --invite hostb=west,hostc=north",
 		options: uses(optVG, optDir, optLogSize, optSite, optIP, optArchive, optKey, optCredentials, optNoEncryption, optMaxLock, optInvite,
 			optValid.withHelp("how long an invitation is valid (1h)"), optAllowServices, optJoin),

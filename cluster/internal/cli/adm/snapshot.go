@@ -20,50 +20,51 @@ import (
 )
 
 var (
-	optWritable = switchOption(option{name: "writable", help: "it takes writes, which never reach the resource"})
-	optAt       = textOption(option{name: "at", value: "MOMENT", nonEmpty: true, strict: true, complete: pointsInTime,
-		help: "a moment of the past: 10:42, 15m, a mark, a log position"})
+	optWritable = switchOption(option{name: "writable", help: "make the snapshot writable; its writes never reach the resource"})
+	optAt       = textOption(option{name: "at", value: "TIME", nonEmpty: true, strict: true, complete: pointsInTime,
+		help: "a point in time: 10:42, 15m, a named restore point, a log position"})
 )
 
 func snapshotVerbs() []verb {
 	return []verb{{
 		name: "snapshot", args: "RES NAME | RES -- COMMAND [ARGS]", suggestFor: "snapshot-create snapshot-take checkpoint",
-		help: "keep the present content as a device of its own, while replication goes on",
-		about: "Works on the primary and on each consistent secondary. The snapshot is /dev/mars/RES@NAME and an NBD socket, " +
-			"read-only unless --writable. Without an NBD driver the block device needs attach-fuse. It stays until " +
-			"snapshot-delete, but ends if space gets short, in emergency mode, and at a full sync of a host without retention. " +
-			"With --at it shows a moment of the past that this host keeps (set-retention): 10:42, 'yesterday 18:00', '2026-12-24 " +
-			"10:42:07', 15m, a mark, a snapshot, or a log position. With COMMAND the snapshot is temporary. COMMAND gets " +
-			"MARS_DEVICE, MARS_URI, MARS_SOCKET, MARS_SNAPSHOT, MARS_RESOURCE and MARS_POSITION in its environment, and --timeout " +
-			"does not limit it. A further volume such as wal is /dev/mars/RES.wal@NAME; " +
-			"COMMAND gets MARS_DEVICE_wal, MARS_URI_wal and MARS_SOCKET_wal, and the names of these volumes in MARS_VOLUMES. " +
-			"The exit code is that of COMMAND, or 1 with an error if the snapshot has ended meanwhile.",
+		help: "take a snapshot as a separate device, while replication continues",
+		about: "Works on the primary and on each consistent secondary. The snapshot is /dev/mars/RES@NAME and an NBD " +
+			"socket, read-only unless --writable. Without an NBD driver the block device needs attach-fuse. It stays " +
+			"until snapshot-delete, but is dropped if space runs short, and in emergency mode. --at opens a point in " +
+			"the recovery window of this host (set-retention): 10:42, 'yesterday 18:00', '2026-12-24 10:42:07', 15m, " +
+			"a named restore point, a snapshot, or a log position. With COMMAND the snapshot is temporary. COMMAND " +
+			"gets MARS_DEVICE, MARS_URI, MARS_SOCKET, MARS_SNAPSHOT, MARS_RESOURCE and MARS_POSITION in its " +
+			"environment, and --timeout does not limit it. An additional volume such as wal is " +
+			"/dev/mars/RES.wal@NAME; COMMAND gets MARS_DEVICE_wal, MARS_URI_wal and MARS_SOCKET_wal, and the names " +
+			"of these volumes in MARS_VOLUMES. The exit code is that of COMMAND, or 1 with an error if the snapshot " +
+			"was dropped meanwhile.",
 		example: "marsadm snapshot r0 before-upgrade",
 		bare:    childKeepsOutput, undo: "snapshot-delete",
 		options: uses(optWritable, optAt),
 		res:     oneRes, min: 1, max: -1, single: true, unlimited: true, json: true, each: snapshotVerb,
 	}, {
 		name: "snapshot-list", args: "[RES]",
-		help: "the snapshots of all members, with their space and their devices",
-		about: "With --host=NAME only those of that member. A snapshot that has ended stays in the list, with the reason, until it is " +
-			"deleted. --json is for programs.",
+		help: "list the snapshots of all members, with their space and their devices",
+		about: "--host=NAME lists only the snapshots of that member. A snapshot that marsd has dropped stays in the " +
+			"list, with the reason, until you delete it. --json is for programs.",
 		example: "marsadm snapshot-list r0",
 		res:     optRes, readOnly: true, anyResource: true, json: true, run: snapshotList,
 	}, {
 		name: "snapshot-delete", args: "RES NAME...", suggestFor: "delete lvremove",
 		help: "delete snapshots of this host",
-		about: "Refused while the snapshot is mounted or has clients; with --force they get I/O errors. " +
-			"A name that does not exist is no error.",
+		about: "Refused while the snapshot is mounted or has clients; with --force they get I/O errors. A name that " +
+			"does not exist is not an error.",
 		example:  "marsadm snapshot-delete r0 before-upgrade",
 		complete: snapshotNames,
 		res:      oneRes, min: 1, max: -1, each: snapshotDelete,
 	}, {
 		name: "rehearse", args: "RES -- COMMAND [ARGS]",
-		help: "test a failover: run a command on a writable snapshot, and record its result",
-		about: "Like snapshot --writable with a command: start your application on MARS_DEVICE, check it, stop it, and exit with 0 if " +
-			"it has worked. Its writes never reach the resource. status, the metrics and the page show the last result. " +
-			"A failure is a warning until a rehearsal passes on that host. Nothing is recorded if marsadm is interrupted, or the " +
-			"snapshot ends.",
+		help: "run a failover test (DR drill): run a command on a writable snapshot, and record its result",
+		about: "Works like snapshot --writable with a command. COMMAND should start your application on MARS_DEVICE, " +
+			"check it, stop it, and exit with 0 on success. Its writes never reach the resource. status, the metrics " +
+			"and the status page show the last result. A failure is a warning until a failover test passes on that " +
+			"host. Nothing is recorded if marsadm is interrupted or the snapshot is dropped.",
 		example: "marsadm rehearse r0 -- /usr/local/sbin/check-database",
 		bare:    childKeepsOutput,
 		res:     oneRes, min: 1, max: -1, single: true, unlimited: true, each: rehearse,
@@ -78,7 +79,7 @@ func snapshotVerb(ctx context.Context, j *job) error {
 			return errorOf(j.client().WithSnapshot(ctx, string(j.Res), o, use))
 		})
 	case len(j.args) > 1:
-		return refusal.Usage("snapshot takes either one name, or -- and a command; a moment with a blank needs quotes")
+		return refusal.Usage("snapshot takes either one name, or -- and a command; a time that contains a space needs quotes")
 	}
 	snap, _, err := j.client().TakeSnapshot(ctx, string(j.Res), j.args[0], o)
 	if err != nil || j.DryRun {
@@ -111,7 +112,7 @@ func rehearse(ctx context.Context, j *job) error {
 		return errorOf(j.client().Rehearse(ctx, string(j.Res), j.options(), test))
 	})
 	if j.DryRun && err == nil {
-		j.Plan("would record its result as the last rehearsal of %s on %s", j.Res, j.Host)
+		j.Plan("would record its result as the last failover test of %s on %s", j.Res, j.Host)
 	}
 	return err
 }
@@ -235,7 +236,7 @@ func (p *page) snapshotTable(list []status.SnapshotReport) {
 	}
 }
 
-// snapshotLines writes the last rehearsals and the snapshots of resources for status.
+// snapshotLines writes the last failover tests and the snapshots of resources for status.
 func (p *page) snapshotLines(list []status.ResourceSummary) {
 	var lines []string
 	for _, r := range list {

@@ -63,7 +63,7 @@ func TestSnapshotCommand(t *testing.T) {
 		line     string
 		code     int
 		says     string
-		recorded int // exit code of the last rehearsal; -1: none
+		recorded int // exit code of the last failover test; -1: none
 	}{
 		{"snapshot r0 -- $DIR/env ro", 0, "", -1},
 		{"snapshot r0 --writable -- $DIR/env rw", 0, "", -1},

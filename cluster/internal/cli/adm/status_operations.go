@@ -8,7 +8,7 @@ import (
 	"mars/cluster/status"
 )
 
-// operations writes the running operations. The table shows the syncs.
+// operations writes the running operations. The table already shows initial syncs and resyncs.
 func (p *page) operations(list []status.ResourceSummary) {
 	var lines []string
 	for _, r := range list {
@@ -18,7 +18,7 @@ func (p *page) operations(list []status.ResourceSummary) {
 			}
 		}
 		if r.Verify != nil && r.Verify.Progress != "" {
-			lines = append(lines, "verify of "+r.Resource+": "+r.Verify.Progress)
+			lines = append(lines, "scrub of "+r.Resource+": "+r.Verify.Progress)
 		}
 	}
 	p.resourceLines(lines)

@@ -7,7 +7,8 @@ import (
 	"mars/internal/sys/lists"
 )
 
-// policies notes the wishes that are not met yet. Problems and incidents explain theirs, but none is about the pool.
+// policies writes a note for each setting of the desired state that is not satisfied yet. Problems and incidents
+// already explain their settings, but none of them is about the pool.
 func (p *page) policies(sum *status.Summary) {
 	hasProblem := map[string]bool{"": len(sum.Problems) > 0}
 	for _, r := range sum.Resources {

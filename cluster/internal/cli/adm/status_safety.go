@@ -14,11 +14,11 @@ import (
 
 var factColours = map[string]string{status.FactRisk: yellow, status.FactUnknown: yellow}
 
-// safetyRow is the safety of a resource, or the worst values of several that are alike.
+// safetyRow shows how well a resource is protected. Similar resources share a row with their worst values.
 type safetyRow struct {
 	status.ResourceSummary
 	others   []string          // the further resources of the row
-	lost     int64             // the most bytes of log that one of them would lose
+	lost     int64             // the most data at risk of any of them, in bytes of log
 	replicas map[cell][]string // hosts by their state, which is empty if it is the usual one
 }
 
@@ -86,7 +86,7 @@ func (p *page) briefState(r status.ResourceSummary, m status.MemberSummary) cell
 	case c.text == upToDate, c.text == primaryUnreachable:
 		return cell{}
 	case m.Silent && m.NewsAge != nil && !p.noNews:
-		c.text = "silent"
+		c.text = "unreachable"
 	case m.State != nil && m.State.Syncs():
 		c.text, _, _ = strings.Cut(c.text, ",")
 	}
@@ -133,7 +133,7 @@ func safetyKey(r status.ResourceSummary) string {
 	return key
 }
 
-// add keeps the larger loss, the shorter past, and the older verify and archive.
+// add keeps the larger loss, the shorter recovery window, and the older scrub and archive.
 func (r *safetyRow) add(s status.Safety) {
 	worst := &r.Safety
 	r.addLoss(s)
@@ -148,8 +148,8 @@ func (r *safetyRow) add(s status.Safety) {
 	}
 }
 
-// addLoss keeps the most bytes and the longest span, which can be those of different resources. If one span is unknown,
-// the row has none.
+// addLoss keeps the most bytes and the longest duration, which can be those of different resources. If one duration is
+// unknown, the row has none.
 func (r *safetyRow) addLoss(s status.Safety) {
 	worst := &r.Safety
 	first, added := lostBytes(*worst), lostBytes(s)

@@ -52,7 +52,7 @@ func TestSafetyRowsKeepWorst(t *testing.T) {
 	}
 }
 
-// Resources also share a row if their copies are silent, or if their loss has only a span.
+// Resources also share a row if their copies are unreachable, or if their data at risk has only a duration.
 func TestSafetyRowsWithoutStandby(t *testing.T) {
 	var list []status.ResourceSummary
 	for _, n := range []int64{2, 3, 1} {

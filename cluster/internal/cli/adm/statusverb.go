@@ -16,14 +16,14 @@ import (
 func statusVerbs() []verb {
 	return []verb{{
 		name: "status", args: "[RES]", suggestFor: "health info overview",
-		help: "the whole cluster on one page: problems, nodes and resources",
-		about: "Problems come first, each with its effect and the command that ends it. " +
-			"WOULD LOSE is what the best other copy lacks if the primary dies now. " +
-			"PAST is the age of the oldest moment that a present member keeps or has archived. " +
-			"Similar resources share a row if there are many. " +
-			"For a replica that does not keep up, a note tells when it will have caught up, or when the space for logs will be full. " +
-			"RES or --verbose adds replicas, volumes, verify results, snapshots and archives. " +
-			"--watch[=SECONDS] shows it again and again, --json is for programs.",
+		help: "show the whole cluster on one page: problems, nodes and resources",
+		about: "Problems come first, each with its effect and the next command to run. WOULD LOSE is the data at " +
+			"risk, to compare with your RPO: what the best other copy lacks if the primary fails now. PAST is the " +
+			"recovery window: the age of the oldest recovery point that an available member keeps or has archived. " +
+			"Similar resources share a row if there are many. For a replica with a backlog, a note estimates when it " +
+			"will have caught up, or when the space for logs will be full. RES or --verbose adds replicas, volumes, " +
+			"scrub results, snapshots and archives. --watch[=SECONDS] refreshes the output, and --json is for " +
+			"programs.",
 		example: "marsadm status --watch",
 		options: uses(optWatch, limitOptions),
 		res:     optRes, readOnly: true, anyResource: true, json: true, run: statusVerb,
@@ -63,7 +63,7 @@ func statusVerb(ctx context.Context, s *session, args []string) error {
 func (s *session) summary(ctx context.Context, word string) (*status.Summary, error) {
 	if _, ok := s.Tree.Get("uuid"); !ok {
 		return nil, refusal.New(
-			"marsadm create-cluster or marsadm join-cluster; marsadm demo shows a cluster on this machine",
+			"marsadm create-cluster or marsadm join-cluster; marsd demo shows a cluster on this machine",
 			"%s belongs to no cluster", s.Node)
 	}
 	var list []string
@@ -220,6 +220,9 @@ func (p *page) nodes(list []status.NodeSummary) {
 // nodeState describes a node in a few words.
 func nodeState(n status.NodeSummary) cell {
 	c := cell{n.State, cmp.Or(map[string]string{"alive": green, "unknown": yellow}[n.State], red)}
+	if n.State == "silent" { // list nodes and --json keep the released value
+		c.text = "unreachable"
+	}
 	if n.State != "alive" && n.NewsAge != nil {
 		c.text += " for " + ageText(*n.NewsAge)
 	}
@@ -298,7 +301,7 @@ func (p *page) resource(t *table, r status.ResourceSummary) {
 	}
 }
 
-// replicaState is memberState, unless a split brain or the lack of news matters more.
+// replicaState is memberState, unless a split brain or a loss of contact matters more.
 func (p *page) replicaState(r status.ResourceSummary, m status.MemberSummary) cell {
 	switch {
 	case p.noNews:
@@ -326,11 +329,11 @@ func memberState(m status.MemberSummary, worst status.Severity) (text, colour st
 	st := m.State
 	switch {
 	case m.Silent && m.NewsAge == nil && worst == status.Info:
-		return "not heard yet", yellow
+		return "no contact yet", yellow
 	case m.Silent && m.NewsAge == nil:
-		return "never heard", red
+		return "never reached", red
 	case m.Silent || st == nil:
-		return "silent for " + ageText(*m.NewsAge), red
+		return "unreachable for " + ageText(*m.NewsAge), red
 	case st.Syncs() && st.Lacks != "":
 		return "copies " + st.Lacks + ", " + size(st.Sync.Rest) + " left", cyan
 	case st.Syncs():

@@ -101,7 +101,7 @@ func suggest(name string, words []string) []string {
 		v := findVerb(s.name)
 		return v != nil && !v.hidden
 	})
-	if len(found) == 0 && len(words) > 0 { // the resource, or the name of another program, stands first
+	if len(found) == 0 && len(words) > 0 { // the resource, or the name of another program, comes first
 		return commandsMeant(words[0])
 	}
 	return found
@@ -153,7 +153,7 @@ func addHint(err error, v *verb, words []string) {
 	}
 }
 
-// warnOfCommandAsName warns if a new snapshot or mark has a name like "list". Such a name is valid.
+// warnOfCommandAsName warns if a new snapshot or restore point has a name like "list". Such a name is valid.
 func (j *job) warnOfCommandAsName(undo string) {
 	if undo == "" || len(j.args) != 1 || j.opt.afterDashes > 0 || optDelete.of(j) {
 		return

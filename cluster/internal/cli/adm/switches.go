@@ -11,16 +11,17 @@ var switchNames = []struct {
 	activity admin.Activity
 	help     string
 }{
-	{admin.ActivityFetch, "copying of logs"},
-	{admin.ActivityReplay, "application of logs to the disk"},
-	{admin.ActivitySync, "the full sync"},
+	{admin.ActivityFetch, "fetching logs"},
+	{admin.ActivityReplay, "replaying logs to the disk"},
+	{admin.ActivitySync, "the initial sync or resync"},
 }
 
-const aboutSwitches = "The switch stays as it is over restarts. A name with -global turns it on all hosts, one with -local only here, as the " +
-	"plain name does. pause-replay returns when the disk here equals one log position (--no-wait: at once)."
+const aboutSwitches = "The switch persists across restarts. The command with -global sets it on all hosts; the plain " +
+	"command and the one with -local set it only here. pause-replay returns when the local disk is at one log " +
+	"position, or at once with --no-wait."
 
-const aboutResumeSync = " An automatic sync that has paused for lack of space continues, too. " +
-	"That can end the snapshots and the kept state of its member."
+const aboutResumeSync = " An automatic resync that has paused for lack of space also continues. That can drop the " +
+	"snapshots and the pre-resync snapshot of its member."
 
 func switchVerbs() []verb {
 	out := []verb{{
@@ -56,7 +57,7 @@ func switchVerbs() []verb {
 	}, {
 		name: "disconnect", args: "RES", aliases: []string{"disconnect-local"},
 		help:    "= pause-fetch",
-		about:   "Changes of the tree still travel.",
+		about:   "The nodes still exchange changes of the tree.",
 		example: "marsadm disconnect r0",
 		res:     oneRes, each: setSwitch(admin.ActivityFetch, false, false),
 	}, {
@@ -67,7 +68,7 @@ func switchVerbs() []verb {
 	}, {
 		name: "disconnect-global", args: "RES",
 		help:    "= disconnect, on all hosts",
-		about:   "Changes of the tree still travel.",
+		about:   "The nodes still exchange changes of the tree.",
 		example: "marsadm disconnect-global r0",
 		hidden:  true, res: oneRes, guests: true, each: setSwitch(admin.ActivityFetch, false, true),
 	}}

@@ -16,7 +16,7 @@ func setSyncMode(ctx context.Context, j *job, m symlinktree.SyncMode) error {
 
 func setReplayDelay(_ context.Context, j *job, n int64) error {
 	if schema.Primary.Of(j.Res).Get(j.Tree) == j.Host && n > 0 {
-		j.Warn("%s is the designated primary: the delay counts when it is not any more", j.Host)
+		j.Warn("%s is the designated primary: the delay applies only after it is demoted", j.Host)
 	}
 	return j.Apply([]change.Op{change.Set(schema.ReplayDelay.Of(j.Res, j.Host).To(n))})
 }

@@ -31,31 +31,32 @@ import (
 
 func systemdVerbs() []verb {
 	return []verb{setVerb(setting.SystemdUnit, setSystemdUnit, verb{
-		help: "units that follow the primary; DEFAULT takes those that the templates name",
-		about: "DEFAULT stands for the first template with a line \"# DEFAULT_START\" (\"# DEFAULT_STOP\"); " +
-			"STOP is START if left out or empty; \"\" alone takes both away. Generated files that are no longer needed are removed, " +
-			"and stopped unless marked KEEP_RUNNING. Templates are in systemd-templates below the directories of MARS_PATH.",
+		help: "set the systemd units that follow the primary; DEFAULT uses those that the templates name",
+		about: "DEFAULT stands for the first template with a line \"# DEFAULT_START\" (\"# DEFAULT_STOP\"); STOP is " +
+			"START if left out or empty; \"\" alone removes both. Generated files that are no longer needed are " +
+			"removed, and stopped unless marked KEEP_RUNNING. Templates are in systemd-templates below the " +
+			"directories of MARS_PATH.",
 		example:  "marsadm set-systemd-unit r0 DEFAULT",
 		complete: templateUnits,
 	}), getVerb(setting.SystemdUnit.Row, verb{
-		help:        "print them",
-		about:       "START STOP, or nothing.",
+		help:        "print the start unit and the stop unit",
+		about:       "Prints START STOP, or nothing if the resource has no units.",
 		example:     "marsadm get-systemd-unit r0",
 		anyResource: true, each: getSystemdUnit,
 	}), setVerb(setting.SystemdWant, setSystemdWant, verb{
-		help: "host on which the services are to run",
-		about: "Stops the services with (none), starts them again with the name of the primary. " +
-			"Waits until the device is closed or open.",
+		help: "set the host on which the services should run",
+		about: "The value (none) stops the services, and the name of the primary starts them again. The command " +
+			"waits until the device is closed or open.",
 		example:  "marsadm set-systemd-want r0 '(none)'",
 		complete: orNone(hostNames),
 	}), getVerb(setting.SystemdWant.Row, verb{
-		help:        "print it",
+		help:        "print the host on which the services should run",
 		example:     "marsadm get-systemd-want r0",
 		anyResource: true,
 	}), {
 		name: "systemd-trigger", args: "[RES]",
-		help:    "generate units again and let systemd look at the state",
-		about:   "To be used after templates have changed.",
+		help:    "regenerate the units, and let systemd check the state",
+		about:   "Run it after you have changed templates.",
 		example: "marsadm systemd-trigger all",
 		res:     optRes, anyResource: true, each: systemdTrigger,
 	}, {
@@ -178,7 +179,8 @@ func setSystemdUnit(ctx context.Context, j *job, units setting.Units) error {
 	keys := service.Wanted(j.Tree, j.Res)
 	keysYield := keys.HasOnlyVolumes() && service.IsDormant(j.Tree, j.Res)
 	if start != "" && keys.Exists() && !keysYield {
-		return refusal.InUse.New("use set-units, or first end the keys filesystem, mount, units and address", "it has a service without templates")
+		return refusal.InUse.New("use set-units, or first unset the keys filesystem, mount, units and address",
+			"it has a service without templates")
 	}
 	if start == "" {
 		var batch []change.Op
@@ -246,7 +248,7 @@ func checkWant(t status.Tree, r symlinktree.Resource, want string, force bool) e
 		return refusal.NotFound.New("hosts of this cluster: "+rules.Words(status.Hosts(t)), "no host %s in the cluster", want)
 	}
 	if p := schema.Primary.Of(r).Get(t); p != want && !force {
-		return refusal.New(fmt.Sprintf("marsadm primary %s on %s moves the services with the role", r, want),
+		return refusal.New(fmt.Sprintf("marsadm primary %s on %s moves the services with the primary role", r, want),
 			"designated primary is %s, not %s", rules.OrMissing(p), want)
 	}
 	return nil
@@ -358,7 +360,7 @@ func (j *job) updateServices(ctx context.Context) error {
 		return nil // another command has removed the units
 	}
 	if verb == "start" && schema.Role.Of(j.Res, j.Host).Get(j.Tree).Active() && !j.DaemonExists() {
-		verb = "" // the links are from before a crash, and a standby can have taken over
+		verb = "" // the links are from before a crash, and a standby can have been promoted
 	}
 	var refused error
 	if _, err = j.generate(ctx); err == nil && verb != "" {

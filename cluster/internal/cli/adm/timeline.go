@@ -18,9 +18,10 @@ import (
 func timelineVerb() verb {
 	return verb{
 		name: "timeline", args: "RES",
-		help: "the moments that can be opened, the write rate, and the marks",
-		about: "Ranges, gaps and the write rate are shown on a host with retention; other hosts name it. " +
-			"Each time and position that it prints can be given to snapshot --at and to rewind --to.",
+		help: "show the recovery window, the write rate and the named restore points",
+		about: "A host with a retention shows the ranges and gaps of its recovery window, and the write rate. Other " +
+			"hosts name the member that has them. You can pass each time and position in the output to snapshot --at " +
+			"and to rewind --to.",
 		example: "marsadm timeline r0",
 		res:     oneRes, single: true, readOnly: true, anyResource: true, json: true, each: showTimeline,
 	}
@@ -42,7 +43,7 @@ type rangeReport struct {
 	To      placeReport `json:"to"`
 	Written int64       `json:"written_bytes"`
 	Gap     string      `json:"gap"` // the cause of the gap after it; empty if it grows
-	// Discarded is the time after which its moments belong to a discarded branch.
+	// Discarded is the time after which its recovery points belong to a discarded branch.
 	Discarded *float64 `json:"discarded_after_seconds,omitempty"`
 }
 
@@ -82,7 +83,7 @@ func showTimeline(ctx context.Context, j *job) error {
 	for _, m := range members {
 		p.b.WriteString(printable(fmt.Sprintf("%s %v", j.Res, m)) + "\n  retention: " + m.Wanted() + "\n")
 		if m.Problem != "" {
-			p.b.WriteString(wrapAt("  ", printable("shorter than wanted: "+m.Problem), "  ", p.columns()))
+			p.b.WriteString(wrapAt("  ", printable("shorter than the retention: "+m.Problem), "  ", p.columns()))
 		}
 	}
 	for _, a := range j.archives() {
@@ -94,9 +95,9 @@ func showTimeline(ctx context.Context, j *job) error {
 		j.completeness(p, line)
 		j.rateChart(p, buckets)
 	case len(members) == 0:
-		fmt.Fprintf(&p.b, "no member keeps the past of %s: marsadm set-retention %s 24h\n", j.Res, j.Res)
+		fmt.Fprintf(&p.b, "no member keeps a recovery window for %s: marsadm set-retention %s 24h\n", j.Res, j.Res)
 	case line.Policy.Keep == 0:
-		fmt.Fprintf(&p.b, "%s keeps none of it: run marsadm timeline %s on %s\n", j.Node, j.Res, printable(members[0].Host))
+		fmt.Fprintf(&p.b, "%s keeps no recovery window: run marsadm timeline %s on %s\n", j.Node, j.Res, printable(members[0].Host))
 	}
 	j.restorePointTable(p, restorePoints, line)
 	j.out.writeColoured(p.b.String())
@@ -107,7 +108,7 @@ func (j *job) archives() []status.ArchiveReport {
 	return j.Status().Archives(status.Members(j.Tree, string(j.Res))...)
 }
 
-// restorePoints returns the marks of the tree, and those that only this node still keeps, oldest first.
+// restorePoints returns the named restore points of the tree, and those that only this node still keeps, oldest first.
 func (j *job) restorePoints(line timeline.Timeline) []timeline.RestorePoint {
 	list := slices.Clone(line.RestorePoints)
 	for at := range schema.Mark.Row.In(j.Tree.List(j.Res.Dir())) {
@@ -122,15 +123,15 @@ func (j *job) restorePoints(line timeline.Timeline) []timeline.RestorePoint {
 	return list
 }
 
-// The states of a mark on this node.
+// The states of a named restore point on this node.
 var (
 	restorePointKept    = cell{"kept", green}
 	restorePointExpires = cell{"expires", yellow} // it can be opened only within the retention
 	restorePointMissing = cell{"no", ""}
 )
 
-// restorePointState returns the state of a mark. A new one counts as kept, because marsd pins it before anything expires, unless
-// marsd has failed with a mark.
+// restorePointState returns the state of a named restore point. A new one counts as kept, because marsd pins it before
+// anything expires, unless marsd has already failed to pin one.
 func (j *job) restorePointState(line timeline.Timeline, m timeline.RestorePoint) cell {
 	if m.Point != 0 {
 		return restorePointKept
@@ -189,7 +190,7 @@ func (j *job) rangeTable(p *page, ranges []timeline.Range) {
 	t.write()
 }
 
-// completeness says up to when this node has every write, unless it follows a primary that answers.
+// completeness says up to when this node has every write, unless it follows a reachable primary.
 func (j *job) completeness(p *page, line timeline.Timeline) {
 	c := j.Status()
 	primary := c.Designated()

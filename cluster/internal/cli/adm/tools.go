@@ -18,27 +18,27 @@ func toolVerbs() []verb {
 	return []verb{{
 		name: "log-dump", args: "FILE [--json]",
 		help: "print the records of a logfile",
-		about: "offset, seq, stamp, position, length, code, digest, compression and verdict of each record, and the lineage of the " +
-			"log.",
+		about: "Prints offset, seq, stamp, position, length, code, digest, compression and verdict of each record, " +
+			"and the lineage of the log.",
 		example:  "marsadm log-dump /mars/resource-r0/log-000000001-hosta --json",
 		bare:     "With --json each record is one line.",
 		complete: files,
 		min:      1, max: 1, noTree: true, run: logDump,
 	}, {
 		name: "log-verify", args: "FILE",
-		help:     "check a logfile: exit 0 sound, 1 damaged",
+		help:     "check a logfile: exit 0 intact, 1 damaged",
 		about:    "Names the offset and the reason of the first damage.",
 		example:  "marsadm log-verify /mars/resource-r0/log-000000001-hosta",
 		complete: files,
 		min:      1, max: 1, noTree: true, run: logVerify,
 	}, {
 		name:    "version",
-		help:    "version of this program",
+		help:    "print the version of this program",
 		example: "marsadm version",
 		max:     -1, noTree: true, run: version,
 	}, {
 		name: "help", args: "[COMMAND]",
-		help:     "this text, or help for one command",
+		help:     "list the commands, or explain one",
 		example:  "marsadm help primary",
 		bare:     staysText,
 		complete: offerFrom(commandNames),
@@ -46,7 +46,7 @@ func toolVerbs() []verb {
 	}, {
 		name: "completion", args: "bash|zsh|fish",
 		help:     "print a script that completes the words of command lines",
-		about:    "The completion offers resources, hosts, views and values as they are in the tree at that moment.",
+		about:    "The completion offers resources, hosts, views and values from the current tree.",
 		example:  "source <(marsadm completion bash)",
 		bare:     staysText,
 		complete: offer("bash", "zsh", "fish"),

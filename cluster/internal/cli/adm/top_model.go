@@ -52,7 +52,8 @@ func writesOf(r status.ResourceSummary) (n int64) {
 	return n
 }
 
-// lagOf returns the largest lag of a replica. For a silent replica that is at least the time since its last sign of life.
+// lagOf returns the largest lag of a replica. For an unreachable replica that is at least the time since its last
+// heartbeat.
 func lagOf(r status.ResourceSummary) (lag float64) {
 	for _, m := range r.Members {
 		switch {

@@ -72,7 +72,7 @@ func TestTop(t *testing.T) {
 			}
 		}
 	}
-	screen("start", "2 nodes, 60 resources: 1 critical problem", "hostb silent for 2.5 s", "CRITICAL r30: split brain: both", "\nr30  ", "split brain\nr0 ", "order: problems", "WRITES  TREND ")
+	screen("start", "2 nodes, 60 resources: 1 critical problem", "hostb unreachable for 2.5 s", "CRITICAL r30: split brain: both", "\nr30  ", "split brain\nr0 ", "order: problems", "WRITES  TREND ")
 	press(m, "enter")
 	screen("why", "r30 on hosta is Primary", `odd \x1b[31m text`, "Esc back")
 	press(m, "esc", "s")

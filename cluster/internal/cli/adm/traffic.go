@@ -14,15 +14,15 @@ import (
 
 func trafficVerbs() []verb {
 	return []verb{setVerb(setting.TrafficLimit, setTrafficLimit, verb{
-		help: "limit what this host sends to each peer, or to one; 0 = no limit",
-		about: "The tightest of the limits that apply counts. Log goes before sync on its own; " +
-			"a limit of sync keeps a line free that others use, too.",
+		help: "limit the bandwidth from this host to each peer, or to one; 0 = no limit",
+		about: "The lowest applicable limit counts. Log traffic always has priority over resync traffic. A limit for " +
+			"sync leaves bandwidth for other users of the network.",
 		example: "marsadm set-traffic-limit sync 12800",
 	}), storeVerb(setting.ResourceTrafficLimit, verb{
-		help:    "limit what this host sends of a resource, to all peers together",
+		help:    "limit the bandwidth of one resource from this host, to all peers together",
 		example: "marsadm set-resource-traffic-limit r0 log 5000",
 	}), getVerb(setting.TrafficLimit.Row, verb{
-		help:    "print the limits of this host, those of resources, too",
+		help:    "print the bandwidth limits of this host, including those of resources",
 		example: "marsadm get-traffic-limit",
 		run:     getTrafficLimit,
 	})}
@@ -56,7 +56,7 @@ func (p *page) compression(nodes []status.NodeSummary) {
 	before := "\n"
 	for _, n := range nodes {
 		if saved := n.SentBytes - n.LineBytes; saved > n.SentBytes/10 {
-			fmt.Fprintf(&p.b, "%s%s has sent %s as %s on the line (ratio %.2f).\n", before, n.Host, size(n.SentBytes),
+			fmt.Fprintf(&p.b, "%s%s has sent %s as %s over the network (ratio %.2f).\n", before, n.Host, size(n.SentBytes),
 				size(n.LineBytes), float64(n.LineBytes)/float64(n.SentBytes))
 			before = ""
 		}

@@ -19,8 +19,9 @@ import (
 func treeVerbs() []verb {
 	return []verb{{
 		name: "tree", args: "[RES]",
-		help:    "the links with their ages, writers and what is pending",
-		about:   "With -v also what was deleted. BROKEN marks values that marsd ignores, pending orders that it has not carried out.",
+		help: "list the links with their ages, writers and pending requests",
+		about: "-v also lists deleted links. BROKEN marks a value that marsd ignores, and pending marks a request " +
+			"that it has not carried out yet.",
 		example: "marsadm tree r0",
 		res:     optRes, readOnly: true, anyResource: true, json: true, run: treeVerb,
 	}}

@@ -26,7 +26,8 @@ const (
 	optRes         // optional, default all
 )
 
-// verb declares one command: its words, help, options and action.
+// verb declares one command: its arguments, help, options and action. The parser, the help, the completion and the
+// manual all read this declaration, so they cannot disagree.
 type verb struct {
 	name, args string
 	aliases    []string // further names, which are hidden
@@ -65,8 +66,8 @@ type verb struct {
 	placed      bool // the host need not be a member if the resource has replicas in pools
 	guests      bool // the host may be a guest
 	openers     bool // the host need not be a member if it has the device open
-	ends        bool // ends a membership or resource; succeeds if that has ended before
-	deletes     bool // with ends: it ends the resource
+	ends        bool // removes a membership or resource; succeeds if that is already gone
+	deletes     bool // with ends: it deletes the resource
 	json        bool // has a document or keys of its own with --json
 	explains    bool // reports a split brain itself, so no warning is needed
 
@@ -136,10 +137,11 @@ func declaredGroups() []group {
 		{"Cluster", slices.Concat(setupVerbs(), clusterVerbs(), admissionVerbs(), secretVerbs(), mergeVerbs(), voterVerbs(), desiredVerbs())},
 		{"Resources", slices.Concat(resourceVerbs(), volumeVerbs(), poolVerbs(), cloneVerbs(), guestVerbs())},
 		{"Switches", switchVerbs()},
-		{"Roles", slices.Concat(failoverVerbs(), nodeVerbs(), roleVerbs(), autoFailoverVerbs(), remoteVerbs(), clientVerbs())},
+		{"Failover and high availability", slices.Concat(failoverVerbs(), nodeVerbs(), roleVerbs(), autoFailoverVerbs(),
+			remoteVerbs(), clientVerbs())},
 		{"Consistency", slices.Concat(dataVerbs(), verifyVerbs(), consistentVerbs(), diskErrorVerbs())},
 		{"Snapshots", snapshotVerbs()},
-		{"The past", pitrVerbs()},
+		{"Point-in-time recovery", pitrVerbs()},
 		{"Backup and restore", append(archiveVerbs(), policyVerbs()...)},
 		{"Waiting", waitVerbs()},
 		{"Logs and housekeeping", maintenanceVerbs()},

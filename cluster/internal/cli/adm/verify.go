@@ -17,40 +17,40 @@ var (
 	optFromHost = textOption(option{name: "from", value: "HOST", nonEmpty: true, strict: true, complete: hostNames,
 		help: "with --repair: the member with the right copy"})
 	optKept = textOption(option{name: "kept", value: "NUMBER", nonEmpty: true, strict: true,
-		help: "with --from: write the sectors of that host that this repair has overwritten"})
+		help: "with --from: restore the sectors of that host that repair NUMBER has overwritten"})
 )
 
 func verifyVerbs() []verb {
 	return []verb{{
 		name: "verify", args: "RES", suggestFor: "scrub compare",
-		help: "compare the disks of all members while the device is in use; --repair corrects them",
-		about: "Each member reads its disk at the same log position. The command waits for the result without a time limit unless " +
-			"--timeout is given; --watch shows the progress, --no-wait only starts it. Exit code 0: all copies are equal; " +
-			"4: a copy differs or is unreadable; 5: a member was not compared. " +
-			"--repair writes the right content to the ranges that differ, also on the primary. " +
-			"That is the content of the last verify if the range was not written since, or else that of the majority. " +
-			"Without a majority, as with two members, the copy that agrees with the log wins, or else the primary. " +
-			"The repair keeps the overwritten sectors, and prints the command with --kept that chooses them instead. " +
-			"With --repair --force the primary always wins, and with --repair --from HOST that member.",
+		help: "scrub: compare the disks of all members while the device is in use; --repair corrects them",
+		about: "Each member reads its disk at the same log position. The command waits for the result without a time " +
+			"limit unless --timeout is given; --watch shows the progress, --no-wait only starts it. Exit code 0: all " +
+			"copies are equal; 4: a copy differs or is unreadable; 5: a member was not compared. --repair writes the " +
+			"right content to the ranges that differ, also on the primary. That is the content that the last scrub " +
+			"found if the range was not written since, or else that of the majority. Without a majority, as with two " +
+			"members, the copy that agrees with the log wins, or else the primary. The repair keeps the overwritten " +
+			"sectors, and prints the command with --kept that chooses them instead. With --repair --force the " +
+			"primary always wins, and with --repair --from HOST that member.",
 		example: "marsadm verify r0 --watch",
 		options: uses(optRepair, optFromHost, optKept, optWatch.withHelp("show the progress (2)")),
 		res:     oneRes, json: true, unlimited: true, each: verify,
 	}, {
 		name: "verify-stop", args: "RES",
-		help:    "end the verify that is running",
+		help:    "cancel the running scrub",
 		about:   "The members remove their snapshots. Differences that were found stay reported.",
 		example: "marsadm verify-stop r0",
 		res:     oneRes, each: call((*admin.Client).StopVerify),
 	}, setVerb(setting.VerifyInterval, setVerifyInterval, verb{
-		help: "verify regularly, for example every 7d; 0 = never",
-		about: "INTERVAL is a span of time like 12h or 7d, or a number of seconds. " +
-			"The primary starts a verify when the last one is so old, and at once if there was none. It repairs nothing. " +
-			"A copy that has not been proven equal for two intervals raises a warning.",
+		help: "schedule a regular scrub, for example every 7d; 0 = never",
+		about: "INTERVAL is a duration such as 12h or 7d, or a number of seconds. The primary starts a scrub when " +
+			"the last one is that old, or at once if there was none. A scheduled scrub repairs nothing. A copy that " +
+			"has not been proven equal for two intervals raises a warning.",
 		example:  "marsadm set-verify-interval r0 7d",
 		complete: offer("0", "1d", "7d", "30d"),
 	}), getVerb(setting.VerifyInterval.Row, verb{
-		help:    "print the interval in seconds",
-		about:   "0 means that verify is not scheduled.",
+		help:    "print the scrub interval in seconds",
+		about:   "0 means that no scrub is scheduled.",
 		example: "marsadm get-verify-interval r0",
 	})}
 }
@@ -133,7 +133,7 @@ func proofCell(c verifyreport.Copy) cell {
 	return out
 }
 
-// outcomeCell describes the last verify of a copy in a few words. The problems above the table have the ranges.
+// outcomeCell describes the last scrub of a copy in a few words. The problems above the table have the ranges.
 func outcomeCell(c verifyreport.Copy) cell {
 	switch {
 	case c.Defect != nil && c.Defect.Kind == schema.DefectUnreadable:

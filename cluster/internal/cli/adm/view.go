@@ -27,9 +27,9 @@ import (
 var (
 	optMacro     = textOption(option{name: "macro", value: "TEXT", help: "evaluate this text of the macro language"})
 	optThreshold = newOption(status.DefaultThreshold, ParseSize, option{name: "threshold", value: "SIZE", repeated: replaces,
-		complete: offer("4096", "1M", "10M"), help: "amounts below this are not worth a hint (10M)"})
+		complete: offer("4096", "1M", "10M"), help: "give no hint about amounts below this size (10M)"})
 	optStuck = spanOption(defaults.Stuck, time.Second, option{name: "stuck-seconds", value: "SECONDS", repeated: replaces,
-		complete: offer("3600"), help: "without progress for this long is stuck (3600)"})
+		complete: offer("3600"), help: "report work as stuck after this long without progress (3600)"})
 
 	viewOptions = uses(optWatch, optMacro, optThreshold, optStuck, optKeepBackups.withHelp("a variable for macros (168)"), limitOptions)
 )
@@ -37,15 +37,15 @@ var (
 func viewVerbs() []verb {
 	return []verb{{
 		name: "view", args: "[RES]", aliases: []string{"show-info", "mars-info"},
-		help:    "status of resources",
-		about:   "The status of one, several or all resources; help view lists all names.",
+		help:    "show the status of resources",
+		about:   "Shows the status of one, several or all resources. help view lists the names of all views.",
 		example: "marsadm view all",
 		topic:   viewHelp,
 		options: viewOptions,
 		res:     optRes, readOnly: true, anyResource: true, max: -1, json: true, run: viewVerb("default"),
 	}, {
 		name: "view-NAME", args: "[RES] [ARGS]",
-		help:    "one value or line: marsadm help view lists the names and options",
+		help:    "print one value or line; marsadm help view lists the names and options",
 		example: "marsadm view-role r0",
 		hidden:  true, readOnly: true, max: -1,
 		run: func(context.Context, *session, []string) error {
@@ -53,8 +53,8 @@ func viewVerbs() []verb {
 		},
 	}, {
 		name: "role", args: "RES [HOST]", aliases: []string{"state"},
-		help:     "what this host is and should be",
-		about:    "\"I am actually primary\" or secondary, and the designated primary if that differs.",
+		help:     "print the actual and the designated role of this host",
+		about:    "Prints \"I am actually primary\" or secondary, and the designated primary if that differs.",
 		example:  "marsadm role r0",
 		complete: hostNames,
 		res:      oneRes, max: 1, readOnly: true, anyResource: true, each: roleVerb,
@@ -65,7 +65,7 @@ func viewVerbs() []verb {
 		hidden: true, noTree: true, run: dumpMacros(false),
 	}, {
 		name:   "dump-all-macros",
-		help:   "likewise, and the names of all primitives",
+		help:   "print the texts of the compiled-in views, and the names of all primitives",
 		bare:   staysText,
 		hidden: true, noTree: true, run: dumpMacros(true),
 	}}

@@ -153,7 +153,7 @@ func (r *rig) watch(then func(n int), args ...string) []string {
 	return f.list
 }
 
-// TestWatch: each output shows the tree of that moment. In a pipe it is plain text.
+// TestWatch: each output shows the current tree. In a pipe it is plain text.
 func TestWatch(t *testing.T) {
 	r := pairRig(t, "hosta", "")
 	change := func(n int) {

@@ -11,8 +11,8 @@ import (
 
 var (
 	optWatch = spanOption(0, time.Second, option{name: "watch", value: "SECONDS", implied: "2", repeated: replaces,
-		help: "show it again and again (2)"})
-	watchCopy = optWatch.withHelp("show the copy to its end (2)")
+		help: "refresh the output at this interval (2)"})
+	watchCopy = optWatch.withHelp("follow the sync until it is complete (2)")
 )
 
 // minWatch is the shortest pause of --watch.

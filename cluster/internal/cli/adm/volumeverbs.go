@@ -17,19 +17,19 @@ import (
 )
 
 var optFromResource = textOption(option{name: "from-resource", value: "OTHER", strict: true, complete: resourceNames(&verb{}),
-	help: "this resource becomes the volume, without a copy"})
+	help: "turn this resource into the volume, without copying"})
 
 func volumeVerbs() []verb {
 	return []verb{{
 		name: "add-volume", args: "RES NAME DISK [SIZE]",
-		help: "add a disk that shares the write order and the role of a resource",
-		about: "First on the primary: what is on DISK stays, and the device RES.NAME appears while RES is in use. " +
-			"Then on each other member: its DISK loses its content, and only the new volume is copied. " +
-			"DISK and SIZE are as in create-resource. Refused while a member runs an older release; " +
-			"while one does not answer it needs --force. With --size instead of DISK, one command on any node adds a volume of " +
-			"zeroes to all replicas in pools. With --from-resource=OTHER instead of DISK, the resource OTHER becomes the volume " +
-			"without a copy, and is deleted. Both must have the same members and primary, and be closed and consistent. " +
-			"After an interruption, repeat the command.",
+		help: "add a disk that shares the write order and the primary role of a resource",
+		about: "Run it first on the primary: the data on DISK is preserved, and the device RES.NAME appears while " +
+			"RES is in use. Then run it on each other member: its DISK loses its content, and only the new volume is " +
+			"copied. DISK and SIZE are as in create-resource. Refused while a member runs an older release; while a " +
+			"member is unreachable, the command needs --force. With --size instead of DISK, one command on any node " +
+			"adds a volume of zeroes to all replicas in pools. With --from-resource=OTHER instead of DISK, the " +
+			"resource OTHER becomes the volume without a copy, and is deleted. Both must have the same members and " +
+			"primary, and be closed and consistent. After an interruption, repeat the command.",
 		example:  "marsadm add-volume db wal /dev/vg/wal",
 		options:  uses(optSize, optFromResource, watchCopy),
 		complete: byPlace(volumeNames, files, nil),
@@ -37,9 +37,10 @@ func volumeVerbs() []verb {
 	}, {
 		name: "remove-volume", args: "RES NAME",
 		help: "remove a volume from a resource; disks outside of pools stay as they are",
-		about: "On the primary. Refused while the device RES.NAME is in use, and during a verify, a rewind or a resize. " +
-			"A secondary closes its disk when it has replayed all writes to the volume. The first volume cannot be removed. " +
-			"With replicas in pools it runs on any node, and the pool disks of the volume are deleted.",
+		about: "Run it on the primary. Refused while the device RES.NAME is in use, and during a scrub, a rollback " +
+			"or a resize. A secondary closes its disk when it has replayed all writes to the volume. The first " +
+			"volume cannot be removed. With replicas in pools it runs on any node, and the pool disks of the volume " +
+			"are deleted.",
 		example:  "umount /dev/mars/db.wal && marsadm remove-volume db wal",
 		complete: volumeNames,
 		res:      oneRes, min: 1, max: 1, single: true, placed: true, each: removeVolume,

@@ -10,9 +10,10 @@ import (
 
 func voterVerbs() []verb {
 	return []verb{setVerb(setting.Voters, setVoters, verb{
-		help: "the three or five nodes that decide on automatic failover",
-		about: "A voter is a full member, and needs no replica. A change needs a majority of the present voters. " +
-			"If that is lost for good, switch off the nodes that do not answer, and use --force.",
+		help: "set the three or five nodes that decide on automatic failover",
+		about: "A voter must be a full node, but needs no replica; a voter without one is a witness. A change needs " +
+			"a quorum of the current voters. If the quorum is lost for good, switch off the unreachable nodes, and " +
+			"use --force.",
 		example: "marsadm set-voters a b c",
 	}), getVerb(setting.Voters.Row, verb{
 		help:    "print the voters",

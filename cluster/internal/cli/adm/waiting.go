@@ -10,20 +10,21 @@ func waitVerbs() []verb {
 	return []verb{{
 		name: "wait-cluster", args: "[RES]", aliases: []string{"wait-connect"},
 		help:    "wait until all reachable peers have exchanged their changes with this node",
-		about:   "Peers that are known to be dead are not waited for, but named.",
+		about:   "The command names the peers that are known to be down, and does not wait for them.",
 		example: "marsadm wait-cluster",
 		res:     optRes, anyResource: true, joining: true, run: waitCluster(false),
 	}, {
 		name: "update-cluster", args: "[RES]",
-		help:    "likewise, fetching everything",
-		about:   "Peers that are known to be dead are not waited for, but named.",
+		help:    "wait as wait-cluster does, and fetch all links again",
+		about:   "The command names the peers that are known to be down, and does not wait for them.",
 		example: "marsadm update-cluster",
 		hidden:  true, res: optRes, anyResource: true, joining: true, run: waitCluster(true),
 	}, {
 		name: "wait-resource", args: "RES CONDITION", suggestFor: "wait-sync",
 		help: "wait for a state (is-device, is-consistent) or a switch",
-		about: "CONDITION is [is-]{attach|fetch|replay|sync|primary|secondary}[-on|-off], or is-{device|consistent}[-on|-off]. " +
-			"With is- it is what marsd reports, without what is ordered.",
+		about: "CONDITION is [is-]{attach|fetch|replay|sync|primary|secondary}[-on|-off], or " +
+			"is-{device|consistent}[-on|-off]. With is- the command waits for the state that marsd reports, and " +
+			"without it for the requested state.",
 		example:  "marsadm wait-resource r0 is-device --timeout=60",
 		complete: offerFrom(conditions),
 		res:      oneRes, min: 1, max: 1, openers: true, each: waitResource,

@@ -68,7 +68,7 @@ func compatMacros() []Macro {
 			}
 			return start + " " + schema.StopUnit.Of(c.Resource()).Get(c.Tree)
 		}),
-		perHost("syncpos-size", "log position that replay has to pass after the sync",
+		perHost("syncpos-size", "log position that replay has to pass after the initial sync or a resync",
 			func(c *Context, h string) string { return itoa(c.syncEnd(h).Min) }),
 		perHost("syncpos-pos", "log position of replay, if in the same log", func(c *Context, h string) string {
 			rep, ok := schema.Replay.Of(c.Resource(), h).Lookup(c.Tree)

@@ -26,14 +26,14 @@
 //   - Every evaluation ends: steps, bytes and depth are limited, and the context can
 //     cancel it. An error names the macro, line and column, what is wrong and what was
 //     expected.
-//   - Old values are not shown as current ones: rates of a silent host are 0, ages grow
+//   - Old values are not shown as current ones: rates of an unreachable host are 0, ages grow
 //     with the clock, and a disk counts as consistent only if it is a state that the
 //     device has had.
 //
 // # Non-guarantees
 //
-//   - The tree is what this node knows. The state of another host is as old as its last
-//     sign of life (see the alive-age views).
+//   - The tree is what this node knows. The state of another host is as old as its last heartbeat (see the alive-age
+//     views).
 //   - Regular expressions are Go's: those of Perl without look-around and
 //     back-references.
 package macro

@@ -118,7 +118,7 @@ func TestLag(t *testing.T) {
 	}
 }
 
-// TestRates: a rate is the one that marsd has published, and 0 when that node is silent.
+// TestRates: a rate is the one that marsd has published, and 0 when that node is unreachable.
 func TestRates(t *testing.T) {
 	for heard, want := range map[string][2]string{"9941": {"2048", "0.0244140625"}, "9940": {"0", "-1"}} {
 		c := testContext(parseTree(t, pairTree+"\nactual-b/time -> "+heard+".000000000"), "a", "log-000000001-a=100", "log-000000002-a=60")

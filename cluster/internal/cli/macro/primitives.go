@@ -64,7 +64,7 @@ func stateMacros() []Macro {
 	isPrimary := func(c *Context, h string) bool { return schema.IsPrimary.Of(c.Resource(), h).Get(c.Tree) }
 	return append(out,
 		perHost("is-primary", "the device is there", func(c *Context, h string) string { return flag(isPrimary(c, h)) }),
-		perHost("is-secondary", "the contrary of is-primary", func(c *Context, h string) string { return flag(!isPrimary(c, h)) }),
+		perHost("is-secondary", "the opposite of is-primary", func(c *Context, h string) string { return flag(!isPrimary(c, h)) }),
 		perHost("todo-primary", "host is the designated primary", func(c *Context, h string) string { return flag(c.Designated() == h) }),
 		perHost("todo-secondary", "host is not the designated primary", func(c *Context, h string) string {
 			return flag(c.Designated() != h)
@@ -79,23 +79,23 @@ func stateMacros() []Macro {
 			return flag(schema.HasEmergency.Of(c.Resource(), h).Get(c.Tree))
 		}),
 		prim("get-primary", "", "the designated primary", func(c *Context, _ Args) string { return c.Designated() }),
-		prim("is-split-brain", "", "the histories of two members have parted", func(c *Context, _ Args) string {
+		prim("is-split-brain", "", "the histories of two members have diverged", func(c *Context, _ Args) string {
 			return flag(c.Split().Found)
 		}),
 		prim("is-history-unknown", "", "version links are missing, so a split brain cannot be excluded", func(c *Context, _ Args) string {
 			return flag(c.Split().Unknown)
 		}),
-		perHost("is-behind-hole", "the disk ends before what a primary has written without a log (emergency mode)",
+		perHost("is-behind-hole", "the disk lacks writes that a primary has made without a log (emergency mode)",
 			func(c *Context, h string) string {
 				return flag(c.BehindHole(h) != "")
 			}),
 		perHost("is-orphan", "the log to replay is missing", func(c *Context, h string) string {
 			return flag(status.IsMember(c.Tree, c.Res, h) && c.Orphan(h))
 		}),
-		perHost("is-consistent", "the disk is a version of the data", func(c *Context, h string) string {
+		perHost("is-consistent", "the disk is crash-consistent: it has a state that the device once had", func(c *Context, h string) string {
 			return flag(c.Consistent(h, true))
 		}),
-		perHost("is-almost-consistent", "likewise, but a primary may have unwritten data", func(c *Context, h string) string {
+		perHost("is-almost-consistent", "as is-consistent, but a primary may have unwritten data", func(c *Context, h string) string {
 			return flag(c.Consistent(h, false))
 		}),
 		prim("is-alive", "{host}", "host (default: the designated primary) sends heartbeats", func(c *Context, a Args) string {
@@ -338,9 +338,10 @@ func infoMacros() []Macro {
 			func(c *Context, a Args) string {
 				return schema.EmergencyLimit.Of(c.Resource(), a.At(0, c.Host)).Text(c.Tree)
 			}),
-		prim("global-sync-limit-value", "", "syncs that may run at once on the host, 0 = any number", func(c *Context, _ Args) string {
-			return schema.SyncLimit.Of(c.Host).Text(c.Tree)
-		}),
+		prim("global-sync-limit-value", "", "initial syncs and resyncs that may run at once on the host, 0 = any number",
+			func(c *Context, _ Args) string {
+				return schema.SyncLimit.Of(c.Host).Text(c.Tree)
+			}),
 		prim("features-version", "{host}", "value of the features link", func(c *Context, a Args) string {
 			return schema.Features.Of(a.At(0, c.Host)).Text(c.Tree)
 		}),

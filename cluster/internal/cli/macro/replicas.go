@@ -27,7 +27,7 @@ func (c *Context) replicaLines(host string) string {
 			fmt.Fprintf(&b, "     Replica %s: its disk is not confirmed as a replica\n", r.Host)
 		case r.OtherSecret:
 			fmt.Fprintf(&b, "     Replica %s: its cluster secret differs from that of %s\n", r.Host, c.Node)
-		case !r.Silent(c.Window.Seconds()) || r.Host == c.Designated(): // the status line has the silence of the primary
+		case !r.Silent(c.Window.Seconds()) || r.Host == c.Designated(): // the status line shows an unreachable primary
 		case r.Stopped:
 			fmt.Fprintf(&b, "     Replica %s: marsd is stopped there\n", r.Host)
 		case r.NewsAge == nil:

@@ -183,7 +183,7 @@ func (w *world) expected(m *memberWorld, local bool) map[string]string {
 	fetchRest, replayRest := end-m.fetched, m.fetched-m.replayed
 	rate := func(kind string) int64 {
 		if !alive {
-			return 0 // the last rate of a silent node is out of date
+			return 0 // the last rate of an unreachable node is out of date
 		}
 		return m.rates[kind]
 	}

@@ -10,7 +10,7 @@ import (
 	"mars/internal/format/volume"
 )
 
-// commstate returns how long the designated primary has been silent, "" if that is shorter than Window or unknown.
+// commstate returns how long the designated primary has been unreachable, "" if that is shorter than Window or unknown.
 func (c *Context) commstate() string {
 	p := c.Designated()
 	if p == "" {

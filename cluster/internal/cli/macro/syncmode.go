@@ -41,7 +41,7 @@ func syncModeMacros() []Macro {
 		prim("nr-sync-waiting", "", "requests of the primary that wait for members", func(c *Context, _ Args) string {
 			return itoa(c.SyncMode().Waiting)
 		}),
-		prim("standbys", "", "the members that may take over now (set-auto-failover), one a line", func(c *Context, _ Args) string {
+		prim("standbys", "", "the members that can be promoted now (set-auto-failover), one a line", func(c *Context, _ Args) string {
 			record := auto.Record(c.Tree, c.Resource(), status.Members(c.Tree, c.Res))
 			return lines(auto.Standbys(c.Tree, c.Resource(), record))
 		}),

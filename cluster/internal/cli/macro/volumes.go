@@ -33,7 +33,7 @@ func volumeMacros() []Macro {
 	}
 	lacking := func(c *Context, a Args) []string { return c.Lacking(a.At(0, c.Host)) }
 	lists := append(list("volumes", "", "volumes by their device names, as db and db.wal", names),
-		list("lacking-volumes", "{host}", "volumes without which host would take over", lacking)...)
+		list("lacking-volumes", "{host}", "volumes that host lacks, and that a failover to it would remove", lacking)...)
 	return append(lists,
 		perVolume("volume-device", "the device of a volume, as get-device",
 			func(_ *Context, v status.VolumeReport) string { return v.Device }),

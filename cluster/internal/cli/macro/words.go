@@ -25,24 +25,24 @@ func wordMacros() []Macro {
 		perHost("replstate", "state of the replication in one word", (*Context).Replstate),
 		perHost("flags", "six letters: device consistent attached synced fetched replayed", (*Context).Flags),
 		perHost("flags-1and1", "the switches sync, fetch, replay as letters", (*Context).flagsShort),
-		perHost("outdated-flags", "F, R, FR: what is behind, with H before a hole in the log (emergency mode); or nothing",
+		perHost("outdated-flags", "F, R, FR: what is behind, with H before a gap in the log (emergency mode); or nothing",
 			func(c *Context, h string) string {
 				return strings.Trim(c.Outdated(h), "[]")
 			}),
-		perHost("role", "what the host is", (*Context).Role),
+		perHost("role", "the actual role of the host", (*Context).Role),
 		perHost("role-1and1", "Primary or Secondary", func(c *Context, h string) string {
 			if schema.IsPrimary.Of(c.Resource(), h).Get(c.Tree) {
 				return "Primary"
 			}
 			return "Secondary"
 		}),
-		perHost("todo-role", "what the host should be", (*Context).TodoRole),
+		perHost("todo-role", "the designated role of the host", (*Context).TodoRole),
 		{Name: "primarynode", Help: "the designated primary", Eval: func(c *Context, _ Args) string { return c.Designated() }},
-		{Name: "commstate", Help: "since when the designated primary is silent", Eval: func(c *Context, _ Args) string {
+		{Name: "commstate", Help: "how long the designated primary has been unreachable", Eval: func(c *Context, _ Args) string {
 			return c.commstate()
 		}},
 		{Name: "member-counts", Help: "[members/hosts of the cluster]", Eval: func(c *Context, _ Args) string { return c.counts() }},
-		{Name: "split-brain-warning", Help: "warns on the error output if there is one", Eval: func(c *Context, _ Args) string {
+		{Name: "split-brain-warning", Help: "warns of a split brain on the error output", Eval: func(c *Context, _ Args) string {
 			for _, line := range c.SplitLines(c.Split()) {
 				if c.Warn != nil {
 					c.Warn(line)
@@ -50,7 +50,7 @@ func wordMacros() []Macro {
 			}
 			return ""
 		}},
-		perHost("replica-lines", "the other members that are stopped or silent", (*Context).replicaLines),
+		perHost("replica-lines", "the other members that are stopped or unreachable", (*Context).replicaLines),
 		perHost("resource-hints", "space that is not used", (*Context).hints),
 		perHost("resource-errors", "messages of a resource", (*Context).messageBlock),
 		perHost("sync-line", "what is left to sync", (*Context).syncLine),

@@ -4,7 +4,7 @@
 // # Guarantees
 //
 //   - Decide is pure.
-//   - A node that has the device is never reported as stopped or unpromoted, whatever Pacemaker has ordered.
+//   - A node that has the device is never reported as stopped or unpromoted, whatever Pacemaker has requested.
 //   - A reload of marsd changes neither the code nor the score of a promoted node.
 //   - A replica that is diverged or inconsistent, or that cannot replay, has no score.
 //

@@ -23,10 +23,10 @@ type Facts struct {
 	Member  bool
 	Running bool          // marsd runs, or is being reloaded
 	Silence time.Duration // since its last heartbeat
-	Alone   bool          // there are other members, and marsd has heard none of them since its start
+	Alone   bool          // there are other members, and marsd has reached none of them since its start
 
 	Designated  bool
-	Device      bool          // marsd has published the role or the device
+	Device      bool          // marsd has published the primary role or the device
 	BlockDevice bool          // a published block device exists on this machine
 	InUse       bool          // marsd has published that the device has clients
 	Waiting     time.Duration // since the designation, the device or the volumes have changed
@@ -34,21 +34,21 @@ type Facts struct {
 
 	Unusable string // why the disk cannot serve; empty if it can
 	Impaired string // why the replica is only the last choice; empty if it is not
-	DiskDown bool   // marsd goes on without the disk
+	DiskDown bool   // marsd continues without the disk
 	LogsDown bool   // the file system of the logs has failed
 
 	SplitBrain   bool // between any two members
-	AutoFailover bool // marsd moves the role by itself
+	AutoFailover bool // marsd fails over automatically
 
 	Primary Primary
 	Lacks   int64         // bytes of the primary's log that are not here
-	Loss    time.Duration // in which they were written; negative: unknown
-	// Replicated: another member that answers and has a usable disk has all of the primary's log.
+	Loss    time.Duration // the time in which they were written; negative: unknown
+	// Replicated: another reachable member that has a usable disk has all of the primary's log.
 	// Fetching: such a member fetches the rest of it.
 	Replicated, Fetching bool
 
 	Opened     bool     // open-device or a live handover keeps the device open on a node
-	OwnUsers   bool     // the device of the primary has users without an opening, like a file system that Pacemaker has mounted
+	OwnUsers   bool     // the device of the primary has users without a remote attachment, like a file system that Pacemaker has mounted
 	Successors []string // with Opened, on the designated node: the members that a live handover accepts, the best first
 }
 
@@ -57,8 +57,8 @@ type Primary struct {
 	Host     string        // empty: there is none
 	Local    bool          // it is this node
 	Released bool          // no node is designated
-	Stopped  bool          // its marsd has published its end
-	Silence  time.Duration // 0 while it answers
+	Stopped  bool          // its marsd has published its shutdown
+	Silence  time.Duration // 0 while it is reachable
 }
 
 // refusedLog is the key of the message of marsd about a log that does not continue what the disk has.
@@ -77,7 +77,7 @@ func Read(c *status.Context) Facts {
 	p := readPrimary(c)
 	f := Facts{
 		Member: true,
-		// A released marsd publishes its end also before a reload, so the lock counts, too.
+		// A released marsd publishes its shutdown also before a reload, so the lock counts, too.
 		Running:     c.DaemonRuns() || (c.Daemon != nil && c.Daemon.Locked),
 		Silence:     c.Contact(node).Silence,
 		Alone:       alone(c),
@@ -119,7 +119,8 @@ func Read(c *status.Context) Facts {
 	return f
 }
 
-// successors returns Facts.Successors. The node of the newest opening comes first, because a migration ends there.
+// successors returns Facts.Successors. The node of the newest remote attachment comes first, because a migration ends
+// there.
 func successors(c *status.Context) []string {
 	r := c.Resource()
 	list := lists.Filter(status.Members(c.Tree, c.Res), func(m string) bool {
@@ -184,7 +185,7 @@ func unusable(c *status.Context, h *history.History, host, primary string) strin
 		return c.TreeFault(host)
 	case diskstate.Fails(c.Tree, r, host), status.DiskFault(c.Tree, r, host) != "":
 		return "the disk fails"
-	case growth.Lacks(c.Tree, r, host) != nil: // a takeover would remove the volume, so an operator decides
+	case growth.Lacks(c.Tree, r, host) != nil: // a failover would remove the volume, so an operator decides
 		return "the volume " + growth.Lacks(c.Tree, r, host)[0].Name + " is not copied"
 	case schema.Message.Of(r, host, otherVolumes).Get(c.Tree).Text != "":
 		return "the volumes differ from those of the resource"
@@ -221,7 +222,7 @@ func impaired(c *status.Context, h *history.History, primary string) string {
 	case primary != "" && primary != node && h.Relate(node, primary).Kind == history.Unknown:
 		return "the history cannot be compared with that of the primary"
 	}
-	// Without a primary that answers, the promotion is a failover, which needs less.
+	// Without a reachable primary, the promotion is a failover, which needs less.
 	in := rolerules.PrimaryInput{Res: c.Resource(), Host: c.Node, IgnoreSync: true, FetchPaused: true, Force: primary == "" || c.Silent(primary)}
 	if err := rolerules.CheckPrimary(c.Tree, in); err != nil {
 		return err.Error()
@@ -233,7 +234,7 @@ func impaired(c *status.Context, h *history.History, primary string) string {
 }
 
 // hasBlockDevice reports whether the block device of any volume exists. It looks at the machine, because the links stay
-// after a power cut.
+// after a crash.
 func hasBlockDevice(c *status.Context) bool {
 	return exists(c, schema.BlockDevice.Of(c.Resource(), c.Node).Get(c.Tree)) ||
 		slices.ContainsFunc(c.Volumes(c.Node), func(v status.VolumeReport) bool { return v.Block != nil && exists(c, *v.Block) })

@@ -12,7 +12,7 @@ import (
 // Order is the state that Pacemaker expects. The tree does not have it: marsd replicates also while the clone is stopped.
 type Order string
 
-// The orders, as the agent stores them.
+// The expected states, as the agent stores them.
 const (
 	Stopped  Order = "stopped"
 	Started  Order = "started"
@@ -28,7 +28,7 @@ const (
 	codeFailedPromoted = 9
 )
 
-// Role is the role that a demotion has to end.
+// Role is the role that a demotion has to give up.
 type Role string
 
 const (
@@ -65,18 +65,19 @@ type State struct {
 	MaxLoss string
 	// Fence is the node that may still run with newer data. While Pacemaker has it as a member, only a handover is allowed.
 	Fence string
-	// Resume: this node had the role last, so it takes it back without a loss, but a split brain forbids a handover.
+	// Resume: this node was the last primary, so it can be promoted again without data loss, but a split brain forbids
+	// a handover.
 	Resume bool
 	// Sending: this node has demoted itself, no replica has all of its log yet, and one is fetching it.
 	Sending bool
 	Reason  string // for the code if that is a failure, else for the score
 
-	// Live: the device is open on a node, and the primary answers, so the role moves by a live handover.
+	// Live: the device is open on a node, and the primary is reachable, so the primary role moves by a live handover.
 	Live bool
 	// Successors are the members to which a demotion can make that handover, the best first.
 	Successors []string
 
-	// AutoFailover: marsd moves the role by itself, so the agent refuses to start or to promote the resource.
+	// AutoFailover: marsd fails over automatically, so the agent refuses to start or to promote the resource.
 	AutoFailover bool
 }
 
@@ -95,7 +96,8 @@ func (s State) String() string {
 	return text
 }
 
-// Decide returns the state of a resource. maxLoss is the parameter max_loss of the agent: a span, seconds, or empty.
+// Decide returns the state of a resource. maxLoss is the parameter max_loss of the agent: a duration, seconds, or
+// empty.
 func Decide(f Facts, order Order, maxLoss string) State {
 	if !f.Member {
 		return State{Code: codeNotRunning, Role: roleNone, Reason: "this node is no member of the resource"}
@@ -107,7 +109,7 @@ func Decide(f Facts, order Order, maxLoss string) State {
 	if !f.Primary.Stopped {
 		s.Fence = f.Primary.Host
 	}
-	stepsDown := s.Role != roleSecondary && !f.Designated // a forced demotion would take the role from its successor
+	stepsDown := s.Role != roleSecondary && !f.Designated // a forced demotion would demote its successor
 	primaryServes := !f.Primary.Released && !f.Primary.Stopped && f.Primary.Silence == 0
 	onlyDisklessClients := f.Opened && !f.OwnUsers
 	if onlyDisklessClients && f.Running && !stepsDown && primaryServes {
@@ -180,8 +182,8 @@ func failureCode(r Role, order Order) int {
 // code counts a designated node without a device as promoted only if Pacemaker has seen it so, as during a reload.
 // Otherwise Pacemaker would start the users of the device too early.
 //
-// A role that has come with an open device waits for its promotion, which its score causes. Pacemaker would repair an
-// unexpected promotion with a demotion and a stop.
+// A node that became primary by a live handover is reported as unpromoted until its score makes Pacemaker promote it.
+// Pacemaker would repair an unexpected promotion with a demotion and a stop.
 func code(f Facts, r Role, order Order) int {
 	switch {
 	case f.Opened && f.Designated && order == Started:
@@ -198,7 +200,7 @@ func primaryScore(f Facts, order Order) (int, string) {
 	switch {
 	case !f.Designated && !f.Primary.Released:
 		return 0, "another node is designated"
-	case f.DiskDown: // it serves until a replica can take the role
+	case f.DiskDown: // it serves until a replica can be promoted
 		return scoreLastChoice, "the disk fails"
 	case order != Promoted && f.Alone && !f.InUse: // a fenced node that returns must not displace its successor
 		return scoreLastChoice, "no contact with other members, which may have taken over"

@@ -1,4 +1,4 @@
-# {}: who of the cluster is heard
+# {}: which hosts of the cluster are reachable
 %foreach{peer}{%cluster-peers{}}{\n}{\
 	\  %{peer} %readlink{%{mars}/ips/ip-%{peer}} \
 	%if{%is-alive{%{peer}}}{alive}{silent}\

@@ -1,4 +1,4 @@
-# {host}: the same, for those who replace view-default
+# {host}: status block of a resource, for use in a macro that replaces view-default
 %if{%and{%{res}}{%not{%is-guest{%{res}}{%{host}}}}}{\
 	%split-brain-warning{}\
 	%device-info{}\

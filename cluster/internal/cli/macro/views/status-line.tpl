@@ -1,2 +1,2 @@
-# {host}: the line that people read first
+# {host}: the status line of a resource
 \  %{res} %member-counts{} %diskstate{} %replstate{} %flags{} %role{} %primarynode{} %commstate{}

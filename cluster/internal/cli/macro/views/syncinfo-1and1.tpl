@@ -1,2 +1,2 @@
-# {host}: progress of the full sync, compact layout
+# {host}: progress of the initial sync or a resync, compact layout
 %syncinfo{}

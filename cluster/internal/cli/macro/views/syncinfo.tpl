@@ -1,4 +1,4 @@
-# {host}: progress of the full sync
+# {host}: progress of the initial sync or a resync
 \     syncing: %progress{20}{%sync-pos{}}{%sync-pos{}}{%sync-size{}}\
 \  %sprintf{%.2f}{%sync-percent{}}\%\
 \  %human-pair{%sync-pos{}}{%sync-size{}}\
