@@ -60,7 +60,7 @@ func testProbeFindsOtherVoters(t *testing.T) {
 	a.put("local-a/probe", "b "+b.cfg.Bind+" first")
 	a.awaitLink("probe-a/got-b", "first")
 	a.put("defaults/voters", `{"nodes":[],"id":"2"}`, "local-a/probe", "b "+b.cfg.Bind+" second")
-	a.await("the probe fails", func() bool { return strings.Contains(a.get("probe-a/error-b"), "would end the voters") })
+	a.await("the probe fails", func() bool { return strings.Contains(a.get("probe-a/error-b"), "would discard the voters") })
 }
 
 // A failed probe stores the reason.

@@ -42,8 +42,8 @@ func TestLogsOfSilentNodes(t *testing.T) {
 // TestPreResyncSnapshotAfterCopy: the kept state also counts while replay has yet to pass the end of the sync.
 func TestPreResyncSnapshotAfterCopy(t *testing.T) {
 	for phase, want := range map[string]string{
-		"kept": "b can take over only with its kept state until then",
-		"lost": "b cannot take over until then",
+		"kept": "b can be promoted only with its pre-resync snapshot until then. Watch for the state InConsistent to end",
+		"lost": "b cannot be promoted until then. Watch for the state InConsistent to end",
 	} {
 		list := flushFindings("b", []string{"a 1a100", "b 1a50"}, "syncpos-b=log-000000001-a,100,0",
 			"/actual-b/buildtag=new", "/"+schema.KeepsState.Of("b").Path+"=new",

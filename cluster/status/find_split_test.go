@@ -90,7 +90,7 @@ func TestSplitAdvice(t *testing.T) {
 		{"a dead member on the side of the primary", "c", []string{"a 1a100 2c20 dead", "b 1b150", "c 1a100 2c20"},
 			"[[c a] [b]]", "split-brain", "b", nil},
 		{"the primary is dead", "b", []string{"a 1a150", "b 1a100 2b20 dead", "c 1a100 2b20"},
-			"[[b c] [a]]", "split-brain", "a", []string{"The action needs b, which is silent"}},
+			"[[b c] [a]]", "split-brain", "a", []string{"The action needs b, which is unreachable"}},
 		{"the writer has left its side", "b", []string{"a 1a100 2b20", "b 1a100 2b20", "c 1a130"},
 			"[[b a] [c]]", "split-brain", "c", []string{"discards 30 B of c"}},
 		{"three sides", "c", []string{"a 1a150", "b 1a100 2b10", "c 1a100 2c20"},
@@ -148,8 +148,8 @@ func TestSplitHidesNoProblem(t *testing.T) {
 	}
 	for _, node := range []string{"a", "c"} {
 		x := splitCluster(node, "b", []string{"a 1a150", "b 1a100 2b20 dead", "c 1a100 2b20"})
-		if f := find(x, "primary-silent"); !strings.Contains(f.Effect, "take over on c") {
-			t.Errorf("%s: %q, want a takeover on c, which has the writes of the primary", node, f.Effect)
+		if f := find(x, "primary-silent"); !strings.Contains(f.Effect, "fail over on c") {
+			t.Errorf("%s: %q, want a failover to c, which has the writes of the primary", node, f.Effect)
 		}
 	}
 	x := splitCluster("c", "b", []string{"a 1a150 dead", "b 1a100 2b20", "c 1a100 2b20"})

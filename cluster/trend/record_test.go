@@ -56,11 +56,11 @@ func TestEvents(t *testing.T) {
 		t.Errorf("a silent replica has a sample: %+v", b)
 	}
 	want := `r0 a role-changed: a is primary
-r0 b sync-begun: full sync of b began
-r0 b sync-ended: full sync of b ended
+r0 b sync-begun: b began to sync
+r0 b sync-ended: b finished syncing
 r0 b fell-behind: b fell behind
 r0 a problem-found: full
-r0 b role-changed: b is primary, before: a
+r0 b role-changed: b is primary (previously a)
 r0 b caught-up: b caught up
 r0 a problem-gone: solved: full
 `
@@ -73,7 +73,7 @@ r0 a problem-gone: solved: full
 	for range 2 + handoverGrace/confirmAfter {
 		look()
 	}
-	if got := eventText(events); got != "r0  role-changed: no node is primary, before: b\n" || !events[0].Time.Before(now.Add(-handoverGrace)) {
+	if got := eventText(events); got != "r0  role-changed: no node is primary (previously b)\n" || !events[0].Time.Before(now.Add(-handoverGrace)) {
 		t.Errorf("without a primary: %s", got)
 	}
 
@@ -222,7 +222,7 @@ func TestFailoverEvents(t *testing.T) {
 	for _, later := range []*observer{o, newObserver(&Trend{events: events})} {
 		events = append(events, later.failovers(r)...)
 	}
-	if got := eventText(events); got != "r0 b failed-over: b took over from a, whose disk had failed, and lost the writes of at most 5 s\n" {
+	if got := eventText(events); got != "r0 b failed-over: failed over from a to b because a had a disk failure, and lost at most 5 s of writes\n" {
 		t.Errorf("events:\n%s", got)
 	}
 }

@@ -236,7 +236,7 @@ func TestNewKeysBesideBackupNode(t *testing.T) {
 		for _, m := range c.Nodes {
 			operator.Finds(m, "key-differs", func(p operator.Advice) bool { return strings.Contains(p.Next, "set-key "+n.Name) })
 			out, _, _ := m.Try("status")
-			repeated := strings.Count(out, n.Name+" has another key") > 1
+			repeated := strings.Count(out, "key of "+n.Name+" differs") > 1
 			if repeated || strings.Contains(out, "scp ") || strings.Contains(out, "on hostc: marsadm set-key") {
 				t.Errorf("%s has a new key, and %s advises:\n%s", n.Name, m.Name, out)
 			}
@@ -283,7 +283,7 @@ func TestRestoreFromBackupNode(t *testing.T) {
 	rig.Settle(a, backup)
 	a.Kill()
 	b.Start()
-	operator.Finds(b, "primary-silent", func(p operator.Advice) bool { return strings.Contains(p.Effect, "take over on hostb") })
+	operator.Finds(b, "primary-silent", func(p operator.Advice) bool { return strings.Contains(p.Effect, "fail over on hostb") })
 	rig.WantSaid(b, 0, "marsadm set-connect-pref-list r0 hostc", "failover", "r0", "--dry-run")
 	b.Adm("set-connect-pref-list", "r0", "hostc")
 	b.Adm("failover", "r0")

@@ -27,7 +27,7 @@ func advisedStandby(t *testing.T, mode string, options ...string) (cl *rig.Clust
 func TestAdviceVoters(t *testing.T) {
 	cl, a, b, witness := advisedStandby(t, "sync")
 	witness.Kill()
-	operator.Explains(a, "without hosta the voters have no majority")
+	operator.Explains(a, "so losing the primary hosta would also lose the quorum")
 	b.Kill()
 	operator.Finds(a, "fenced", func(p operator.Advice) bool { return p.Next == "on hostb: systemctl start marsd" })
 	operator.Follow(a, "no-quorum")
@@ -57,7 +57,7 @@ func TestAdviceNoStandby(t *testing.T) {
 	a.Adm("set-auto-failover", "r0", "pause", "--to=hostb")
 	operator.Explains(b, "automatic failover is paused")
 	a.Kill()
-	operator.Explains(b, "take over on hostb: marsadm failover r0")
+	operator.Explains(b, "fail over on hostb: marsadm failover r0")
 	if r := b.Failover("", "r0"); !r.Failover[0].KeepsConfirmed || r.Warnings != "" {
 		t.Errorf("the failover to a standby reports %+v", r)
 	}
@@ -78,13 +78,13 @@ func TestAdviceFailover(t *testing.T) {
 	cl, a, b, _ := advisedStandby(t, "async", "--max-loss=1m")
 	user := a.Client()
 	a.Freeze()
-	operator.Explains(b, "hostb took over from hosta, which was silent", "rejoins without a command")
+	operator.Explains(b, "failed over from hosta to hostb because hosta was unreachable", "rejoins without a command")
 	a.Thaw()
 	operator.Finds(a, "device-stale", func(p operator.Advice) bool { return !strings.Contains(p.Next, "close-device") })
 	cl.Cure = func() { user.Close() }
 	operator.Follow(a, "device-stale", "split-brain-rejoins")
 	operator.Explains(a, "would fail over to hosta")
 	b.WaitFor("records the takeover", func() bool {
-		return strings.Contains(rig.OneLine(b.Adm("history", "r0")), "which was silent, and lost the writes of at most 60 s")
+		return strings.Contains(rig.OneLine(b.Adm("history", "r0")), "was unreachable, and lost at most 60 s of writes")
 	})
 }

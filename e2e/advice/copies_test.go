@@ -44,7 +44,7 @@ func TestAdviceCopies(t *testing.T) {
 		out, _, code := b.Try("check", "--json")
 		return code == 2 && strings.Contains(out, "no-living-copy") && strings.Contains(scrapeMetrics(b), "no-living-copy")
 	})
-	if out, _, _ := b.Try("status", "r0"); !strings.Contains(out, "no running node can serve r0") {
+	if out, _, _ := b.Try("status", "r0"); !strings.Contains(out, "r0: no running node has a complete copy") {
 		t.Errorf("status shows:\n%s", out)
 	}
 }

@@ -35,7 +35,7 @@ func TestAdviceSyncMode(t *testing.T) {
 		for _, n := range nodes {
 			n.WaitFor("check is critical because "+cause, func() bool {
 				out, _, code := n.Try("check", "r0")
-				return code == 2 && strings.Contains(out, "CRITICAL: r0: applications on hosta wait for FLUSH: sync mode sync,1 needs 1 other member, but "+cause)
+				return code == 2 && strings.Contains(out, "CRITICAL: r0: applications on hosta wait for FLUSH, because sync mode sync,1 needs 1 other member, but "+cause)
 			})
 		}
 	}
@@ -47,7 +47,7 @@ func TestAdviceSyncMode(t *testing.T) {
 		}, b, waits},
 		{"down", func() { b.Adm("down", "r0"); stall("the disk of hostb is detached", a, b) }, a, waits},
 		{"stopped", func() { b.Stop(); stall("marsd on hostb is stopped", a) }, a, waits},
-		{"killed", func() { b.Kill(); stall("hostb is silent", a) }, a, waits},
+		{"killed", func() { b.Kill(); stall("hostb is unreachable", a) }, a, waits},
 		{"left", func() {
 			b.Adm("down", "r0")
 			b.Adm("leave-resource", "r0")

@@ -47,7 +47,7 @@ func TestSnapshotCommand(t *testing.T) {
 	b.Adm("rehearse", "r0", "--", "sh", "-c", write)
 	a.WaitFor("shows the rehearsal", func() bool {
 		said, _, _ := a.Try("status", "r0")
-		return strings.Contains(said, "last rehearsed: just now on hostb, passed, ")
+		return strings.Contains(said, "last failover test: just now on hostb, passed, ")
 	})
 	operator.IsFine(c)
 

@@ -99,7 +99,7 @@ func TestPowerFailureOfPrimary(t *testing.T) {
 		if strings.Contains(out, "hosta runs") {
 			t.Fatalf("hosta is unreachable, but why reports that it runs:\n%s", out)
 		}
-		return strings.Contains(out, "If hosta stays dead, take over on hostb: marsadm failover r0")
+		return strings.Contains(out, "If hosta stays down, fail over on hostb: marsadm failover r0")
 	})
 	c.Net.IP("-n", c.Net.Nodes[a.Index], "link", "set", "eth0", "up")
 	operator.IsFine(c)

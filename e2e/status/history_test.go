@@ -105,7 +105,7 @@ func TestHistory(t *testing.T) {
 		if !h.Begin.Before(before.Begin.Add(time.Minute)) || !h.shows(a.Name, func(s trend.Sample) bool { return s.Write > 0 }) {
 			t.Errorf("the history on %s lacks what was recorded before the restart: %+v", n.Name, h)
 		}
-		if text := n.Adm("history", "r0"); !strings.Contains(text, "hosta  writes") || !strings.Contains(text, "full sync of hostb ended") {
+		if text := n.Adm("history", "r0"); !strings.Contains(text, "hosta  writes") || !strings.Contains(text, "hostb finished syncing") {
 			t.Errorf("history on %s lacks the write rate of hosta or the end of the full sync:\n%s", n.Name, text)
 		}
 	}

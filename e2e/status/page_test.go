@@ -65,7 +65,7 @@ func TestPage(t *testing.T) {
 	}
 
 	d.Kill()
-	b.Shows("hostc has been silent", "on hostc: systemctl start marsd", "no connection", "silent for")
+	b.Shows("hostc has been unreachable", "on hostc: systemctl start marsd", "no connection", "silent for")
 	b.Picture("dead-node")
 	b.Size(360, 800, "dark")
 	b.Picture("dead-node-phone")

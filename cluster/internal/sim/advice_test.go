@@ -32,7 +32,7 @@ type advice struct {
 }
 
 // lostDisk precedes the commands for the case that the disk of a lost primary is gone.
-const lostDisk = "If that disk is lost, go on without these writes, "
+const lostDisk = "If that disk is lost, continue without these writes, "
 
 // screen is the output of marsadm why --json.
 type screen struct {

@@ -122,9 +122,9 @@ func TestDeadNodeIsOneProblem(t *testing.T) {
 		if len(sum.Problems) != 2 {
 			t.Errorf("%s has %+v, want an entry for each condition", node, sum.Problems)
 		}
-		wantWords(t, sum, "/", "1 problem 2 resources", "hosta has been silent for 16 min: 2 resources are not served loss none known",
+		wantWords(t, sum, "/", "1 problem 2 resources", "r0, r1 are down: their primary hosta has been unreachable for 16 min loss none known",
 			"action marsadm failover --from hosta Details",
-			"marsadm failover r0,r1", "r0 has 2 of 3 sound copies")
+			"marsadm failover r0,r1", "only 2 of 3 copies are healthy")
 		wantWords(t, summaryOn(node, links+ofR0(`defaults/copies -> {"copies":4}`)), "/", "2 problems")
 	}
 }
@@ -139,7 +139,7 @@ func TestPageTables(t *testing.T) {
 	sum := summaryOn("hosta", links)
 	wantWords(t, sum, "/", "fast hosta dir 0 1.0 MiB of 2.0 MiB free", "fast hostd does not answer dir 0 unknown",
 		"r0 sync hostb 50 % are copied", "hostc backup node", "r0 hostc up to date none", "old hostc marsadm timeline old")
-	wantWords(t, sum, "/?resource=r0", "Copies 1 of 2 hosta: sound, hostb: arriving")
+	wantWords(t, sum, "/?resource=r0", "Copies 1 of 2 hosta: healthy, hostb: syncing")
 }
 
 // The node with a last copy does not show the former members, whose links it still has.

@@ -433,7 +433,7 @@ func TestPageAutoFailover(t *testing.T) {
 	sum := clusterOf(r)
 	sum.Voters = &status.VotersReport{Nodes: []string{"hosta", "hostc"}, Missing: []string{"hostc"}, Quorum: true}
 	got := words(pageOf(t, sum).get("/").Body.String())
-	for _, want := range []string{"would fail over to hostb after 5 s", "from hostb, whose log had failed", "hosta votes", "hostc missing"} {
+	for _, want := range []string{"would fail over to hostb after 5 s", "because hostb had a log failure", "hosta votes", "hostc missing"} {
 		if !strings.Contains(got, want) {
 			t.Errorf("the page lacks %q: %s", want, got)
 		}

@@ -65,11 +65,11 @@ func TestStatusOfDeadSite(t *testing.T) {
 	r.put(eastWrote + silentFor(35, "hosta", "hostb"))
 	const want = `4 nodes, 20 resources: 1 critical problem
 
-CRITICAL site=east (hosta, hostb) has been silent for 35 s: 10 resources are not
-  served
+CRITICAL r0, r1, r4 and 7 more are down: site=east (hosta, hostb) has been
+  unreachable for 35 s
   loss:   1.0 MiB of r0; writes since about 35 s ago are unknown here
-  effect: if only the network has failed, site=east still serves: check that
-          first
+  effect: if only the network has failed, site=east is still serving, so check
+          that first
   action: marsadm failover --from site=east
 `
 	got := r.run("status").out
@@ -137,15 +137,15 @@ func TestStatusOfIncidents(t *testing.T) {
 		says        string // parts, separated by |
 	}{
 		{"a short silence", silentFor(15, "hosta"), 1, "1 warning|failover --from hosta NODE"},
-		{"a dead primary", silentFor(30, "hosta"), 2, "1 resource is not served loss: none known; writes since about 30 s"},
+		{"a dead primary", silentFor(30, "hosta"), 2, "r0 is down: its primary hosta has been unreachable for 30 s loss: none known; writes since about 30 s"},
 		{"a limit of the resource", silentFor(30, "hosta") + "resource-r0/defaults/check-limits -> silent=20:600", 1, "1 warning"},
 		{"a detached replica", silentFor(30, "hosta") + "resource-r0/todo-hostc/attach -> 0\nresource-r0/actual-hostc/is-attached -> 0", 2,
 			"loss: an unknown amount of r0|marsadm up r0"},
 		{"emergency mode", silentFor(30, "hosta") + "resource-r0/actual-hosta/has-emergency -> 1", 2, "loss: an unknown amount of r0"},
 		{"nodes of two sites", silentFor(30, "hostb", "hostd"), 2, "1 critical problem C|r1, r3 have no complete copy on a running node action: ping"},
-		{"cut off", silentFor(30, "hosta", "hostb", "hostd"), 2, "hostc hears no other node|action: ping"},
-		{"failed over", eastWrote + westTookOver(4096) + silentFor(70, "hosta"), 1, "1 warning|After the return: marsadm failback hosta"},
-		{"back", westTookOver(0), 0, "no problems NOTE hosta is back: 1 role can return action: marsadm failback hosta NODE"},
+		{"cut off", silentFor(30, "hosta", "hostb", "hostd"), 2, "hostc reaches no other node|action: ping"},
+		{"failed over", eastWrote + westTookOver(4096) + silentFor(70, "hosta"), 1, "1 warning|After the recovery: marsadm failback hosta"},
+		{"back", westTookOver(0), 0, "no problems NOTE hosta is back: 1 resource can fail back action: marsadm failback hosta NODE"},
 		{"back with lost writes", eastWrote + westTookOver(4096), 2, "1 critical problem C|1.0 MiB of r0|failback hosta --force NODE"},
 		{"back with the only new writes", eastWrote + westTookOver(0), 2, "The action makes hosta primary|failback hosta NODE"},
 		{"back and in use", eastWrote + westTookOver(4096) + "resource-r0/actual-hosta/is-primary -> 1\nresource-r0/actual-hosta/open-count -> 1", 2,

@@ -147,8 +147,8 @@ func TestStatusOfManual(t *testing.T) {
 	}
 	left := 200.0
 	sum := &status.Summary{Level: "WARNING", Nodes: []status.NodeSummary{node("hosta", 3, 76, "0.6.0"), node("hostb", 0, 71, "0.6.0")},
-		Problems: []status.Problem{{Level: "WARNING", Resources: []string{"r2"}, Text: "the full sync of hostb is running, 12.500 GiB left, about 3 min at 64.000 MiB/s",
-			Effect: "hostb cannot take over until then", Command: "marsadm view --watch r2", On: "hostb"}},
+		Problems: []status.Problem{{Level: "WARNING", Resources: []string{"r2"}, Text: "hostb is syncing its disk, 12.500 GiB left, about 3 min at 64.000 MiB/s",
+			Effect: "hostb cannot be promoted until it has finished. Watch that the remaining amount shrinks", Command: "marsadm view --watch r2", On: "hostb"}},
 		Resources: []status.ResourceSummary{
 			resource("r2", 20, 0, 0, 0, status.ProgressReport{Size: 200, Rest: 124, Remaining: &left}),
 			resource("r0", 64, 5347737, 14<<20, 2.6, status.ProgressReport{}),

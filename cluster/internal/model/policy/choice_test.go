@@ -119,11 +119,11 @@ func TestJudgeArchive(t *testing.T) {
 		"primary, keeps stored drained":        "on its way: a has not begun yet",
 		"less wished stored,":                  "on its way: a has not begun yet",
 		"less stored,":                         "not met: a has the archive t 2h",
-		"failing, keeps stored drained":        "not met: on a: full",
+		"failing, keeps stored drained":        "not met: full (on a)",
 		"cramped, keeps stored drained":        "not met: archiving pauses until b is back, because the backup target has no room for a second archive by a (full)",
 		"cramped, keeps stored drained leaves": "on its way: a has not begun yet",
-		"primary, keeps stored down":           "not met: b does not answer",
-		"untargeted, keeps stored drained":     "not met: beside b, no working member has release 0.6 and the target t",
+		"primary, keeps stored down":           "not met: b is unreachable",
+		"untargeted, keeps stored drained":     "not met: apart from b, no working member has release 0.6 and the backup target t",
 		"untargeted, untargeted":               "not met: no member can begin it",
 	} {
 		j := resourceOf(members).Judge(Archive, func(host string) bool { return host == "b" })

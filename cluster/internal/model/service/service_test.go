@@ -94,7 +94,7 @@ func TestObstacles(t *testing.T) {
 		{"a", "", "a directory for file systems", []string{"defaults/service-mount", ".deleted"}},
 		{"a", "/srv suid a", "lacks b.service}", []string{"defaults/service-hold", `{"reason":"restored"}`}},
 		{"b", all, "no pool of the node has that label", nil},
-		{"a", all, "no address for the site east", []string{"defaults/service-address", "west=192.0.2.10/24"}},
+		{"a", all, "no virtual IP for the site east", []string{"defaults/service-address", "west=192.0.2.10/24"}},
 		{"a", all, "service-mount is broken", []string{"defaults/service-mount", `{"path":"/srv/../etc"}`}},
 		{"a", all, "service-mount is broken", []string{"defaults/service-mount", `{"path":"/srv/x","options":"bind"}`}},
 		{"a", all, "service-mount is broken", []string{"defaults/service-mount", "/srv/x"}},

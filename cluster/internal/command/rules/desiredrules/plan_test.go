@@ -126,7 +126,7 @@ func TestPlan(t *testing.T) {
 		{file: res + "n: {size: 1M, spread: rack}", want: "no pool has the label"},
 		{file: res + "n: {size: 60M}\n o: {size: 60M}\n p: {size: 30M, volumes: {v: 30M}}", want: "line 4: copies: no node"},
 		{file: res + "r: {size: 70M}\n n: {size: 60M, copies: 3}", want: "only 2 of 3"},
-		{file: res + "n: {size: 1M, archive: {target: u, keep: 7d}}", want: "no node has the target u"},
+		{file: res + "n: {size: 1M, archive: {target: u, keep: 7d}}", want: "no node has the backup target u"},
 		{file: res + "n: {size: 1M, sync-mode: sync 2}", want: "needs 3 copies"},
 		{file: res + "r: {auto-failover: {max-loss: 5s}}", want: "no voters"},
 		{file: voting + "r: {auto-failover: on}", want: "max-loss"},

@@ -61,7 +61,7 @@ func TestPlanFailover(t *testing.T) {
 		{"the same by force", "c", rulestest.ThreeMembers.With("actual-b/is-attached", "0"), FailoverInput{Silent: aDead, Force: true}, "takeover from a up to log-000000001-a,300, fetch 0 from [], lose 600"},
 		{"it has joined after the log that is needed", "c", rotated.With("skip-check-b", "2"), FailoverInput{Silent: aDead}, "would-lose-data: b has writes that c lacks and cannot fetch"},
 		{"the reinstalled primary may have more", "b", rulestest.ThreeMembers.With("actual-a/"+symlinktree.Unconfirmed, "1"), FailoverInput{}, "would-lose-data: the old disk of a"},
-		{"an unfinished full sync", "c", rulestest.ThreeMembers.With("syncstatus-c", "0"), FailoverInput{Silent: aDead, Force: true}, "precondition: full sync of c is not finished"},
+		{"an unfinished full sync", "c", rulestest.ThreeMembers.With("syncstatus-c", "0"), FailoverInput{Silent: aDead, Force: true}, "precondition: c has not finished syncing"},
 		{"a detached disk", "c", rulestest.ThreeMembers.With("todo-c/attach", "0"), FailoverInput{Silent: aDead}, "precondition: the disk is detached"},
 		{"replay has stopped", "c", rulestest.ThreeMembers.With("actual-c/replay-code", "-5"), FailoverInput{Silent: aDead}, "precondition: replay has stopped"},
 
