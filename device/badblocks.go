@@ -10,13 +10,14 @@ import (
 	"mars/logfile"
 )
 
-// TrackLost gives a disk its record of lost ranges, which no member could supply. Reads fail there until the range is
-// written. It is called after SetVolumes, and before the disk is used. Without it, a full sync fails at such a range.
+// TrackLost gives a disk its list of bad blocks: the ranges that no member could supply. Reads fail there until the
+// range is written. Call it after SetVolumes, and before the disk is used. Without the list, a resync fails at such a
+// range.
 func TrackLost(d *Disk, setup badblocks.Setup) error {
 	return disk.TrackBadBlocks(d, badblocks.ConfigOf(setup))
 }
 
-// BadBlocks returns the lost ranges of the disk that have no newer content in the logs. It does not block.
+// BadBlocks returns the recorded bad blocks of the disk that have no newer content in the logs. It does not block.
 func (b backend) BadBlocks() extent.Ranges {
 	inDevice := disk.BadBlocks(b.disk).All().Intersect(extent.Ranges{{Len: b.Size()}})
 	return b.idx.Unlogged(inDevice)
@@ -39,20 +40,20 @@ func (e *Engine) findBadBlocks(ctx context.Context, ranges extent.Ranges) (exten
 	return found, err
 }
 
-// RepairBadBlocks reads the lost ranges again, which heals those that a member can supply by now.
+// RepairBadBlocks reads the recorded bad blocks again, which repairs those that a member can supply by now.
 func (b backend) RepairBadBlocks(ctx context.Context) error {
 	_, err := b.findBadBlocks(ctx, b.BadBlocks())
 	return err
 }
 
-// InheritBadBlocks makes ranges lost that the source of a clone lacks. No client has the device.
+// InheritBadBlocks records the ranges that the source of a clone lacks as bad blocks. No client has the device open.
 func (b backend) InheritBadBlocks(ctx context.Context, ranges extent.Ranges) error {
 	for _, r := range ranges {
 		if err := b.checkRange(r.Off, r.Len); err != nil {
 			return err
 		}
 	}
-	return b.wb.AtExactPosition(ctx, b.hasPosition("record lost ranges"), func(logfile.Position) error {
+	return b.wb.AtExactPosition(ctx, b.hasPosition("record bad blocks"), func(logfile.Position) error {
 		return b.diskWriter.Lose(disk.ByWriteback, ranges)
 	})
 }

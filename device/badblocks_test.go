@@ -35,7 +35,7 @@ func agedWorld(t *testing.T, value byte, bad extent.Ranges) *world {
 	return w
 }
 
-// lossSource asks its engine for the lost ranges after a read error, as marsd does.
+// lossSource asks its engine for the bad blocks after a read error, as marsd does.
 type lossSource struct{ *lineSource }
 
 func (s lossSource) Ask(ctx context.Context, q syncquery.Query, dst []byte) ([]byte, logfile.Position, error) {
@@ -107,7 +107,7 @@ func TestSyncPassesLossOn(t *testing.T) {
 	})
 }
 
-// The disk has zeroes below the lost ranges, so its content cannot show these writes.
+// The disk has zeroes below the bad blocks, so its content cannot show these writes.
 func TestWriteEndsLoss(t *testing.T) {
 	for what, op := range map[string]nbd.Op{"write": write(0, 0, 512), "trim": {Kind: nbd.OpTrim, Len: 8192}} {
 		for _, bypass := range []bool{false, true} {
@@ -182,7 +182,8 @@ func TestReturnRepairsLoss(t *testing.T) {
 	})
 }
 
-// An incremental sync keeps the map of empty ranges. A range that it has lost must not count as zeroes after its healing.
+// An incremental resync keeps the map of empty ranges. A range that it has lost must not count as zeroes after its
+// repair.
 func TestRepairedRangeIsNotEmpty(t *testing.T) {
 	w := trimmedWorld(t)
 	block := extent.Range{Off: wornBlock, Len: disk.BlockSize}

@@ -22,7 +22,7 @@ import (
 
 const barrierSize = 64 << 10
 
-// markWorld is a world whose engine takes a snapshot at each mark, with the token as its name.
+// markWorld is a world whose engine takes a snapshot at each barrier, with the token as its name.
 type markWorld struct {
 	*world
 	store *snapshot.Store
@@ -53,7 +53,7 @@ func openBarrierWorld(t *testing.T, fs *crashfs.FS, jour *memCheckpointer, tune 
 // barriers has the position of each token.
 type barriers map[string]logfile.Position
 
-// barrier appends a mark and notes its position.
+// barrier appends a barrier and notes its position.
 func (w markWorld) barrier(all barriers) (token string) {
 	w.t.Helper()
 	token = fmt.Sprint("m", len(all))
@@ -63,7 +63,7 @@ func (w markWorld) barrier(all barriers) (token string) {
 	return token
 }
 
-// checkBarriers compares the snapshot of each mark with the logs.
+// checkBarriers compares the snapshot of each barrier with the logs.
 func (w markWorld) checkBarriers(when string, all barriers) {
 	w.t.Helper()
 	for token, at := range all {
@@ -103,8 +103,8 @@ func (w markWorld) writeSome(r *rand.Rand, n int) {
 
 func lazyWriteback(c *EngineConfig) { c.WritebackAge = time.Hour }
 
-// The primary takes each snapshot exactly at its mark while clients write and logs rotate. So does a secondary that gets
-// all logs at once, also if each record waits for its delay.
+// The primary takes each snapshot exactly at its barrier while clients write and logs rotate. So does a secondary that
+// gets all logs at once, also if each record waits for its delay.
 func TestBarrierOnAllMembers(t *testing.T) {
 	seed := testutil.Seed(t)
 	w, all := newBarrierWorld(t, seed, nil), barriers{}
@@ -159,7 +159,7 @@ func (w markWorld) replayLogsOf(primary *world) {
 	w.pause()
 }
 
-// A mark is durable, and starts writeback however young the data is.
+// A barrier is durable, and starts writeback however young the data is.
 func TestBarrierHurriesWriteback(t *testing.T) {
 	w, all := newBarrierWorld(t, 1, func(c *EngineConfig) { c.WritebackAge, c.SyncInterval = time.Hour, time.Hour }), barriers{}
 	w.primary()
@@ -174,7 +174,8 @@ func TestBarrierHurriesWriteback(t *testing.T) {
 	w.checkBarriers("after writeback", all)
 }
 
-// After a kill or a power cut before any file operation, recovery ends with the right snapshot of each mark in the log.
+// After a kill or a power cut before any file operation, recovery ends with the right snapshot of each barrier in the
+// log.
 func TestBarrierCrash(t *testing.T) {
 	seed := testutil.Seed(t)
 	r, cuts := rand.New(rand.NewPCG(seed, 1)), rand.New(rand.NewPCG(seed, 2))
@@ -243,9 +244,9 @@ func TestBarrierLogRestart(t *testing.T) {
 	w.checkBarriers("after the restart", all)
 }
 
-// Where the disk never is exactly at a mark, or the snapshot cannot be taken, there is none, and writeback goes on.
+// Where the disk never is exactly at a barrier, or the snapshot cannot be taken, there is none, and writeback goes on.
 func TestBarrierWithoutSnapshot(t *testing.T) {
-	// Each case gets a primary, and returns the world that has passed the mark.
+	// Each case gets a primary, and returns the world that has passed the barrier.
 	for name, pass := range map[string]func(t *testing.T, w markWorld) markWorld{
 		"unwanted": func(t *testing.T, w markWorld) markWorld {
 			_, err := w.e.Mark(t.Context(), "unwanted")
@@ -312,7 +313,7 @@ func TestBarrierRefused(t *testing.T) {
 	wantErr(t, err, ErrDirect, "")
 }
 
-// The dump of a log shows a mark with its token.
+// The dump of a log shows a barrier with its token.
 func TestBarrierInDump(t *testing.T) {
 	w := newBarrierWorld(t, 1, nil)
 	w.primary()

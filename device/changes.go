@@ -27,7 +27,7 @@ func DecodeSectors(m *DirtyBitmap, b []byte) { disk.DecodeSectors(m, b) }
 type LogPart struct {
 	Name     logfile.Name
 	From, To int64
-	// AtLeast is for To < 0: up to here the log must be present and sound, because the disk can have records up to
+	// AtLeast is for To < 0: up to here the log must be present and intact, because the disk can have records up to
 	// there.
 	AtLeast int64
 	// Hole, if not 0, is the number of the log before a gap: between that log and this one the device was written in
@@ -45,8 +45,8 @@ func ScanChanges(ctx context.Context, chain *logfile.Chain, written *RegionTrack
 	return scanParts(ctx, chain, written, math.MaxInt, func(*DirtyBitmap, int) bool { return false }, m, parts)
 }
 
-// scanParts is ScanChanges for an engine as well. written covers only logs before number end, which are completely on
-// the disk. For gaps, bypassed is more exact than written.
+// scanParts scans the parts of a history for ScanChanges and for a running engine. written covers only the logs before
+// number end, which are completely on the disk. For gaps, bypassed is more exact than written.
 func scanParts(ctx context.Context, chain *logfile.Chain, written *RegionTracker, end int,
 	bypassed func(m *DirtyBitmap, after int) bool, m *DirtyBitmap, parts []LogPart,
 ) error {
@@ -121,16 +121,17 @@ func scanPart(ctx context.Context, chain *logfile.Chain, m *DirtyBitmap, p LogPa
 	}
 }
 
-// checkEnd fails if the sound part of the log ends before AtLeast.
+// checkEnd fails if the intact part of the log ends before AtLeast.
 func (p *LogPart) checkEnd(end int64) error {
 	if end < p.AtLeast {
-		return fmt.Errorf("%w: %v is sound up to %d, and the disk can have parts of it up to %d", errLogLost, p.Name, end, p.AtLeast)
+		return fmt.Errorf("%w: %v is intact up to %d, and the disk can have parts of it up to %d", errLogLost, p.Name, end, p.AtLeast)
 	}
 	return nil
 }
 
-// ForgetGaps tells an engine that every member has its writes of emergency mode, and those of its deleted logs. It stops
-// recording writes exactly; Changes still covers them, in whole regions. In emergency mode ForgetGaps does nothing.
+// ForgetGaps tells an engine that every member has its writes of emergency mode, and those of its deleted logs. The
+// engine stops maintaining the dirty bitmap; Changes still covers these writes, in whole regions. In emergency mode
+// ForgetGaps does nothing.
 func ForgetGaps(e *Engine) error {
 	e.ctl.Lock()
 	defer e.ctl.Unlock()
@@ -153,7 +154,7 @@ func (e *Engine) Changes(ctx context.Context, m *DirtyBitmap, parts []LogPart) e
 		if parts[i].To >= 0 {
 			continue
 		}
-		// The current log is sound up to its size: an earlier end means damage.
+		// The current log is intact up to its size: an earlier end means damage.
 		size, err := e.cfg.Chain.Size(parts[i].Name)
 		if err != nil {
 			return fmt.Errorf("resource %s: %w: %w", e.cfg.Resource, ErrChangesUnknown, err)

@@ -98,7 +98,7 @@ func TestIncrementalSync(t *testing.T) {
 	}
 }
 
-// An incremental sync without any changed range still returns the position of the source.
+// An incremental resync without any changed range still returns the position of the source.
 func TestIncrementalSyncWithoutChanges(t *testing.T) {
 	p, r, _ := forkedPair(t)
 	target := newWorld(t, 5, p.e.Size(), r.content(), func(c *EngineConfig) { c.Host = "b" })
@@ -152,10 +152,10 @@ func TestDamageInCurrentLog(t *testing.T) {
 	must(t, err)
 	_, err = f.WriteAt(make([]byte, size-100), 100)
 	must(t, errors.Join(err, f.Close()))
-	wantErr(t, p.e.Changes(context.Background(), m, parts), ErrChangesUnknown, "sound up to 0")
+	wantErr(t, p.e.Changes(context.Background(), m, parts), ErrChangesUnknown, "intact up to 0")
 }
 
-// An incremental sync is correct while the source is being written.
+// An incremental resync is correct while the source is being written.
 func TestSyncRaceIncremental(t *testing.T) {
 	p, r, fork := forkedPair(t)
 	ctx, only := context.Background(), NewDirtyBitmap(p.e.Size(), 0)

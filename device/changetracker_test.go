@@ -29,7 +29,7 @@ func covers(m *DirtyBitmap, a, b []byte) bool {
 }
 
 // If the logs since the fork are missing on both sides, the RegionTrackers of both cover the changes well enough for an
-// incremental sync. Negative control: without them the changes are unknown.
+// incremental resync. Negative control: without them the changes are unknown.
 func TestChangesWithoutLogs(t *testing.T) {
 	ctx := context.Background()
 	p, r, fork := forkedPair(t)

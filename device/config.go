@@ -56,8 +56,9 @@ func ParseDurability(s string) (Durability, error) {
 	return 0, fmt.Errorf("durability %q: want flush, always or none", s)
 }
 
-// Journal publishes how far the disk is. All methods are idempotent and may block. If one fails, the engine repeats the
-// step later. It never has two calls in flight.
+// Journal stores and publishes the replay position of the disk, so that recovery knows where to continue after a crash.
+// All methods are idempotent and may block. If one fails, the engine repeats the step later. The engine never has two
+// calls in flight.
 type Journal interface {
 	// Dirty is called before log data after the last announced end is written to the disk. From then on the disk can
 	// have any part of the records [min, end) of log: the dirty zone.
@@ -92,14 +93,14 @@ type EngineConfig struct {
 	Chain     *logfile.Chain
 	Size      int64 // logical size in bytes, at most that of the disk
 	Journal   Journal
-	Written   *RegionTracker     // regions written, for an incremental sync when logs are gone; nil: not recorded
+	Written   *RegionTracker     // regions written, for an incremental resync when logs are gone; nil: not recorded
 	Evidence  *Evidence          // digests that recognise the disk; nil: not collected
 	Empty     emptymap.Config    // for the map of empty ranges of block devices; zero: none is kept
-	Agreed    scrubsums.Handle   // the digests that verify has remembered; zero: there are none
+	Agreed    scrubsums.Handle   // for the scrub checksums; zero: there are none
 	Lineage   *lineage.Tracker   // checks and records what each log continues; nil: neither is done
 	Snapshots *snapshot.Store    // keeps the old content of the disk for snapshots; nil: there are none
 	PageCache *pagecache.Budget  // limits what writes to Disk leave in the page cache, and sizes the steps of writeback; nil: no limit
-	Transfers *window.Budget     // limits the memory of full syncs, together with other transfers; nil: each has its own limit
+	Transfers *window.Budget     // limits the memory of resyncs, together with other transfers; nil: each has its own limit
 	Replicas  replicaread.Config // answer the reads that the disk or a log cannot; zero: these fail
 	Now       func() time.Time   // wall clock, for the stamps of records
 	Log       *slog.Logger
@@ -108,10 +109,10 @@ type EngineConfig struct {
 	// difference between Now and its stamp.
 	RecordAge func(at logfile.Position, stamp time.Time) time.Duration
 
-	// AtMark is called when the disk is exactly at a mark of the log (Engine.Mark). It returns the snapshot to take there,
-	// or false for none. It must not block or call the engine. It is not called inside a dirty zone or during a full sync,
-	// and can be called twice for a mark after a crash. nil: marks are ignored. For a mark of a rewind, only the second
-	// result counts: whether the disk is consistent.
+	// AtMark is called when the disk is exactly at a barrier of the log (Engine.Mark). It returns the snapshot to take
+	// there, or false for none. It must not block or call the engine. It is not called inside a dirty zone or during a
+	// resync, and can be called twice for a barrier after a crash. nil: barriers are ignored. For a barrier of a
+	// rollback, only the second result counts: whether the disk is consistent.
 	AtMark func(token string) (snapshot.Spec, bool)
 
 	Throttle   Throttle // zero: none
@@ -129,20 +130,20 @@ type EngineConfig struct {
 	RetryMin       time.Duration // first pause after a failed writeback; doubles. Default 100 ms
 	RetryMax       time.Duration // longest pause. Default 10 s
 	RepairInterval time.Duration // how often a stopped replay reads the log again. Default 1 s
-	RotateTimeout  time.Duration // longest wait of Rotate for a free layer. Default 30 s
+	RotateTimeout  time.Duration // longest wait of Rotate for a free memtable. Default 30 s
 	CloseTimeout   time.Duration // longest writeback of Close. Default 60 s
-	HoldPatience   time.Duration // how long clients and control operations wait for the disk before a Hold ends. Default 5 s
+	HoldPatience   time.Duration // how long clients and control operations wait for a frozen disk before its Hold ends. Default 5 s
 	// how long writers wait for StartBypass or StartLogging after a failure of the log, while writeback makes no
 	// progress; 0: they get EIO at once
 	DirectPatience time.Duration
-	FullPatience   time.Duration // how long the disk must be full or give errors until that is a DiskFailure. Default 10 s
-	DiskDeadline   time.Duration // how long it may give no answer until then. Default 30 s
+	FullPatience   time.Duration // how long the disk must be full or give errors before that is a DiskFailure. Default 10 s
+	DiskDeadline   time.Duration // how long the disk may give no answer before that is a DiskFailure. Default 30 s
 	FullFails      bool          // writers get ENOSPC at once when the log has no space, because StartBypass will not be called
 	// TRIM and WRITE_ZEROES are logged as zero payloads, and only whole sectors are written, for the original's readers
 	ZeroesAsWrites bool
 	// when zeroes are written after the end of the log; not used with ZeroesAsWrites. Default logfile.DefaultFill
 	LogFill    logfile.Fill
-	FullSync   SyncSizes    // sizes of the parts of a full sync
+	FullSync   SyncSizes    // sizes of the parts of a resync
 	ReaderMode logfile.Mode // how strict replay reads; default logfile.Compat
 
 	// Events, if set, is called for each Event. It must not block or call the engine.
@@ -213,7 +214,7 @@ func (c EngineConfig) Validate() error {
 	return errors.Join(errors.Join(errs...), c.Throttle.Validate())
 }
 
-// SyncSource is the device that a full sync copies from. Each call also returns the end of the log, observed after the
+// SyncSource is the device that a resync copies from. Each call also returns the end of the log, observed after the
 // data was read. The node that wrote the log has it durable up to there.
 type SyncSource interface {
 	// Digests returns the ChunkSum of each chunk of [off, off+length); the last chunk may be short.

@@ -53,7 +53,7 @@ func prefix(t testing.TB, c *logdamage.Case, pos logfile.Position) []byte {
 		if n := i + 1; n > pos.Log.Seq {
 			break
 		}
-		data := l.Data // the data before the damage is sound
+		data := l.Data // the data before the damage is intact
 		if i+1 == pos.Log.Seq {
 			data = data[:min(int64(len(data)), pos.Offset)]
 		}
@@ -247,8 +247,8 @@ func goOn(t testing.TB, w *world, c *logdamage.Case, bad logfile.Position, image
 	return err
 }
 
-// A forced recovery that fails half way leaves damage that the next recovery reports, not a sound log with a gap before
-// the next one.
+// A forced recovery that fails half way leaves damage that the next recovery reports, not an intact log with a gap
+// before the next one.
 func TestForcedRecoveryFailsHalfWay(t *testing.T) {
 	w := newWorld(t, 1, 64<<10, nil, func(c *EngineConfig) { c.WritebackAge = time.Hour })
 	w.primary()

@@ -29,16 +29,18 @@ const MinDiskSize = disk.MinSize
 // OpenDisk opens path exclusively. It never creates a disk.
 func OpenDisk(fsys vfs.FS, path string) (*Disk, error) { return disk.Open(fsys, path) }
 
-// OpenDiskWithin is OpenDisk with another deadline than the default of EngineConfig.DiskDeadline. It holds for the opening
-// and for each call on the disk. A disk that was closed while a call hung cannot be opened before that call has returned.
+// OpenDiskWithin opens a disk like OpenDisk, but with the given deadline instead of the default of
+// EngineConfig.DiskDeadline. The deadline applies to the open and to each call on the disk. A disk that was closed
+// while a call hung cannot be opened before that call has returned.
 func OpenDiskWithin(fsys vfs.FS, path string, deadline time.Duration) (*Disk, error) {
 	return disk.OpenWithin(fsys, path, cmp.Or(deadline, disk.DefaultDeadline))
 }
 
-// Evidence recognises the disk of a resource when it is opened again, by digests of sampled blocks.
+// Evidence is a fingerprint of a disk: digests of sampled blocks. It shows whether the disk was exchanged or changed
+// while it was closed.
 type Evidence = disk.Fingerprint
 
-// Comparison is the result of Fingerprint.Check.
+// Comparison is the result of Evidence.Check.
 type Comparison = disk.Comparison
 
 // OpenEvidence reads the samples of a disk that should be at a log position, with a dirty zone up to dirtyEnd.
@@ -47,7 +49,7 @@ func OpenEvidence(fsys vfs.FS, path string, at logfile.Position, dirtyEnd int64)
 }
 
 // RegionTracker records for each region of a device in which log, and in which gap (emergency mode), it was last
-// written. An incremental sync needs it for logs that are gone, and for gaps.
+// written. An incremental resync needs it for logs that are gone, and for gaps.
 type RegionTracker = disk.ChangeTracker
 
 // ReadRegionTracker reads the file of a device of size bytes that is not attached. Its position is in log at. If the
@@ -56,9 +58,9 @@ func ReadRegionTracker(fsys vfs.FS, path string, size int64, at logfile.Name) *R
 	return disk.ReadChangeTracker(fsys, path, size, at)
 }
 
-// OpenRegionTracker is ReadRegionTracker for an engine whose dirty zone ends at end. If the file cannot be used, or
-// distrust gives a reason not to use it, a new file records all writes from now on. region is the smallest size of a
-// region in bytes; 0 is the default, 4 MiB.
+// OpenRegionTracker opens the file of the tracker for an engine whose dirty zone ends at end. If the file cannot be
+// used, or distrust gives a reason not to use it, a new file records all writes from now on. region is the smallest
+// size of a region in bytes; 0 is the default, 4 MiB.
 func OpenRegionTracker(fsys vfs.FS, path string, size, region int64, end logfile.Position, distrust error) *RegionTracker {
 	return disk.OpenChangeTracker(fsys, path, size, region, end, distrust)
 }
@@ -66,7 +68,7 @@ func OpenRegionTracker(fsys vfs.FS, path string, size, region int64, end logfile
 // DirtyBitmap marks the parts of a device that may have changed. It may mark too much, never too little.
 type DirtyBitmap = disk.DirtyBitmap
 
-// DefaultGranule is the smallest part that a full sync compares and a DirtyBitmap marks, in bytes.
+// DefaultGranule is the smallest part that a resync compares and a DirtyBitmap marks, in bytes.
 const DefaultGranule = disk.DefaultGranule
 
 // NewDirtyBitmap returns an empty bitmap for a device of size bytes. If granule is 0, it is DefaultGranule.

@@ -12,9 +12,9 @@ import (
 )
 
 // DiskFailure is the state of a disk that keeps failing, is full or hangs. It ends when the disk works again. Meanwhile
-// the log takes writes until the index is full, and methods that would wait for the disk return ErrDiskFailed.
-// StopLogging has closed the log then, and SetReplay has set its switch. Only the requests of clients wait: those that
-// need a hanging disk, and writes that find the index full, unless the disk is full, too.
+// the log takes writes until the index is full, and methods that would wait for the disk return ErrDiskFailed. Despite
+// that error, StopLogging has closed the log, and SetReplay has set its switch. Only the requests of clients wait:
+// those that need a hanging disk, and writes that find the index full, unless the disk is full, too.
 type DiskFailure struct {
 	Kind  DiskFailureKind
 	Since time.Time
@@ -62,7 +62,7 @@ type prober struct {
 	suspect chan struct{}
 	failed  atomic.Bool
 
-	mu sync.Mutex // held from a look at the hang until it is reported
+	mu sync.Mutex // held from the check for a hang until the hang is reported
 }
 
 // hangChanged is called when a call on the disk has become overdue, or the last such call has returned.

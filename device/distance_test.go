@@ -22,7 +22,7 @@ const roundTrip = 150 * time.Millisecond
 
 var errOutage = errors.New("the line is down")
 
-// lineSource answers queries over a line without a limit of bandwidth.
+// lineSource answers queries over a network with unlimited bandwidth.
 type lineSource struct {
 	*engineSource
 	delay    time.Duration
@@ -129,7 +129,7 @@ func TestSyncWithSmallBudget(t *testing.T) {
 	})
 }
 
-// A sync ends although the line breaks in each long answer.
+// A resync ends although the connection breaks in each long answer.
 func TestSyncKeepsPartsOfAnswers(t *testing.T) {
 	const size, parts = 1 << 20, 8
 	base := make([]byte, size)

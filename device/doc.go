@@ -1,7 +1,7 @@
-// Package device is a replicated block device on one node: the backing Disk, the
-// Engine (transaction log, extent index, writeback), the full sync target, and the
-// NBD Export. It uses logfile and knows nothing of the cluster: it publishes its
-// position through a Journal.
+// Package device is the storage engine of a replicated block device on one node. It has the backing Disk, the Engine
+// (transaction log, extent index, writeback), the receiving side of a resync, and the NBD Export. It uses logfile and
+// knows nothing of the cluster: it publishes its position through a Journal. Here, resync also stands for the initial
+// sync; the Go names call both a full sync.
 //
 // One Engine per resource runs the same machinery on both sides. A primary appends
 // the writes of its clients to its own log; a secondary replays the records of a
@@ -25,7 +25,7 @@
 //     everything P2 promised, without writing to the disk. Running it again changes
 //     nothing.
 //   - Prefix (P4): after SetReplay(false), StopLogging or a clean Close the disk is
-//     exactly the log up to the published position. At any other moment, also after a
+//     exactly the log up to the published position. At any other time, also after a
 //     crash, everything outside the published dirty zone is, and replaying the zone
 //     makes it so.
 //   - Order of publication (P5, P6): no data reaches the disk before its log is durable and
@@ -35,7 +35,7 @@
 //     written since the last good flush is written again, until it works.
 //   - A torn or damaged record is never applied. Replay stops before it, reports
 //     an error, and continues when the log has been repaired. If an own log has damage
-//     that no replica mends, or ends before a length that is known to be durable, Recover returns
+//     that no replica repairs, or ends before a length that is known to be durable, Recover returns
 //     where, why and how much is after that (DamageError), and discards it only by force.
 //   - TRIM and WRITE_ZEROES read as zeros afterwards, here and on every secondary.
 //   - Memory is bounded by EngineConfig.IndexLimit, about 64 bytes an extent; writers
@@ -48,7 +48,7 @@
 //     the records in the dirty zone.
 //   - A request larger than a record (about 28 KiB) that was not flushed may survive a crash
 //     in part, cut at a 4 KiB block; so may a batch.
-//   - During a full sync the disk is a mixture of states, until replay has passed the
+//   - During a resync the disk is a mixture of states, until replay has passed the
 //     position that FullSync returns. The caller reports the replica as inconsistent until then.
 //   - The media are trusted: data read back from log or disk is not verified again
 //     after it was ingested.

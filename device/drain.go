@@ -25,16 +25,16 @@ func (e *Engine) DiskSize() int64 {
 // while records are being added.
 func (e *Engine) StartWritebackIfIdle() { e.wb.HurryIfIdle() }
 
-// Hold keeps the disk at one log position, so that it can be copied or snapshotted. Clients, replay and the log go on;
-// only writeback waits.
+// Hold is a freeze of writeback. It keeps the disk at one log position, so that the disk can be copied or snapshotted.
+// Clients, replay and the log go on.
 type Hold = disk.Freeze
 
 // Hold waits until the disk is exactly at a log position that covers everything acknowledged or replayed before the
-// call, and keeps it there until Release. The hold ends earlier when clients or a control operation (a handover,
+// call, and freezes it there until Release. The freeze ends earlier when clients or a control operation (a handover,
 // detach, Close) have waited for the disk for HoldPatience, or when the log has had no space for that long. Then ended
 // is called with the reason, before the disk changes. It must not block or call the engine.
 func (e *Engine) Hold(ctx context.Context, ended func(error)) (*Hold, error) {
-	return e.wb.Freeze(ctx, ended, e.hasPosition("hold the disk"))
+	return e.wb.Freeze(ctx, ended, e.hasPosition("freeze the disk"))
 }
 
 // hasPosition returns a function that fails in the modes in which the disk cannot reach a log position.
@@ -47,7 +47,7 @@ func (e *Engine) hasPosition(op string) func() error {
 			return e.rep.StateErr(op, "engine is "+mode.String())
 		}
 		if window := (follower{e}).window(); window != nil && window.Rewinding() != nil {
-			return e.rep.StateErr(op, "a rewind is unfinished")
+			return e.rep.StateErr(op, "a rollback is unfinished")
 		}
 		return nil
 	}

@@ -26,8 +26,9 @@ import (
 // ErrState: the operation is not possible in the present Mode of the engine.
 var ErrState = report.ErrState
 
-// Engine is the facade of the parts of one resource, and decides which of them run; see the package comment. All methods
-// are safe for concurrent use. Control operations, which change the mode, run one at a time.
+// Engine stores the data of one resource on this node: it logs or replays writes, answers reads, and writes back to the
+// disk. It decides which of its parts run; see the package comment. All methods are safe for concurrent use. Control
+// operations, which change the mode, run one at a time.
 type Engine struct {
 	cfg    EngineConfig
 	disk   *Disk
@@ -51,7 +52,7 @@ type Engine struct {
 	logs         logio.Logs   // never waits for another member
 	reader       logio.Reader // gets bad sectors from replicas
 	ownReader    logio.Reader // reads the disk as it is
-	syncReader   logio.Reader // for a full sync, whose reads must not keep its writes in the page cache
+	syncReader   logio.Reader // for a resync, whose reads must not keep its writes in the page cache
 	warmBytes    int64        // how much of the end of the current log is assumed to be in the page cache
 	idx          *extent.Index
 	wb           *writeback.Writeback
@@ -64,7 +65,7 @@ type Engine struct {
 	ctl     wait.Mutex // one control operation at a time
 	damaged error      // this node's logs could not be recovered; guarded by ctl
 
-	recording wait.Mutex // held while the record of changed blocks is extended
+	recording wait.Mutex // held while the dirty bitmap is extended
 
 	mu   sync.Mutex
 	mode Mode
@@ -77,7 +78,7 @@ func OpenEngine(ctx context.Context, cfg EngineConfig, from logfile.Position, di
 	return openEngine(ctx, cfg, from, dirtyEnd, nil)
 }
 
-// openEngine is OpenEngine with a hook that runs before anything on the disk is overwritten; nil: none.
+// openEngine opens an engine with a hook that runs before anything on the disk is overwritten. The hook may be nil.
 func openEngine(ctx context.Context, cfg EngineConfig, from logfile.Position, dirtyEnd int64, beforeOverwrite disk.Hook) (*Engine, error) {
 	cfg = cfg.withDefaults()
 	if err := cfg.Validate(); err != nil {
@@ -103,7 +104,8 @@ func openEngine(ctx context.Context, cfg EngineConfig, from logfile.Position, di
 	beforeOverwrite = e.connectScrubSums(beforeOverwrite)
 	e.assemble(from, dirtyEnd, beforeOverwrite)
 	e.attachScrubSums(from, dirtyEnd)
-	// The probe changes the times that the ledger has just compared. If the disk hangs, its status reports that.
+	// The probe changes the times that the checksum store has just compared. If the disk hangs, its status reports
+	// that.
 	_ = disk.ProbeImages(e.disk)
 	e.noteIdle(from.Offset, dirtyEnd)
 	follower{e}.limitMemtables()

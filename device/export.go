@@ -201,7 +201,8 @@ func (x *Export) Path() string { return x.path }
 // OpenCount is the number of clients that have the device open.
 func (x *Export) OpenCount() int { return x.requests.OpenCount(0) }
 
-// OpenCountWithout is OpenCount without the connections of one process on this machine.
+// OpenCountWithout counts the clients that have the device open, except for the connections of one process on this
+// machine.
 func (x *Export) OpenCountWithout(pid int) int { return x.requests.OpenCount(pid) }
 
 // InFlight is the number of requests that have not been answered.

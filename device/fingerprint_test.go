@@ -19,7 +19,7 @@ import (
 
 const fingerprintPath = logDir + "/local-a/disk"
 
-// compareDisk compares the disk with the evidence that is stored on fsys.
+// compareDisk compares the disk with the fingerprint that is stored on fsys.
 func compareDisk(fsys vfs.FS, jour *memCheckpointer) (Comparison, error) {
 	disk, err := OpenDisk(fsys, diskPath)
 	if err != nil {
@@ -30,8 +30,8 @@ func compareDisk(fsys vfs.FS, jour *memCheckpointer) (Comparison, error) {
 	return OpenEvidence(fsys, fingerprintPath, at, end).Check(disk), nil
 }
 
-// recognised checks that after a crash the disk matches its evidence, and that the evidence belongs to the position of
-// the disk.
+// recognised checks that after a crash the disk matches its fingerprint, and that the fingerprint belongs to the
+// position of the disk.
 func recognised(s crashState) error {
 	c, err := compareDisk(s.fs.KillState(), s.jour)
 	at, end := s.jour.get()
@@ -56,7 +56,8 @@ func (w *world) rewriteDisk(p []byte) {
 	must(w.t, disk.Close())
 }
 
-// Evidence detects another disk, an empty one and an older state of the same disk, and accepts the disk that was left.
+// The fingerprint detects another disk, an empty one and an older state of the same disk, and accepts the disk that was
+// left.
 func TestFingerprint(t *testing.T) {
 	seed := testutil.Seed(t)
 	r := rand.New(rand.NewPCG(seed, 3))
@@ -92,8 +93,8 @@ func TestFingerprint(t *testing.T) {
 			t.Errorf("%s: %+v, want same: %v, all differ: %v", tc.name, c, tc.same, tc.all)
 		}
 	}
-	// If another release, which does not know the evidence file, has changed the dirty zone or the position, the
-	// evidence is not used.
+	// If another release, which does not know the fingerprint file, has changed the dirty zone or the position, the
+	// fingerprint is not used.
 	for range 2 {
 		w.jour.end++
 		if c, err := compareDisk(w.fs, w.jour); err != nil || c.Places > 0 {
@@ -103,7 +104,7 @@ func TestFingerprint(t *testing.T) {
 	}
 }
 
-// Emergency mode discards the evidence before the first write to the disk. After it evidence is collected again,
+// Emergency mode discards the fingerprint before the first write to the disk. Afterwards samples are collected again,
 // without further writes.
 func TestFingerprintIsDiscarded(t *testing.T) {
 	seed := testutil.Seed(t)
@@ -140,7 +141,7 @@ func TestFingerprintOfUnfinishedSync(t *testing.T) {
 	src := newWorld(t, seed, size, base, nil)
 	src.primary()
 	w := newWorld(t, seed+1, size, base, func(c *EngineConfig) { c.FullSync = SyncSizes{Chunk: step, Window: step, Step: step} })
-	// firstStep syncs one step, and returns the state after a kill at that moment.
+	// firstStep syncs one step, and returns the state after a kill at that point.
 	firstStep := func(from int64) (killed *crashfs.FS) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
@@ -180,7 +181,7 @@ func TestFingerprintOfUnfinishedSync(t *testing.T) {
 	}
 }
 
-// If clients keep writing to the same places, enough evidence of the other places remains.
+// If clients keep writing to the same places, enough samples of the other places remain.
 func TestFingerprintBesideHotPlaces(t *testing.T) {
 	w := newWorld(t, testutil.Seed(t), crashSize, bytes.Repeat([]byte("mars"), crashSize/4), nil)
 	w.primary()

@@ -10,11 +10,11 @@ import (
 	"mars/logfile"
 )
 
-// follower tells the store of snapshots and the ledger of digests what writeback does, if the engine has them. It is a
-// writeback.Snapshots.
+// follower passes the progress of writeback on to the snapshot store and to the scrub checksums, if the engine has
+// them. It implements writeback.Snapshots.
 type follower struct{ e *Engine }
 
-// window returns the past of the store; nil if the engine has none.
+// window returns the recovery window of the snapshot store; nil if the engine has none.
 func (f follower) window() *snapshot.RecoveryWindow {
 	if f.e.cfg.Snapshots == nil {
 		return nil
@@ -39,7 +39,8 @@ func (f follower) BeforeMemtable(l *extent.Memtable) error {
 	}
 	f.limitMemtables()
 	if f.window().On() && f.e.readRepair != nil {
-		// The scan mends damaged records before the past copies them. Writeback and the past notice those that remain.
+		// The scan repairs damaged records before the recovery window copies them. Writeback and the recovery window
+		// notice those that remain.
 		_ = f.e.reader.Logs.Scan(f.e.ctx, l.Log.Name, l.Start, l.End, f.e.Size(), func(*logfile.Record) error { return nil })
 	}
 	return f.window().Keep(f.e.ctx, snapshot.Records{
@@ -74,13 +75,13 @@ func (f follower) unusable(exact bool) error {
 	case !exact:
 		return errors.New("the disk has later writes")
 	case f.e.diskWriter.Syncing():
-		return errors.New("a full sync writes to the disk")
+		return errors.New("a resync is writing to the disk")
 	}
 	return disk.Truncated(f.e.disk)
 }
 
-// AtBarrier takes the snapshot of a mark. For verify it only logs a failure, because writeback must go on: the caller of
-// Engine.Mark finds that the disk has passed the mark without a snapshot.
+// AtBarrier takes the snapshot for a barrier. For a scrub it only logs a failure, because writeback must go on: the
+// caller of Engine.Mark then finds that the disk has passed the barrier without a snapshot.
 func (f follower) AtBarrier(token string, at logfile.Position, exact bool) error {
 	e := f.e
 	if f.window() == nil || e.cfg.AtMark == nil {
@@ -108,7 +109,7 @@ func (f follower) AtBarrier(token string, at logfile.Position, exact bool) error
 		_, err = e.cfg.Snapshots.Take(spec, at, e.Size())
 	}
 	if err != nil && !errors.Is(err, snapshot.ErrExists) { // it exists if a crash came before the checkpoint
-		e.rep.Log.Warn("cannot take the snapshot at a mark, so this copy is not verified", "position", at.String(), "error", err)
+		e.rep.Log.Warn("cannot take the snapshot for the scrub, so this copy is not scrubbed", "position", at.String(), "error", err)
 	}
 	return nil
 }

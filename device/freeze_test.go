@@ -16,7 +16,7 @@ import (
 
 const freezeLimit = time.Minute
 
-// held checks that the disk has exactly the log up to the position of the hold.
+// held checks that the disk has exactly the log up to the position of the freeze.
 func (w *world) held(base []byte, h *Hold) {
 	w.t.Helper()
 	if err := diff(w.diskContent(), logOracle(w.t, w.fs, base, logfile.Position{Log: name(1, "a")}, h.At)); err != nil {
@@ -64,7 +64,7 @@ func TestFreezePrimary(t *testing.T) {
 	}
 }
 
-// A hold ends after HoldPatience when clients, a handover or the end of the engine need the disk. The holder is told
+// A freeze ends after HoldPatience when clients, a handover or the end of the engine need the disk. The holder is told
 // before the disk changes.
 func TestFreezeEnds(t *testing.T) {
 	const size = 1 << 20
@@ -111,8 +111,8 @@ func TestFreezeEnds(t *testing.T) {
 	}
 }
 
-// When the space for logs runs out, a hold ends: old logs can be deleted only after writeback. Otherwise clients would
-// get errors as long as the hold lasts.
+// When the space for logs runs out, a freeze ends: old logs can be deleted only after writeback. Otherwise clients
+// would get errors as long as the freeze lasts.
 func TestFreezeEndsForSpace(t *testing.T) {
 	w := newWorld(t, 1, 64<<10, nil, func(c *EngineConfig) { c.FullFails, c.HoldPatience = true, 20*time.Millisecond })
 	w.primary()

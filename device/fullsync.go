@@ -12,7 +12,7 @@ import (
 	"mars/logfile"
 )
 
-// SyncSizes are the sizes of the parts of a full sync, in bytes. 0 means the default.
+// SyncSizes are the sizes of the parts of a resync, in bytes. 0 means the default.
 type SyncSizes struct {
 	Chunk  int64 // copied with one request; at most 1 MiB, which is the default
 	Fine   int64 // compared by one digest at first; also the granule of a DirtyBitmap. Default DefaultGranule
@@ -29,15 +29,15 @@ func (s SyncSizes) valid() bool {
 	return 0 < s.Fine && s.Fine <= s.Chunk && s.Chunk <= min(s.Window, disk.MaxRun) && s.Step > 0
 }
 
-// SyncProgress is the progress of a full sync.
+// SyncProgress is the progress of a resync.
 type SyncProgress struct {
 	Done            int64            // everything before it is copied
 	Same, Different int64            // bytes compared
 	End             logfile.Position // latest log end that came with data of the source; zero if nothing was read yet
 }
 
-// ZeroSource is a SyncSource that knows where its device has only zeros, so that a full sync need not compare these
-// ranges.
+// ZeroSource is the optional ability of a SyncSource to tell where its device has only zeros, so that a resync need not
+// compare these ranges.
 type ZeroSource interface {
 	// Zeros returns how many bytes from off on, at most length, are known to be zero. The end of the log is as for
 	// SyncSource.
@@ -51,7 +51,8 @@ type ZeroSource interface {
 // The disk is consistent when replay has passed end (the sync end): the end of the log after the last chunk was read
 // from the source.
 //
-// In an incremental sync, only marks everything that can differ and that replay does not bring. Nil compares everything.
+// In an incremental resync, the argument only marks everything that can differ and that replay does not bring. If it is
+// nil, everything is compared.
 func (e *Engine) FullSync(
 	ctx context.Context, src SyncSource, only *DirtyBitmap, from, size int64, progress func(SyncProgress),
 ) (end logfile.Position, err error) {
@@ -69,7 +70,7 @@ func (e *Engine) FullSync(
 	return end, nil
 }
 
-// AnswerQuery appends the answer to a query of another member's full sync. The position is that of ReadStable.
+// AnswerQuery appends the answer to a query of another member's resync. The position is that of ReadStable.
 func AnswerQuery(ctx context.Context, e *Engine, valid syncquery.Valid, dst []byte) (answer []byte, end logfile.Position, err error) {
 	q := syncquery.Of(valid)
 	end, err = e.writes.Stable(ctx, func() error {

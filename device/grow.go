@@ -54,8 +54,8 @@ func (g *grower) cancelRun() {
 	g.target, g.status = 0, GrowthStatus{} // the administrator may replace the part that was zeroed
 }
 
-// stopAnd ends zeroing, and calls f when nothing writes to the disk any more and no new run can begin. f gets
-// GrowthStatus.Ready of the run that has ended.
+// stopAnd cancels zeroing, and calls f when nothing writes to the disk any more and no new run can begin. f gets
+// GrowthStatus.Ready of the cancelled run.
 func (g *grower) stopAnd(f func(ready int64)) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -5,7 +5,7 @@ import (
 	"mars/internal/sys/inplace"
 )
 
-// Locate implements inplace.Locator, for ranges without logged, lost or distrusted blocks.
+// Locate implements inplace.Locator, for ranges without logged, bad or distrusted blocks.
 func (b backend) Locate(off, length int64) (inplace.Place, bool) {
 	if b.checkRange(off, length) != nil || b.prober.failed.Load() {
 		return inplace.Place{}, false

@@ -13,7 +13,7 @@ import (
 )
 
 // medium is a file layer with bad sectors. As below the page cache, a write to a part of their blocks fails, and one of
-// the whole block heals them.
+// the whole block repairs them.
 type medium struct {
 	vfs.FS
 	logReads    atomic.Int64 // bytes read from other files than the disk
@@ -96,7 +96,7 @@ func (f mediumFile) WritevAt(bufs [][]byte, off int64) (int, error) {
 	return f.WriteAt(bytes.Join(bufs, nil), off)
 }
 
-// admitWrite heals the bad blocks in a range, unless that covers only a part of one.
+// admitWrite repairs the bad blocks in a range, unless that covers only a part of one.
 func (m *medium) admitWrite(path string, span extent.Range) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -17,7 +17,7 @@ type DamageError = replay.DamageError
 // Recover prepares the engine of a designated primary for reads and StartLogging. It indexes the records from the
 // replay position to the end of this node's own logs, and writes nothing to the disk. It syncs each log before it uses
 // its records. It cuts a torn tail off and returns the length of that. If the torn part was known to be durable, or a
-// record before the end is damaged and no replica has a sound copy, it returns a *DamageError; with force it ends the
+// record before the end is damaged and no replica has an intact copy, it returns a *DamageError; with force it ends the
 // log there instead.
 //
 // After an error Recover can be called again. Another call after a successful one changes nothing.
@@ -25,10 +25,10 @@ func (e *Engine) Recover(ctx context.Context, force bool) (end logfile.Position,
 	return e.RecoverKnown(ctx, nil, force)
 }
 
-// RecoverKnown is Recover for a caller that knows the lengths of this node's logs. known has them in order, each with the
-// length that was published or that a peer has. A log that is damaged or ends before that length is a DamageError.
-// After that length, everything unreadable in the last log is a torn tail of unsynced blocks. Logs that are not in
-// known follow each other by number.
+// RecoverKnown recovers like Recover, and also checks the lengths of this node's logs. known has the logs in order,
+// each with the length that was published or that a peer has. A log that is damaged or ends before that length is a
+// DamageError. After that length, everything unreadable in the last log is a torn tail of unsynced blocks. Logs that
+// are not in known follow each other by number.
 func (e *Engine) RecoverKnown(ctx context.Context, known []logfile.Position, force bool) (end logfile.Position, torn int64, err error) {
 	e.ctl.Lock()
 	defer e.ctl.Unlock()
@@ -79,8 +79,8 @@ func (e *Engine) StartLogging(name logfile.Name) error {
 }
 
 // Rotate continues in another log. The old one is durable and complete before the first write in the new one is
-// acknowledged. If there are too many layers, because writeback is far behind, Rotate waits for RotateTimeout and then
-// fails. Meanwhile clients write to the old log.
+// acknowledged. If there are too many memtables, because writeback is far behind, Rotate waits for RotateTimeout and
+// then fails. Meanwhile clients write to the old log.
 func (e *Engine) Rotate(name logfile.Name) error {
 	e.ctl.Lock()
 	defer e.ctl.Unlock()
@@ -91,9 +91,9 @@ func (e *Engine) Rotate(name logfile.Name) error {
 	return e.logging.Rotate(op, name)
 }
 
-// StopLogging ends the primary role: it refuses further writes, writes everything back and publishes the exact
-// position. If ctx ends first, writeback goes on in the background, and another call waits for it again. If the disk
-// has failed, the log is closed and complete nevertheless, and the error wraps ErrDiskFailed.
+// StopLogging demotes the engine: it refuses further writes, writes everything back and publishes the exact position.
+// If ctx ends first, writeback goes on in the background, and another call waits for it again. If the disk has failed,
+// the log is closed and complete nevertheless, and the error wraps ErrDiskFailed.
 func (e *Engine) StopLogging(ctx context.Context) error {
 	e.ctl.Lock()
 	defer e.ctl.Unlock()

@@ -13,7 +13,8 @@ import (
 	"mars/logfile"
 )
 
-// readRepairer leads to the readrepair.Reader from the parts that exist before it. Snapshots can be read at that time already.
+// readRepairer gives the parts that are created before the readrepair.Reader a way to reach it. Snapshots can already
+// be read at that time.
 type readRepairer struct {
 	reader atomic.Pointer[readrepair.Reader]
 }
@@ -51,8 +52,8 @@ func (d repairedDisk) ReadAt(p []byte, off int64) (int, error) {
 	return len(p), nil
 }
 
-// ReadAt is Engine.ReadAt for clients: replicas also stand in for a disk that has failed or is wrong. While the disk hangs
-// and no replica has the data, it waits for either.
+// ReadAt reads for clients. Unlike Engine.ReadAt, it also reads from replicas if the whole disk has failed or has wrong
+// data. While the disk hangs and no replica has the data, it waits for either.
 func (b backend) ReadAt(p []byte, off int64) error { return b.readWith(b.readForClient, p, off) }
 
 func (e *Engine) readForClient(p []byte, off int64) error {
@@ -64,7 +65,7 @@ func (e *Engine) readForClient(p []byte, off int64) error {
 	})
 }
 
-// doubts reports whether verify has found that the disk can be wrong in a piece.
+// doubts reports whether a scrub has found that the disk can be wrong in a piece.
 func (e *Engine) doubts(pc *extent.Piece) bool {
 	suspect, _ := e.readRepair.Doubts(extent.Range{Off: pc.Off, Len: pc.Len})
 	return suspect
@@ -80,9 +81,9 @@ func ReadForPrimary(e *Engine, off, length int64) ([]byte, error) {
 	return a.Encode(), nil
 }
 
-// ReadForMember is ReadForPrimary for any member that wants the content at the position since, which has the form
-// LOG,OFFSET,IDENTITY. A primary answers, too. The answer names the bytes that this node has written after that position.
-// With an empty since it is ReadForPrimary.
+// ReadForMember answers any member that wants the content of a range at the position since, which has the form
+// LOG,OFFSET,IDENTITY. A primary answers, too. The answer names the bytes that this node has written after that
+// position. If since is empty, the answer is that of ReadForPrimary.
 func ReadForMember(ctx context.Context, e *Engine, off, length int64, since string) ([]byte, error) {
 	if since == "" {
 		return ReadForPrimary(e, off, length)
@@ -112,7 +113,7 @@ func ReadForMember(ctx context.Context, e *Engine, off, length int64, since stri
 func (e *Engine) answer(off, length int64, modes ...Mode) (a replicaread.Answer, err error) {
 	check := func() error {
 		if !e.inMode(modes...) || e.diskWriter.Syncing() {
-			return e.rep.StateErr("read for another member", "this node is primary, or a full sync runs")
+			return e.rep.StateErr("read for another member", "this node is primary, or a resync is running")
 		}
 		for pc := range LayoutOf(e).Pieces(off, length) {
 			if pc.Hole {
@@ -139,7 +140,8 @@ func (e *Engine) answer(off, length int64, modes ...Mode) (a replicaread.Answer,
 	return a, check()
 }
 
-// contentAt is lineage.ContentAt for a position that moves. The Tracker forgets a log that the disk has left.
+// contentAt returns lineage.ContentAt of a position that can move meanwhile. The Tracker forgets a log that the disk
+// has left.
 func (e *Engine) contentAt(position func() logfile.Position) lineage.LogPoint {
 	for {
 		at := position()

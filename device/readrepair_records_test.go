@@ -35,7 +35,7 @@ func (p *pair) logOnBoth() []byte {
 
 const inFirstRecord = 9000
 
-// Readers and writeback get a damaged record from the other member, and mend the log.
+// Readers and writeback get a damaged record from the other member, and repair the log.
 func TestDamagedRecord(t *testing.T) {
 	for what, damage := range map[string]func(*world){
 		"flipped bit": func(w *world) { w.flipInLog(inFirstRecord) },
@@ -63,7 +63,7 @@ func TestDamagedRecord(t *testing.T) {
 	}
 }
 
-// Without a sound copy of the same log, a damaged record costs its own range.
+// Without an intact copy of the same log, a damaged record costs its own range.
 func TestDamagedRecordWithoutCopy(t *testing.T) {
 	for what, prepare := range map[string]func(*pair){
 		"unreachable":      func(p *pair) { p.apart.Store(true) },
@@ -117,7 +117,7 @@ func TestBadSectorInOnlyLog(t *testing.T) {
 	})
 }
 
-// The past gets the sound record, although writeback does not read one that was overwritten.
+// The recovery window gets the intact record, although writeback does not read one that was overwritten.
 func TestDamagedRecordBeforeRecoveryWindow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPair(t)
@@ -188,7 +188,7 @@ func crashBeforeWriteback(t *testing.T) (p *pair, want []byte, known []logfile.P
 	return p, want, known
 }
 
-// Recovery refuses a damaged log while the other member is absent, and then mends it.
+// Recovery refuses a damaged log while the other member is absent, and then repairs it.
 func TestRecoveryRepairsLog(t *testing.T) {
 	for what, damage := range map[string]func(*world){
 		"two flipped bits": func(w *world) {
@@ -242,7 +242,7 @@ func TestRecoveryAtBadSectorWithoutCopy(t *testing.T) {
 	})
 }
 
-// Another log of the same name mends nothing, also if the damage hides the identity of the local log.
+// Another log of the same name repairs nothing, also if the damage hides the identity of the local log.
 func TestRecoveryRefusesNamesake(t *testing.T) {
 	for _, off := range []int64{60, inFirstRecord} {
 		synctest.Test(t, func(t *testing.T) {

@@ -59,7 +59,7 @@ func (p *pair) restart(w *world) {
 	}
 }
 
-// keepSnapshots restarts a member with a store of snapshots.
+// keepSnapshots restarts a member with a snapshot store.
 func (p *pair) keepSnapshots(w *world) *snapshot.Store {
 	store := snapshot.Open(snapshot.Config{FS: w.fs, StateDir: logDir + "/snapshots", Log: slog.New(slog.DiscardHandler)})
 	w.t.Cleanup(func() { store.Close() })
@@ -80,7 +80,7 @@ func (w *world) wantRepaired(want []byte) {
 	must(w.t, diff(w.diskContent(), want))
 }
 
-// Each reader gets a bad sector from the other member, and heals it without a record.
+// Each reader gets a bad sector from the other member, and repairs it without a record.
 func TestBadSectorForEachReader(t *testing.T) {
 	onEachMember(t, func(t *testing.T, p *pair, w *world) {
 		p.keepSnapshots(w)
@@ -167,7 +167,7 @@ func (w *world) pauseWriteback() (resume func()) {
 	return w.e.diskWriter.Turn.Unlock
 }
 
-// A healing never undoes a write that reaches the disk while the answer travels.
+// A repair never undoes a write that reaches the disk while the answer travels.
 func TestBadSectorOverwrittenMeanwhile(t *testing.T) {
 	for _, emergency := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
@@ -209,7 +209,7 @@ func TestBadSectorBesideWrites(t *testing.T) {
 	})
 }
 
-// Without the other member, writeback loses only the bad sector. It heals when that member is back.
+// Without the other member, writeback loses only the bad sector. The sector is repaired when that member is back.
 func TestBadSectorWithoutReplica(t *testing.T) {
 	onEachMember(t, func(t *testing.T, p *pair, w *world) {
 		want, op := p.a.content(), write(wornBlock, 2, 512)
@@ -284,16 +284,16 @@ func TestRepairedAcrossRestart(t *testing.T) {
 		p.settle(write(0, 1, 4096))
 		want := p.b.content()[:8192]
 		p.wantRead(want)
-		time.Sleep(time.Second) // fake time: until the healing has ended
+		time.Sleep(time.Second) // fake time: until the repair has ended
 		p.apart.Store(true)
 		p.settle(write(8192, 7, 512))
 		p.restart(p.a)
 		p.wantRead(p.b.content()[:8192+512])
 		_, err = p.read(8192, 4096)
-		wantErr(t, err, syscall.EIO, "verify has found")
+		wantErr(t, err, syscall.EIO, "a scrub has found")
 		p.defects.Store(&replicaread.Defects{Key: replicaread.Key{LogPoint: 2}, Suspect: wrong, Wrong: wrong})
 		_, err = p.read(0, 4096)
-		wantErr(t, err, syscall.EIO, "verify has found")
+		wantErr(t, err, syscall.EIO, "a scrub has found")
 	})
 }
 

@@ -230,7 +230,7 @@ func TestReadFromReplicaReplacesWrongBlock(t *testing.T) {
 		p.defects.Store(&replicaread.Defects{Suspect: wrong, Wrong: wrong})
 		p.onTheWay = func(a *replicaread.Answer) { a.To.Offset = 1 << 20 }
 		_, err = p.read(4096, 4096)
-		wantErr(t, err, syscall.EIO, "verify has found")
+		wantErr(t, err, syscall.EIO, "a scrub has found")
 		must(t, p.a.e.Submit(ops(write(0, 7, 4096))))
 		must(t, p.a.e.WriteBack(t.Context()))
 		p.wantRead(want[:4096]) // an overwritten block needs no replica
@@ -258,7 +258,7 @@ func TestReadSparesBlockForRepair(t *testing.T) {
 		p.defects.Store(&replicaread.Defects{Suspect: wrong, Wrong: wrong})
 		for range 2 {
 			p.wantRead(want)
-			time.Sleep(time.Second) // fake time: until a healing would have ended
+			time.Sleep(time.Second) // fake time: until a repair would have ended
 		}
 		must(t, diff(p.a.content(), edited))
 	})

@@ -20,10 +20,11 @@ import (
 const maxWarmBytes = 256 << 20
 
 // ReadAt fills p with the newest content of the device, from the logs and the disk of this node. Bad sectors and
-// damaged records come from EngineConfig.Replicas, and are healed.
+// damaged records come from EngineConfig.Replicas, and are repaired.
 func (e *Engine) ReadAt(p []byte, off int64) error { return e.readWith(e.readRepaired, p, off) }
 
-// ReadOwn is Engine.ReadAt that fails at a bad sector. It is for callers that compare the copies of members.
+// ReadOwn reads only this node's data, and so fails at a bad sector. It is for callers that compare the copies of
+// members.
 func ReadOwn(e *Engine, p []byte, off int64) error { return e.readWith(e.readOwn, p, off) }
 
 func (e *Engine) readRepaired(p []byte, off int64) error { return e.readFrom(&e.reader, p, off) }
@@ -65,8 +66,8 @@ func (e *Engine) countRead(length int64) {
 	e.rep.Counters.ReadBytes.Add(length)
 }
 
-// reportFailedRead lets the disk count as failing, unless a known loss explains the error. All members read such ranges
-// again and again, and a sound disk can have got them by a sync.
+// reportFailedRead reports a read error as a fault of the disk, unless a recorded bad block explains it. All members
+// read such ranges again and again, and a healthy disk can have inherited them in a resync.
 func (e *Engine) reportFailedRead(span extent.Range, known badblocks.State, err error) {
 	switch {
 	case !report.IsMediumError(err) || !known.All().Overlaps(span):
@@ -83,7 +84,7 @@ type DiskFault = report.DiskFault
 // error is shown again.
 func (e *Engine) ForgetReadErrors() { e.rep.ForgetReadErrors() }
 
-// TryReadAt is ReadAt if that is possible without waiting for a disk. Otherwise done is false.
+// TryReadAt fills p if that is possible without waiting for a disk. Otherwise done is false.
 func (e *Engine) TryReadAt(p []byte, off int64) (done bool, err error) {
 	if err := e.checkRange(off, int64(len(p))); err != nil {
 		return false, err
@@ -173,7 +174,7 @@ func (e *Engine) ReadReplica(ctx context.Context, p []byte, off int64, since log
 }
 
 // LostFrom is the start of the part that was lost when the disk was truncated; math.MaxInt64: nothing was lost. It is
-// reset when a full sync has copied that part.
+// reset when a resync has copied that part.
 func (e *Engine) LostFrom() int64 { return disk.TruncatedFrom(e.disk) }
 
 // checkLost fails if a read of the range would need a lost part of the disk.

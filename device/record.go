@@ -7,10 +7,11 @@ import (
 	"mars/logfile"
 )
 
-// These methods keep the record of changed blocks, which takes the place of logs that a member lacks.
+// These methods control change tracking. The dirty bitmap stands in for the logs that a member lacks, so that these
+// logs can be deleted.
 
-// Recorded returns the numbers of the first logs from which on all writes are recorded in regions, and in granules. It
-// returns 0 for a record that is not in use. It does not block.
+// Recorded returns the number of the first log from which on all writes are tracked in regions, and the same for
+// granules. A number is 0 if that kind of tracking is not in use. Recorded does not block.
 func (b backend) Recorded() (regions, granules int) { return disk.Coverage(b.cfg.Written) }
 
 // RecordFrom records the writes of the logs from number first on in granules, durably, and all further writes until

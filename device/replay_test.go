@@ -157,7 +157,7 @@ func replayRun(t *testing.T, seed uint64, tune func(*EngineConfig)) {
 }
 
 // Replay stops before a damaged record, everything before it is on the disk, and the status shows the error. When the
-// log is replaced by a sound copy, replay continues by itself.
+// log is replaced by an intact copy, replay continues by itself.
 func TestReplayStopsAtDamage(t *testing.T) {
 	const size = 128 << 10
 	names, data, final := logsOf(t, 1, size, 60, 0)
@@ -215,8 +215,8 @@ func TestReplayStopsAtDamage(t *testing.T) {
 	}
 }
 
-// A damaged copy is cut while replay reads it again, and the sound copy has the same length. Replay continues, although
-// the log does not grow beyond the length that it has taken for torn.
+// A damaged copy is cut while replay reads it again, and the intact copy has the same length. Replay continues,
+// although the log does not grow beyond the length that it has taken for torn.
 func TestReplayAfterCutDuringRead(t *testing.T) {
 	const size = 128 << 10
 	names, data, final := logsOf(t, 1, size, 60, 0)

@@ -31,7 +31,7 @@ func (w *world) flip(off int64) {
 	must(w.t, errors.Join(err, f.Datasync()))
 }
 
-// laggingSource is a sound replica that has replayed exactly up to since. It calls meanwhile before it answers.
+// laggingSource is a healthy replica that has replayed exactly up to since. It calls meanwhile before it answers.
 func (w *world) laggingSource(base []byte, meanwhile func()) rewriteSource {
 	return func(_ context.Context, p []byte, off int64, since logfile.Position) error {
 		if durable, err := w.chain.Durable(since.Log); err != nil || durable < since.Offset {

@@ -13,7 +13,7 @@ import (
 	"mars/logfile"
 )
 
-// This file tells the ledger of remembered digests what changes the disk, and lets it check the source of a sync.
+// This file tells the store of scrub checksums about each change of the disk, and lets it check the source of a resync.
 
 // scrubSums returns nil if the engine has none.
 func (e *Engine) scrubSums() *scrubsums.Store { return scrubsums.StoreOf(e.cfg.Agreed) }
@@ -28,8 +28,8 @@ func (e *Engine) onBranch(log logfile.Name, offset int64) lineage.LogPoint {
 	return at
 }
 
-// connectScrubSums lets the ledger see each position of the disk. It returns the hook that tells it of unlogged writes and
-// then calls next, which may be nil.
+// connectScrubSums lets the checksum store see each position of the disk. It returns the hook that tells it of unlogged
+// writes and then calls next, which may be nil.
 func (e *Engine) connectScrubSums(next disk.Hook) disk.Hook {
 	if e.scrubSums() == nil {
 		return next
@@ -54,7 +54,8 @@ func (e *Engine) attachScrubSums(from logfile.Position, dirtyEnd int64) {
 	}
 }
 
-// noteIdle lets the ledger store the times of the image files, unless writeback has yet to finish a dirty zone.
+// noteIdle saves the times of the image files with the scrub checksums, unless writeback has yet to finish a dirty
+// zone.
 func (e *Engine) noteIdle(offset, dirtyEnd int64) {
 	if l := e.scrubSums(); l != nil && dirtyEnd <= offset {
 		l.Idle()
@@ -68,7 +69,7 @@ func (e *Engine) detachScrubSums(clean bool) {
 	}
 }
 
-// scrubSumsCheckpointer lets the ledger store its record of writes before a position is published.
+// scrubSumsCheckpointer lets the checksum store save the changed ranges before a position is published.
 type scrubSumsCheckpointer struct {
 	Journal
 	e *Engine
@@ -122,7 +123,7 @@ func (c presentContent) Extent(off, end int64) (length int64, zero bool, err err
 	return length, zero, nil
 }
 
-// syncSource returns the device as the full sync of another member reads it.
+// syncSource returns the device as the resync of another member reads it.
 func (e *Engine) syncSource(ctx context.Context) syncer.Content {
 	checked := e.scrubSums().CheckDevice(ctx, presentContent{e})
 	return syncer.Content{

@@ -15,7 +15,8 @@ import (
 
 const agreedSize = 6 * scrubsums.MinChunk
 
-// agreedWorld is a primary with a ledger. It is the scrubsums.Cluster of that, with a member that stays at the last verify.
+// agreedWorld is a primary with scrub checksums. It is the scrubsums.Cluster of their store, with a member that stays
+// at the last scrub.
 type agreedWorld struct {
 	*world
 	scrubSums *scrubsums.Store
@@ -68,7 +69,7 @@ func (w *agreedWorld) synced() []byte {
 	return data
 }
 
-// A sync gets each write since the verify and no flipped bit, also after another log, a restart and a kill.
+// A resync gets each write since the scrub and no flipped bit, also after another log, a restart and a kill.
 func TestSyncSourceIsChecked(t *testing.T) {
 	w := newAgreedWorld(t)
 	w.verify()

@@ -21,9 +21,9 @@ func (e *Engine) TakeSnapshot(ctx context.Context, spec snapshot.Spec) (snap *sn
 	const op = "take a snapshot"
 	err = e.wb.AtExactPosition(ctx, e.hasPosition(op), func(at logfile.Position) (err error) {
 		if e.diskWriter.Syncing() {
-			return e.rep.StateErr(op, "a full sync writes to the disk")
+			return e.rep.StateErr(op, "a resync is writing to the disk")
 		}
-		// A full sync, or a marsd that was killed, can have left writes in the page cache.
+		// A resync, or a marsd that was killed, can have left writes in the page cache.
 		if err := errors.Join(disk.Truncated(e.disk), e.disk.Flush()); err != nil {
 			return err
 		}
@@ -36,8 +36,8 @@ func (e *Engine) TakeSnapshot(ctx context.Context, spec snapshot.Spec) (snap *sn
 	return snap, err
 }
 
-// attachSnapshots connects the store of snapshots with the disk, which is at a position. It returns the hook that
-// keeps the snapshots and then calls next, which may be nil.
+// attachSnapshots connects the snapshot store with the disk, which is at a position. It returns the hook that keeps the
+// snapshots and then calls next, which may be nil.
 func (e *Engine) attachSnapshots(at snapshot.Zone, next disk.Hook) (disk.Hook, error) {
 	store := e.cfg.Snapshots
 	if store == nil {
@@ -64,7 +64,7 @@ func (e *Engine) attachSnapshots(at snapshot.Zone, next disk.Hook) (disk.Hook, e
 	}, nil
 }
 
-// SnapshotDisk returns d as the disk of a store of snapshots, for the time in which no engine uses it.
+// SnapshotDisk returns d as the disk of a snapshot store, for the time in which no engine uses it.
 func SnapshotDisk(d *Disk) snapshot.Disk { return disk.ForSnapshots(d, nil) }
 
 // detachSnapshots returns when no snapshot reads the disk.
@@ -74,7 +74,7 @@ func (e *Engine) detachSnapshots() {
 	}
 }
 
-// snapshotCheckpointer lets the store of snapshots record each position of the disk before it is published.
+// snapshotCheckpointer lets the snapshot store record each position of the disk before it is published.
 type snapshotCheckpointer struct {
 	Journal
 	store *snapshot.Store

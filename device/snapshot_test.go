@@ -19,7 +19,7 @@ import (
 	"mars/logfile"
 )
 
-// newSnapshotWorld returns a world whose engine has a store of snapshots. Its disk has twice the size of the device.
+// newSnapshotWorld returns a world whose engine has a snapshot store. Its disk has twice the size of the device.
 func newSnapshotWorld(t *testing.T, base []byte) (*world, *snapshot.Store) {
 	w := newWorld(t, testutil.Seed(t), int64(len(base)), base, nil)
 	w.close()

@@ -102,7 +102,7 @@ func RemoveStale(dir, resource string) (removed bool, err error) {
 
 var sockets atomic.Uint32 // numbers temporary socket names
 
-// listenUnix listens on path, which has its mode and group from the first moment on.
+// listenUnix listens on path, which has its mode and group from the start.
 func listenUnix(path string, group int) (*net.UnixListener, error) {
 	if err := freeSocket(path); err != nil {
 		return nil, err

@@ -12,7 +12,7 @@ import (
 // dst.
 //
 // It asks the index before the disk. In between, writeback may write newer data to the disk; then the answer is that of
-// a later moment during the call.
+// a later point during the call.
 func (e *Engine) Extents(dst []request.Extent, off, end int64, limit int) ([]request.Extent, error) {
 	if err := e.checkRange(off, end-off); err != nil {
 		return dst, err
@@ -45,8 +45,8 @@ func HidesHoles(e *Engine, off, end int64) (length int64, hides bool) {
 	return disk.HidesHoles(e.disk, off, end)
 }
 
-// soundExtent is syncer.FirstExtent for another member. The lost part of a truncated disk looks empty, too. It counts as
-// data, so that a read reports the error.
+// soundExtent returns the first extent of a range for another member; see syncer.FirstExtent. The lost part of a
+// truncated disk looks empty, too. It counts as data, so that a read reports the error.
 func (e *Engine) soundExtent(off, end int64) (length int64, zero bool) {
 	length, zero = syncer.FirstExtent(e.idx, e.disk, disk.State, off, end)
 	return length, zero && disk.Refresh(e.disk) == nil && e.checkLost(off, length) == nil

@@ -39,8 +39,8 @@ type Counters struct {
 	WritebackOps            int64 // writes to the disk
 	WritebackBytes          int64 // bytes written to the disk, zeroed ranges excluded
 	Cycles, FailedCycles    int64 // writeback cycles
-	SyncSame, SyncDifferent int64 // bytes compared by full sync
-	SyncRepeated, LogSyncs  int64 // chunks that full sync copied again; fdatasyncs of this node's log by the engine
+	SyncSame, SyncDifferent int64 // bytes compared by resyncs
+	SyncRepeated, LogSyncs  int64 // chunks that a resync copied again; fdatasyncs of this node's log by the engine
 	WriterWaits             int64 // writers that waited for room in the index
 	WriterWaited            time.Duration
 	ReplicaReads            int64 // reads of clients that a replica has answered
@@ -67,7 +67,7 @@ type Status struct {
 	Replay    bool  // the replay switch
 	TornAt    int64 // Current is durable up to here, inside a record; replay waits for the rest of that. 0: it does not
 	ReplayErr error // *logfile.TornError or *logfile.CorruptError: replay stopped there
-	DiskErr   error // writeback or a full sync is failing and being retried, or the last read of a client failed
+	DiskErr   error // writeback or a resync is failing and being retried, or the last read of a client failed
 	LogErr    error // this node's log failed
 	// DiskFailure is set while the disk cannot be used; DiskErr is set then, too.
 	DiskFailure *DiskFailure
@@ -77,7 +77,7 @@ type Status struct {
 	JournalErr error
 	Throttled  bool // large writes are delayed, because space for logs runs out
 
-	RewindMark bool // the index has a mark of a rewind, so the store of snapshots does not know its state yet
+	RewindMark bool // the index has a barrier of a rollback, so the snapshot store does not know its state yet
 
 	Confirm ConfirmStatus
 	Growth  GrowthStatus

@@ -8,12 +8,12 @@ import (
 	"mars/logfile"
 )
 
-// Mark appends a mark to the log of a primary, makes it durable, and returns the position after it. Each engine whose
-// disk reaches that position calls EngineConfig.AtMark, this one too. The token has 1 to 128 printable ASCII characters
-// and no blank.
+// Mark appends a barrier to the log of a primary, makes it durable, and returns the position after it. A barrier lets
+// all members act at the same point in the order of writes: each engine whose disk reaches that position calls
+// EngineConfig.AtMark, this one too. The token has 1 to 128 printable ASCII characters and no blank.
 //
-// Mark returns ErrState unless the engine logs, and ErrDirect in emergency mode. After an error the mark can be in the
-// log nevertheless, so the next call needs another token.
+// Mark returns ErrState unless the engine logs, and ErrDirect in emergency mode. After an error the barrier can be in
+// the log nevertheless, so the next call needs another token.
 func (e *Engine) Mark(ctx context.Context, token string) (logfile.Position, error) {
 	return e.logging.Barrier(ctx, token)
 }

@@ -79,5 +79,5 @@ func LayoutOf(e *Engine) volume.Layout { return *e.layout.Load() }
 // missing.
 func DiskSizes(e *Engine) map[string]int64 { return disk.Sizes(e.disk) }
 
-// CanTrimVolume is Engine.CanTrim for a volume.
+// CanTrimVolume reports whether to offer TRIM to the clients of a volume: only if its disk gives space back.
 func CanTrimVolume(e *Engine, name string) bool { return disk.CanTrim(e.disk, name) }

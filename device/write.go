@@ -21,8 +21,8 @@ func (b backend) Sync(done func(error)) { b.Engine.Flush(done) }
 
 func (b backend) SyncNow() (done bool, err error) { return b.Engine.FlushNow() }
 
-// SyncWhen is Sync with a further condition for the answer; see confirm.Request. The guard of marsd uses it and the next
-// two methods.
+// SyncWhen syncs like Sync, and also delays the answer until a condition holds; see confirm.Request. The fencing in
+// marsd uses it and the next two methods.
 func (b backend) SyncWhen(allowed func() (bool, error), done func(error)) {
 	b.writes.Flush(confirm.Request{Allowed: allowed, Done: done})
 }
@@ -30,7 +30,7 @@ func (b backend) SyncWhen(allowed func() (bool, error), done func(error)) {
 // RecheckFlushes is called when the condition of a SyncWhen may have changed.
 func (b backend) RecheckFlushes() { b.confirm.Recheck() }
 
-// LogEnd is the function LogEnd.
+// LogEnd returns the end of the log; see the function LogEnd.
 func (b backend) LogEnd() logfile.Position { return LogEnd(b.Engine) }
 
 // LimitLog announces the size at which marsd rotates the log; see logging.Log.SetLimit.
@@ -53,8 +53,8 @@ func (e *Engine) minBlock() uint32 {
 	return 1
 }
 
-// FlushNow is Flush for a caller that can block: Backend.SyncNow. Concurrent callers share one fdatasync. If FLUSH
-// also waits for members, it does nothing and returns false.
+// FlushNow makes all submitted writes durable in the caller's goroutine; it implements Backend.SyncNow. Concurrent
+// callers share one fdatasync. If FLUSH also waits for members, it does nothing and returns false.
 func (e *Engine) FlushNow() (done bool, err error) { return e.writes.FlushNow() }
 
 // Flush calls done when everything is durable whose Submit has returned, on any connection: Backend.Sync. It does

@@ -126,7 +126,7 @@ func OpenChain(fsys vfs.FS, dir string) (*Chain, error) {
 	return &Chain{fs: fsys, dir: dir, tail: logtail.New(nil), files: map[Name]*chainFile{}, used: map[Name]bool{}}, nil
 }
 
-// List is List for the directory of the chain. The size of a file with a Writer is that of its records.
+// List returns the logfiles in the directory of the chain. The size of a file with a Writer is that of its records.
 func (c *Chain) List() ([]Info, error) {
 	list, err := List(c.fs, c.dir)
 	if err != nil {

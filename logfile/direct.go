@@ -24,9 +24,9 @@ func (f *chainFile) appendCached(p []byte, off int64) (int, error) {
 	return n, err
 }
 
-// appendDirect is appendCached that passes only the incomplete pages at both ends through the page cache. So the file
-// needs no padding, and a killed process leaves a prefix of the log. A power cut before the next sync can leave zeroes
-// between the direct parts. p is aligned in memory as off is in the file.
+// appendDirect appends p with direct I/O, and passes only the incomplete pages at both ends through the page cache. So
+// the file needs no padding, and a killed process leaves a prefix of the log. A power cut before the next sync can
+// leave zeroes between the direct parts. p is aligned in memory as off is in the file.
 func (f *chainFile) appendDirect(p []byte, off int64) (int, error) {
 	page := os.Getpagesize()
 	head := int(-off & int64(page-1))

@@ -1,7 +1,7 @@
-// Package logfile is the transaction log of a resource: the record codec, a
-// Writer with group commit, a Reader that tells the end of a log from a torn one
-// and a damaged one, the Chain of logfiles of a resource directory, and tools to
-// list and verify. It knows no device and no tree.
+// Package logfile is the transaction log of a resource, which makes writes durable and carries them to the other
+// members. It has the record codec, a Writer with group commit, a Reader that tells the end of a log from a torn or a
+// damaged one, the Chain of logfiles of a resource directory, and tools to list and verify logs. It knows no device and
+// no tree.
 //
 // The files are those of the original MARS, byte for byte (docs/internals/LOG-FORMAT.md);
 // its tools can read ours and we read theirs. On top, every record that we write
@@ -13,7 +13,7 @@
 // # Guarantees
 //
 // Writer:
-//   - Records stand in the file in the order in which OnAppend saw them, and the
+//   - Records are in the file in the order in which OnAppend saw them, and the
 //     entries of one Append next to each other. An Append that returned before
 //     another began comes first (P1).
 //   - When Append returns, its records are in the page cache: they survive the

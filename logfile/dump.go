@@ -155,8 +155,8 @@ func (d *dumper) listSound(start int64) (next int64, err error) {
 			return d.size, d.defect(verdictTorn, &torn.Defect, d.size)
 		case errors.As(err, &corrupt):
 			next := corrupt.Offset
-			// If only sequence numbers are missing, the record itself is sound: a new
-			// Reader accepts it as its first one.
+			// If only sequence numbers are missing, the record itself is intact: a new Reader accepts it as its first
+			// one.
 			if corrupt.MarsCode != logrecord.MarsSeqForward {
 				if next, err = d.findRecord(next + 1); err != nil {
 					return 0, err

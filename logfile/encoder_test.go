@@ -215,7 +215,7 @@ func readAll(t testing.TB, log []byte, opt ReaderOptions) ([]Record, error) {
 	}
 }
 
-// mustRead reads a sound log.
+// mustRead reads an intact log.
 func mustRead(t testing.TB, log []byte, opt ReaderOptions) []Record {
 	t.Helper()
 	out, err := readAll(t, log, opt)

@@ -204,9 +204,8 @@ func (w *Writer) stopFill() (cut bool, err error) {
 	return cut, err
 }
 
-// Finish is Sync for a log that another one is going to follow. It also removes the zeroes after the last record, and
-// no more are written. Records can still be appended. Release 9cf02c3 takes such zeroes for damage if a later log has
-// data.
+// Finish syncs a log that another one is going to follow. It also removes the zeroes after the last record, and no more
+// are written. Records can still be appended. Release 9cf02c3 takes such zeroes for damage if a later log has data.
 func (w *Writer) Finish() (durable int64, err error) {
 	cut, err := w.stopFill()
 	if err != nil {
@@ -233,7 +232,7 @@ func Length(f io.ReaderAt, size int64) (int64, error) {
 	return length, nil
 }
 
-// lengthInSteps is Length with reads of step bytes.
+// lengthInSteps finds the length of a log with reads of step bytes.
 func lengthInSteps(f io.ReaderAt, size int64, step int) (int64, error) {
 	buf := make([]byte, step)
 	for end := size; end > 0 && size-end < maxFill; {
@@ -299,8 +298,8 @@ func (c *Chain) CutFill(host string) error {
 	return c.Truncate(last.Name, n)
 }
 
-// ListWritten is List for other processes than the one that writes the logs of host: sizes are without the zeroes
-// after the end of a log.
+// ListWritten lists the logfiles for processes other than the one that writes the logs of host. The sizes leave out the
+// zeroes after the end of a log.
 func ListWritten(fsys vfs.FS, dir, host string) ([]Info, error) {
 	list, err := List(fsys, dir)
 	for i := len(list) - 1; i >= 0; i-- {
@@ -316,7 +315,7 @@ func ListWritten(fsys vfs.FS, dir, host string) ([]Info, error) {
 	return list, err
 }
 
-// WrittenLength is Length for the path of a file.
+// WrittenLength returns the length of the log in the file at a path, without the zeroes after its end.
 func WrittenLength(fsys vfs.FS, path string, size int64) (int64, error) {
 	if size%fillAlign != 0 {
 		return size, nil

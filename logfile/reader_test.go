@@ -185,7 +185,7 @@ func TestReaderDurable(t *testing.T) {
 		{hole, ends[29], false},
 		{log[:ends[28]+100], ends[28], true},
 		{log[:ends[28]+100], ends[29], false},
-		{log[:ends[28]], ends[28], true}, // a sound log: see below
+		{log[:ends[28]], ends[28], true}, // an intact log: see below
 	} {
 		got, err := readAll(t, c.log, ReaderOptions{Mode: Strict, End: -1, DurableKnown: true, Durable: c.durable})
 		if int64(len(c.log)) == ends[28] {

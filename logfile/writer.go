@@ -76,7 +76,7 @@ type Writer struct {
 
 	mu      sync.Mutex
 	waiting []*appendCall
-	spare   []*appendCall // the slice that waiting takes turns with
+	spare   []*appendCall // the spare slice that is swapped with waiting
 	calls   sync.Pool     // of *appendCall
 	writing bool          // a leader is at work
 	err     error         // the first failure

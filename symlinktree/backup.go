@@ -9,8 +9,8 @@ import (
 )
 
 // If a backup is restored into the tree while marsd runs, old values appear with their old times or with new ones. Each
-// of them looks like an edit by hand. The heartbeat of a host reveals it: no edit sets actual-H/time back. Then memory
-// is right, and all links that the restore has changed are written back.
+// of them looks like an edit by hand. The heartbeat of a host reveals it: no edit sets actual-H/time back. Then the
+// tree in memory is right, and all links that the restore has changed are written back.
 
 // restoreDetector detects a backup that is being restored into the tree. Tree.mu guards it.
 type restoreDetector struct {
@@ -67,8 +67,8 @@ func (r *restoreDetector) takeFirstStep(known Entry, value string) (e edit, ok b
 	return e, (value == known.Value || known.IsDeleted()) && time.Since(e.at) <= stepPause
 }
 
-// hasCreated reports whether another process created the known link a moment ago. A program that unpacks a backup then
-// sets its old time.
+// hasCreated reports whether another process has just created the known link. A program that unpacks a backup then sets
+// its old time.
 func (r *restoreDetector) hasCreated(known Entry, value string) bool {
 	return value == known.Value && slices.ContainsFunc(r.edits, func(e edit) bool {
 		return e.now == known && e.was == (Entry{}) && time.Since(e.at) <= stepPause

@@ -57,7 +57,7 @@ func TestRestoredBackup(t *testing.T) {
 	}
 }
 
-// TestRestoredOverTombstone: the restore removes a tombstone first, and puts the old link there a moment later. It
+// TestRestoredOverTombstone: the restore removes a tombstone first, and puts the old link there shortly afterwards. It
 // stays deleted.
 func TestRestoredOverTombstone(t *testing.T) {
 	root := t.TempDir()

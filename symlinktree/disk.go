@@ -74,8 +74,8 @@ func (r *rootDir) abs(path string) string {
 // again, so they always belong together.
 func (r *rootDir) probe(name string) (diskEntry, error) { return r.probeExpecting(name, diskEntry{}) }
 
-// probeExpecting is probe, but skips the second lstat if the result is as expected: memory knows this pair of text and
-// stamp, so it is no mixture of two links.
+// probeExpecting reads a file name like probe, but skips the second lstat if the result is as expected: memory knows
+// this pair of text and stamp, so it is no mixture of two links.
 func (r *rootDir) probeExpecting(name string, expect diskEntry) (diskEntry, error) {
 	for range maxAttempts {
 		before, err := r.fs.Lstat(name)

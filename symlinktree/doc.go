@@ -15,7 +15,7 @@
 //     utimensat, rename).
 //   - The stamps of a Clock are strictly increasing, and newer than every stamp that it has observed: on the disk, at Open and in
 //     every rescan, and in every Merge. So a change wins on all nodes against each one that its writer had seen.
-//   - A new value has a newer stamp than the value that is on the disk at that moment, whichever process wrote it. If the file system
+//   - A new value has a newer stamp than the value that is on the disk at that time, whichever process wrote it. If the file system
 //     can exchange two names (RENAME_EXCHANGE), a change between the check and the rename is detected and not lost.
 //   - Merge is commutative, associative and idempotent: the greatest (stamp, value) wins. Trees that have merged the same entries are
 //     equal, whatever the order, loss and repetition of messages. Tombstones are entries like any other, and are stored even if there

@@ -44,7 +44,8 @@ func ValidValue(v string) error {
 	return nil
 }
 
-// ValidNewValue is ValidValue for a value that is to be written. Existing values may be longer.
+// ValidNewValue checks a value that is to be written. It is stricter than ValidValue, because existing values may be
+// longer.
 func ValidNewValue(v string) error {
 	if len(v) > MaxNewValue {
 		return fmt.Errorf("%w: %d bytes, at most %d are allowed", ErrValue, len(v), MaxNewValue)

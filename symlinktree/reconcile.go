@@ -57,7 +57,8 @@ func (t *Tree) reconcile(path string, deferDeletes bool) (out outcome, err error
 	return out, fmt.Errorf("rescan %s: %w", t.disk.abs(path), ErrContended)
 }
 
-// reconcileLostLink is reconcile for a known link in whose place the disk has nothing, or another kind of file.
+// reconcileLostLink resolves the difference for a known link if the disk has nothing at its path, or another kind of
+// file.
 func (t *Tree) reconcileLostLink(path string, d diskEntry, known Entry, deferDeletes bool) (out outcome, err error) {
 	if d.kind == absent {
 		return t.handleMissing(known)

@@ -8,7 +8,7 @@ import (
 
 // Released programs build paths and parse values with the names in this file. The product uses package schema.
 
-// Names of links, and verdicts of the answer to a hold.
+// Names of links, and verdicts of the answer to a request to freeze the disk.
 const (
 	SwitchAttach         = "attach"
 	SwitchConnect        = "connect"

@@ -201,8 +201,7 @@ func appendString(b []byte, s string) []byte {
 	return append(binary.LittleEndian.AppendUint64(b, uint64(len(s))), s...)
 }
 
-// Snapshot is the tree at one moment. It never changes and may be read by any
-// number of goroutines.
+// Snapshot is the tree at one point in time. It never changes and may be read by any number of goroutines.
 type Snapshot struct{ top *node }
 
 // Get returns the value of a live link; "", false for a tombstone or a missing link.
@@ -222,7 +221,8 @@ func (s *Snapshot) List(dir string) []Entry {
 	return s.filter(dir, func(e Entry) bool { return !e.IsDeleted() })
 }
 
-// ListPrefix is List for links whose names begin with prefix. Its cost does not depend on the number of other links.
+// ListPrefix returns the live links directly in dir whose names begin with prefix, sorted. Its cost does not depend on
+// the number of other links.
 func (s *Snapshot) ListPrefix(dir, prefix string) (out []Entry) {
 	if d := s.top.find(dir); d != nil {
 		first := joinPath(dir, prefix)

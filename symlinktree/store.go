@@ -6,7 +6,7 @@ import (
 	"mars/symlinktree/internal/sorted"
 )
 
-// probePath is probe for a path in the tree.
+// probePath reads the state of a path of the tree on the disk.
 func (t *Tree) probePath(path string) (diskEntry, error) {
 	var expect diskEntry
 	if known, ok := t.top.Load().entry(path); ok {
@@ -15,7 +15,7 @@ func (t *Tree) probePath(path string) (diskEntry, error) {
 	return t.probeLink(path, expect)
 }
 
-// probeLink is probePath with the entry that memory has.
+// probeLink reads the state of a path on the disk, and expects the entry that memory has.
 func (t *Tree) probeLink(path string, expect diskEntry) (diskEntry, error) {
 	d, err := t.disk.probeExpecting(t.disk.abs(path), t.renewed.asOnDisk(path, expect))
 	return validated(path, t.renewed.asInMemory(path, d)), err

@@ -38,7 +38,7 @@ const (
 	DefaultBlockSize = 512 // logical block size of a resource whose backing disk is a file
 )
 
-// HoldLease is how long marsd holds a disk after marsadm last touched its request.
+// HoldLease is how long marsd keeps a disk frozen after marsadm last touched its request.
 const HoldLease = 10 * time.Second
 
 // ValidName returns nil if s can be the name of a host or a resource, else the reason.

@@ -76,7 +76,7 @@ func (t *Tree) resolveMissing(path string, deleted bool) (out outcome, err error
 	return out, nil
 }
 
-// resolveAllMissing is resolveMissing for links that one rescan has found missing.
+// resolveAllMissing handles the links that one rescan has found missing; see resolveMissing.
 func (t *Tree) resolveAllMissing(missing []string) (out outcome, err error) {
 	if len(missing) == 0 {
 		return out, nil

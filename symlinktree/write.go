@@ -13,11 +13,11 @@ import (
 // atomically but is not durable yet, see SyncDir and SetAllDurable.
 func (t *Tree) Set(path, value string) error { return t.set(path, value, setOptions{}) }
 
-// Touch is Set, but writes a new stamp even if the value is equal.
+// Touch writes a value with a new stamp, even if the link already has this value.
 func (t *Tree) Touch(path, value string) error { return t.set(path, value, setOptions{force: true}) }
 
-// TouchHere is Touch for readers on this machine: Since does not report the change. Peers get the value with the next
-// Touch, or when they compare trees.
+// TouchHere writes a value with a new stamp for readers on this machine only: Since does not report the change. Peers
+// get the value with the next Touch, or when they compare trees.
 func (t *Tree) TouchHere(path, value string) error {
 	return t.set(path, value, setOptions{force: true, localOnly: true})
 }
@@ -50,8 +50,8 @@ func (t *Tree) Overrule(rejected Entry) error {
 	return nil
 }
 
-// SetDurable is Set, but makes the link durable before readers of this tree and peers see the value. Other writers wait
-// meanwhile.
+// SetDurable writes a value, and makes the link durable before readers of this tree and peers see it. Other writers
+// wait meanwhile.
 func (t *Tree) SetDurable(path, value string) error {
 	return t.set(path, value, setOptions{durable: true})
 }
@@ -132,9 +132,9 @@ func (t *Tree) SetAt(path, value string, s Stamp) error {
 	return nil
 }
 
-// Replace is Set if the link is still the same as old, which is the result of Entry or of an earlier Replace; an old
-// without a stamp means that there is no link. If another process has written it since, even with the same value,
-// Replace writes nothing and returns ErrStale. It returns the current link.
+// Replace is a compare-and-swap: it writes a value only if the link is still the same as old, which is the result of
+// Entry or of an earlier Replace. An old without a stamp means that there is no link. If another process has written
+// the link since, even with the same value, Replace writes nothing and returns ErrStale. It returns the current link.
 func (t *Tree) Replace(old Entry, value string) (now Entry, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -286,7 +286,7 @@ func (t *Tree) checkNanoseconds() error {
 	return nil
 }
 
-// SetAll is Set for each entry in order. It ignores their stamps, and stops at the first error.
+// SetAll sets each entry in order. It ignores their stamps, and stops at the first error.
 func (t *Tree) SetAll(list ...Entry) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -298,8 +298,8 @@ func (t *Tree) SetAll(list ...Entry) error {
 	return nil
 }
 
-// SetAllDurable is SetAll, and then syncs each directory of these links. When it returns nil, they survive a power
-// failure.
+// SetAllDurable sets each entry in order, and then syncs each directory of these links. When it returns nil, they
+// survive a power failure.
 func (t *Tree) SetAllDurable(list ...Entry) error {
 	if err := t.SetAll(list...); err != nil {
 		return err

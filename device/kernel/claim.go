@@ -77,7 +77,8 @@ func (c *claims) claim(ctx context.Context, device string) (release func(), err 
 	return nil, ErrInUse
 }
 
-// Claim opens the device exclusively for a moment. It fails with ErrInUse if the device has a user, also a hidden one.
+// Claim opens the device exclusively, and closes it again at once. It fails with ErrInUse if the device has a user,
+// also a hidden one.
 func (d *Device) Claim(ctx context.Context) error {
 	index := d.State().Index
 	if index < 0 {
@@ -87,7 +88,7 @@ func (d *Device) Claim(ctx context.Context) error {
 	return d.k.claims.try(ctx, deviceName(index))
 }
 
-// Claim is Device.Claim for a device of FUSE.
+// Claim checks that a FUSE device has no user, in the same way as Device.Claim.
 func (d *FuseDevice) Claim(ctx context.Context) error {
 	d.mu.Lock()
 	loop := d.loop
@@ -162,8 +163,8 @@ func (c *claims) unwritten(device string) bool {
 	return yes
 }
 
-// users is Files.Users with two additions: a claim whose callers have stopped waiting, because the kernel still writes, and a
-// user that only a claim has met.
+// users returns the users that Files.Users finds, and two more kinds: a claim whose callers have stopped waiting
+// because the kernel still writes, and a user that only a claim has detected.
 func (c *claims) users(devices []string) map[string]Users {
 	out := c.files.Users(devices)
 	c.mu.Lock()

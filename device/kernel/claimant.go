@@ -29,7 +29,7 @@ const (
 	claimWriting = "writing"
 )
 
-// Orders to a claimant.
+// Commands to a claimant.
 const (
 	claimFlush    = ""         // write the kernel's cached data
 	claimLook     = "look"     // answer claimWriting if there is such data, without waiting for it
@@ -37,7 +37,7 @@ const (
 )
 
 // Claim runs a claimant: it opens the device so that no other process can mount it or build on it, and reports the
-// result. Then it answers each line that it reads, which is an order. It ends at the end of its input.
+// result. Then it answers each line that it reads, which is a command. It ends at the end of its input.
 func Claim(device string, in io.Reader, out io.Writer) error {
 	fd, err := unix.Open(device, unix.O_RDONLY|unix.O_EXCL|unix.O_CLOEXEC|unix.O_NONBLOCK, 0)
 	if errors.Is(err, unix.EBUSY) {
@@ -172,7 +172,7 @@ func (f *files) Exclusive(name string) (flush func() error, release func(), err 
 	return func() error { return order(claimFlush) }, release, nil
 }
 
-// openByClaimant is Exclusive with a function for any order.
+// openByClaimant starts a claimant that opens a device exclusively, and returns a function that sends commands to it.
 func (f *files) openByClaimant(name string) (order func(string) error, release func(), err error) {
 	in, out, wait, err := f.startClaim(filepath.Join(f.dev, name))
 	if err != nil {

@@ -22,7 +22,7 @@ func (d *Device) connect(index int, size int64) error {
 	d.mu.Unlock()
 	d.update(func(s *State) { s.BlockSize = block })
 	err = d.publish(got)
-	// A second event for the rules of udev: now the device has its mark and its name, for which systemd may wait.
+	// A second event for the rules of udev: now the device has its marker and its name, for which systemd may wait.
 	if err := d.k.cfg.Files.Set(deviceName(got), "uevent", "change"); err != nil {
 		d.log.Debug("event of the block device", keyErr, err)
 	}

@@ -87,7 +87,7 @@ func (d *Device) acceptConnLimit() {
 	d.atConnLimit = d.liveConns() > 0 && d.liveConns() == len(d.conns)
 }
 
-// findCutConns marks the connections that the kernel has cut.
+// findCutConns flags the connections that the kernel has cut.
 func (d *Device) findCutConns() {
 	d.mu.Lock()
 	cut := 0

@@ -67,7 +67,7 @@ type State struct {
 	Connections int
 	Since       time.Time     // when the device was last paused or continued
 	LastPause   time.Duration // how long the last pause was; 0 if there was none
-	Err         error         // why the device cannot be attached at the moment
+	Err         error         // why the device cannot be attached at present
 	Users       Users
 
 	paused bool // no connections, but it had some before

@@ -9,7 +9,7 @@
 // # Guarantees
 //
 //   - The device outlives its server (P14): when the server ends, stops, is killed or replaced, I/O waits until the next one has
-//     found the device by its mark, or by the index that the node has stored, and serves it. The kernel sends requests in
+//     found the device by its marker, or by the index that the node has stored, and serves it. The kernel sends requests in
 //     flight again; Config.Timeout limits how long that takes.
 //   - A request that takes longer than Config.Timeout is a pause, not an error, however long it takes, unless the server itself
 //     replies with an error.
@@ -17,14 +17,14 @@
 //   - Detach fails with ErrInUse and changes nothing while the kernel reports a user of the device, or still writes cached data
 //     of a former user. The link is removed before the device.
 //   - A new writable device gets its link only when it accepts writes and passes FLUSH on, whatever was set for its number.
-//   - Only devices with the mark of this node are changed.
+//   - Only devices with the marker of this node are changed.
 //   - State.Err contains the reason why a device does not work, and the failed step is repeated.
 //   - A device has the logical block size of its Spec, and keeps it as long as the Spec is attached.
 //
 // # Non-guarantees
 //
 //   - If no server comes back within Config.DeadConn, the kernel answers requests with EIO.
-//   - On kernels without marks (before 5.14) it is not noticed if another program removes the device and makes one of its own
+//   - On kernels without markers (before 5.14) it is not noticed if another program removes the device and makes one of its own
 //     with the same index.
 //   - A process that opens the device between the last check and the disconnect gets EIO.
 //   - A FuseDevice ends with its server, and keeps its size.

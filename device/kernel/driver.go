@@ -105,7 +105,7 @@ func (k *Kernel) openUblk(load bool) (*ublk.Driver, error) {
 	return found, err
 }
 
-// markers returns the marks of the devices of both drivers, by index.
+// markers returns the markers of the devices of both drivers, by index.
 func (k *Kernel) markers() (markers map[int]string, err error) {
 	markers = make(map[int]string)
 	if k.cfg.Netlink != nil {

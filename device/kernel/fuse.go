@@ -536,7 +536,7 @@ func (d *FuseDevice) takeAway() error {
 	d.f.devices.remove(loop, d)
 	err := d.f.remove(d.spec.Resource, loop)
 	if loop != "" {
-		d.log.Info("block device taken away", keyPath, d.f.link(d.spec.Resource), keyDevice, loop)
+		d.log.Info("block device removed", keyPath, d.f.link(d.spec.Resource), keyDevice, loop)
 	}
 	return err
 }

@@ -21,7 +21,7 @@ type handedFuse struct {
 	BlockSize int64
 }
 
-// HandOver stops managing the device and describes it for Spec.Inherited; nil if it does not exist at the moment. The
+// HandOver stops managing the device and describes it for Spec.Inherited; nil if it does not exist at present. The
 // connections of nbdfuse have to be handed over, too.
 func (d *FuseDevice) HandOver(context.Context) []nbd.Handed {
 	d.stop()

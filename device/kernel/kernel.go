@@ -24,7 +24,7 @@ var ErrInUse = errors.New("block device is in use")
 
 // Config says how devices are made. The zero value of a field means its default.
 type Config struct {
-	Node string // part of the mark in /sys/block/nbdN/backend: NODE/RESOURCE
+	Node string // part of the marker in /sys/block/nbdN/backend: NODE/RESOURCE
 	Dir  string // directory of the links to the devices, one for each resource; default /dev/mars
 	Log  *slog.Logger
 	// Driver makes new devices: "nbd", "ublk", or "auto" for ublk where its devices can grow and have partitions. The
@@ -92,7 +92,7 @@ func (c Config) Validate() error {
 	return errors.Join(errs...)
 }
 
-// SavedIndex is the index of a device as a node stores it, for kernels without marks.
+// SavedIndex is the index of a device as a node stores it, for kernels without markers.
 type SavedIndex struct {
 	Index int
 	Boot  string // boot ID of the machine at that time
@@ -115,11 +115,11 @@ func (k *Kernel) Remember(index int) SavedIndex { return SavedIndex{index, k.cfg
 
 // Files is what the kernel shows in /sys, /proc and /dev. *files is the real one.
 type Files interface {
-	// Marks reports whether this kernel stores the mark (NODE/RESOURCE) of an NBD device.
+	// Marks reports whether this kernel stores the marker (NODE/RESOURCE) of an NBD device.
 	Marks() bool
 	// Boot returns an ID that changes with each boot of the machine.
 	Boot() string
-	// Backends returns the marks of the NBD devices, by index.
+	// Backends returns the markers of the NBD devices, by index.
 	Backends() (map[int]string, error)
 	// Users returns the users of each device.
 	Users(devices []string) map[string]Users
@@ -145,13 +145,13 @@ func (k *Kernel) attribute(device, attr string) string {
 	return f.Get(device, attr)
 }
 
-// number is attribute for a number; 0 if it cannot be read.
+// number returns a numeric attribute of an existing device; 0 if it cannot be read.
 func (k *Kernel) number(index int, attr string) int64 {
 	n, _ := strconv.ParseInt(k.attribute(deviceName(index), attr), 10, 64)
 	return n
 }
 
-// Kernel makes block devices with the kernel's NBD or ublk driver.
+// Kernel creates block devices with the kernel's NBD or ublk driver, and finds those that an earlier marsd has left.
 type Kernel struct {
 	cfg    Config
 	log    *slog.Logger
@@ -202,7 +202,7 @@ func loadModule(name string, log *slog.Logger) bool {
 	return err == nil
 }
 
-// backend returns the mark for the device of a resource.
+// backend returns the marker for the device of a resource.
 func (k *Kernel) backend(resource string) string { return k.cfg.Node + "/" + resource }
 
 // Timeouts returns how long a request may take before the kernel sends it again, and how long it waits without any
@@ -213,11 +213,11 @@ func (k *Kernel) Timeouts() (request, dead time.Duration) { return k.cfg.Timeout
 func (k *Kernel) Link(resource string) string { return k.cfg.link(resource) }
 
 // Held returns the devices that an earlier marsd of this node has left in the kernel: their indexes by resource. They
-// may be open, with users that wait. On a kernel without marks (before Linux 5.14) only the devices in remembered are
+// may be open, with users that wait. On a kernel without markers (before Linux 5.14) only the devices in remembered are
 // found.
 //
-// A device that was removed while in use keeps its mark until it is closed. It is left out if the kernel tells that it
-// is disconnected. If two devices have the same mark all the same, the link of the resource decides.
+// A device that was removed while in use keeps its marker until it is closed. It is left out if the kernel tells that
+// it is disconnected. If two devices still have the same marker, the link of the resource decides.
 func (k *Kernel) Held(remembered map[string]SavedIndex) (map[string]int, error) {
 	held := make(map[string]int)
 	if !k.cfg.Files.Marks() {
@@ -292,7 +292,7 @@ func (k *Kernel) Sweep(held map[string]int) {
 	}
 	var markers map[int]string
 	if k.cfg.Files.Marks() {
-		markers, _ = k.markers() // without marks a link of another node may be removed; marsd reports the error when it looks for its devices
+		markers, _ = k.markers() // without markers a link of another node may be removed; marsd reports the error when it looks for its devices
 	}
 	entries, err := os.ReadDir(k.cfg.Dir)
 	if err != nil {

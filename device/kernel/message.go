@@ -49,7 +49,7 @@ type Setup struct {
 	ServerFlags uint16 // transmission flags; connect only
 	Timeout     time.Duration
 	DeadConn    time.Duration
-	Backend     string // the mark, shown in /sys/block/nbdN/backend; must be the same in every reconfigure
+	Backend     string // the marker, shown in /sys/block/nbdN/backend; must be the same in every reconfigure
 	Sockets     []int  // descriptors of this process
 }
 

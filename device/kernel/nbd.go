@@ -24,7 +24,7 @@ func (d nbdDriver) leave()           {}
 func (d nbdDriver) isOurs(index int) (bool, error) {
 	connected, err := d.k.cfg.Netlink.Status(index)
 	if err != nil || !connected || !d.k.cfg.Files.Marks() {
-		return connected, err // without marks the saved index is the only evidence
+		return connected, err // without markers the saved index is the only evidence
 	}
 	markers, err := d.k.cfg.Files.Backends()
 	if err != nil {
@@ -81,8 +81,8 @@ func (d *Device) serve(nc net.Conn, received []byte) error {
 var errDisconnected = errors.New("it was disconnected while it was open (nbd-client -d) and gives only I/O errors; " +
 	"umount or close it, then marsd attaches it again")
 
-// wasRemoved reports whether a marsd has removed this NBD device under a user, who keeps it and its mark in the kernel.
-// It can never be served again, so its resource needs a new device.
+// wasRemoved reports whether a marsd has removed this NBD device under a user, who keeps it and its marker in the
+// kernel. It can never be served again, so its resource needs a new device.
 func (k *Kernel) wasRemoved(resource string, index int) bool {
 	if index >= firstUblk || k.linksTo(resource, index) {
 		return false
@@ -101,7 +101,7 @@ func (d nbdDriver) reconnect(index, missing int) error {
 	s := d.k.setup(d.spec.Resource, index, fds)
 	err = d.k.cfg.Netlink.Reconfigure(s)
 	free()
-	if errors.Is(err, unix.EINVAL) { // the driver still reports it as connected, with its mark
+	if errors.Is(err, unix.EINVAL) { // the driver still reports it as connected, with its marker
 		return fmt.Errorf("%w: %w", errDisconnected, err)
 	}
 	if err != nil {

@@ -17,7 +17,7 @@ type Netlink interface {
 	// Connect makes a device and returns its index. It returns EBUSY if the requested index is in use.
 	Connect(s *Setup) (index int, err error)
 	// Reconfigure gives a device new sockets in place of dead ones. The kernel closes surplus sockets without an error,
-	// and their other end reads the end of the stream. EINVAL: the device does not exist, or has another mark.
+	// and their other end reads the end of the stream. EINVAL: the device does not exist, or has another marker.
 	Reconfigure(s *Setup) error
 	// Resize changes the size of a connected device, open or not.
 	Resize(index int, backend string, size int64) error

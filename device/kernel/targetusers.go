@@ -56,7 +56,7 @@ func (f *files) diskOfResource(resource string, disks []disk) *disk {
 	return nil
 }
 
-// origin returns the mark of a device, or its file of nbdfuse. Both end with the name of the resource.
+// origin returns the marker of a device, or its file of nbdfuse. Both end with the name of the resource.
 func (f *files) origin(name string) string {
 	if index, ok := deviceIndex(name); ok && index >= firstUblk {
 		return ublk.Marker(index - firstUblk)

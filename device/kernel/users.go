@@ -41,7 +41,7 @@ type Mount struct {
 	dev uint64
 }
 
-// Opener is a process that has the device open.
+// Opener is a local process that has the device open.
 type Opener struct {
 	PID  int
 	Name string
@@ -401,7 +401,7 @@ func (f *files) openers(dir, pid string, disks []disk, out map[string]*Users) {
 	}
 }
 
-// Backends returns the marks of the NBD devices, by index.
+// Backends returns the markers of the NBD devices, by index.
 func (f *files) Backends() (map[int]string, error) {
 	list, err := filepath.Glob(filepath.Join(f.sys, "block", "nbd*", "backend"))
 	if err != nil {

@@ -67,7 +67,8 @@ func (b *buffer) alignAfter(header, length int) {
 	}
 }
 
-// align is alignAfter for data of any length, in an empty buffer that has replyRoom bytes more.
+// align moves the start of an empty buffer like alignAfter, for data of any length. The buffer has replyRoom bytes to
+// spare.
 func (b *buffer) align(header int) { b.b = b.mem[replyRoom-header:] }
 
 // free returns the buffer to its pool. The caller must be its only user.

@@ -215,7 +215,7 @@ func (c *conn) loop() error {
 
 var errStopped = errors.New("disconnected by the server")
 
-// stop ends the connection: the server takes no further request and answers those in flight. It does not wait.
+// stop shuts down the connection: the server takes no further request and answers those in flight. It does not wait.
 func (c *conn) stop() {
 	c.stopMu.Lock()
 	defer c.stopMu.Unlock()
@@ -231,7 +231,7 @@ func (c *conn) stop() {
 	c.startDrainTimer()
 }
 
-// cut is stop without replies to requests in flight.
+// cut closes the connection without replying to the requests in flight.
 func (c *conn) cut() {
 	c.severed.Store(true)
 	c.stop()

@@ -28,7 +28,7 @@ func (s *Server) Reserve(name, reason string) {
 // OpenCount returns the number of clients connected to an export; 0 if there is no such export.
 func (s *Server) OpenCount(name string) int { return s.OpenCountWithout(name, 0) }
 
-// OpenCountWithout is OpenCount without the connections of one process of this machine.
+// OpenCountWithout counts the clients of an export, except for the connections of one process on this machine.
 func (s *Server) OpenCountWithout(name string, pid int) int {
 	if d := s.device(name); d != nil {
 		return d.OpenCount(pid)

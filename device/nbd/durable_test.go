@@ -47,7 +47,7 @@ func (d *volatileDisk) Sync(done func(error)) {
 
 func (d *volatileDisk) SyncNow() (done bool, err error) { return true, syncNow(d.Sync) }
 
-// crash returns the content of the device after a power cut at this moment.
+// crash returns the content of the device after a power cut at this point.
 func (d *volatileDisk) crash(t testing.TB) *Memory {
 	m := NewMemory(d.Size())
 	d.mu.Lock()

@@ -80,7 +80,7 @@ func content(t testing.TB, m *Memory, off int64, n int) string {
 	return string(p)
 }
 
-// ServeKernel serves a client without a handshake, and does not count it as an opener.
+// ServeKernel serves a client without a handshake, and does not count it as a user of the device.
 func TestServeKernel(t *testing.T) {
 	s, m := kernelServer(t)
 	ours, theirs := socketPair(t)

@@ -19,14 +19,14 @@ func (s *Server) Serve(l net.Listener) error {
 	return s.serve(l, &listener{})
 }
 
-// ServeTLS is Serve with the option STARTTLS. If require is set, a client must use that option first. cfg decides which
-// clients are accepted (ClientAuth).
+// ServeTLS accepts clients like Serve, and offers them STARTTLS. If require is set, a client must use that option
+// first. cfg decides which clients are accepted (ClientAuth).
 func (s *Server) ServeTLS(l net.Listener, cfg *tls.Config, require bool) error {
 	return s.serve(l, &listener{tls: cfg, requireTLS: require})
 }
 
-// ServeExport is Serve for a listener that offers one export only, under its name and as the default. The export may be
-// added and removed meanwhile.
+// ServeExport accepts clients on a listener that offers one export only, under its name and as the default. The export
+// may be added and removed meanwhile.
 func (s *Server) ServeExport(l net.Listener, name string) error {
 	return s.serve(l, &listener{only: &name})
 }

@@ -120,7 +120,7 @@ func (o *outbox) expectSync(s *request.Wait) {
 	o.mu.Unlock()
 }
 
-// postSync is post for requests that expectSync has counted.
+// postSync queues the replies to requests that expectSync has counted. It never waits.
 func (o *outbox) postSync(b *buffer, s *request.Wait) {
 	o.mu.Lock()
 	if o.withdrawn {
@@ -186,7 +186,7 @@ func (o *outbox) enqueue(list []*buffer) bool {
 const maxVec = 512
 
 // maxBatch is the maximum of bytes in one write, unless a single reply is larger. A completed write counts as progress
-// of the client, so it must be possible on a slow line within StallTimeout.
+// of the client, so it must be possible on a slow network within StallTimeout.
 const maxBatch = 1 << 20
 
 // nextBatch returns how many buffers of the queue are sent together, at least one. Only the last can have pages. The

@@ -52,8 +52,8 @@ func (e *export) lookUp(context string, dst []Extent, off, end int64, limit int)
 // statusSector is the least unit of block status, in bytes.
 const statusSector = 512
 
-// sectorExtents is extents in whole sectors, except at the ends of the request. Clients like qemu-img round extents to
-// sectors, and would skip data. So a sector with several states counts as data, or as dirty.
+// sectorExtents returns the state of a range in whole sectors, except at the ends of the request. Clients like qemu-img
+// round extents to sectors, and would skip data. So a sector with several states counts as data, or as dirty.
 func (e *export) sectorExtents(context string, r command) (list []Extent, err error) {
 	exact, err := e.extents(context, r)
 	var mixed State

@@ -23,7 +23,8 @@ import (
 type wire interface {
 	// Read is like io.Reader. After StopReading it returns io.EOF.
 	Read(p []byte) (int, error)
-	// ReadRequest is Read at a point where another process can continue: after Release it returns errReleased.
+	// ReadRequest reads at a request boundary, where another process can continue. After Release it returns
+	// errReleased.
 	ReadRequest(p []byte) (int, error)
 	// Writev sends all of bufs and waits for the peer as long as necessary. It may change bufs.
 	Writev(bufs [][]byte) error
@@ -310,7 +311,7 @@ func takesPages(w wire) bool {
 	return ok && s.isUnix
 }
 
-// sendPages is Writev for pages, on a wire that takes them.
+// sendPages sends spliced pages, on a wire that takes them.
 func sendPages(w wire, pages splice.Pages) error { return pages.Send(w.(*sockWire).fd) }
 
 func (w *sockWire) shut(how int) {

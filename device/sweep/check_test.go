@@ -56,7 +56,7 @@ func (s *state) String() string {
 	return fmt.Sprintf("%d/%v/%d", s.cut, s.policy, s.variant)
 }
 
-// cut derives the states that a power cut at this moment may leave.
+// cut derives the states that a power cut at this point may leave.
 func (r *run) cut(parked []*parkedOp) {
 	if r.keep == nil {
 		return

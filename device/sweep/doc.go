@@ -25,7 +25,7 @@
 // address space. In one of them the volumes are added and grow while the engine runs.
 //
 // TestSweepOfEmergency has an oracle and mutants of its own, because no log has the writes of emergency mode: in each
-// state the record of writes must cover all changes of the disk.
+// state the change tracker must cover all changes of the disk.
 //
 // A finding prints the command that visits just that point:
 //

@@ -18,7 +18,7 @@ import (
 )
 
 // gapRun is a primary that passes through emergency mode several times, while a replica stays behind. No log has these
-// writes, so the oracle is the disk: the record of writes has to cover each sector that differs from the replica.
+// writes, so the oracle is the disk: the change tracker has to cover each sector that differs from the replica.
 type gapRun struct {
 	t      *testing.T
 	rng    *rand.Rand
@@ -37,7 +37,7 @@ type gapRun struct {
 
 const gapDiskSize = 512 << 10 // the emergency bitmap has three sectors of bits
 
-// check reads the record of writes as marsd does after a crash.
+// check reads the change tracker as marsd does after a crash.
 func (g *gapRun) check(fs *crashfs.FS) error {
 	n, err := open(fs, volume.Plain(g.size), nil)
 	if err != nil {
@@ -105,7 +105,7 @@ func (g *gapRun) write() {
 
 func (g *gapRun) submit(ops ...nbd.Op) { must(g.t, g.n.e.Submit(ops)) }
 
-// killBeforeSync kills marsd when the mark of a write is in the page cache only. The client repeats that write.
+// killBeforeSync kills marsd when the entry for a write is in the page cache only. The client repeats that write.
 func (g *gapRun) killBeforeSync() {
 	op := nbd.Op{Off: g.size - 512, Len: 512, Data: make([]byte, 512)}
 	killed := g.fs.KillState()

@@ -63,8 +63,8 @@ func (c *checker) checkSnapshots(s *state, n *node) error {
 	return nil
 }
 
-// retains reports whether the run keeps the past. The other half of the runs with snapshots does not, nor does one
-// that adds volumes: that leaves a gap in the timeline.
+// retains reports whether the run has point-in-time recovery. The other half of the runs with snapshots does not, nor
+// does one that adds volumes: that leaves a gap in the recovery window.
 func (r *run) retains() bool {
 	return r.snapshots && r.meta == crashfs.Unordered && r.mutant == nil && !r.w.reshapes
 }

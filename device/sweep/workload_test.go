@@ -44,7 +44,7 @@ type workload struct {
 	maxRecord         int
 	indexLimit        int
 	wbBytes           int64
-	window            int64 // bytes of log that writeback takes at a time; 0: the whole layer
+	window            int64 // bytes of log that writeback takes at a time; 0: the whole memtable
 	tail              int64 // bytes of memory for the recent log; 0: none
 	piece             int   // most bytes that a secondary fetches at a time; 0: 6 KiB
 	zeroesAsWrites    bool

@@ -1,7 +1,7 @@
 // Package admit slows the writers of a log down to the rate at which the log becomes durable.
 //
-// An append only fills the page cache. Unchecked, writers would reach the limit of the unsynced log at once, and then all
-// stand still for a whole sync. A Gate spreads that wait over all writes.
+// An append only fills the page cache. Unchecked, writers would reach the limit of the unsynced log at once, and then
+// all stall for a whole sync. A Throttle spreads that wait over all writes.
 //
 // # Guarantees
 //
@@ -39,7 +39,7 @@ const (
 	maxPause = 100 * time.Millisecond
 )
 
-// Throttle admits the writers of one log. It is safe for concurrent use.
+// Throttle paces the writers of one log, so that none of them stalls for a whole sync. It is safe for concurrent use.
 type Throttle struct {
 	unsynced func() int64
 	synced   wait.Signal

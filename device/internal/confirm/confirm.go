@@ -1,6 +1,7 @@
-// Package confirm delays the answers to FLUSH and FUA until enough members have received the log, and the
-// condition of the request holds. It is the only place where a durable FLUSH waits. Both are checked at one moment, so
-// the owner can replace one by the other under waiting requests, if it sets the new one first.
+// Package confirm implements the wait of synchronous and semi-synchronous mode. It delays the answers to FLUSH and FUA
+// until enough members have received the log, and the condition of the request holds. It is the only place where a
+// durable FLUSH waits. Both requirements are checked together, so the owner can replace one by the other while requests
+// wait, provided that it sets the new one first.
 package confirm
 
 import (
@@ -31,8 +32,8 @@ type Confirm struct {
 type Status struct {
 	Confirm
 	Degraded bool // FLUSH and FUA do not wait for members at present
-	// Since is the time since which confirmed writes are on fewer than Members members; zero: all of them are on enough.
-	// What an earlier engine has logged, or this one under an earlier setting, counts as confirmed.
+	// Since is the time since which confirmed writes are on fewer than Members members; zero: all of them are on enough
+	// members. Writes of an earlier engine, and writes under an earlier setting, count as confirmed.
 	Since time.Time
 	// Waiting is the number of FLUSH and FUA requests that wait for members. While Members is 0, it counts those that
 	// wait for the standbys or the lease of automatic failover.
@@ -293,8 +294,8 @@ func (f *Waiter) awaitingMembers() []unconfirmed {
 	return nil
 }
 
-// endDegraded ends the degraded state when enough members have received goal within cfg.Patience: only then the next
-// FLUSH will not time out again. It reports whether the state has ended. mu is held.
+// endDegraded leaves the degraded state when enough members have received goal within cfg.Patience, because only then
+// will the next FLUSH not time out again. It reports whether the state has ended. mu is held.
 func (f *Waiter) endDegraded(end logfile.Position) bool {
 	if !f.degraded || extent.After(f.goal, f.replicated) {
 		return false

@@ -11,19 +11,20 @@ import (
 	"mars/internal/storage/extent"
 )
 
-// A range whose content no member could supply behaves like a bad sector: reads fail until it is written.
+// A bad block is a range whose content no member could supply. It behaves like a bad sector: reads fail until it is
+// written.
 
-// TrackBadBlocks gives d its record of lost ranges. It is called after d has got its volumes, and before d is used.
+// TrackBadBlocks gives d its list of bad blocks. It is called after d has got its volumes, and before d is used.
 func TrackBadBlocks(d *Disk, cfg badblocks.Config) (err error) {
 	d.badBlocks, err = badblocks.Open(cfg, d.readIgnoringLoss)
 	return err
 }
 
-// BadBlocks returns the lost ranges of d. It does not block.
+// BadBlocks returns the recorded bad blocks of d. It does not block.
 func BadBlocks(d *Disk) badblocks.State { return d.badBlocks.State() }
 
-// touchesBadBlock reports whether the page cache would need a recorded bad sector for a range. It would try that several
-// times, also for the sound sectors of its block.
+// touchesBadBlock reports whether the page cache would have to read a recorded bad sector for a range. The kernel would
+// try that several times, also for the intact sectors of the same block.
 func (d *Disk) touchesBadBlock(span extent.Range) bool {
 	bad := BadBlocks(d).Unreadable
 	return len(bad) > 0 && bad.Overlaps(badblocks.Blocks(span))
@@ -38,7 +39,7 @@ func (d *Disk) readIgnoringLoss(p []byte, off int64) error {
 	return err
 }
 
-// replace calls write, which gives a range new content, and ends the loss there.
+// replace calls write, which gives a range new content, and removes the range from the bad blocks.
 func (d *Disk) replace(off, length int64, write func() error) error {
 	span := extent.Range{Off: off, Len: length}
 	if err := d.badBlocks.BeforeWrite(span); err != nil {
@@ -51,12 +52,13 @@ func (d *Disk) replace(off, length int64, write func() error) error {
 	return nil
 }
 
-// replaceOnEachDisk is eachDisk for a function that gives its piece new content.
+// replaceOnEachDisk calls a function for the piece of a range on each disk, and removes the rewritten pieces from the
+// bad blocks.
 func (d *Disk) replaceOnEachDisk(off, length int64, write func(*backing, volume.Piece) error) error {
 	return d.replace(off, length, func() error { return d.eachDisk(off, length, write) })
 }
 
-// forgetBadBlocksInHoles ends the loss in removed volumes, for a device of size bytes.
+// forgetBadBlocksInHoles drops the bad blocks of removed volumes, for a device of size bytes.
 func (d *Disk) forgetBadBlocksInHoles(size int64) {
 	for p := range Layout(d, size).Pieces(0, size) {
 		if p.Hole {
@@ -73,7 +75,8 @@ func checkAlive(d *Disk) error {
 	return Probe(d)
 }
 
-// BadSectors returns the parts of ranges that d cannot read or has lost. It fails if the disk has failed as a whole.
+// BadSectors returns the parts of ranges that d cannot read, or has recorded as bad blocks. It fails if the disk has
+// failed as a whole.
 func BadSectors(ctx context.Context, d *Disk, ranges extent.Ranges) (extent.Ranges, error) {
 	if err := checkAlive(d); err != nil {
 		return nil, err
@@ -117,8 +120,9 @@ func MarkBadBlocks(d *Disk, ranges extent.Ranges) error {
 	return d.badBlocks.AddMissing(ranges, d.readIgnoringLoss)
 }
 
-// FillBadBlocks rewrites a block with bad sectors that no member can supply, so that the kernel accepts writes to a part of
-// it. The bad sectors become lost, and the others keep their content. Nothing writes to the block meanwhile.
+// FillBadBlocks rewrites a block with bad sectors that no member can supply, so that the kernel accepts writes to a
+// part of it. The bad sectors are recorded as bad blocks, and the others keep their content. Nothing writes to the
+// block meanwhile.
 func FillBadBlocks(d *Disk, block extent.Range) error {
 	content := make([]byte, block.Len)
 	var bad extent.Ranges
@@ -146,9 +150,9 @@ func FillBadBlocks(d *Disk, block extent.Range) error {
 	return err
 }
 
-// MarkBadBlocks makes ranges of the chunk lost, because the source has lost them. Like Write, it leaves out the bytes that
-// replay or writeback has touched. It also leaves out the sectors that cannot differ by the map of an incremental sync,
-// because this disk has their last copy. differing is that map, or nil.
+// MarkBadBlocks records ranges of the chunk as bad blocks, because the source cannot supply them. Like Write, it leaves
+// out the bytes that replay or writeback has touched. It also leaves out the sectors that cannot differ according to
+// the dirty bitmap of an incremental resync, because this disk has their last copy. differing is that bitmap, or nil.
 func (c *Chunk) MarkBadBlocks(ranges extent.Ranges, differing *DirtyBitmap) error {
 	untouched, err := c.beginWrite(ranges)
 	defer c.endWrite()
@@ -161,20 +165,21 @@ func (c *Chunk) MarkBadBlocks(ranges extent.Ranges, differing *DirtyBitmap) erro
 	return c.w.fillCutBlocks(untouched)
 }
 
-// Lose is MarkBadBlocks for ranges that no cycle has announced.
+// Lose records bad blocks outside of a cycle, so it first announces the ranges to the hook.
 func (w *Writer) Lose(why Cause, ranges extent.Ranges) error {
 	added := ranges.Subtract(BadBlocks(w.dev).Missing)
 	if err := w.announceAll(why, added); err != nil {
 		return err
 	}
-	if err := w.dev.emptyTracker().forget(added...); err != nil { // their healing does not tell the map
+	if err := w.dev.emptyTracker().forget(added...); err != nil { // their repair does not update the map
 		return err
 	}
 	return MarkBadBlocks(w.dev, added)
 }
 
-// fillCutBlocks calls FillBadBlocks for the unreadable blocks in which ranges begin or end, so that a chunk can write their
-// rest. Until then the kernel takes only writes of such a whole block, and those wait for the chunk.
+// fillCutBlocks calls FillBadBlocks for the unreadable blocks in which ranges begin or end, so that a chunk can write
+// the rest of these blocks. Until then the kernel accepts only writes of such a whole block, and those wait for the
+// chunk.
 func (w *Writer) fillCutBlocks(ranges extent.Ranges) error {
 	var cut extent.Ranges
 	for _, r := range ranges {
@@ -193,7 +198,7 @@ func (w *Writer) fillCutBlocks(ranges extent.Ranges) error {
 	return nil
 }
 
-// readSectorsBlocking is readBlocking that also reads the sound sectors of a block with a bad one. The page cache reads
+// readSectorsBlocking reads a range, including the intact sectors of a block that has a bad one. The page cache reads
 // only whole blocks. p is aligned for direct I/O.
 func (d *backing) readSectorsBlocking(p []byte, off int64) (int, error) {
 	n, err := d.readBlocking(p, off)

@@ -27,8 +27,8 @@ func spanOf(runs []Run) extent.Range {
 	return extent.Between(runs[0].Off, runs[len(runs)-1].Range().End())
 }
 
-// WriteBatch is Write for runs in device order. It stops at the first error, and writes nothing unless all runs lie in
-// one part of a volume. The caller writes the remaining ones singly.
+// WriteBatch writes several runs in device order. It stops at the first error, and writes nothing unless all runs lie
+// in one part of a volume. The caller writes the remaining ones singly.
 func (c Cycle) WriteBatch(runs []Run) {
 	d := c.w.dev
 	for _, r := range runs {
@@ -75,7 +75,7 @@ type batch struct {
 	shift int64 // from the offset of a run to that on the disk
 }
 
-// minDirectRuns is the number of small runs from which on they are cheaper past the page cache.
+// minDirectRuns is the least number of small runs for which direct I/O is cheaper than the page cache.
 const minDirectRuns = 12
 
 // write is one call for the watchdog, which does not return while the disk hangs.
@@ -217,8 +217,8 @@ func (b batch) writeCached() {
 	}
 }
 
-// checkEnd is checkWrite for the last run of a system call. Each call needs it: a write would grow an image that was
-// truncated during the previous one, and the lost part would read as zeroes.
+// checkEnd refuses a system call whose last run ends beyond the disk. Each call needs this check: a write would grow an
+// image that was truncated during the previous one, and the lost part would read as zeroes.
 func (b batch) checkEnd(last *Run) (ok bool) {
 	last.Err = b.disk.checkWrite(last.Off+b.shift, len(last.Data))
 	return last.Err == nil

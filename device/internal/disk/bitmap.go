@@ -16,8 +16,8 @@ import (
 // stands for a granule: DefaultGranule bytes by default, more on devices beyond 2 TiB, so that a bitmap takes at most 4
 // MiB. It is not safe for concurrent use.
 //
-// It also remembers which sectors of the granules were added, in up to 8 MiB of further bits. So a sync can tell that its
-// target still has the present content of a sector that the source has lost.
+// It also remembers which sectors of the granules were added, in up to 8 MiB of further bits. So a resync can tell
+// whether the receiver still has the present content of a sector that the source has lost.
 type DirtyBitmap struct {
 	size    int64 // of the device; a range beyond it has no bits and counts as changed
 	granule int64
@@ -25,7 +25,7 @@ type DirtyBitmap struct {
 	sectors *sectorset.Set // nil: only the granules are known
 }
 
-// DefaultGranule is the smallest part that a full sync compares and a DirtyBitmap marks, in bytes.
+// DefaultGranule is the smallest part that a resync compares and a DirtyBitmap marks, in bytes.
 const DefaultGranule = granule.MinFine
 
 // NewDirtyBitmap returns an empty bitmap for a device of size bytes. If granule is 0, it is DefaultGranule.
@@ -48,7 +48,7 @@ func DirtyBitmapLen(size, granule int64) int64 {
 func DecodeDirtyBitmap(size, granule int64, b []byte) (*DirtyBitmap, error) {
 	m := NewDirtyBitmap(size, granule)
 	if len(b) != len(m.bits) {
-		return nil, fmt.Errorf("map of changes has %d bytes, a device of %d needs %d", len(b), size, len(m.bits))
+		return nil, fmt.Errorf("dirty bitmap has %d bytes, a device of %d needs %d", len(b), size, len(m.bits))
 	}
 	copy(m.bits, b)
 	m.sectors = nil
@@ -75,7 +75,7 @@ func (m *DirtyBitmap) Add(off, length int64) {
 	}
 }
 
-// addGranules is Add for a caller that adds the sectors itself.
+// addGranules marks only the granules of a range. The caller adds the sectors itself.
 func (m *DirtyBitmap) addGranules(off, length int64) {
 	end := min(off+length, m.size)
 	if off < 0 || off >= end {
@@ -89,7 +89,7 @@ func (m *DirtyBitmap) addGranules(off, length int64) {
 // Union adds the marks of o, a bitmap for the same device size.
 func (m *DirtyBitmap) Union(o *DirtyBitmap) error {
 	if m.size != o.size || m.granule != o.granule {
-		return fmt.Errorf("maps of changes of devices of %d and %d bytes cannot be joined", m.size, o.size)
+		return fmt.Errorf("dirty bitmaps of devices of %d and %d bytes cannot be joined", m.size, o.size)
 	}
 	for i, b := range o.bits {
 		m.bits[i] |= b
@@ -98,7 +98,7 @@ func (m *DirtyBitmap) Union(o *DirtyBitmap) error {
 	return nil
 }
 
-// addAll is Union for a bitmap of any size and granule.
+// addAll adds the bits of a bitmap of any size and granule.
 func (m *DirtyBitmap) addAll(o *DirtyBitmap) {
 	if m.Union(o) == nil {
 		return

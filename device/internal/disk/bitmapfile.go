@@ -37,7 +37,7 @@ const (
 	wordBits      = 64
 	sectorWords   = sectorBody / 8
 
-	// maxAhead is how many bytes of the device are marked ahead. A sync after a crash compares them in vain; twice as
+	// maxAhead is how many bytes of the device are marked ahead. A resync after a crash compares them in vain; twice as
 	// many if the power was cut while they were replaced.
 	maxAhead = 4 << 30
 )

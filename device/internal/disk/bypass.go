@@ -12,7 +12,7 @@ import (
 )
 
 // BeginBypass prepares emergency mode, in the gap between the logs of numbers left and next. It stores that the gap
-// begins, drops all samples and ends a hold. Its writes are also recorded in memory, in parts of granule bytes.
+// begins, drops all samples and ends a freeze. Its writes are also recorded in memory, in parts of granule bytes.
 func (w *Writer) BeginBypass(left, next int, granule int64) error {
 	if err := errors.Join(w.cfg.Regions.beginLogGap(next), w.cfg.Fingerprint.Discard(), w.dev.emptyTracker().forgetUnlogged()); err != nil {
 		return err
@@ -46,7 +46,7 @@ func (w *Writer) BitmapError() error {
 }
 
 // Bypass executes a request in emergency mode, after RecordBypass. It zeroes a long range in steps, and calls between
-// with the start of each step but the first. An error of between ends it.
+// with the start of each step but the first. An error of between stops it.
 func (w *Writer) Bypass(ctx context.Context, op *request.Op, between func(at int64) error) error {
 	begin := func(at int64) error { return w.announce(ByEmergency, at, op.Off+op.Len-at) }
 	if err := begin(op.Off); err != nil {
@@ -78,7 +78,7 @@ func (w *Writer) EndBypass(next int) error {
 	return w.cfg.Regions.endLogGap(next, past.ranges())
 }
 
-// ForgetGaps ends the bitmap, so that the next gap starts an empty one. The marks of the regions stay.
+// ForgetGaps drops the dirty bitmap, so that the next gap starts an empty one. The entries of the regions stay.
 // Emergency mode is off.
 func (w *Writer) ForgetGaps() error {
 	w.bypassed.forget()
@@ -90,7 +90,7 @@ func (w *Writer) ForgetGaps() error {
 func (w *Writer) AddBypassed(m *DirtyBitmap, after int) bool { return w.bypassed.addTo(m, after) }
 
 // bypassWrites records in memory which parts of the device were written in emergency mode, so that they are known even
-// if the files of the ChangeTracker fail. One bitmap serves all gaps until ForgetGaps: a sync that needs only the
+// if the files of the ChangeTracker fail. One bitmap serves all gaps until ForgetGaps: a resync that needs only the
 // latest gap compares too much, but the number of gaps costs no memory.
 type bypassWrites struct {
 	storing wait.Mutex // held from takePending until these ranges are durable

@@ -28,19 +28,20 @@ import (
 // written in emergency mode, and the ChangeTracker does not cover that. The whole device has to be compared.
 var ErrChangesUnknown = errors.New("not known what has changed")
 
-// ChangeTracker records for each region of a device in which log it was last written, and in which gap (emergency
-// mode). An incremental sync needs it for logs that are gone, and for gaps. It may name too many regions, never too
-// few. A region is marked durably before a record of a log is written there; later records of the same log need no
-// other mark. Writes of emergency mode are marked when that ends. That a gap is not marked yet is stored before
-// emergency mode begins. From then on, and while a member is far behind, a second file has each write more exactly,
-// also after a crash (changetracker_bitmap.go).
+// ChangeTracker tracks changed blocks, so that an incremental resync works even where logs are gone, and across gaps
+// (emergency mode). For each region of a device it records in which log and in which gap the region was last written.
+// It may name too many regions, never too few. A region is marked durably before a record of a log is written there;
+// later records of the same log need no further update. Writes of emergency mode are marked when that mode ends. Before
+// emergency mode begins, the file notes that this gap is not marked yet. From then on, and while a member is far
+// behind, a dirty bitmap in a second file has each write more exactly, also after a crash (changetracker_bitmap.go).
 //
-// A file that cannot be written is removed, and then nothing is known. Only if that fails, too, an error is returned,
-// and the disk must not be written. A nil *ChangeTracker knows nothing. All methods are safe for concurrent use.
+// If the file cannot be written, the tracker removes it, and then knows nothing. Only if the removal fails, too, does
+// it return an error, and the disk must not be written. A nil *ChangeTracker knows nothing. All methods are safe for
+// concurrent use.
 //
-// The file consists of sectors of 512 bytes, because a power cut tears none of these: first a changeTableHeader as JSON, then
-// the marks, little endian. Each ends with its number and a CRC-32C. The whole file is written at the beginning, so
-// that marking needs no space: emergency mode comes when there is none.
+// The file consists of sectors of 512 bytes, because a power cut tears none of these: first a changeTableHeader as
+// JSON, then the entries, little endian. Each sector ends with its number and a CRC-32C. The whole file is written at
+// the beginning, so that marking needs no space: emergency mode begins when no space is left.
 type ChangeTracker struct {
 	fs   vfs.FS
 	path string
@@ -86,7 +87,7 @@ type changeTableHeader struct {
 // gap in which it was written. 0: none.
 type dirtyEntry [2]uint32
 
-// WriteKind tells how a range was written. It is an index of a mark.
+// WriteKind tells how a range was written. It is an index into a dirtyEntry.
 type WriteKind int
 
 // The kinds of writes.
@@ -98,11 +99,11 @@ const (
 const (
 	writtenVersion = 1
 
-	maxWhy = 160 // bytes of a reason, so that the head fits into a sector
+	maxWhy = 160 // bytes of a reason, so that the header fits into a sector
 
 	sectorSize    = 512
 	sectorBody    = sectorSize - 8 // the rest is the number of the sector and its checksum
-	sectorEntries = sectorBody / 8 // marks in a sector
+	sectorEntries = sectorBody / 8 // entries in a sector
 )
 
 // ReadChangeTracker reads the file of a device of size bytes that is not attached. Its position is in log at. If the
@@ -114,7 +115,7 @@ func ReadChangeTracker(fsys vfs.FS, path string, size int64, at logfile.Name) *C
 	case errors.Is(err, fs.ErrNotExist):
 		w.invalidReason = errors.New("there is no record of older writes")
 	case err != nil:
-		w.invalidReason = fmt.Errorf("the record of older writes cannot be used: %w", err)
+		w.invalidReason = fmt.Errorf("the change tracking file cannot be used: %w", err)
 	case t.Size > size:
 		w.invalidReason = fmt.Errorf("the size of the device was %d", t.Size)
 	case !slices.Contains(t.Logs[:], at.String()):
@@ -126,9 +127,9 @@ func ReadChangeTracker(fsys vfs.FS, path string, size int64, at logfile.Name) *C
 	return w
 }
 
-// OpenChangeTracker is ReadChangeTracker for an engine whose dirty zone ends at end. If the file cannot be used, or
-// distrust gives a reason not to use it, a new file records all writes from now on. region is the smallest size of a
-// region in bytes; 0 is the default, 4 MiB.
+// OpenChangeTracker opens the file of the tracker for an engine whose dirty zone ends at end. If the file cannot be
+// used, or distrust gives a reason not to use it, a new file records all writes from now on. region is the smallest
+// size of a region in bytes; 0 is the default, 4 MiB.
 func OpenChangeTracker(fsys vfs.FS, path string, size, region int64, end logfile.Position, distrust error) *ChangeTracker {
 	w := ReadChangeTracker(fsys, path, size, end.Log)
 	region = cmp.Or(region, granule.MinRegion)
@@ -138,7 +139,7 @@ func OpenChangeTracker(fsys vfs.FS, path string, size, region int64, end logfile
 	}
 	if w.invalidReason == nil {
 		w.preexisting, w.initialGap = true, w.table.UnmarkedGap
-		// After a kill of marsd or a failed sync, marks may be in the page cache only.
+		// After a kill of marsd or a failed sync, entries may be in the page cache only.
 		_ = w.write(0, w.table.allSectors()) // on failure the file is removed before the disk is written
 		w.resize(size)
 		return w
@@ -168,7 +169,7 @@ func OpenChangeTracker(fsys vfs.FS, path string, size, region int64, end logfile
 	return w
 }
 
-// resize prepares both files for a device of size bytes, and keeps their marks. It invalidates a file that it cannot
+// resize prepares both files for a device of size bytes, and keeps their content. It invalidates a file that it cannot
 // write before the disk is written.
 func (w *ChangeTracker) resize(size int64) {
 	if w == nil {
@@ -180,7 +181,7 @@ func (w *ChangeTracker) resize(size int64) {
 		return
 	}
 	if err := w.growTable(size); err != nil {
-		w.invalidate(fmt.Errorf("the record of writes could not be written: %w", err))
+		w.invalidate(fmt.Errorf("the change tracking file could not be written: %w", err))
 		_ = w.remove()
 		return
 	}
@@ -261,13 +262,13 @@ func (w *ChangeTracker) endLogGap(seq int, ranges iter.Seq2[int64, int64]) error
 	if err := w.mark(InGap, seq, ranges); err != nil {
 		return err
 	}
-	return w.update(func(t *changeTable) []int { // after the marks: a power cut must not leave this alone
+	return w.update(func(t *changeTable) []int { // after the entries: a power cut must not keep this sector without them
 		t.UnmarkedGap = w.initialGap
 		return []int{0}
 	})
 }
 
-// invalidateForFullSync is called before a full sync writes to the disk. It drops marks that are older than the engine.
+// invalidateForFullSync is called before a resync writes to the disk. It drops entries that are older than the engine.
 func (w *ChangeTracker) invalidateForFullSync() error {
 	if w == nil {
 		return nil
@@ -310,7 +311,7 @@ func (w *ChangeTracker) remove() error {
 		return nil
 	}
 	if err := vfs.RemoveDurably(w.fs, w.path); err != nil {
-		return fmt.Errorf("the record of writes can neither be written nor removed: %w", err)
+		return fmt.Errorf("the change tracking file can neither be written nor removed: %w", err)
 	}
 	w.mustDelete = false
 	return nil
@@ -352,7 +353,7 @@ func AddSince(w *ChangeTracker, kind WriteKind, seq int, m *DirtyBitmap) error {
 }
 
 // UnwrittenFrom returns the number of a log from which on writeback has written nothing to a range; math.MaxInt if the
-// marks do not tell.
+// entries do not tell.
 func (w *Writer) UnwrittenFrom(r extent.Range) int {
 	regions := w.cfg.Regions
 	if regions == nil {
@@ -408,7 +409,7 @@ func appendSector(b []byte, n int, body []byte) []byte {
 	return binary.LittleEndian.AppendUint32(b, crc32.Checksum(b[start:], castagnoli))
 }
 
-// isSector reports whether b begins with a sound sector n.
+// isSector reports whether b begins with an intact sector n.
 func isSector(b []byte, n int) bool {
 	return binary.LittleEndian.Uint32(b[sectorBody:]) == uint32(n) &&
 		binary.LittleEndian.Uint32(b[sectorBody+4:]) == crc32.Checksum(b[:sectorBody+4], castagnoli)
@@ -427,7 +428,7 @@ func (w *ChangeTracker) write(flag int, sectors []int) error {
 		w.durable.Store(&head)
 		return nil
 	}
-	w.invalidate(fmt.Errorf("the record of writes could not be written: %w", err))
+	w.invalidate(fmt.Errorf("the change tracking file could not be written: %w", err))
 	return w.remove()
 }
 
@@ -482,7 +483,7 @@ func readWritten(fsys vfs.FS, path string) (*changeTable, error) {
 	}
 	n := (t.Size + t.Region - 1) / t.Region
 	if n > int64(len(t.entries)) {
-		return nil, fmt.Errorf("%s has marks of %d regions, not %d", path, len(t.entries), n)
+		return nil, fmt.Errorf("%s has entries for %d regions, not %d", path, len(t.entries), n)
 	}
 	t.entries = t.entries[:n]
 	return t, nil

@@ -8,9 +8,9 @@ import (
 	"mars/internal/storage/extent"
 )
 
-// The bitmap of a ChangeTracker is a bitmapFile with all writes, logged or not, that some member may have to get by a
-// sync. It begins with emergency mode, or for a member that is far behind (changetracker_extend.go). It outlasts a change of
-// the primary, and ends when every member has these writes.
+// The dirty bitmap of a ChangeTracker is a bitmapFile with all writes, logged or not, that some member may have to get
+// by a resync. Tracking starts with emergency mode, or for a member that is far behind (changetracker_extend.go). It
+// outlasts a change of the primary, and stops when every member has these writes.
 //
 // The bitmap counts only while changeTableHeader.BitmapLogs is set. Version 0.4 does not maintain it, and drops that field
 // when it opens the disk. Unless a method takes mu itself, mu is held and the table is valid.
@@ -20,7 +20,7 @@ const bitmapSuffix = "-fine"
 
 func (w *ChangeTracker) bitmapGranule() int64 { return granule.Fine(w.table.Size, w.minGranule) }
 
-// openBitmap adapts the bitmap to the size of the device. If it is in use, its marks become durable: after a kill of
+// openBitmap adapts the bitmap to the size of the device. If it is in use, its bits become durable: after a kill of
 // marsd they may be in the page cache only. Otherwise only its space is reserved.
 func (w *ChangeTracker) openBitmap() error {
 	size, unit := w.table.Size, w.bitmapGranule()
@@ -37,7 +37,7 @@ func (w *ChangeTracker) openBitmap() error {
 	return w.dropBitmapAfter(err)
 }
 
-// beginBitmap makes the bitmap get all writes from the gap before log seq on. The caller writes the head.
+// beginBitmap makes the bitmap get all writes from the gap before log seq on. The caller writes the header.
 func (w *ChangeTracker) beginBitmap(seq int) {
 	t := w.table
 	if t.BitmapLogs > 0 {
@@ -84,7 +84,7 @@ func (w *ChangeTracker) markBitmap(kind WriteKind, ranges iter.Seq2[int64, int64
 	})
 }
 
-// dropBitmapAfter ends the bitmap durably if err is not nil.
+// dropBitmapAfter durably invalidates the bitmap if err is not nil.
 func (w *ChangeTracker) dropBitmapAfter(err error) error {
 	if err == nil {
 		return nil

@@ -11,10 +11,10 @@ import (
 const noLog = math.MaxInt32
 
 // errBitmapEnded: the bitmap was not in use for the whole time of an extension, so it can lack writes of that time.
-var errBitmapEnded = errors.New("the bitmap of changed blocks has ended")
+var errBitmapEnded = errors.New("the dirty bitmap was dropped")
 
-// Coverage returns the numbers of the first logs from which on the regions and the bitmap have all writes. It returns 0
-// for one that is not in use. It does not block.
+// Coverage returns the number of the first log from which on the regions have all writes, and the same for the bitmap.
+// A number is 0 if that kind of tracking is not in use. Coverage does not block.
 func Coverage(w *ChangeTracker) (regions, bitmap int) {
 	if w == nil {
 		return 0, 0
@@ -46,7 +46,7 @@ func ExtendBitmap(w *ChangeTracker, first int, scan func(m *DirtyBitmap, covered
 	case err != nil:
 		return err
 	case covered == 0:
-		return fmt.Errorf("%w: the record of writes cannot be written", ErrChangesUnknown)
+		return fmt.Errorf("%w: the change tracking file cannot be written", ErrChangesUnknown)
 	case covered <= first:
 		return nil
 	}
@@ -73,7 +73,7 @@ func (w *ChangeTracker) addEarlier(earlier *DirtyBitmap, first, begun int) error
 	if err != nil {
 		return errors.Join(err, w.dropBitmapAfter(err))
 	}
-	w.table.BitmapLogs = min(w.table.BitmapLogs, first) // after the bits: a power cut must not leave this alone
+	w.table.BitmapLogs = min(w.table.BitmapLogs, first) // after the bits: a power cut must not keep the header without them
 	if err := w.write(0, []int{0}); err != nil {
 		return err
 	}

@@ -68,6 +68,6 @@ func TestExtendEndedBitmap(t *testing.T) {
 		g.writeBack(10, 1<<20)
 		return g.beginLogGap(20)
 	})
-	wantErr(t, err, errBitmapEnded, "ended")
+	wantErr(t, err, errBitmapEnded, "was dropped")
 	g.want(g.files, InLog, 5, 64<<20)
 }

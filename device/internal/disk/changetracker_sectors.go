@@ -19,7 +19,8 @@ const (
 	sectorsShare = 16
 )
 
-// SaveSectors is called when nothing writes to the disk any more. A failure costs as much as a crash.
+// SaveSectors is called when nothing writes to the disk any more. If it fails, only the granules are known, as after a
+// crash.
 func (w *Writer) SaveSectors() {
 	regions := w.cfg.Regions
 	_ = regions.update(func(t *changeTable) []int {

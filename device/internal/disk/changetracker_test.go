@@ -68,7 +68,7 @@ func TestChangeTrackerRejectsFile(t *testing.T) {
 		{"no record", size, at.Log, nil, func(fs vfs.FS) { must(t, fs.Remove(writtenPath)) }},
 		{"damaged in sector 1", size, at.Log, nil, func(fs vfs.FS) { file(fs).WriteAt([]byte{0xff}, 700) }},
 		{"damaged in sector 0", size, at.Log, nil, func(fs vfs.FS) { file(fs).WriteAt([]byte("{ "), 0) }},
-		{"marks of", size, at.Log, nil, func(fs vfs.FS) { must(t, file(fs).Truncate(1024)) }},
+		{"entries for", size, at.Log, nil, func(fs vfs.FS) { must(t, file(fs).Truncate(1024)) }},
 		{"has 7 bytes", size, at.Log, nil, func(fs vfs.FS) { must(t, file(fs).Truncate(7)) }},
 		{"version 2", size, at.Log, nil, func(fs vfs.FS) {
 			b, err := (&changeTable{changeTableHeader: changeTableHeader{Version: 2, Size: size, Region: size}}).sector(0)

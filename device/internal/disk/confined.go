@@ -10,8 +10,8 @@ import (
 // maxScratch is how far from a bad block a disk has to be readable again, in bytes.
 const maxScratch = 1 << 20
 
-// checkConfined fails if the errors at a block reach further than bad sectors do. Then a part of the disk can be away,
-// such as one of the devices below a logical volume, and can come back with its data.
+// checkConfined fails if the errors at a block reach further than bad sectors do. Then a part of the disk can be
+// offline, such as one of the devices below a logical volume, and can come back with its data.
 func (d *Disk) checkConfined(block extent.Range) error {
 	if d.errorsRepeat(block.Off) {
 		return fmt.Errorf("the errors at the offset %d repeat like the stripes of a missing device: %w", block.Off, syscall.EIO)

@@ -26,7 +26,7 @@ func (w *Writer) ExpectWrites(filled iter.Seq2[int64, int64], published, end log
 // the dirty zone ends at dirtyEnd. It marks their regions, drops their samples and calls the hook. Turn is held.
 func (w *Writer) BeginCycle(ranges iter.Seq2[int64, int64], dirtyEnd logfile.Position) (Cycle, error) {
 	if w.freeze != nil {
-		return Cycle{}, fmt.Errorf("disk %s is held at %v", w.dev.Path(), w.freeze.At)
+		return Cycle{}, fmt.Errorf("disk %s is frozen at %v", w.dev.Path(), w.freeze.At)
 	}
 	if err := w.cfg.Regions.mark(InLog, dirtyEnd.Log.Seq, ranges); err != nil {
 		return Cycle{}, err
@@ -45,14 +45,14 @@ func (w *Writer) BeginCycle(ranges iter.Seq2[int64, int64], dirtyEnd logfile.Pos
 // Write writes p at off.
 func (c Cycle) Write(p []byte, off int64) error { return c.WriteExcept(p, off, nil) }
 
-// WriteExcept is Write for data of which some ranges are lost.
+// WriteExcept writes p at off, and records the ranges whose data is lost as bad blocks.
 func (c Cycle) WriteExcept(p []byte, off int64, lost extent.Ranges) error {
 	c.w.filter.beginWriteback(off, int64(len(p)))
 	defer c.w.filter.endWriteback(off, int64(len(p)))
 	return c.write(p, off, lost)
 }
 
-// write is WriteExcept inside the range guard.
+// write does the work of WriteExcept. The caller has reserved the range in the overwriteFilter.
 func (c Cycle) write(p []byte, off int64, lost extent.Ranges) error {
 	c.w.dev.emptyTracker().writing(off, int64(len(p)))
 	if len(lost) > 0 {
@@ -120,8 +120,8 @@ func (c Cycle) Finish(epoch uint64, offsets []int64, exact bool) error {
 	return nil
 }
 
-// Move stores durably, with the region marks and the samples, that the position of the disk is going to change. It is
-// called before the new position is published. Turn is held.
+// Move stores durably, in the change tracker and the fingerprint, that the position of the disk is going to change. It
+// is called before the new position is published. Turn is held.
 func (w *Writer) Move(from, to logfile.Position) error {
 	if to.Log != from.Log {
 		if err := w.cfg.Regions.setLog(from.Log, to.Log); err != nil {

@@ -1,8 +1,10 @@
-// Package disk is the backing store of a resource, and everything that has to change with it: holds, region marks,
-// samples and the map of empty ranges. An engine changes the disk only through the Writer.
+// Package disk is the backing store of a resource, together with everything that has to stay in step with its content:
+// freezes, change tracking, the fingerprint and the map of empty ranges. An engine changes the disk only through the
+// Writer, so that none of them misses a write.
 //
-// Package device exports Disk, Hold, Evidence, RegionTracker and DirtyBitmap, so each exported method of these is public
-// for good. What only the engine needs of them is a function, or a method of Writer.
+// Package device exports Disk, Freeze, Fingerprint, ChangeTracker and DirtyBitmap, some under their released names, so
+// each exported method of these types is public for good. What only the engine needs of them is a function, or a method
+// of Writer.
 package disk
 
 import (
@@ -38,7 +40,7 @@ type Disk struct {
 // Open opens path exclusively. It never creates a disk.
 func Open(fsys vfs.FS, path string) (*Disk, error) { return OpenWithin(fsys, path, DefaultDeadline) }
 
-// OpenWithin is Open with another deadline for each call on the disk.
+// OpenWithin opens a disk like Open, with the given deadline for each call on it.
 func OpenWithin(fsys vfs.FS, path string, deadline time.Duration) (*Disk, error) {
 	b, err := openWithin(fsys, path, deadline)
 	if err != nil {
@@ -67,7 +69,7 @@ func (d *Disk) ReadAt(p []byte, off int64) (int, error) {
 	return d.read(p, off, (*backing).ReadAt)
 }
 
-// read is readVolumes that fails in lost ranges. A range can be written or become lost meanwhile, so it checks twice.
+// read fills p, and fails in recorded bad blocks. A range can be written or become bad meanwhile, so read checks twice.
 func (d *Disk) read(p []byte, off int64, readAt func(*backing, []byte, int64) (int, error)) (int, error) {
 	span := extent.Range{Off: off, Len: int64(len(p))}
 	if err := d.badBlocks.Check(span); err != nil {
@@ -117,7 +119,7 @@ func (d *Disk) TryReadAt(p []byte, off int64) bool {
 // WriteAt writes all of p or fails.
 func (d *Disk) WriteAt(p []byte, off int64) (int, error) { return d.write(p, off, (*backing).WriteAt) }
 
-// write is writeVolumes that ends the loss of its range.
+// write writes p, and removes its range from the bad blocks.
 func (d *Disk) write(p []byte, off int64, writeAt func(*backing, []byte, int64) (int, error)) (n int, err error) {
 	err = d.replace(off, int64(len(p)), func() (err error) {
 		n, err = d.writeVolumes(p, off, writeAt)
@@ -215,12 +217,12 @@ func (d *Disk) WriteZeroes(off, length int64) error {
 	return d.zero(context.Background(), off, length, false, nil)
 }
 
-// zero is backing.zero for addresses.
+// zero zeroes a range of addresses on the disks that have it.
 func (d *Disk) zero(ctx context.Context, off, length int64, hole bool, between func(at int64) error) error {
 	return d.zeroIf(ctx, off, length, func(*backing) bool { return hole }, between)
 }
 
-// zeroIf is zero that asks for each disk whether the range may become a hole.
+// zeroIf zeroes a range of addresses, and asks for each disk whether the range may become a hole.
 func (d *Disk) zeroIf(ctx context.Context, off, length int64, hole func(*backing) bool, between func(at int64) error) error {
 	return d.replaceOnEachDisk(off, length, func(b *backing, p volume.Piece) error {
 		if between == nil {
@@ -230,7 +232,7 @@ func (d *Disk) zeroIf(ctx context.Context, off, length int64, hole func(*backing
 	})
 }
 
-// free is backing.free for addresses.
+// free frees the space of a range of addresses on the disks that have it.
 func (d *Disk) free(ctx context.Context, off, length int64) {
 	_ = d.eachDisk(off, length, func(b *backing, p volume.Piece) error { // zero follows, and reports a wrong range
 		b.free(ctx, p.Off, p.Len)

@@ -58,8 +58,8 @@ type loopChecker struct {
 	pending map[string]time.Time // start of the checks that have not ended
 }
 
-// first returns the first loop device for which match returns true, "" if there is none within patience. attrs are the
-// sysfs files of the devices.
+// first returns the first loop device for which match returns true, "" if there is none in time. attrs are the sysfs
+// files of the devices.
 func (l *loopChecker) first(attrs []string, timeout time.Duration, match func(attr string) bool) string {
 	answers := make(chan string, len(attrs))
 	asked := 0

@@ -38,8 +38,8 @@ type emptyTracker struct {
 	closed    bool
 }
 
-// maxUnflushed bounds the memory of unflushed. Each flush of writeback empties it, and a layer has fewer extents unless
-// the index is half full.
+// maxUnflushed bounds the memory of unflushed. Each flush of writeback empties it, and a memtable has fewer extents
+// unless the index is half full.
 const maxUnflushed = 1 << 20
 
 // emptyTracker returns nil unless an engine tracks d, and one of its disks needs that.
@@ -107,7 +107,8 @@ func (t *emptyTracker) forget(ranges ...extent.Range) error {
 	return t.update(t.changesFor(ranges))
 }
 
-// forgetUnlogged is forget in emergency mode. The file does not count until the next cycle of writeback.
+// forgetUnlogged removes ranges from the map in emergency mode. The file does not count until the next cycle of
+// writeback.
 func (t *emptyTracker) forgetUnlogged(ranges ...extent.Range) error {
 	if t == nil {
 		return nil
@@ -131,7 +132,7 @@ func (t *emptyTracker) changesFor(ranges extent.Ranges) iter.Seq[emptymap.Change
 	return slices.Values(changes)
 }
 
-// writing is called before writeback writes a range. A full sync can have zeroed it since advance.
+// writing is called before writeback writes a range. A resync can have zeroed it since advance.
 func (t *emptyTracker) writing(off, length int64) {
 	if t != nil && t.waiting.Load() {
 		t.mu.Lock()
@@ -140,8 +141,8 @@ func (t *emptyTracker) writing(off, length int64) {
 	}
 }
 
-// zeroed notes that a range reads as zeroes. epoch is that of the disk before it was zeroed. The range guard excludes
-// writes to it.
+// zeroed notes that a range reads as zeroes. epoch is that of the disk before it was zeroed. The overwrite filter
+// excludes writes to it.
 func (t *emptyTracker) zeroed(epoch uint64, off, length int64) {
 	if t == nil {
 		return

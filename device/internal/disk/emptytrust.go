@@ -40,7 +40,7 @@ func (w *Writer) TrackEmpty(owner emptymap.Owner, at logfile.Position, dirtyEnd 
 		if why := t.doubt(stored, size); why != nil {
 			_ = known.Drop(why)
 		}
-		_ = t.forget(extent.Between(size, math.MaxInt64-emptymap.BlockSize)) // also removes the seal
+		_ = t.forget(extent.Between(size, math.MaxInt64-emptymap.BlockSize)) // also removes the offline fingerprint
 	}
 	w.dev.empty.Store(t)
 }
@@ -67,7 +67,7 @@ func (t *emptyTracker) doubt(stored emptymap.Label, size int64) error {
 	}
 	switch {
 	case t.owner.Unlogged && !counted:
-		return errors.New("a sync or emergency mode was interrupted")
+		return errors.New("a resync or emergency mode was interrupted")
 	case !t.owner.Unlogged && !slices.Contains(stored.Ends[:], want.Ends[1]):
 		return errors.New("the disk is at another log position")
 	}
@@ -95,7 +95,8 @@ func (t *emptyTracker) probe(size int64) error {
 	return nil
 }
 
-// CloseEmpty closes the map of empty ranges. With seal it first stores what reveals later writes to the disk.
+// CloseEmpty closes the map of empty ranges. On request it first stores an offline fingerprint, which reveals later
+// writes to the disk.
 func (w *Writer) CloseEmpty(fingerprint bool) {
 	t := w.dev.empty.Load()
 	if t == nil {

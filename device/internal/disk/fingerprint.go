@@ -21,18 +21,19 @@ import (
 	"mars/logfile"
 )
 
-// Fingerprint recognises the disk of a resource when it is opened again. It keeps digests of sampled blocks. Before a
-// sampled block is overwritten, its sample is removed durably, so the other samples stay valid after a crash, and
-// without the logs. Half of the samples come from the last records that reached the disk: they reveal an older state of
-// the same disk, too. The others come from the whole device: they stay when clients write to the same places all the
-// time. Emergency mode drops all samples before it writes to the disk; afterwards new ones are collected. A full sync
-// drops those after its cursor and samples each step, so that it is not resumed on another disk.
+// Fingerprint detects a disk that was exchanged or changed while it was closed. It keeps digests of sampled blocks.
+// Before a sampled block is overwritten, its sample is removed durably, so the other samples stay valid after a crash,
+// and without the logs. Half of the samples come from the last records that reached the disk: they also reveal an older
+// state of the same disk. The others come from the whole device: they stay when clients keep writing to the same
+// places. Emergency mode drops all samples before it writes to the disk; afterwards new ones are collected. A resync
+// drops the samples after its cursor and samples each step, so that it is not resumed on another disk.
 //
 // The samples are valid only at the log position for which they were saved. Another release, the kernel module or
 // marsadm may have changed the disk since, without updating them.
 //
-// A lack of samples proves nothing. If the file cannot be written it is removed. Only if that fails, too, an error is
-// returned, and the disk must not be written. A nil *Evidence has no samples. All methods are safe for concurrent use.
+// A lack of samples proves nothing. If the file cannot be written, it is removed. Only if the removal fails, too, does
+// the caller get an error, and the disk must not be written. A nil *Fingerprint has no samples. All methods are safe
+// for concurrent use.
 //
 // The file has two slots with a number and a checksum. The slot that was synced last stays until the other one is
 // synced.
@@ -81,7 +82,7 @@ const (
 	maxSamples    = 64
 	wideSamples   = 32 // of the whole device
 	recentSamples = 16 // so many of the newest samples of writeback are always kept
-	stepSamples   = 4  // of one step of a full sync
+	stepSamples   = 4  // of one step of a resync
 
 	wideInterval = time.Minute // between two samplings of the whole device
 
@@ -282,7 +283,7 @@ func (v *Fingerprint) collect(d *Disk, offsets []int64, stableEnd func() int64) 
 	}
 }
 
-// collectSynced samples a step of a full sync in the same way, and saves the samples. It skips blocks of zeros.
+// collectSynced samples a step of a resync in the same way, and saves the samples. It skips blocks of zeros.
 func (v *Fingerprint) collectSynced(d *Disk, step extent.Range, stableEnd func() int64) error {
 	if v == nil {
 		return nil

@@ -12,7 +12,7 @@ import (
 	"mars/logfile"
 )
 
-// A power cut while the file is written leaves the old or the new evidence.
+// A power cut while the file is written leaves the old or the new fingerprint.
 func TestTornFingerprint(t *testing.T) {
 	seed := testutil.Seed(t)
 	r := rand.New(rand.NewPCG(seed, 5))
@@ -33,7 +33,7 @@ func TestTornFingerprint(t *testing.T) {
 	}
 }
 
-// The evidence file has its golden format after two changes.
+// The fingerprint file has its golden format after two changes.
 func TestGoldenFingerprint(t *testing.T) {
 	fsys := crashfs.New(1)
 	must(t, fsys.MkdirAll(logDir+"/local-a"))

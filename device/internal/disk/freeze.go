@@ -15,20 +15,20 @@ type Freeze struct {
 	ended func(error)
 }
 
-// Freeze keeps the disk as it is, at position at. ended is called if the hold ends before Release. The error says why a
-// hold is not possible now. Turn is held.
+// Freeze keeps the disk as it is, at position at. ended is called if the freeze ends before Release. The error says why
+// a freeze is not possible now. Turn is held.
 func (w *Writer) Freeze(at logfile.Position, ended func(error)) (*Freeze, error) {
 	switch {
 	case w.freeze != nil:
-		return nil, errors.New("it is held already")
+		return nil, errors.New("it is frozen already")
 	case w.Syncing():
-		return nil, errors.New("a full sync writes to it")
+		return nil, errors.New("a resync is writing to it")
 	}
 	w.freeze = &Freeze{At: at, w: w, ended: ended}
 	return w.freeze, nil
 }
 
-// Held reports whether there is a hold. Turn is held.
+// Held reports whether the disk is frozen. Turn is held.
 func (w *Writer) Held() bool { return w.freeze != nil }
 
 // Release lets writeback go on.
@@ -41,14 +41,14 @@ func (h *Freeze) Release() {
 	h.w.cfg.Wake()
 }
 
-// EndFreeze ends a hold because the disk is about to be written.
+// EndFreeze ends a freeze because the disk is about to be written.
 func (w *Writer) EndFreeze(why error) {
 	w.Turn.Lock()
 	defer w.Turn.Unlock()
 	w.EndFreezeLocked(why)
 }
 
-// EndFreezeLocked is EndFreeze with Turn held.
+// EndFreezeLocked ends a freeze for a caller that holds Turn.
 func (w *Writer) EndFreezeLocked(why error) {
 	if h := w.freeze; h != nil {
 		h.ended(why)

@@ -167,7 +167,7 @@ func (k diskKey) finishLater(hang error, finish func()) {
 	}()
 }
 
-// openWithin is openBacking under a deadline.
+// openWithin opens a disk under a deadline.
 func openWithin(fsys vfs.FS, path string, deadline time.Duration) (*backing, error) {
 	key := keyOf(fsys, path)
 	if hang, ok := unfinished.Load(key); ok {
@@ -196,7 +196,7 @@ func openWithin(fsys vfs.FS, path string, deadline time.Duration) (*backing, err
 // Close closes the disk without a flush. A disk that hangs is closed when it answers.
 func (d *backing) Close() error { return d.closeAfter(func() {}) }
 
-// closeAfter is Close after a wait for the users of the disk.
+// closeAfter waits for the users of the disk, and then closes it.
 func (d *backing) closeAfter(awaitUsers func()) error {
 	finish := func() error {
 		awaitUsers()

@@ -24,8 +24,8 @@ func ImageTimes(d *Disk) ([]scrubsums.ImageTimes, error) {
 	return timesOfImages(d, (*backing).timesBlocking)
 }
 
-// FinalImageTimes is ImageTimes for disks that marsd does not write any more. The times are durable, and each later write
-// changes them.
+// FinalImageTimes returns the times of image files that marsd no longer writes. The times are durable, and each later
+// write changes them.
 func FinalImageTimes(d *Disk) ([]scrubsums.ImageTimes, error) {
 	images, err := timesOfImages(d, (*backing).durableTimesBlocking)
 	var pause time.Duration

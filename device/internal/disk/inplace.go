@@ -9,7 +9,7 @@ import (
 	"mars/internal/sys/splice"
 )
 
-// Locate returns the place of a range that lies on one disk, and of which nothing is lost. The place has no Counter.
+// Locate returns the place of a range that lies on one disk, and has no bad blocks. The place has no Counter.
 func Locate(d *Disk, span extent.Range) (place inplace.Place, ok bool) {
 	if d.badBlocks.Check(span) != nil || d.touchesBadBlock(span) || span.End() > TruncatedFrom(d) {
 		return place, false
@@ -34,7 +34,7 @@ func (d *Disk) revokeSplices() {
 func (d *backing) Splice(off int64, length int) *splice.Pipe {
 	d.account.Keep(off)
 	var pipe *splice.Pipe
-	var oneEnded atomic.Bool // of the call and the wait for it; the pipe belongs to the second that ends
+	var oneEnded atomic.Bool // the call and its caller; whichever finishes second owns the pipe
 	_ = d.reading.Run(func() (err error) {
 		pipe, err = d.spliced.Read(d.fd, off, length)
 		leftBehind := oneEnded.Swap(true)

@@ -8,13 +8,14 @@ import (
 	"mars/internal/storage/extent"
 )
 
-// overwriteFilter keeps full sync from overwriting newer data with older. Full sync copies a chunk as of some log position,
-// and a later record may reach the disk before it. So:
+// overwriteFilter keeps a resync from overwriting newer data with older. The resync copies a chunk as of some log
+// position, and a later record may reach the disk before that chunk does. So:
 //   - replay and writeback mark the bytes of a chunk that their records touch (Touch, beginWriteback);
-//   - full sync leaves these bytes to them;
-//   - writeback and full sync never write to the same range at the same time (beginWriteback, Chunk.beginWrite).
+//   - the resync leaves these bytes to them;
+//   - writeback and the resync never write to the same range at the same time (beginWriteback, Chunk.beginWrite).
 //
-// A record that arrives while its chunk is being written is written back afterwards. A Mending is guarded like a chunk.
+// A record that arrives while its chunk is being written is written back afterwards. A BlockRepair is protected like a
+// chunk.
 type overwriteFilter struct {
 	active     atomic.Int32 // number of chunks
 	mu         sync.Mutex
@@ -23,13 +24,13 @@ type overwriteFilter struct {
 	writebacks []extent.Range // ranges that writeback is writing
 }
 
-// Chunk has the ranges about which full sync asks its source with one query.
+// Chunk has the ranges about which a resync asks its source with one query.
 type Chunk struct {
 	w       *Writer
 	ranges  extent.Ranges
 	touched extent.Ranges
 	writing extent.Ranges
-	repairs bool // it belongs to a BlockRepair, and not to a full sync
+	repairs bool // it belongs to a BlockRepair, and not to a resync
 }
 
 // BeginChunk registers a chunk. That comes before the source reads anything of it. End follows.
@@ -46,7 +47,7 @@ func (w *Writer) register(c *Chunk) *Chunk {
 	return c
 }
 
-// End removes the chunk from the guard.
+// End removes the chunk from the overwriteFilter.
 func (c *Chunk) End() {
 	g := &c.w.filter
 	g.mu.Lock()
@@ -75,7 +76,7 @@ func (g *overwriteFilter) touch(r extent.Range) {
 	}
 }
 
-// beginWriteback waits until full sync does not write to a range, and marks it. endWriteback follows.
+// beginWriteback waits until no resync writes to a range, and marks it. endWriteback follows.
 func (g *overwriteFilter) beginWriteback(off, length int64) {
 	r := extent.Range{Off: off, Len: length}
 	g.mu.Lock()
@@ -84,7 +85,7 @@ func (g *overwriteFilter) beginWriteback(off, length int64) {
 	g.touch(r)
 }
 
-// beginRepair is beginWriteback that marks nothing.
+// beginRepair reserves a range like beginWriteback, but does not mark it.
 func (g *overwriteFilter) beginRepair(r extent.Range) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

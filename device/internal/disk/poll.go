@@ -10,7 +10,7 @@ import (
 // goroutine and back takes. So a reader that is alone first polls the page cache.
 const (
 	pollTime    = 100 * time.Microsecond
-	maxPolls    = 1000     // the clock of a simulation stands still
+	maxPolls    = 1000     // the clock of a simulation does not advance
 	maxPollRead = 32 << 10 // bytes
 	maxPollSkip = 255      // reads
 )
@@ -47,7 +47,7 @@ func (p *poller) await(done func() bool) {
 	p.skip = min(2*p.skip+1, maxPollSkip)
 }
 
-// readSoon is readCached, and waits for a fast disk.
+// readSoon reads from the page cache, and polls briefly for a fast disk to fill it.
 func (d *backing) readSoon(p []byte, off int64) int {
 	n := d.readCached(p, off)
 	if n < len(p) && len(p) <= maxPollRead && d.fd >= 0 && !d.noWait.Load() {

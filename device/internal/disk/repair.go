@@ -10,8 +10,8 @@ import (
 	"mars/internal/storage/extent"
 )
 
-// BlockSize is the unit in which the kernel reads and writes a disk, in bytes. It cannot change a part of a block that it
-// cannot read, so a bad sector is mended by a write of its whole block.
+// BlockSize is the unit in which the kernel reads and writes a disk, in bytes. It cannot change a part of a block that
+// it cannot read, so a bad sector is repaired by a write of its whole block.
 const BlockSize = 4096
 
 // Blocks returns the blocks that a range of the device touches.
@@ -38,7 +38,8 @@ func ReadSectors(d *Disk, p []byte, off int64) (bad extent.Ranges, cause error) 
 	return d.readEachSector(p, off, nil, cause)
 }
 
-// ReadAroundLoss is ReadSectors that does not try the sectors that are recorded as lost. It follows a read that has failed.
+// ReadAroundLoss reads a block sector by sector, and skips the sectors that are recorded as bad blocks. It follows a
+// read that has failed.
 func ReadAroundLoss(d *Disk, p []byte, off int64) (bad extent.Ranges, cause error) {
 	known := BadBlocks(d).All().Intersect(extent.Ranges{{Off: off, Len: int64(len(p))}})
 	if len(known) == 0 {
@@ -47,7 +48,8 @@ func ReadAroundLoss(d *Disk, p []byte, off int64) (bad extent.Ranges, cause erro
 	return d.readEachSector(p, off, known, &badblocks.Error{Ranges: known})
 }
 
-// readEachSector is ReadSectors for a block that fails with cause. The sectors that known touches count as unreadable.
+// readEachSector reads the sectors of a block that fails with cause. The sectors that known touches count as
+// unreadable.
 func (d *Disk) readEachSector(p []byte, off int64, known extent.Ranges, cause error) (bad extent.Ranges, _ error) {
 	block := extent.Ranges{{Off: off, Len: int64(len(p))}}
 	for sector := range block.Pieces(sectorSize) {
@@ -87,8 +89,8 @@ func (d *backing) readSectorBlocking(p []byte, off int64) (int, error) {
 	return n, nil
 }
 
-// BlockRepair gives a block the content that it should have had all along, beside writeback. It changes no snapshot, sample or
-// region mark, and so needs neither the hook nor Turn.
+// BlockRepair gives a block the content that it should have had all along, concurrently with writeback. It changes no
+// snapshot, sample or entry of the change tracker, and so needs neither the hook nor Turn.
 type BlockRepair struct{ chunk *Chunk }
 
 // BeginBlockRepair is called before the content of a block is determined. End follows.
@@ -103,7 +105,7 @@ func (w *Writer) BeginBlockRepair(block extent.Range) BlockRepair {
 // End ends the BlockRepair.
 func (m BlockRepair) End() { m.chunk.End() }
 
-// ErrOvertaken: a block was not mended, because it may have got newer content.
+// ErrOvertaken: a block was not repaired, because it may have got newer content.
 var ErrOvertaken = errors.New("the block is being overwritten")
 
 // Write writes the block durably, except for its missing ranges. It reads a complete block back.
@@ -140,7 +142,7 @@ func (m BlockRepair) writeUntouched(p []byte, missing extent.Ranges) error {
 }
 
 // Repair writes a whole block of which the cycle changes a part. content returns its bytes, and those of them that are
-// lost. A full sync does not write to the block meanwhile, and still copies its other parts afterwards.
+// lost. A resync does not write to the block meanwhile, and still copies its other parts afterwards.
 func (c Cycle) Repair(block extent.Range, content func() (p []byte, lost extent.Ranges, err error)) error {
 	c.w.filter.beginRepair(block)
 	defer c.w.filter.endWriteback(block.Off, block.Len)

@@ -10,7 +10,7 @@ import (
 	"mars/internal/storage/snapshot"
 )
 
-// ForSnapshots returns d as the disk of a store of snapshots. rescue may be nil.
+// ForSnapshots returns d as the disk of a snapshot store. The ReadRepairer may be nil.
 func ForSnapshots(d *Disk, readRepair ReadRepairer) snapshot.Disk { return snapshotDisk{d, readRepair} }
 
 // ReadRepairer gets bad sectors from other members after a read has failed. Its methods block; readrepair.Reader describes them.
@@ -66,8 +66,8 @@ func (s snapshotDisk) Removed(off int64) bool { return s.d.isHole(off) }
 
 func (s snapshotDisk) Prefetch(off, length int64) { Prefetch(s.d, off, length) }
 
-// ReadDirect reads past the page cache. Verify uses it, so it also checks the map of empty ranges. It returns
-// only what the disk has, so a bad sector has to be healed first.
+// ReadDirect reads past the page cache. A scrub uses it, so it also checks the map of empty ranges. It returns only
+// what the disk has, so a bad sector has to be repaired first.
 func (s snapshotDisk) ReadDirect(p []byte, off int64) error {
 	err := s.readDirect(p, off)
 	if err != nil && s.readRepair != nil && s.readRepair.RepairDisk(extent.Range{Off: off, Len: int64(len(p))}, err) {

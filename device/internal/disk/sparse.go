@@ -11,13 +11,14 @@ import (
 	"mars/internal/storage/extent"
 )
 
-// State returns the state at off, and how many bytes up to end have the same one. The map of empty ranges answers
-// for block devices. What is not known counts as data, and so do lost ranges and a volume without a disk.
+// State returns the state at off, and how many bytes up to end have the same one. The map of empty ranges answers for
+// block devices. What is not known counts as data, and so do bad blocks and a volume without a disk.
 func State(d *Disk, off, end int64) (length int64, state request.State) {
 	return d.state(d.emptyTracker(), off, end)
 }
 
-// ShownState is State without the map of empty ranges, which does not know the writes of other programs.
+// ShownState returns the state that the disk itself shows. It ignores the map of empty ranges, which does not know the
+// writes of other programs.
 func ShownState(d *Disk, off, end int64) (length int64, state request.State) {
 	return d.state(nil, off, end)
 }

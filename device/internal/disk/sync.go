@@ -6,34 +6,34 @@ import (
 	"mars/internal/storage/extent"
 )
 
-// BeginSync prepares a full sync that writes nothing before offset first. It ends a hold, and drops the region marks and
-// samples that the sync makes wrong. EndSync follows, also after an error.
+// BeginSync prepares a resync that writes nothing before offset first. It ends a freeze, and drops the entries of the
+// change tracker and the samples that the resync invalidates. EndSync follows, also after an error.
 func (w *Writer) BeginSync(first int64) error {
 	w.syncCursor.Store(first)
-	w.fullSyncs.Add(1) // set before the rest: Hold and stableEnd check it
-	w.EndFreeze(errors.New("a full sync begins"))
+	w.fullSyncs.Add(1) // set before the rest: Freeze and stableEnd check it
+	w.EndFreeze(errors.New("a resync begins"))
 	w.CancelMendings()
 	w.dev.revokeSplices()
 	return errors.Join(w.cfg.Regions.invalidateForFullSync(), w.cfg.Fingerprint.dropFrom(first))
 }
 
-// ForgetEmpty removes a range from the map of empty ranges, because a full sync assumes nothing about it.
+// ForgetEmpty removes a range from the map of empty ranges, because a resync assumes nothing about it.
 func (w *Writer) ForgetEmpty(r extent.Range) error { return w.dev.emptyTracker().forget(r) }
 
-// Syncing reports whether a full sync runs.
+// Syncing reports whether a resync runs.
 func (w *Writer) Syncing() bool { return w.fullSyncs.Load() > 0 }
 
-// EndSync is called when a full sync writes no more.
+// EndSync is called when a resync writes no more.
 func (w *Writer) EndSync() {
 	w.fullSyncs.Add(-1)
 	w.cfg.Wake()
 }
 
-// StepSynced is called when a step of a full sync is flushed. It samples that range, unless the disk has a dirty zone.
+// StepSynced is called when a step of a resync is flushed. It samples that range, unless the disk has a dirty zone.
 func (w *Writer) StepSynced(off, length int64) error {
 	w.syncCursor.Store(off + length)
 	if w.cfg.Dirty() {
-		return nil // the sync does not wait for a cycle of writeback, which can take long and collects samples itself
+		return nil // the resync does not wait for a cycle of writeback, which can take long and collects samples itself
 	}
 	w.Turn.Lock()
 	defer w.Turn.Unlock()
@@ -41,13 +41,13 @@ func (w *Writer) StepSynced(off, length int64) error {
 		return nil
 	}
 	if empty := w.dev.emptyTracker(); empty.hasUnflushed() {
-		_ = empty.learn(w.dev.Flush) // the next flush of the sync fails, too
+		_ = empty.learn(w.dev.Flush) // the next flush of the resync fails, too
 	}
 	return w.cfg.Fingerprint.collectSynced(w.dev, extent.Range{Off: off, Len: length}, w.stableEnd)
 }
 
-// Synced is called when a full sync has copied everything between two addresses. If that covers a part that was lost by
-// truncation, the loss is over.
+// Synced is called when a resync has copied everything between two addresses. If that covers a part that was lost by
+// truncation, that part counts as present again.
 func (w *Writer) Synced(from, to int64) error { return w.dev.forgetLoss(from, to) }
 
 // Write gives ranges of the chunk the content p, one after the other. nil stands for zeros, which are discarded. Write

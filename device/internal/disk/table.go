@@ -137,7 +137,7 @@ func Sizes(d *Disk) map[string]int64 {
 // FirstSize is the size of the first disk in bytes when it was last read.
 func FirstSize(d *Disk) int64 { return d.first.Size() }
 
-// CanTrim is Disk.CanTrim for the disk of a volume.
+// CanTrim reports whether the disk of a volume gives the space of a range back and reads zeroes there.
 func CanTrim(d *Disk, name string) bool {
 	b := d.table.Load().find(name)
 	return b != nil && b.canTrim()
@@ -162,7 +162,7 @@ func (d *Disk) release(b *backing) {
 	}
 }
 
-// errEnough ends a call of each.
+// errEnough stops the loop of the method each.
 var errEnough = errors.New("no further piece is needed")
 
 // each calls f for the pieces of a range, until that fails. The disk is nil in a hole, and in a volume that has none.
@@ -193,7 +193,7 @@ func (d *Disk) each(addr, length int64, f func(*backing, volume.Piece) error) er
 	return nil
 }
 
-// eachDisk is each for the pieces that have a disk. So writes to the others are dropped.
+// eachDisk calls f for the pieces of a range that have a disk. So writes to the other pieces are dropped.
 func (d *Disk) eachDisk(addr, length int64, f func(*backing, volume.Piece) error) error {
 	return d.each(addr, length, func(b *backing, p volume.Piece) error {
 		if b == nil {

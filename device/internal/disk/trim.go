@@ -11,7 +11,7 @@ import (
 // than many short ones.
 const minSkippedDiscard = 64 << 20
 
-// trim is zero for a range that may become a hole. It leaves out what is known to be empty.
+// trim zeroes a range that may become a hole. It leaves out what is known to be empty.
 func (d *Disk) trim(ctx context.Context, off, length int64, between func(at int64) error) error {
 	t := d.emptyTracker()
 	if t == nil || t.inheritedEnd.Load() != nil {
@@ -42,7 +42,7 @@ func (d *backing) freeablePart(off, end int64) (from, to int64) {
 	return wholeGranules(off, end, max(d.zeroing.granule, zeroAlign), d.zeroing.granuleStart)
 }
 
-// trimmer is trim for one disk.
+// trimmer trims ranges of one disk.
 type trimmer struct {
 	empty   *emptyTracker
 	disk    *backing

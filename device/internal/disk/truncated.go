@@ -5,11 +5,11 @@ import (
 	"syscall"
 )
 
-// If a disk is truncated below the size of its device while marsd uses it, the data after its new end is lost. If it grows
-// again, it reads as zeroes there. This stays an error until a full sync has copied the lost part.
+// If a disk is truncated below the size of its device while marsd uses it, the data after its new end is lost. If it
+// grows again, it reads as zeroes there. This stays an error until a resync has copied the lost part.
 //
-// Linux has no write that refuses to grow a file. If an image is truncated between checkWrite and the write, the loss is
-// noted only from the end of that write on. The next full sync still repairs it, because it compares everything.
+// Linux has no write that refuses to grow a file. If an image is truncated between checkWrite and the write, the loss
+// is noted only from the end of that write on. The next full resync still repairs it, because it compares everything.
 
 // noteSize stores the present size of the disk, and whether a part was lost.
 func (d *backing) noteSize(n int64) {
@@ -54,7 +54,7 @@ func TruncatedFrom(d *Disk) int64 {
 	return first
 }
 
-// truncatedFrom is TruncatedFrom for one disk.
+// truncatedFrom returns the first address that one disk has lost by truncation.
 func (t *table) truncatedFrom(b *backing) int64 {
 	off := b.truncatedFrom.Load()
 	if off != math.MaxInt64 {
@@ -65,7 +65,7 @@ func (t *table) truncatedFrom(b *backing) int64 {
 	return off
 }
 
-// forgetLoss ends the loss of each disk whose lost part lies between two addresses.
+// forgetLoss clears the truncation of each disk whose lost part lies between two addresses.
 func (d *Disk) forgetLoss(from, to int64) error {
 	t := d.table.Load()
 	for _, b := range t.disks {

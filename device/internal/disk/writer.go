@@ -15,7 +15,7 @@ type Cause int
 
 // The causes of an overwrite.
 const (
-	ByWriteback Cause = iota // a cycle writes one layer of the index
+	ByWriteback Cause = iota // a cycle writes one memtable of the index
 	ByEmergency              // a request of a client bypasses the log
 	ByFullSync               // a chunk is copied from another member
 	ByGrowth                 // the part after the end of the device is zeroed
@@ -24,7 +24,7 @@ const (
 // Hook is called before ranges of the disk (offset and length in bytes, in order) are written, zeroed or discarded. It
 // may read the disk and may block. If it returns an error, these ranges stay as they are.
 //
-// Calls can be concurrent. Writeback makes one call for a whole layer. A range is announced again when its write is
+// Calls can be concurrent. Writeback makes one call for a whole memtable. A range is announced again when its write is
 // repeated after an error, or continued after a pause: then the disk may have a part of the new content already.
 type Hook func(why Cause, ranges iter.Seq2[int64, int64]) error
 
@@ -38,11 +38,12 @@ type WriterConfig struct {
 	Size     func() int64 // of the device
 	Unlogged func() bool  // emergency mode is on or about to begin
 	Dirty    func() bool  // the disk has a dirty zone
-	Wake     func()       // called when a hold or a full sync has ended
+	Wake     func()       // called when a freeze or a resync has ended
 }
 
-// Writer is the only way by which an engine changes its disk. It calls the Hook, and keeps holds, region marks, samples,
-// the map of empty ranges and the range guard right. It is safe for concurrent use.
+// Writer is the only way by which an engine changes its disk. It calls the Hook, and keeps freezes, the change tracker,
+// the fingerprint, the map of empty ranges and the overwriteFilter in step with each write. It is safe for concurrent
+// use.
 type Writer struct {
 	// Turn is held during a writeback cycle, and by callers that need no cycle to run.
 	Turn wait.Mutex
@@ -57,7 +58,7 @@ type Writer struct {
 	zeroedWith atomic.Pointer[table] // that of the last ZeroNewPart
 
 	fullSyncs  atomic.Int32 // number of running ones
-	syncCursor atomic.Int64 // a running full sync writes nothing before this offset
+	syncCursor atomic.Int64 // a running resync writes nothing before this offset
 }
 
 // NewWriter returns the Writer of a disk.

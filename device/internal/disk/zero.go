@@ -24,7 +24,7 @@ type zeroing struct {
 	noPunch, noRange, noDiscard atomic.Bool // the kernel does not support it
 }
 
-// canTrim is Disk.CanTrim.
+// canTrim reports whether this disk gives the space of a range back and reads zeroes there.
 func (d *backing) canTrim() bool {
 	z := &d.zeroing
 	punches := d.canPunch() && !z.noPunch.Load()
@@ -50,8 +50,8 @@ type stepper struct {
 	took   time.Duration // duration of the last step
 }
 
-// finished finds the length of the next step after one of n bytes. If that was slow the next one is shorter, unless the
-// duration does not depend on the length: a thin pool takes about as long to free a block as to free a thousand.
+// finished computes the length of the next step after one of n bytes. If that was slow the next one is shorter, unless
+// the duration does not depend on the length: a thin pool takes about as long to free a block as to free a thousand.
 func (s *stepper) finished(n int64, took time.Duration) {
 	longerButNoSlower := n > s.last && took < s.took*14/10
 	shorterButNoFaster := n < s.last && took > s.took*10/14

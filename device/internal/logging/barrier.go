@@ -10,12 +10,12 @@ import (
 	"mars/logfile"
 )
 
-// Barrier appends a mark to the log and makes it durable; see device.Engine.Mark.
+// Barrier appends a barrier to the log and makes it durable; see device.Engine.Mark.
 func (l *Log) Barrier(ctx context.Context, token string) (logfile.Position, error) {
-	const op = "mark the log"
+	const op = "append a barrier"
 	entry, err := extent.BarrierEntry(token)
 	if err == nil {
-		err = l.awaitMemtables(ctx) // the mark ends a layer
+		err = l.awaitMemtables(ctx) // the barrier ends a memtable
 	}
 	if err != nil {
 		return logfile.Position{}, fmt.Errorf("%s: %w", op, err)

@@ -22,12 +22,12 @@ import (
 //  2. No write bypasses the log before the gap is announced durably (P6). Otherwise a restart would continue with the
 //     next log, and peers would follow it without ever getting that write.
 //  3. No record is logged after the gap before all writes of emergency mode are flushed (P3).
-//  4. No write bypasses the log before the Writer has durably recorded its range or invalidated the record.
+//  4. No write bypasses the log before the Writer has durably recorded its range or invalidated the change tracker.
 
 // errLogSuspended: the request cannot be logged, because emergency mode is on or about to begin.
 var errLogSuspended = errors.New("the log is closed for emergency mode")
 
-// errUnrecorded: the request has to wait, because the Writer can neither update nor invalidate the record of writes.
+// errUnrecorded: the request has to wait, because the Writer can neither update nor invalidate the change tracker.
 var errUnrecorded = errors.New("cannot record a write of emergency mode")
 
 // Bypass sends requests to the disk instead of the log while it is on: emergency mode.
@@ -122,15 +122,15 @@ func (d *Bypass) flushAndClose() error {
 // persist stores which regions were written in emergency mode. Until then they count as unknown.
 func (d *Bypass) persist() {
 	if err := d.cfg.Writer.EndBypass(d.idx.End().Log.Seq); err != nil {
-		d.rep.Log.Warn("cannot record the writes of emergency mode, so the next sync may compare everything", "error", err)
+		d.rep.Log.Warn("cannot record the writes of emergency mode, so the next resync may compare everything", "error", err)
 	}
 }
 
 // WarnOfBitmapError logs a new error of the emergency bitmap.
 func (d *Bypass) WarnOfBitmapError() {
 	if err := d.cfg.Writer.BitmapError(); err != nil {
-		d.rep.Log.Warn("the bitmap of the blocks written in emergency mode is lost, "+
-			"so the next sync may compare much more; check the file system", "error", err)
+		d.rep.Log.Warn("the dirty bitmap of emergency mode is lost, "+
+			"so the next resync may compare much more; check the file system", "error", err)
 	}
 }
 
@@ -263,7 +263,7 @@ func (d *Bypass) apply(op *request.Op) (at int64, err error) {
 		d.Switch.RUnlock()
 		d.Switch.RLock() // lets a StartLogging that waits for it go first
 		at = next
-		if d.epoch.Load() != epoch { // another gap needs another record
+		if d.epoch.Load() != epoch { // another gap has to be recorded again
 			stop = errLogSuspended // StartLogging has flushed everything before next
 		} else {
 			stop = current()

@@ -1,5 +1,5 @@
 // Package logging is the write path of a primary. The Router takes requests and passes them to the Log, which appends
-// them and adds them to the extent index; in emergency mode the Bypass writes them to the disk instead.
+// them and adds them to the extent index. In emergency mode the Bypass writes them to the disk instead.
 package logging
 
 import (

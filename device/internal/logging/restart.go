@@ -15,7 +15,7 @@ import (
 // between, each record is still there exactly once (logfile.Chain.NoteExcess).
 func (l *Log) Restart(op string, name logfile.Name) error {
 	l.close(l.failed.Load().err)
-	l.cfg.Writer.Turn.Lock() // no cycle reads frozen layers
+	l.cfg.Writer.Turn.Lock() // no cycle reads frozen memtables
 	defer l.cfg.Writer.Turn.Unlock()
 	if err := l.chain.CutExcess(); err != nil {
 		return fmt.Errorf("%s: %w", op, err)

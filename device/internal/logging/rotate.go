@@ -8,7 +8,8 @@ import (
 	"mars/logfile"
 )
 
-// maxMemtables is the number of layers at which Rotate and Barrier wait for writeback: each one makes every read slower.
+// maxMemtables is the number of memtables at which Rotate and Barrier wait for writeback: each one makes every read
+// slower.
 const maxMemtables = 64
 
 // Rotate continues in log name; see device.Engine.Rotate. Errors begin with op.

@@ -49,7 +49,8 @@ func (r *Router) Submit(ops []request.Op) error {
 	return r.retryUntilWritable(err, toDisk, func() error { return r.log.submit(ops) })
 }
 
-// FlushNow is Flush for a caller that can block. If FLUSH also waits for members, it does nothing and returns false.
+// FlushNow makes all submitted writes durable in the caller's goroutine. If FLUSH also waits for members, it does
+// nothing and returns false.
 func (r *Router) FlushNow() (done bool, err error) {
 	if r.cfg.Confirm.On() {
 		return false, nil

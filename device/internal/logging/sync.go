@@ -16,7 +16,7 @@ import (
 type syncer struct {
 	mu      sync.Mutex
 	waiting []confirm.Request // FLUSH requests
-	spare   []confirm.Request // the slice that waiting takes turns with
+	spare   []confirm.Request // the spare slice that is swapped with waiting
 	armed   bool              // a write needs a background sync
 	closed  error
 	kick    chan struct{}

@@ -10,7 +10,8 @@ import (
 	"mars/logfile"
 )
 
-// watch knows the parts of a range for which no record has been appended since it began.
+// watch tracks which parts of a range no client has written since it began, so that a rewrite does not overwrite newer
+// data.
 type watch struct {
 	mu        sync.Mutex
 	unwritten []extent.Range // in order, not empty and not overlapping

@@ -1,4 +1,5 @@
-// Package logio reaches the logfiles to which an index of extents refers.
+// Package logio reads the data that is in the logs and not on the disk yet. It follows the extent index to the
+// logfiles, checks the records, and has damaged ones repaired.
 package logio
 
 import (
@@ -64,13 +65,14 @@ func (r *Reader) ReadPiece(ctx context.Context, p []byte, pc *extent.Piece) erro
 type Logs struct {
 	Chain *logfile.Chain
 	Mode  logfile.Mode // how strictly records are read
-	// Spare returns a checked copy of a damaged record, and mends the log if it can. It waits for other members. It may be nil.
+	// Spare returns a checked copy of a damaged record, and repairs the log if it can. It waits for other members. It
+	// may be nil.
 	Spare func(ctx context.Context, at logfile.Position) (record []byte, err error)
 }
 
 // Read fills p with the content of an extent of log, and checks its record unless that has stayed in memory since its
-// last check. It reads the file through view if that is not nil.
-// The error is a *logfile.CorruptError if the record is damaged, and Spare has no sound copy.
+// last check. It reads the file through view if that is not nil. The error is a *logfile.CorruptError if the record is
+// damaged, and Spare has no intact copy.
 func (s Logs) Read(ctx context.Context, p []byte, log logfile.Name, view *logfile.View, x *extent.Extent) error {
 	if logtail.Of(s.Chain).ReadExtent(p, log, s.Mode, x) {
 		return nil
@@ -103,7 +105,7 @@ func isDamage(err error) bool {
 	return corrupt || report.IsMediumError(err)
 }
 
-// replace returns a sound copy of a record whose read has failed. Its error wraps failure.
+// replace returns an intact copy of a record whose read has failed. Its error wraps failure.
 func (s Logs) replace(ctx context.Context, at logfile.Position, failure error) ([]byte, error) {
 	if s.Spare == nil || !isDamage(failure) {
 		return nil, failure
@@ -115,13 +117,13 @@ func (s Logs) replace(ctx context.Context, at logfile.Position, failure error) (
 	return record, nil
 }
 
-// Repair lets Spare mend a record whose read has failed. It reports whether another read is worthwhile.
+// Repair lets Spare repair a record whose read has failed. It reports whether another read is worthwhile.
 func (s Logs) Repair(ctx context.Context, at logfile.Position, failure error) bool {
 	_, err := s.replace(ctx, at, failure)
 	return err == nil
 }
 
-// next returns the next record of r, which reads log. It lets Spare mend a damaged one.
+// next returns the next record of r, which reads log. It lets Spare repair a damaged one.
 func (s Logs) next(ctx context.Context, log logfile.Name, r *logtail.Cursor) (*logfile.Record, error) {
 	rec, err := r.Next(ctx)
 	if err == nil || (isDamage(err) && s.Chain.Truncated(log)) {

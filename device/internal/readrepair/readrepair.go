@@ -1,5 +1,5 @@
-// Package readrepair answers the reads that the disk or a log of this node cannot answer, from other members, and heals
-// such places.
+// Package readrepair keeps a bad sector or a damaged log record from reaching the application. It reads the data from
+// other members, and repairs the local disk or log with it.
 package readrepair
 
 import (
@@ -38,12 +38,12 @@ type Config struct {
 	Unlogged   func() bool                     // emergency mode is on
 	Unreadable func() bool                     // the disk fails all reads
 	ReadOwn    func(p []byte, off int64) error // from the logs and the disk
-	Read       func(p []byte, off int64) error // likewise, with ReadDisk after an error of the disk
+	Read       func(p []byte, off int64) error // like the previous field, with ReadDisk after an error of the disk
 	Rewrite    func(ctx context.Context, off, length int64, read func(context.Context, []byte, int64, logfile.Position) error) error
 }
 
-// Reader reads from replicas: the present for the clients of a primary, and bad sectors and damaged records for all
-// readers of any member. It is safe for concurrent use.
+// Reader reads from replicas. It supplies the current content to the clients of a primary, and the content of bad
+// sectors and damaged records to all readers on any member. It is safe for concurrent use.
 type Reader struct {
 	cfg   Config
 	ctx   context.Context
@@ -73,7 +73,7 @@ func New(ctx context.Context, cfg Config) *Reader {
 // gracePeriod is how long replicas are waited for at least.
 func (r *Reader) gracePeriod() time.Duration { return r.cfg.DiskDeadline / 3 }
 
-var errWrong = errors.New("verify has found the disk wrong there")
+var errWrong = errors.New("a scrub has found wrong data there")
 
 // ReadAt fills p with the present content of a primary, or fails. It also works while the disk has failed or is wrong.
 func (r *Reader) ReadAt(p []byte, off int64) error {
@@ -128,7 +128,8 @@ func (r *Reader) read(p []byte, off int64, begin time.Time) error {
 	return fmt.Errorf("%w; no replica has the data: %v", own, err)
 }
 
-// needsBadBlocks reports whether a range has a sector that is lost because this disk cannot read it, and is not in the index.
+// needsBadBlocks reports whether a range needs a recorded bad block that this disk cannot read, and that the index does
+// not cover.
 func (r *Reader) needsBadBlocks(span extent.Range) bool {
 	bad := disk.BadBlocks(r.cfg.Disk).Unreadable
 	if !bad.Overlaps(span) {
@@ -203,10 +204,11 @@ func (r *Reader) readPart(ctx context.Context, p []byte, part extent.Range) erro
 	})
 }
 
-// attempts is how often a part is asked for. While an answer travels, its replica goes on, and a log can be deleted.
+// attempts is how often a part is asked for. While an answer is in flight, the replica goes on replaying, and a log can
+// be deleted.
 const attempts = 3
 
-// ask is replicaread.Source.Read with several attempts.
+// ask calls replicaread.Source.Read, with several attempts.
 func (r *Reader) ask(ctx context.Context, q replicaread.Request, use func(replicaread.Answer) error) (err error) {
 	for range attempts {
 		err = r.cfg.Replicas.Read(ctx, q, use)

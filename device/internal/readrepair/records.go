@@ -14,8 +14,8 @@ import (
 	"mars/logfile"
 )
 
-// SoundRecord returns a record that is damaged in the log of this node from the copy of another member, and mends the log.
-// It is logio.Logs.Spare.
+// SoundRecord returns an intact copy, from another member, of a record that is damaged in the log of this node, and
+// repairs the log. It is logio.Logs.Spare.
 func (r *Reader) SoundRecord(ctx context.Context, at logfile.Position) (record []byte, err error) {
 	if r == nil {
 		return nil, errNoReplicas
@@ -72,8 +72,8 @@ func (r *Reader) isSameLog(id lineage.ID, at logfile.Position, records []byte) b
 	}
 }
 
-// repairLog overwrites a record with sound, which begins at the block at off. It replaces all of each block that cannot
-// be read; the other records in it have their own checksums.
+// repairLog overwrites a record with the intact copy in sound, which begins at the block at off. It replaces all of
+// each block that cannot be read; the other records in such a block have their own checksums.
 func (r *Reader) repairLog(log logfile.Name, record extent.Range, sound []byte, off int64) error {
 	chain := r.logs.Chain
 	size, err := chain.Size(log)

@@ -15,13 +15,13 @@ import (
 )
 
 const (
-	maxRanges      = 1 << 14 // in toRepair and in sound; a range that is left out comes again with its next read
+	maxRanges      = 1 << 14 // in toRepair and in the soundRanges; a range that is left out comes again with its next read
 	reportInterval = 10 * time.Second
 	lagLifetime    = 10 * time.Minute // of the lagIndex after its last use
 )
 
-// noteReadRepair counts a read that a replica has answered, and orders the healing of its blocks. own is the error of the
-// disk; nil if that was not asked.
+// noteReadRepair counts a read that a replica has answered, and queues its blocks for repair. own is the error of the
+// disk; nil if the disk was not read.
 func (r *Reader) noteReadRepair(span extent.Range, own error) {
 	r.rep.Counters.ReplicaReads.Add(1)
 	defer wait.TrySend(r.repaired)
@@ -49,7 +49,7 @@ func (r *Reader) noteFault(own error) {
 	}
 }
 
-// Run heals the blocks that replicas have supplied, until the context of New ends.
+// Run repairs the blocks that replicas have supplied, until the context of New ends.
 func (r *Reader) Run() {
 	var unused <-chan time.Time
 	for {
@@ -81,8 +81,8 @@ func (r *Reader) repairAll() {
 	}
 }
 
-// repair rewrites those blocks of a range that this node cannot read. It leaves the blocks that verify has found wrong to
-// a repair, because only that can be undone.
+// repair rewrites those blocks of a range that this node cannot read. It leaves the blocks that a scrub has found wrong
+// to the repair of that scrub, because only that repair can be undone.
 func (r *Reader) repair(span extent.Range) error {
 	r.repairBlocks(span)
 	read := func(ctx context.Context, p []byte, off int64, _ logfile.Position) error {

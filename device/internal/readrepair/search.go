@@ -33,7 +33,8 @@ func (r *Reader) search(ctx context.Context, path []extent.Section, span extent.
 }
 
 // narrow returns the parts of a path that can have a record for a range. The outline of the index knows the records
-// since the start of the engine. The marks of the regions are coarser, and know those that the disk has.
+// since the start of the engine. The entries of the change tracker are coarser, and cover the records that the disk
+// has.
 func (r *Reader) narrow(path []extent.Section, span extent.Range) (parts []extent.Section) {
 	_, onDisk, _ := r.cfg.Index.LookupWithBounds(span.Off, span.End())
 	quietFrom := r.cfg.Writer.UnwrittenFrom(span)

@@ -18,7 +18,7 @@ import (
 )
 
 // ReadDisk is called after a read of the disk has failed. If bad sectors are the cause, it fills p with the content at
-// the position of the disk, and heals them. Its error wraps failure, which a nil Reader returns as it is.
+// the position of the disk, and repairs them. Its error wraps failure, which a nil Reader returns as it is.
 func (r *Reader) ReadDisk(p []byte, off int64, failure error) error {
 	if !r.canHelp(failure) {
 		return failure
@@ -36,7 +36,8 @@ func (r *Reader) ReadDisk(p []byte, off int64, failure error) error {
 	return nil
 }
 
-// RepairDisk is ReadDisk for a caller that reads the disk again. It reports whether that is worthwhile.
+// RepairDisk repairs the bad sectors of a range for a caller that reads the disk again. It reports whether that is
+// worthwhile.
 func (r *Reader) RepairDisk(span extent.Range, failure error) bool {
 	if !r.canHelp(failure) {
 		return false
@@ -64,7 +65,7 @@ func (r *Reader) blocksOf(span extent.Range) []extent.Range {
 	return append(withLoss, others...)
 }
 
-// repairBlocks heals the bad sectors of a range as far as possible.
+// repairBlocks repairs the bad sectors of a range as far as possible.
 func (r *Reader) repairBlocks(span extent.Range) {
 	for _, block := range r.blocksOf(span) {
 		if r.ctx.Err() != nil {
@@ -84,8 +85,8 @@ type blockContent struct {
 
 var errInconsistent = errors.New("this disk is not at a position of the log")
 
-// readBlock reads a block from the disk, and its bad sectors from replicas. It heals the block unless writeback is going
-// to write to it, and so to heal it.
+// readBlock reads a block from the disk, and its bad sectors from replicas. It repairs the block, unless writeback is
+// about to do that by writing to it.
 func (r *Reader) readBlock(block extent.Range) (got blockContent) {
 	blockRepair := r.cfg.Writer.BeginBlockRepair(block)
 	defer blockRepair.End()
@@ -108,7 +109,7 @@ func (r *Reader) readBlock(block extent.Range) (got blockContent) {
 	if improved && !logged && r.ctx.Err() == nil {
 		r.repairRecord(blockRepair, block, got)
 	}
-	if !complete && !disk.BadBlocks(r.cfg.Disk).Covers(got.missing) { // a write would have ended their loss
+	if !complete && !disk.BadBlocks(r.cfg.Disk).Covers(got.missing) { // a write would have removed them from the bad blocks
 		return r.readAgain(block, got)
 	}
 	return got
@@ -165,7 +166,7 @@ func (r *Reader) Fetch(ctx context.Context, p []byte, off int64, parts extent.Ra
 	return r.fetchSectors(ctx, p, off, missing, since), why
 }
 
-// fetchSectors is Fetch with one request for each sector of a block. They share a round trip.
+// fetchSectors fetches the parts with one request for each sector of a block. The requests share a round trip.
 func (r *Reader) fetchSectors(ctx context.Context, p []byte, off int64, parts extent.Ranges, since lineage.LogPoint) (missing extent.Ranges) {
 	var requests sync.WaitGroup
 	var mu sync.Mutex
@@ -181,7 +182,7 @@ func (r *Reader) fetchSectors(ctx context.Context, p []byte, off int64, parts ex
 	return missing
 }
 
-// fetchTogether is Fetch with one request for all parts.
+// fetchTogether fetches all parts with one request.
 func (r *Reader) fetchTogether(ctx context.Context, p []byte, off int64, parts extent.Ranges, since lineage.LogPoint) (missing extent.Ranges, why error) {
 	missing = parts
 	q := replicaread.Request{Range: extent.Between(parts[0].Off, parts[len(parts)-1].End()), Since: since}

@@ -14,8 +14,8 @@ import (
 	"mars/internal/sys/wait"
 )
 
-// soundRanges has the parts of the findings of verify that were written, or found right, since. Its file keeps them
-// across a restart; docs/internals/VERIFY-FORMAT.md has the layout.
+// soundRanges remembers which of the ranges that a scrub has found wrong are intact again, because they were written or
+// found correct since. Its file keeps them across a restart; docs/internals/VERIFY-FORMAT.md has the layout.
 type soundRanges struct {
 	file    replicaread.File
 	adding  wait.Mutex
@@ -69,7 +69,7 @@ func (s *soundRanges) load(file replicaread.File) {
 	s.current.Store(decodeSound(b))
 }
 
-// of returns the sound parts of some findings. It does not block.
+// of returns the parts of some findings that are intact again. It does not block.
 func (s *soundRanges) of(found *replicaread.Defects) extent.Ranges {
 	l := s.current.Load()
 	if l.key != found.Key {
@@ -99,7 +99,7 @@ func (s *soundRanges) add(found *replicaread.Defects, more extent.Ranges) error 
 	return vfs.WriteFile(s.file.FS, s.file.Path, l.encode(), true)
 }
 
-// BeforeMemtable is called before writeback writes a layer whose records are durable. A nil Reader ignores it.
+// BeforeMemtable is called before writeback writes a memtable whose records are durable. A nil Reader ignores it.
 func (r *Reader) BeforeMemtable(l *extent.Memtable) {
 	if r == nil {
 		return
@@ -111,7 +111,7 @@ func (r *Reader) BeforeMemtable(l *extent.Memtable) {
 		})
 	}
 	found := r.cfg.Replicas.Defects()
-	if found == nil || !r.cfg.Replicas.Consistent() { // a restore of the kept state would undo the layer
+	if found == nil || !r.cfg.Replicas.Consistent() { // a restore of the pre-resync snapshot would undo the memtable
 		return
 	}
 	var written extent.Ranges
@@ -131,6 +131,6 @@ func (r *Reader) noteSound(found *replicaread.Defects, ranges extent.Ranges) {
 		return
 	}
 	if err := r.sound.add(found, ranges); err != nil {
-		r.rep.Log.Warn("cannot store which wrong ranges are healed; after a restart they need a replica again", "error", err)
+		r.rep.Log.Warn("cannot store which ranges were repaired; after a restart they are read from a replica again", "error", err)
 	}
 }

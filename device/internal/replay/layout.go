@@ -9,8 +9,9 @@ import (
 // errAwaitsLayout: the next record is a layout record, and the engine does not have that layout yet.
 var errAwaitsLayout = errors.New("the next record needs another layout")
 
-// AnnounceLayout is AnnounceGrowth for the size of l. From the first call on, replay also waits before each layout record
-// until the engine has that layout. It passes records that only enlarge the device up to the size postponed.
+// AnnounceLayout announces the size of l, as AnnounceGrowth does. From the first call on, replay also waits before each
+// layout record until the engine has that layout. It passes records that only enlarge the device up to the size
+// postponed.
 func (r *Replayer) AnnounceLayout(l volume.Layout, postponed int64) {
 	if r.postponed.Swap(postponed) < postponed {
 		r.Wake()
@@ -27,8 +28,8 @@ func (r *Replayer) AwaitedLayout() string {
 	return ""
 }
 
-// changesLayout reports whether replay has to wait before a mark. The disk has passed the records of a dirty zone, and
-// those of a recovery.
+// changesLayout reports whether replay has to wait before a barrier. The disk has passed the records of a dirty zone,
+// and those of a recovery.
 func (r *Replayer) changesLayout(token string) bool {
 	record := volume.ParseRecord(token)
 	if record == nil || !r.obeysLayouts.Load() || !r.wb.Repaired() || r.cfg.Recovering() {

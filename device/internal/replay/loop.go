@@ -63,7 +63,7 @@ func (r *Replayer) once(waitCtx context.Context, limit, torn int64) (tornNow int
 }
 
 // awaitRestOfRecord waits until a log grows beyond its torn end, but at most for RepairInterval. A copy that was cut
-// during a read seems torn, too, and its sound replacement can have the same length.
+// during a read seems torn, too, and its intact replacement can have the same length.
 func (r *Replayer) awaitRestOfRecord(waitCtx context.Context, log logfile.Name, torn int64) {
 	ctx, cancel := context.WithTimeout(waitCtx, r.cfg.RepairInterval)
 	defer cancel()
@@ -275,7 +275,7 @@ func (r *Replayer) fail(pos logfile.Position, err error) {
 	if known {
 		return
 	}
-	r.rep.Log.Error("replay stopped; the disk stays at the position before it until a sound copy of the log has been fetched",
+	r.rep.Log.Error("replay stopped; the disk stays at the position before it until an intact copy of the log has been fetched",
 		"position", pos.String(), "error", err)
 	r.rep.Notify()
 	r.rep.Event(report.EventReplayError, pos, err)

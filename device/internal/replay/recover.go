@@ -18,7 +18,7 @@ import (
 // Recovery with force ends the log at At.
 type DamageError struct {
 	Resource string
-	At       logfile.Position // the last sound record ends here
+	At       logfile.Position // the last intact record ends here
 	Lost     int64            // bytes of this node's logs after At that force discards, as far as known
 	Later    int              // this node's logs after At.Log that have data
 	Err      error            // what is wrong: a *logfile.CorruptError, a *logfile.TornError, another log, or something missing
@@ -282,8 +282,8 @@ func (r *recovery) readLog(ctx context.Context) (cut int64, ended bool, err erro
 	return r.cutLog(pos, size, err, ended)
 }
 
-// cutLog cuts the log after its last sound record. damaged: records after that may have been acknowledged, so it
-// needs force.
+// cutLog cuts the log after its last intact record. damaged: records after that may have been acknowledged, so it needs
+// force.
 func (r *recovery) cutLog(pos logfile.Position, size int64, cause error, damaged bool) (cut int64, ended bool, err error) {
 	if damaged && !r.force {
 		return 0, false, r.damageError(pos, cause)
@@ -308,7 +308,7 @@ func (r *recovery) cutLog(pos logfile.Position, size int64, cause error, damaged
 	if damaged {
 		r.rep.Log.Error("forced: the log was ended before its damage; the rest is discarded", "position", pos.String(), "reason", lost)
 	} else {
-		r.rep.Log.Warn("the log was cut after its last sound record", "position", pos.String(), "bytes", size-pos.Offset, "reason", cause)
+		r.rep.Log.Warn("the log was cut after its last intact record", "position", pos.String(), "bytes", size-pos.Offset, "reason", cause)
 	}
 	r.rep.Event(report.EventTornTail, pos, cause)
 	return size - pos.Offset, damaged, nil
@@ -351,7 +351,7 @@ func (r *Replayer) cutDirtyZone(pos logfile.Position, force bool) error {
 		return err
 	}
 	r.rep.Log.Error("forced: the disk may have incomplete writes; check the data. An empty given-up-log file notes "+
-		"it until this disk has been synced in full: leave it there", "position", pos.String(), "dirty_end", dirtyEnd)
+		"it until this disk has had a full resync: leave it there", "position", pos.String(), "dirty_end", dirtyEnd)
 	r.wb.CutDirtyZone(pos.Offset)
 	return nil
 }

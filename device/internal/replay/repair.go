@@ -11,7 +11,8 @@ import (
 
 // Recovery takes a damaged record from another member. It does not ask for a torn tail, which many crashes leave.
 
-// ingestWithRepair is ingest for a log of size bytes. It returns nil if it has mended the record at which that has failed.
+// ingestWithRepair ingests the records of a log of size bytes. If a record is damaged and it can repair that record, it
+// returns nil.
 func (r *recovery) ingestWithRepair(ctx context.Context, size int64, opt logfile.ReaderOptions) error {
 	failure := r.ingest(ctx, size, opt)
 	shortened := size < r.confirmedLength(r.idx.End().Log)
@@ -28,8 +29,8 @@ func (r *recovery) ingestWithRepair(ctx context.Context, size int64, opt logfile
 	return nil
 }
 
-// repairOnce mends the next record after its read has failed, and reports whether another read is worthwhile. last keeps the
-// position of that record, so that one which fails again is not mended for ever.
+// repairOnce repairs the next record after its read has failed, and reports whether another read is worthwhile. last
+// keeps the position of that record, so that one which fails again is not repaired for ever.
 func (r *Replayer) repairOnce(ctx context.Context, last *logfile.Position, failure error) bool {
 	at := r.idx.End()
 	if at == *last || !r.cfg.Logs.Repair(ctx, at, failure) {

@@ -1,5 +1,5 @@
-// Package replay adds the records of logs to the extent index: those of a fetched log on a secondary, and those of this
-// node's logs when a primary recovers.
+// Package replay applies logs, by adding their records to the extent index; writeback then carries them to the disk. A
+// secondary replays fetched logs, and a primary replays its own logs in crash recovery.
 package replay
 
 import (
@@ -90,7 +90,7 @@ func New(ctx context.Context, cfg Config) *Replayer {
 type heldRecord struct {
 	rec     logfile.Record // without its data
 	x       extent.Extent
-	barrier string // its token, if it is a mark
+	barrier string // its token, if it is a barrier
 }
 
 // errReplayDelay: the delay of the next record is not over.
@@ -99,7 +99,7 @@ var errReplayDelay = errors.New("the next record is not old enough")
 // maxPortion is how many records are replayed before the settings are checked again.
 const maxPortion = 512
 
-// PortionSize is maxPortion, or less if the index is small.
+// PortionSize returns how many records are replayed at a time: maxPortion, or fewer if the index is small.
 func (r *Replayer) PortionSize() int { return min(maxPortion, r.cfg.IndexLimit/16) }
 
 // Wake makes the loop check its settings.
@@ -136,7 +136,7 @@ func (r *Replayer) Retry() {
 	r.Wake()
 }
 
-// Restart is Retry with a new reader.
+// Restart clears an error, and reads the log again with a new reader.
 func (r *Replayer) Restart() {
 	r.Turn.Lock()
 	r.closeReader()
@@ -249,7 +249,7 @@ func (r *Replayer) NextLog(name logfile.Name) error {
 	return nil
 }
 
-// openMemtable starts a layer for another log.
+// openMemtable starts a memtable for another log.
 func (r *Replayer) openMemtable(ref *extent.Log) {
 	r.idx.BeginLog(ref)
 	r.Retry()

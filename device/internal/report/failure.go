@@ -42,7 +42,7 @@ func IsHang(err error) bool { return err != nil && errors.As(err, new(hangError)
 // Finder is a part of the engine that finds a DiskFailure.
 type Finder int
 
-// The finders. If both report a failure, that of the first one counts.
+// The finders. If both report a failure, the failure of the first one counts.
 const (
 	ByProbe Finder = iota
 	ByWriteback
@@ -58,7 +58,7 @@ type failures struct {
 // Failure returns the failure of the disk; nil if it works.
 func (r *Reporter) Failure() *DiskFailure { return r.failures.state.Load() }
 
-// FailureErr is Failure as an error.
+// FailureErr returns the failure of the disk as an error; nil if it works.
 func (r *Reporter) FailureErr() error {
 	if f := r.Failure(); f != nil {
 		return f

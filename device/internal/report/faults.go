@@ -26,7 +26,7 @@ func (r *Reporter) Repaired(off, length int64, pos logfile.Position) {
 	r.Event(EventRepaired, pos, nil)
 }
 
-// readFailure is an error that a client or a full sync got. It is kept until the same operation works again or
+// readFailure is an error that a client or a resync got. It is kept until the same operation works again or
 // readErrorAge has passed.
 type readFailure struct {
 	err error
@@ -70,7 +70,7 @@ func (r *Reporter) ForgetReadErrors() {
 	r.Notify()
 }
 
-// LastReadError is the error of the last read of a client or the last step of a full sync, nil if both worked.
+// LastReadError is the error of the last read of a client or the last step of a resync, nil if both worked.
 func (r *Reporter) LastReadError() error {
 	for _, last := range []*atomic.Pointer[readFailure]{&r.readErr, &r.syncErr} {
 		if f := last.Load(); f != nil && time.Since(f.at) < readErrorAge {
@@ -80,7 +80,7 @@ func (r *Reporter) LastReadError() error {
 	return nil
 }
 
-// ReadWorked ends the error of ReadFailed.
+// ReadWorked clears the error of ReadFailed.
 func (r *Reporter) ReadWorked(disk string) {
 	if r.readErr.Load() != nil && r.readErr.Swap(nil) != nil {
 		r.Log.Warn("a later read has worked; the range of the failed one can still be bad", "disk", disk)
@@ -88,13 +88,13 @@ func (r *Reporter) ReadWorked(disk string) {
 	}
 }
 
-// SyncFailed reports an error of the disk in a step of a full sync.
+// SyncFailed reports an error of the disk in a step of a resync.
 func (r *Reporter) SyncFailed(err error) {
 	r.noteError(&r.syncErr, err)
 	r.Notify()
 }
 
-// SyncWorked ends the error of SyncFailed.
+// SyncWorked clears the error of SyncFailed.
 func (r *Reporter) SyncWorked() { r.syncErr.Store(nil) }
 
 // LastFault is the last error of the disk, even if the disk has worked since; nil: none.
@@ -110,7 +110,7 @@ var ErrClosed = fmt.Errorf("engine is closed: %w", syscall.ESHUTDOWN)
 var ErrDirect = errors.New("emergency mode: the device is written without a log")
 
 // LogError is the failure of a log, which takes no more records. Full: a write found no space, and everything before it
-// is sound.
+// is intact.
 type LogError struct {
 	Err  error
 	Full bool

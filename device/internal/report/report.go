@@ -1,5 +1,5 @@
-// Package report has what the parts of an engine tell each other and its user: changes of state, events, errors and
-// counters.
+// Package report lets the parts of an engine tell each other and the engine's user about changes of state, events,
+// errors and counters, without importing the engine.
 package report
 
 import (

@@ -40,7 +40,7 @@ type Backend interface {
 	// ReadAt fills p from off. It may block. A read sees every write whose
 	// Submit has returned.
 	ReadAt(p []byte, off int64) error
-	// TryReadAt is ReadAt for callers that must not wait: it reads at memory speed, or returns done == false. Then p is
+	// TryReadAt serves callers that must not wait: it reads at memory speed, or returns done == false. Then p is
 	// undefined, and the caller uses ReadAt.
 	TryReadAt(p []byte, off int64) (done bool, err error)
 	// Submit executes ops in their order. If it returns nil, all of them are acknowledged, except those with
@@ -50,7 +50,7 @@ type Backend interface {
 	// Sync calls done once, from any goroutine or before it returns, as soon as all ops whose Submit returned before
 	// are durable, whichever connection they came from. Neither Sync nor done may block.
 	Sync(done func(error))
-	// SyncNow is Sync for a caller that can wait: it returns when the data is durable, which saves a switch between
+	// SyncNow syncs in the caller's goroutine and returns when the data is durable, which saves a switch between
 	// goroutines. It waits for a disk only. If durability needs more than that, such as other nodes, it returns done ==
 	// false at once, and the caller uses Sync.
 	SyncNow() (done bool, err error)
@@ -83,7 +83,7 @@ type PacedBackend interface {
 type SparseBackend interface {
 	Backend
 	// Extents appends to dst the extents from off on, in order and without gaps: at least one, at most limit, none
-	// reaching beyond end. It may block. The result was correct at some moment during the call.
+	// reaching beyond end. It may block. The result was correct at some point during the call.
 	Extents(dst []Extent, off, end int64, limit int) ([]Extent, error)
 	// FastZeroes reports whether OpZeroes costs much less than writing as many bytes. It must not block.
 	FastZeroes() bool
@@ -94,13 +94,14 @@ type SparseBackend interface {
 // StateDirty marks a part that has changed, in the extents of a BitmapBackend.
 const StateDirty State = 1 << 0
 
-// BitmapBackend is a Backend that knows which parts have changed since earlier moments. Each moment has a dirty bitmap.
+// BitmapBackend is a Backend that knows which parts have changed since earlier points in time, for incremental backups.
+// Each such point has a dirty bitmap.
 type BitmapBackend interface {
 	Backend
 	// Bitmaps returns the names of the dirty bitmaps. A name has no white space. It can disappear, but never stands for
-	// another moment. Bitmaps does not wait for a disk.
+	// another point in time. Bitmaps does not wait for a disk.
 	Bitmaps() []string
-	// DirtyExtents is SparseBackend.Extents for a dirty bitmap: parts that may have changed have StateDirty. It fails if
-	// the bitmap has disappeared.
+	// DirtyExtents appends the extents of a dirty bitmap, under the rules of SparseBackend.Extents. Parts that may have
+	// changed have StateDirty. It fails if the bitmap has disappeared.
 	DirtyExtents(bitmap string, dst []Extent, off, end int64, limit int) ([]Extent, error)
 }

@@ -30,7 +30,7 @@ func (d *Device) TakeReadSlot() ReadSlot {
 // Free returns the slot.
 func (s ReadSlot) Free() { <-s.pool }
 
-// ReadAt is Backend.ReadAt in a slot.
+// ReadAt waits for a slot, and reads from the backend.
 func (d *Device) ReadAt(p []byte, off int64) error {
 	defer d.TakeReadSlot().Free()
 	return d.backend.ReadAt(p, off)

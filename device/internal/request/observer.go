@@ -12,7 +12,7 @@ type Observer interface {
 	BeginSync() (succeeded func())
 }
 
-// NewQueueOf is NewQueue for a connection of u. If that comes from another machine, an Observer sees its requests.
+// NewQueueOf returns a queue for a connection of u. If that comes from another machine, an Observer sees its requests.
 func (d *Device) NewQueueOf(u User, c Client) *Queue {
 	q := d.NewQueue(c)
 	if observer, ok := d.Registry.(Observer); ok && u.Host != "" {

@@ -50,7 +50,7 @@ func (s *Users) Admit(u *User) error {
 	return nil
 }
 
-// Adopt is Admit for a connection that another process has admitted. It is never refused.
+// Adopt counts a connection that another process has admitted. It never refuses one.
 func (s *Users) Adopt(u *User) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

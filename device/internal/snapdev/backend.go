@@ -5,7 +5,7 @@
 //   - Writes, TRIM and zeroes change a writable snapshot only. On another one they fail with EROFS.
 //   - A trimmed range reads as zeroes.
 //   - There is one dirty bitmap for each older live snapshot of a user. It fails after that snapshot has been deleted or
-//     has ended.
+//     dropped.
 //
 // # Non-guarantees
 //
@@ -40,7 +40,7 @@ var (
 	_ request.BitmapBackend = (*Backend)(nil)
 )
 
-// New returns the backend of a snapshot. patience decides whether its requests wait for a disk that hangs.
+// New returns the backend of a snapshot. The GracePeriod decides whether its requests wait for a disk that hangs.
 func New(s *snapshot.Snapshot, timeout *report.GracePeriod) *Backend {
 	info := s.Info()
 	return &Backend{snap: s, name: info.Name, writable: info.Writable, gracePeriod: timeout}

@@ -9,8 +9,8 @@ import (
 	"mars/internal/storage/extent"
 )
 
-// skipBadBlocks handles an error of the source about the ranges of a chunk. If the source has lost some of them, skipBadBlocks passes
-// these to Chunk.MarkBadBlocks, and returns the others. Otherwise it returns the error.
+// skipBadBlocks handles an error of the source about the ranges of a chunk. If some of them are bad blocks at the
+// source, skipBadBlocks passes these to Chunk.MarkBadBlocks, and returns the others. Otherwise it returns the error.
 func (r *run) skipBadBlocks(chunk *disk.Chunk, ranges extent.Ranges, err error) (rest extent.Ranges, _ error) {
 	var gone extent.Ranges
 	if loss, ok := errors.AsType[*badblocks.Error](err); ok {
@@ -26,8 +26,8 @@ func (r *run) skipBadBlocks(chunk *disk.Chunk, ranges extent.Ranges, err error) 
 	return ranges.Subtract(gone), nil
 }
 
-// compareAroundBadBlocks is comparePieces after a read of this node has failed with readErr. Blocks with bad or lost
-// sectors count as different, so that the copy heals them.
+// compareAroundBadBlocks compares the pieces after a local read has failed with readErr. Blocks with bad or lost
+// sectors count as different, so that the copy repairs them.
 func (r *run) compareAroundBadBlocks(ctx context.Context, ranges extent.Ranges, piece int64, readErr error) (extent.Ranges, error) {
 	sectors, err := disk.BadSectors(ctx, r.Disk, r.Index.Unlogged(ranges))
 	if ctx.Err() != nil {

@@ -10,7 +10,7 @@ import (
 	"mars/internal/storage/extent"
 )
 
-// Content is the device of this node. The source and the target of a sync both read it by queries.
+// Content is the device of this node. The source and the receiver of a resync both read it by queries.
 type Content struct {
 	ReadAt func(p []byte, off int64) error
 	// Extent returns the first part of [off, end) that is either known to be zero or not.
@@ -19,8 +19,8 @@ type Content struct {
 	FindBadBlocks func(context.Context, extent.Ranges) (extent.Ranges, error)
 }
 
-// FirstExtent is Content.Extent for a disk with the logged writes of an index. stateOf is disk.State for a source, and
-// disk.ShownState for a target.
+// FirstExtent implements Content.Extent for a disk together with the logged writes of an index. stateOf is disk.State
+// for a source, and disk.ShownState for a receiver.
 func FirstExtent(
 	idx *extent.Index, d *disk.Disk, stateOf func(*disk.Disk, int64, int64) (int64, request.State), off, end int64,
 ) (length int64, zero bool) {

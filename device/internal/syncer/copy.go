@@ -35,8 +35,8 @@ func (p *pipeline) copy(differ extent.Ranges, end int64) error {
 	return p.copies.Go(window.Job{FreesEarly: true, Commit: advanceTo(end)})
 }
 
-// copyRanges copies at most disk.MaxRun bytes with one query. After an outage it writes the part that has arrived, which
-// the next sync finds equal. So a thin line that breaks often still makes progress.
+// copyRanges copies at most disk.MaxRun bytes with one query. After an outage it writes the part that has arrived,
+// which the next resync finds equal. So a slow network that breaks often still makes progress.
 func (r *run) copyRanges(ctx context.Context, ranges extent.Ranges) error {
 	buf := disk.Buffers.Get().(*[disk.MaxRun]byte)
 	defer disk.Buffers.Put(buf)

@@ -15,7 +15,7 @@ import (
 const (
 	flushPause    = 100 * time.Millisecond // least time between two flushes
 	slowStep      = time.Second            // after this time, less than a step is reported, too
-	maxFlushTries = 5                      // passes that end with errFlush before the sync fails
+	maxFlushTries = 5                      // passes that end with errFlush before the resync fails
 )
 
 // errFlush ends a pass. The next one writes again what was not flushed.
@@ -71,7 +71,7 @@ func (f *flusher) follow(ctx context.Context) error {
 }
 
 // finish reports the last step after the stages have ended with err. If the source has failed, it reports as much as is
-// possible without the source, so that the next sync continues there.
+// possible without the source, so that the next resync continues there.
 func (f *flusher) finish(ctx context.Context, err error) error {
 	if err == nil {
 		return f.report(ctx, f.size)
@@ -84,7 +84,7 @@ func (f *flusher) finish(ctx context.Context, err error) error {
 	return err
 }
 
-// report is flush after the end of the source's log is known.
+// report flushes and reports the progress, once the end of the source's log is known.
 func (f *flusher) report(ctx context.Context, done int64) error {
 	if !f.endCoversReplay() { // each answer brings the end
 		q := syncquery.Query{Kind: syncquery.Read, Ranges: extent.Ranges{{Len: min(512, f.size)}}}
@@ -95,7 +95,7 @@ func (f *flusher) report(ctx context.Context, done int64) error {
 	return f.flush(done)
 }
 
-// endCoversReplay reports whether the known end of the source's log is at or after each replayed record. The sync has
+// endCoversReplay reports whether the known end of the source's log is at or after each replayed record. The resync has
 // left the bytes of those records to writeback, so the disk is not consistent before them.
 func (f *flusher) endCoversReplay() bool {
 	end := f.present().End

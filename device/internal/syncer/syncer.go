@@ -19,7 +19,7 @@ import (
 	"mars/logfile"
 )
 
-// Config has the parts of an engine that a full sync uses.
+// Config has the parts of an engine that a resync uses.
 type Config struct {
 	Report *report.Reporter
 	Disk   *disk.Disk
@@ -35,14 +35,14 @@ type Config struct {
 	RetryMin                  time.Duration // first pause after a failed flush
 }
 
-// Progress is device.SyncProgress.
+// Progress is how far a resync has come; see device.SyncProgress.
 type Progress struct {
 	Done            int64
 	Same, Different int64
 	End             logfile.Position
 }
 
-// Syncer runs the full syncs of an engine, one at a time. It remembers what an interrupted one has not flushed.
+// Syncer runs the resyncs of an engine, one at a time. It remembers what an interrupted one has not flushed.
 type Syncer struct {
 	Config
 	begun     bool
@@ -71,7 +71,7 @@ type run struct {
 // maxRanges limits a query to about eight seconds of a disk with spindles.
 const maxRanges = 1024
 
-// Run is device.Engine.FullSync.
+// Run runs one resync; see device.Engine.FullSync.
 func (s *Syncer) Run(
 	ctx context.Context, src syncquery.RangeSource, only *disk.DirtyBitmap, from, size int64, progress func(Progress),
 ) (logfile.Position, error) {
@@ -120,7 +120,7 @@ func (r *run) pass(ctx context.Context, from int64) (flushed int64, err error) {
 	p := &pipeline{run: r, stop: stop, planned: from,
 		compares: window.New(stages, r.Budget, compareJobs), copies: window.New(stages, r.Budget, copyJobs)}
 	p.compares.StartWith(compareJobs * disk.MaxRun) // their answers are small
-	p.copies.StartWith(r.Chunk)                     // on a thin line, several copies would end late and together
+	p.copies.StartWith(r.Chunk)                     // on a slow network, several copies would end late and together
 	f := &flusher{run: r, flushed: from}
 	var flushing sync.WaitGroup
 	flushing.Go(func() { p.fail(f.follow(stages)) })
@@ -144,7 +144,7 @@ type pipeline struct {
 	planned          int64 // no stage has written after it
 }
 
-// fail ends all stages, unless err is nil. It returns err.
+// fail cancels all stages, unless err is nil. It returns err.
 func (p *pipeline) fail(err error) error {
 	if err != nil {
 		p.stop(err)

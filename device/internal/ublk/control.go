@@ -24,7 +24,7 @@ func control[T any](action string, command uint32, id int, data uint64, arg *T) 
 	return nil
 }
 
-// order is control without an argument.
+// order executes a command that has no argument.
 func order(action string, command uint32, id int, data uint64) error {
 	return control[struct{}](fmt.Sprintf("%s device %d", action, id), command, id, data, nil)
 }

@@ -53,7 +53,7 @@ func (d *Driver) Complete() bool { return d.has(featureUpdateSize | featureScanS
 
 // Spec describes a new device.
 type Spec struct {
-	Name             string // part of its mark
+	Name             string // part of its marker
 	Size, BlockSize  int64  // bytes
 	Queues           int    // the kernel allows one for each processor
 	ReadOnly, NoTrim bool
@@ -148,7 +148,7 @@ func (d *Driver) Served(id int) (bool, error) {
 
 // Remove removes a device, and ends its Server. Its users get EIO.
 func (d *Driver) Remove(id int) error {
-	// The mark has to stay while there is a block device, and to go before another device can get the ID.
+	// The marker has to stay while there is a block device, and to go before another device can get the ID.
 	if err := order("stop", cmdStop, id, 0); err != nil {
 		return err
 	}

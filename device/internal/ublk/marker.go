@@ -12,7 +12,7 @@ import (
 )
 
 // The kernel stores only 64 bits for the owner of a device: the label, which has checksums of the node and of the name.
-// The mark NODE/NAME is in a file beside the device, where udev can read it and where it lasts until the next boot.
+// The marker NODE/NAME is in a file beside the device, where udev can read it and where it lasts until the next boot.
 
 const (
 	charPrefix   = "/dev/ublkc"
@@ -22,13 +22,13 @@ const (
 
 func markerPath(id int) string { return markerPrefix + strconv.Itoa(id) }
 
-// Marker returns the mark of a device without asking the driver; "" if there is none.
+// Marker returns the marker of a device without asking the driver; "" if there is none.
 func Marker(id int) string {
 	marker, _ := os.ReadFile(markerPath(id))
 	return string(marker)
 }
 
-// Names returns the names of the block devices of a node, by their marks alone.
+// Names returns the names of the block devices of a node, by their markers alone.
 func Names(node string) (names []string) {
 	paths, _ := filepath.Glob(markerPrefix + "*") // the pattern is valid
 	for _, path := range paths {
@@ -58,7 +58,7 @@ func (d *Driver) Has(id int, name string) (bool, error) {
 	return info.state != stateDead && info.label == d.label(name), err
 }
 
-// Markers returns the marks of the block devices of all nodes on this machine, by ID.
+// Markers returns the markers of the block devices of all nodes on this machine, by ID.
 func (d *Driver) Markers() (map[int]string, error) {
 	markers := make(map[int]string)
 	return markers, eachDevice(func(info deviceInfo) error {

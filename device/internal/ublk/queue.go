@@ -36,7 +36,7 @@ type queue struct {
 	awaited int // answers that will arrive in mail
 }
 
-// mailTag marks the completion that announces answers in the mailbox.
+// mailTag identifies the completion that announces answers in the mailbox.
 const mailTag = maxDepth
 
 func newQueue(ctx context.Context, dev *request.Device, info deviceInfo, fd int, number uint16) *queue {

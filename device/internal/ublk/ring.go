@@ -111,7 +111,7 @@ func (r *ring) enter(completions int) error {
 	return nil
 }
 
-// sleep is enter for one completion, with more system calls. The kernel does not count that wait as a wait for I/O.
+// sleep waits for one completion, with more system calls than enter. The kernel does not count that wait as iowait.
 func (r *ring) sleep() error {
 	if err := r.enter(0); err != nil {
 		return err

@@ -50,7 +50,7 @@ func (b *Backend) ReadAt(p []byte, off int64) error {
 	})
 }
 
-// TryReadAt is ReadAt for callers that must not wait.
+// TryReadAt fills p if that is possible without waiting.
 func (b *Backend) TryReadAt(p []byte, off int64) (done bool, err error) {
 	err = b.each(off, int64(len(p)), func(pc volume.Piece) (more bool, err error) {
 		done, err = b.SparseBackend.TryReadAt(p[pc.Off-off:][:pc.Len], pc.Addr)
@@ -143,7 +143,7 @@ type BitmapSpace interface {
 	request.BitmapBackend
 }
 
-// WithBitmaps is New for an address space with dirty bitmaps.
+// WithBitmaps returns the backend of a volume in an address space that has dirty bitmaps.
 func WithBitmaps(space BitmapSpace, name string, layout func() volume.Layout) BitmapSpace {
 	return bitmaps{New(space, name, layout), space}
 }

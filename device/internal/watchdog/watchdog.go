@@ -1,4 +1,5 @@
-// Package watchdog gives a deadline to system calls that cannot be interrupted.
+// Package watchdog gives a deadline to system calls that cannot be interrupted, so that a hanging disk does not block
+// marsd.
 package watchdog
 
 import (
@@ -120,7 +121,7 @@ func Do[T any](w *Watchdog, call func() (T, error)) (value T, err error) {
 	}
 }
 
-// Run is Do for a call without a value.
+// Run makes a call that returns no value, in the same way as Do.
 func (w *Watchdog) Run(call func() error) error {
 	_, err := Do(w, func() (struct{}, error) { return struct{}{}, call() })
 	return err

@@ -82,7 +82,7 @@ func (w *Writeback) writeUnit(ctx context.Context, out disk.Cycle, src *source, 
 	return out.StartWriteOut(u.off, u.end-u.off)
 }
 
-// writeBatch writes runs together, and singly those that are left. Like writeRun it mends bad sectors.
+// writeBatch writes runs together, and singly those that are left. Like writeRun it repairs bad sectors.
 func (w *Writeback) writeBatch(ctx context.Context, out disk.Cycle, batch []disk.Run) (err error) {
 	if len(batch) == 0 {
 		return nil

@@ -15,8 +15,8 @@ import (
 	"mars/logfile"
 )
 
-// nextMemtable returns the oldest layer, frozen, if it is time to write it. Otherwise
-// due says when it will be, 0 if nothing is dirty.
+// nextMemtable returns the oldest memtable, frozen, if it is time to write it. Otherwise due says when it will be, 0 if
+// nothing is dirty.
 func (w *Writeback) nextMemtable() (l *extent.Memtable, due time.Duration) {
 	l = w.idx.Oldest(func(l *extent.Memtable) bool {
 		hurried := w.hurried.Swap(false)
@@ -29,8 +29,8 @@ func (w *Writeback) nextMemtable() (l *extent.Memtable, due time.Duration) {
 	return l, due
 }
 
-// RunCycle writes the oldest layer to the disk if it is time, and reports success. If it is not, due says when it will
-// be.
+// RunCycle writes the oldest memtable to the disk if it is time, and reports success. If it is not, due says when it
+// will be.
 func (w *Writeback) RunCycle() (did, ok bool, due time.Duration) {
 	w.cfg.Writer.Turn.Lock()
 	defer w.cfg.Writer.Turn.Unlock()
@@ -93,7 +93,8 @@ func (w *Writeback) RunCycle() (did, ok bool, due time.Duration) {
 }
 
 // writeMemtable is one writeback cycle. The order of its steps guarantees P3, P4 and P6. journal: the error comes from
-// the Checkpointer, the region marks, the samples or the hook. full: the disk had no space in the last cycle. The caller holds Writer.Turn.
+// the Checkpointer, the change tracker, the fingerprint or the hook. full: the disk had no space in the last cycle. The
+// caller holds Writer.Turn.
 func (w *Writeback) writeMemtable(l *extent.Memtable, full bool) (journal bool, err error) {
 	applied, dirtyEnd := w.Position()
 	if err := w.cfg.Lineage.Save(applied.Log); err != nil {
@@ -130,7 +131,7 @@ func (w *Writeback) writeMemtable(l *extent.Memtable, full bool) (journal bool, 
 		if full {
 			w.discardFirst(out, l)
 		}
-		// If the flush fails, the layer stays and everything below is written again.
+		// If the flush fails, the memtable stays and everything below is written again.
 		epoch := w.cfg.Disk.Epoch()
 		if err := w.writeExtents(out, l); err != nil {
 			return false, err
@@ -140,7 +141,7 @@ func (w *Writeback) writeMemtable(l *extent.Memtable, full bool) (journal bool, 
 		}
 		w.idx.FreeOldest(l)
 	}
-	// After an error only the rest is repeated: the layer is empty.
+	// After an error only the rest is repeated: the memtable is empty.
 	if l.Barrier != "" {
 		if err := w.cfg.Snapshots.AtBarrier(l.Barrier, l.EndPos(), l.End == w.announced); err != nil {
 			return true, err
@@ -156,7 +157,7 @@ func (w *Writeback) writeMemtable(l *extent.Memtable, full bool) (journal bool, 
 	return false, nil
 }
 
-// filledRanges yields the offset and length of each run of a layer that is not discarded.
+// filledRanges yields the offset and length of each run of a memtable that is not discarded.
 func filledRanges(l *extent.Memtable) iter.Seq2[int64, int64] {
 	return func(yield func(int64, int64) bool) {
 		for c := l.Extents.First(); l.Extents.At(c) != nil; {
@@ -169,7 +170,7 @@ func filledRanges(l *extent.Memtable) iter.Seq2[int64, int64] {
 	}
 }
 
-// makeDurable syncs the log of a layer up to its end.
+// makeDurable syncs the log of a memtable up to its end.
 func (w *Writeback) makeDurable(l *extent.Memtable) error {
 	if log := logio.WriterOf(l.Log); log != nil {
 		if err := log.SyncTo(l.End); err != nil {
@@ -187,7 +188,7 @@ func (w *Writeback) makeDurable(l *extent.Memtable) error {
 	return err
 }
 
-// checkpoint publishes that the disk has the oldest layer.
+// checkpoint publishes that the disk has the oldest memtable.
 func (w *Writeback) checkpoint() error {
 	pos := w.idx.AfterOldest()
 	applied, dirtyEnd := w.Position()
@@ -212,7 +213,7 @@ func (w *Writeback) checkpoint() error {
 // cycleSamples is how many blocks of the disk one cycle samples.
 const cycleSamples = 8
 
-// sampleOffsets chooses the blocks of a layer to sample: that of the last record, which an older state of the disk
+// sampleOffsets chooses the blocks of a memtable to sample: that of the last record, which an older state of the disk
 // lacks, and some others.
 func sampleOffsets(l *extent.Memtable) (offsets []int64) {
 	n, newest := 0, extent.Extent{Pos: -1}

@@ -28,7 +28,7 @@ func (w *Writeback) judgeDisk(err error) {
 	}
 }
 
-// pause waits before a failed cycle is repeated. It ends early when a hang or the patience with the disk ends.
+// pause waits before a failed cycle is repeated. It ends early when a hang ends, or the timeout for the disk expires.
 func (w *Writeback) pause(d time.Duration) {
 	w.mu.Lock()
 	if left := w.cfg.FailureTimeout - time.Since(w.failingSince); left > 0 {
@@ -43,7 +43,7 @@ func (w *Writeback) pause(d time.Duration) {
 }
 
 // awaitJobs waits until the latest jobs have ended, or the disk hangs. No cycle begins before that end, so a late write
-// has data of the oldest layer, which is written again anyway. The caller holds Writer.Turn.
+// has data of the oldest memtable, which is written again anyway. The caller holds Writer.Turn.
 func (w *Writeback) awaitJobs() error {
 	for {
 		changed := w.cfg.Writer.NextHangChange()
@@ -57,7 +57,7 @@ func (w *Writeback) awaitJobs() error {
 	}
 }
 
-// unlessFailed is the result of a condition that waits for the disk: it ends the wait if the disk has failed.
+// unlessFailed returns the result for a condition that waits for the disk: it stops the wait if the disk has failed.
 func (w *Writeback) unlessFailed(reached bool) (bool, error) {
 	if reached {
 		return true, nil

@@ -46,7 +46,7 @@ func (w *Writeback) AtExactPosition(ctx context.Context, allowed func() error, f
 func (w *Writeback) Freeze(ctx context.Context, ended func(error), allowed func() error) (h *disk.Freeze, err error) {
 	err = w.AtExactPosition(ctx, allowed, func(at logfile.Position) (err error) {
 		if h, err = w.cfg.Writer.Freeze(at, ended); err != nil {
-			return w.rep.StateErr("hold the disk", err.Error())
+			return w.rep.StateErr("freeze the disk", err.Error())
 		}
 		w.waitingSince = time.Time{}
 		return nil
@@ -54,8 +54,8 @@ func (w *Writeback) Freeze(ctx context.Context, ended func(error), allowed func(
 	return h, err
 }
 
-// checkFreeze reports whether writeback has to wait for a hold, and when to check again. It ends a hold for which clients
-// or a control operation have waited too long. The caller holds Writer.Turn.
+// checkFreeze reports whether writeback has to wait because the disk is frozen, and when to check again. It ends a
+// freeze for which clients or a control operation have waited too long. The caller holds Writer.Turn.
 func (w *Writeback) checkFreeze() (held bool, due time.Duration) {
 	if !w.cfg.Writer.Held() {
 		return false, 0
@@ -66,7 +66,7 @@ func (w *Writeback) checkFreeze() (held bool, due time.Duration) {
 	case w.cfg.LogFull():
 		why = errors.New("the log has no space, and old logs can be removed only after writeback")
 	case w.forced.Load() > 0:
-		why = errors.New("a change of role, a detach or the end of marsd needs the disk")
+		why = errors.New("a role change, a detach or a stop of marsd needs the disk")
 	case w.idx.Waiters() > 0 && w.cfg.Primary():
 		why = errors.New("clients wait until the disk takes their writes")
 	default:

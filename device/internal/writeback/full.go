@@ -11,9 +11,9 @@ import (
 	"mars/internal/storage/extent"
 )
 
-// A full disk (the file system below an image file, or the pool of a thin volume) cannot take the oldest layer, while the
-// TRIM that would free space is in a newer one. So writeback joins these layers: then it does not write what the TRIM
-// covers, and it frees the discarded ranges first.
+// A full disk (the file system below an image file, or the pool of a thin volume) cannot take the oldest memtable,
+// while the TRIM that would free space is in a newer one. So writeback joins these memtables: then it does not write
+// what the TRIM covers, and it frees the discarded ranges first.
 
 // isDiskFull reports whether err is a lack of space on the disk. Writeback also syncs the log, which can lack space,
 // too.
@@ -52,8 +52,8 @@ func (w *Writeback) HurryOrFail() error {
 	return w.rep.FailureErr()
 }
 
-// discardFirst frees the discarded ranges of a layer before its data is written. It only makes room: afterwards the
-// whole layer is written, whether this worked or not.
+// discardFirst frees the discarded ranges of a memtable before its data is written. It only makes room: afterwards the
+// whole memtable is written, whether this worked or not.
 func (w *Writeback) discardFirst(out disk.Cycle, l *extent.Memtable) {
 	for c := l.Extents.First(); l.Extents.At(c) != nil; {
 		var r run

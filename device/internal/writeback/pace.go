@@ -9,24 +9,24 @@ import (
 	"mars/internal/sys/wait"
 )
 
-// pacer spreads the disk writes of a writeback cycle over the time in which the next
-// layer fills, so that FLUSH and reads of clients find the disk free most of the
-// time. It does not delay the cycle when a caller waits for it, or when clients are idle.
+// pacer spreads the disk writes of a writeback cycle over the time in which the next memtable fills, so that FLUSH and
+// reads of clients find the disk free most of the time. It does not delay the cycle when a caller waits for it, or when
+// clients are idle.
 type pacer struct {
 	w        *Writeback
 	start    time.Time
 	duration time.Duration // intended duration of the cycle; 0: as short as possible
-	total    int           // extents of the layer
+	total    int           // extents of the memtable
 	done     int           // of these, those that were handed to the jobs
 }
 
-// paceFraction is the part of the time in which a layer filled that its writeback may take. The rest is a reserve.
+// paceFraction is the part of the time in which a memtable filled that its writeback may take. The rest is a reserve.
 const paceFraction = 3.0 / 4
 
 func (w *Writeback) newPacer(l *extent.Memtable) *pacer {
 	p := &pacer{w: w, start: time.Now(), total: l.Extents.Count}
 	if l.Barrier != "" {
-		return p // verify waits for this layer
+		return p // a scrub waits for this memtable
 	}
 	filled := l.FrozenAt.Sub(l.DirtySince)
 	p.duration = time.Duration(float64(min(filled, maxAgeFactor*w.cfg.Age)) * paceFraction)
@@ -68,11 +68,11 @@ func (p *pacer) urgent() bool {
 // Under load a primary delays writeback: clients get the processors and the disk, and data that is overwritten meanwhile
 // is never written to the disk.
 const (
-	CheapExtents = 4096 // a layer of this size is written after Config.Age: that costs next to nothing
-	maxAgeFactor = 10   // larger layers wait longer in proportion, at most this many times Config.Age
+	CheapExtents = 4096 // a memtable of this size is written after Config.Age: that costs next to nothing
+	maxAgeFactor = 10   // larger memtables wait longer in proportion, at most this many times Config.Age
 )
 
-// dirtyAge is the age at which a layer is written back.
+// dirtyAge is the age at which a memtable is written back.
 func (w *Writeback) dirtyAge(l *extent.Memtable) time.Duration {
 	if logio.WriterOf(l.Log) == nil {
 		return w.cfg.Age // a secondary stays close to its primary
@@ -86,7 +86,7 @@ func (w *Writeback) idleAge() time.Duration { return w.cfg.Age / 10 }
 // MinIdle is how long no records must have been added for HurryIfIdle.
 const MinIdle = 200 * time.Millisecond
 
-// HurryIfIdle is Hurry, unless records are being added.
+// HurryIfIdle starts a cycle at once, unless records are being added.
 func (w *Writeback) HurryIfIdle() {
 	if w.idx.Idle() >= MinIdle {
 		w.Hurry()

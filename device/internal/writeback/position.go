@@ -113,7 +113,7 @@ type State struct {
 	Applied         logfile.Position // the disk has everything before it
 	DirtyEnd        int64            // end of the dirty zone in Applied.Log
 	DiskErr         error            // the last cycle has failed at the disk or the log
-	CheckpointerErr error            // it has failed at the Checkpointer, the region marks, the samples or the hook
+	CheckpointerErr error            // it has failed at the Checkpointer, the change tracker, the fingerprint or the hook
 }
 
 // State returns a snapshot.

@@ -40,7 +40,7 @@ func (w *Writeback) repairEdges(ctx context.Context, out disk.Cycle, r run, fail
 			return p, lost, err
 		})
 		switch {
-		case errors.Is(err, errSoundBlock): // another job can have mended it
+		case errors.Is(err, errSoundBlock): // another job can have repaired it
 		case err != nil:
 			return fmt.Errorf("%w; %w", failure, err)
 		case len(lost) == 0:
@@ -53,7 +53,7 @@ func (w *Writeback) repairEdges(ctx context.Context, out disk.Cycle, r run, fail
 // wholeBlock returns the content of a block with bad sectors at the end of the running cycle.
 func (w *Writeback) wholeBlock(ctx context.Context, block extent.Range) (p []byte, lost extent.Ranges, err error) {
 	pieces, end := w.idx.LookupOldest(block.Off, block.End())
-	if ctx.Err() != nil { // the cycle has left this job behind, and its layer can have changed
+	if ctx.Err() != nil { // the cycle has left this job behind, and its memtable can have changed
 		return nil, nil, context.Cause(ctx)
 	}
 	p = make([]byte, block.Len)
@@ -90,7 +90,7 @@ func (w *Writeback) staysBad(block extent.Range, bad extent.Ranges) bool {
 	return slices.Equal(again, bad) && disk.IsBadSector(w.cfg.Disk, cause)
 }
 
-// load reads an extent from its log. It adds the extent to lost if no member has a sound copy of its record.
+// load reads an extent from its log. It adds the extent to lost if no member has an intact copy of its record.
 func (w *Writeback) load(ctx context.Context, p []byte, log logfile.Name, view *logfile.View, x *extent.Extent, lost *extent.Ranges) error {
 	err := w.cfg.Logs.Read(ctx, p, log, view, x)
 	if err == nil {

@@ -49,8 +49,8 @@ func nextUnit(m *extent.Map, c extent.Cursor, maxRuns int) (unit, extent.Cursor)
 // maxWindow is the most that a cycle maps of a log at a time, in bytes.
 const maxWindow = 1 << 30
 
-// writeExtents writes a frozen layer part by part, so that only a window of its log has to be in the page cache. It
-// returns when the device has all of the layer; a flush has to follow.
+// writeExtents writes a frozen memtable part by part, so that only a window of its log has to be in the page cache. It
+// returns when the device has all of the memtable; a flush has to follow.
 func (w *Writeback) writeExtents(out disk.Cycle, l *extent.Memtable) error {
 	w.idx.BeginWriteback()
 	pace := w.newPacer(l)
@@ -82,7 +82,7 @@ func (s *source) close() {
 	}
 }
 
-// unitAt is nextUnit. The unit is empty at the end of the source.
+// unitAt returns the unit that starts at a cursor. The unit is empty at the end of the source.
 func (s *source) unitAt(c extent.Cursor, maxRuns int) (unit, extent.Cursor) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -213,7 +213,7 @@ func nextRun(m *extent.Map, c extent.Cursor) (run, extent.Cursor) {
 
 func (r run) hasData() bool { return r.kind == extent.Plain || r.kind == extent.Packed }
 
-// loadRun is nextRun, and reads the data of the run into buf; see load.
+// loadRun returns the next run, and reads its data into buf; see load.
 func (w *Writeback) loadRun(ctx context.Context, src *source, c extent.Cursor, buf []byte, lost *extent.Ranges) (run, extent.Cursor, error) {
 	src.mu.RLock()
 	defer src.mu.RUnlock()

@@ -1,5 +1,5 @@
-// Package writeback carries the content of the extent index from the logs to the disk, one layer in a cycle, and
-// publishes the position of the disk.
+// Package writeback carries logged writes to the disk in device order, which is cheaper than their random order. Each
+// cycle writes one memtable of the extent index, and then publishes the position of the disk.
 package writeback
 
 import (
@@ -17,7 +17,7 @@ import (
 	"mars/logfile"
 )
 
-// Checkpointer publishes how far the disk is; device.Journal describes its methods.
+// Checkpointer publishes the replay position of the disk; device.Journal describes its methods.
 type Checkpointer interface {
 	Dirty(log logfile.Name, min, end int64) error
 	Checkpoint(log logfile.Name, min, end int64) error
@@ -57,18 +57,18 @@ type Config struct {
 // Snapshots follow the cycles of writeback. Writer.Turn is held during each call, and after an error the cycle is
 // repeated. After a crash a call can be repeated, too.
 type Snapshots interface {
-	// BeforeMemtable is called when the records of a layer are durable, before the disk is changed.
+	// BeforeMemtable is called when the records of a memtable are durable, before the disk is changed.
 	BeforeMemtable(l *extent.Memtable) error
-	// AtBarrier is called when the disk is flushed at a mark, before that position is published. Unless exact, a crash has
-	// left later writes on the disk.
+	// AtBarrier is called when the disk is flushed at a barrier, before that position is published. Unless exact, a
+	// crash has left later writes on the disk.
 	AtBarrier(token string, at logfile.Position, exact bool) error
-	// Needs reports whether AtBarrier has to be called for a mark even if the disk is full.
+	// Needs reports whether AtBarrier has to be called for a barrier even if the disk is full.
 	Needs(token string) bool
 	// AtPosition is called when a position without a dirty zone has been published.
 	AtPosition(at logfile.Position)
 }
 
-// Writeback writes the layers of the index to the disk, oldest first, and keeps the position of the disk. It is safe
+// Writeback writes the memtables of the index to the disk, oldest first, and keeps the position of the disk. It is safe
 // for concurrent use.
 type Writeback struct {
 	cfg Config
@@ -79,12 +79,12 @@ type Writeback struct {
 	kick        chan struct{}
 	forced      atomic.Int32 // callers that wait until the disk has everything
 	hurried     atomic.Bool  // the next cycle is wanted at once
-	blockRepair wait.Mutex   // held while a job mends blocks
+	blockRepair wait.Mutex   // held while a job repairs blocks
 	sizer       unitSizer
 
 	// used only by the holder of Writer.Turn.
 	announced    int64         // end of the dirty zone that was published, in the log of applied
-	waitingSince time.Time     // since when clients or a control operation have been waiting for a hold; zero: none is
+	waitingSince time.Time     // since when clients or a control operation have been waiting for a freeze; zero: none is
 	jobsEnded    chan struct{} // closed when the latest jobs have ended; nil: there were none
 
 	mu              sync.Mutex
@@ -117,7 +117,7 @@ func (w *Writeback) Hurry() {
 	}
 }
 
-// HurryAlways is Hurry for callers that wait without a limit.
+// HurryAlways starts a cycle at once, for callers that wait without a limit.
 func (w *Writeback) HurryAlways() error {
 	w.Hurry()
 	return nil
@@ -130,7 +130,7 @@ func (w *Writeback) Force() (done func()) {
 	return func() { w.forced.Add(-1) }
 }
 
-// Run writes layers back, and repeats failed cycles, until the context of New ends.
+// Run writes memtables back, and repeats failed cycles, until the context of New ends.
 func (w *Writeback) Run() {
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()

@@ -12,7 +12,7 @@ import (
 	"mars/logfile"
 )
 
-// A replica does not delay the writeback of a large layer, as a primary does.
+// A replica does not delay the writeback of a large memtable, as a primary does.
 func TestReplicaDoesNotWait(t *testing.T) {
 	w := &Writeback{cfg: Config{Age: 2 * time.Second}}
 	replayed := &extent.Memtable{Log: &extent.Log{}, Extents: extent.Map{Count: 2 * CheapExtents}}
