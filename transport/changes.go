@@ -10,7 +10,7 @@ import (
 	"mars/internal/format/sectorset"
 )
 
-// sectorRecorder is a Handler that also knows its changes by sectors.
+// sectorRecorder is the optional ability of a Handler to report its changes by sectors.
 type sectorRecorder interface {
 	// ChangedSectors returns the result of Changes, and an encoded sectorset.Set.
 	ChangedSectors(ctx context.Context, peer, resource string, size int64, since Position) (bitmap, sectors []byte, err error)
@@ -38,8 +38,8 @@ func (p *Peer) Changes(ctx context.Context, resource string, size, length int64,
 	return bitmap, err
 }
 
-// ChangedSectors is Changes that also returns the argument of device.DecodeSectors. That is empty if the peer knows only
-// the bitmap, as before version 0.6.
+// ChangedSectors returns the bitmap of Changes, and also the argument of device.DecodeSectors. That is empty if the
+// peer knows only the bitmap, as before version 0.6.
 func (p *Peer) ChangedSectors(ctx context.Context, resource string, size, length int64, since Position) (bitmap, sectors []byte, err error) {
 	q := changesQuery(size, since)
 	q.Set("sectors", "1")
@@ -52,7 +52,7 @@ func changesQuery(size int64, since Position) url.Values {
 
 // fetchChanges returns a bitmap of length bytes, and up to maxRest bytes that follow it.
 func (p *Peer) fetchChanges(ctx context.Context, resource string, q url.Values, length, maxRest int64) (bitmap, rest []byte, err error) {
-	e := Error{Op: "fetch the map of changes", Resource: resource}
+	e := Error{Op: "fetch the dirty bitmap", Resource: resource}
 	if length < 1 || length > MaxChanges {
 		return nil, nil, p.wrapError(ctx, e, fmt.Errorf("%w: map of %d bytes", ErrRefused, length))
 	}

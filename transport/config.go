@@ -77,8 +77,8 @@ type Config struct {
 	// 1024, 64.
 	MaxConns, MaxPeerConns, MaxHandshakes, MaxRequests int
 
-	// LogConnections is the maximum of TCP connections of one log subscription. It uses more than one while that is
-	// too slow for a long line. Default and maximum 64.
+	// LogConnections is the maximum of TCP connections of one log subscription. It uses more than one while that is too
+	// slow for a WAN. Default and maximum 64.
 	LogConnections int
 
 	Limits Limits

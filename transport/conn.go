@@ -10,7 +10,7 @@ import (
 )
 
 // timeoutConn is the connection below TLS. It limits how long the network may make no progress in a direction. So it
-// works for links of any speed: a large frame on a slow line is fine while bytes move.
+// works at any bandwidth: a large frame on a slow network is fine while bytes move.
 type timeoutConn struct {
 	net.Conn
 
@@ -36,8 +36,8 @@ type timeoutConn struct {
 	out outBuffer
 }
 
-// TLS reads and writes the network in records of at most 16 KiB, so a fast link would spend half of its time in system
-// calls. These buffers combine them while data flows, and use no memory otherwise.
+// TLS reads and writes the network in records of at most 16 KiB, so a fast connection would spend half of its time in
+// system calls. These buffers combine them while data flows, and use no memory otherwise.
 const ioSize = 128 << 10
 
 // inBuffer is used by one reader at a time; TLS ensures that.
@@ -114,10 +114,10 @@ func (c *timeoutConn) read(p []byte) (int, error) {
 	return c.Conn.Read(p)
 }
 
-// expire makes the current or next Read fail as if the peer had been silent for too long.
+// expire makes the current or next Read fail as if the peer had sent nothing for too long.
 func (c *timeoutConn) expire() { c.restartReadTimeout(1) }
 
-// restartReadTimeout sets how long the peer may be silent from now on, also for a Read that is waiting.
+// restartReadTimeout sets how long the peer may send nothing from now on, also for a Read that is waiting.
 func (c *timeoutConn) restartReadTimeout(d time.Duration) {
 	c.readTimeout.Store(int64(d))
 	c.Conn.SetReadDeadline(time.Now().Add(d))

@@ -1,6 +1,6 @@
 // Package transport connects the nodes of a cluster: identities derived from the cluster secret, tree exchange, log
-// subscriptions, bulk reads for sync (Server, Peer), and gossip (Gossip). It moves bytes and takes no decisions. The formats are
-// in docs/internals/WIRE-PROTOCOL.md, the reasons in DESIGN.md beside this file.
+// subscriptions, bulk reads for a resync (Server, Peer), and gossip (Gossip). It moves bytes and takes no decisions.
+// The formats are in docs/internals/WIRE-PROTOCOL.md, the reasons in DESIGN.md beside this file.
 //
 // This package is not meant for other programs: use mars/cluster/admin. Its exported names stay, so that programs
 // written for a released version compile.
@@ -13,12 +13,13 @@
 //   - Log subscriptions (Peer.Log) deliver the bytes of the file in order, without gap, overlap or change, and never beyond the
 //     durable length that the LogSource has reported. They return nil only after the sealed end of the file. After any other end
 //     the error names the peer, the resource, the log and the byte at which to resume.
-//   - It is an error if a peer is silent for three heartbeats, or if the network accepts no data for WriteTimeout. A slow network is
+//   - It is an error if a peer sends nothing for three heartbeats, or if the network accepts no data for WriteTimeout. A slow network is
 //     not an error while bytes move. Nothing waits for ever.
-//   - Errors are distinct: ErrCorrupt for damaged data, ErrTruncated for an early end, ErrTimeout for a silent peer, and the cause of
+//   - Errors are distinct: ErrCorrupt for damaged data, ErrTruncated for an early end, ErrTimeout for an unresponsive peer, and the cause of
 //     the caller's context. Malformed input changes nothing and is never delivered. Of a batch of tree entries only the invalid ones
 //     are refused.
-//   - The classes (tree, log, sync) of a peer have separate connections and token buckets: a sync cannot delay the log.
+//   - The classes (tree, log, sync) of a peer have separate connections and token buckets: a resync cannot delay
+//     the log.
 //   - Connections without the secret use a limited number of descriptors, each for at most HandshakeTimeout, and cause at most one log
 //     line of each kind in LogInterval.
 //   - Gossip keeps trying to join every configured peer that is not alive, so it recovers from a partition of any length. The latest

@@ -14,7 +14,7 @@ var (
 	// ErrWrongNode: another node answers at this address.
 	ErrWrongNode = errors.New("another node answers at this address")
 	// ErrTimeout: the peer has sent nothing for too long. The connection may be half open; open a new one.
-	ErrTimeout = errors.New("peer is silent")
+	ErrTimeout = errors.New("peer does not respond")
 	// ErrHandshake: TCP has connected, but the TLS handshake has not ended in time. The error is also an ErrTimeout.
 	ErrHandshake = errors.New("no TLS handshake")
 	// ErrCorrupt: the peer cannot have sent this data: a wrong checksum, header, length or offset.

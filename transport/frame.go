@@ -51,18 +51,19 @@ const (
 	flagZstd
 	// flagHistory: that stream stays after this frame.
 	flagHistory
-	// flagBundle, with flagHeartbeat: the following frames come in the segments of a bundle. Only for clients that offer
-	// lanes.
+	// flagBundle, with flagHeartbeat: the following frames come in the segments of a bundle. Only for clients that
+	// offer substreams.
 	flagBundle
-	// flagHeaderSum: the checksum leaves out the payload, which is plain data of a log. TLS protects it on the line, and
+	// flagHeaderSum: the checksum leaves out the payload, which is plain data of a log. TLS protects it in transit, and
 	// its records have their own checksums. Only for clients that ask for it.
 	flagHeaderSum
 
 	flagsKnown = flagSealed | flagHeartbeat | flagError | flagCompressed | flagIdle | flagZstd | flagHistory | flagBundle | flagHeaderSum
 )
 
-// roomOnPath, as the durable length in a frame of a copy, says that more requests at a time would carry more. Clients
-// before version 0.6 ignore that field. A reply says so at most once for roomInterval bytes.
+// roomOnPath, as the durable length in a frame of a resync or another bulk copy, tells the client that the path has
+// spare bandwidth, so that more concurrent requests would carry more. Clients before version 0.6 ignore that field. A
+// reply says so at most once for roomInterval bytes.
 const (
 	roomOnPath   = 1
 	roomInterval = 64 << 10

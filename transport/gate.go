@@ -15,8 +15,8 @@ type Credential struct {
 	Certified bool   // it holds the cluster secret
 }
 
-// Gate decides about the other side of a connection by its key. Without a Gate every holder of the cluster secret is
-// admitted under any name. Its methods are called concurrently.
+// Gate authenticates the other side of a connection by its node key. Without a Gate every holder of the cluster secret
+// is admitted under any name. Its methods are called concurrently.
 type Gate interface {
 	// Knows reports whether a node without the cluster secret may complete the TLS handshake.
 	Knows(Credential) bool
@@ -39,7 +39,7 @@ var keyText = base32.NewEncoding("abcdefghijklmnopqrstuvwxyz234567").WithPadding
 // Key returns the public key of the node, as in Credential.
 func (id *Identity) Key() string { return keyText.EncodeToString(id.key.Public().(ed25519.PublicKey)) }
 
-// WithGate returns the identity for connections about which g decides. Use changes the secrets of both identities.
+// WithGate returns an identity whose connections g authenticates. Use changes the secrets of both identities.
 func (id *Identity) WithGate(g Gate) *Identity {
 	gated := *id
 	gated.authenticator = g

@@ -106,8 +106,8 @@ func until(t *testing.T, limit time.Duration, what string, cond func() bool) tim
 	return time.Since(begin)
 }
 
-// A partition heals by itself, even if it lasts much longer than memberlist remembers dead nodes. Negative control:
-// without the periodic rejoin it does not.
+// Gossip recovers from a partition by itself, even if it lasts much longer than memberlist remembers dead nodes.
+// Negative control: without the periodic rejoin it does not.
 func TestGossipPartitionHeals(t *testing.T) {
 	for _, rejoin := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {

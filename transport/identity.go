@@ -198,7 +198,8 @@ func (id *Identity) WritePEM(dir string) error {
 // Gate knows. PeerName returns the name of the client.
 func (id *Identity) ServerTLS() *tls.Config { return id.serverTLS(nil) }
 
-// serverTLS is ServerTLS for one connection. It stores the credential of the client, unless that pointer is nil.
+// serverTLS returns the server configuration for one connection. It stores the credential of the client, unless that
+// pointer is nil.
 func (id *Identity) serverTLS(client *Credential) *tls.Config {
 	c := id.baseTLS()
 	// VerifyConnection checks the certificate, as for clients.

@@ -22,8 +22,8 @@ const (
 	maxIdle       = 1000
 )
 
-// parseIdle returns the query parameter idle: how many heartbeat intervals an idle subscription may be silent. 0: the
-// client does not know idle subscriptions.
+// parseIdle returns the query parameter idle: how many heartbeat intervals an idle subscription may send nothing. 0:
+// the client does not know idle subscriptions.
 func parseIdle(query url.Values) (intervals int, err error) {
 	text := query.Get("idle")
 	if text == "" {
@@ -67,7 +67,7 @@ func (ls *logStream) idleHeartbeat() error {
 	return ls.heartbeat()
 }
 
-// setIdle sets how long the server may be silent on a log subscription.
+// setIdle sets how long the server may send nothing on a log subscription.
 func (p *Peer) setIdle(x *exchange, idle bool) {
 	if x.conn == nil || x.idle == idle {
 		return

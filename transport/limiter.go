@@ -32,7 +32,7 @@ func (b *bucket) set(bytesPerSecond int64) {
 }
 
 // pieceFor returns the largest piece to send at once: the bytes of a quarter of a second. A larger one could look like
-// a dead link, or delay other streams.
+// a dead connection, or delay other streams.
 func pieceFor(bytesPerSecond int64) int {
 	return int(min(max(bytesPerSecond/4, 4<<10), MaxFrame))
 }

@@ -104,7 +104,7 @@ func NBDServerTLS(clients *x509.CertPool, cert tls.Certificate) *tls.Config {
 	}
 }
 
-// LoadNBDServerTLS is NBDServerTLS with certificates from PEM files.
+// LoadNBDServerTLS returns the configuration of an NBD server with certificates from PEM files.
 func LoadNBDServerTLS(certFile, keyFile, caFile string) (*tls.Config, error) {
 	cert, err := tls.LoadX509KeyPair(certFile, keyFile)
 	if err != nil {

@@ -68,7 +68,7 @@ func NewPeer(id *Identity, name, addr string, cfg Config) *Peer {
 	p.ctx, p.cancel = context.WithCancelCause(context.Background())
 	p.dials = make(chan struct{}, maxDials)
 	p.pools[ClassTree] = p.pool(ClassTree, p.dials)
-	p.pools[ClassLog] = p.pool(ClassLog, make(chan struct{}, maxSubstreams)) // lanes come together, and must delay no other call
+	p.pools[ClassLog] = p.pool(ClassLog, make(chan struct{}, maxSubstreams)) // substreams come together, and must delay no other call
 	p.pools[ClassLog].MaxIdleConnsPerHost = maxSubstreams
 	p.pools[ClassSync] = p.pool(ClassSync, p.dials)
 	p.pools[ClassSync].MaxIdleConnsPerHost = p.cfg.MaxRequests // a new connection costs a transfer many round trips

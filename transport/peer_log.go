@@ -19,8 +19,7 @@ import (
 // length of the file when the peer sent the piece. sealed marks the last piece of a complete file; then Log returns
 // nil.
 //
-// While one connection is too slow for a long line, Log uses up to Config.LogConnections. deliver is called in the same
-// way.
+// While one connection is too slow for a WAN, Log uses up to Config.LogConnections. deliver is called in the same way.
 //
 // Every other end is an error: an *Error, whose Offset is where to resume, the cause of ctx, or the error of deliver.
 // Log does not retry.
@@ -98,8 +97,9 @@ func (p *Peer) subscribe(ctx context.Context, e Error, query url.Values) (*excha
 	return x, &frameReader{r: x.Body, decoders: decoders, arrived: arrival.ObserverOf(ctx)}, nil
 }
 
-// claimSubstream reports whether a subscription may take the connection of a former lane, which saves two round trips between
-// two logs. One may after each bundle, and only at once: a kept connection to a dead peer fails later than a new one.
+// claimSubstream reports whether a subscription may take the connection of a former substream, which saves two round
+// trips between two logs. One may after each bundle, and only at once: a kept connection to a dead peer fails later
+// than a new one.
 func (p *Peer) claimSubstream() bool {
 	ended := p.bundleEnded.Swap(nil)
 	return ended != nil && time.Since(*ended) < silentHeartbeats*p.cfg.HeartbeatInterval
@@ -113,13 +113,13 @@ func (p *Peer) readBundle(ctx context.Context, first *exchange, number string) *
 		if err != nil {
 			return nil, err
 		}
-		// A lane has no heartbeats. The server ends an idle one with a heartbeat of the subscription.
+		// A substream has no heartbeats. The server ends an idle one with a heartbeat of the subscription.
 		x.setReadTimeout(idleIntervals * silence)
 		return substreamBody{x.Body, x.done}, nil
 	})
 }
 
-// substreamBody is the reply to a request for a lane.
+// substreamBody is the reply to a request for a substream.
 type substreamBody struct {
 	io.Reader
 	done func()

@@ -43,8 +43,8 @@ func (p *Peer) TreeDirs(ctx context.Context, dirs []string) (entries []TreeEntry
 	return entries, err
 }
 
-// WalkDirs is TreeDirs with the memory for one line of the reply: it calls f with the entries of each. An error of f
-// ends it.
+// WalkDirs fetches whole directories with the memory for one line of the reply: it calls f with the entries of each
+// line. An error of f stops it.
 func (p *Peer) WalkDirs(ctx context.Context, dirs []string, f func([]TreeEntry) error) error {
 	for some := range slices.Chunk(dirs, maxDirs/8) { // the request stays below the size limit for paths of any length
 		q := request{method: "POST", path: "/v1/tree/dirs", body: some}
@@ -195,7 +195,7 @@ func (p *Peer) ReadRange(ctx context.Context, resource string, off int64, b []by
 	return p.read(ctx, "/v1/range/", resource, off, b, url.Values{})
 }
 
-// ReadReplica is ReadRange for a peer that is a secondary. The peer answers when it has replayed up to since.
+// ReadReplica fills b from the device of a peer that is a secondary. The peer answers when it has replayed up to since.
 func (p *Peer) ReadReplica(ctx context.Context, resource string, off int64, b []byte, since Position) (pos Position, err error) {
 	return p.read(ctx, "/v1/replica/", resource, off, b, url.Values{"log": {since.Log}, "at": {strconv.FormatInt(since.Offset, 10)}})
 }

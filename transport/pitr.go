@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// PastSender is a Handler that also serves the past of a resource. Without it such requests fail with
-// errors.ErrUnsupported.
+// PastSender is the optional ability of a Handler to serve the recovery window of a resource. Without it such requests
+// fail with errors.ErrUnsupported.
 type PastSender interface {
 	// SendPast writes the answer to a query. The transport knows the content of neither.
 	SendPast(ctx context.Context, peer, resource string, query url.Values, w io.Writer) error
@@ -24,7 +24,7 @@ func (c *call) pitr() error {
 	}
 	h, ok := c.s.h.(PastSender)
 	if !ok {
-		return fmt.Errorf("this node does not serve the past: %w", errors.ErrUnsupported)
+		return fmt.Errorf("this node does not support point-in-time recovery: %w", errors.ErrUnsupported)
 	}
 	ctx, cancel := context.WithCancel(c.ctx)
 	pieces, done := make(chan []byte), make(chan error, 1)
@@ -72,11 +72,11 @@ func (w pieceWriter) Write(p []byte) (int, error) {
 	}
 }
 
-// Past writes to w what the peer answers to a query about the past of a resource. The error is errors.ErrUnsupported if
-// its version keeps no past.
+// Past writes to w what the peer answers to a query about the recovery window of a resource. The error is
+// errors.ErrUnsupported if the version of the peer has no point-in-time recovery.
 func (p *Peer) Past(ctx context.Context, resource string, query url.Values, w io.Writer) error {
 	q := request{method: "GET", path: "/v1/past/", query: query}
-	_, err := p.frames(ctx, Error{Op: "read the past", Resource: resource}, q, func(fr *frameReader) (Position, error) {
+	_, err := p.frames(ctx, Error{Op: "read the recovery window", Resource: resource}, q, func(fr *frameReader) (Position, error) {
 		return readReply(fr, 0, func(data []byte) error { _, err := w.Write(data); return err })
 	})
 	return err

@@ -9,7 +9,7 @@ import (
 	"mars/internal/format/syncquery"
 )
 
-// queryAnswerer is a Handler that also answers the queries of a full sync. Without it such requests fail with
+// queryAnswerer is a Handler that also answers the queries of a resync. Without it such requests fail with
 // errors.ErrUnsupported.
 type queryAnswerer interface {
 	// AnswerQuery appends the answer to a query. The position is as for ReadRange.

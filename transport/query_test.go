@@ -98,7 +98,7 @@ func TestLogGoesFirst(t *testing.T) {
 	})
 }
 
-// A sync whose requests take seconds each runs more of them, because the line has room.
+// A resync whose requests take seconds each runs more of them, because the path has room.
 func TestSyncWidensOnLossyLine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		arrived, stop := lossyWorld(t, 1, 150*time.Millisecond).endlessSync(t)

@@ -42,8 +42,8 @@ func (p *Peer) ReadForPrimary(ctx context.Context, resource string, off, length 
 	return p.ReadForMember(ctx, resource, off, length, "")
 }
 
-// ReadForMember is ReadForPrimary for any member that wants the content at the position since, which has the form
-// LOG,OFFSET,IDENTITY. A peer of version 0.5 ignores since.
+// ReadForMember reads a range from a peer for any member that wants the content at the position since, which has the
+// form LOG,OFFSET,IDENTITY. A peer of version 0.5 ignores since.
 func (p *Peer) ReadForMember(ctx context.Context, resource string, off, length int64, since string) (answer []byte, err error) {
 	q := url.Values{"offset": {strconv.FormatInt(off, 10)}, "length": {strconv.FormatInt(length, 10)}}
 	if since != "" {

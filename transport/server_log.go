@@ -15,7 +15,7 @@ import (
 )
 
 // Frames grow while sending is fast and shrink while it is slow, so that little is lost with a broken frame on a slow
-// or unreliable line.
+// or unreliable network.
 const (
 	minPiece  = 16 << 10
 	quickSend = 50 * time.Millisecond
@@ -206,7 +206,8 @@ func (fw *frameWriter) sendData(f frame) error {
 	return nil
 }
 
-// reviewHistory is history.review with a term that frees the encoder before the subscription counts as idle.
+// reviewHistory checks whether the subscription still needs its encoder. The term is so short that the encoder is freed
+// before the subscription counts as idle.
 func (fw *frameWriter) reviewHistory() {
 	fw.history.review((idleAfter/2 - 1) * fw.c.s.cfg.HeartbeatInterval)
 }

@@ -10,16 +10,18 @@ import (
 	"mars/transport/internal/bundle"
 )
 
-// On a long line, one TCP connection is limited by its buffers, and slow after a lost packet. So a log subscription that
-// falls behind becomes a bundle: the client opens further connections, the lanes, and the frames are spread over them.
+// On a WAN, one TCP connection is limited by its buffers, and slow after a lost packet. So a log subscription that
+// falls behind becomes a bundle: the client opens further connections, the substreams, and the frames are spread over
+// them. The wire protocol calls a substream a lane.
 
 const (
 	// maxSubstreams is the most connections of one log subscription.
 	maxSubstreams = 64
-	// substreamIdleIntervals is the number of heartbeat intervals without data after which a lane ends. Its connection remains
-	// for the next lane of any log.
+	// substreamIdleIntervals is the number of heartbeat intervals without data after which a substream ends. Its
+	// connection remains for the next substream of any log.
 	substreamIdleIntervals = 5
-	// substreamsHeader, in the reply to a subscription, says that the server will ask for lanes when it needs them.
+	// substreamsHeader, in the reply to a subscription, says that the server will ask for substreams when it needs
+	// them.
 	substreamsHeader = "Mars-Lanes"
 )
 
@@ -31,13 +33,13 @@ type bundleKey struct {
 	number uint64
 }
 
-// openBundle is a bundle that lanes can join.
+// openBundle is a bundle that substreams can join.
 type openBundle struct {
 	*bundle.Writer
 	fail context.CancelCauseFunc // ends the subscription
 }
 
-// substreamOffer is the offer of a client to open lanes. The zero value is no offer.
+// substreamOffer is the offer of a client to open substreams. The zero value is no offer.
 type substreamOffer struct {
 	key        bundleKey
 	substreams int
@@ -58,7 +60,8 @@ func (c *call) acceptSubstreams() (substreamOffer, error) {
 	return substreamOffer{bundleKey{c.peer, number}, int(min(substreams, maxSubstreams))}, err
 }
 
-// neededSubstreams returns how many lanes a log needs, of whose present frame so many bytes are left; 0 if it has enough.
+// neededSubstreams returns how many substreams a log needs, of whose present frame so many bytes are left; 0 if it has
+// enough.
 func (ls *logStream) neededSubstreams(left int) int {
 	durable, _, err := ls.src.Wait(ls.ctx, -1)
 	if err != nil || ls.throttled { // the next wait for the log returns the error
@@ -67,7 +70,7 @@ func (ls *logStream) neededSubstreams(left int) int {
 	return min(ls.flow.Needs(durable-ls.off+int64(left)), ls.offer.substreams)
 }
 
-// considerBundle turns the subscription into a bundle if it needs lanes. That is only possible between two frames.
+// considerBundle turns the subscription into a bundle if it needs substreams. That is only possible between two frames.
 func (ls *logStream) considerBundle() error {
 	mayBegin := ls.bundle == nil && ls.offer.substreams > 1
 	if !mayBegin || !ls.flow.MayNeedMore(ls.durable-ls.off) {
@@ -83,7 +86,7 @@ func (ls *logStream) considerBundle() error {
 	return nil
 }
 
-// endBundle releases the lanes, if there are any.
+// endBundle releases the substreams, if there are any.
 func (ls *logStream) endBundle() {
 	if ls.bundle != nil {
 		ls.c.s.bundles.Delete(ls.offer.key)

@@ -39,7 +39,7 @@ func (c *call) rangeParams() (resource string, off, length int64, err error) {
 
 func (c *call) readRange() error { return c.read(c.s.h.ReadRange) }
 
-// readReplica is readRange on a secondary that has replayed up to the requested position.
+// readReplica replies with a range of a secondary, once that has replayed up to the requested position.
 func (c *call) readReplica() error {
 	at, err := c.length("at")
 	if err != nil {

@@ -9,13 +9,14 @@ import (
 	"mars/transport/internal/netpath"
 )
 
-// awaitedLog is a LogSource that knows whether applications wait for it. Such a log goes first on a full line.
+// awaitedLog is a LogSource that knows whether applications wait for it. Such a log goes first on a saturated path.
 type awaitedLog interface {
 	// Awaited reports whether a FLUSH waits until a member has its part of the log. It does not block.
 	Awaited() bool
 }
 
-// ranks has the place of the frames of each class on a full line. Those of the class tree answer reads of applications.
+// ranks has the priority of the frames of each class on a saturated path. Those of the class tree answer reads of
+// applications.
 var ranks = [numClasses]netpath.Rank{ClassTree: netpath.Awaited, ClassLog: netpath.Log, ClassSync: netpath.Copy}
 
 func rankOf(src LogSource) netpath.Rank {
@@ -77,7 +78,7 @@ func (c *call) sendBytes(b frameBytes) error {
 	return nil
 }
 
-// sendInTurns sends a frame in the portions that the line to the peer allows. So many bytes wait behind it.
+// sendInTurns sends a frame in the portions that the path to the peer allows. So many bytes wait behind it.
 func (fw *frameWriter) sendInTurns(b frameBytes, behind int64) error {
 	inTurns := fw.flow.Begin(fw.rank)
 	if !inTurns && fw.bundle == nil {
@@ -120,5 +121,5 @@ func (fw *frameWriter) sendNow(b frameBytes) error {
 	return fw.c.sendBytes(b)
 }
 
-// sendRaw is sendNow for a frame in one slice.
+// sendRaw sends a frame that is in one slice, without waiting for a turn.
 func (fw *frameWriter) sendRaw(p []byte) error { return fw.sendNow(frameBytes{payload: p}) }

@@ -11,8 +11,8 @@ import (
 // MaxProven is the most entries that one Proof covers.
 const MaxProven = 64
 
-// Proof is the signature of a node for some of its entries. A symlink cannot hold it, so it travels beside them, also
-// from node to node. It is immutable.
+// Proof is the signature of a node over some of its entries, so that other nodes can relay them but not forge them. A
+// symlink cannot hold it, so it travels beside the entries, also from node to node. It is immutable.
 type Proof struct {
 	Digests   []byte `json:"digests"` // the SHA-256 of each entry
 	Signature []byte `json:"signature"`
@@ -27,7 +27,7 @@ func entryDigest(e TreeEntry) [sha256.Size]byte {
 	return sha256.Sum256(append(b, e.Value...))
 }
 
-// Prove returns the proof that this node has written at most MaxProven entries.
+// Prove signs at most MaxProven entries that this node has written.
 func (id *Identity) Prove(entries []TreeEntry) *Proof {
 	p := &Proof{Digests: make([]byte, 0, len(entries)*sha256.Size)}
 	for _, e := range entries {
@@ -40,7 +40,7 @@ func (id *Identity) Prove(entries []TreeEntry) *Proof {
 
 func (p *Proof) message() []byte { return append([]byte(signatureContext), p.Digests...) }
 
-// Covers reports whether the proof is for this entry. A nil Proof covers nothing.
+// Covers reports whether the signature covers this entry. A nil Proof covers nothing.
 func (p *Proof) Covers(e TreeEntry) bool {
 	if p == nil {
 		return false
@@ -54,16 +54,16 @@ func (p *Proof) Covers(e TreeEntry) bool {
 	return false
 }
 
-// SignedBy reports whether the node with that key has made the proof.
+// SignedBy reports whether the node with that key has made the signature.
 func (p *Proof) SignedBy(key string) bool {
 	public, err := keyText.DecodeString(key)
 	return err == nil && len(public) == ed25519.PublicKeySize && ed25519.Verify(public, p.message(), p.Signature)
 }
 
-// wellFormed reports whether a proof from a peer keeps the limits.
+// wellFormed reports whether a signature from a peer keeps the limits.
 func (p *Proof) wellFormed() bool {
 	return p != nil && len(p.Digests) <= MaxProven*sha256.Size && len(p.Signature) == ed25519.SignatureSize
 }
 
-// wireSize returns at least the bytes of the proof in JSON.
+// wireSize returns an upper bound for the size of the signature in JSON, in bytes.
 func (p *Proof) wireSize() int { return 2 * (len(p.Digests) + len(p.Signature) + 32) }

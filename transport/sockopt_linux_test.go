@@ -86,7 +86,7 @@ func TestReceiveBufferAboveLimit(t *testing.T) {
 	}
 }
 
-// Packets that the sender itself has dropped do not stay under way for ever.
+// Packets that the sender itself has dropped do not stay in flight for ever.
 func TestStateAfterLocalDrops(t *testing.T) {
 	if got := stateOf(&unix.TCPInfo{Bytes_sent: 900_000, Bytes_acked: 500_000, Snd_mss: 1448}); got.Sent != got.Acked {
 		t.Errorf("without unacknowledged packets: %+v", got)

@@ -10,10 +10,10 @@ import (
 	"time"
 )
 
-// Stripes take the place of a bundle if one node is older than version 0.6, or the server cannot measure its line. A
-// subscription that starts far behind then uses several connections. They take turns: each carries every n-th stripe of
-// the file, in order, and the reader reads a stripe from each in turn. Data that arrives early waits in the receive buffer
-// of its connection, whose size TCP limits, so no data is reordered in memory.
+// Stripes are used instead of a bundle if one node is older than version 0.6, or the server cannot measure the network
+// path. A subscription that starts far behind then uses several connections. They take turns: each carries every n-th
+// stripe of the file, in order, and the reader reads a stripe from each in turn. Data that arrives early waits in the
+// receive buffer of its connection, whose size TCP limits, so no data is reordered in memory.
 const (
 	stripeSize    = 256 << 10
 	stripeBacklog = 32 << 20             // least backlog for several connections, in bytes
@@ -76,7 +76,7 @@ func (p *Peer) worthStriping(behind int64) bool {
 	return p.cfg.LogConnections > 1 && behind >= p.minStripeBacklog && time.Duration(p.rtt.Load()) >= minStripeRTT
 }
 
-// logStriped is Log with several connections.
+// logStriped subscribes to a logfile over several connections.
 func (p *Peer) logStriped(ctx context.Context, e Error, deliver func(off int64, data []byte, durable int64, sealed bool) error) error {
 	sub, cancel := context.WithCancelCause(ctx)
 	var all sync.WaitGroup

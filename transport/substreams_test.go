@@ -43,8 +43,8 @@ func (c modelConn) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-// lossyWorld has a line of 10 MB/s with the given delay. A connection sends 32 KiB in a round trip, as if packets were
-// lost. A subscription may have n connections.
+// lossyWorld has a network of 10 MB/s with the given delay. A connection sends 32 KiB in a round trip, as if packets
+// were lost. A subscription may have n connections.
 func lossyWorld(t *testing.T, n int, delay time.Duration) *world {
 	network := faultnet.New(42)
 	network.SetAll(faultnet.Link{Delay: delay})
@@ -58,7 +58,7 @@ func lossyWorld(t *testing.T, n int, delay time.Duration) *world {
 	}
 	w := serveWorld(t, cfg, modelListener{l, &netpathtest.Path{RoundTrip: 2 * delay, Rate: 10e6, Window: 32 << 10}})
 	w.net = network
-	w.peer.minStripeBacklog = 1 // it must prefer lanes
+	w.peer.minStripeBacklog = 1 // it must prefer substreams
 	return w
 }
 
@@ -69,7 +69,7 @@ func (w *world) connections() int {
 	return w.server.authenticated
 }
 
-// Four connections are about four times as fast on a long line.
+// Four connections are about four times as fast on a WAN.
 func TestLogSubstreamsAreFasterWithLongDelay(t *testing.T) {
 	content := randomBytes(21, 32*portion)
 	took := map[int]time.Duration{}
@@ -166,7 +166,7 @@ func TestLogSubstreamsOnlyWhenFarBehind(t *testing.T) {
 	}
 }
 
-// A log that is fetched over lanes grows by steps of various sizes with long pauses, and ends at any offset.
+// A log that is fetched over substreams grows by steps of various sizes with long pauses, and ends at any offset.
 func TestLogSubstreamsFollowGrowth(t *testing.T) {
 	const s = portion
 	content := randomBytes(22, 9*s+5)
@@ -296,7 +296,7 @@ func TestLogSubstreamsAreSuperseded(t *testing.T) {
 	})
 }
 
-// An idle bundle has few heartbeats, and does not time out. The history of its compression spans all lanes.
+// An idle bundle has few heartbeats, and does not time out. The history of its compression spans all substreams.
 func TestLogSubstreamsWithHistoryAndIdleTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := lossyWorld(t, 4, 20*time.Millisecond)

@@ -65,7 +65,8 @@ type sendState struct {
 		used   atomic.Int64
 	}
 	histories, frameEncoders *encoderPool
-	// peerRequests is the most sync requests of one peer. The others remain for further peers while its line stands still.
+	// peerRequests is the most requests of the class sync that one peer may have running. So other peers still get
+	// slots while the connections of that peer stall.
 	peerRequests int
 
 	sent [numClasses]struct{ raw, wire atomic.Int64 }

@@ -51,7 +51,7 @@ type wireEntry struct {
 	Value   string `json:"value,omitempty"`
 	Value64 []byte `json:"value64,omitempty"`
 	Stamp   int64  `json:"stamp,string"`
-	Proof   int    `json:"proof,omitempty"` // its number in the proofs of the line, from 1 on
+	Proof   int    `json:"proof,omitempty"` // the number of its signature in the tree line, from 1 on
 }
 
 func toWire(e TreeEntry) wireEntry {
@@ -119,7 +119,7 @@ func checkPath(path string) error {
 	return nil
 }
 
-// checkDir is checkPath for a directory; "" is the root.
+// checkDir returns an error for a path that can never be a directory of a tree; "" is the root.
 func checkDir(dir string) error {
 	if dir == "" {
 		return nil
@@ -144,8 +144,8 @@ func treeLines(entries []TreeEntry, oldEpoch, oldSeq, epoch, seq uint64) []treeL
 	}
 }
 
-// add adds an entry and its proof. It returns their size in the worst case of JSON escaping, so that no line exceeds
-// maxLine.
+// add adds an entry and its signature. It returns their size in the worst case of JSON escaping, so that no line
+// exceeds maxLine.
 func (line *treeLine) add(e TreeEntry) (size int) {
 	w := toWire(e)
 	if e.Proof != nil {

@@ -20,7 +20,7 @@ type Hello struct {
 	Seq   uint64 `json:"seq,string"`
 	// Clock is the time of the sender in nanoseconds since 1970; 0 from nodes that do not send it.
 	Clock int64 `json:"clock,string,omitempty"`
-	// Proves tells that the sender proves its links, and wants its key to be pinned. KeyStamp is the stamp of the link
+	// Proves tells that the sender signs its links, and wants its key to be pinned. KeyStamp is the stamp of the link
 	// in its tree that pins its present key; 0 if there is none.
 	Proves   bool  `json:"proves,omitempty"`
 	KeyStamp int64 `json:"key-stamp,string,omitempty"`
@@ -36,7 +36,7 @@ type TreeEntry struct {
 	Path  string
 	Value string
 	Stamp int64
-	Proof *Proof // that the node which the path names has written it; nil: there is none
+	Proof *Proof // signature of the node that the path names; nil: there is none
 }
 
 // Position is a place in the log: the name of a logfile and a byte offset in it.
@@ -79,9 +79,10 @@ type Handler interface {
 	Changes(ctx context.Context, peer, resource string, size int64, since Position) ([]byte, error)
 }
 
-// ReplicaReader is a Handler that can also read from secondaries. Without it such requests are refused.
+// ReplicaReader is the optional ability of a Handler to read from secondaries. Without it such requests are refused.
 type ReplicaReader interface {
-	// ReadReplica is ReadRange for a consistent replica that has replayed at least up to since.
+	// ReadReplica fills p from a consistent replica that has replayed at least up to since. The position is as for
+	// ReadRange.
 	ReadReplica(ctx context.Context, peer, resource string, off int64, p []byte, since Position) (Position, error)
 }
 

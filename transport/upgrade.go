@@ -73,12 +73,12 @@ func serveUpgrade[H any](c *call, u upgrade, open func(H, context.Context, strin
 }
 
 // Device calls use with a connection to the device of a resource, and returns its error. The caller writes first. Reads
-// fail if the peer sends nothing for the time silence. The end of ctx closes the connection.
+// fail if the peer sends nothing for the duration silence. The end of ctx closes the connection.
 func (p *Peer) Device(ctx context.Context, resource string, silence time.Duration, use func(io.ReadWriteCloser) error) error {
 	return p.wrapError(ctx, Error{Op: "forward requests", Resource: resource}, p.upgrade(ctx, toDevice, resource, silence, use))
 }
 
-// Channel is Device for a channel of a ChannelServer.
+// Channel calls use with a connection to a channel of a ChannelServer, under the same rules as Device.
 func (p *Peer) Channel(ctx context.Context, channel string, silence time.Duration, use func(io.ReadWriteCloser) error) error {
 	return p.wrapError(ctx, Error{Op: "use the channel " + channel}, p.upgrade(ctx, toChannel, channel, silence, use))
 }

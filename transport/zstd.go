@@ -74,7 +74,7 @@ func (p *encoderPool) take() *encoder {
 	return p.get()
 }
 
-// tryTake is take without a wait; nil if all encoders are in use.
+// tryTake returns an encoder without waiting; nil if all encoders are in use.
 func (p *encoderPool) tryTake() *encoder {
 	if !wait.TrySend(p.slots) {
 		p.refused.Add(1)

@@ -11,7 +11,8 @@ import (
 	"time"
 )
 
-// substreamBuffer is how many bytes a lane reads ahead, so that it continues while another one repeats a lost packet.
+// substreamBuffer is how many bytes a substream reads ahead, so that it continues while another one repeats a lost
+// packet.
 const substreamBuffer = 512 << 10
 
 // Reader is the receiving end of a bundle. One goroutine calls its methods.
@@ -25,14 +26,14 @@ type Reader struct {
 	unread        []byte // of the current segment
 
 	mu         sync.Mutex
-	arrived    *sync.Cond // a segment has arrived, or a lane has ended
+	arrived    *sync.Cond // a segment has arrived, or a substream has ended
 	substreams []*inbox
 	stallTimer *time.Timer // runs while next waits before a later segment
 	position   uint64      // of the next segment
-	err        error       // of the first lane that has failed
+	err        error       // of the first substream that has failed
 }
 
-// inbox has the segments that have arrived on one lane, in ascending order.
+// inbox has the segments that have arrived on one substream, in ascending order.
 type inbox struct {
 	segments []segment
 	bytes    int
@@ -47,9 +48,9 @@ func (in *inbox) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// NewReader reads a bundle that begins with one lane. It calls open for each further lane that the writer asks for, and
-// does without that lane if open fails. Reads of such a lane have to fail when its context ends. A gap in the
-// stream for which no byte arrives in the time silence is an error.
+// NewReader reads a bundle that begins with one substream. It calls open for each further substream that the writer
+// asks for, and does without that substream if open fails. Reads of such a substream have to fail when its context
+// ends. It is an error if the stream stalls and no byte arrives for the duration silence.
 func NewReader(
 	ctx context.Context, first io.Reader, maxSubstreams int, silence time.Duration, open func(context.Context) (io.ReadCloser, error),
 ) *Reader {
@@ -60,7 +61,7 @@ func NewReader(
 	return r
 }
 
-// Close ends the further lanes, and waits until no lane is read any more. The caller has ended the first one.
+// Close ends the further substreams, and waits until no substream is read any more. The caller has ended the first one.
 func (r *Reader) Close() {
 	r.cancel()
 	r.mu.Lock()
@@ -95,7 +96,7 @@ func (r *Reader) endSubstream(in *inbox, err error) {
 	r.arrived.Signal()
 }
 
-// receive reads a lane, and returns why it has ended.
+// receive reads a substream, and returns why it has ended.
 func (r *Reader) receive(substream io.Reader, in *inbox) error {
 	for r.ctx.Err() == nil {
 		s, err := readSegment(substream)
@@ -107,7 +108,7 @@ func (r *Reader) receive(substream io.Reader, in *inbox) error {
 	return context.Cause(r.ctx)
 }
 
-// store opens the lanes that a segment asks for, and keeps its data. It returns when the inbox has room again.
+// store opens the substreams that a segment asks for, and keeps its data. It returns when the inbox has room again.
 func (r *Reader) store(s segment, in *inbox) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -127,7 +128,8 @@ func (r *Reader) store(s segment, in *inbox) {
 	}
 }
 
-// Read returns io.ErrUnexpectedEOF if no lane can bring the next byte: the content has to show where the stream ends.
+// Read returns io.ErrUnexpectedEOF if no substream can bring the next byte: the content has to show where the stream
+// ends.
 func (r *Reader) Read(p []byte) (n int, err error) {
 	if len(r.unread) == 0 {
 		r.unread, err = r.next()
@@ -173,8 +175,8 @@ func (r *Reader) next() ([]byte, error) {
 	}
 }
 
-// watchStall ends the stream if it stays at its position while the lanes that could continue it are silent. Those have no
-// heartbeats. The caller holds the lock.
+// watchStall fails the stream if it makes no progress, and nothing arrives on the substreams that could continue it.
+// Those have no heartbeats. The caller holds the lock.
 func (r *Reader) watchStall() {
 	for _, in := range r.substreams {
 		in.moved.Store(false)
@@ -191,7 +193,7 @@ func (r *Reader) watchStall() {
 		case slices.ContainsFunc(r.substreams, mayContinue):
 			r.watchStall()
 		default:
-			r.err = fmt.Errorf("one connection of the stream is silent: %w", os.ErrDeadlineExceeded)
+			r.err = fmt.Errorf("one connection of the stream has stalled: %w", os.ErrDeadlineExceeded)
 			r.arrived.Signal()
 		}
 	})

@@ -16,7 +16,7 @@ func encoded(position uint64, data string) []byte {
 	return segment{position: position, data: []byte(data)}.encode()
 }
 
-// readAll reads a bundle of two lanes, whose writer asks for many.
+// readAll reads a bundle of two substreams, whose writer asks for many.
 func readAll(ctx context.Context, first, second []byte) (string, error) {
 	further := make(chan []byte, 1)
 	further <- second
@@ -53,7 +53,7 @@ func TestReader(t *testing.T) {
 	}
 }
 
-// A lane that has the next segment may be slow, but not silent.
+// A substream that has the next segment may be slow, but must not stall.
 func TestStallWaitsWhileBytesMove(t *testing.T) {
 	for pause, want := range map[time.Duration]error{2 * time.Second: nil, 4 * time.Second: os.ErrDeadlineExceeded} {
 		synctest.Test(t, func(t *testing.T) {

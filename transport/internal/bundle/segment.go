@@ -1,14 +1,15 @@
-// Package bundle carries one stream of bytes over a changing number of connections, its lanes. The writer cuts the stream
-// into segments, and gives each to a lane that has room. The reader puts them back in order.
+// Package bundle carries one stream of bytes over a changing number of TCP connections, its substreams, because a
+// single connection cannot fill a WAN. The writer cuts the stream into segments, and gives each to a substream that has
+// room. The reader puts them back in order.
 //
 // # Guarantees
 //
-// The reader returns the bytes in order, without a gap, or an error. It holds at most substreamBuffer bytes and one segment
-// for each lane.
+// The reader returns the bytes in order, without a gap, or an error. It holds at most substreamBuffer bytes and one
+// segment for each substream.
 //
 // # Non-guarantees
 //
-// No segment is sent again, so the failure of a lane ends the stream. Segments have no checksum.
+// No segment is sent again, so the failure of a substream ends the stream. Segments have no checksum.
 package bundle
 
 import (
@@ -22,7 +23,7 @@ import (
 //
 //	 0  u64  position of the first byte in the stream
 //	 8  u32  length
-//	12  u32  number of lanes that the reader should have; 0 = no change
+//	12  u32  number of substreams that the reader should have; 0 = no change
 const (
 	headerSize = 16
 	maxSegment = 512 << 10

@@ -9,9 +9,9 @@ import (
 )
 
 const (
-	// askAgain is the time after which the writer repeats a request for lanes that have not come.
+	// askAgain is the time after which the writer repeats a request for substreams that have not come.
 	askAgain = time.Second
-	// maxQueued is the most segments that wait for a lane. The line grants only a few at a time.
+	// maxQueued is the most segments that wait for a substream. The network path grants only a few at a time.
 	maxQueued = 16
 )
 
@@ -22,7 +22,8 @@ type Substream struct {
 	Send func([]byte) error
 }
 
-// outbox has the segments for one lane. Each lane has its own goroutine, so that a full socket delays no other.
+// outbox has the segments for one substream. Each substream has its own goroutine, so that a full socket delays no
+// other.
 type outbox struct {
 	Substream
 	queue  chan parcel
@@ -47,7 +48,7 @@ type Writer struct {
 	first     *outbox
 	firstDone sync.WaitGroup
 	position  uint64
-	asked     int // number of lanes
+	asked     int // number of substreams
 	askedAt   time.Time
 
 	mu      sync.Mutex
@@ -55,15 +56,15 @@ type Writer struct {
 	closed  bool
 }
 
-// NewWriter begins a bundle on the first socket of a flow. Further lanes are released after maxIdle without use. fail
-// gets the error of each lane that breaks, and has to end the stream.
+// NewWriter begins a bundle on the first socket of a flow. Further substreams are released after maxIdle without use.
+// fail gets the error of each substream that breaks, and has to end the stream.
 func NewWriter(flow *netpath.Flow, first Substream, maxIdle time.Duration, fail func(error)) *Writer {
 	w := &Writer{flow: flow, first: newOutbox(first), maxIdle: maxIdle, fail: fail}
 	w.firstDone.Go(func() { w.drain(w.first) })
 	return w
 }
 
-// Serve lends a further lane to the writer. It returns when that is released, which can be at once.
+// Serve lends a further substream to the writer. It returns when that is released, which can be at once.
 func (w *Writer) Serve(l Substream) {
 	out := newOutbox(l)
 	if w.join(out) {
@@ -81,7 +82,7 @@ func (w *Writer) join(out *outbox) bool {
 	return true
 }
 
-// drain sends the segments of a lane until it is released.
+// drain sends the segments of a substream until it is released.
 func (w *Writer) drain(out *outbox) {
 	var err error
 	for p := range out.queue {
@@ -97,7 +98,7 @@ func (w *Writer) drain(out *outbox) {
 	}
 }
 
-// Ask asks the reader to have so many lanes, unless it has them or is opening them.
+// Ask asks the reader to have so many substreams, unless it has them or is opening them.
 func (w *Writer) Ask(substreams int) {
 	w.mu.Lock()
 	present := 1 + len(w.further)
@@ -111,15 +112,15 @@ func (w *Writer) Ask(substreams int) {
 	w.first.queue <- parcel{encoded: segment{position: w.position, substreams: uint32(substreams)}.encode()}
 }
 
-// SendOutOfTurn queues the next bytes of the stream for the first lane.
+// SendOutOfTurn queues the next bytes of the stream for the first substream.
 func (w *Writer) SendOutOfTurn(p []byte) {
 	for data := range slices.Chunk(p, maxSegment) {
 		w.Send(netpath.Grant{}, data)
 	}
 }
 
-// Send queues the next bytes of the stream for the lane of a grant, which ends when they are written. Then it releases
-// the lanes that are not needed.
+// Send queues the next bytes of the stream for the substream of a grant, which ends when they are written. Then it
+// releases the substreams that are not needed.
 func (w *Writer) Send(grant netpath.Grant, data []byte) {
 	w.use(grant.Socket).queue <- parcel{segment{position: w.position, data: data}.encode(), grant}
 	w.position += uint64(len(data))
@@ -140,7 +141,7 @@ func (w *Writer) use(socket *netpath.Socket) *outbox {
 	return w.first
 }
 
-// keep releases the further lanes that are idle, or beyond that number.
+// keep releases the further substreams that are idle, or beyond that number.
 func (w *Writer) keep(most int) {
 	idleBefore := time.Now().Add(-w.maxIdle)
 	kept := w.further[:0]
@@ -156,7 +157,7 @@ func (w *Writer) keep(most int) {
 	w.further = kept
 }
 
-// Close releases all lanes, and waits until the first one has sent its segments.
+// Close releases all substreams, and waits until the first one has sent its segments.
 func (w *Writer) Close() {
 	w.mu.Lock()
 	w.closed = true

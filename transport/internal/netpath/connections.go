@@ -7,17 +7,17 @@ import (
 )
 
 const (
-	// maxFurther is the most connections that all flows of a line have beyond their first.
+	// maxFurther is the most connections that all flows of a path have beyond their first.
 	maxFurther = 128
 	// firstFlight is about what a new connection sends in its first round trip, in bytes.
 	firstFlight = 16 << 10
-	// usualBuffer is what a connection can have under way with the default buffers of Linux, in bytes.
+	// usualBuffer is what a connection can have in flight with the default buffers of Linux, in bytes.
 	usualBuffer = 2 << 20
 	// minBacklog is what a new connection sends in the time that it takes to open further ones, in bytes.
 	minBacklog = 8 * firstFlight
 )
 
-// Starved reports whether the flow has waited for its own connection since the last call, although the line has room.
+// Starved reports whether the flow has waited for its own connection since the last call, although the path has room.
 func (f *Flow) Starved() bool {
 	l := f.path
 	l.mu.Lock()
@@ -27,7 +27,7 @@ func (f *Flow) Starved() bool {
 	return starved && f.first.state.far() && !f.first.state.Stuck && !l.control.full()
 }
 
-// MayNeedMore reports whether the line is long and the backlog large, so that one connection may be too few.
+// MayNeedMore reports whether the round trip is long and the backlog large, so that one connection may be too few.
 func (f *Flow) MayNeedMore(backlog int64) bool {
 	if backlog < minBacklog {
 		return false
@@ -36,8 +36,8 @@ func (f *Flow) MayNeedMore(backlog int64) bool {
 	return state.far()
 }
 
-// Needs returns how many connections the flow should have for a backlog of so many bytes; 0 if it has enough. It has too
-// few if they cannot send the backlog in one round trip, although the line has room.
+// Needs returns how many connections the flow should have for a backlog of so many bytes; 0 if it has enough. It has
+// too few if they cannot send the backlog in one round trip, although the path has room.
 func (f *Flow) Needs(backlog int64) int {
 	if backlog < minBacklog {
 		return 0
@@ -65,7 +65,7 @@ func (f *Flow) Needs(backlog int64) int {
 	return min(len(f.sockets)+further, l.fairShare(now))
 }
 
-// holdsBack reports whether the line is full of traffic that a rank cannot displace.
+// holdsBack reports whether the path is saturated with traffic that a rank cannot displace.
 func (l *Path) holdsBack(rank Rank, now time.Time) bool {
 	for later := rank + 1; later < numRanks; later++ {
 		if now.Sub(l.ranks[later].activeAt) < recent {
@@ -90,7 +90,7 @@ func (f *Flow) Share() int {
 	return f.path.fairShare(time.Now())
 }
 
-// Add gives the flow a further socket, until Remove. It returns false if the line has too many.
+// Add gives the flow a further socket, until Remove. It returns false if the path has too many.
 func (f *Flow) Add(s *Socket) bool {
 	l := f.path
 	l.mu.Lock()

@@ -8,9 +8,9 @@ const (
 	// slow start together.
 	maxGuess  = 1 << 20
 	minWindow = 16 << 10
-	// minQueue is the least wait in the queue of a line that the controller aims at. Shorter ones are noise.
+	// minQueue is the least wait in the queue of a path that the controller aims at. Shorter ones are noise.
 	minQueue = 25 * time.Millisecond
-	// timeout is the number of rounds in a row after which the controller concludes that the line has changed.
+	// timeout is the number of rounds in a row after which the controller concludes that the path has changed.
 	timeout = 3
 	// drainRounds is the number of rounds with a full window after which the controller empties the queue once.
 	drainRounds = 50
@@ -23,7 +23,7 @@ type sample struct {
 	underWay  int64         // bytes that were written and not acknowledged, before that
 	unsent    int64         // the part of them that waits in the sockets
 	roundTrip time.Duration // the shortest one that has ended; 0 = none
-	alone     bool          // that round trip began on an empty line
+	alone     bool          // that round trip began on an empty path
 	limited   bool          // a sender has waited for the window
 }
 
@@ -64,16 +64,16 @@ func shorter(a, b time.Duration) time.Duration {
 type retreat struct {
 	rounds  int
 	window  int64         // before the first one
-	from    int64         // bytes under way in the first one
+	from    int64         // bytes in flight in the first one
 	longest time.Duration // round trip
 }
 
-// controller decides how many bytes may be under way to a peer: enough to fill the line, and a short queue. It has no
+// controller decides how many bytes may be in flight to a peer: enough to fill the path, and a short queue. It has no
 // clock and does no I/O.
 type controller struct {
 	window   int64
 	base     time.Duration // round trip without a queue of our own; 0 = not known
-	doubling bool          // the window doubles in each round trip, because the rate of the line is not known
+	doubling bool          // the window doubles in each round trip, because the rate of the path is not known
 
 	current, previous round
 	retreat           retreat
@@ -84,16 +84,16 @@ type controller struct {
 
 func newController() controller { return controller{window: firstWindow, doubling: true} }
 
-// queue returns how long packets should wait in the queue of a full line.
+// queue returns how long packets should wait in the queue of a saturated path.
 func (c *controller) queue() time.Duration { return max(c.base/4, minQueue) }
 
-// goal returns the intended round trip of a full line.
+// goal returns the intended round trip of a saturated path.
 func (c *controller) goal() time.Duration { return c.base + c.queue() }
 
 // draining reports whether this round empties the queue. That corrects a base that was measured with a queue.
 func (c *controller) draining() bool { return c.fullRounds >= drainRounds }
 
-// allowed returns how many bytes may be under way now.
+// allowed returns how many bytes may be in flight now.
 func (c *controller) allowed() int64 {
 	if c.draining() {
 		return c.window * 2 / 3
@@ -101,7 +101,7 @@ func (c *controller) allowed() int64 {
 	return c.window
 }
 
-// full reports whether the line limits the traffic, so that more connections would not carry more.
+// full reports whether the path limits the traffic, so that more connections would not carry more.
 func (c *controller) full() bool {
 	limited := c.current.limited || c.previous.limited
 	return limited && !c.doubling
@@ -133,7 +133,7 @@ func (c *controller) double(s sample) {
 		c.lateSamples = 0
 	}
 	if c.lateSamples == 0 {
-		// No burst is acknowledged faster than the line carries it.
+		// No burst is acknowledged faster than the path carries it.
 		guess := min(int64(float64(s.delivered)*c.base.Seconds()/s.elapsed.Seconds()), maxGuess)
 		c.window = max(c.window, guess, min(c.window+s.delivered, 2*s.underWay))
 	}
@@ -178,8 +178,8 @@ func (c *controller) grow(r round) {
 	}
 }
 
-// shrink follows a round in which the queue was too long. If half of the traffic does not shorten it, it is the queue of
-// other senders. To yield further would leave the line to them, so their queue then counts as a part of the line.
+// shrink follows a round in which the queue was too long. If half of the traffic does not shorten it, it is the queue
+// of other senders. To yield further would leave the path to them, so their queue then counts as a part of the path.
 func (c *controller) shrink(r round) {
 	c.calmRounds = 0
 	if c.retreat.rounds == 0 {
@@ -197,7 +197,7 @@ func (c *controller) shrink(r round) {
 	c.window = max(min(c.window, r.windowFor(c.goal())), minWindow)
 }
 
-// pause notes that nothing is under way any more. The window stays, for the next burst.
+// pause notes that nothing is in flight any more. The window stays, for the next burst.
 func (c *controller) pause() {
 	c.previous.limited = false
 	c.current = round{}

@@ -11,7 +11,7 @@ const (
 	distant = 150 * time.Millisecond
 )
 
-// route is a line with an endless queue, on which a sender always fills the window of a controller.
+// route is a path with an endless queue, on which a sender always fills the window of a controller.
 type route struct {
 	controller
 	now, busyUntil time.Duration
@@ -44,7 +44,7 @@ type shape struct {
 	roundTrip time.Duration
 }
 
-// run returns the share of the line that was used, and the longest wait in its queue.
+// run returns the share of the path that was used, and the longest wait in its queue.
 func (p *route) run(path shape, span time.Duration) (used float64, queue time.Duration) {
 	for end := p.now + span; p.now < end; p.now += minTick {
 		s := sample{elapsed: minTick, underWay: p.underWay, limited: true}
@@ -67,7 +67,7 @@ func (p *route) run(path shape, span time.Duration) (used float64, queue time.Du
 	return used, queue
 }
 
-// The controller fills each line with a short queue, also after the line has changed.
+// The controller fills each path with a short queue, also after the path has changed.
 func TestControllerFollowsPath(t *testing.T) {
 	for name, shapes := range map[string][]shape{
 		"thin":            {{2 * mbit, distant}},
@@ -104,7 +104,7 @@ func TestControllerToleratesJitter(t *testing.T) {
 	}
 }
 
-// A line that has become much wider is full within seconds.
+// A path that has become much wider is full within seconds.
 func TestControllerDoublesAgain(t *testing.T) {
 	p := &route{controller: newController()}
 	p.run(shape{6 * mbit, distant}, 15*time.Second)
@@ -114,7 +114,7 @@ func TestControllerDoublesAgain(t *testing.T) {
 	}
 }
 
-// The first burst on a thin line causes no queue in which votes would time out.
+// The first burst on a thin path causes no queue in which votes would time out.
 func TestControllerBeginsCarefully(t *testing.T) {
 	p := &route{controller: newController()}
 	if _, queue := p.run(shape{6 * mbit, distant}, 5*time.Second); queue > 3*distant {

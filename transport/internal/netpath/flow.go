@@ -7,7 +7,7 @@ import (
 )
 
 const (
-	// signOfLife is the number of bytes that a flow may send when it has waited for too long.
+	// signOfLife is the number of bytes that a flow may send as a keepalive when it has waited for too long.
 	signOfLife = 32
 	// recent is how long a rank counts as active, and a flow as short of connections.
 	recent = 2 * time.Second
@@ -25,7 +25,7 @@ type Flow struct {
 	place   int64 // in the queue of its rank; the lowest one is first
 	rank    Rank
 	wanted  int64 // bytes for which it waits
-	small   bool  // its backlog and its bytes under way are within smallFlush
+	small   bool  // its backlog and its bytes in flight are within smallFlush
 	starved bool  // it has waited for its sockets
 }
 
@@ -44,8 +44,8 @@ func (l *Path) NewFlow(first *Socket, maxWait time.Duration) *Flow {
 	return &Flow{path: l, first: first, place: l.places, maxWait: maxWait, grants: make(chan Grant, 1), sockets: []*Socket{first}}
 }
 
-// Begin sets the rank of the next bytes, and reports whether they have to be acquired. They need not on a short line
-// without a queue, unless logs and copies compete for it.
+// Begin sets the rank of the next bytes, and reports whether they have to be acquired. That is not necessary on a
+// low-latency path without a queue, unless logs and copies compete for it.
 func (f *Flow) Begin(rank Rank) (inTurns bool) {
 	state, ok := f.first.gauge()
 	if !ok {
@@ -99,7 +99,7 @@ func (f *Flow) request(bytes int, backlog int64) {
 	l.dispatch(now)
 }
 
-// endWait returns the grant that has just been made, or else one for a sign of life.
+// endWait returns the grant that has just been made, or else one for a keepalive.
 func (f *Flow) endWait() Grant {
 	l := f.path
 	l.mu.Lock()

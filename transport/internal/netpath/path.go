@@ -1,17 +1,17 @@
-// Package netpath shares the line to one peer among all logs and copies that a node sends there. It measures what all
-// connections together deliver, and how their round trip rises. From that it decides how many bytes may be under way,
-// whose turn it is, and whether more connections would carry more.
+// Package netpath shares the bandwidth to one peer among all logs and bulk copies, such as resyncs, that a node sends
+// there. It measures what all connections together deliver, and how their round trip rises. From that it decides how
+// many bytes may be in flight, whose turn it is, and whether more connections would carry more.
 //
 // # Guarantees
 //
-// The queue of a full line stays near a quarter of its round trip, so other messages pass quickly. On a full line each
-// Rank gets a ninth of the bytes of those before it. No flow waits for another one while the line has room.
+// The queue of a saturated path stays near a quarter of its round trip, so other messages pass quickly. On a saturated
+// path each Rank gets a ninth of the bytes of those before it. No flow waits for another one while the path has room.
 //
 // # Non-guarantees
 //
-// The queue that other senders cause is not shortened. A long line that drops packets without queuing them never counts
-// as full, so TCP shares it by connections. A connection without a State is not controlled. Jitter of more than about
-// twice the intended queue counts as a queue, so such a line is not filled.
+// The queue that other senders cause is not shortened. A high-latency path that drops packets without queuing them
+// never counts as saturated, so TCP shares it by connections. A connection without a State is not controlled. Jitter of
+// more than about twice the intended queue counts as a queue, so such a path is not filled.
 package netpath
 
 import (
@@ -22,12 +22,13 @@ import (
 
 const minTick = 4 * time.Millisecond
 
-// Path is the way to one peer. It is safe for concurrent use, and has a timer only while bytes are under way or wait.
+// Path schedules the bulk traffic to one peer, so that it fills the network without building a long queue. It is safe
+// for concurrent use, and has a timer only while bytes are in flight or wait.
 type Path struct {
 	mu       sync.Mutex
 	control  controller
 	ranks    [numRanks]rankState
-	watched  []*Socket // have bytes under way, or a flow that waits
+	watched  []*Socket // have bytes in flight, or a flow that waits
 	underWay int64     // of those
 	places   int64     // the latest Flow.place
 
@@ -42,7 +43,7 @@ type Path struct {
 // New returns a Path about which nothing is known.
 func New() *Path { return &Path{control: newController(), needy: map[*Flow]time.Time{}} }
 
-// Rate returns what all connections have delivered in the latest round trip, in bytes a second; 0 on an idle line.
+// Rate returns what all connections have delivered in the latest round trip, in bytes a second; 0 on an idle path.
 func (l *Path) Rate() float64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -95,7 +96,7 @@ func (l *Path) tick() {
 			continue
 		}
 		l.sample.unsent += s.state.Unsent + s.granted
-		if s.state.Unsent > 0 && !s.state.far() { // one connection fills a short line
+		if s.state.Unsent > 0 && !s.state.far() { // one connection fills a low-latency path
 			l.ranks[s.rank].heldAt = now
 		}
 	}
@@ -112,7 +113,7 @@ func (l *Path) tick() {
 	}
 }
 
-// forgetIdle stops watching the sockets that have nothing under way, unless their flow waits.
+// forgetIdle stops watching the sockets that have nothing in flight, unless their flow waits.
 func (l *Path) forgetIdle() {
 	for _, s := range l.watched {
 		s.watched = s.underWay() > 0 || s.granted > 0

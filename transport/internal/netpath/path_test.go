@@ -15,10 +15,10 @@ import (
 const (
 	rate    = 1 << 20
 	distant = 150 * time.Millisecond
-	wide    = 4 << 20 // a window with which one connection fills the line
+	wide    = 4 << 20 // a window with which one connection fills the path
 )
 
-// world has flows on one line, in fake time.
+// world has flows on one path, in fake time.
 type world struct {
 	ctx   context.Context
 	path  *netpath.Path
@@ -70,7 +70,7 @@ func (w *world) endless(rank netpath.Rank, count int) (group []*sender) {
 	return group
 }
 
-// shares returns the part of the line that each group gets once it has settled.
+// shares returns the part of the path that each group gets once it has settled.
 func shares(groups ...[]*sender) []float64 {
 	const seconds = 5
 	result := make([]float64, len(groups))
@@ -119,7 +119,7 @@ func TestStuckReceiversStopNoOther(t *testing.T) {
 	})
 }
 
-// 200 logs overload the line. Each gets its part, and a small FLUSH meets only a short queue.
+// 200 logs overload the path. Each gets its part, and a small FLUSH meets only a short queue.
 func TestSmallFlushPassesManyLogs(t *testing.T) {
 	for _, others := range []netpath.Rank{netpath.Log, netpath.Awaited} {
 		inWorld(t, distant, wide, func(w *world) {

@@ -3,7 +3,7 @@ package netpath
 import "time"
 
 const (
-	// longTrip is the least round trip of a line that one connection may fail to fill.
+	// longTrip is the least round trip of a path that one connection may fail to fill.
 	longTrip = 5 * time.Millisecond
 	// delayedAck is longer than a receiver delays an acknowledgement.
 	delayedAck = 50 * time.Millisecond
@@ -23,7 +23,7 @@ type State struct {
 	MinRoundTrip         time.Duration // of the last minutes
 }
 
-// far reports whether the line is long. MinRoundTrip is outdated after a change of the route.
+// far reports whether the round trip is long. MinRoundTrip is outdated after a change of the route.
 func (s State) far() bool { return s.MinRoundTrip >= longTrip || s.RoundTrip >= delayedAck }
 
 // A Gauge returns the state of a connection without blocking; false if it is closed, or has no such state.
@@ -44,7 +44,7 @@ type Socket struct {
 type probe struct {
 	position  int64     // of a byte in the stream
 	notBefore time.Time // it was sent
-	alone     bool      // the line was empty
+	alone     bool      // the path was empty
 }
 
 // NewSocket returns the Socket for a connection.

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Rank orders the flows on a full line.
+// Rank orders the flows on a saturated path.
 type Rank int
 
 // The ranks, from the first to the last.
@@ -30,7 +30,7 @@ const (
 type rankState struct {
 	waiting  []*Flow
 	credit   int64     // bytes that it may send out of turn
-	heldAt   time.Time // when the line was last too full for it
+	heldAt   time.Time // when the path was last too full for it
 	activeAt time.Time // when it last had something to send
 }
 
@@ -81,7 +81,7 @@ func (l *Path) serveNext(rank Rank, now time.Time) bool {
 		outOfTurn := isSmallFlush || l.ranks[rank].credit > 0
 		if l.underWay < allowed || (outOfTurn && l.underWay < allowedOutOfTurn) {
 			l.dequeue(f)
-			if rank != Copy { // logs take turns, but only a complete copy is of use
+			if rank != Copy { // logs take turns, but a copy is useful only once it is complete
 				l.places++
 				f.place = l.places
 			}

@@ -1,4 +1,5 @@
-// Package netpathtest models TCP connections that share a line, for tests in fake time. It counts bytes, and carries none.
+// Package netpathtest models TCP connections that share a network path, for tests in fake time. It counts bytes, and
+// carries none.
 package netpathtest
 
 import (
@@ -10,7 +11,7 @@ import (
 
 const packet = 4 << 10
 
-// Path is a line with an endless queue. Change its fields only through Change.
+// Path models a bottleneck with an endless queue. Change its fields only through Change.
 type Path struct {
 	RoundTrip time.Duration
 	Rate      int64 // bytes a second
