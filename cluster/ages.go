@@ -20,7 +20,7 @@ import (
 	"mars/symlinktree"
 )
 
-// openLinkAges continues the notes of the previous marsd.
+// openLinkAges continues the measurements of link ages that the previous marsd has stored.
 func (n *Node) openLinkAges() {
 	n.linkAges = elapsed.OpenLinks(elapsed.File{FS: n.cfg.FS,
 		Path: filepath.Join(n.cfg.Root, schema.LinkAgesFile.Of(n.cfg.Node).Path), Now: n.cfg.Now})
@@ -29,7 +29,7 @@ func (n *Node) openLinkAges() {
 // noteLamportTime notes how far the Lamport clock has come, so that links have an age in real time.
 func (n *Node) noteLamportTime() {
 	if err := n.linkAges.Note(n.tree.Clock().Now()); err != nil {
-		n.log.Debug("cannot write the ages of links", logkey.Err, err) // marsadm uses stamps then
+		n.log.Debug("cannot write the ages of links", logkey.Err, err) // marsadm then falls back to stamps
 	}
 }
 
@@ -67,7 +67,7 @@ func (a *logAges) noteLogEnd(s *symlinktree.Snapshot, f plan.Facts) {
 	a.log.Store(ages)
 	switch again, err := ages.Save(); {
 	case err != nil:
-		a.Log.Debug("cannot write the ages of records", logkey.Err, err) // marsadm uses their stamps then
+		a.Log.Debug("cannot write the ages of records", logkey.Err, err) // marsadm then falls back to the stamps of the records
 	case again > 0 && !time.Now().Before(a.saveDue):
 		a.saveDue = time.Now().Add(again)
 		time.AfterFunc(again, a.Wake)
@@ -106,7 +106,7 @@ func oldestPosition(h *history.History, members []string) (oldest logfile.Positi
 }
 
 // recordAge returns the age of a record for the replay delay. Its stamp counts only if it fits what this node has
-// measured. Otherwise the least age counts.
+// measured. Otherwise the lowest possible age counts.
 func (a *logAges) recordAge(at logfile.Position, stamp time.Time) time.Duration {
 	ages := a.log.Load()
 	if ages == nil {
@@ -119,7 +119,7 @@ func (a *logAges) recordAge(at logfile.Position, stamp time.Time) time.Duration 
 	return least
 }
 
-// publishLostTimes tells other nodes the age of the log that this one lacks of a silent primary.
+// publishLostTimes tells other nodes how old the writes are that this node lacks from an unreachable primary.
 func (n *Node) publishLostTimes(ctx context.Context) {
 	roleops.PublishLostTimes(ctx, control.InDaemon("failover", n.tree, control.Env{FS: n.cfg.FS, Now: n.cfg.Now}, n.log))
 }

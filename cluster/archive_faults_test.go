@@ -12,7 +12,7 @@ import (
 	"mars/internal/format/schema"
 )
 
-// compared runs a verify that finds the disks equal, and checks the result for the archive and the backup.
+// compared runs a scrub that finds the disks equal, and checks the result for the archive and the backup.
 func (x archived) compared(want schema.VerifyOutcome) {
 	x.t.Helper()
 	link, tree := schema.ArchivesCompared.Of("r0", x.writer.name), x.writer.node.worker("r0").Tree
@@ -24,7 +24,8 @@ func (x archived) compared(want schema.VerifyOutcome) {
 	}
 }
 
-// TestArchiveIsVerified: all disks change outside of the log. Verify finds that in both targets, and the next images have it.
+// TestArchiveIsVerified: all disks change outside of the log. A scrub finds that in both backup targets, and the next
+// images have it.
 func TestArchiveIsVerified(t *testing.T) {
 	fakeTime(t, func(t *testing.T) {
 		x := newArchived(t, archive.Policy{Keep: time.Hour}, "a", "b")

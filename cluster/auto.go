@@ -45,7 +45,7 @@ func (w *worker) newAutoPart() *autorole.Part {
 		}})
 }
 
-// ServeChannel passes the connections of voters and beacons to the service.
+// ServeChannel passes the connections of voters and of heartbeats to the service for automatic failover.
 func (h *handler) ServeChannel(_ context.Context, peer, channel string) (func(io.ReadWriteCloser), error) {
 	if err := h.checkFullMember(peer); err != nil {
 		return nil, err

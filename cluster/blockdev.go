@@ -37,7 +37,7 @@ func (n *Node) adoptDevices() {
 	}
 	held, err := n.cfg.BlockDevices.Held(n.savedDevices())
 	if err != nil {
-		n.log.Error("cannot look for block devices of an earlier time", logkey.Err, err)
+		n.log.Error("cannot look for block devices of an earlier marsd", logkey.Err, err)
 		return
 	}
 	for name, index := range held {
@@ -46,7 +46,7 @@ func (n *Node) adoptDevices() {
 			n.log.Info("block device of an earlier marsd", logkey.Resource, name, "index", index)
 			continue
 		}
-		n.log.Warn("taking the block device of a resource away that is not on this node any more", logkey.Resource, name,
+		n.log.Warn("removing the block device of a resource that is no longer on this node", logkey.Resource, name,
 			"users", n.cfg.BlockDevices.Users(index).String())
 		if err := n.cfg.BlockDevices.Drop(context.Background(), name, index, true); err != nil {
 			n.log.Error("cannot remove the block device", logkey.Resource, name, logkey.Err, err)

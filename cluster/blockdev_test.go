@@ -140,8 +140,8 @@ func TestBlockSizeIsStored(t *testing.T) {
 	a.awaitLink(link, "1024")
 }
 
-// A node remains primary while its device is in use. Without users the device is removed and the role moves, but only
-// when the disk has all writes.
+// A node remains primary while its device is in use. Without users the device is removed and the primary role moves,
+// but only when the disk has all writes.
 func TestBlockDeviceHandover(t *testing.T) {
 	t.Parallel()
 	a, b, ka, kb := newKernelPair(t)
@@ -322,7 +322,7 @@ func TestRemainsPrimaryAfterRestart(t *testing.T) {
 			t.Parallel()
 			a, b, ka, kb := newKernelPair(t, func(c *Config) {
 				if !tc.force {
-					c.AliveWindow = time.Hour // b takes over from a primary that is silent for longer
+					c.AliveWindow = time.Hour // b is promoted when the primary is unreachable for longer
 				}
 			})
 			ka.mount(0)
@@ -387,8 +387,8 @@ func TestUnusedDeviceAfterFailover(t *testing.T) {
 	a.await("b takes over", func() bool { return kb.name("r0") != "" })
 }
 
-// Writes that are still in the page cache of the kernel when the role moves reach the disk and the other members, also
-// if marsd was down at that moment.
+// Writes that are still in the page cache of the kernel when the primary role moves reach the disk and the other
+// members, also if marsd was down at that time.
 func TestUnwrittenAtHandover(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()

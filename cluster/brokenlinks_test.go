@@ -202,7 +202,7 @@ func TestLinkFilter(t *testing.T) {
 	if _, err := tree.Rescan(); err != nil {
 		t.Fatal(err)
 	}
-	check("a directory in its place", "size", "8192", "no link")
+	check("a directory in its place", "size", "8192", "no longer a symlink")
 	for i := range 10 {
 		set(fmt.Sprintf("actsize-h%d", i), "much")
 	}

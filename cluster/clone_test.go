@@ -10,7 +10,7 @@ import (
 	"mars/symlinktree"
 )
 
-// The copy of a clone waits for space. Its logs are deleted, and its past begins afterwards.
+// The copy of a clone waits for space. Its logs are deleted, and its recovery window begins afterwards.
 func TestFillClone(t *testing.T) {
 	fakeTime(t, func(t *testing.T) {
 		a, _, bad, c := brokenPair(t, endEmergencySoon)
@@ -41,7 +41,7 @@ func TestFillClone(t *testing.T) {
 	})
 }
 
-// The past of a member that lags may never get the present content, so the primary keeps that itself.
+// The recovery window of a member that lags may never get the present content, so the primary keeps that itself.
 func TestRewindBesideLaggingRecoveryWindow(t *testing.T) {
 	fakeTime(t, func(t *testing.T) {
 		x := newVerified(t, nil, "a", "b")
@@ -64,7 +64,7 @@ func TestRewindBesideLaggingRecoveryWindow(t *testing.T) {
 	})
 }
 
-// The next marsd repeats a rewind whose request is still there. It names the snapshot of the first attempt.
+// The next marsd repeats a rollback whose request is still there. It names the snapshot of the first attempt.
 func TestRepeatedRewindKeepsUndo(t *testing.T) {
 	fakeTime(t, func(t *testing.T) {
 		a := newSnapshotNode(t)

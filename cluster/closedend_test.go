@@ -8,7 +8,7 @@ import (
 )
 
 // A primary crashes before it has published its last writes, and its disk is lost. The other member fetches them from
-// the log of that node, and takes over.
+// the log of that node, and is promoted.
 func TestLastWritesWithoutDisk(t *testing.T) {
 	fakeTime(t, func(t *testing.T) {
 		a, b := newPair(t, nil)

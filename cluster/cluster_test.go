@@ -30,8 +30,8 @@ const (
 	size     = 8 << 20
 )
 
-// testNode is one node of a cluster in this process. Tests control it by links, which they write with a second opener
-// of its tree, as marsadm does.
+// testNode is one node of a cluster in this process. Tests control it by links, which they write through a second
+// instance of its tree, as marsadm does.
 type testNode struct {
 	t      *testing.T
 	name   string
@@ -429,7 +429,7 @@ func testSplitBrainByLinks(t *testing.T) {
 	want := contentSum(t, ca)
 	b.await("has the same disk", func() bool { return settled(a, b, "r0") && b.diskSum() == want })
 
-	// From here on b fetches nothing: a continues, b takes over by force.
+	// From here on b fetches nothing: a continues, b is promoted by force.
 	b.pauseFetch()
 	write(t, ca, 8192, []byte(strings.Repeat("a", 4096)))
 	if err := ca.Flush(context.Background()); err != nil {

@@ -58,22 +58,22 @@ type Config struct {
 	SnapshotDir   string          // directory for the data of new snapshots; "" = inside Root
 	MaxLinks      int             // number of links from which on the tree takes no new ones from peers; 0 = a million
 
-	// AllowServices has the directories, units, addresses and mount options that the services of resources may use on this
-	// node; see docs/integrate/SERVICES.md. Without any, the node runs no such service.
+	// AllowServices has the directories, units, virtual IPs and mount options that the services of resources may use on
+	// this node; see docs/integrate/SERVICES.md. Without any, the node runs no such service.
 	AllowServices []string
 
 	Gossip bool // membership and hints by gossip; without it changes arrive later, and everything else works
 
 	// Intervals. Each can be set down to milliseconds.
 	Heartbeat   time.Duration // a node renews its link actual-NODE/time this often
-	AliveWindow time.Duration // a peer without contact for longer counts as silent
+	AliveWindow time.Duration // a peer without contact for longer counts as unreachable
 	Publish     time.Duration // progress links change at most this often
 	Scan        time.Duration // a worker checks its resource this often when nothing wakes it; an idle one less often
 	AntiEntropy time.Duration // tree digests are compared this often, also while the change feeds work
 	RetryMin    time.Duration // first pause before a retry; it doubles, with jitter ...
 	RetryMax    time.Duration // ... up to this
-	// a starting node waits this long for silent members before it becomes primary, and at least 2 x RetryMax; 0 = not
-	// at all. It also limits the wait for the links that follow the designation of a takeover
+	// a starting node waits this long for unreachable members before it becomes primary, and at least 2 x RetryMax; 0 =
+	// not at all. It also limits the wait for the links that follow the designation of a failover
 	FirstContact  time.Duration
 	SyncInterval  time.Duration // the log is synced this often in the background; peers can fetch only what is synced
 	SpaceInterval time.Duration // free space is checked this often
@@ -83,7 +83,7 @@ type Config struct {
 	WritebackAge  time.Duration // dirty data older than this is written to the disk
 	DiscardZeroes []string      // patterns (path.Match) of disks that read zeroes after a discard although the kernel does not say so
 	PageCache     int64         // bytes of the page cache that writes to all logs and disks may fill; 0: no limit
-	VerifyRate    int64         // bytes per second that verify reads of all disks together, and repairs; 0: no limit
+	VerifyRate    int64         // bytes per second that scrubs read from all disks together, and repair; 0: no limit
 	IndexMemory   int64         // bytes for the index of dirty data, per resource; writers wait beyond it
 	// DiskPatience is how long a role change waits for a disk that completes no writes, and how long a stopping marsd
 	// waits for a slow one. They go on without it: the log has everything.
@@ -101,7 +101,7 @@ type Config struct {
 	Transport  transport.Config
 	Identity   *transport.Identity                                         // instead of one made from the secret
 	OpenExport func(resource string, eng *device.Engine) (Exported, error) // instead of an NBD export
-	// sizes of the parts that full syncs compare and copy; equal on all nodes
+	// sizes of the parts that resyncs compare and copy; equal on all nodes
 	SyncSizes device.SyncSizes
 	// instead of one of PageCache bytes; it may be smaller than these can be
 	CacheBudget *pagecache.Budget
@@ -375,8 +375,8 @@ func (c *Config) WriteNBDClient(dir, name string) error {
 	return a.WriteClient(dir, name)
 }
 
-// Reload takes over the settings that can change while the node runs. The others
-// need a restart, which costs clients a pause.
+// Reload applies the settings that can change while the node runs. The others need a restart, which costs clients a
+// pause.
 func (n *Node) Reload(c Config) {
 	n.rotateSize.Store(c.LogRotateSize)
 	n.verifiers.SetRate(c.VerifyRate)

@@ -295,8 +295,8 @@ func TestUncheckedCopy(t *testing.T) {
 	}
 }
 
-// TestOldPrimaryConfirmsNothing: the mode of a successor does not apply to the old primary, in whichever order the links
-// arrive, and also after a restart. It does when that node gets the role back.
+// TestOldPrimaryConfirmsNothing: the mode of a successor does not apply to the old primary, in whichever order the
+// links arrive, and also after a restart. It does when that node is promoted again.
 func TestOldPrimaryConfirmsNothing(t *testing.T) {
 	t.Parallel()
 	for _, steps := range []string{"role mode", "mode shown role", "kill mode role start", "mode shown kill role start"} {

@@ -9,7 +9,8 @@ import (
 	"mars/logfile"
 )
 
-// refetchTail returns the transition that truncates a damaged copy after its last sound record. Fetching continues there.
+// refetchTail returns the transition that truncates a damaged copy after its last intact record. Fetching continues
+// there.
 func (ls *logFiles) refetchTail(a plan.RefetchTail) replica.Transition {
 	source := ls.fetch.Source(a.Log)
 	return func(ctx context.Context) (func(), error) {

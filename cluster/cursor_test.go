@@ -9,8 +9,8 @@ import (
 	"mars/symlinktree"
 )
 
-// marsadm detaches a disk that is being synced, and sets the cursor to 0 for a new disk. The sync that ends a moment
-// later must not write its own cursor: the next sync would skip parts that the new disk does not have.
+// marsadm detaches a disk that is being synced, and sets the cursor to 0 for a new disk. The resync that ends shortly
+// afterwards must not write its own cursor: the next resync would skip parts that the new disk does not have.
 func TestStoppedSyncKeepsNewCursor(t *testing.T) {
 	fakeTime(t, testStoppedSyncKeepsNewCursor)
 }

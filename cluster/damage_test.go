@@ -21,7 +21,7 @@ import (
 // flip damages one byte of a logfile.
 func flip(t *testing.T, path string, at int64) {
 	t.Helper()
-	f, err := os.OpenFile(path, os.O_RDWR, 0) // in place, because marsd notices a copy that is truncated for a moment
+	f, err := os.OpenFile(path, os.O_RDWR, 0) // in place, because marsd notices a copy that is briefly truncated
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -7,17 +7,17 @@ import (
 	"mars/symlinktree"
 )
 
-// designation is the stamp of the link primary, and since when this node knows it.
+// designation remembers the stamp of the link primary, and since when this node has known it.
 type designation struct {
 	stamp symlinktree.Stamp
 	since time.Time
 }
 
-// failoverLinksDelay is how long after a designation the other links of a takeover are expected.
+// failoverLinksDelay is how long after a designation the other links of a failover are expected.
 const failoverLinksDelay = 2 * time.Second
 
 // designationAge tells how long this node has known the present designation. It is recent while the other links of a
-// takeover can follow it, and settled after FirstContact. The worker is woken when either changes.
+// failover can follow it, and settled after FirstContact. The worker is woken when either changes.
 func (w *worker) designationAge(s *symlinktree.Snapshot) (recent, settled bool) {
 	settlesAfter := w.cfg.FirstContact
 	recentFor := min(failoverLinksDelay, settlesAfter)

@@ -47,9 +47,9 @@ func (ls *logFiles) discard(logs plan.Discard) error {
 	return ls.Sync()
 }
 
-// keepDiscardedEnds copies the writes after a fork from the last log that both branches have, before a full sync
+// keepDiscardedEnds copies the writes after a fork from the last log that both branches have, before a resync
 // overwrites them on the disk. marsadm cron deletes that log as soon as all members have left it. An error does not
-// stop the sync: either an administrator has ordered the loss, or a rejoin has saved the writes already.
+// stop the resync: either an administrator has accepted the loss, or a rejoin has saved the writes already.
 func (w *worker) keepDiscardedEnds(ctx context.Context, chain *logfile.Chain, surviving timeline.Branch) {
 	logs, err := chain.List()
 	for _, l := range logs {
@@ -71,7 +71,7 @@ type discardedLogs struct {
 
 // watchDiscarded reports stale copies as long as they exist: a restored writer has lost their writes. While space is
 // low it deletes discarded logs, because replication needs the space. It keeps those of the last rejoin, because no
-// administrator has ordered their loss.
+// administrator has accepted their loss.
 func (ls *logFiles) watchDiscarded(sp space.State, msgs message.Set) {
 	if ls.listed && !ls.discarded.none {
 		list, err := lineage.ListDiscarded(ls.FS, ls.Dir())

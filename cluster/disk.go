@@ -70,7 +70,7 @@ func (w *worker) attach(ctx context.Context) (func(), error) {
 		w.keepDiscardedEnds(ctx, chain, branch.Of(s, w.Res, in.DiskPosition().Log))
 	}
 	w.preResync.Vouch(in, disk)
-	changed := w.disk.changedBeforeSync(in, disk, snapshot.RecoveryWindowOf(w.snapshots.Store)) // before check discards the evidence
+	changed := w.disk.changedBeforeSync(in, disk, snapshot.RecoveryWindowOf(w.snapshots.Store)) // before check discards the fingerprint
 	fingerprint, other, adopted, err := w.disk.check(s, in, disk)
 	if err != nil {
 		return func() { w.disk.other = other }, errors.Join(err, chain.Close(), disk.Close(), w.own.publishClosedEnd(ctx))
@@ -233,8 +233,8 @@ func (w *worker) writeBackLast(ctx context.Context, eng *device.Engine) {
 	}
 }
 
-// reportLostTail corrects the status links after the disk was truncated. The node names itself as the sync source of
-// the lost part, so that the part does not count as growth of the device (plan: tailUnmarked), and the next sync
+// reportLostTail corrects the status links after the disk was truncated. The node names itself as the resync source of
+// the lost part, so that the part does not count as growth of the device (plan: tailUnmarked), and the next resync
 // compares everything.
 func (w *worker) reportLostTail() {
 	eng := w.Engine()
@@ -253,7 +253,7 @@ func (w *worker) reportLostTail() {
 	}
 	w.Log.Error("the disk was truncated while in use: this replica is not consistent", logkey.Path, in.Disk, "from", at, "size", in.Size)
 	if err := w.snapshots.EndAll(snapshot.ByOtherDisk, "the disk was truncated"); err != nil {
-		w.Log.Error("cannot end the snapshots", logkey.Err, err)
+		w.Log.Error("cannot drop the snapshots", logkey.Err, err)
 	}
 	err := w.Tree.Set(schema.SyncSource.Of(w.Res, w.Node).To(schema.Source{From: w.Node}))
 	if err == nil && at < in.Synced {

@@ -20,9 +20,9 @@ import (
 )
 
 // While marsd does not have a disk open, it can be exchanged, restored from a snapshot or written by other programs.
-// Its content then does not belong to the position of this node. So marsd compares samples with device.Evidence before
-// it uses a disk. A disk that differs may be in other use. It stays closed: it is not served, not a source of a sync,
-// and not overwritten.
+// Its content then does not belong to the position of this node. So marsd compares samples with the fingerprint
+// (device.Evidence) before it uses a disk. A disk that differs may be in other use. It stays closed: it is not served,
+// not a source of a resync, and not overwritten.
 
 // checkedDisk is the disk while it is attached, and what is known of one that could not be attached.
 type checkedDisk struct {
@@ -39,7 +39,7 @@ type checkedDisk struct {
 // errOtherDisk: the disk does not have the data that this node has written.
 var errOtherDisk = errors.New("not the disk that this node has written")
 
-// check compares a disk that is being attached with the evidence. adopted: it differs, and the administrator has
+// check compares a disk that is being attached with the fingerprint. adopted: it differs, and the administrator has
 // decided to use it.
 func (d *checkedDisk) check(
 	s *symlinktree.Snapshot, in plan.Intent, disk *device.Disk,
@@ -56,7 +56,7 @@ func (d *checkedDisk) check(
 	other = &plan.OtherDisk{Differ: c.Differ, Places: c.Places, At: at}
 	if in.Primary == d.Node && in.GiveUp == at.String() {
 		d.Log.Warn("going on with another disk", logkey.Path, in.Disk, "differ", c.Differ, "compared", c.Places)
-		return nil, other, true, nil // the evidence stays until other members can see that they have to copy this disk
+		return nil, other, true, nil // the fingerprint stays until other members can see that they have to copy this disk
 	}
 	return nil, other, false, fmt.Errorf("%s: %w: %d of %d places differ", in.Disk, errOtherDisk, c.Differ, c.Places)
 }
@@ -73,7 +73,7 @@ func (d *checkedDisk) justDecided(s *symlinktree.Snapshot) bool {
 	return o.Decided
 }
 
-// checkClosed compares a disk before an incremental sync. The sync copies only the regions that have changed
+// checkClosed compares a disk before an incremental resync. The resync copies only the regions that have changed
 // according to the logs, so the rest has to be what this node has written.
 func (d *checkedDisk) checkClosed(in *plan.Intent) error {
 	disk, err := d.OpenDisk(in.Disk)
@@ -95,7 +95,7 @@ func (d *checkedDisk) checkClosed(in *plan.Intent) error {
 	return nil
 }
 
-// contentReplaced reports whether the evidence does not apply to the present content of the disk: the disk will be
+// contentReplaced reports whether the fingerprint does not apply to the present content of the disk: the disk will be
 // copied or compared as a whole, the resource is new or was in emergency mode, or fake-sync has declared the disk equal
 // since.
 func (d *checkedDisk) contentReplaced(s *symlinktree.Snapshot, in plan.Intent) bool {
@@ -134,15 +134,15 @@ func (d *checkedDisk) emptyMapConfig(s *symlinktree.Snapshot, in plan.Intent, ad
 	return emptymap.For(o)
 }
 
-// trackBadBlocks gives a disk its record of lost ranges. The disk has passed its check, because the record would take the
-// sectors of another disk for written.
+// trackBadBlocks gives a disk its list of bad blocks. The disk must have passed its check, because the list would take
+// the sectors of another disk for rewritten.
 func (d *checkedDisk) trackBadBlocks(disk *device.Disk) error {
 	cfg := badblocks.Config{FS: d.FS, Path: d.Path(schema.LostFile), SetIncomplete: d.setIncomplete, Changed: d.Wake}
 	return device.TrackLost(disk, badblocks.For(cfg))
 }
 
-// finishAdoption removes the evidence of the former disk. It is called when other members know that they have to copy
-// the present one.
+// finishAdoption removes the fingerprint of the former disk. It is called when other members know that they have to
+// copy the present one.
 func (d *checkedDisk) finishAdoption() error {
 	if !d.adopted.Load() {
 		return nil
@@ -154,8 +154,8 @@ func (d *checkedDisk) finishAdoption() error {
 	return nil
 }
 
-// writtenInvalidReason returns why the stored record of written regions does not apply to the disk that is being
-// attached; nil if it does.
+// writtenInvalidReason returns why the stored change tracking does not apply to the disk that is being attached; nil if
+// it does.
 func (d *checkedDisk) writtenInvalidReason(s *symlinktree.Snapshot, in plan.Intent) error {
 	if schema.Faked.Of(d.Res, d.Node).Get(s).All {
 		return errors.New("fake-sync was used on the disk")
@@ -166,8 +166,8 @@ func (d *checkedDisk) writtenInvalidReason(s *symlinktree.Snapshot, in plan.Inte
 	return nil
 }
 
-// changedBeforeSync reports whether a disk that a full sync will overwrite is known to differ from what this node has
-// written. marsadm invalidate has replaced the position to which the evidence belongs.
+// changedBeforeSync reports whether a disk that a resync will overwrite is known to differ from what this node has
+// written. marsadm invalidate has replaced the position to which the fingerprint belongs.
 func (d *checkedDisk) changedBeforeSync(in plan.Intent, disk *device.Disk, window *snapshot.RecoveryWindow) bool {
 	if in.Synced > 0 {
 		return false

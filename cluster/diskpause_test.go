@@ -26,7 +26,7 @@ const (
 )
 
 // uncachedFS hides the descriptor of the disk, so that the page cache answers no read. The files in the tree stay
-// sound, also that of the samples, which has the same name as the disk.
+// intact, also that of the samples, which has the same name as the disk.
 type uncachedFS struct{ *brokenFS }
 
 func (u uncachedFS) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File, error) {
@@ -87,7 +87,7 @@ func TestReadWaitsForPausingDisk(t *testing.T) {
 	}
 }
 
-// longDiskPause outlasts all attempts of a verify to read a disk that fails.
+// longDiskPause outlasts all attempts of a scrub to read a disk that fails.
 const longDiskPause = 2 * diskPause
 
 func TestVerifyWaitsForPausingDisk(t *testing.T) {
@@ -187,7 +187,7 @@ func TestLiveHandoverWithFullIndex(t *testing.T) {
 			}
 		}
 		a := newVerified(t, prepare, "a", "b").nodes[0]
-		route := a.node.worker("r0").remote.Route // the exports in fake time do not pass the gate, which a handover pauses
+		route := a.node.worker("r0").remote.Route // the exports in fake time do not pass the writer lock, which a handover pauses
 		resume := storage.hold(t)
 		defer resume()
 		ended := make(chan error, 1)

@@ -122,8 +122,8 @@ func (n *Node) dispatchNodeLink(ctx context.Context, at schema.Place) (handled b
 	return true
 }
 
-// refreshWorkers starts workers for the resources of which this node has a disk, an opening or old links, and wakes those that were
-// touched (nil = all).
+// refreshWorkers starts workers for the resources of which this node has a disk, a remote attachment or old links, and
+// wakes those that were touched (nil = all).
 func (n *Node) refreshWorkers(touched map[symlinktree.Resource]bool) {
 	s := n.tree.Snapshot()
 	n.mu.Lock()
@@ -180,7 +180,8 @@ func (n *Node) wakeAll() {
 	}
 }
 
-// stopPeers closes the connections to the peers. Openings and leases need them until the last requests are answered.
+// stopPeers closes the connections to the peers. Remote attachments and leases need them until the last requests are
+// answered.
 func (n *Node) stopPeers() {
 	if slices.ContainsFunc(n.allWorkers(), func(w *worker) bool { return w.auto.Active() || remote.IsDisklessClient(n.tree, w.Res, w.Node) }) {
 		<-n.workersEnded

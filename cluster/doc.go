@@ -1,16 +1,15 @@
-// Package cluster runs one node of a cluster: it exchanges the symlink tree with
-// the peers, and brings each resource of this node to the state that the tree
-// asks for. See DESIGN.md beside this file.
+// Package cluster is the core of marsd. It runs one node of a cluster: it exchanges the symlink tree with the peers,
+// and brings each resource of this node to the state that the tree asks for. See DESIGN.md beside this file.
 //
 // This package is not meant for other programs: use mars/cluster/admin. Its exported names stay, so that programs
 // written for a released version compile.
 //
 // # From a link to an action
 //
-// A change of intent, such as resource-R/primary, takes one way:
+// A change of the desired state, such as resource-R/primary, always takes the same way:
 //
-//  1. The link gets into the tree: symlinktree.Watch reads it from the root, or internal/peers receives it and
-//     internal/merge takes it.
+//  1. The link gets into the tree: symlinktree.Watch reads it from the root, or internal/daemon/peers receives it and
+//     internal/daemon/merge merges it.
 //  2. dispatch.go wakes the worker of R. It passes no data.
 //  3. worker.go runs a round: facts.go collects the links and the state of the replica.
 //  4. plan.Decide returns the actions. It is pure.
@@ -36,8 +35,7 @@
 // P10: nothing in the write path of a primary waits for a peer, unless a sync mode
 // asks for it.
 //
-// P11: gossip and liveness choose when to look and from which member to copy. They
-// never decide a role.
+// P11: gossip and liveness choose when to check, and from which member to copy. They never decide a role.
 //
 // P12: transitions that fail are repeated with growing pauses and reported; every
 // network wait has a deadline.

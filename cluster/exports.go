@@ -83,7 +83,7 @@ func (n *Node) removeStaleSockets() {
 		}
 		switch removed, err := device.RemoveStale(n.cfg.NBDDir, string(r)); {
 		case err != nil:
-			n.log.Warn("socket of an earlier time", logkey.Resource, string(r), logkey.Err, err)
+			n.log.Warn("cannot remove the socket of an earlier marsd", logkey.Resource, string(r), logkey.Err, err)
 		case removed:
 			n.log.Info("removed the socket that a killed marsd has left", logkey.Path, device.SocketPath(n.cfg.NBDDir, string(r)))
 		}

@@ -37,7 +37,7 @@ func (w *worker) facts(s *symlinktree.Snapshot) plan.Facts {
 	}
 	rewinds := w.pitr.WantsClosed()
 	st := eng.Status()
-	f.Withheld = rewinds || st.RewindMark || w.pitr.Unfinished() // in the order in which a rewind, the index and the store have its mark
+	f.Withheld = rewinds || st.RewindMark || w.pitr.Unfinished() // in the order in which its barrier reaches a rollback, the index and the snapshot store
 	w.engineFacts(&f, chain, st)
 	addDiskFailure(&f, st)
 	w.logs.staleFacts(&f, st, w.versions.lineage)
@@ -104,8 +104,8 @@ func (w *worker) engineFacts(f *plan.Facts, chain *logfile.Chain, st device.Stat
 	}
 }
 
-// failoverBeats is after how many heartbeats without contact a takeover does not wait for a member. marsadm failover has
-// waited as long.
+// failoverBeats is the number of missed heartbeats after which a failover does not wait for a member. marsadm failover
+// has waited as long.
 const failoverBeats = 10
 
 // refusedLog returns why the engine refuses the log that it has to replay; nil if it does not.

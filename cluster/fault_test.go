@@ -132,8 +132,8 @@ func brokenPair(t *testing.T, prepare ...func(cfg *Config)) (a, b *testNode, bad
 	return a, b, bad, c
 }
 
-// The log has no space for a moment, and emergency mode is not allowed: the client gets the error, the primary
-// continues in a new log, and no acknowledged write is lost on either node.
+// The log briefly has no space, and emergency mode is not allowed: the client gets the error, the primary continues in
+// a new log, and no acknowledged write is lost on either node.
 func TestFailedLogWithoutEmergency(t *testing.T) { fakeTime(t, testFailedLogWithoutEmergency) }
 
 func testFailedLogWithoutEmergency(t *testing.T) {
@@ -227,7 +227,7 @@ func testFailedLogWhileDeviceInUse(t *testing.T) {
 	flush(t, c)
 }
 
-// The log fails during a handover: the old primary still releases the role, and the new one has all writes.
+// The log fails during a handover: the old primary still demotes itself, and the new one has all writes.
 func TestHandoverWithFailedLog(t *testing.T) { fakeTime(t, testHandoverWithFailedLog) }
 
 func testHandoverWithFailedLog(t *testing.T) {
@@ -247,7 +247,7 @@ func testHandoverWithFailedLog(t *testing.T) {
 	noSplit(t, a, b)
 }
 
-// A secondary cannot sync its copy of a log for a moment: it fetches the part that it may have lost again.
+// A secondary briefly cannot sync its copy of a log: it fetches the part that it may have lost again.
 func TestFailedSyncOfACopy(t *testing.T) { fakeTime(t, testFailedSyncOfACopy) }
 
 func testFailedSyncOfACopy(t *testing.T) {

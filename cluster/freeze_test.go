@@ -8,7 +8,7 @@ import (
 	"mars/symlinktree"
 )
 
-// While the answer to a hold request stands, marsadm relies on the disk not changing. So the answer must be removed
+// While the answer to a freeze request exists, marsadm relies on the disk not changing. So the answer must be removed
 // before the disk changes, also when there is no space for another link.
 func TestFreezeEndsWithoutSpace(t *testing.T) {
 	t.Parallel()

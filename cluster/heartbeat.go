@@ -91,14 +91,14 @@ func (n *Node) publishHeard() {
 	}
 }
 
-// publishHeartbeat publishes the Lamport time of the node: the sign of life, and the answer to nodes that wait for
-// changes. The users of the devices and the sizes of the disks are published before.
+// publishHeartbeat publishes the Lamport time of the node: it shows that the node is alive, and answers nodes that wait
+// for changes. The users of the devices and the sizes of the disks are published before.
 func (n *Node) publishHeartbeat() { n.writeHeartbeat(true) }
 
 // diskSizeLimit is how long a heartbeat waits for the sizes of the disks.
 const diskSizeLimit = 2 * time.Second
 
-// writeHeartbeat is publishHeartbeat, but sends the heartbeat to peers only if shared is set.
+// writeHeartbeat publishes the heartbeat on this machine. It sends it to peers only if shared is set.
 func (n *Node) writeHeartbeat(shared bool) {
 	workers := n.allWorkers()
 	for _, w := range workers {
@@ -133,7 +133,7 @@ func (n *Node) runHeartbeats(ctx context.Context) {
 	beat := func(i int) {
 		uptime := time.Since(start).Truncate(n.cfg.Heartbeat) // the time at which this tick was due
 		if err := n.renewStatusLinks(renewed, uptime); err != nil {
-			n.log.Error("cannot renew signs of life", logkey.Err, err)
+			n.log.Error("cannot renew the times of the status links", logkey.Err, err)
 		}
 		renewed = uptime
 		if clock.Stepped(n.cfg.Now()) {

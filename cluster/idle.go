@@ -18,9 +18,9 @@ import (
 )
 
 // An idle resource must cost nothing: a node may have hundreds. Most inputs of a round wake the worker when they
-// change: links, the engine, steps and the pauses after them, the space for logs, peers that fall silent or return. The
-// inputs without such a notification are polledInputs. A worker compares them, and skips the round if they are the
-// same.
+// change: links, the engine, steps and the pauses after them, the space for logs, peers that become unreachable or come
+// back. The inputs without such a notification are polledInputs. A worker compares them, and skips the round if they
+// are the same.
 
 // Polling of a resource that nothing wakes, in multiples of Config.Scan.
 const (
@@ -35,7 +35,7 @@ type schedule struct {
 	lastWoken time.Time            // by anything but polling
 	idle      atomic.Pointer[idle] // nil: there is something to do
 	rounds    atomic.Uint64        // how many have begun
-	needsTurn atomic.Bool          // it needs a full sync, and their number is limited
+	needsTurn atomic.Bool          // it needs a resync, and their number is limited
 
 	progressed   chan struct{} // see noteProgress
 	lastUnsteady time.Time     // see noteUnsteady
@@ -44,7 +44,7 @@ type schedule struct {
 // quiet reports whether nothing has woken the worker for quietAfter.
 func (w *worker) quiet() bool { return time.Since(w.schedule.lastWoken) >= quietAfter*w.cfg.Scan }
 
-// pollInterval returns how long a worker sleeps if nothing wakes it. All quiet resources are polled at the same moment.
+// pollInterval returns how long a worker sleeps if nothing wakes it. All quiet resources are polled at the same time.
 func (w *worker) pollInterval() time.Duration {
 	if !w.quiet() {
 		return w.cfg.Scan
@@ -121,7 +121,7 @@ func (w *worker) unchanged() bool {
 	return same
 }
 
-// watchPeers wakes all resources when a peer has fallen silent or has returned.
+// watchPeers wakes all resources when a peer has become unreachable or has come back.
 func (n *Node) watchPeers(ctx context.Context) {
 	tick := time.NewTicker(n.cfg.Scan)
 	defer tick.Stop()

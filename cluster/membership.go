@@ -13,9 +13,10 @@ import (
 	"mars/symlinktree"
 )
 
-// A worker belongs to one membership, which the link local-H/held names. When that has ended, the worker sees its node as
-// a former member, whatever the tree says: it writes back, closes, cleans up, and releases the membership. The next one
-// gets a new worker. Only the worker of an opening takes it itself, because its device stays.
+// A worker belongs to one membership, which the link local-H/held names. When that membership has ended, the worker
+// treats its node as a former member, whatever the tree says: it writes back, closes, cleans up, and releases the
+// membership. The next membership gets a new worker. Only the worker of a diskless client takes a new membership
+// itself, because its device has to stay.
 
 // heldMember is the membership of a worker. Its phase is empty while the worker has had none.
 type heldMember struct {

@@ -41,7 +41,7 @@ import (
 // Version names the software in the greeting of a node. It is the same for all releases; Config.Build tells them apart.
 const Version = "marsd-userspace-v0.1.x"
 
-// Node is one node of a cluster: its tree, the sessions with its peers, and a worker for each resource.
+// Node is one running marsd: it owns the tree, the sessions with the peers, and a worker for each resource.
 type Node struct {
 	cfg             Config
 	log             *slog.Logger
@@ -54,7 +54,7 @@ type Node struct {
 	defaultExportMu sync.Mutex    // held by chooseDefaultExport
 	answerMu        sync.Mutex    // held by answerNudge, so that the link has the time of the last question
 	answers         atomic.Uint64 // how many answerNudge has begun
-	lastAlive       time.Time     // last sign of life of the marsd before this one
+	lastAlive       time.Time     // last heartbeat of the previous marsd
 	// handsOver: Run ends for the next marsd, which takes the devices over.
 	handsOver atomic.Bool
 	handed    Handed                                     // guarded by mu
@@ -76,7 +76,7 @@ type Node struct {
 	space         *space.Watch
 	spaceDue      chan struct{} // see measureSpaceSoon
 	pageCache     *pagecache.Budget
-	transfers     *window.Budget // memory of full syncs, repairs, rewinds and moves
+	transfers     *window.Budget // memory of resyncs, repairs, rollbacks and moves
 	verifiers     verifier.Shared
 	slots         fullsync.Slots
 	backlogs      backlog.Space
@@ -89,7 +89,7 @@ type Node struct {
 	finishing    sync.Map // has the resources for which finishEnds waits or works
 
 	filter  local.Filter // for the links of the cluster
-	linksMu sync.Mutex   // gives filter the snapshots in order
+	linksMu sync.Mutex   // passes the snapshots to filter in order
 
 	mu      sync.Mutex
 	workers map[symlinktree.Resource]*worker
@@ -163,7 +163,7 @@ func (n *Node) Run(ctx context.Context) error {
 	defer context.AfterFunc(caller, func() {
 		if !n.abandoned.Load() {
 			shutsDown := n.auto.BeginStop(n.HandsOver())
-			n.handOverRoles(shutsDown) // while the node still hears its peers
+			n.handOverRoles(shutsDown) // while the node still receives from its peers
 			n.announceStop()
 		}
 		n.cancel(context.Cause(caller))
@@ -274,7 +274,7 @@ const shutdownGrace = time.Second
 func (n *Node) shutdown() {
 	n.mu.Lock()
 	n.stopping = true
-	// Those whose devices stay come last, because their users wait from then on.
+	// The workers whose devices stay are stopped last, because the users of these devices wait from then on.
 	var idle, serving []*worker
 	for _, w := range n.workers {
 		if w.device.Outlives() {
@@ -297,13 +297,14 @@ func (n *Node) shutdown() {
 	n.wg.Wait()
 	if !n.abandoned.Load() {
 		if err := n.signatures.Close(); err != nil {
-			n.log.Warn("cannot store the proofs of links", logkey.Err, err)
+			n.log.Warn("cannot store the signatures of links", logkey.Err, err)
 		}
 	}
 }
 
-// publishEnd publishes that marsd has stopped, unless a successor follows: peers and cluster managers take the role
-// from a stopped primary. A last heartbeat then covers the moment in which no process holds the lock of the root.
+// publishEnd publishes that marsd has stopped, unless a successor follows: peers and cluster managers fail over from a
+// stopped primary. With a successor, a last heartbeat covers the short time in which no process holds the lock of the
+// root.
 func (n *Node) publishEnd() {
 	if n.HandsOver() {
 		n.publishHeartbeat()
@@ -433,7 +434,7 @@ func (n *Node) watch(ctx context.Context) {
 	}
 }
 
-// stopAsDuplicate ends this node because another machine runs under its name. The links of the node belong to that
+// stopAsDuplicate stops this node because another machine runs under its name. The links of the node belong to that
 // machine now, so this one publishes nothing more.
 func (n *Node) stopAsDuplicate(err error) {
 	n.log.Error("this machine stops: another one runs under its node name", logkey.Err, err)

@@ -134,7 +134,7 @@ func testDesignationAfterStop(t *testing.T) {
 	}
 }
 
-// The links of a takeover arrive one by one. The new primary waits for the accepted loss, and so begins a new epoch.
+// The links of a failover arrive one by one. The new primary waits for the accepted loss, and so begins a new epoch.
 func TestSlowFailoverOrder(t *testing.T) { fakeTime(t, testSlowFailoverOrder) }
 
 func testSlowFailoverOrder(t *testing.T) {

@@ -35,7 +35,7 @@ type ownLogs struct {
 func (o *ownLogs) reset() {
 	o.endsPublished = false
 	o.recovered.Store(false)
-	o.damage, o.damageErr = nil, nil // after a full sync the damaged logs are not needed
+	o.damage, o.damageErr = nil, nil // after a resync the damaged logs are not needed
 }
 
 // recoverLog finds the real end of this node's logs after a restart. publishEnds
@@ -80,8 +80,8 @@ func (o *ownLogs) publishEnds() {
 }
 
 // publishClosedEnd finds and publishes the end of the newest own log while the disk cannot be opened. Another member
-// can then fetch everything that was written, and take over without a loss. Damage before the published length is
-// left to recoverLog, which needs the disk.
+// can then fetch everything that was written, and be promoted without losing a write. Damage before the published
+// length is left to recoverLog, which needs the disk.
 func (o *ownLogs) publishClosedEnd(ctx context.Context) error {
 	s := o.Links()
 	chain := o.Chain()

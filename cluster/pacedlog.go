@@ -8,8 +8,8 @@ import (
 	"mars/transport"
 )
 
-// Each FLUSH makes a piece of the log durable. A frame for each piece costs both nodes wake-ups, the replica a sync, and
-// the line a packet.
+// Each FLUSH makes a piece of the log durable. A frame for each piece costs both nodes wake-ups, the replica a sync,
+// and the network a packet.
 const (
 	paceInterval = 10 * time.Millisecond // between two small pieces
 	paceBurst    = 32                    // so many are sent without a pause

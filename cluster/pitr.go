@@ -26,17 +26,17 @@ import (
 	"mars/transport"
 )
 
-// pitrPart connects the past with the role and the device.
+// pitrPart connects point-in-time recovery with the role of this node and with its device.
 type pitrPart struct {
 	replica.NopPart
 	resource
 	pitr    *pitr.Controller
 	devices *devices.Set
 	step    *step
-	alone   func() bool // no member can take over by itself
+	alone   func() bool // no member can be promoted automatically
 }
 
-// Collect counts the users of a device for whose removal a rewind waits.
+// Collect counts the users of a device for whose removal a rollback waits.
 func (p pitrPart) Collect(_ *symlinktree.Snapshot, f *plan.Facts) {
 	facts := &planning.PartsOf(f).Rewind
 	facts.Wanted = p.pitr.WantsClosed()
@@ -71,14 +71,14 @@ func (p pitrPart) closeDevice(context.Context) (apply func(), err error) {
 	return p.devices.Closed, nil
 }
 
-// Finish tells the past whether a rewind may write.
+// Finish tells the pitr.Controller whether a rollback may write.
 func (p pitrPart) Finish(s *symlinktree.Snapshot, f *plan.Facts, _ message.Set) {
 	primary := leads(s, p.Res, f)
 	deviceGone := f.Withheld && p.step.name == "" && !p.devices.Exists()
 	p.pitr.Round(pitr.Device{Primary: primary, Log: f.Current, Hidden: primary && deviceGone && p.alone()})
 }
 
-// listenFeed is pitr.Config.ListenFeed.
+// listenFeed opens the socket through which a restore sends its data; see pitr.Config.ListenFeed.
 func (w *worker) listenFeed() (net.Listener, error) {
 	path := filepath.Join(w.cfg.NBDDir, string(w.Res)+".feed")                    // as long as the path of the device's socket
 	if listen := w.cfg.Network.Listen; listen != nil && w.cfg.OpenExport != nil { // there is no directory of sockets
@@ -99,7 +99,7 @@ func (w *worker) listenFeed() (net.Listener, error) {
 	return l, nil
 }
 
-// atBarrier is device.EngineConfig.AtMark.
+// atBarrier decides what happens when the disk reaches a barrier; see device.EngineConfig.AtMark.
 func (w *worker) atBarrier(token string) (snapshot.Spec, bool) {
 	if snapshot.IsRewindBarrier(token) {
 		in := w.Intent()
@@ -107,13 +107,13 @@ func (w *worker) atBarrier(token string) (snapshot.Spec, bool) {
 		return snapshot.Spec{}, snapshots.Refusal(in) == ""
 	}
 	if len(growth.LacksAtPosition(w.Links(), w.Res, w.Node)) > 0 {
-		return snapshot.Spec{}, false // old data of a volume without a disk cannot be saved, which would end all snapshots
+		return snapshot.Spec{}, false // old data of a volume without a disk cannot be saved, which would drop all snapshots
 	}
 	return w.verify.AtBarrier(token)
 }
 
-// disownSnapshots makes all snapshots end if an older release has run here. That can have written a disk without
-// moving its position, by a full sync.
+// disownSnapshots drops all snapshots if an older release has run here. That release can have resynced a disk, and so
+// written it without moving its position.
 func (c *Config) disownSnapshots(s *symlinktree.Snapshot) error {
 	if !buildtag.IsOlder(s, c.Node) {
 		return nil
@@ -130,7 +130,7 @@ var _ transport.PastSender = (*handler)(nil)
 
 func (h *handler) SendPast(ctx context.Context, peer, resource string, query url.Values, out io.Writer) error {
 	if w, err := h.resource(resource); err == nil && pitr.AsksPresent(query) {
-		if _, opens := remote.AttachmentOn(h.n.tree, w.Res, peer); opens { // it can set a mark without being a member
+		if _, opens := remote.AttachmentOn(h.n.tree, w.Res, peer); opens { // it can set a restore point without being a member
 			return w.pitr.Serve(ctx, peer, query, out)
 		}
 	}

@@ -40,14 +40,14 @@ func (v verified) wantTrips(begin time.Time, limit int) {
 	}
 }
 
-// awaitWaiting returns when the command and the status tell that the rewind waits for c.
+// awaitWaiting returns when the command and the status tell that the rollback waits for c.
 func (r *rewound) awaitWaiting(o snapshotOrder) {
 	const text = "waiting for c, which does not answer"
 	o.await(rewindTo(r.old), string(schema.SnapshotWaits)+","+text)
 	r.a.await("publishes that it waits", func() bool { return schema.Rewinding.Of("r0", "a").Get(r.a.node.tree).Text == text })
 }
 
-// A rewind is faster than one connection can be, and leaves no snapshot on its source.
+// A rollback is faster than one connection can be, and leaves no snapshot on its source.
 func TestRewindRoundTrips(t *testing.T) {
 	fakeTime(t, func(t *testing.T) {
 		r := newRewound(t)
@@ -66,7 +66,7 @@ func TestRewindRoundTrips(t *testing.T) {
 	})
 }
 
-// A rewind waits for its source, and is not undone meanwhile.
+// A rollback waits for its source, and is not undone meanwhile.
 func TestRewindContinues(t *testing.T) {
 	for name, interrupt := range map[string]func(*rewound) (end func()){
 		"outage":  func(r *rewound) func() { r.linkAll(faultnet.Link{Hold: true}); return func() { r.linkAll(farLink) } },
@@ -93,7 +93,7 @@ func TestRewindContinues(t *testing.T) {
 	}
 }
 
-// The list of changes of a rewind can need several requests.
+// The list of changes of a rollback can need several requests.
 func TestRewindManyRanges(t *testing.T) {
 	testutil.Long(t)
 	fakeTime(t, func(t *testing.T) {

@@ -40,7 +40,7 @@ func (n *testNode) awaitRecoveryWindow(at logfile.Position) {
 	n.await(fmt.Sprint("keeps ", at), func() bool { _, ok := n.pitr().Timeline().Cut(at); return ok })
 }
 
-// recoveryWindowSum returns the digest of the first length bytes of a moment. The rest has to be zeroes.
+// recoveryWindowSum returns the digest of the first length bytes of a point in time. The rest has to be zeroes.
 func (n *testNode) recoveryWindowSum(at logfile.Position, length int) digest {
 	n.t.Helper()
 	snap, err := n.pitr().Open(n.t.Context(), snapshot.Spec{Name: ".test", Temporary: true}, timeline.PointInTime{At: at})
@@ -180,7 +180,7 @@ func newRewound(t *testing.T) *rewound {
 	return r
 }
 
-// rewindTo returns the order of a released marsadm.
+// rewindTo returns the request of a released marsadm.
 func rewindTo(at logfile.Position) string { return "rewind,-,ro,at=" + at.String() }
 
 // beginSlowly starts a rollback, and returns when all members have a part of its writes on their disks.
@@ -361,7 +361,7 @@ func TestRewindIsStuck(t *testing.T) {
 	})
 }
 
-// Any node can order fake-sync. The past of a member survives it, unless the disk was exchanged.
+// Any node can request fake-sync. The recovery window of a member survives it, unless the disk was exchanged.
 func TestPITRSurvivesFakeSync(t *testing.T) {
 	testutil.Long(t)
 	for _, exchanged := range []bool{false, true} {

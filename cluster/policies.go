@@ -9,7 +9,7 @@ import (
 	"mars/symlinktree"
 )
 
-// publishTargets tells the other nodes which named targets this one has.
+// publishTargets tells the other nodes which named backup targets this one has.
 func (n *Node) publishTargets() {
 	targets := archive.Targets{FS: n.cfg.FS, Dir: filepath.Dir(n.cfg.SecretFile), Node: n.cfg.Node}
 	names := targets.Names()
@@ -26,7 +26,7 @@ func (n *Node) publishTargets() {
 	}
 }
 
-// wakePolicies wakes the resources with a wish or an archive, after a change of a node.
+// wakePolicies wakes the resources that have a retention or backup policy, or an archive, after a change of a node.
 func (n *Node) wakePolicies() {
 	for _, w := range n.allWorkers() {
 		if policy.Concerns(n.tree, w.Res) || schema.Archived.Of(w.Res, w.Node).Exists(n.tree) {

@@ -19,7 +19,7 @@ func (n *testNode) giveTarget(name, dir string) {
 	}
 }
 
-// newDesired returns a pair whose secondary meets a wish for two days in the target t.
+// newDesired returns a pair whose secondary satisfies a policy of two days in the backup target t.
 func newDesired(t *testing.T, prepare func(*testNode)) archived {
 	x := archived{target: t.TempDir()}
 	x.verified = newVerified(t, func(n *testNode) { n.giveTarget("t", x.target); prepare(n) }, "a", "b")
@@ -81,7 +81,8 @@ func TestPolicyOnlyLengthens(t *testing.T) {
 	})
 }
 
-// A successor with a short span leaves the moments of a dead member until they expire by the span of that member.
+// A successor with a short retention keeps the recovery points of a dead member until they expire by the retention of
+// that member.
 func TestPolicyOutlastsMember(t *testing.T) {
 	testutil.Long(t)
 	fakeTime(t, func(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 	"mars/symlinktree"
 )
 
-// openWithoutEngine is preresync.Config.Open.
+// openWithoutEngine opens the disk for the pre-resync snapshot while no engine runs; see preresync.Config.Open.
 func (d *checkedDisk) openWithoutEngine(s *symlinktree.Snapshot, in plan.Intent, l volume.Layout) (disk *device.Disk, replaced bool, err error) {
 	if disk, err = d.OpenDisk(in.Disk); err != nil {
 		return nil, false, err

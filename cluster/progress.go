@@ -40,10 +40,11 @@ func isProgress(at schema.Place, e symlinktree.Entry) bool {
 	return false
 }
 
-// noteProgress is Wake for a checkpoint, or a change of which isProgress is true. It can be called from any goroutine.
+// noteProgress wakes the worker, with a delay, after a checkpoint or a change for which isProgress is true. It can be
+// called from any goroutine.
 func (w *worker) noteProgress() { wait.TrySend(w.schedule.progressed) }
 
-// noteUnsteady notes after a round whether a transition runs, or the role is about to move.
+// noteUnsteady notes after a round whether a transition runs, or the primary role is about to move.
 func (w *worker) noteUnsteady(s *symlinktree.Snapshot, f *plan.Facts) {
 	primary := schema.Primary.Of(w.Res).Get(s)
 	roleMoves := f.Current.Host != primary || schema.Serving.Of(w.Res, primary).Get(s).To != ""

@@ -80,8 +80,8 @@ func (w *worker) publish(s *symlinktree.Snapshot, f plan.Facts, msgs message.Set
 	w.publishMessages(msgs, st)
 }
 
-// roleHasDevice reports whether the links of the member have to show a device. That of an opening counts only while this
-// node is primary, restarts as primary, or is being demoted.
+// roleHasDevice reports whether the links of the member have to show a device. The device of a remote attachment counts
+// only while this node is primary, restarts as primary, or is being demoted.
 func (w *worker) roleHasDevice(s *symlinktree.Snapshot, f plan.Facts) bool {
 	if !w.device.Exists() {
 		return false

@@ -57,7 +57,7 @@ func (w *worker) publishRates(st device.Status) {
 	r.pending = moves || kib["sync"] > 0
 }
 
-// stepRate is the rate of work that advances in steps, which can be many seconds apart on a slow line.
+// stepRate is the rate of work that advances in steps, which can be many seconds apart on a slow network.
 type stepRate struct {
 	bytes       int64         // of the last step
 	took, since time.Duration // the time before and after the last step

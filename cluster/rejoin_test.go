@@ -287,7 +287,8 @@ func (f *unreadableFS) OpenFile(name string, flag int, perm fs.FileMode) (vfs.Fi
 	return f.FS.OpenFile(name, flag, perm)
 }
 
-// A primary with services that is cut off has to stop them, also if its marsd restarts. It keeps the role, because no takeover starts.
+// A primary with services that is cut off has to stop them, also if its marsd restarts. It stays primary, because no
+// failover starts.
 func TestServicesOfCutOffPrimary(t *testing.T) {
 	for _, kind := range []string{"in use", "unused", "restarted"} {
 		runInFakeTime(t, kind, func(t *testing.T) {
@@ -323,7 +324,7 @@ func TestServicesOfCutOffPrimary(t *testing.T) {
 	}
 }
 
-// marsd is killed under a mounted device, and starts after the takeover.
+// marsd is killed under a mounted device, and starts after the failover.
 func TestDeposedLeftoverDevice(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()

@@ -23,7 +23,7 @@ import (
 
 var _ transport.DeviceServer = (*handler)(nil)
 
-// newRemote returns the part for openings.
+// newRemote returns the part for remote attachments.
 func (w *worker) newRemote(retry local.Backoff) *diskless.Part {
 	cfg := diskless.Config{Local: w.Local, Clients: w.clients, Peer: w.n.peers.Client, Retry: retry,
 		Lineage: func() *lineage.Tracker { return w.versions.lineage }, Rotate: func(next logfile.Name) error { return w.switcher.rotate(next) },
@@ -34,8 +34,8 @@ func (w *worker) newRemote(retry local.Backoff) *diskless.Part {
 	return diskless.New(cfg)
 }
 
-// handOverRoles moves the roles on which applications of other nodes depend, before marsd stops. If the machine shuts
-// down, it also moves those with automatic failover. A reload moves nothing.
+// handOverRoles hands over the resources on which applications of other nodes depend, before marsd stops. If the
+// machine shuts down, it also hands over the resources with automatic failover. A reload moves nothing.
 func (n *Node) handOverRoles(shutsDown bool) {
 	if n.HandsOver() {
 		return
@@ -55,7 +55,8 @@ func (n *Node) handOverRoles(shutsDown bool) {
 	wg.Wait()
 }
 
-// ServeDevice passes the requests of a full member of the cluster to the gate, which also demands an opening.
+// ServeDevice passes the requests of a full node of the cluster to the writer lock, which also requires a remote
+// attachment.
 func (h *handler) ServeDevice(_ context.Context, peer, resource string) (func(io.ReadWriteCloser), error) {
 	if err := h.checkFullMember(peer); err != nil {
 		return nil, err
@@ -65,7 +66,7 @@ func (h *handler) ServeDevice(_ context.Context, peer, resource string) (func(io
 		return nil, err
 	}
 	return func(conn io.ReadWriteCloser) {
-		w.Log.Debug("the connection of an opener has ended", logkey.Peer, peer, logkey.Err, w.remote.WriterLock.Serve(peer, conn))
+		w.Log.Debug("the connection of a diskless client has ended", logkey.Peer, peer, logkey.Err, w.remote.WriterLock.Serve(peer, conn))
 	}, nil
 }
 

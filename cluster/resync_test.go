@@ -150,7 +150,7 @@ func filledPair(t *testing.T) (a, b *testNode, c *nbdclient.Client) {
 	return a, b, c
 }
 
-// After a split brain whose logs are deleted on both sides, an incremental sync compares only what was written since
+// After a split brain whose logs are deleted on both sides, an incremental resync compares only what was written since
 // the fork.
 func TestResyncWithoutLogs(t *testing.T) { fakeTime(t, testResyncWithoutLogs) }
 
@@ -189,7 +189,7 @@ func testResyncWithoutLogs(t *testing.T) {
 			}
 		}
 	}
-	// Without the record of writes, or after a part of a log was discarded, the changes are unknown.
+	// Without change tracking, or after a part of a log was discarded, the changes are unknown.
 	b.put(d0+"todo-b/attach", "0")
 	b.awaitLink(d0+"actual-b/is-attached", "0")
 	written := b.node.worker("r0").File("written")
@@ -218,8 +218,8 @@ func testResyncWithoutLogs(t *testing.T) {
 	}
 }
 
-// After emergency mode and a restart of the primary, an incremental sync compares only what was written since. If the
-// record of writes is damaged, the changes are unknown.
+// After emergency mode and a restart of the primary, an incremental resync compares only what was written since. If the
+// change tracking file is damaged, the changes are unknown.
 func TestResyncAfterEmergencyAndRestart(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
@@ -264,8 +264,8 @@ func emergencyAndRestart(t *testing.T, damaged bool) {
 	}
 }
 
-// The next log of a replica is lost or damaged on all members. An incremental sync compares what was written since its
-// position, including the part that its disk already has. It does not find a change by another program, because it
+// The next log of a replica is lost or damaged on all members. An incremental resync compares what was written since
+// its position, including the part that its disk already has. It does not find a change by another program, because it
 // compares only that.
 func TestResyncInFrontOfALostLog(t *testing.T) {
 	testutil.Long(t)
@@ -347,8 +347,8 @@ func lostLog(t *testing.T, damaged bool) {
 	}
 }
 
-// The record of writes starts over when a disk gets content that is not in its logs, and continues otherwise. A member
-// that leaves the resource deletes it.
+// Change tracking starts over when a disk gets content that is not in its logs, and continues otherwise. A member that
+// leaves the resource deletes its file.
 func TestRecordOfWritesStartsOver(t *testing.T) { fakeTime(t, testRecordOfWritesStartsOver) }
 
 func testRecordOfWritesStartsOver(t *testing.T) {

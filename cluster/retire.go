@@ -105,7 +105,7 @@ func (w *worker) unlink(path string) bool {
 // removeLocalFiles removes the files and local links that describe the disk of the membership.
 func (w *worker) removeLocalFiles() {
 	dir := schema.MemberLocalDir.Of(w.Res, w.Node).Path
-	entries, _ := w.FS.ReadDir(filepath.Join(w.Root, dir)) // an opener has no such directory
+	entries, _ := w.FS.ReadDir(filepath.Join(w.Root, dir)) // a diskless client has no such directory
 	for _, e := range entries {
 		path := filepath.Join(dir, e.Name())
 		switch at := schema.Find(path); {
@@ -137,13 +137,14 @@ func (w *worker) deleteLogs(s *symlinktree.Snapshot, f *plan.Facts) {
 	}
 }
 
-// endRecoveryWindow ends the past together with its resource, and then retention and archive. A member that another node has only
-// removed keeps them until the past has expired. It returns false if the next round has to go on.
+// endRecoveryWindow deletes the recovery window together with its resource, and then clears retention and archive. A
+// member that another node has only removed keeps them until the recovery window has expired. It returns false if the
+// next round has to go on.
 func (w *worker) endRecoveryWindow(s *symlinktree.Snapshot, resourceEnded bool) (done bool) {
 	window := snapshot.RecoveryWindowOf(w.snapshots.Store)
 	if resourceEnded && !w.snapshots.Protected() {
 		if err := window.SetPolicy(timeline.Policy{}); err != nil {
-			w.Log.Error("cannot delete the past", logkey.Err, err)
+			w.Log.Error("cannot delete the recovery window", logkey.Err, err)
 			return false
 		}
 	}
@@ -179,7 +180,8 @@ func (w *worker) removable() bool {
 	return err == nil && len(logs) == 0
 }
 
-// needsWorker reports whether this node has a disk or an opening of a resource, or has to clean up after a membership.
+// needsWorker reports whether this node has a disk or a remote attachment of a resource, or has to clean up after a
+// membership.
 func (n *Node) needsWorker(s *symlinktree.Snapshot, r symlinktree.Resource) bool {
 	node := n.cfg.Node
 	return remote.MayHaveDevice(s, r, node) || len(plan.Leftovers(s, r, node)) > 0 || membership.HoldsEnded(s, r, node)

@@ -102,8 +102,8 @@ func testCreateAgainWithLateEvents(t *testing.T) {
 	}
 }
 
-// A former member removes its retention link when its past has expired. It keeps the link if marsadm has begun to join
-// the resource again, even if marsd has not read the new disk link yet.
+// A former member removes its retention link when its recovery window has expired. It keeps the link if marsadm has
+// begun to join the resource again, even if marsd has not read the new disk link yet.
 func TestJoinAgainKeepsRetention(t *testing.T) {
 	for name, joins := range map[string]bool{"joins again": true, "stays away": false} {
 		runInFakeTime(t, name, func(t *testing.T) {
@@ -121,7 +121,7 @@ func TestJoinAgainKeepsRetention(t *testing.T) {
 			}
 			link := schema.Retention.Of("r0", "a")
 			a.put(link.To(schema.RetentionPolicy{Keep: time.Second}))
-			time.Sleep(3 * snapshot.Interval(timeline.Policy{Keep: time.Second})) // fake time, in which the past expires
+			time.Sleep(3 * snapshot.Interval(timeline.Policy{Keep: time.Second})) // fake time, in which the recovery window expires
 			if kept := a.get(link.Path) != ""; kept != joins {
 				t.Errorf("%s exists: %v, want %v", link.Path, kept, joins)
 			}

@@ -17,7 +17,7 @@ import (
 
 func (w *worker) openExport() {
 	if w.remote.IsDisklessClient() {
-		return // the opening does that when it is connected
+		return // the remote attachment does that when it is connected
 	}
 	if err := w.device.Open(); err != nil {
 		w.step.backoff.Fail(fmt.Sprintf("export %s: %v", w.Res, err), w.Wake)
@@ -25,9 +25,9 @@ func (w *worker) openExport() {
 	}
 }
 
-// demote ends the primary role. The device disappears only when the disk has everything, because another program can
-// wait for that and use the disk then. A disk that completes no writes delays it only by DiskGracePeriod: the log has
-// them.
+// demote makes this node secondary. The device disappears only when the disk has everything, because another program
+// can wait for that and use the disk then. A disk that completes no writes delays it only by Config.DiskPatience: the
+// log has them.
 func (w *worker) demote(ctx context.Context) (apply func(), err error) {
 	eng := w.Engine()
 	w.remote.WriterLock.Close()
@@ -57,8 +57,8 @@ func (w *worker) demote(ctx context.Context) (apply func(), err error) {
 	return apply, errors.Join(w.versions.publishLength(eng.Status().Current), w.Sync())
 }
 
-// closeDevice closes the device, which waits for the answers to its requests. A FLUSH in sync mode can wait for members
-// without a limit, so it fails if marsd is stopping.
+// closeDevice closes the device, which waits for the answers to its requests. A FLUSH in synchronous mode can wait for
+// members without a limit, so it fails if marsd is stopping.
 func (w *worker) closeDevice(eng *device.Engine) (used bool, err error) {
 	if w.Closing.Load() {
 		defer time.AfterFunc(export.LeavePatience, func() { eng.AbandonConfirm(); w.Fencing.Abandon() }).Stop()
@@ -106,7 +106,7 @@ func (w *worker) detachKeepingDevice(ctx context.Context) (apply func(), err err
 	return w.device.HasLeft, nil
 }
 
-// redesignate gives the link a stamp just above that of the former designation, so that a newer order of an
+// redesignate gives the link a stamp just above that of the former designation, so that a newer command of an
 // administrator, which may not be here yet, wins.
 func (w *worker) redesignate() error {
 	s, link := w.Tree.Snapshot(), schema.Primary.Of(w.Res)

@@ -15,8 +15,8 @@ import (
 	"mars/internal/sys/vfs"
 )
 
-// marsd tries several times, because marsadm takes the lock for a moment to see whether marsd holds it. On a busy
-// machine, that moment can last for a second.
+// marsd tries several times, because marsadm briefly takes the lock to see whether marsd holds it. On a busy machine,
+// that can last for a second.
 const (
 	lockTries = 200
 	lockPause = 10 * time.Millisecond
@@ -98,8 +98,8 @@ func (l *rootLock) write(m status.Measured) error {
 	return l.file.Truncate(int64(len(text)))
 }
 
-// publishSilence tells marsadm which peers are silent, and why the tree cannot be written. Stamps do not show silence
-// after a clock was ahead: they stand still until real time has reached them.
+// publishSilence tells marsadm which peers are unreachable, and why the tree cannot be written. Stamps cannot show that
+// a peer is unreachable after a clock was ahead: they do not advance until real time has reached them.
 func (n *Node) publishSilence() {
 	m := status.Measured{Silent: n.peers.Silences(), TreeFault: n.peers.TreeFault()}
 	if repaired, err := n.lock.repair(n.cfg.FS, n.cfg.Root); repaired {
@@ -108,6 +108,6 @@ func (n *Node) publishSilence() {
 		n.log.Debug("cannot create the lock file again", logkey.Err, err)
 	}
 	if err := n.lock.write(m); err != nil {
-		n.log.Debug("cannot write into the lock file", logkey.Err, err) // marsadm uses stamps then
+		n.log.Debug("cannot write into the lock file", logkey.Err, err) // marsadm then falls back to stamps
 	}
 }

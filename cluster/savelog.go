@@ -17,7 +17,7 @@ import (
 	"mars/symlinktree"
 )
 
-// runResyncs invalidates the replicas for which no command is needed.
+// runResyncs starts the automatic resyncs: it invalidates the replicas that need no command for that.
 func (n *Node) runResyncs(ctx context.Context) {
 	resyncops.Run(ctx, resyncops.Config{Tree: n.tree, FS: n.cfg.FS, Now: n.cfg.Now, Log: n.log, Save: n.saveLog})
 }

@@ -70,7 +70,7 @@ type memberLog struct {
 	check  func() error
 }
 
-// Awaited lets the log go first on a full line while a FLUSH waits for it.
+// Awaited lets the log go first on a saturated network while a FLUSH waits for it.
 func (l memberLog) Awaited() bool { return l.urgent() }
 
 // Lend lets the transport send recent bytes from where they are.
@@ -96,8 +96,8 @@ func (h *handler) checkReader(peer string, r symlinktree.Resource) error {
 	return fmt.Errorf("%s does not know %s as a member of %s: %w", h.n.cfg.Node, peer, r, fs.ErrPermission)
 }
 
-// content is resource for a peer that asks for logs or data. Only members get them. An older release gets none of a
-// resource with further volumes: it would take the address space for one device.
+// content returns the worker of a resource for a peer that asks for logs or data. Only members get them. An older
+// release gets none of a resource with further volumes: it would take the address space for one device.
 func (h *handler) content(peer, name string) (*worker, error) {
 	w, err := h.resource(name)
 	if err != nil {
@@ -207,7 +207,7 @@ func (h *handler) Received(_ context.Context, peer, resource, log string, length
 	}
 	eng := w.Engine()
 	if !trust.MayRead(w.Links(), w.Res, peer) || eng == nil {
-		// The membership or the engine may appear in a moment: ErrBusy makes the member repeat its report.
+		// The membership or the engine may appear shortly: ErrBusy makes the member repeat its report.
 		return fmt.Errorf("resource %s: %s does not wait for reports of %s: %w", resource, h.n.cfg.Node, peer, transport.ErrBusy)
 	}
 	return eng.Received(peer, logfile.Position{Log: name, Offset: length})

@@ -82,7 +82,7 @@ func newSingleFaults(t *testing.T) *singleFaults {
 	return x
 }
 
-// A snapshot gets a damaged block from a snapshot of the other member, or from its past.
+// A snapshot gets a damaged block from a snapshot of the other member, or from its recovery window.
 func TestSnapshotIsRepaired(t *testing.T) {
 	fakeTime(t, func(t *testing.T) {
 		x := newSingleFaults(t)

@@ -211,7 +211,7 @@ func TestSiteLeavesSlowRelay(t *testing.T) {
 	})
 }
 
-// The primary measures a line that is too thin, and the promised end of the backlog comes true.
+// The primary measures a bandwidth that is too low, and the promised end of the backlog comes true.
 func TestForecastComesTrue(t *testing.T) {
 	testutil.Long(t)
 	fakeTime(t, func(t *testing.T) {

@@ -118,7 +118,8 @@ func snapshotStores(workers []*worker) (list []*snapshot.Store) {
 	return list
 }
 
-// doubtProof withdraws what verify has proven about the former content, after a disk was accepted without a comparison.
+// doubtProof withdraws the result of the last scrub, which applies to the former content, after a disk was accepted
+// without a comparison.
 func (w *worker) doubtProof(s *symlinktree.Snapshot, adopted bool) error {
 	if adopted {
 		return w.verify.Doubt(w.Tree.Clock().Now())

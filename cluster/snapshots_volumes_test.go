@@ -115,7 +115,7 @@ func TestSnapshotKernelDevicesOfVolumes(t *testing.T) {
 	}
 }
 
-// Verify skips a member that lacks a volume, and keeps its snapshots. It finds and repairs a difference in a further
+// A scrub skips a member that lacks a volume, and keeps its snapshots. It finds and repairs a difference in a further
 // volume, and none in a removed one.
 func TestVerifyVolumes(t *testing.T) {
 	t.Parallel()
@@ -170,7 +170,8 @@ func TestVerifyDuringRemoval(t *testing.T) {
 	a.awaitOutcomes(token, "a equal, b equal")
 }
 
-// The past lasts over the addition, the growth and the removal of volumes. A rewind restores the volumes of its moment.
+// The recovery window lasts over the addition, the growth and the removal of volumes. A rollback restores the volumes
+// of its point in time.
 func TestPITROfVolumes(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()

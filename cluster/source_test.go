@@ -52,7 +52,7 @@ func fill(t *testing.T, dev *nbdclient.Client, b byte) {
 	flush(t, dev)
 }
 
-// A secondary does not change between two sources for ever because each connection takes longer than its patience.
+// A secondary does not change between two sources for ever because each connection takes longer than its timeout.
 func TestFetchWaitsForSlowConnections(t *testing.T) {
 	fakeTime(t, func(t *testing.T) {
 		a, b, c, dev := newTrio(t)

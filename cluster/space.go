@@ -78,7 +78,8 @@ func (n *Node) lookAtSpace() {
 	}
 }
 
-// logsShort is pitr.Config.LogsShort. It is true before snapshots have to give their space back.
+// logsShort reports whether the space for logs is short; see pitr.Config.LogsShort. It becomes true before snapshots
+// have to give their space back.
 func (w *worker) logsShort() bool {
 	w.n.lookAtSpace()
 	st := w.n.space.State(string(w.Res), w.emergencyLimit())

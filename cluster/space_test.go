@@ -36,7 +36,7 @@ func (n *testNode) invalidate(r, pri string) {
 	n.put(d+"todo-"+h+"/attach", "0", d+"todo-"+h+"/connect", "0", d+"todo-"+h+"/sync", "0", d+"todo-"+h+"/allow-replay", "0")
 	n.awaitLink(d+"actual-"+h+"/is-attached", "0")
 	var pos symlinktree.Replay
-	n.await("knows a position in a log of the primary", func() bool { // after a takeover the link can be late
+	n.await("knows a position in a log of the primary", func() bool { // after a failover the link can be late
 		pos, _ = symlinktree.ParseReplay(n.get(d + "replay-" + pri))
 		return pos.Origin == pri
 	})

@@ -21,7 +21,7 @@ func (w *worker) startOver(ctx context.Context, a plan.StartOver) (func(), error
 	if err != nil {
 		return closed, err
 	}
-	w.Log.Warn("the sync begins after a gap in the log of its source", logkey.Peer, a.Source, logkey.Log, a.At.String())
+	w.Log.Warn("the resync begins after a gap in the log of its source", logkey.Peer, a.Source, logkey.Log, a.At.String())
 	t := w.Tree
 	r := w.Res
 	node := w.Node
@@ -48,16 +48,16 @@ func (w *worker) startOver(ctx context.Context, a plan.StartOver) (func(), error
 		t.Set(schema.Replay.Of(r, node).To(at)), w.Sync())
 }
 
-// restartSync sets the progress of a sync back to the end of the consistent volumes, which is usually 0.
+// restartSync sets the progress of a resync back to the end of the consistent volumes, which is usually 0.
 func (w *worker) restartSync() error {
-	w.Log.Warn("the sync starts from 0: its source was in emergency mode, or has discarded what was copied")
+	w.Log.Warn("the resync starts from 0: its source was in emergency mode, or has discarded what was copied")
 	// The map of regions that can differ does not have the writes of emergency mode.
 	return errors.Join(w.sync.ForgetMap(),
 		w.Tree.Set(schema.SyncStatus.Of(w.Res, w.Node).To(growth.ConsistentSize(w.Links(), w.Res, w.Node))))
 }
 
-// forgetOldContent is called before a sync that compares all of the disk. It removes the notes about logs that were
-// discarded and about fake-sync, and the verdict of verify, which apply to the old content only.
+// forgetOldContent is called before a resync that compares all of the disk. It removes the notes about logs that were
+// discarded and about fake-sync, and the result of the last scrub, which apply to the old content only.
 func (w *worker) forgetOldContent() error {
 	if err := w.Sync(); err != nil { // first make durable that the disk is not consistent
 		return err
@@ -65,13 +65,13 @@ func (w *worker) forgetOldContent() error {
 	return errors.Join(w.Chain().ForgetGivenUp(), w.Tree.Delete(schema.Faked.Of(w.Res, w.Node).Path), w.verify.Forget(), w.Sync())
 }
 
-// syncLimit returns how many syncs may run here at the same time, and which resources come first.
+// syncLimit returns how many resyncs may run here at the same time, and which resources come first.
 func (n *Node) syncLimit() (limit int, prefer []string) {
 	s := n.links()
 	return int(schema.SyncLimit.Of(n.cfg.Node).Get(s)), schema.SyncOrder.Of(n.cfg.Node).Get(s)
 }
 
-// wakeQueuedSyncs wakes the resources that may wait for the turn of their sync.
+// wakeQueuedSyncs wakes the resources that may wait for the turn of their resync.
 func (n *Node) wakeQueuedSyncs() {
 	for _, w := range n.allWorkers() {
 		if w.schedule.needsTurn.Load() {
@@ -80,7 +80,7 @@ func (n *Node) wakeQueuedSyncs() {
 	}
 }
 
-// syncTurn reports whether the sync of w may run now.
+// syncTurn reports whether the resync of w may run now.
 func (w *worker) syncTurn(s *symlinktree.Snapshot, alive map[string]bool) bool {
 	var limit int
 	var prefer []string

@@ -17,8 +17,8 @@ import (
 )
 
 // A node whose /mars fails or hangs can neither store a designation nor publish a demotion. It reads the designations
-// from its peers instead, and fences each resource whose role it has lost. That must need no file of /mars, and no round
-// of a worker.
+// from its peers instead, and fences each resource for which it has lost the primary role. That must need no file of
+// /mars, and no round of a worker.
 
 const (
 	// heartbeatLimit is how long the links of a heartbeat may take. Peers learn of a hang before they take the node for dead.

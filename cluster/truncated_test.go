@@ -61,7 +61,7 @@ func testTruncatedLog(t *testing.T) {
 }
 
 // TestTruncatedLogLost: the log of a primary is truncated while its disk lacks writes. Neither clients nor the disk get
-// zeroes instead, and the other member can take over with all data.
+// zeroes instead, and the other member can be promoted with all data.
 func TestTruncatedLogLost(t *testing.T) { fakeTime(t, testTruncatedLogLost) }
 
 func testTruncatedLogLost(t *testing.T) {

@@ -26,8 +26,9 @@ func (vs *versionLinks) predecessorSeq(log logfile.Name) int {
 	return log.Seq - 1
 }
 
-// publishDerived is publish for a log without lineage. It first corrects this node's link of the log before if
-// that file has another length: peers build on the link, and an outdated one would look like a split brain.
+// publishDerived publishes the version link of a log without lineage. It first corrects this node's link of the
+// previous log if that file has another length: peers build on the link, and an outdated one would look like a split
+// brain.
 func (vs *versionLinks) publishDerived(log logfile.Name, pos int64) error {
 	before, prev := vs.predecessorSeq(log), ""
 	if before > 0 {

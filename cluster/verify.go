@@ -11,7 +11,7 @@ import (
 	"mars/transport"
 )
 
-// How long a verify waits for a member, in multiples of Config.Scan: see verifier.Config.
+// How long a scrub waits for a member, in multiples of Config.Scan: see verifier.Config.
 const (
 	verifyGraceScans   = 10
 	verifyTimeoutScans = 600

@@ -349,7 +349,7 @@ func (f weakFile) WriteAt(p []byte, off int64) (int, error) {
 	return f.File.WriteAt(p, off)
 }
 
-// A sector that the primary cannot read is healed from the only other copy. If that fails, it is reported.
+// A sector that the primary cannot read is repaired from the only other copy. If that fails, it is reported.
 func TestVerifyUnreadable(t *testing.T) {
 	testutil.Long(t)
 	fakeTime(t, func(t *testing.T) {
@@ -444,7 +444,7 @@ func TestVerifyRestartAndHandover(t *testing.T) {
 	})
 }
 
-// A new primary that has never got the mark writes another one.
+// A new primary that has never got the barrier writes another one.
 func TestVerifyFailover(t *testing.T) {
 	testutil.Long(t)
 	fakeTime(t, func(t *testing.T) {
@@ -457,7 +457,7 @@ func TestVerifyFailover(t *testing.T) {
 		a.stop()
 		b.force()
 		c := b.device("r0")
-		write(t, c, 0, pattern('b')) // a mark must not be the only record of a branch
+		write(t, c, 0, pattern('b')) // a barrier must not be the only record of a branch
 		c.Close()
 		b.put("resource-r0/todo-c/connect", "1")
 		b.awaitOutcomes(token, "a skipped unreachable, b equal, c equal")
@@ -488,7 +488,7 @@ func TestVerifyEnds(t *testing.T) {
 	})
 }
 
-// The primary orders a verify after each interval, also if a clock that was ahead has made the last token. In between
+// The primary starts a scrub after each interval, also if a clock that was ahead has made the last token. In between
 // the resource is idle.
 func TestVerifySchedule(t *testing.T) {
 	testutil.Long(t)

@@ -145,7 +145,7 @@ func TestVolumeIsAddedInUse(t *testing.T) {
 
 	data.Close()
 	a.put(d0+"primary", "b")
-	a.awaitMessage(plan.ReasonPrimary, "1 open connection") // wal keeps the role here
+	a.awaitMessage(plan.ReasonPrimary, "1 open connection") // wal keeps the primary role here
 	write(t, wal, 0, filled('3', 4096))
 	wal.Close()
 	wal = b.openVolume("wal")
@@ -219,7 +219,7 @@ func TestFailoverWithoutVolume(t *testing.T) {
 	noSplit(t, a, b)
 }
 
-// takeOverUnaware returns a stopped member that has added wal, and a member that takes over without knowing of wal.
+// takeOverUnaware returns a stopped member that has added wal, and a member that is promoted without knowing of wal.
 func takeOverUnaware(t *testing.T) (a, b *testNode) {
 	a, b = members(t, "r0")
 	b.stop()
@@ -230,7 +230,7 @@ func takeOverUnaware(t *testing.T) (a, b *testNode) {
 	return a, b
 }
 
-// b takes over without knowing that a has added a volume.
+// b is promoted without knowing that a has added a volume.
 func TestPrimaryOverrulesUnknownVolume(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()

@@ -34,9 +34,9 @@ import (
 	"mars/symlinktree"
 )
 
-// worker drives one membership of this node: it reads links and facts, lets package plan decide, has its parts execute the
-// actions, and publishes the results. Fields without another remark, also those of the parts, belong to its run
-// goroutine.
+// worker reconciles one resource on this node with the tree, for the duration of one membership. In each round it reads
+// links and facts, lets package plan decide, has its parts execute the actions, and publishes the results. Fields
+// without another remark, also those of the parts, belong to its run goroutine.
 type worker struct {
 	resource
 	n       *Node

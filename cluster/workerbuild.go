@@ -48,7 +48,7 @@ func (w *worker) newBackoff() local.Backoff {
 	return local.Backoff{Min: w.cfg.RetryMin, Max: w.cfg.RetryMax}
 }
 
-// buildDevices creates the devices, and what their requests pass.
+// buildDevices creates the devices, and the layers through which their requests pass.
 func (w *worker) buildDevices(leftVolumes map[string]snapshots.Leftover) {
 	n := w.n
 	if n.cfg.OpenExport == nil { // else there is no directory of sockets

@@ -32,7 +32,7 @@ func (w *worker) listParts() []replica.Part {
 		w.resizer,
 		delayPart{resource: w.resource},
 		w.preResync,
-		w.service, // it closes before w.auto, whose lease its address needs
+		w.service, // it closes before w.auto, whose lease its virtual IP needs
 		w.auto,
 		requestPart{resource: w.resource, devices: w.device, liftFence: w.liftFence},
 		w.remote, // it reads Facts.Deposed, the fence, and the volumes that w.service has reserved
@@ -149,7 +149,7 @@ type snapshotPart struct {
 
 func (p snapshotPart) Finish(*symlinktree.Snapshot, *plan.Facts, message.Set) { p.keeper.Wake() }
 
-// verifyPart compares the copies.
+// verifyPart runs the scrubs, which compare the copies.
 type verifyPart struct {
 	replica.NopPart
 	res      symlinktree.Resource
@@ -163,7 +163,7 @@ func (p verifyPart) Finish(s *symlinktree.Snapshot, f *plan.Facts, _ message.Set
 func (p verifyPart) Busy() bool { return p.verifier.Busy() }
 func (p verifyPart) Close()     { p.verifier.Close() }
 
-// policyPart applies the wishes for retention and archive.
+// policyPart applies the retention and backup policy.
 type policyPart struct {
 	replica.NopPart
 	policyController *policyctl.Controller
@@ -210,7 +210,7 @@ type damagedEndPart struct {
 	at   logfile.Position // see planning.PartFacts.DamagedEnd
 }
 
-// note is fetch.Config.Cut.
+// note records where the copy has to be truncated; see fetch.Config.Cut.
 func (p *damagedEndPart) note(log logfile.Name, at int64) {
 	if p.step.name == "" { // a transition can change the copy
 		p.at = logfile.Position{Log: log, Offset: at}
@@ -225,7 +225,7 @@ func (p *damagedEndPart) Finish(*symlinktree.Snapshot, *plan.Facts, message.Set)
 	p.at = logfile.Position{}
 }
 
-// syncPart runs the full sync.
+// syncPart runs the initial sync and resyncs.
 type syncPart struct {
 	replica.NopPart
 	syncer *fullsync.Syncer

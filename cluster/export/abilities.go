@@ -110,7 +110,8 @@ func deadDevices(f FuseMaker, log *slog.Logger) DeadDevices {
 	return ability[DeadDevices](f, nil, log, "find its failed predecessors")
 }
 
-// ability returns x as a T. If x is none, it logs what the device cannot do, and returns instead.
+// ability returns x as a T. If x does not implement T, ability logs what the device cannot do, and returns the fallback
+// instead.
 func ability[T any](x any, instead T, log *slog.Logger, action string) T {
 	if t, ok := x.(T); ok {
 		return t
@@ -121,7 +122,7 @@ func ability[T any](x any, instead T, log *slog.Logger, action string) T {
 	return instead
 }
 
-// unable replaces missing abilities.
+// unable is the fallback for the abilities that a replacement lacks.
 type unable struct{}
 
 func (unable) Reserve(string)               {}

@@ -8,8 +8,8 @@ import (
 	"mars/internal/sys/logkey"
 )
 
-// markForUdev creates or removes the file beside the socket by which the rules of udev leave the volume groups and RAIDs
-// on a block device alone. It has to precede the block device.
+// markForUdev creates or removes the marker file beside the socket. The file tells the udev rules not to activate
+// volume groups and RAIDs on the block device, so it has to exist before the block device does.
 func (d *frontend) markForUdev(socket string) {
 	d.udevMarker = filepath.Join(filepath.Dir(socket), "."+d.name+".guest")
 	if !schema.Activation.Of(d.res).Is(d.tree, false) {

@@ -1,5 +1,5 @@
-// Package export provides the device of a resource to clients: an export on a socket, and a block device of the kernel
-// or of FUSE that uses it.
+// Package export makes a resource usable by applications. It serves an NBD export on a socket, and creates a kernel or
+// FUSE block device on top of that export. It also keeps both alive across a restart or reload of marsd.
 //
 // This package is not meant for other programs: use mars/cluster/admin. Its exported names stay, so that programs
 // written for a released version compile.
@@ -43,8 +43,8 @@ type Config struct {
 
 	Left      int                 // index of the block device that an earlier marsd has left; -1: none
 	Down      time.Time           // last heartbeat of that marsd
-	Inherited func() []nbd.Handed // returns what it has handed over, once
-	Waiting   *inherited.Device   // has those parts until then; nil: none
+	Inherited func() []nbd.Handed // returns the parts that it has handed over, once
+	Waiting   *inherited.Device   // holds those parts until then; nil: none
 
 	Ends     func() bool // marsd is stopping
 	HandOver func() bool // ... and hands its connections to the next one
@@ -53,8 +53,9 @@ type Config struct {
 	RetryMin, RetryMax time.Duration // pauses between attempts to remove a leftover device
 }
 
-// frontend is the device of one resource. Its methods are for the run goroutine of the resource, or for the transition
-// that runs beside it, unless they say otherwise.
+// frontend manages the export and the block device of one resource, from their creation to their removal or their
+// handover to the next marsd. Only the run goroutine of the resource, or the transition that runs beside it, may call
+// its methods, unless they say otherwise.
 type frontend struct {
 	r    replica
 	tree schema.Getter
@@ -268,7 +269,7 @@ func (d *frontend) FuseSteps() (attach func(), detach func(context.Context) (app
 			if err := b.dev.Detach(ctx); errors.Is(err, kernel.ErrInUse) {
 				return nil, fmt.Errorf("%w; umount it", err)
 			} else if err != nil {
-				d.log.Warn("not everything of the block device is gone", logkey.Err, err)
+				d.log.Warn("cannot remove the block device completely", logkey.Err, err)
 			}
 			return func() { d.current = b.socketExport }, nil
 		}
@@ -320,7 +321,7 @@ func (d *frontend) Close() (used bool, err error) {
 	return true, nil
 }
 
-// Claim proves that the device has no user at this moment, also none that the count lacks. Otherwise it fails with
+// Claim proves that the device has no user right now, not even one that the open count misses. Otherwise it fails with
 // kernel.ErrInUse.
 func (d *frontend) Claim(ctx context.Context) error {
 	x := d.export()
@@ -409,7 +410,7 @@ func (d *frontend) Abandon() {
 		d.current = b.socketExport
 	}
 	if err := closeExport(d.current); err != nil {
-		d.log.Error("cannot take the device away", logkey.Err, err)
+		d.log.Error("cannot remove the device", logkey.Err, err)
 	}
 }
 

@@ -29,7 +29,7 @@ type BlockMaker interface {
 	Attach(spec kernel.Spec) BlockDevice
 }
 
-// BlockDevices creates and finds block devices of the kernel: KernelDevices, or a replacement in tests.
+// BlockDevices creates and finds block devices of the kernel. marsd uses KernelDevices, and tests use a fake.
 type BlockDevices interface {
 	BlockMaker
 	// Held returns the devices that an earlier marsd of this node has left, by resource. remembered has the results of
@@ -82,13 +82,13 @@ type kernelDevice struct{ *kernel.Device }
 func (kernelDevice) Outlives() bool { return true }
 func (kernelDevice) PID() int       { return 0 }
 
-// FuseMaker creates devices on request where the kernel has no NBD driver: FuseDevices.
+// FuseMaker creates block devices on request where the kernel has no NBD driver. marsd uses FuseDevices.
 type FuseMaker interface {
 	BlockMaker
 	CleanUp() // removes what a killed marsd has left
 }
 
-// DeadDevices is a FuseMaker that finds devices which have failed and are still in use.
+// DeadDevices is the optional ability of a FuseMaker to find failed devices that are still in use.
 type DeadDevices interface {
 	// Dead returns such a device of the resource, with its users; "" if there is none.
 	Dead(resource string) (path string, users kernel.Users)
@@ -114,7 +114,7 @@ type blockExport struct {
 	*socketExport
 	dev         BlockDevice
 	devReserve  reservable
-	devHandOver handable // nil: Leave is enough, or all that it can do
+	devHandOver handable // nil: a reload only calls Leave
 
 	adopted         bool  // an earlier marsd has created the device
 	readOnly        bool  // kernel.Spec.ReadOnly

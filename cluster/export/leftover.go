@@ -68,12 +68,12 @@ func (d *frontend) RemoveLeftover(ctx context.Context) (apply func(), err error)
 	case err != nil:
 		return func() {
 			d.retry.Fail(err.Error(), d.r.Wake)
-			d.log.Error("cannot take away the block device of an earlier marsd", logkey.Err, err)
+			d.log.Error("cannot remove the block device of an earlier marsd", logkey.Err, err)
 		}, nil
 	}
 	d.cfg.Waiting.Close()
 	return func() {
-		d.log.Info("took the device of an earlier marsd away: it is not in use, and this node is not the designated primary")
+		d.log.Info("removed the device of an earlier marsd: it is not in use, and this node is not the designated primary")
 		d.leftover = leftover{index: -1}
 	}, nil
 }

@@ -72,7 +72,7 @@ func (d *frontend) Report(msgs message.Set) {
 		if !kernel.WaitsWithoutLimit(s.Index) {
 			text += fmt.Sprintf("; the kernel cuts its connection after %v and sends it again", limit)
 		}
-		msgs.Say(MsgSlow, text+" (disk or log too slow, log full, or other members not there in time)")
+		msgs.Say(MsgSlow, text+" (disk or log too slow, log full, or other members too slow to confirm)")
 	}
 }
 
@@ -90,7 +90,7 @@ func (d *frontend) RepairSocket() error {
 	return err
 }
 
-// Hide replaces Report when this node is not a member any more.
+// Hide is called instead of Report once this node is no longer a member.
 func (d *frontend) Hide() { d.published.Store(nil) }
 
 // Published returns the device as last published; nil if there is none. It can be called from any goroutine.
@@ -163,7 +163,7 @@ func (d *frontend) warnDeadDevice(msgs message.Set) {
 	msgs[MsgDeadDevice] = message.Message{Text: text, Reason: message.DeadDevice.With(message.Path, path)} // the next marsd reads the path
 }
 
-// pausedSince returns the message that users of a block device wait, and for how long at most.
+// pausedSince returns the message that I/O on a block device is paused, with the longest time that this can last.
 func (d *frontend) pausedSince(index int, t time.Time) string {
 	text := fmt.Sprintf("block device of %s on %s: its users wait since %s", d.name, d.node, t.Format(time.RFC3339))
 	if kernel.WaitsWithoutLimit(index) {

@@ -25,7 +25,8 @@ type ownLinks struct {
 	index        owned.Link[schema.KernelIndex]
 }
 
-// Device is the device of one resource. Its methods belong to frontend, which cannot reach the rest of the replica.
+// Device lets the worker open, publish and close the device of one resource. Its methods belong to frontend, which
+// cannot reach the rest of the replica.
 type Device struct {
 	*local.Replica // only for programs written for a released version
 	frontend

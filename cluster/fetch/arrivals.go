@@ -7,7 +7,8 @@ import (
 	"mars/logfile"
 )
 
-// arrivalWatcher is a watcher that also learns of bytes whose frame is not complete yet, and of the end of a log.
+// arrivalWatcher is an optional ability of a watcher: it also learns of bytes in incomplete frames, and of the end of a
+// log.
 type arrivalWatcher interface {
 	watcher
 	Arriving(logfile.Position)

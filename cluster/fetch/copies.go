@@ -27,7 +27,7 @@ type Copies struct {
 	log  *slog.Logger
 
 	mu sync.Mutex
-	// length up to which a copy has to be read before it counts: an earlier marsd has left it, or it was doubted
+	// length up to which a copy has to be read before it counts: an earlier marsd has left it, or Doubt was called
 	inherited map[logfile.Name]int64
 	verified  map[logfile.Name]int64 // how much of that was read and checked since, apart from replay
 }
@@ -94,7 +94,7 @@ func (c *Copies) verifyAll(ctx context.Context, list []logfile.Name) {
 		if errors.Is(err, fs.ErrNotExist) {
 			c.Refetched(l, 0) // deleted meanwhile
 		} else if err != nil {
-			c.log.Debug("a copy from before the start of marsd does not count", logkey.Log, l.String(), logkey.Err, err)
+			c.log.Debug("cannot verify a copy from before the start of marsd, so it does not count", logkey.Log, l.String(), logkey.Err, err)
 		} else {
 			c.r.Wake() // to publish the new length
 		}
@@ -120,7 +120,7 @@ func (c *Copies) verifyRecords(ctx context.Context, chain *logfile.Chain, log lo
 // Vouched returns how much of a log with size bytes is valid here. The version link and reports to the primary use it.
 func (c *Copies) Vouched(log logfile.Name, size int64) int64 {
 	if log.Host == c.node {
-		return size // the recovery of own logs decides about those
+		return size // crash recovery decides about this node's own logs
 	}
 	known := copyState{log: log, size: size, inherited: c.Inherited(log)}
 	if known.inherited > 0 {

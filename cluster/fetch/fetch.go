@@ -1,5 +1,5 @@
-// Package fetch copies the logs of other nodes. It chooses when to leave a source, decides how much of a copy is valid,
-// and reports progress to the writer of the log.
+// Package fetch is the receiving side of log shipping: it copies the logs of other nodes. It decides when to switch to
+// another source and how much of a copy is valid, and it reports the progress to the node that writes the log.
 //
 // This package is not meant for other programs: use mars/cluster/admin. Its exported names stay, so that programs
 // written for a released version compile.
@@ -61,7 +61,7 @@ type fetcher struct {
 
 	job              *job
 	completed        completedLog
-	missingAtPrimary logfile.Position // end of a log of which the primary has no more
+	missingAtPrimary logfile.Position // end of a needed log of which the primary has no more data
 	failure          string           // see plan.Facts.FetchError
 	timedOut         bool             // see plan.Facts.FetchTimedOut
 	unanswered       int              // subscriptions since the last data that have stalled before their first reply
@@ -89,19 +89,20 @@ type job struct {
 	progress chan struct{} // signals new data, or that the writer of the log wants a report now
 	recheck  chan struct{} // signals that the worker has read the links
 	started  time.Time
-	start    int64 // offset at which the subscription started; written by copyLog, later read by finished
-	validEnd int64 // after errOtherLog: end of the valid records of the copy; likewise
+	start    int64 // offset at which the subscription started; written by copyLog, later read by the method finished
+	validEnd int64 // after errOtherLog: end of the valid records of the copy; accessed like the previous field
 }
 
-// ErrSpace ends a fetch because of low space.
+// ErrSpace stops a fetch because space is low.
 var ErrSpace = errors.New("the file system of the logs is filling up")
 
-// ErrStalled ends a fetch because there is a better source.
-var ErrStalled = errors.New("another member has more of the log, and this one has sent nothing")
+// ErrStalled stops a fetch because there is a better source.
+var ErrStalled = errors.New("the source has sent nothing, and another member has more of the log")
 
 var errLimit = errors.New("the branch that this node follows leaves the log here")
 
-// maxDoublings is how often the patience with a source doubles, because a new connection can take longer than that.
+// maxDoublings is how often the timeout for a source doubles. It grows because setting up a connection can take longer
+// than the first timeout.
 const maxDoublings = 3
 
 // Start subscribes to a log.
@@ -229,7 +230,8 @@ func (f *fetcher) Facts(to *plan.Facts) {
 	to.FetchError, to.FetchTimedOut = f.failure, f.timedOut
 }
 
-// Looked tells the running subscription that the links were read: another member may have more of the log.
+// Looked tells the running subscription that the worker has read the links again, so that it checks whether another
+// member has more of the log.
 func (f *fetcher) Looked() {
 	if f.job != nil {
 		wait.TrySend(f.job.recheck)
@@ -253,8 +255,8 @@ func (f *fetcher) Peer() string {
 // Bytes returns how much was fetched since the start. It can be called from any goroutine.
 func (f *fetcher) Bytes() int64 { return f.bytes.Load() }
 
-// Missing returns the end of a log of which the primary has no more, while no other member sends more either; zero if
-// there is none.
+// Missing returns where a needed log ends if the primary has no more of it, and no other member sends more either.
+// Otherwise it returns zero.
 func (f *fetcher) Missing() logfile.Position {
 	if f.Works() {
 		return logfile.Position{}
@@ -262,8 +264,8 @@ func (f *fetcher) Missing() logfile.Position {
 	return f.missingAtPrimary
 }
 
-// completedLog is a log that is completely copied and that its source has left. It is not requested again before until,
-// unless a member has more of it.
+// completedLog is a log that was copied completely, and that its source has finished. The fetcher does not request it
+// again before the time until, unless a member has more of it.
 type completedLog struct {
 	log   logfile.Name
 	at    int64
@@ -278,9 +280,9 @@ func (e *completedLog) applies(log logfile.Name, chain *logfile.Chain) bool {
 	return err == nil && size == e.at
 }
 
-// watch ends a subscription that sends nothing although another reachable member has more, and marks it as stalled if
-// no other member can help. If no member has more, it waits until the links change. The transport notices much earlier
-// if a source is unreachable.
+// watch cancels a subscription that receives nothing although another reachable member has more of the log. If no other
+// member can help, watch marks the subscription as stalled. If no member has more, it waits until the links change. The
+// transport notices an unreachable source much earlier.
 func (f *fetcher) watch(ctx context.Context, j *job, limit time.Duration) {
 	for behind := true; ; {
 		if !behind {
@@ -346,7 +348,7 @@ func (f *fetcher) Recheck(chain *logfile.Chain, name logfile.Name) (changed bool
 	}
 	switch {
 	case err != nil:
-		f.log.Error("cannot look at a copy of a logfile", logkey.Log, name.String(), logkey.Err, err)
+		f.log.Error("cannot check a copy of a logfile", logkey.Log, name.String(), logkey.Err, err)
 	case changed:
 		f.log.Warn("a copy of a logfile has been cut, replaced or removed; what is missing is fetched again", logkey.Log, name.String())
 		if f.Current() == name {

@@ -8,7 +8,8 @@ import (
 	"mars/logfile"
 )
 
-// newIntake returns what appends the pieces of a subscription to the copy. Progress counts only what the file has.
+// newIntake returns the writer that appends received pieces to the copy. Only bytes that have reached the file count as
+// progress.
 func (f *fetcher) newIntake(chain *logfile.Chain, j *job, syncer *syncer) *logtail.Intake {
 	return logtail.Of(chain).NewIntake(logtail.IntakeConfig{
 		Log:    j.fetch.Log,

@@ -16,9 +16,9 @@ import (
 )
 
 // A writer that was restored from a snapshot uses the names of its lost logs again. So a copy is continued only if its
-// end equals the same bytes of the source. Each record ends with a digest of its data, so other data differs in
-// more than one byte. A single different byte is damage in one of the two copies, which the reader of that record finds
-// and mends.
+// end equals the same bytes of the source. Each record ends with a digest of its data, so other data differs in more
+// than one byte. A single different byte is damage in one of the two copies, which the reader of that record finds and
+// repairs.
 
 // overlapBytes is how much of a copy is compared with its source before it is continued. It includes the end of the
 // last record.

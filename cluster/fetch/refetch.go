@@ -13,8 +13,8 @@ func (f *fetcher) Tries(log logfile.Name, at int64) int {
 	return f.refetches.count(log, at, newSourceState(f.r.History(), log, f.node), time.Now())
 }
 
-// Tried records that a copy was truncated at a damaged place to be fetched again. The peer that sent this place is
-// asked last from now on.
+// Tried records that a copy was truncated at a damaged offset, so that the rest is fetched again. From now on, the peer
+// that sent the damaged data is asked last.
 func (f *fetcher) Tried(log logfile.Name, at int64, source sourceState) {
 	f.refetches.add(log, at, source, time.Now())
 	f.sources.blame(log, at)
@@ -46,9 +46,9 @@ func newSourceState(h *history.History, log logfile.Name, node string) sourceSta
 	return src
 }
 
-// refetches counts how often one damaged place was fetched again. After plan.MaxRefetches attempts the source is
-// probably damaged, too. Then attempts are rare, because a log can be repaired without a change of its links. A change
-// of the source allows an attempt at once.
+// refetches limits how often a damaged part of a log is fetched again. After plan.MaxRefetches attempts, the source is
+// probably damaged, too. Further attempts are rare, but they continue, because a log can be repaired without a change
+// of its links. A change at the source allows an attempt at once.
 type refetches struct {
 	log    logfile.Name
 	at     int64

@@ -24,7 +24,8 @@ type replica interface {
 	Wake()
 }
 
-// Fetcher copies the logs of one resource. Its methods belong to fetcher, which cannot reach the rest of the replica.
+// Fetcher copies the logs of one resource from other members, so that replay can apply them. Its methods belong to
+// fetcher, which cannot reach the rest of the replica.
 type Fetcher struct {
 	*local.Replica // only for programs written for a released version
 	*Copies

@@ -63,7 +63,8 @@ func (s *sources) fail(peer, why string, lacksLog bool) {
 	p.backoff.Fail(why, s.wake)
 }
 
-// distrust has a peer asked last for the duration of DistrustTries attempts. try is the duration of one.
+// distrust moves a peer to the end of the list of sources for DistrustTries attempts. try is the duration of one
+// attempt.
 func (s *sources) distrust(peer string, try time.Duration) {
 	pause := DistrustTries * max(try, s.retryMax)
 	s.of(peer).suspectUntil = time.Now().Add(pause)

@@ -7,11 +7,12 @@ import (
 	"mars/logfile"
 )
 
-// wornOverlapBytes is overlapBytes for a copy with a bad sector there. It has room for a whole record before that.
+// wornOverlapBytes is how much is compared if the last overlapBytes of a copy have a bad sector. It leaves room for a
+// whole record before that sector.
 const wornOverlapBytes = 2 * logrecord.MaxTotal
 
-// wornEnd is the end of a copy that has bad sectors. They get the bytes of the source if the rest shows that this has the
-// same log. The kernel cannot append to a block that it cannot read.
+// wornEnd repairs bad sectors at the end of a copy, because the kernel cannot append to a block that it cannot read.
+// The sectors get the bytes of the source, if the readable rest proves that the source has the same log.
 type wornEnd struct {
 	chain *logfile.Chain
 	log   logfile.Name
@@ -44,7 +45,8 @@ func (w *wornEnd) read(mine, theirs []byte, off int64) error {
 	return nil
 }
 
-// repair rewrites the blocks with bad sectors, after the rest was found equal. It fails if that rest proves nothing.
+// repair rewrites the blocks with bad sectors, after the readable rest was found equal. It fails if that rest does not
+// prove that both are the same log.
 func (w *wornEnd) repair() error {
 	compared := extent.Range{Off: w.start, Len: int64(len(w.content))}
 	if len(w.bad) > 0 && !w.identifiesLog(compared) {

@@ -19,7 +19,7 @@ import (
 	"mars/transport"
 )
 
-// wornFS has bad blocks in each file. As below the page cache, only a write of a whole block heals that.
+// wornFS has bad blocks in each file. As below the page cache, only a write of a whole block repairs that.
 type wornFS struct {
 	vfs.FS
 	bad   extent.Ranges

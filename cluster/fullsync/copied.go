@@ -14,8 +14,8 @@ import (
 	"mars/symlinktree"
 )
 
-// publishCopied makes durable what the next value of the cursor covers: the source, and the end of its writes that were
-// copied.
+// publishCopied durably records what the next value of the cursor refers to: the source, and the log position up to
+// which its writes were copied.
 func (s *syncer) publishCopied(from string, upTo logfile.Position) error {
 	if upTo.Log.IsZero() {
 		return nil // nothing was copied since the last call
@@ -30,7 +30,8 @@ func (s *syncer) publishCopied(from string, upTo logfile.Position) error {
 	return s.r.Sync()
 }
 
-// sourceDiverged reports whether the history of the source, whose position is now, lacks what was copied from it.
+// sourceDiverged reports whether the history of the source no longer contains the writes that were copied from it. now
+// is the position of the source.
 func (s *syncer) sourceDiverged(ctx context.Context, source string, now logfile.Position) (bool, error) {
 	in := s.r.Intent()
 	upTo, matters := in.CopiedUpTo()
@@ -39,14 +40,14 @@ func (s *syncer) sourceDiverged(ctx context.Context, source string, now logfile.
 	}
 	has, err := s.sourceHas(ctx, source, now, upTo)
 	if !has && err == nil {
-		s.log.Warn("the sync starts from 0: its source does not have, or is not known to have, what was copied from it before",
+		s.log.Warn("the resync starts from 0: its source does not have, or is not known to have, what was copied from it before",
 			logkey.Peer, source, "copied", upTo.String(), "now", now.String())
 	}
 	return !has, err
 }
 
-// sourceHas reports whether the links prove that the history of the source, whose position is now, has everything up to
-// a position, and no gap since. They may be late, so it waits for them.
+// sourceHas reports whether the links prove that the history of the source has everything up to a position, and no gap
+// since. now is the position of the source. The links can arrive late, so sourceHas waits for them.
 func (s *syncer) sourceHas(ctx context.Context, source string, now, upTo logfile.Position) (bool, error) {
 	for began := time.Now(); !s.r.History().Has(source, now, upTo); {
 		if time.Since(began) > s.cfg.RetryMax {
@@ -60,7 +61,7 @@ func (s *syncer) sourceHas(ctx context.Context, source string, now, upTo logfile
 }
 
 // publishSyncEnd publishes the position at which the complete copy becomes consistent. It does so between two
-// transitions of replay, which from then on stays on the way to the sync end.
+// transitions of replay, so that from then on replay follows only logs that lead to the sync end.
 func (s *syncer) publishSyncEnd(ctx context.Context, end logfile.Position) error {
 	published, answer := false, make(chan error, 1)
 	publish := func() error {
@@ -88,8 +89,8 @@ func (s *syncer) publishSyncEnd(ctx context.Context, end logfile.Position) error
 	}
 }
 
-// publishConsistentSize records durably which volumes are consistent before a sync begins, and returns their end. The
-// sync leaves them alone, so the member can take over with them.
+// publishConsistentSize durably records which volumes are consistent before a resync begins, and returns their end. The
+// resync does not touch them, so the member can still be promoted with these volumes.
 func (s *syncer) publishConsistentSize() (int64, error) {
 	links := s.r.Links()
 	if !growth.HasVolumes(links, s.res, s.node) {

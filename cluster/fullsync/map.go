@@ -21,13 +21,13 @@ import (
 	"mars/transport"
 )
 
-// Incremental sync: two devices with a common history can differ only where one of them was written after the fork.
+// Incremental resync: two devices with a common history can differ only where one of them was written after the fork.
 //
-// marsadm invalidate requests the map of what this node has written since then, while the disk is closed (Offer). marsd
-// keeps the map in a file, because the logs from which it is made are deleted later. Replay brings what the source has
-// written (rejoin.go). If a log for that is gone, the source adds its writes to the map when the sync starts (Changes).
-// A token in the link resync-H ties the file to this one sync. If the link is missing, has another token, or anything is
-// unknown, everything is compared.
+// marsadm invalidate requests a dirty bitmap, the map, of what this node has written since the fork. The disk is closed
+// meanwhile (Offer). marsd keeps the map in a file, because the logs from which it is built are deleted later. Replay
+// brings the writes of the source (rejoin.go). If a log for that is gone, the source adds its writes to the map when
+// the resync starts (Changes). A token in the link resync-H ties the file to this one resync. If the link is missing or
+// has another token, or if anything is unknown, the whole disk is compared.
 
 // changeMap is the content of the file: the regions that can differ since Base.
 type changeMap struct {
@@ -38,8 +38,8 @@ type changeMap struct {
 	Sum   [32]byte         `json:"sum"`  // SHA-256 of the map that follows
 
 	Rejoin *rejoin `json:"rejoin,omitempty"` // nil: the source has to add its writes
-	// Copied is set if the disk has the complete copy of a sync whose end replay has not reached. It can have parts of
-	// all writes from Base up to there, so the source must have these writes.
+	// Copied is set if the disk has the complete copy of a resync whose end replay has not reached. It can have parts
+	// of all writes from Base up to there, so the source must have these writes.
 	Copied logfile.Position `json:"copied,omitzero"`
 	// Sectors is device.EncodeSectors of the map. Version 0.5 drops it when it adds to the map.
 	Sectors []byte `json:"sectors,omitempty"`
@@ -51,7 +51,7 @@ func (s *syncer) mapFile() string {
 	return filepath.Join(s.root, schema.ResyncFile.Of(s.res, s.node).Path)
 }
 
-// token returns the token of the map that the sync has to use; "" if it has to compare everything.
+// token returns the token of the map that the resync has to use; "" if it has to compare everything.
 func (s *syncer) token() string { return schema.Resync.Of(s.res, s.node).Get(s.r.Links()) }
 
 // maxMapFile is the largest file of a map, in bytes. The sectors are in base64.
@@ -72,8 +72,8 @@ func (s *syncer) addChanges(ctx context.Context, p *transport.Peer, m *changeMap
 	return m.changes.Union(theirs)
 }
 
-// regionsToCompare returns the regions that a sync from p has to compare; nil: everything. It stores the changes of
-// this source in the file: the sync also copies some data next to these regions, which another source may lack.
+// regionsToCompare returns the regions that a resync from p has to compare; nil: everything. It stores the changes of
+// this source in the file: the resync also copies some data next to these regions, which another source may lack.
 func (s *syncer) regionsToCompare(ctx context.Context, p *peer, now logfile.Position) (*device.DirtyBitmap, error) {
 	token := s.token()
 	if token == "" {
@@ -84,7 +84,7 @@ func (s *syncer) regionsToCompare(ctx context.Context, p *peer, now logfile.Posi
 		if has, ended := s.sourceHas(ctx, p.name, now, m.Copied); ended != nil {
 			return nil, ended
 		} else if !has {
-			err = fmt.Errorf("%s lacks what the sync before has copied", p.name)
+			err = fmt.Errorf("%s lacks what the previous resync has copied", p.name)
 		}
 	}
 	if err == nil && s.replayBrings(ctx, p.name, now, m) {
@@ -99,14 +99,14 @@ func (s *syncer) regionsToCompare(ctx context.Context, p *peer, now logfile.Posi
 		err = s.saveMap(m)
 	}
 	if err != nil {
-		s.log.Warn("everything is compared, because it is not known what can differ", logkey.Peer, p.name, logkey.Err, err)
+		s.log.Warn("the whole disk is compared, because the changed blocks are not known", logkey.Peer, p.name, logkey.Err, err)
 		return nil, s.ForgetMap()
 	}
 	return m.changes, nil
 }
 
-// ForgetMap deletes the map, so that the next sync compares everything. That is durable before any link that depends on
-// it is written.
+// ForgetMap deletes the map, so that the next resync compares everything. That is durable before any link that depends
+// on it is written.
 func (s *syncer) ForgetMap() error {
 	if s.own.token.Read().State != schema.Missing {
 		if err := errors.Join(s.own.token.Delete(), s.r.Sync()); err != nil {
@@ -116,17 +116,17 @@ func (s *syncer) ForgetMap() error {
 	return s.r.Remove(s.mapFile())
 }
 
-// VoidMap deletes a map that no sync uses yet, because the disk is being opened: the map would lack all later writes.
+// VoidMap deletes a map that no resync uses yet, because the disk is being opened: the map would lack all later writes.
 func (s *syncer) VoidMap() {
 	if s.token() != "" {
-		return // a sync uses it: what is replayed from now on is in the history of the source
+		return // a resync uses it: what is replayed from now on is in the history of the source
 	}
 	if err := s.r.Remove(s.mapFile()); err != nil {
 		s.log.Error("cannot remove a file", logkey.Path, s.mapFile(), logkey.Err, err)
 	}
 }
 
-// saveMap stores a map durably. Without space for its sectors, the granules still spare the sync a full comparison.
+// saveMap stores a map durably. Without space for its sectors, the granules still spare the resync a full comparison.
 func (s *syncer) saveMap(m *changeMap) error {
 	m.Sectors = device.EncodeSectors(m.changes)
 	err := s.writeMap(m)
@@ -147,7 +147,7 @@ func (s *syncer) writeMap(m *changeMap) error {
 	return local.WriteFile(s.fs, s.mapFile(), append(append(head, '\n'), b...), true)
 }
 
-// loadMap reads the map if it belongs to the sync with this token.
+// loadMap reads the map if it belongs to the resync with this token.
 func (s *syncer) loadMap(token string) (*changeMap, error) {
 	b, err := local.ReadFile(s.fs, s.mapFile(), maxMapFile)
 	if err != nil {
@@ -162,10 +162,10 @@ func (s *syncer) loadMap(token string) (*changeMap, error) {
 		return nil, fmt.Errorf("%s is damaged", s.mapFile())
 	}
 	if m.Token != token {
-		return nil, errors.New("the map of what can differ belongs to another sync")
+		return nil, errors.New("the dirty bitmap belongs to another resync")
 	}
 	if disk := s.r.Intent().Disk; m.Disk != disk {
-		return nil, fmt.Errorf("the map of what can differ is of %q, and the disk is %q now", m.Disk, disk)
+		return nil, fmt.Errorf("the dirty bitmap is for %q, and the disk is %q now", m.Disk, disk)
 	}
 	m.changes, err = device.DecodeDirtyBitmap(m.Size, s.cfg.Sizes.Fine, b)
 	if err != nil {

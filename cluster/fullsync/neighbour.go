@@ -24,8 +24,9 @@ import (
 	"mars/transport"
 )
 
-// siteSource is a querySource that reads blocks from the members at the site of this node. A block counts only if it has
-// the digest that the primary reports for it, so each answer is one that the primary could have given.
+// siteSource saves WAN bandwidth: it reads blocks from neighbours, the members at the site of this node, instead of
+// from the primary. It accepts a block only if its digest equals the one that the primary reports, so each answer is
+// one that the primary could have given.
 type siteSource struct {
 	querySource
 	key     []byte // of the digests; no neighbour gets it
@@ -39,10 +40,10 @@ type siteSource struct {
 	pace      siteplan.Pace
 }
 
-// failurePause is for how long a neighbour is not asked after a failure, in multiples of the patience.
+// failurePause is for how long a neighbour is not asked after a failure, in multiples of the timeout.
 const failurePause = 6
 
-var errNoProgress = errors.New("its own sync makes no progress")
+var errNoProgress = errors.New("its own resync makes no progress")
 
 func newSiteSource(primary querySource) *siteSource {
 	cfg := primary.s.cfg
@@ -113,8 +114,9 @@ func (s *siteSource) readBlocks(ctx context.Context, q syncquery.Query, dst []by
 	return answer, end, nil
 }
 
-// awaitSupplier returns a neighbour that has the ranges. It waits for one that is about to get them, unless they are
-// small: then this disk probably lacks much less than that one. It finds none while the pace prefers the primary.
+// awaitSupplier returns a neighbour that has the ranges. It waits for a neighbour that is about to get them, unless the
+// ranges are small: then this disk probably lacks much less than the disk of that neighbour. It returns none while the
+// measured pace favours the primary.
 func (s *siteSource) awaitSupplier(ctx context.Context, ranges extent.Ranges) (from siteplan.Supplier, found bool) {
 	end := ranges[len(ranges)-1].End()
 	var leader siteplan.Supplier
@@ -162,7 +164,7 @@ func (s *siteSource) noteFailure(neighbour string, err error) {
 	defer s.choosing.Unlock()
 	if !s.pauses(neighbour) {
 		s.failed[neighbour] = time.Now()
-		s.s.log.Warn("the sync goes on without a member at this site", logkey.Peer, neighbour, logkey.Err, err)
+		s.s.log.Warn("the resync goes on without a member at this site", logkey.Peer, neighbour, logkey.Err, err)
 	}
 }
 

@@ -21,8 +21,8 @@ import (
 	"mars/transport"
 )
 
-// Offer prepares the map and answers marsadm. It can be called from any goroutine. The disk must be closed, because the
-// map lacks later writes. It takes as long as the logs need, and ends the Offer before it.
+// Offer builds the map and answers marsadm. It can be called from any goroutine. The disk must be closed, because the
+// map would lack later writes. Offer takes as long as reading the logs does, and cancels the previous Offer.
 func (s *syncer) Offer(ctx context.Context, since string) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -33,7 +33,7 @@ func (s *syncer) Offer(ctx context.Context, since string) {
 	defer s.offering.Unlock()
 	answer, err := s.prepareMap(ctx, since)
 	if ctx.Err() != nil {
-		return // the answer "no" would make the sync compare everything
+		return // the answer "no" would make the resync compare everything
 	}
 	if err != nil {
 		answer = schema.ResyncOffer{Why: err.Error()}
@@ -45,11 +45,11 @@ func (s *syncer) Offer(ctx context.Context, since string) {
 
 // Limits of requests.
 const (
-	// OfferDeadline is how long an Offer waits for the amount that the primary has written. The sync asks again.
+	// OfferDeadline is how long an Offer waits for the amount that the primary has written. The resync asks again.
 	OfferDeadline = 60 * time.Second
 	// ChangesTimeout is not used.
 	//
-	// Deprecated: a sync waits for the changes of its source as long as the source answers.
+	// Deprecated: a resync waits for the changes of its source as long as the source answers.
 	ChangesTimeout = 10 * time.Minute
 )
 
@@ -64,7 +64,7 @@ func (s *syncer) prepareMap(ctx context.Context, since string) (answer schema.Re
 	case !s.diskClosed(ctx):
 		return answer, fmt.Errorf("the disk of %s on %s is not closed", s.res, node)
 	case !in.Consistent() && !s.lacksOnlyLog(&in):
-		return answer, fmt.Errorf("the disk of %s on %s is no old version of the device: its sync has not finished", s.res, node)
+		return answer, fmt.Errorf("the disk of %s on %s is inconsistent, because its initial sync or resync has not finished", s.res, node)
 	case !growth.Layout(s.r.Links(), s.res, node).Reads(schema.Layout.Of(s.res).Get(s.r.Links())):
 		return answer, fmt.Errorf("%s has other volumes of %s than the primary", node, s.res)
 	case s.cfg.GivenUp():
@@ -94,14 +94,14 @@ func (s *syncer) prepareMap(ctx context.Context, since string) (answer schema.Re
 	return s.describe(ctx, p, m)
 }
 
-// lacksOnlyLog reports whether a sync has copied everything from the history of the primary, and replay has not reached
-// the sync end. Such a disk differs only where the primary has written since the position of replay.
+// lacksOnlyLog reports whether a resync has copied everything from the history of the primary, and replay has not
+// reached the sync end. Such a disk differs only where the primary has written since the position of replay.
 func (s *syncer) lacksOnlyLog(in *plan.Intent) bool {
 	h := s.r.History()
 	return in.PosOK && in.Synced >= in.Size && planning.AwaitingSyncEnd(in) && h.Has(in.Primary, h.Newest(in.Primary), s.copiedEnd(in))
 }
 
-// copiedEnd returns the end of the writes that a complete sync or replay can have brought.
+// copiedEnd returns the end of the writes that a complete resync or replay can have brought.
 func (s *syncer) copiedEnd(in *plan.Intent) logfile.Position {
 	end := planning.SyncEnd(in)
 	if end.Log == in.DiskPosition().Log {
@@ -135,8 +135,8 @@ func (s *syncer) addOwnWrites(ctx context.Context, in *plan.Intent, primary *pee
 	return nil
 }
 
-// describe returns the offer of a map with the writes of this node. It fails only if the primary does not know its own
-// writes. Without an answer of the primary, the amount that can differ is the size.
+// describe returns the offer for a map with the writes of this node. It fails only if the primary does not know its own
+// writes. If the primary does not answer, the offer says that the whole device can differ.
 func (s *syncer) describe(ctx context.Context, primary *transport.Peer, m *changeMap) (schema.ResyncOffer, error) {
 	offer := schema.ResyncOffer{Token: m.Token, Local: m.changes.Bytes(), All: m.Size}
 	var err error

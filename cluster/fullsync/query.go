@@ -14,7 +14,7 @@ import (
 	"mars/transport"
 )
 
-// querySource is a source whose primary answers queries about many ranges.
+// querySource reads from a primary that answers queries about many ranges, which saves round trips.
 type querySource struct{ *source }
 
 // open returns the fastest source that the release of the primary allows, and the end of its log.
@@ -31,8 +31,8 @@ func (s *source) open(ctx context.Context) (device.SyncSource, logfile.Position,
 	return s, end, err
 }
 
-// Ask implements syncquery.Source. If the primary cannot read a part that it does not call lost, Ask asks for each range
-// on its own, also of other members.
+// Ask implements syncquery.Source. If the primary cannot read a part that it has not recorded as a bad block, Ask
+// requests each range separately, also from other members.
 func (s querySource) Ask(ctx context.Context, q syncquery.Query, dst []byte) ([]byte, logfile.Position, error) {
 	if q.Kind == syncquery.Extents || !slices.ContainsFunc(q.Ranges, func(r extent.Range) bool { return s.isUnreadable(r.Off, r.Len) }) {
 		if answer, end, err := s.askPrimary(ctx, q, dst); !isReadError(err) {

@@ -19,18 +19,18 @@ import (
 	"mars/transport"
 )
 
-// Rejoin by the log: a member that has diverged replays the logs of the primary from the fork on. These bring all
-// writes of the primary, so the sync copies only the blocks that the lost writes have touched.
+// A member that has diverged can rejoin by replaying the logs of the primary from the fork on. These logs bring all
+// writes of the primary, so the resync copies only the blocks that the divergent writes have touched.
 
-// rejoin describes the replay on which a map without the changes of the primary relies.
+// rejoin describes where replay has to begin if the map lacks the changes of the primary.
 type rejoin struct {
 	Source string       `json:"source"`
 	First  logfile.Name `json:"first"` // replay begins at the start of this log
 	ID     lineage.ID   `json:"id"`    // of that log
 }
 
-// planRejoin lets m, which has the writes of this node, rely on the logs of the primary. The error says why those
-// cannot bring all other differences.
+// planRejoin sets up m, which has the writes of this node, so that replay brings the writes of the primary. The error
+// says why the logs of the primary cannot bring all other differences.
 func (s *syncer) planRejoin(ctx context.Context, chain *logfile.Chain, primary *peer, m *changeMap) error {
 	t, h := s.r.Links(), s.r.History()
 	if h.Relate(s.node, primary.name).Kind != history.Diverged {
@@ -51,7 +51,7 @@ func (s *syncer) planRejoin(ctx context.Context, chain *logfile.Chain, primary *
 	fork := parts[len(parts)-1]
 	restOfOwnLog := fork.To > fork.From && fork.Log.Host == s.node
 	if fork.To == fork.From || restOfOwnLog {
-		// No node replays its own log as a replica, so the sync copies the common writes that the disk lacks of it.
+		// No node replays its own log as a replica, so the resync copies the common writes that the disk lacks of it.
 		rest := []device.LogPart{{Name: fork.Log, From: fork.From, To: fork.To}}
 		if err := device.ScanChanges(ctx, chain, nil, m.changes, rest); err != nil {
 			return err

@@ -12,7 +12,7 @@ import (
 	"mars/symlinktree"
 )
 
-// replica is what a sync may use of the resource on this node. Only Sync and Remove block.
+// replica is what a resync may use of the resource on this node. Only Sync and Remove block.
 type replica interface {
 	Engine() *device.Engine
 	Links() *symlinktree.Snapshot
@@ -24,7 +24,7 @@ type replica interface {
 	Remove(file string) error
 }
 
-// ownLinks are the only links that a sync writes.
+// ownLinks are the only links that a resync writes.
 type ownLinks struct {
 	running  owned.Link[bool]
 	stopped  owned.Link[bool] // see schema.CopyStopped
@@ -37,7 +37,8 @@ type ownLinks struct {
 	offer    owned.Link[schema.ResyncOffer]
 }
 
-// Syncer runs the full syncs of one resource. Its methods belong to syncer, which cannot reach the rest of the replica.
+// Syncer runs the initial sync and the resyncs of one resource. Its methods belong to syncer, which cannot reach the
+// rest of the replica.
 type Syncer struct {
 	*local.Replica // only for programs written for a released version
 	syncer

@@ -61,7 +61,7 @@ func (s *syncer) Zeros(ctx context.Context, off, length int64) (n int64, pos tra
 const replicaTimeout = 5 * time.Second
 
 // ReadReplica reads from a consistent replica that has replayed everything up to since. Other members use it for parts
-// that the primary cannot read, and neighbours for their syncs. If since is zero, the replica need not be consistent.
+// that the primary cannot read, and neighbours for their resyncs. If since is zero, the replica need not be consistent.
 func (s *syncer) ReadReplica(ctx context.Context, p []byte, off int64, since logfile.Position) (transport.Position, error) {
 	in := s.r.Intent()
 	eng := s.r.Engine()

@@ -8,15 +8,15 @@ import (
 	"mars/symlinktree"
 )
 
-// Wish describes a resource of this node that needs a full sync.
+// Wish is the request of a resource of this node for a slot in which to resync.
 type Wish struct {
 	Res     symlinktree.Resource
-	Able    bool // the sync could run now: it is not paused, its source is reachable, the disk is open
+	Able    bool // the resync could run now: it is not paused, its source is reachable, the disk is open
 	Running bool
 }
 
-// Turns returns which syncs may run: at most limit at a time, any number if limit is 0. Running ones continue. Others
-// follow in the order of prefer, then by name. A sync that cannot run uses no slot.
+// Turns returns which resyncs may run: at most limit at a time, any number if limit is 0. Running ones continue. Others
+// follow in the order of prefer, then by name. A resync that cannot run uses no slot.
 func Turns(limit int, prefer []string, policies []Wish) map[symlinktree.Resource]bool {
 	rank := func(w Wish) int {
 		if i := slices.Index(prefer, string(w.Res)); i >= 0 {
@@ -46,7 +46,7 @@ func Turns(limit int, prefer []string, policies []Wish) map[symlinktree.Resource
 	return turns
 }
 
-// Slots holds the running syncs of this node. The zero value is ready to use.
+// Slots limits how many resyncs run on this node at the same time. The zero value is ready to use.
 type Slots struct {
 	mu      sync.Mutex
 	running map[symlinktree.Resource]bool
@@ -75,7 +75,7 @@ func (s *Slots) release(r symlinktree.Resource) (was bool) {
 	return was
 }
 
-// Has reports whether the sync of a resource is running.
+// Has reports whether the resync of a resource is running.
 func (s *Slots) Has(r symlinktree.Resource) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

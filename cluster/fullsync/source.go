@@ -152,7 +152,7 @@ func (s *source) readFromReplica(ctx context.Context, off int64, p []byte) (logf
 	}
 	here := eng.Status().IngestEnd
 	since := transport.Position{Log: here.Log.String(), Offset: here.Offset}
-	failed := fmt.Errorf("the disk of %s cannot be read at %d, and no other member has a sound replica", s.primary.name, off)
+	failed := fmt.Errorf("the disk of %s cannot be read at %d, and no other member has a healthy replica", s.primary.name, off)
 	for _, m := range soundMembers(s.s.r.Links(), s.s.res, s.s.node, s.primary.name, s.s.cfg.Alive()) {
 		p2 := s.s.cfg.Peer(m)
 		if p2 == nil || !trust.MaySupply(s.s.r.Links(), s.s.res, m) {

@@ -1,5 +1,7 @@
-// Package fullsync copies the device of the primary: all of it, or only what can differ after a split brain. It also
-// answers the requests of other members that copy this node.
+// Package fullsync brings a disk up to date when replay alone cannot, by copying the device of the primary. It compares
+// the whole device in the initial sync and in a full resync, and otherwise only the blocks that can differ, as after a
+// split brain. The comments say resync for all of these. The package also answers the requests of members that resync
+// from this node.
 //
 // This package is not meant for other programs: use mars/cluster/admin. Its exported names stay, so that programs
 // written for a released version compile.
@@ -33,9 +35,9 @@ type Config struct {
 	Peer  func(name string) *transport.Peer // nil if unknown
 	Alive func() map[string]bool            // reachable peers
 	Later func(func())                      // calls a function in the run goroutine
-	Run   func(context.Context, func())     // likewise, unless the context ends first
+	Run   func(context.Context, func())     // like the previous field, unless the context ends first
 	Idle  func() bool                       // no transition is running; for the run goroutine
-	Next  func()                            // starts the next waiting sync of this node
+	Next  func()                            // starts the next waiting resync of this node
 
 	CheckDisk func(*plan.Intent) error // checks that the closed disk is the one that this node has written
 	GivenUp   func() bool              // a part of a log was discarded: the disk may have writes of it that are in no log
@@ -43,7 +45,7 @@ type Config struct {
 	ForgetDoubts func() error
 }
 
-// syncer runs the full syncs of one resource. Its methods are for the run goroutine of the resource, unless they say
+// syncer runs the resyncs of one resource. Only the run goroutine of the resource may call its methods, unless they say
 // otherwise.
 type syncer struct {
 	r    replica
@@ -63,16 +65,16 @@ type syncer struct {
 
 	job          *job
 	retry        local.Backoff
-	retryPending atomic.Bool // the last sync has failed, and retry has not ended its pause
+	retryPending atomic.Bool // the last resync has failed, and the pause of retry is not over
 }
 
-// job is one running full sync.
+// job is one running resync.
 type job struct {
 	peer   string
 	cancel context.CancelFunc
 	done   chan struct{}
 
-	arrived atomic.Int64 // bytes of answers; on a thin line they show the progress long before a request ends
+	arrived atomic.Int64 // bytes of answers; on a slow network they show the progress long before a request ends
 	stalled atomic.Bool  // no progress for a while
 }
 
@@ -82,7 +84,7 @@ type peer struct {
 	client *transport.Peer
 }
 
-// Start begins a sync if there is a slot for it.
+// Start begins a resync if there is a slot for it.
 func (s *syncer) Start(a plan.Sync, limit int) {
 	client := s.cfg.Peer(a.Peer)
 	eng := s.r.Engine()
@@ -104,7 +106,7 @@ func (s *syncer) Start(a plan.Sync, limit int) {
 	}()
 }
 
-// Stop ends the sync.
+// Stop cancels the resync.
 func (s *syncer) Stop() {
 	if s.job != nil {
 		s.job.cancel()
@@ -114,21 +116,21 @@ func (s *syncer) Stop() {
 	}
 }
 
-// Running reports whether a sync is running.
+// Running reports whether a resync is running.
 func (s *syncer) Running() bool { return s.job != nil }
 
-// Held reports whether a sync has failed and waits for its next attempt. It can be called from any goroutine.
+// Held reports whether a resync has failed and waits for its next attempt. It can be called from any goroutine.
 func (s *syncer) Held() bool { return s.retryPending.Load() }
 
-// Facts sets the facts about full syncs.
+// Facts sets the facts about resyncs.
 func (s *syncer) Facts(to *plan.Facts) {
 	if s.job != nil {
 		to.Syncing, to.SyncStalled = s.job.peer, s.job.stalled.Load()
 	}
 }
 
-// watch marks a sync as stalled while it makes no progress. It need not end the sync: requests have their own
-// deadlines.
+// watch marks a resync as stalled while it makes no progress. It need not cancel the resync, because requests have
+// their own deadlines.
 func (s *syncer) watch(ctx context.Context, j *job, eng *device.Engine) {
 	limit := local.StallRetries * s.cfg.RetryMax
 	tick := time.NewTicker(max(limit/8, time.Millisecond))
@@ -145,7 +147,7 @@ func (s *syncer) watch(ctx context.Context, j *job, eng *device.Engine) {
 	}
 }
 
-// finished evaluates how a sync has ended. After Stop there is nothing left to do.
+// finished evaluates how a resync has ended. After Stop there is nothing left to do.
 func (s *syncer) finished(j *job, err error) {
 	if s.job != j {
 		return // stopped meanwhile
@@ -155,7 +157,7 @@ func (s *syncer) finished(j *job, err error) {
 	case err == nil:
 		s.retry.OK()
 	case errors.Is(err, context.Canceled) && !errors.Is(err, symlinktree.ErrStale):
-	default: // also if the cursor was changed: the next sync uses the present links
+	default: // also if the cursor was changed: the next resync uses the present links
 		s.log.Warn("full sync interrupted", logkey.Peer, j.peer, logkey.Err, err)
 		s.retryPending.Store(true)
 		s.retry.Fail(err.Error(), func() { s.retryPending.Store(false); s.r.Wake() })
@@ -163,8 +165,8 @@ func (s *syncer) finished(j *job, err error) {
 	s.releaseSlot()
 }
 
-// releaseSlot lets the next sync of this node run. It first publishes the end of this one, so that other members never
-// see more syncs than the limit.
+// releaseSlot lets the next resync of this node run. It first publishes the end of this one, so that other members
+// never see more resyncs than the limit.
 func (s *syncer) releaseSlot() {
 	if s.r.Member() {
 		s.own.running.Put(false)
@@ -174,7 +176,7 @@ func (s *syncer) releaseSlot() {
 	}
 }
 
-// progress publishes the progress of a sync.
+// progress publishes the progress of a resync.
 type progress struct {
 	s    *syncer
 	from *peer
@@ -239,10 +241,10 @@ func (s *syncer) run(ctx context.Context, j *job, from *peer, restart bool) erro
 		last = time.Now()
 		switch err := p.publish(); {
 		case errors.Is(err, symlinktree.ErrStale):
-			s.log.Info("the sync begins again: its cursor was set", logkey.Err, err)
+			s.log.Info("the resync restarts, because its cursor was changed", logkey.Err, err)
 			j.cancel()
 		case err != nil:
-			s.log.Error("cannot say how far the sync is", logkey.Err, err)
+			s.log.Error("cannot publish the progress of the resync", logkey.Err, err)
 		}
 	})
 	if err != nil {
@@ -256,7 +258,7 @@ func (s *syncer) run(ctx context.Context, j *job, from *peer, restart bool) erro
 	return s.complete(ctx, p, end, in.Size)
 }
 
-// prepare sets the links to the start of the sync. now is the end of the source's log.
+// prepare sets the links to the start of the resync. now is the end of the source's log.
 func (s *syncer) prepare(ctx context.Context, from *peer, now logfile.Position, restart bool) (_ *progress, err error) {
 	if !restart {
 		if restart, err = s.sourceDiverged(ctx, from.name, now); err != nil {
@@ -275,18 +277,19 @@ func (s *syncer) prepare(ctx context.Context, from *peer, now logfile.Position, 
 			return nil, err
 		}
 	}
-	// The sync end of an older sync does not apply to this one. Delete it last: until then it describes what is copied.
+	// The sync end of an older resync does not apply to this one. Delete it last: until then it describes what is
+	// copied.
 	if err := s.publishCopied(from.name, now); err != nil {
 		return nil, err
 	}
 	if err := s.own.end.Delete(); err != nil {
 		return nil, err
 	}
-	// Read the cursor before the rest of the links: a later change of it has to end this sync.
+	// Read the cursor before the rest of the links: a later change of it has to cancel this resync.
 	return &progress{s: s, from: from, saveCursor: s.own.cursor.Claim()}, nil
 }
 
-// complete publishes that everything is copied. The sync end comes first: without it a finished sync would count as
+// complete publishes that everything is copied. The sync end comes first: without it a finished resync would count as
 // consistent too early.
 func (s *syncer) complete(ctx context.Context, p *progress, end logfile.Position, size int64) error {
 	if err := errors.Join(s.publishSyncEnd(ctx, end), p.publishCompared()); err != nil {
@@ -296,7 +299,7 @@ func (s *syncer) complete(ctx context.Context, p *progress, end logfile.Position
 		return err
 	}
 	if err := s.ForgetMap(); err != nil {
-		return err // otherwise the next sync, after the device has grown, would leave out too much
+		return err // otherwise the next resync, after the device has grown, would leave out too much
 	}
 	if err := p.saveCursor(size); err != nil {
 		return err

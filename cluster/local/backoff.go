@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Backoff makes pauses between attempts after failures.
+// Backoff spaces out the attempts after a failure, with pauses that double.
 type Backoff struct {
 	Min, Max time.Duration
 	Pause    time.Duration // the last pause
@@ -15,7 +15,7 @@ type Backoff struct {
 }
 
 // Scatter returns a random duration between 0.5 and 1.5 times pause, so that nodes that have seen the same failure do
-// not retry at the same moment.
+// not retry at the same time.
 func Scatter(pause time.Duration) time.Duration { return pause/2 + rand.N(pause+1) }
 
 // Fail starts a pause, twice as long as the last one, up to Max. wake is called at its end.

@@ -31,7 +31,7 @@ type Filter struct {
 }
 
 // noLink is what is wrong with a link that has vanished from the tree.
-const noLink = "it is no link with a text any more"
+const noLink = "it is no longer a symlink with a valid text"
 
 // maxBrokenListed is the number of links that a message lists.
 const maxBrokenListed = 4

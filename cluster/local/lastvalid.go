@@ -15,20 +15,23 @@ import (
 // maxLastValid bounds the size of the file of last valid values.
 const maxLastValid = 16 << 20
 
-// lastValid is what a link was before it broke. With the stamp of the broken link, a finished order would count as new.
+// lastValid is the entry that a link had before it broke. It keeps the old stamp, because with the stamp of the broken
+// link a finished request would count as new.
 type lastValid struct {
 	Value  string   `json:"value"`
 	Stamp  int64    `json:"stamp"`
 	Broken breakage `json:"broken"`
 }
 
-// breakage is what has replaced a valid link. If it differs after a restart, the link can have had other values meanwhile.
+// breakage records what has replaced a valid link. If marsd finds something else after a restart, the link can have had
+// other values meanwhile.
 type breakage struct {
 	Value string `json:"value"` // "": it is no link
 	Stamp int64  `json:"stamp"`
 }
 
-// breakageAt returns what is at a path; false if nothing is, because the file must not bring a removed directory back.
+// breakageAt returns what is at a path. It returns false if nothing is there, because the stored values must not bring
+// a removed directory back.
 func (v *Filter) breakageAt(s *symlinktree.Snapshot, path string) (breakage, bool) {
 	if e, ok := s.Entry(path); ok {
 		return breakage{e.Value, int64(e.Stamp)}, !e.IsDeleted() && symlinktree.CheckValue(path, e.Value) != nil

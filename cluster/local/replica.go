@@ -1,5 +1,6 @@
-// Package local holds what this node has of one resource: links, logs and engine. The worker of the resource owns it;
-// its components use it through interfaces of their own.
+// Package local holds the state that the components of one resource share on this node: links, logs and engine. It also
+// shields them from broken links. The worker of the resource owns this state, and each component uses it through a
+// narrow interface of its own.
 //
 // This package is not meant for other programs: use mars/cluster/admin. Its exported names stay, so that programs
 // written for a released version compile.
@@ -26,7 +27,8 @@ import (
 	"mars/symlinktree"
 )
 
-// Replica is a resource on this node. Its methods can be called from any goroutine.
+// Replica gives the components of a resource access to its links, logs and engine on this node. Its methods can be
+// called from any goroutine.
 type Replica struct {
 	Node string
 	Res  symlinktree.Resource
@@ -36,7 +38,7 @@ type Replica struct {
 	Log  *slog.Logger
 
 	filter  Filter
-	linksMu sync.Mutex // gives filter the snapshots in order: after a newer one, it would take new links for vanished
+	linksMu sync.Mutex // passes the snapshots to filter in order: after a newer snapshot, it would take new links for vanished
 	wake    chan struct{}
 
 	mu    sync.Mutex
@@ -82,8 +84,9 @@ func (r *Replica) SetStorage(c *logfile.Chain, e *device.Engine) {
 // Engine returns the engine; nil while it is closed.
 func (r *Replica) Engine() *device.Engine { _, e := r.Storage(); return e }
 
-// Links returns the tree as this node may use it: broken links of the resource have their last valid value. Once
-// the membership of the worker has ended, the node is a former member in it, even if the next membership has begun.
+// Links returns the tree as this node may use it: broken links of the resource have their last valid value. Once the
+// membership of the worker has ended, the result shows the node as a former member, even if the next membership has
+// begun.
 func (r *Replica) Links() *symlinktree.Snapshot {
 	r.linksMu.Lock()
 	defer r.linksMu.Unlock()
@@ -131,8 +134,8 @@ func (r *Replica) Sync() error { return r.Tree.SyncDir(r.Res.Dir()) }
 // BrokenLinks describes the broken links; zero if there are none.
 func (r *Replica) BrokenLinks() message.Message { return r.filter.Message() }
 
-// Mend rewrites broken links that only this node writes.
-// Status links need no mending, because each round publishes them.
+// Mend rewrites broken links that only this node writes. Status links need no repair, because each round publishes
+// them.
 func (r *Replica) Mend(s *symlinktree.Snapshot) {
 	if !schema.Disk.Of(r.Res, r.Node).Exists(s) {
 		return

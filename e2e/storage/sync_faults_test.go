@@ -104,7 +104,7 @@ func TestFullSyncWithFaults(t *testing.T) {
 	defer watch.Mu.Unlock()
 	// After a kill, a recent log may not be known to continue the one before. Then marsd starts the sync from 0, and
 	// logs that.
-	if watch.Back != "" && !strings.Contains(b.Log(), "the sync starts from 0") {
+	if watch.Back != "" && !strings.Contains(b.Log(), "the resync starts from 0") {
 		t.Errorf("the position of the sync is wrong: %s", watch.Back)
 	}
 	if inTheMiddle < 3*rounds-1 || watch.Steps < 3 {
