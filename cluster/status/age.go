@@ -17,8 +17,8 @@ func (c *Context) Age(s symlinktree.Stamp) time.Duration {
 	return c.LinkAge(s, c.Now)
 }
 
-// Since returns how long ago something began that a link dates by the wall clock of its writer. That was before the link
-// was written, and no earlier than the difference to the stamp allows.
+// Since returns how long ago something began that a link dates by the wall clock of its writer. That was before the
+// link was written, and no earlier than the difference to the stamp allows.
 func (c *Context) Since(began symlinktree.Stamp, link string) time.Duration {
 	age, stamp := c.Real.Sub(began.Time()), c.view().Stamp(link)
 	if c.LinkAge == nil || stamp < began {
@@ -28,8 +28,8 @@ func (c *Context) Since(began symlinktree.Stamp, link string) time.Duration {
 	return min(max(age, least), least+time.Duration(stamp-began))
 }
 
-// WriteAge returns how long ago the first record from a position on was written. The stamp of a record counts only within
-// the limits that marsd has measured, because the clocks may have been set since.
+// WriteAge returns how long ago the first record from a position on was written. The stamp of a record counts only
+// within the limits that marsd has measured, because the clocks may have been set since.
 func (c *Context) WriteAge(at logfile.Position) (age time.Duration, known bool) {
 	written, exact, known := c.writtenAt(at)
 	var least, most time.Duration
@@ -43,7 +43,7 @@ func (c *Context) WriteAge(at logfile.Position) (age time.Duration, known bool) 
 		return max(0, c.Now.Time().Sub(written)), known
 	case least == 0 && exact && known && age >= 0 && age <= most:
 		return age, true
-	case least == 0: // marsd notes it in a moment
+	case least == 0: // marsd is about to note it
 		return min(max(0, c.Age(c.StampOf(c.designatedOrLast(), "fetch"))), most), true
 	case known && age >= least-FreshAge: // else a clock is wrong, and the stamp tells nothing
 		return min(max(age, least), most), true
@@ -53,8 +53,8 @@ func (c *Context) WriteAge(at logfile.Position) (age time.Duration, known bool) 
 	return least, true
 }
 
-// writtenAt returns the stamp of the first record from a position on. If the logs of this machine end before it, exact is
-// false and the stamp is that of their last record.
+// writtenAt returns the stamp of the first record from a position on. If the logs of this machine end before it, exact
+// is false and the stamp is that of their last record.
 func (c *Context) writtenAt(at logfile.Position) (stamp time.Time, exact, ok bool) {
 	if c.Written == nil {
 		return stamp, false, false
@@ -120,7 +120,7 @@ func (c *Context) unloggedAge(host string) (age time.Duration, lacks bool) {
 	return c.Age(began), true
 }
 
-// loggedLag is Lag for the writes that are in a log.
+// loggedLag returns the age of the oldest logged write that host lacks. Unlogged writes do not count.
 func (c *Context) loggedLag(host, what string) (seconds float64, known bool) {
 	p := c.Designated()
 	a := c.Amounts(host)
@@ -168,8 +168,8 @@ func (c *Context) Unfetched(host string) (bytes int64, seconds float64) {
 	return a.FetchRest(), max(0, (age - c.Age(until)).Seconds())
 }
 
-// longestSilence returns the longest silence of the given hosts if it is at least Window, else 0: what was complete then may
-// not be complete now. known is false if a host was never heard.
+// longestSilence returns the longest silence of the given hosts if it is at least Window, else 0: what was complete
+// then may not be complete now. known is false if a host was never heard.
 func (c *Context) longestSilence(hosts ...string) (seconds float64, known bool) {
 	for _, h := range hosts {
 		switch k := c.Contact(h); {

@@ -134,8 +134,9 @@ func (c *Context) SyncRest(host string) int64 {
 }
 
 // Consistent reports whether the disk of host is a state that the device has had, or could be paused in one at any
-// moment: the full sync is complete, replay has passed the sync end, and no rewind is unfinished.
-// While a disk has a dirty zone, it is inconsistent if it is detached or nothing is replayed. With strict, that also applies to a primary.
+// time: the resync is complete, replay has passed the sync end, and no rollback is unfinished.
+// While a disk has a dirty zone, it is inconsistent if it is detached or nothing is replayed. With strict, that also
+// applies to a primary.
 func (c *Context) Consistent(host string, strict bool) bool {
 	rep, ok := schema.Replay.Of(c.Resource(), host).Lookup(c.Tree)
 	synced, wanted := c.syncAddresses(host)
@@ -159,7 +160,7 @@ func (c *Context) Consistent(host string, strict bool) bool {
 	return end.State == schema.Missing || (end.State == schema.Present && symlinktree.CompareReplay(rep, syncEnd(end.V)) >= 0)
 }
 
-// syncEnd returns the position that replay has to reach after a full sync with this link syncpos.
+// syncEnd returns the position that replay has to reach after a resync with this link syncpos.
 func syncEnd(pos symlinktree.Replay) symlinktree.Replay {
 	pos.Min, pos.Len = pos.End(), 0
 	return pos
@@ -182,7 +183,7 @@ func (c *Context) Orphan(host string) bool {
 	return true
 }
 
-// Rate returns a rate in bytes per second; kind is if, sync, file or replay. It is 0 for a silent host.
+// Rate returns a rate in bytes per second; kind is if, sync, file or replay. It is 0 for an unreachable host.
 func (c *Context) Rate(host, kind string) int64 {
 	return c.rateLink(host, schema.AmountRate.Of(c.Resource(), host, kind)) * 1024
 }

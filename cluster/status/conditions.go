@@ -143,7 +143,8 @@ var replicationConditions = []finding.Row{
 			"The action shows whether the path exists",
 		"ls -l {lostdisk}", "{lost}"},
 	{"disk-full", Critical, "", "disk {disk} of {host} has no space left in its file system or thin pool",
-		"new writes stay in the log{reserve}. Enlarge that file system or pool, or free space in it{escape}",
+		"new writes stay in the log{reserve}. The action shows the free space. " +
+			"Enlarge that file system or pool, or free space in it{escape}",
 		"df -h {disks}", "{host}"},
 	{"disk-failed-primary", Critical, "", "disk {disk} of the primary {host} failed: {error}",
 		"{sound} has a healthy copy{reserve}. Hand over with the action, and then replace the disk: leave-resource, " +
@@ -322,7 +323,9 @@ var replicationConditions = []finding.Row{
 		"{command}", "{at}"},
 	{"fetch-stalled", Warning, "", "{host} lacks {left} of log and fetches nothing{reason}",
 		"{host} gets no new data{hint}", "{command}", "{at}"},
-	{"fetch-running", Info, "", "{host} fetches {left} of log{remaining}", "", "marsadm view --watch {res}", "{host}"},
+	{"fetch-running", Info, "", "{host} fetches {left} of log{remaining}",
+		"this is normal. Watch that the backlog shrinks",
+		"marsadm view --watch {res}", "{host}"},
 	{"replay-paused", Warning, "replication", "replay is paused on {host}, with {left} of fetched log waiting",
 		"the disk of {host} falls behind, and all members keep logs for it. " +
 			"A failover to {host} has to replay them first",
@@ -330,7 +333,9 @@ var replicationConditions = []finding.Row{
 	{"replay-stalled", Critical, "", "{host} has {left} of log to replay and replays nothing",
 		"the disk of {host} falls behind. Look in the journal for an error of replay or of the disk",
 		"journalctl -u marsd -n 20", "{host}"},
-	{"replay-running", Info, "", "{host} replays {left} of log{remaining}", "", "marsadm view --watch {res}", "{host}"},
+	{"replay-running", Info, "", "{host} replays {left} of log{remaining}",
+		"this is normal. Watch that the disk keeps up with the fetched log",
+		"marsadm view --watch {res}", "{host}"},
 	{"not-consistent", Critical, "disk",
 		"the disk of {host} is not consistent yet: replay has to catch up with the writes that arrived while it was " +
 			"syncing",

@@ -83,7 +83,7 @@ func MissingText(bytes int64, why string) string {
 	return wording.Bytes(bytes)
 }
 
-// Unsynced returns why the disk of host is not consistent: its full sync has not ended, or replay has not passed the
+// Unsynced returns why the disk of host is not consistent: its resync has not ended, or replay has not passed the
 // sync end.
 func Unsynced(t Tree, r symlinktree.Resource, host string) error {
 	if done, all := schema.SyncStatus.Of(r, host).Get(t), growth.Read(t, r, host).Replica; done < all {

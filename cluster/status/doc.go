@@ -1,5 +1,6 @@
-// Package status derives the state of each resource and each node, as one node sees it. The views, why, check and JSON
-// of marsadm render these reports. marsd uses them for its own messages. Nothing else derives a state.
+// Package status derives the state of each resource and each node, as one node sees it, and finds what is wrong. It
+// exists so that all outputs agree: the views, why, check and JSON of marsadm render these reports, marsd uses them for
+// its own messages, and nothing else derives a state.
 //
 // This package is not meant for other programs: use mars/cluster/admin. Its exported names stay, so that programs
 // written for a released version compile.
@@ -10,5 +11,5 @@
 //
 // # Non-guarantees
 //
-// The last report of a silent member can be outdated. Reports tell how long a member has been silent.
+// The last report of an unreachable member can be outdated. Reports tell how long a member has been unreachable.
 package status

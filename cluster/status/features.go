@@ -37,7 +37,7 @@ func (c *Context) Snapshots(hosts ...string) []SnapshotReport {
 	return finding.Snapshots(c.view(), hosts...)
 }
 
-// Timelines returns the past of those of the hosts that have retention.
+// Timelines returns the recovery window of those of the hosts that have retention.
 func (c *Context) Timelines(hosts ...string) []TimelineReport {
 	return finding.Timelines(c.view(), hosts...)
 }
@@ -47,7 +47,7 @@ func (c *Context) Archives(hosts ...string) []ArchiveReport {
 	return finding.Archives(c.view(), hosts...)
 }
 
-// Verify returns the results and the progress of verify; nil if none was ever ordered or scheduled.
+// Verify returns the results and the progress of scrubs; nil if none was ever requested or scheduled.
 func (c *Context) Verify() *verifyreport.Report { return finding.Verify(c.view()) }
 
 // Copies reports on the copies of the resource.

@@ -278,7 +278,8 @@ func (x *finder) closeCommand(host string) string {
 	return cmp.Or(strings.Join(commands, "; "), closeDevice(r.Device))
 }
 
-// lacksMountPoint reports whether a device in use has no known mount point. volumes is empty if first is the only device.
+// lacksMountPoint reports whether a device in use has no known mount point. volumes is empty if first is the only
+// device.
 func lacksMountPoint(first DeviceReport, volumes []VolumeReport) bool {
 	if len(volumes) == 0 {
 		return first.MountPoint == ""
@@ -298,7 +299,7 @@ func closeDevice(d DeviceReport) string {
 
 const noProgress = ", currently no progress"
 
-// remaining tells how long a full sync still takes.
+// remaining tells how long a resync still takes.
 func remaining(p ProgressReport) string {
 	if p.Remaining == nil {
 		return noProgress

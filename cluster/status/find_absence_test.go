@@ -39,7 +39,7 @@ func TestLogsOfSilentNodes(t *testing.T) {
 	}
 }
 
-// TestPreResyncSnapshotAfterCopy: the kept state also counts while replay has yet to pass the end of the sync.
+// TestPreResyncSnapshotAfterCopy: the pre-resync snapshot also counts while replay has yet to pass the end of the sync.
 func TestPreResyncSnapshotAfterCopy(t *testing.T) {
 	for phase, want := range map[string]string{
 		"kept": "b can be promoted only with its pre-resync snapshot until then. Watch for the state InConsistent to end",

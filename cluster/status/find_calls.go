@@ -7,8 +7,8 @@ import (
 	"mars/internal/format/schema"
 )
 
-// oneWayPeers reports the nodes with which this one is connected in one direction only. The findings of a resource cover
-// its members, but a node that cannot be called is not known as a member.
+// oneWayPeers reports the nodes with which this one is connected in one direction only. The findings of a resource
+// cover its members, but a node that cannot be called is not known as a member.
 func (x *finder) oneWayPeers(hosts []string) {
 	if x.Host != x.Node || x.Silent(x.Node) {
 		return

@@ -167,7 +167,7 @@ func (x *finder) addUnconfirmed(member string) {
 }
 
 // sourceDiskFaulty reports, to a replica that is being copied, that the disk of the primary has errors. It returns true
-// if that stops the full sync.
+// if that stops the resync.
 func (x *finder) sourceDiskFaulty() bool {
 	p := x.Designated()
 	fault := x.diskFault(p)

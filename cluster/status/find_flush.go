@@ -26,7 +26,7 @@ type obstacle struct {
 }
 
 // syncMode reports each primary on which a FLUSH waits for other members, or will wait. A former primary counts as long
-// as it has its device. The links of a silent primary are outdated.
+// as it has its device. The links of an unreachable primary are outdated.
 func (x *finder) syncMode() {
 	for _, p := range x.r.ActualPrimaries {
 		if mode := x.modeAt(p); mode.Members > 0 && !x.Silent(p) {
@@ -134,8 +134,8 @@ func (x *finder) flushAdvice(primary string, mode symlinktree.SyncMode, obstacle
 		command = obstacles[repair].command
 		at = obstacles[repair].at
 	case slices.ContainsFunc(obstacles, func(o obstacle) bool { return o.passes }):
-		hint = ". Watch the members catch up, which needs no command. To let " +
-			+primary + " acknowledge writes alone instead: " + async
+		hint = ". Watch the members catch up, which needs no command. To let " + primary +
+			" acknowledge writes alone instead: " + async
 		command = "marsadm view --watch " + res
 	default:
 		hint += "repair " + obstacles[0].member + " as marsadm why " + res + " advises there"

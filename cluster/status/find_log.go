@@ -240,7 +240,7 @@ func (c *Context) refusedLog(host string) string {
 	return v.V.Text
 }
 
-// canTakeOver reports whether a forced takeover by host ends with a device.
+// canTakeOver reports whether a forced failover to host ends with a device.
 func (c *Context) canTakeOver(host string) bool {
 	return hasUsableDisk(c.Tree, c.Resource(), host) && c.refusedLog(host) == ""
 }
@@ -268,7 +268,7 @@ func (x *finder) logRefused(text string) {
 	x.Add("log-refused-primary", link, "text", text, "best", best, "command", command, "hint", hint)
 }
 
-// replacement returns the other member with the most writes that can take over, a reachable one if possible; empty if
+// replacement returns the other member with the most writes that can be promoted, a reachable one if possible; empty if
 // there is none.
 func (x *finder) replacement() (best string) {
 	h := x.c.history()

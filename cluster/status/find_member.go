@@ -13,7 +13,7 @@ import (
 	"mars/internal/format/schema"
 )
 
-// replicas reports problems of the other members that prevent them from taking over.
+// replicas reports problems of the other members that prevent their promotion.
 func (x *finder) replicas() {
 	limits := x.c.ResourceLimits()
 	for _, m := range x.r.Replicas {
@@ -86,7 +86,7 @@ func (x *finder) replicaStorage(m ReplicaReport) bool {
 	x.unusable(m.Host)
 	finding.FindVolumeDisks(x.Finder, m.Host, x.c.severalVolumes(m.Host))
 	x.spaceLow(m)
-	return x.syncing(m.Host) && x.Lacking(m.Host) == nil // otherwise it can take over
+	return x.syncing(m.Host) && x.Lacking(m.Host) == nil // otherwise it can be promoted
 }
 
 // replicaLag reports a secondary that is held back or behind.
@@ -110,10 +110,10 @@ func (x *finder) isLagExplained(member string) bool {
 	return diverged(x.c.history(), member, x.Designated()) || (reportsGap && x.c.BehindHole(member) != "")
 }
 
-// logsKept is the part of an effect that does not hold for a copy that is given up.
+// logsKept is the part of an effect that does not hold for a copy for which the members keep no more logs.
 const logsKept = ", and logs are kept for it"
 
-// syncing reports the full sync of a reachable member, with the findings that this member has itself.
+// syncing reports the resync of a reachable member, with the findings that this member has itself.
 func (x *finder) syncing(member string) bool {
 	if x.c.SyncRest(member) == 0 || !x.Is(schema.Attach, member) {
 		return false
@@ -175,7 +175,7 @@ func (x *finder) spaceLow(m ReplicaReport) {
 	}
 }
 
-// unusable reports a reachable member that cannot take over, because its disk or log has an error, or its disk cannot
+// unusable reports a reachable member that cannot be promoted, because its disk or log has an error, or its disk cannot
 // be opened.
 func (x *finder) unusable(member string) {
 	if slices.ContainsFunc(x.Findings, func(f finding.Finding) bool { return f.Name == "replica-unusable" && f.About == member }) {

@@ -55,8 +55,8 @@ func (x *finder) sync() {
 	}
 }
 
-// advisePrimaryFirst postpones the actions that verify, or begin or resume a sync, because marsadm refuses them without a
-// primary.
+// advisePrimaryFirst postpones the actions that verify, or begin or resume a sync, because marsadm refuses them without
+// a primary.
 func (x *finder) advisePrimaryFirst() {
 	if x.Designated() != "" {
 		return
@@ -168,8 +168,8 @@ func (x *finder) awaitsRelay() bool {
 	return hasRelay && x.Message(message.KeyFetch, message.KeyFetchStalled).Text == ""
 }
 
-// fetchPaused reports a member on which fetch is off. While the primary is silent, that is a step of a failover, so the
-// advice is not resume-fetch.
+// fetchPaused reports a member on which fetch is off. While the primary is unreachable, that is a step of a failover,
+// so the advice is not resume-fetch.
 func (x *finder) fetchPaused(host, left string) *finding.Finding {
 	p, link := x.Designated(), schema.Connect.Of(x.Res, host).Path
 	k := x.c.Contact(p)
@@ -285,7 +285,7 @@ func (r *Report) BehindSeconds() float64 {
 	return 0
 }
 
-// awaitsVolumeDisk reports whether the full sync has reached a volume without a usable disk. FindDisks reports that.
+// awaitsVolumeDisk reports whether the resync has reached a volume without a usable disk. FindDisks reports that.
 func (x *finder) awaitsVolumeDisk() bool {
 	synced, _ := x.c.syncAddresses(x.Host)
 	return slices.ContainsFunc(x.r.Volumes, func(v VolumeReport) bool {

@@ -17,12 +17,12 @@ import (
 // grows by one second.
 const nodesPerExtraSecond = 20
 
-// silenceLimit returns after which time without heartbeats another node is reported as silent.
+// silenceLimit returns after which time without heartbeats another node is reported as unreachable.
 func (c *Context) silenceLimit() time.Duration {
 	return min(c.Window, FreshAge+time.Second+time.Duration(len(Hosts(c.Tree))/nodesPerExtraSecond)*time.Second)
 }
 
-// primarySilent reports that the primary is silent, so that its newest writes are unknown here.
+// primarySilent reports that the primary is unreachable, so that its newest writes are unknown here.
 func (x *finder) primarySilent() bool {
 	p := x.Designated()
 	if p == "" || p == x.Host {
@@ -45,8 +45,8 @@ func (x *finder) primarySilent() bool {
 // to raise its alert within the first one.
 var lostPrimaryLimit = Limit{10, 30}
 
-// lostPrimary rates the silence of the primary while no other member serves the resource. It also reports that silence on
-// a member whose own condition has hidden it.
+// lostPrimary rates the silence of the primary while no other member serves the resource. It also reports that silence
+// on a member whose own condition has hidden it.
 func (x *finder) lostPrimary() {
 	p := x.Designated()
 	if !slices.Contains(x.Members, p) || !x.Silent(p) {
@@ -150,7 +150,7 @@ func (x *finder) oldPrimarySilent(other string) bool {
 	return x.reported[other]
 }
 
-// successor returns the host that can take over from a dead primary: the host of the report, unless another member has
+// successor returns the host that can replace a dead primary: the host of the report, unless another member has
 // more, or only the other one is on the side of the primary. A member that lacks volumes is the last choice. It is
 // empty if no reachable member has a consistent replica.
 func (x *finder) successor(dead string) string {
@@ -192,8 +192,8 @@ func (x *finder) successorAmong(dead string, consistent func(member string) bool
 }
 
 // silentMember reports a member from which no heartbeats arrive. never and silent are the names of the conditions for a
-// member that was never heard, and for one that has become silent. Until the limit for silence is reached, that only
-// explains the state, unless the connection has been refused for longer than a restart takes.
+// member that was never heard, and for one that has become unreachable. Until the limit for silence is reached, that
+// only explains the state, unless the connection has been refused for longer than a restart takes.
 func (x *finder) silentMember(member, never, silent string, values ...string) bool {
 	k := x.c.Contact(member)
 	l := x.c.checkConnection(x.Node, member)
@@ -218,7 +218,7 @@ func (x *finder) silentMember(member, never, silent string, values ...string) bo
 	return true
 }
 
-// addUnreachable adds a finding about a silent host, with the probable cause and the command that its connection
+// addUnreachable adds a finding about an unreachable host, with the probable cause and the command that its connection
 // suggests.
 func (x *finder) addUnreachable(name, host string, values ...string) *finding.Finding {
 	l := x.c.checkConnection(x.Node, host)

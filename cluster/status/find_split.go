@@ -93,8 +93,8 @@ func (x *finder) resolve(sides []side) resolution {
 	return resolution{keep: sides[0], lose: sides[1:], taker: taker}
 }
 
-// originalOfEmptyTwin returns the index of a side with data, if the resource was created twice, and the first side has only
-// zeroes; else 0.
+// originalOfEmptyTwin returns the index of a side with data, if the resource was created twice, and the first side has
+// only zeroes; else 0.
 func (x *finder) originalOfEmptyTwin(sides []side) int {
 	isEmpty := func(s, opponent side) bool {
 		return unwritten.OnMember(x.Tree, x.Res, x.c.history(), s.tip(), opponent.tip())
@@ -107,8 +107,8 @@ func (x *finder) originalOfEmptyTwin(sides []side) int {
 	return 0
 }
 
-// takerOn returns the reachable member of a side with the most writes on a usable disk; empty if there is none. A member
-// that lacks volumes is the last choice.
+// takerOn returns the reachable member of a side with the most writes on a usable disk; empty if there is none. A
+// member that lacks volumes is the last choice.
 func (x *finder) takerOn(s side) string {
 	h, list := x.c.history(), s.members
 	if lastWriter(h, s.writer) == s.writer && lastWriter(h, s.tip()) == s.writer {
@@ -240,7 +240,7 @@ func (x *finder) discarded(r resolution) string {
 	return sentenceList(parts)
 }
 
-// silenceHint tells what silent members mean for a resolution; empty if all are reachable.
+// silenceHint tells what unreachable members mean for a resolution; empty if all are reachable.
 func (x *finder) silenceHint(r resolution, reachable, silent []string) (hint string) {
 	needed := cmp.Or(r.taker, x.Designated())
 	if !x.reachable(needed) {
@@ -255,7 +255,7 @@ func (x *finder) silenceHint(r resolution, reachable, silent []string) (hint str
 	return hint
 }
 
-// silentSides reports that only silent members have diverged from the primary. No command can run on them.
+// silentSides reports that only unreachable members have diverged from the primary. No command can run on them.
 func (x *finder) silentSides(r resolution) {
 	for _, s := range r.lose {
 		silence := x.c.Contact(s.writer).Silence.Seconds()

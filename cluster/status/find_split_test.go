@@ -136,7 +136,7 @@ func TestSplitAdvice(t *testing.T) {
 	}
 }
 
-// TestSplitHidesNoProblem: a split brain does not explain a silent primary, or a paused replica on its side.
+// TestSplitHidesNoProblem: a split brain does not explain an unreachable primary, or a paused replica on its side.
 func TestSplitHidesNoProblem(t *testing.T) {
 	find := func(x *Context, name string) Finding {
 		list := x.Findings(x.Report(x.Host))
@@ -166,7 +166,7 @@ func TestSplitAfterMissingDisk(t *testing.T) {
 	}
 }
 
-// TestOwnDowntimeIsNoSilence: marsd on b has just started. It advises no takeover before it could have heard of a.
+// TestOwnDowntimeIsNoSilence: marsd on b has just started. It advises no failover before it could have heard of a.
 func TestOwnDowntimeIsNoSilence(t *testing.T) {
 	for uptime, want := range map[time.Duration]string{time.Second: "primary-unheard", time.Minute: "primary-silent"} {
 		x := splitCluster("b", "a", []string{"a 1a100 dead", "b 1a100"})
@@ -177,7 +177,7 @@ func TestOwnDowntimeIsNoSilence(t *testing.T) {
 	}
 }
 
-// An empty twin has the role. The advice keeps the other side, also while that is silent.
+// An empty twin has the role. The advice keeps the other side, also while that is unreachable.
 func TestAdviceKeepsOriginalOfEmptyTwin(t *testing.T) {
 	for _, tt := range []struct{ original, twin, disk, want string }{
 		{"a 1a100", "b 1b0", "/p/mars.r.bbbbbbbb", "split-brain-empty on a"},

@@ -61,13 +61,13 @@ var (
 	// a node does not answer; the action brings it back
 	contactConditions = []string{"daemon-never", "daemon-stopped", "daemon-silent", "primary-silent", "primary-silent-partial",
 		"primary-silent-last", "primary-unheard", "old-primary-silent", "replica-silent", "replica-stopped", "replica-unheard", "voter-missing"}
-	// effects of the silence of the node that they are about, if it is silent
+	// effects of the silence of the node that they are about, if it is unreachable
 	absenceConditions = []string{"split-brain-silent", "opener-silent", "archive-behind"}
 	// the designated primary does not answer
 	lostPrimaryConditions = []string{"primary-silent", "primary-silent-partial", "primary-silent-last", "primary-unheard", "fetch-paused-silent"}
 	// expected while a drained node is off
 	drainConditions = []string{"daemon-stopped", "daemon-silent", "replica-silent", "replica-stopped", "replica-unheard", "voter-missing", "no-standby"}
-	// a silent node blocks applications elsewhere, which a failover does not end
+	// an unreachable node blocks applications elsewhere, which a failover does not end
 	applicationConditions = []string{"flush-waits", "flush-will-wait", "opener-silent"}
 	// too few members work
 	shortageConditions = []string{"copies-missing", "no-living-copy", "flush-waits", "flush-will-wait", "no-standby"}

@@ -7,8 +7,8 @@ import (
 	"mars/internal/sys/lists"
 )
 
-// outageOf returns the node whose silence causes a finding about the resource of the context, or about a node. It is empty if
-// the finding has another cause, or several.
+// outageOf returns the node whose silence causes a finding about the resource of the context, or about a node. It is
+// empty if the finding has another cause, or several.
 func (c *Context) outageOf(f Finding) string {
 	if (f.in(contactConditions) || f.in(absenceConditions)) && c.Silent(f.About) {
 		return f.About
@@ -31,14 +31,16 @@ func (c *Context) outageOf(f Finding) string {
 // FoldedProblem is a problem as people read it.
 type FoldedProblem struct {
 	Problem
-	// Parts are the problems that one silent node causes, the worst first. They do not repeat the command of the whole.
+	// Parts are the problems that one unreachable node causes, the worst first. They do not repeat the command of the
+	// whole.
 	Parts []Problem
 	// Incident is set if the whole is one. Then Parts are only details, with commands of their own.
 	Incident *Incident
 }
 
-// FoldProblems joins the entries of a summary that are one problem for people. An entry for each node that has to act becomes one
-// that lists the nodes in On: "b, c". Several entries with the same SilentNode become the parts of one problem.
+// FoldProblems joins the entries of a summary that are one problem for people. An entry for each node that has to act
+// becomes one that lists the nodes in On: "b, c". Several entries with the same SilentNode become the parts of one
+// problem.
 func FoldProblems(problems []Problem) (out []FoldedProblem) {
 	joined := joinNodes(problems)
 	causedBy := make(map[string][]Problem)
@@ -76,7 +78,7 @@ func differOnlyInNode(a, b Problem) bool {
 	return otherNode && sameCondition && sameWords && slices.Equal(a.Resources, b.Resources)
 }
 
-// foldOutage joins the problems of one silent node. The action of the whole is the one that brings the node back.
+// foldOutage joins the problems of one unreachable node. The action of the whole is the one that brings the node back.
 func foldOutage(parts []Problem) FoldedProblem {
 	node := parts[0].SilentNode
 	whole := Problem{Level: parts[0].Level, Host: node, SilentNode: node, Text: "the node " + node + " is unreachable"}

@@ -5,8 +5,8 @@ import (
 	"mars/cluster/internal/model/wording"
 )
 
-// logRemaining is remaining for the stage fetch or replay, to whose work the primary adds meanwhile. Without a forecast,
-// the rates of the last second count.
+// logRemaining tells how long the stage fetch or replay still takes, while the primary adds to the backlog. Without a
+// forecast, the rates of the last second count.
 func (x *finder) logRemaining(stage string, p ProgressReport) string {
 	written := x.c.WriteRate(x.Designated())
 	for _, f := range x.r.Forecasts {

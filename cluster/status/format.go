@@ -63,7 +63,7 @@ func ErrnoText(codes string) string {
 	return b.String()
 }
 
-// errnoPhrase is ErrnoText for a sentence, as in "input/output error (EIO)".
+// errnoPhrase names an error number in a sentence, as in "input/output error (EIO)".
 func errnoPhrase(code int64) string {
 	errno := syscall.Errno(max(code, -code))
 	if name := unix.ErrnoName(errno); name != "" {

@@ -12,7 +12,7 @@ import (
 	"mars/internal/sys/lists"
 )
 
-// Incident concerns whole nodes, and has one command for all their resources. Screens show it in place of the problems
+// Incident concerns whole nodes, and has one command for all their resources. Screens show it instead of the problems
 // that it explains.
 type Incident struct {
 	Kind    string   `json:"kind"`  // down, returned or drained
@@ -94,7 +94,7 @@ func (p Problem) within(resources []string) bool {
 	return !slices.ContainsFunc(p.Resources, func(res string) bool { return !slices.Contains(resources, res) })
 }
 
-// lacksOnly reports whether p is a lack of copies that ends when those on the nodes are sound.
+// lacksOnly reports whether p is a lack of copies that ends when those on the nodes are healthy.
 func (x incidentFinder) lacksOnly(p Problem, nodes []string) bool {
 	return p.Condition == "copies-missing" && !slices.ContainsFunc(p.Resources, func(res string) bool {
 		copies := x.resources[res].Copies

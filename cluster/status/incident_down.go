@@ -81,7 +81,8 @@ func (x incidentFinder) designatedOn(nodes ...string) []ResourceSummary {
 	return lists.Filter(x.Resources, func(r ResourceSummary) bool { return r.Primary != nil && slices.Contains(nodes, *r.Primary) })
 }
 
-// adviseFailover sets the command, and returns what to check before it. Silence does not tell which side of a cut has failed.
+// adviseFailover sets the command, and returns what to check before it. Silence does not tell which side of a network
+// partition has failed.
 func (x incidentFinder) adviseFailover(in *Incident) string {
 	word := x.nodesWord(in.Nodes)
 	failover := "marsadm failover --from " + word
@@ -106,7 +107,7 @@ func (x incidentFinder) adviseFailover(in *Incident) string {
 var sideEffects = map[string]string{"voter-missing": "a voter is missing", "no-standby": "automatic failover lacks a standby",
 	"archive-behind": "archives are behind", "split-brain-silent": "a failover has left writes there"}
 
-// effectWithoutRoles is the effect of silent nodes that have no role.
+// effectWithoutRoles is the effect of unreachable nodes that are not primary of any resource.
 func (x incidentFinder) effectWithoutRoles(in *Incident) string {
 	nodes := in.Nodes
 	copies := 0
@@ -116,7 +117,7 @@ func (x incidentFinder) effectWithoutRoles(in *Incident) string {
 			copies++
 		}
 		if slices.Contains(nodes, x.homeOf(r)) {
-			failback = ". After the recovery: marsadm failback " + x.nodesWord(nodes)
+			failback = ". After the outage: marsadm failback " + x.nodesWord(nodes)
 		}
 	}
 	effects := []string{"no resource has a copy there"}
@@ -131,7 +132,7 @@ func (x incidentFinder) effectWithoutRoles(in *Incident) string {
 	return strings.Join(effects, "; ") + failback
 }
 
-// fateOfLogs tells whether any resource still keeps logs for one of the silent nodes.
+// fateOfLogs tells whether any resource still keeps logs for one of the unreachable nodes.
 func (x incidentFinder) fateOfLogs(nodes []string) string {
 	for _, r := range x.Resources {
 		for _, m := range r.Members {
@@ -143,7 +144,7 @@ func (x incidentFinder) fateOfLogs(nodes []string) string {
 	return "no logs are kept for it, so it may need a resync"
 }
 
-// lostRoles sorts the resources of silent primaries by the way in which they get a new one.
+// lostRoles sorts the resources of unreachable primaries by the way in which they get a new one.
 type lostRoles struct {
 	down                                 []string // all of them
 	worst                                Severity
@@ -182,7 +183,8 @@ func (x incidentFinder) lostRoles(nodes []string) (l lostRoles) {
 	return l
 }
 
-// whosePrimary returns the words that introduce a single unreachable node as the primary of the resources that are down.
+// whosePrimary returns the words that introduce a single unreachable node as the primary of the resources that are
+// down.
 func (l *lostRoles) whosePrimary(nodes []string) string {
 	switch {
 	case len(nodes) > 1 || len(l.down) == 0:

@@ -30,7 +30,7 @@ type failback struct {
 	disputed []string // resources whose split brain needs a decision of its own
 }
 
-// returned returns the incident of the nodes that have lost roles by a failover, and answer again.
+// returned returns the incident of the nodes whose resources have failed over, and that are reachable again.
 func (x incidentFinder) returned() *Incident {
 	var f failback
 	for _, r := range x.Resources {
@@ -72,8 +72,8 @@ func (x incidentFinder) returned() *Incident {
 	return in
 }
 
-// addSplit notes the writes that the nodes of a failback have, and the primary lacks. Discarding them is not advised while
-// they are the only new writes, are in no log, or an application adds to them.
+// addSplit notes the writes that the nodes of a failback have, and the primary lacks. Discarding them is not advised
+// while they are the only new writes, are in no log, or an application adds to them.
 func (x incidentFinder) addSplit(f *failback, r ResourceSummary) {
 	if len(r.Split) == 0 || r.Primary == nil {
 		return

@@ -44,8 +44,8 @@ func DefaultLimits() Limits {
 		Used: Limit{70, 85}, Free: Limit{8 << 30, 4 << 30}, FreePart: Limit{10, 5}}
 }
 
-// ResourceLimits returns the thresholds for the resource: those of the context where they differ from the defaults, else those
-// of the resource.
+// ResourceLimits returns the thresholds for the resource: those of the context where they differ from the defaults,
+// else those of the resource.
 func (c *Context) ResourceLimits() *Limits {
 	l := DefaultLimits()
 	if c.Res != "" {

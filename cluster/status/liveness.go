@@ -7,8 +7,8 @@ import (
 	"mars/internal/format/schema"
 )
 
-// FreshAge is a multiple of the interval between two heartbeats, which is one second. If marsd is silent for longer, it
-// does not run, or hangs.
+// FreshAge is a multiple of the interval between two heartbeats, which is one second. If marsd sends none for longer,
+// it does not run, or hangs.
 const FreshAge = 5 * time.Second
 
 // Contact describes the liveness of marsd on a host, as seen by this node.
@@ -61,7 +61,7 @@ func (m *Measured) awaitsFirstContact(host string) bool {
 }
 
 // isNew reports whether marsd of this node has only just learned of host, as after join-cluster on either of them. The
-// first heartbeat of host can still be on its way.
+// first heartbeat of host can still be in transit.
 func (c *Context) isNew(host string) bool {
 	m := c.measured()
 	if host == c.Node || c.Contact(host).Heard || m == nil {

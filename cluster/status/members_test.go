@@ -21,8 +21,8 @@ func (l fullLinks) List(dir string) (out []symlinktree.Entry) {
 	return out
 }
 
-// TestSilentPrimary: status, summary and overview agree when a primary counts as silent. After a forced failover the
-// silent node is a replica.
+// TestSilentPrimary: status, summary and overview agree when a primary counts as unreachable. After a forced failover
+// the unreachable node is a replica.
 func TestSilentPrimary(t *testing.T) {
 	for _, c := range []struct {
 		silence    int

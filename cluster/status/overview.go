@@ -2,7 +2,7 @@ package status
 
 import "mars/cluster/internal/model/failover"
 
-// Overview is the state of a node and of its resources at one moment.
+// Overview is the state of a node and of its resources at one point in time.
 type Overview struct {
 	Node      *NodeReport
 	Findings  []Finding // conditions of marsd, and those that concern all resources

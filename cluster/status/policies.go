@@ -6,7 +6,7 @@ import (
 	"mars/cluster/internal/model/trust"
 )
 
-// WishReport is a key of the file for apply whose value does not hold in fact.
+// WishReport is a key of cluster.yaml that is not satisfied, with the cause.
 type WishReport = finding.WishReport
 
 // targetFindings returns the conditions of the named targets, which concern the archives of many resources.
@@ -16,7 +16,8 @@ func (c *Context) targetFindings() []finding.Finding {
 	return x.Findings
 }
 
-// unmetPolicies judges the keys of the resource, after its conditions were found. A node without current links judges none.
+// unmetPolicies judges the keys of the resource, after its conditions were found. A node without current links judges
+// none.
 func (x *finder) unmetPolicies(targets []finding.Finding) []WishReport {
 	if x.Silent(x.Node) || x.c.TreeFault(x.Node) != "" || trust.KeepsDeleted(x.Tree, x.Res, x.Node) {
 		return nil

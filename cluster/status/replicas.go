@@ -6,19 +6,19 @@ import (
 	"mars/internal/format/schema"
 )
 
-// ReplicaReport is the state of another member's replica. While that member is silent, only its silence is reported,
-// because its last state can be outdated.
+// ReplicaReport is the state of another member's replica. While that member is unreachable, only its silence is
+// reported, because its last state can be outdated.
 type ReplicaReport struct {
 	Host      string   `json:"host"`
 	NewsAge   *float64 `json:"news_age_seconds"` // null: there was never a heartbeat
 	Stopped   bool     `json:"stopped"`          // its marsd has published that it stops
-	RestBytes *int64   `json:"rest_bytes"`       // log that is not on its disk; null while it is silent
+	RestBytes *int64   `json:"rest_bytes"`       // log that is not on its disk; null while it is unreachable
 	Lag       *float64 `json:"lag_seconds"`
 	// OtherSecret: it answers, but has a different cluster secret.
 	OtherSecret bool `json:"other_secret"`
 	// Unconfirmed: its disk is not known to be a replica, and is not used.
 	Unconfirmed bool `json:"unconfirmed"`
-	// State is null while it is silent.
+	// State is null while it is unreachable.
 	State *ReplicaState `json:"state"`
 
 	answers bool // its marsd runs, even if it has published that it stops
@@ -36,12 +36,12 @@ type ReplicaState struct {
 	FetchRate        int64          `json:"fetch_rate_bytes_per_second"`
 	ReplayRate       int64          `json:"replay_rate_bytes_per_second"`
 	ReplayDelay      float64        `json:"replay_delay_seconds"` // by which it stays behind on purpose while it is a secondary
-	// Lacks names the volumes without which it would take over, as "wal,tmp"; empty if it has all, or is not consistent
-	// at all.
+	// Lacks names the volumes without which it would be promoted, as "wal,tmp"; empty if it has all, or is not
+	// consistent at all.
 	Lacks string `json:"lacks_volumes,omitempty"`
 }
 
-// Syncs reports whether the member is in a full sync. One that waits with the copy of further volumes is not.
+// Syncs reports whether the member is in a resync. One that waits with the copy of further volumes is not.
 func (s *ReplicaState) Syncs() bool {
 	return s.Sync.Rest > 0 && (s.Lacks == "" || s.ReplicationState == "Syncing")
 }

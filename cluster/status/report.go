@@ -115,7 +115,7 @@ type ActivityReport struct {
 	Replay bool `json:"replay"`
 }
 
-// ProgressReport is the progress of a full sync, of fetch or of replay.
+// ProgressReport is the progress of a resync, of fetch or of replay.
 type ProgressReport struct {
 	Pos       int64    `json:"position_bytes"`
 	Size      int64    `json:"size_bytes"`
@@ -307,7 +307,7 @@ func (r *Report) addIO(c *Context, host string) {
 	}
 }
 
-// addAttachments adds the openings. The device of an opener that is not primary is in no other links.
+// addAttachments adds the remote attachments. The device of a diskless client that is not primary is in no other links.
 func (r *Report) addAttachments(c *Context) {
 	r.Openings = finding.Attachments(c.view())
 	s := schema.Opened.Of(c.Resource(), r.Host).Get(c.Tree)

@@ -14,17 +14,18 @@ import (
 // Safety tells how well the data of a resource are protected. marsadm status and the page show it as one row.
 type Safety struct {
 	Runs    Fact `json:"runs"`    // on which node
-	Copies  Fact `json:"copies"`  // sound ones, of those wanted
+	Copies  Fact `json:"copies"`  // healthy ones, of those wanted
 	Loss    Fact `json:"loss"`    // if the primary died now; Seconds is the age of the oldest lost write
-	Past    Fact `json:"past"`    // Seconds is the age of the oldest moment that can be restored
+	Past    Fact `json:"past"`    // Seconds is the age of the oldest recovery point that can be restored
 	Verify  Fact `json:"verify"`  // Seconds is the age of the oldest proof, if each copy has one
-	Archive Fact `json:"archive"` // Seconds is the age of the newest moment in an archive or a backup
+	Archive Fact `json:"archive"` // Seconds is the age of the newest recovery point in an archive or a backup
 
 	SoundCopies  *int   `json:"sound_copies"`  // without backup nodes; null: unknown
 	WantedCopies int    `json:"wanted_copies"` // the number of members if no number was asked for
-	LossBytes    *int64 `json:"loss_bytes"`    // of log; null: unknown, or no copy can take over
+	LossBytes    *int64 `json:"loss_bytes"`    // of log; null: unknown, or no copy can be promoted
 
-	// SilentLossBytes is the log that the best silent copy lacks by its last report, if no other copy can take over.
+	// SilentLossBytes is the log that the best unreachable copy lacks by its last report, if no other copy can be
+	// promoted.
 	SilentLossBytes int64 `json:"silent_loss_bytes,omitzero"`
 }
 

@@ -12,24 +12,24 @@ import (
 	"mars/logfile"
 )
 
-// standby is a copy that can take over if its node answers.
+// standby is a copy that can be promoted if its node answers.
 type standby struct {
 	host  string
 	lacks int64            // bytes of log
 	end   logfile.Position // of its logs
 }
 
-// possibleLoss is what the death of the primary would lose. Its amounts are those of Safety.
+// possibleLoss describes the data at risk if the primary failed now. Safety explains its amounts.
 type possibleLoss struct {
 	Fact
 	bytes       *int64
 	silentBytes int64
 }
 
-// noStandby is the text of the loss if no copy can take over, and no amount is known.
+// noStandby is the text of the loss if no copy can be promoted, and no amount is known.
 const noStandby = "no standby"
 
-// loss tells what a failover to the best copy would lose.
+// loss returns the data at risk in a failover to the best copy.
 func (c safetyCheck) loss(r ResourceSummary, copies *CopiesReport) possibleLoss {
 	primary := c.designatedOrLast()
 	if f, ok := c.lossByPrimary(r, primary); ok {
@@ -66,7 +66,8 @@ func (c safetyCheck) lossByPrimary(r ResourceSummary, p string) (Fact, bool) {
 	return Fact{}, false
 }
 
-// emergencyLoss describes the writes of a primary in emergency mode. No log counts their bytes, but they have a span.
+// emergencyLoss describes the writes of a primary in emergency mode. No log counts their bytes, but they have a
+// duration.
 func (c safetyCheck) emergencyLoss(r ResourceSummary, primary string) Fact {
 	f := fact(FactRisk, "new writes", primary+" is in emergency mode: its writes reach no other copy")
 	var spans []float64
@@ -83,8 +84,8 @@ func (c safetyCheck) emergencyLoss(r ResourceSummary, primary string) Fact {
 	return f
 }
 
-// silentLoss counts the writes since the last report of the best silent copy. The state is unknown, because that copy
-// may never return.
+// silentLoss counts the writes since the last report of the best unreachable copy. The state is unknown, because that
+// copy may never return.
 func (c safetyCheck) silentLoss(primary string, copies *CopiesReport) possibleLoss {
 	best, _ := c.bestStandby(primary, copies, pool.Silent)
 	if best.lacks == 0 {
@@ -96,8 +97,8 @@ func (c safetyCheck) silentLoss(primary string, copies *CopiesReport) possibleLo
 	return possibleLoss{Fact: f, silentBytes: best.lacks}
 }
 
-// bestStandby returns the copy in a state that lacks least of the log of a primary; of equal ones, one without an obstacle.
-// doubt tells why another copy cannot be judged.
+// bestStandby returns the copy in a state that lacks least of the log of a primary; of equal ones, one without an
+// obstacle. doubt tells why another copy cannot be judged.
 func (c safetyCheck) bestStandby(primary string, copies *CopiesReport, state pool.CopyState) (best standby, doubt string) {
 	hindered := func(m string) bool { return c.Context.obstacleOf(primary, m).text != "" }
 	for _, x := range copies.Replicas {
@@ -169,7 +170,7 @@ func (c safetyCheck) lossAt(s standby, primary string) Fact {
 	return f
 }
 
-// LossText describes a loss of some bytes. seconds is the span in which they were written; nil if that is unknown.
+// LossText describes a loss of some bytes. seconds is the duration in which they were written; nil if that is unknown.
 func LossText(bytes int64, seconds *float64) string {
 	if seconds == nil {
 		return SizeText(bytes)

@@ -10,8 +10,8 @@ import (
 	"mars/internal/format/verifyreport"
 )
 
-// pitrFact tells the oldest moment that can be restored. The past on a silent member and an archive with an error do not count.
-// Neither does a writable snapshot, whose content can have changed.
+// pitrFact tells the oldest recovery point that can be restored. The recovery window on an unreachable member and an
+// archive with an error do not count. Neither does a writable snapshot, whose content can have changed.
 func (c safetyCheck) pitrFact(r ResourceSummary) Fact {
 	f := fact(FactNone, "none", "no retention, snapshot or archive has a recovery point")
 	offer := func(age *float64, reachable bool, source string) {
@@ -72,7 +72,7 @@ func verifyFact(r *verifyreport.Report) Fact {
 	return f
 }
 
-// archiveFact tells the age of the newest moment outside of the cluster.
+// archiveFact tells the age of the newest recovery point outside of the cluster.
 func archiveFact(r ResourceSummary, problems []Finding) Fact {
 	if len(r.Archives) == 0 {
 		return fact(FactNone, "none", "no member has reported an archive or a backup")

@@ -26,7 +26,7 @@ type Summary struct {
 	Resources []ResourceSummary `json:"resources"`
 	Notes     []string          `json:"notes,omitempty"` // about the rights of nodes, and missing users; they are no problems
 
-	UnmetWishes []WishReport `json:"unmet_wishes,omitempty"` // each other key of the file for apply holds in fact
+	UnmetWishes []WishReport `json:"unmet_wishes,omitempty"` // all other keys of cluster.yaml are satisfied
 
 	BackupNodes map[string][]string `json:"backup_nodes,omitempty"` // by node: the resources that it may store
 	LastCopies  map[string][]string `json:"last_copies,omitempty"`  // by node: the deleted resources that it protects
@@ -79,7 +79,7 @@ type ResourceSummary struct {
 	Split     []string        `json:"split_brain"` // the writer of the primary's side, and all members of other sides
 	Safety    Safety          `json:"safety"`
 
-	Volumes    []VolumeReport       `json:"volumes,omitempty"` // on all members that are not silent; missing if there is only one
+	Volumes    []VolumeReport       `json:"volumes,omitempty"` // on all members that are reachable; missing if there is only one
 	Snapshots  []SnapshotReport     `json:"snapshots"`
 	KeptStates []KeptStateReport    `json:"kept_states,omitempty"` // of the members that are copied again
 	Rehearsals []RehearsalReport    `json:"rehearsals"`            // the last one of each member, the newest first
@@ -108,7 +108,7 @@ func severityOf(level string) Severity {
 	return Info
 }
 
-// MemberSummary is one member of a resource. While it is silent, its state is unknown.
+// MemberSummary is one member of a resource. While it is unreachable, its state is unknown.
 type MemberSummary struct {
 	Host    string        `json:"host"`
 	Primary bool          `json:"is_primary"`
@@ -171,8 +171,8 @@ func (c *Context) MemberSummaries(r *Report) []MemberSummary {
 	return out
 }
 
-// examine returns the problems of a resource with their finder. The report of the context's host stands for the resource
-// if that host is a member, or a guest with problems of its own.
+// examine returns the problems of a resource with their finder. The report of the context's host stands for the
+// resource if that host is a member, or a guest with problems of its own.
 func (c *Context) examine(res string) (x *finder, problems []Finding) {
 	reportOf := func(host string) (*finder, []Finding) {
 		one := c.about(res, c.Host)
@@ -193,8 +193,8 @@ func (c *Context) examine(res string) (x *finder, problems []Finding) {
 	return reportOf(c.about(res, c.Host).reporter(members))
 }
 
-// reporter returns the member whose report stands for the resource on other nodes. That is the primary. If it is silent,
-// a member that answers tells more.
+// reporter returns the member whose report stands for the resource on other nodes. That is the primary. If it is
+// unreachable, a member that answers tells more.
 func (c *Context) reporter(members []string) string {
 	if p := c.Designated(); slices.Contains(members, p) {
 		members = append([]string{p}, members...)
@@ -260,7 +260,7 @@ func (c *Context) Summary(resources []string) *Summary {
 	return s
 }
 
-// noteMissingUsers adds a note if applications have not followed a takeover.
+// noteMissingUsers adds a note if applications have not followed a failover.
 func (s *Summary) noteMissingUsers() {
 	var resources []string
 	for _, r := range s.Resources {
@@ -361,7 +361,7 @@ func (s *Summary) addKeepers(c *Context) {
 	}
 }
 
-// Progress returns how much of a full sync is done, from 0 to 1.
+// Progress returns how much of a resync is done, from 0 to 1.
 func (p ProgressReport) Progress() float64 {
 	if p.Size <= 0 {
 		return 1
@@ -369,7 +369,8 @@ func (p ProgressReport) Progress() float64 {
 	return math.Min(1, float64(p.Size-p.Rest)/float64(p.Size))
 }
 
-// SnapshotLines returns the last rehearsal of the resource, and the snapshots, the past and the archives of each member in words.
+// SnapshotLines returns the last failover test of the resource, and the snapshots, the recovery window and the archives
+// of each member in words.
 func (r ResourceSummary) SnapshotLines() (lines []string) {
 	if len(r.Rehearsals) > 0 {
 		lines = append(lines, "last failover test: "+r.Rehearsals[0].String())

@@ -126,7 +126,8 @@ func (c *Context) severalVolumes(host string) []VolumeReport {
 	return c.Volumes(host)
 }
 
-// Lacking returns the names of the volumes without which host would take over; nil if it has all, or cannot take over.
+// Lacking returns the names of the volumes without which host would be promoted; nil if it has all, or cannot be
+// promoted.
 func (c *Context) Lacking(host string) (names []string) {
 	if Unconfirmed(c.Tree, c.Res, host) || OtherDisk(c.Tree, c.Res, host) {
 		return nil
@@ -137,8 +138,8 @@ func (c *Context) Lacking(host string) (names []string) {
 	return names
 }
 
-// SpareSpace returns how many bytes of its disk the volume does not use, and by how many all members could grow it. Amounts
-// up to Threshold are 0.
+// SpareSpace returns how many bytes of its disk the volume does not use, and by how many all members could grow it.
+// Amounts up to Threshold are 0.
 func (c *Context) SpareSpace(v VolumeReport) (unused, possible int64) {
 	above := func(size int64) int64 {
 		if size-v.SizeBytes <= c.Threshold {
@@ -150,7 +151,7 @@ func (c *Context) SpareSpace(v VolumeReport) (unused, possible int64) {
 	return above(disk), above(PossibleVolumeSize(c.Tree, c.Res, v.Name))
 }
 
-// volumesOf returns the volumes on the members that are not silent, volume by volume; nil if the resource has only one.
+// volumesOf returns the volumes on the members that are reachable, volume by volume; nil if the resource has only one.
 func (c *Context) volumesOf(members []MemberSummary) (list []VolumeReport) {
 	for _, m := range members {
 		if !m.Silent {

@@ -1,5 +1,6 @@
-// Package trend records how replication went during the last days: lag and rates of each replica, and events. marsd
-// writes it to one small file below its root. marsadm and the status page read it, even if marsd does not run.
+// Package trend records how replication went during the last days: lag and rates of each replica, and events, so that
+// an administrator can tell since when a problem has lasted. marsd writes it to one small file below its root. marsadm
+// and the status page read it, even if marsd does not run.
 //
 // This package is not meant for other programs: use mars/cluster/admin. Its exported names stay, so that programs
 // written for a released version compile.

@@ -60,7 +60,7 @@ type observer struct {
 	pending        map[problem]time.Time // unconfirmed conditions, with the time at which they were first seen
 	primary        map[string]string     // primary by resource
 	withoutPrimary map[string]time.Time  // resources without a primary, with the time since when
-	failedOver     map[string]int64      // Unix time of the last recorded takeover, by resource
+	failedOver     map[string]int64      // Unix time of the last recorded failover, by resource
 	last           map[Series]Sample
 }
 
@@ -111,7 +111,7 @@ func (o *observer) observe(
 	return current, append(events, o.problems(r.Resource, findings, now)...)
 }
 
-// failovers returns the automatic takeovers that are not recorded yet, also those during which this node was down.
+// failovers returns the automatic failovers that are not recorded yet, also those during which this node was down.
 func (o *observer) failovers(r *status.Report) (events []Event) {
 	if r.AutoFailover == nil {
 		return nil
@@ -232,7 +232,7 @@ func shortText(f status.Finding) string {
 	return s
 }
 
-// withoutDeposed drops the primary that the last takeover has fenced. Its links stay until it returns.
+// withoutDeposed drops the primary that the last failover has fenced. Its links stay until it returns.
 func withoutDeposed(primaries []string, r *status.AutoFailoverReport) []string {
 	if r == nil || len(r.Takeovers) == 0 || len(primaries) < 2 {
 		return primaries

@@ -52,7 +52,7 @@ type Recorder struct {
 	w         *Writer
 	o         *observer
 	seq       uint64
-	silent    string               // silent hosts at the last check
+	silent    string               // unreachable hosts at the last check
 	schedules map[string]*schedule // by resource; "" is the node as a whole
 	due       time.Time            // next check if no link changes
 	budgetAt  time.Time            // when cpuSpent was last reduced
@@ -209,7 +209,7 @@ func changedResources(list []symlinktree.Entry) map[string]bool {
 	return out
 }
 
-// silenceChanged reports whether a host has become silent or has come back. That concerns all resources.
+// silenceChanged reports whether a host has become unreachable or has come back. That concerns all resources.
 func (r *Recorder) silenceChanged(c *status.Context) bool {
 	silent := lists.Filter(status.Hosts(c.Tree), func(h string) bool { return c.Silent(h) })
 	was := r.silent

@@ -213,7 +213,7 @@ func TestEventsAreQuick(t *testing.T) {
 	r.step(pollInterval, "")
 }
 
-// A takeover is recorded once, also across a restart.
+// A failover is recorded once, also across a restart.
 func TestFailoverEvents(t *testing.T) {
 	r := &status.Report{Resource: "r0", AutoFailover: &status.AutoFailoverReport{
 		Takeovers: []status.TakeoverReport{{From: "a", To: "b", Time: start, Cause: "disk", MaxLoss: 5}}}}

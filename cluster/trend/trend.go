@@ -21,7 +21,7 @@ type Series struct {
 // Sample is the state of a replica at a time. Rates and amounts are in bytes.
 type Sample struct {
 	Time time.Time `json:"time"`
-	// Known is false if marsd of this node did not run, or the member was silent.
+	// Known is false if marsd of this node did not run, or the member was unreachable.
 	Known    bool    `json:"known"`
 	Lag      float64 `json:"lag_seconds"`               // delay of its disk against the primary
 	Behind   int64   `json:"rest_bytes"`                // log that is not on its disk yet
@@ -29,7 +29,7 @@ type Sample struct {
 	Fetch    int64   `json:"fetch_bytes_per_second"`    // fetched logs
 	Replay   int64   `json:"replay_bytes_per_second"`   // replay to its disk
 	Sync     int64   `json:"sync_bytes_per_second"`     // full sync
-	SyncLeft int64   `json:"sync_rest_bytes,omitempty"` // 0: it needs no full sync
+	SyncLeft int64   `json:"sync_rest_bytes,omitempty"` // 0: it needs no resync
 }
 
 // Event is the beginning or the end of a condition, or a change of role.

@@ -35,7 +35,7 @@ func TestSnapshotCommand(t *testing.T) {
 		{"snapshot r0 --writable", write + ` && test "$(head -c 4 "$MARS_DEVICE")" = BBBB`, 0},
 		{"rehearse r0", write + " && exit 9", 9},
 	} {
-		if said, _, _ := a.Try("status", "r0"); strings.Contains(said, "rehearsed") {
+		if said, _, _ := a.Try("status", "r0"); strings.Contains(said, "last failover test") {
 			t.Errorf("status shows a rehearsal before the first one:\n%s", said)
 		}
 		if out, said, code := b.Try(append(strings.Fields(tc.args), "--", "sh", "-c", tc.script)...); code != tc.code {
@@ -85,7 +85,7 @@ func TestSnapshotCommandInterrupted(t *testing.T) {
 			t.Errorf("%s: exit code %d, want an error: %s", name, code, said)
 		}
 		hasNoSnapshots(a)
-		if said, _, _ := a.Try("status", "r0"); strings.Contains(said, "rehearsed") {
+		if said, _, _ := a.Try("status", "r0"); strings.Contains(said, "last failover test") {
 			t.Errorf("%s: status shows a rehearsal:\n%s", name, said)
 		}
 	}

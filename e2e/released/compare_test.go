@@ -70,7 +70,7 @@ var (
 	// hostKey matches the paths of values that name one node, or none.
 	hostKey = regexp.MustCompile(`\.(host|node|action_host|waits_for|designated_primary|old_primary|behind_hole)$`)
 	// typeOnly matches sentences for people, heartbeats, and the free space of the machine.
-	typeOnly = regexp.MustCompile(`\.(text|effect|reason|meaning|message|hint)$|/(time|answered)]\.value$|rest.space|used_inodes|\.measures\[[^]]*(free|used|space)[^]]*]\.value$`)
+	typeOnly = regexp.MustCompile(`\.(text|effect|reason|meaning|message|hint|detail|obstacle)$|\.unmet_wishes\[[^]]*]\.cause$|/(time|answered)]\.value$|rest.space|used_inodes|\.measures\[[^]]*(free|used|space)[^]]*]\.value$`)
 	// hostList matches a command for several nodes.
 	hostList = regexp.MustCompile(`^on ([^ ,:]+)(, [^ ,:]+)+: `)
 	// heartbeatAge matches the paths of ages that each heartbeat resets.

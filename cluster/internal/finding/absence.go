@@ -11,7 +11,7 @@ import (
 	"mars/internal/format/schema"
 )
 
-// AbsenceConditions is the part of status.Conditions about members that get the changed blocks in the place of logs.
+// AbsenceConditions is the part of status.Conditions about members that get the changed blocks instead of logs.
 var AbsenceConditions = []Row{
 	{"copy-given-up", Info, "", "the members keep no more logs for the copy on {member}",
 		"that copy may need a resync when it rejoins",
@@ -42,7 +42,7 @@ var AbsenceConditions = []Row{
 		"marsadm invalidate {res} --skip-log", "{member}"},
 }
 
-// FindAbsence reports the members for which no logs are kept, and those that would catch up faster by a sync.
+// FindAbsence reports the members for which no logs are kept, and those that would catch up faster by a resync.
 func FindAbsence(x *Finder) {
 	for _, m := range x.Members {
 		if !findPausedSync(x, m) && !findGivenUp(x, m) {
@@ -65,7 +65,7 @@ func findPausedSync(x *Finder, member string) (found bool) {
 	return true
 }
 
-// findGivenUp reports a member that is given up, or that marsd does not sync.
+// findGivenUp reports a member for which no more logs are kept, or that marsd refuses to resync.
 func findGivenUp(x *Finder, member string) (found bool) {
 	t, r := x.Tree, x.Res
 	givenUp := schema.GivenUp(t, r, member)
@@ -106,7 +106,7 @@ func addGivenUp(x *Finder, host string) {
 	x.Add("copy-given-up", link, "member", host)
 }
 
-// findShorterWay advises a sync for a sound member whose missing logs overwrite the same blocks many times.
+// findShorterWay advises a resync for a healthy member whose missing logs overwrite the same blocks many times.
 func findShorterWay(x *Finder, member string) {
 	ways := absence.WaysOf(x.Tree, x.Res, member)
 	if !ways.SyncIsShorter() || !absence.CanSkipLog(x.Tree, x.Res, member) {

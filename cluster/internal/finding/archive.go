@@ -26,8 +26,8 @@ var ArchiveConditions = []Row{
 		"marsadm archive wait {res}", "{member}"},
 	{"archive-gap", Warning, "", "the archive of {member} in {target} has a gap: {cause}",
 		"you can restore points in time before and after the gap. " +
-			"A longer retention on {member} bridges longer outages. " +
-			"This warning clears after a day, or when you repeat set-archive",
+			"The action shows how far back the recovery window of {member} reaches; a longer retention there bridges " +
+			"longer outages. This warning clears after a day, or when you repeat set-archive",
 		"marsadm timeline {res}", "{member}"},
 	{"backup-damaged", Warning, "", "the last backup of {member} in {target} is not intact: {cause}",
 		"a restore from it can fail, or return wrong blocks. " +
@@ -38,17 +38,18 @@ var ArchiveConditions = []Row{
 		"marsadm backup {res} {target}", "{member}"},
 }
 
-// ArchiveReport is a continuous archive, or the last backup of a member in a target. Ages are null while the target has no moment.
+// ArchiveReport is a continuous archive, or the last backup of a member in a target. Ages are null while the target has
+// no recovery point.
 type ArchiveReport struct {
 	Host      string   `json:"host"`
 	Target    string   `json:"target"`
 	Keep      int64    `json:"keep_seconds"` // 0 for a backup
 	Daily     int      `json:"daily_days"`
 	Interval  int64    `json:"interval_seconds"`
-	NewestAge *float64 `json:"newest_age_seconds"` // of the newest moment that can be restored; 0: that is the present
+	NewestAge *float64 `json:"newest_age_seconds"` // of the newest recovery point that can be restored; 0: that is the present
 	ExactAge  *float64 `json:"exact_age_seconds"`  // from then on it has each write
 	OldestAge *float64 `json:"oldest_age_seconds"`
-	Position  string   `json:"position"` // of the newest moment
+	Position  string   `json:"position"` // of the newest recovery point
 	Gap       string   `json:"gap"`      // the cause of a recent gap
 	Problem   string   `json:"problem"`
 }
@@ -125,10 +126,11 @@ func (r ArchiveReport) String() string {
 	return text
 }
 
-// archiveBehindAfter is by how much the newest moment may be older than the interval of the uploads, in seconds.
+// archiveBehindAfter is by how much the newest recovery point may be older than the interval of the uploads, in
+// seconds.
 const archiveBehindAfter = 120
 
-// firstImageLimit is how long an archive can lack a moment without a cause. Its link does not change meanwhile.
+// firstImageLimit is how long an archive can lack a recovery point without a cause. Its link does not change meanwhile.
 const firstImageLimit = 24 * time.Hour
 
 // FindArchives reports archives that are behind, fail, or have a gap, and backups that are damaged or old.
@@ -159,8 +161,8 @@ func FindArchives(x *Finder, reports []ArchiveReport) {
 	}
 }
 
-// IsRetired reports whether the target of a backup is gone, and another one has a later, sound moment. That is normal
-// for a script that deletes its oldest directory, and for a disk in a safe.
+// IsRetired reports whether the target of a backup is gone, and another one has a later, intact recovery point. That is
+// normal for a script that deletes its oldest directory, and for a disk in a safe.
 func IsRetired(r ArchiveReport, all []ArchiveReport) bool {
 	if r.Problem != archivestate.Away {
 		return false
@@ -174,7 +176,8 @@ func IsRetired(r ArchiveReport, all []ArchiveReport) bool {
 	})
 }
 
-// findBackup reports the last backup of a member. Members can take turns, so each one in that target counts for its age.
+// findBackup reports the last backup of a member. Members can take turns, so each one in that target counts for its
+// age.
 func findBackup(x *Finder, r ArchiveReport, all []ArchiveReport) {
 	link := schema.BackedUp.Of(x.Res, r.Host)
 	hasSound := func(within float64) bool {

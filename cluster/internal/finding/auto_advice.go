@@ -22,7 +22,7 @@ func ReviseFailoverAdvice(x *Finder, r *FailoverReport) {
 		case "primary-silent", "primary-silent-partial":
 			f.Effect = failoverAdvice(x, r)
 			if !r.Ready && x.Silent(r.Holder) {
-				f.Worse(Critical) // the operator relies on a takeover
+				f.Worse(Critical) // the operator relies on a failover
 			}
 		case "fetch-paused-silent":
 			f.Effect = failoverAdvice(x, r) + ". If " + x.Designated() + " comes back: marsadm resume-fetch " + string(x.Res)
@@ -44,7 +44,7 @@ func ReviseFailoverAdvice(x *Finder, r *FailoverReport) {
 	Sort(x.Findings)
 }
 
-// failoverAdvice tells how the resource gets a successor for its silent primary.
+// failoverAdvice tells how the resource gets a successor for its unreachable primary.
 func failoverAdvice(x *Finder, r *FailoverReport) string {
 	switch {
 	case !x.Silent(r.Holder):

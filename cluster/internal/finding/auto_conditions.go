@@ -99,7 +99,7 @@ func findNoStandby(x *Finder, r *FailoverReport, set schema.FailoverSettings) {
 		"alone", alone, "command", command, "host", x.OrderingHost(x.Host, x.Members))
 }
 
-// findUndecidable reports voters that all work, but could not decide on a takeover, or have not recorded the primary
+// findUndecidable reports voters that all work, but could not decide on a failover, or have not recorded the primary
 // within a minute. A missing voter has its own condition.
 func findUndecidable(x *Finder, r *FailoverReport) {
 	primary := x.Designated()
@@ -112,7 +112,7 @@ func findUndecidable(x *Finder, r *FailoverReport) {
 	}
 }
 
-// FindFailovers explains the notable takeovers. r can be nil.
+// FindFailovers explains the notable failovers. r can be nil.
 func FindFailovers(x *Finder, r *FailoverReport) {
 	if r == nil {
 		return

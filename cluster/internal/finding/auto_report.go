@@ -16,9 +16,9 @@ import (
 // FailoverReport tells what would happen if the primary failed now.
 type FailoverReport struct {
 	Switch    string            `json:"switch"` // on, pause or off
-	Ready     bool              `json:"ready"`  // one of Standbys would take over
+	Ready     bool              `json:"ready"`  // one of Standbys would be promoted
 	Obstacle  string            `json:"obstacle"`
-	Holder    string            `json:"holder"` // of the role; empty if it has none
+	Holder    string            `json:"holder"` // of the primary role; empty if it has none
 	Fenced    bool              `json:"fenced"`
 	Standbys  []string          `json:"standbys"`
 	Excluded  map[string]string `json:"excluded"` // why each other member is no standby
@@ -28,7 +28,7 @@ type FailoverReport struct {
 
 	VotersDelay    float64 `json:"voters_delay_seconds,omitempty"` // that slow disks of the voters add to After
 	NoStandbyShare float64 `json:"no_standby_day_ratio"`           // the share of the last day without a standby, from 0 to 1
-	UserMissing    bool    `json:"user_missing,omitempty"`         // the device had a user before the takeover of Holder, and has none now
+	UserMissing    bool    `json:"user_missing,omitempty"`         // the device had a user before the failover of Holder, and has none now
 	MajoritySite   string  `json:"majority_site,omitempty"`        // the site of Holder, if it has most voters and a standby is elsewhere
 }
 
@@ -94,7 +94,7 @@ func (r *FailoverReport) majoritySite(v *View) string {
 	return ""
 }
 
-// obstacle returns why no standby would take over; "" if one would.
+// obstacle returns why no standby would be promoted; "" if one would.
 func (r *FailoverReport) obstacle(v *View, set schema.FailoverSettings, members []string, prospect auto.Prospect) string {
 	switch q := auto.QuorumOf(v.Tree, v.Silent); {
 	case v.Silent(v.Node):
@@ -167,10 +167,10 @@ func lossText(bound float64) string {
 	return fmt.Sprintf("at most %g s of writes", bound)
 }
 
-// recentFailover is how long the last takeover is shown without saved writes.
+// recentFailover is how long the last failover is shown without saved writes.
 const recentFailover = 24 * time.Hour
 
-// Notable returns the last takeover if it is recent, and each one whose lost writes are still saved.
+// Notable returns the last failover if it is recent, and each one whose lost writes are still saved.
 func (r *FailoverReport) Notable() (list []TakeoverReport) {
 	for i, t := range r.Takeovers {
 		if len(t.Saved) > 0 || (i == len(r.Takeovers)-1 && t.Age < recentFailover.Seconds()) {

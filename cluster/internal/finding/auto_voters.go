@@ -15,7 +15,7 @@ import (
 // VotersReport is the state of the voters, as this node sees it.
 type VotersReport struct {
 	Nodes   []string `json:"nodes"`
-	Missing []string `json:"missing"` // silent, or unable to vote
+	Missing []string `json:"missing"` // unreachable, or unable to vote
 	Quorum  bool     `json:"quorum"`
 }
 

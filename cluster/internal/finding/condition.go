@@ -22,7 +22,11 @@ const (
 
 func (s Severity) String() string { return [...]string{"OK", "WARNING", "CRITICAL", "UNKNOWN"}[s] }
 
-// Row is a row of the table of everything that can be wrong with a node or a resource. Words in braces stand for
+// Row describes one thing that can be wrong with a node or a resource. Problem names the node and the root cause, but
+// not the resource, which status, check and why print in front of it. Effect states the consequence, and what to look
+// for if Action only shows something.
+//
+// Words in braces stand for
 // values: {host} is the host of the report, {res} the resource, {disk} its disk there, {primary} the designated
 // primary. It is an alias, so that go vet accepts rows without the names of the fields.
 type Row = struct {
@@ -41,7 +45,8 @@ const ForcedFailover = "marsadm pause-fetch {res}; marsadm primary --force {res}
 // ForcedFailoverOf returns ForcedFailover for a resource.
 func ForcedFailoverOf(res string) string { return strings.ReplaceAll(ForcedFailover, "{res}", res) }
 
-// Finding is a filled row. status.Finding describes the fields.
+// Finding is a condition that was detected, with the actual names and amounts in its texts. status.Finding describes
+// the fields.
 type Finding struct {
 	Row
 	Host, About, Link string
@@ -68,7 +73,7 @@ type Finder struct {
 	// Explained: a cause of the replication problem was found. Its effects are left out.
 	Explained bool
 
-	desired *policy.Resource // see wishes
+	desired *policy.Resource // cached by the method policies
 }
 
 // Add adds the condition of that name. link shows it; values are pairs of a word and its value. The result is valid

@@ -26,7 +26,7 @@ func (v *View) MayBeOff(node string) bool {
 	return failover.Drained(v.Tree, node) && v.Silence(node) < failover.DrainLimit
 }
 
-// archivePause is how long a drain excuses an archive that is not wished.
+// archivePause is how long a drain excuses an archive that is not desired.
 const archivePause = time.Hour
 
 // ArchiveMayPause reports whether the archive of a drained member may be behind.

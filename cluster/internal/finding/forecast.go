@@ -15,8 +15,8 @@ var ForecastConditions = []Row{
 	{"backlog-remains", Info, "", "the backlog of {member} {course}: {rates}", "{outcome}", "", ""},
 }
 
-// ForecastReport tells what becomes of the backlog of a member at the present rates. All amounts are bytes of log, before
-// compression.
+// ForecastReport tells what becomes of the backlog of a member at the present rates. All amounts are bytes of log,
+// before compression.
 type ForecastReport struct {
 	Host       string `json:"host"`
 	Primary    string `json:"primary"`

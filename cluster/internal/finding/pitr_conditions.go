@@ -1,6 +1,6 @@
 package finding
 
-// PITRConditions is the part of status.Conditions about snapshots, rehearsals, retention and rewinds.
+// PITRConditions is the part of status.Conditions about snapshots, failover tests, retention and rollbacks.
 var PITRConditions = []Row{
 	{"protection-holds", Warning, "", "{member} has stopped replicating to protect its recovery window: {cause}",
 		"{member} gets no new data, and the members keep their logs for it. " +
@@ -37,7 +37,7 @@ var PITRConditions = []Row{
 		"marsadm timeline {res}", "{member}"},
 	{"mark-not-kept", Warning, "", "{member} cannot keep the restore point {name}{others}: {cause}",
 		"the restore point expires there with the retention, and marsd tries again until then. " +
-			"Remove the cause, or delete the restore point",
+			"The action shows how far back the recovery window reaches. Remove the cause, or delete the restore point",
 		"marsadm timeline {res}", "{member}"},
 	{"snapshot-dir-missing", Critical, "", "{member} cannot open its snapshots and its recovery window: {cause}",
 		"writes to its disk wait until two minutes after the start of marsd. " +

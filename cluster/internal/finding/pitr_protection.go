@@ -7,7 +7,8 @@ import (
 	"mars/internal/format/schema"
 )
 
-// FindProtection reports that the replica of a member stands still to protect its past. It returns the finding, or nil.
+// FindProtection reports that the replica of a member stalls to protect its recovery window. It returns the finding, or
+// nil.
 func FindProtection(x *Finder, member string) *Finding {
 	source := message.Of(x.Res, member)
 	m := source.Get(x.Tree, message.KeyProtected)
@@ -22,8 +23,8 @@ func FindLastCopy(x *Finder) bool {
 	return trust.KeepsDeleted(x.Tree, x.Res, x.Host) && x.Add("last-copy", schema.LastCopy.Of(x.Res, x.Host).Path) != nil
 }
 
-// FindRemovedMember reports that the host keeps a replica although it is no member for the other nodes. No advice for a member
-// applies then.
+// FindRemovedMember reports that the host keeps a replica although it is no member for the other nodes. No advice for a
+// member applies then.
 func FindRemovedMember(x *Finder) bool {
 	return trust.KeepsRemoved(x.Tree, x.Res, x.Host) && x.Add("protected-removed", schema.Removed.Of(x.Res, x.Host).Path) != nil
 }

@@ -20,7 +20,7 @@ type SnapshotReport struct {
 	Resource  string  `json:"resource"`
 	Host      string  `json:"host"`
 	Name      string  `json:"name"`
-	State     string  `json:"state"` // ready, detached, ended, or unknown while the host is silent
+	State     string  `json:"state"` // ready, detached, ended, or unknown while the host is unreachable
 	Position  string  `json:"position"`
 	Time      float64 `json:"time_seconds"` // since 1970, by the clock of the host
 	Age       float64 `json:"age_seconds"`
@@ -83,7 +83,7 @@ func snapshotReport(c *View, host, name, link string, s schema.SnapshotState) Sn
 	return r
 }
 
-// RehearsalReport is the last rehearsal on one member.
+// RehearsalReport is the last failover test on one member.
 type RehearsalReport struct {
 	Host     string  `json:"host"`
 	Passed   bool    `json:"passed"`
@@ -93,7 +93,7 @@ type RehearsalReport struct {
 	Position string  `json:"position"`
 }
 
-// String returns the rehearsal in words: "yesterday on hostb, passed, 14 s".
+// String returns the failover test in words: "yesterday on hostb, passed, 14 s".
 func (r RehearsalReport) String() string {
 	verdict := "passed"
 	if !r.Passed {
@@ -119,7 +119,7 @@ func agoText(seconds float64) string {
 	}
 }
 
-// Drills returns the last rehearsal of each member that had one, the newest first.
+// Drills returns the last failover test of each member that had one, the newest first.
 func Drills(c *View, members []string) []RehearsalReport {
 	list := []RehearsalReport{}
 	for _, host := range members {
@@ -135,8 +135,8 @@ func Drills(c *View, members []string) []RehearsalReport {
 	return list
 }
 
-// FindSnapshots reports snapshots that have ended or cannot be used, and failed rehearsals. It leaves out silent members,
-// on which no command helps.
+// FindSnapshots reports snapshots that have ended or cannot be used, and failed failover tests. It leaves out
+// unreachable members, on which no command helps.
 func FindSnapshots(x *Finder, snapshots []SnapshotReport, drills []RehearsalReport) {
 	for _, host := range x.Members {
 		var ended []SnapshotReport

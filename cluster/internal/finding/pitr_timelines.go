@@ -12,22 +12,23 @@ import (
 	"mars/internal/storage/timeline"
 )
 
-// TimelineReport is the past that one member keeps, as it has published it. Ages are null while the timeline is empty.
+// TimelineReport is the recovery window that one member keeps, as it has published it. Ages are null while the timeline
+// is empty.
 type TimelineReport struct {
 	Host      string   `json:"host"`
 	Keep      int64    `json:"keep_seconds"`
 	Daily     int      `json:"daily_days"`
 	MaxSize   int64    `json:"max_size_bytes"`     // 0: no limit
-	OldestAge *float64 `json:"oldest_age_seconds"` // of the oldest point or mark
+	OldestAge *float64 `json:"oldest_age_seconds"` // of the oldest base snapshot or restore point
 	ExactAge  *float64 `json:"exact_age_seconds"`  // since then it has every position
 	Growing   bool     `json:"growing"`            // new writes extend it
 	UsedBytes int64    `json:"used_bytes"`
 	Short     string   `json:"short_cause"`         // why it is shorter than wanted; empty if it is not
 	Problem   string   `json:"problem"`             // ... in words
-	Protected bool     `json:"protected,omitempty"` // no order of another node ends it
+	Protected bool     `json:"protected,omitempty"` // no request of another node deletes it
 }
 
-// Timelines returns the past of those of the hosts that have retention.
+// Timelines returns the recovery window of those of the hosts that have retention.
 func Timelines(c *View, hosts ...string) (list []TimelineReport) {
 	for _, host := range hosts {
 		link := schema.Retained.Of(c.Res, host)
@@ -81,8 +82,8 @@ func (r TimelineReport) Wanted() string {
 	return text
 }
 
-// FindTimelines reports timelines that are too short or lack marks, and rewinds. It leaves out silent members, on which
-// no command helps.
+// FindTimelines reports timelines that are too short or lack restore points, and rollbacks. It leaves out unreachable
+// members, on which no command helps.
 func FindTimelines(x *Finder, timelines []TimelineReport) {
 	for _, t := range timelines {
 		if t.Short == "" || x.Silent(t.Host) {
@@ -123,7 +124,7 @@ func findUnkeptRestorePoints(x *Finder, host string) {
 	}
 }
 
-// rewindGoesOn reports whether the primary completes or undoes a rewind.
+// rewindGoesOn reports whether the primary completes or undoes a rollback.
 func rewindGoesOn(x *Finder) bool {
 	p := x.Designated()
 	phase := schema.Rewinding.Of(x.Res, p).Get(x.Tree).Phase

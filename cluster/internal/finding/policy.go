@@ -12,7 +12,7 @@ import (
 	"mars/internal/sys/lists"
 )
 
-// PolicyConditions is the part of status.Conditions about wishes, and settings that have ended with their member.
+// PolicyConditions is the part of status.Conditions about policies, and settings that have ended with their member.
 var PolicyConditions = []Row{
 	{"retention-unmet", Warning, "", "no member keeps the desired retention of {wish}: {cause}",
 		"no new recovery points are kept, so you cannot open them or roll back to them. " +
@@ -55,10 +55,10 @@ func IsLastingNote(f Finding) bool {
 	return f.Name == "archive-relieved" || f.Name == "copy-in-other-pool" || f.Name == "service-dormant"
 }
 
-// policyGrace is how long the chosen member has for a new wish.
+// policyGrace is how long the chosen member has for a new policy.
 const policyGrace = time.Minute
 
-// FindPolicies reports unmet wishes, and ended settings.
+// FindPolicies reports unsatisfied policies, and settings that were lost with their member.
 func FindPolicies(x *Finder) {
 	for _, k := range []policy.Kind{policy.Retention, policy.Archive} {
 		link := policy.Ended(k, x.Res)
@@ -77,7 +77,7 @@ func FindPolicies(x *Finder) {
 	findArchiveTwice(x, res)
 }
 
-// policies reads the wishes of the resource and its members once.
+// policies reads the policies of the resource and its members once.
 func (x *Finder) policies() policy.Resource {
 	if x.desired == nil {
 		x.desired = new(policy.Read(x.Tree, x.Res, x.Silence))
@@ -133,7 +133,8 @@ func findUnmetPolicy(x *Finder, res policy.Resource, k policy.Kind, link string)
 	}
 }
 
-// findArchiveTwice advises to end one of two archives for a wish. The one that has each write of the longest time stays.
+// findArchiveTwice advises to stop one of two archives for a policy. The one that has each write of the longest time
+// stays.
 func findArchiveTwice(x *Finder, res policy.Resource) {
 	state := func(m policy.Member) schema.ArchiveState { return schema.Archived.Of(x.Res, m.Host).Get(x.Tree) }
 	working := lists.Filter(res.Keepers(policy.Archive), func(m policy.Member) bool {

@@ -14,7 +14,7 @@ import (
 	"mars/internal/sys/lists"
 )
 
-// This file judges each key of the file for apply. It reuses the reports and the conditions, so it reads few links.
+// This file judges each key of cluster.yaml. It reuses the reports and the conditions, so it reads few links.
 
 // met is the judgment of a value that holds, and of a key that is off.
 var met setting.Judgment
@@ -113,7 +113,7 @@ func (j Judge) census() pool.Census {
 	return CensusOf(j.Tree, j.Res, j.Copies)
 }
 
-// suffice judges a demand on the sound copies. It is on its way if it holds with those that arrive or may be off.
+// suffice judges a demand on the healthy copies. It is pending if it holds with those that are syncing or may be off.
 func (j Judge) suffice(holds func([]pool.Copy) bool, lack string) setting.Judgment {
 	census := j.census()
 	sound := census.In(pool.Sound)

@@ -10,7 +10,7 @@ import (
 	"mars/internal/sys/lists"
 )
 
-// WishReport is a key of the file for apply whose value does not hold in fact.
+// WishReport is a key of cluster.yaml that is not satisfied, with the cause.
 type WishReport struct {
 	Resource     string `json:"resource"` // empty for the voters
 	Key          string `json:"key"`
@@ -19,7 +19,7 @@ type WishReport struct {
 	NeedsCommand bool   `json:"needs_command"` // waiting does not help
 }
 
-// maxPolicyNames is how many resources a sentence about wishes names.
+// maxPolicyNames is how many resources a sentence about policies names.
 const maxPolicyNames = 3
 
 // PolicySentences returns one sentence for each key and state, with the cause of its first resource. Keys of which it
@@ -41,7 +41,7 @@ func PolicySentences(list []WishReport) []string {
 	return lists.Map(statements, func(s policyStatement) string { return s.sentence(keys[s]) })
 }
 
-// policyStatement is a sentence about wishes without its keys.
+// policyStatement is a sentence about policies without its keys.
 type policyStatement struct{ ofResources, state, cause string }
 
 // statementAbout sums up reports that have the same key and state.
@@ -58,14 +58,15 @@ func statementAbout(similar []WishReport) policyStatement {
 }
 
 func (s policyStatement) sentence(keys []string) string {
-	last := len(keys) - 1
-	subject := keys[last]
-	if last > 0 {
-		subject = strings.Join(keys[:last], ", ") + " and " + subject
+	subject, verb := "setting "+keys[0], "is"
+	if last := len(keys) - 1; last > 0 {
+		subject, verb = "settings "+strings.Join(keys[:last], ", ")+" and "+keys[last], "are"
+	} else if keys[0] == "settings" { // it stands for several keys
+		subject, verb = keys[0], "are"
 	}
 	state := "not satisfied"
 	if s.state == string(setting.OnItsWay) {
 		state = "pending"
 	}
-	return fmt.Sprintf("the desired state for %s%s is %s: %s", subject, s.ofResources, state, s.cause)
+	return fmt.Sprintf("the %s%s %s %s: %s", subject, s.ofResources, verb, state, s.cause)
 }

@@ -10,7 +10,7 @@ import (
 	"mars/internal/format/volume"
 )
 
-// stepLimit is how long a wish can wait for a step that a running marsd takes in its next round.
+// stepLimit is how long a policy can wait for a step that a running marsd takes in its next round.
 const stepLimit = 5 * time.Minute
 
 // FindStalledSteps reports such steps after their limit. Any other problem can be their cause, and takes their place.
@@ -47,7 +47,7 @@ func isOverdue(x *Finder, member string, links ...string) bool {
 	return !x.Silent(member) && !slices.ContainsFunc(slices.Concat(beginnings, links), isRecent)
 }
 
-// findStalledKeepers reports the keepers that have not taken a longer wish, or whose past does not grow.
+// findStalledKeepers reports the keepers that have not taken a longer policy, or whose recovery window does not grow.
 func findStalledKeepers(x *Finder, k policy.Kind, link string) {
 	if !policy.Wanted(x.Tree, x.Res).Has(k) {
 		return
@@ -62,7 +62,7 @@ func findStalledKeepers(x *Finder, k policy.Kind, link string) {
 	}
 	for _, m := range keepers {
 		changes := []string{link, schema.IsSyncing.Of(x.Res, m.Host).Path}
-		if m.Covers(k, res.Wanted) { // the link tells since when its past stands still
+		if m.Covers(k, res.Wanted) { // the link tells since when its recovery window stalls
 			changes = append(changes, schema.Retained.Of(x.Res, m.Host).Path)
 		}
 		if x.Synced(m.Host) && isOverdue(x, m.Host, changes...) {

@@ -30,11 +30,12 @@ type CopiesReport struct {
 type CopyReport struct {
 	Host  string        `json:"host"`
 	State string        `json:"state"`           // sound, arriving, impaired, silent, lost or left
-	For   time.Duration `json:"-"`               // how long it has been silent, lost or left
+	For   time.Duration `json:"-"`               // how long it has been unreachable, lost or left
 	Label string        `json:"label,omitempty"` // its value of the label of the spread
 }
 
-// CopyStateText returns the state of a copy for a sentence. Scripts rely on the values themselves, which are older words.
+// CopyStateText returns the state of a copy for a sentence. Scripts rely on the values themselves, which are older
+// words.
 func CopyStateText(state pool.CopyState) string {
 	switch state {
 	case pool.Sound:

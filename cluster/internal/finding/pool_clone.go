@@ -58,8 +58,8 @@ func repeatedRestore(v *View, order schema.CloneOrder, host string) string {
 	return restoreCommand.line(append([]string{order.Source}, options...))
 }
 
-// continuesRestore reports whether the last restore --all has the target, the moment and the secrets of an order. It can
-// be a later command, which has failed for the lack of one.
+// continuesRestore reports whether the last restore --all has the target, the recovery point and the secrets of a
+// request. It can be a later command, which has failed for the lack of one.
 func continuesRestore(v *View, record schema.UnfinishedCommand, order schema.CloneOrder) bool {
 	if !covers(record.Args, v.Res) {
 		return false

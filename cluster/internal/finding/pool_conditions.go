@@ -11,7 +11,9 @@ var PoolConditions = []Row{
 			"The action shows how full it is. Enlarge it, or move replicas",
 		"{command}", "{host}"},
 	{"pool-disk-unused", Warning, "", "the pool {pool} on {host} has disks without a replica ({count}), such as {path}",
-		"they take space. If you do not need their data, delete them with rm or lvremove", "ls -lL {path}", "{host}"},
+		"they take space. The action shows the size and the date of one. " +
+			"If you do not need their data, delete them with rm or lvremove",
+		"ls -lL {path}", "{host}"},
 	{"pool-disk-awaited", Info, "", "{member} has not joined with a disk of its pool {pool} yet",
 		"marsd continues by itself. A new resource starts when all its nodes have created their disks",
 		"", ""},

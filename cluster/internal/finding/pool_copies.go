@@ -17,7 +17,7 @@ import (
 // CopyConditions compare the copies with the policy. They do not explain why a replica is behind.
 var CopyConditions = []string{"copies-missing", "copies-not-spread", "copies-surplus"}
 
-// FindCopies reports a number or a spread of sound copies that differs from the policy. A drained node may be off.
+// FindCopies reports a number or a spread of healthy copies that differs from the policy. A drained node may be off.
 func FindCopies(x *Finder, report *CopiesReport) {
 	if report == nil || report.Wanted <= 0 || beingCreated(x) {
 		return

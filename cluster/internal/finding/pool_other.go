@@ -11,8 +11,8 @@ import (
 	"mars/internal/sys/lists"
 )
 
-// FindOtherPools explains that copies are not in the pool of the policy. It names one at a time, because each move frees
-// a node for the next one. report can be nil.
+// FindOtherPools explains that copies are not in the pool of the policy. It names one at a time, because each move
+// frees a node for the next one. report can be nil.
 func FindOtherPools(x *Finder, report *CopiesReport) {
 	if report == nil || report.Pool == "" {
 		return

@@ -63,7 +63,7 @@ func FindPools(x *Finder) {
 	}
 }
 
-// FindPlacement reports the orders about pool disks that are not finished.
+// FindPlacement reports the requests for pool disks that are not finished.
 func FindPlacement(x *Finder) (found bool) {
 	t, r := x.Tree, x.Res
 	link := schema.Placed.Of(r).Path

@@ -9,7 +9,7 @@ import (
 	"mars/internal/format/schema"
 )
 
-// AttachmentConditions is the part of status.Conditions about openings.
+// AttachmentConditions is the part of status.Conditions about remote attachments.
 var AttachmentConditions = []Row{
 	{"device-waits", Warning, "", "the device on {member} gets no answer from a primary: {cause}",
 		"its requests wait, and fail after nbd-dead-timeout{hint}",
@@ -26,8 +26,8 @@ var AttachmentConditions = []Row{
 		"systemctl start marsd", "{member}"},
 }
 
-// FindAttachments reports the conditions of all openings. stopUsers returns the command that ends the use of a host's device, or
-// shows its users.
+// FindAttachments reports the conditions of all remote attachments. stopUsers returns the command that ends the use of
+// a host's device, or shows its users.
 func FindAttachments(x *Finder, reports []OpeningReport, stopUsers func(host string) string) {
 	if x.Silent(x.Node) {
 		return // the links are out of date
@@ -63,7 +63,8 @@ func FindAttachments(x *Finder, reports []OpeningReport, stopUsers func(host str
 	findReadOnlyAttachment(x, stopUsers)
 }
 
-// usualAttachmentWait is how long a device may wait without a finding after it was opened, or the role has moved.
+// usualAttachmentWait is how long a device may wait without a finding after it was opened, or the primary role has
+// moved.
 const usualAttachmentWait = 5 * time.Second
 
 func findWaitingAttachment(x *Finder, r OpeningReport) {
@@ -118,7 +119,7 @@ func findWaitingAttachment(x *Finder, r OpeningReport) {
 	}
 }
 
-// findReadOnlyAttachment reports users of the primary's own device while an opening has the right to write.
+// findReadOnlyAttachment reports users of the primary's own device while a remote attachment has the right to write.
 func findReadOnlyAttachment(x *Finder, stopUsers func(host string) string) {
 	primary := x.Designated()
 	if remote.Serving(x.Tree, x.Res).Writer == 0 || schema.OpenCount.Of(x.Res, primary).Get(x.Tree) == 0 ||
@@ -132,7 +133,7 @@ func findReadOnlyAttachment(x *Finder, stopUsers func(host string) string) {
 	x.Add("device-read-only", schema.Serving.Of(x.Res, primary).Path, "member", primary, "cause", cause, "command", stopUsers(primary))
 }
 
-// IsAboutAttachment reports whether a condition is about openings.
+// IsAboutAttachment reports whether a condition is about remote attachments.
 func IsAboutAttachment(name string) bool {
 	return slices.ContainsFunc(AttachmentConditions, func(row Row) bool { return row.Name == name })
 }

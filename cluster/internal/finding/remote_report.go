@@ -9,7 +9,8 @@ import (
 	"mars/internal/format/schema"
 )
 
-// OpeningReport is a device that open-device or a live handover keeps open on a node. admin.OpeningStatus describes the fields.
+// OpeningReport is a device that open-device or a live handover keeps open on a node. admin.OpeningStatus describes the
+// fields.
 type OpeningReport struct {
 	Host      string `json:"host"`
 	Writes    bool   `json:"writes"`
@@ -27,7 +28,8 @@ type OpeningReport struct {
 	Refuses   bool   `json:"refuses"`
 }
 
-// Attachments returns the devices that were closed by force and still have users, and then the openings, the oldest first.
+// Attachments returns the devices that were closed by force and still have users, and then the remote attachments, the
+// oldest first.
 func Attachments(c *View) (list []OpeningReport) {
 	for at := range schema.Opened.Row.In(c.Tree.List(c.Res.Dir())) {
 		state, revoked := schema.Opened.Of(c.Res, at.Host).Get(c.Tree), !schema.OpenOrder.Of(c.Res, at.Host).Exists(c.Tree)

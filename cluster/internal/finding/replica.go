@@ -38,8 +38,8 @@ func FindEndedMemberships(x *Finder) {
 	}
 }
 
-// FindUnfinished reports the unfinished commands of the resource. It returns true if one of them explains the whole state of the
-// host, so that other conditions would mislead.
+// FindUnfinished reports the unfinished commands of the resource. It returns true if one of them explains the whole
+// state of the host, so that other conditions would mislead.
 func FindUnfinished(x *Finder) (explained bool) {
 	for _, end := range membership.Ends(x.Tree, x.Res) {
 		switch {

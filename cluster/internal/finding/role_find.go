@@ -12,7 +12,7 @@ import (
 	"mars/internal/format/schema"
 )
 
-// RoleFinder has the parts of a status.Report from which the conditions of the role follow.
+// RoleFinder has the parts of a status.Report from which the conditions of the primary role follow.
 type RoleFinder struct {
 	*Finder
 	Role              string
@@ -24,7 +24,7 @@ type RoleFinder struct {
 	Unreachable func(host string) bool
 }
 
-// opens returns the number of users that keep a host primary. Those of an opening do not.
+// opens returns the number of users that keep a host primary. Those of a remote attachment do not.
 func (x *RoleFinder) opens(host string) int64 {
 	if remote.IsDisklessClient(x.Tree, x.Res, host) {
 		return 0
@@ -54,7 +54,8 @@ func (x *RoleFinder) Find() {
 	}
 }
 
-// noPrimary reports that no host is designated. A member that lacks a volume cannot become primary, so it names another.
+// noPrimary reports that no host is designated. A member that lacks a volume cannot become primary, so it names
+// another.
 func (x *RoleFinder) noPrimary() {
 	host := x.Host
 	if !x.Synced(host) || x.Lacking(host) != nil || trust.IsBackup(x.Tree, host) {

@@ -12,14 +12,14 @@ import (
 	"mars/internal/format/schema"
 )
 
-// KeptStateReport is the consistent state that a member keeps while it is copied again.
+// KeptStateReport describes the pre-resync snapshot of a member, which allows a failover during its resync.
 type KeptStateReport struct {
 	Host      string  `json:"host"`
 	State     string  `json:"state"` // kept, restoring or lost
 	Position  string  `json:"position"`
 	Age       float64 `json:"age_seconds"`     // of its last write
 	UsedBytes int64   `json:"used_bytes"`      // 0 unless it is kept
-	Wrong     bool    `json:"wrong,omitempty"` // verify had found its content different
+	Wrong     bool    `json:"wrong,omitempty"` // a scrub had found its content different
 	Problem   string  `json:"problem"`         // why it is lost, or why its last restore has failed
 }
 
@@ -54,13 +54,13 @@ func usableMember(x *Finder) string {
 	return ""
 }
 
-// lacksSuccessor reports whether the primary is lost, and no reachable member can take over.
+// lacksSuccessor reports whether the primary is lost, and no reachable member can be promoted.
 func lacksSuccessor(x *Finder) bool {
 	return usableMember(x) == "" ||
 		slices.ContainsFunc(x.Findings, func(f Finding) bool { return slices.Contains(withoutSuccessor, f.Name) })
 }
 
-// qualifySyncFindings corrects the effect of the sync of a member that keeps its state.
+// qualifySyncFindings corrects the effect of the resync of a member that has a pre-resync snapshot.
 func qualifySyncFindings(x *Finder, member, primary string) {
 	effect := member + " can be promoted only with its pre-resync snapshot"
 	if x.Silent(primary) && !lacksSuccessor(x) {
@@ -75,7 +75,8 @@ func qualifySyncFindings(x *Finder, member, primary string) {
 	}
 }
 
-// FindPreResyncSnapshots reports the kept states of the members that are not silent. It follows the findings about the primary.
+// FindPreResyncSnapshots reports the pre-resync snapshots of the members that are reachable. It follows the findings
+// about the primary.
 func FindPreResyncSnapshots(x *Finder, states []KeptStateReport) {
 	if len(states) == 0 {
 		return

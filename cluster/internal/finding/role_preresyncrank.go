@@ -28,7 +28,8 @@ func OnBranch(h *history.History, primary string, at logfile.Position) bool {
 	return err == nil
 }
 
-// BestPreResync returns the member with the best kept state, and the first of equal ones; "" if none can restore its state.
+// BestPreResync returns the member with the best pre-resync snapshot, and the first of equal ones; "" if none can
+// restore its state.
 func BestPreResync(t schema.Getter, r symlinktree.Resource, h *history.History, primary string, members []string) (host string) {
 	var best preResyncRank
 	for _, m := range members {
@@ -44,7 +45,7 @@ func BestPreResync(t schema.Getter, r symlinktree.Resource, h *history.History, 
 	return host
 }
 
-// preResyncRank orders kept states in the same way on all members.
+// preResyncRank orders pre-resync snapshots in the same way on all members.
 type preResyncRank struct {
 	schema.Kept
 	at       logfile.Position

@@ -111,8 +111,8 @@ func FindService(x *Finder, r *ServiceReport) {
 	}
 }
 
-// allowanceAdvice returns a further sentence if members are unfit because of their allowance, and otherwise "". It is no
-// action, because a typing error in the keys has the same effect.
+// allowanceAdvice returns a further sentence if members are unfit because of their allowance, and otherwise "". It is
+// no action, because a typing error in the keys has the same effect.
 func allowanceAdvice(x *Finder, members, unfit string) string {
 	words := service.Wanted(x.Tree, x.Res).LackingWords(x.Res, unfit)
 	if len(words) == 0 {

@@ -55,7 +55,7 @@ func FindTargetNotes(x *Finder) {
 	}
 }
 
-// targetDifference is a wished target whose path leads to another directory on one host than on some others.
+// targetDifference is a desired target whose path leads to another directory on one host than on some others.
 type targetDifference struct {
 	name, address string
 	host          string

@@ -65,7 +65,8 @@ func (c repeatable) runs(v *View) bool {
 	return record.State == schema.Present && !record.V.Failed && v.Age(record.Stamp) < schema.UnfinishedLife
 }
 
-// recordOf returns the command that has work left for the resource. A record can lack names, so the default is the newest.
+// recordOf returns the command that has work left for the resource. A record can lack names, so the default is the
+// newest.
 func (c repeatable) recordOf(v *View) (schema.UnfinishedCommand, bool) {
 	newest, exists := c.link.Lookup(v.Tree)
 	for _, record := range newest.All() {

@@ -2,7 +2,7 @@ package finding
 
 import "slices"
 
-// VerifyConditions is the part of status.Conditions about verify.
+// VerifyConditions is the part of status.Conditions about scrubs.
 var VerifyConditions = []Row{
 	{"copy-differs", Critical, "", "the copy of {member} differs from the majority in {ranges}",
 		"as primary, {member} would depend on a replica for correct data in these ranges. " +
@@ -35,7 +35,7 @@ var VerifyConditions = []Row{
 		"marsadm verify {res}", "{host}"},
 }
 
-// IsAboutVerify reports whether a condition is one of verify.
+// IsAboutVerify reports whether a condition is about scrubs.
 func IsAboutVerify(name string) bool {
 	return slices.ContainsFunc(VerifyConditions, func(c Row) bool { return c.Name == name })
 }

@@ -55,7 +55,7 @@ func FindVerify(x *Finder, r *verifyreport.Report) {
 	}
 }
 
-// findChanged reports a copy that contradicts its remembered digests.
+// findChanged reports a copy that contradicts its scrub checksums.
 func findChanged(x *Finder, member string) {
 	change := defectReport(x.Tree, x.Res, verifystate.Changed(x.Tree, x.Res, member))
 	if change != nil && buildtag.Has(x.Tree, member, buildtag.Level06) { // an older release would never withdraw it

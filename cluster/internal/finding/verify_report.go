@@ -19,8 +19,8 @@ import (
 // overdueIntervals is after how many intervals without a proof a copy is overdue.
 const overdueIntervals = 2
 
-// Verify returns when each copy was last proven equal, and the progress of a verify that runs. It returns nil if no
-// verify of the resource was ever ordered or scheduled.
+// Verify returns when each copy was last proven equal, and the progress of a running scrub. It returns nil if no
+// scrub of the resource was ever requested or scheduled.
 func Verify(c *View) *verifyreport.Report {
 	state, interval := verifystate.Read(c.Tree, c.Res), schema.VerifyInterval.Of(c.Res).Get(c.Tree)
 	if state.Latest().Token == 0 && interval <= 0 {
@@ -44,7 +44,7 @@ func Verify(c *View) *verifyreport.Report {
 		if v.Equal != 0 {
 			one.EqualAge = wording.Seconds(c.Age(v.Equal.Stamp()))
 		}
-		// No verify waits for a long replay delay, so a warning could not be ended.
+		// No scrub waits for a long replay delay, so a warning could not be ended.
 		if r.Interval != nil && len(members) > 1 && one.Defect == nil && v.Reason != schema.ReasonDelayed {
 			one.Overdue = unprovenFor(c, m, v) > overdueIntervals**r.Interval
 		}
@@ -91,13 +91,13 @@ func logPassesText(order schema.VerifyOrder, verdicts map[string]schema.VerifyVe
 	return fmt.Sprintf(" (without a majority that reads the logs at least %d times; --from HOST does not read them)", passes)
 }
 
-// CopyDiffers reports whether verify has found the copy of a member different or unreadable.
+// CopyDiffers reports whether a scrub has found the copy of a member different or unreadable.
 func CopyDiffers(c *View, member string) bool {
 	return schema.Verified.Of(c.Res, member).Get(c.Tree).Defect.Kind != "" &&
 		defectReport(c.Tree, c.Res, verifystate.Verdicts(c.Tree, c.Res, symlinktree.Members(c.Tree, c.Res))[member].Defect) != nil
 }
 
-// unprovenFor returns for how many seconds a scheduled verify could have proven a copy equal, and has not.
+// unprovenFor returns for how many seconds a scheduled scrub could have proven a copy equal, and has not.
 func unprovenFor(c *View, member string, v schema.VerifyVerdict) float64 {
 	r := c.Res
 	since := max(v.Equal.Stamp(), c.Stamp(schema.VerifyInterval.Of(r).Path), c.Stamp(schema.Disk.Of(r, member).Path),
@@ -105,8 +105,8 @@ func unprovenFor(c *View, member string, v schema.VerifyVerdict) float64 {
 	return c.Age(since).Seconds()
 }
 
-// defectReport describes a defect by volumes. It leaves out ranges in removed volumes, and returns nil if no other one is
-// known.
+// defectReport describes a defect by volumes. It leaves out ranges in removed volumes, and returns nil if no other one
+// is known.
 func defectReport(t schema.Getter, res symlinktree.Resource, d schema.Defect) *verifyreport.Defect {
 	if d.Kind == "" {
 		return nil
@@ -151,7 +151,7 @@ func scanText(s schema.VerifyScan) string {
 	return "has not answered"
 }
 
-// verdictText describes the outcome of the last verify of a copy, and the defect that it is known to have.
+// verdictText describes the outcome of the last scrub of a copy, and the defect that it is known to have.
 func verdictText(v schema.VerifyVerdict, d *verifyreport.Defect) string {
 	why := cmp.Or(verifyReasons[v.Reason], string(v.Reason))
 	if v.Detail != "" {

@@ -34,14 +34,14 @@ type Facts interface {
 
 	Designated() string
 	SplitBrain() bool
-	SoundCopy(except string) string // the reachable member with the newest sound replica; "" if there is none
+	SoundCopy(except string) string // the reachable member with the newest healthy replica; "" if there is none
 	BestCopy(except string) string  // SoundCopy, or else any member with a usable disk
 
 	Consistent(host string, strict bool) bool
-	Synced(host string) bool      // its full sync has ended, and replay has passed the sync end
+	Synced(host string) bool      // its resync has ended, and replay has passed the sync end
 	Unconfirmed(host string) bool // its disk is not known to be a replica
 	Faulty(host string) bool      // its disk has errors, or it cannot follow the primary
-	Lacking(host string) []string // the volumes without which it would take over
+	Lacking(host string) []string // the volumes without which it would be promoted
 }
 
 // Is reports whether a switch or a state of a member is on.
@@ -56,7 +56,8 @@ func (v *View) Stamp(path string) symlinktree.Stamp {
 	return e.Stamp
 }
 
-// OrderingHost returns the host on which an order has to be typed: host, or one of others if host is a backup node.
+// OrderingHost returns the host on which an administrative command has to be typed: host, or one of others if host is a
+// backup node.
 func (v *View) OrderingHost(host string, others []string) string {
 	if trust.IsBackup(v.Tree, host) {
 		if i := slices.IndexFunc(others, func(h string) bool { return trust.StandingOf(v.Tree, h) == trust.Member }); i >= 0 {

@@ -34,13 +34,13 @@ func FindVolumeDisks(x *Finder, member string, volumes []VolumeReport) {
 	}
 }
 
-// volumeCopyConditions replace the conditions of a full sync if the member can take over with its earlier volumes.
+// volumeCopyConditions replace the conditions of a resync if the member can be promoted with its earlier volumes.
 var volumeCopyConditions = map[string]string{
 	"sync-running": "volume-copying", "sync-starting": "volume-copying", "sync-queued": "volume-copying",
 	"sync-paused": "volume-copy-paused", "sync-waiting": "volume-copy-waiting",
 }
 
-// AddSync adds a finding about the full sync.
+// AddSync adds a finding about the resync.
 func AddSync(x *Finder, name, link string, values ...string) {
 	if names := x.Lacking(x.Host); names != nil {
 		name, values = volumeCopyConditions[name], append(values, "volumes", wording.Volumes(names))
@@ -67,8 +67,8 @@ func HasOtherVolumes(c *View, host string) bool {
 	return message.Of(c.Res, host).Get(c.Tree, message.KeyVolumes).Text != ""
 }
 
-// FindOtherVolumes reports a member whose volumes do not fit those of the resource. In a split brain the advice for that
-// applies, which chooses the side to keep.
+// FindOtherVolumes reports a member whose volumes do not fit those of the resource. In a split brain the advice for
+// that applies, which chooses the side to keep.
 func FindOtherVolumes(x *Finder, member string) bool {
 	source := message.Of(x.Res, member)
 	if !HasOtherVolumes(x.View, member) {

@@ -9,9 +9,9 @@ import (
 
 // States of a volume on a member.
 const (
-	VolumeConsistent   = "consistent"    // the member can take over with it
-	VolumeCopying      = "copying"       // its full sync has not ended, or replay has not passed the sync end
-	VolumeWaiting      = "waiting"       // its full sync cannot begin, because an earlier volume has no usable disk
+	VolumeConsistent   = "consistent"    // the member can be promoted with it
+	VolumeCopying      = "copying"       // its resync has not ended, or replay has not passed the sync end
+	VolumeWaiting      = "waiting"       // its resync cannot begin, because an earlier volume has no usable disk
 	VolumeDiffers      = "differs"       // the member has another volume at these addresses
 	VolumeNoDisk       = "no disk"       // the member was given no disk for it
 	VolumeUnusableDisk = "unusable disk" // the disk is missing, cannot be opened, or is not known to be a replica

@@ -74,7 +74,7 @@ func TestServiceWaitTimesOut(t *testing.T) {
 	r := pairWithService(t, "/srv/db")
 	r.putServiceReports(`"state":"starting"`, serviceStopped)
 	r.startDaemon("")
-	r.wantPhrases(map[string]int{": the desired state (the desired state for mount, units and address of r0 is pending": 1},
+	r.wantPhrases(map[string]int{": the desired state (the settings mount, units and address of r0 are": 1},
 		"apply", "--wait", "--timeout=1", fileWithText(t, "resources: {r0: {units: [app]}}"))
 }
 

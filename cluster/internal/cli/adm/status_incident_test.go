@@ -144,7 +144,7 @@ func TestStatusOfIncidents(t *testing.T) {
 		{"emergency mode", silentFor(30, "hosta") + "resource-r0/actual-hosta/has-emergency -> 1", 2, "loss: an unknown amount of r0"},
 		{"nodes of two sites", silentFor(30, "hostb", "hostd"), 2, "1 critical problem C|r1, r3 have no complete copy on a running node action: ping"},
 		{"cut off", silentFor(30, "hosta", "hostb", "hostd"), 2, "hostc reaches no other node|action: ping"},
-		{"failed over", eastWrote + westTookOver(4096) + silentFor(70, "hosta"), 1, "1 warning|After the recovery: marsadm failback hosta"},
+		{"failed over", eastWrote + westTookOver(4096) + silentFor(70, "hosta"), 1, "1 warning|After the outage: marsadm failback hosta"},
 		{"back", westTookOver(0), 0, "no problems NOTE hosta is back: 1 resource can fail back action: marsadm failback hosta NODE"},
 		{"back with lost writes", eastWrote + westTookOver(4096), 2, "1 critical problem C|1.0 MiB of r0|failback hosta --force NODE"},
 		{"back with the only new writes", eastWrote + westTookOver(0), 2, "The action makes hosta primary|failback hosta NODE"},

@@ -8,9 +8,9 @@ import (
 )
 
 // This file counts the time without a standby. The role record has the count, so that it outlasts restarts and
-// takeovers, and needs no write of its own.
+// failovers, and needs no write of its own.
 
-// AloneWindow is the span for which that time is known.
+// AloneWindow is the duration for which that time is known.
 const AloneWindow = 24 * time.Hour
 
 // fullHours is the index of the hour of the clock in which AloneWindow begins.

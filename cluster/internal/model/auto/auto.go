@@ -1,4 +1,5 @@
-// Package auto reads the links of automatic failover, and has its constants. DESIGN.md describes the protocol.
+// Package auto reads the links of automatic failover, and has its constants, so that marsd, the commands and status
+// agree on the quorum, the standbys and the timeouts. DESIGN.md describes the protocol.
 package auto
 
 import (
@@ -19,17 +20,17 @@ const (
 )
 
 const (
-	// RestartGrace is how long the standbys wait for a marsd that has stopped in order.
+	// RestartGrace is how long the standbys wait for a marsd that has stopped cleanly.
 	RestartGrace = time.Minute
 	// RebootGrace replaces RestartGrace for a standby that lacks flushed writes of that marsd.
 	RebootGrace = 15 * time.Minute
-	// LogChangeGrace is how long a standby may stand still between two logs, where it waits for several syncs of its disk.
+	// LogChangeGrace is how long a standby may stall between two logs, where it waits for several syncs of its disk.
 	LogChangeGrace = 20 * time.Second
 	// VoterSilence is the least silence after which a holder takes a voter for missing.
 	VoterSilence = 3 * time.Second
 	// ClaimLife is how long the link claim-role counts.
 	ClaimLife = time.Minute
-	// FlapCount takeovers within FlapWindow pause automatic failover.
+	// FlapCount failovers within FlapWindow pause automatic failover.
 	FlapCount  = 3
 	FlapWindow = time.Hour
 )
@@ -46,10 +47,10 @@ func Limits(t schema.Getter, r symlinktree.Resource) schema.RoleLimits {
 	return l
 }
 
-// WithMargin shortens a span that another node relies on, so that each clock can be 5 % too fast or too slow.
+// WithMargin shortens a duration that another node relies on, so that each clock can be 5 % too fast or too slow.
 func WithMargin(span time.Duration) time.Duration { return span / 10 * 9 }
 
-// DropAfter returns for how long a standby may be silent, or stand still in mode sync, before the holder drops it.
+// DropAfter returns for how long a standby may be unreachable, or stall in mode sync, before the holder drops it.
 func DropAfter(l schema.RoleLimits, set schema.FailoverSettings) time.Duration {
 	if set.DropAfter < MinDropAfter {
 		return l.After / 5 * 2
@@ -57,12 +58,12 @@ func DropAfter(l schema.RoleLimits, set schema.FailoverSettings) time.Duration {
 	return min(set.DropAfter, MaxDropAfter(l.After))
 }
 
-// MaxDropAfter returns the upper limit of DropAfter. The holder has to drop a standby before that would claim, so that it
-// keeps the role if only their line has failed.
+// MaxDropAfter returns the upper limit of DropAfter. The holder has to drop a standby before that would claim, so that
+// it keeps the primary role if only their connection has failed.
 func MaxDropAfter(after time.Duration) time.Duration { return after * 2 / 3 }
 
-// MaxLag returns the lag at which the holder drops a standby in the modes async and near. In mode sync it only limits the
-// lag of a member for which FLUSH begins to wait.
+// MaxLag returns the lag at which the holder drops a standby in the modes async and near. In mode sync it only limits
+// the lag of a member for which FLUSH begins to wait.
 func MaxLag(l schema.RoleLimits, set schema.FailoverSettings) time.Duration {
 	if l.Sync > 0 {
 		return DropAfter(l, set)
@@ -75,7 +76,7 @@ func Names(list []schema.Standby) []string {
 	return lists.Map(list, func(s schema.Standby) string { return s.Node })
 }
 
-// FailoverOf returns the automatic takeover that has begun the term of a record.
+// FailoverOf returns the automatic failover that has begun the term of a record.
 func FailoverOf(r schema.RoleRecord) (last schema.Takeover, ok bool) {
 	if len(r.Takeovers) == 0 {
 		return last, false

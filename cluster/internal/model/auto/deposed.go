@@ -5,8 +5,8 @@ import (
 	"mars/symlinktree"
 )
 
-// Deposed reports whether a member has to stop its services, even if the link primary names it. They use a stale device, or
-// a successor can run them.
+// Deposed reports whether a member has to stop its services, even if the link primary names it. They use a stale
+// device, or a successor can run them.
 func Deposed(t schema.Getter, r symlinktree.Resource, node string) bool {
 	record := schema.Role.Of(r, node).Get(t)
 	_, taken := FailoverOf(record)

@@ -12,14 +12,15 @@ import (
 	"mars/internal/sys/lists"
 )
 
-// syncsPerFailover is the number of syncs, one after the other, in which the voters elect a leader, answer a standby and
-// store its claim.
+// syncsPerFailover is the number of syncs, one after the other, in which the voters elect a leader, answer a standby
+// and store its claim.
 const syncsPerFailover = 4
 
 // syncsPerPromotion is about the number of syncs in which the successor then stores its links, and begins its log.
 const syncsPerPromotion = 20
 
-// PromotionDelay returns how long the slowest standby would wait for its disk after its claim. Only voters measure that.
+// PromotionDelay returns how long the slowest standby would wait for its disk after its claim. Only voters measure
+// that.
 func PromotionDelay(t schema.Getter, standbys []string) time.Duration {
 	var slowest time.Duration
 	for _, node := range standbys {
@@ -31,7 +32,7 @@ func PromotionDelay(t schema.Getter, standbys []string) time.Duration {
 // NoMajority is why the holder keeps no standby while voters are missing.
 const NoMajority = "without the primary the voters have no majority"
 
-// Prospect tells whether the voters could decide on a takeover.
+// Prospect tells whether the voters could decide on a failover.
 type Prospect struct {
 	Obstacle string        // "": they could
 	Delay    time.Duration // that their slow disks would add
@@ -66,7 +67,7 @@ func (q Quorum) Without(t schema.Getter, node string) Prospect {
 		return len(reached) >= majority
 	}
 	if !slices.ContainsFunc(left, couldLead) {
-		return Prospect{Obstacle: fmt.Sprintf("the voters other than %s cannot reach each other, so they would have no quorum", node)}
+		return Prospect{Obstacle: fmt.Sprintf("without the primary %s, too few voters reach each other for a quorum", node)}
 	}
 	syncs := lists.Map(left, func(v string) time.Duration { return states[v].Sync })
 	slices.Sort(syncs)

@@ -13,7 +13,7 @@ import (
 // QuorumHint is the way out of a lost quorum.
 const QuorumHint = "bring a majority of the voters back; if they are lost for good, switch them off, then: marsadm set-voters --force none"
 
-// WhyNoStandby returns why a member may not take over from the holder of a record; "" if it may.
+// WhyNoStandby returns why a member may not succeed the holder of a record; "" if it may.
 func WhyNoStandby(t schema.Getter, r symlinktree.Resource, record schema.RoleRecord, member string) string {
 	unfit := schema.FailoverState.Of(r, member).Get(t).Unfit
 	if slices.Contains(Names(record.Standbys), member) {
@@ -22,12 +22,12 @@ func WhyNoStandby(t schema.Getter, r symlinktree.Resource, record schema.RoleRec
 	return cmp.Or(schema.FailoverState.Of(r, record.Holder).Get(t).Excluded[member], unfit, "the primary has not enrolled it")
 }
 
-// Standbys returns the members that may take over from the holder of a record.
+// Standbys returns the members that may succeed the holder of a record.
 func Standbys(t schema.Getter, r symlinktree.Resource, record schema.RoleRecord) []string {
 	return lists.Filter(Names(record.Standbys), func(m string) bool { return WhyNoStandby(t, r, record, m) == "" })
 }
 
-// StandbyHint advises to turn to an enrolled member that cannot take over at present; "" if the record has none.
+// StandbyHint advises to turn to an enrolled member that cannot be promoted at present; "" if the record has none.
 func StandbyHint(t schema.Getter, r symlinktree.Resource, record schema.RoleRecord) string {
 	if len(record.Standbys) == 0 {
 		return ""

@@ -35,13 +35,13 @@ func VoterOf(t schema.Getter, node string) (s VoterState) {
 // Quorum is the state of the voters, as far as the tree tells. It is zero without voters.
 type Quorum struct {
 	Voters  []string // whose votes count. During a change they differ from the link voters
-	Missing []string // those of Voters and of the link that are silent, cannot vote, or do not hear the leader
+	Missing []string // those of Voters and of the link that are unreachable, cannot vote, or do not hear the leader
 	Exists  bool     // a majority follows Leader
 	Leader  string
 	Settled bool // the nodes of the link are the voters, and each one knows that and follows Leader
 }
 
-// QuorumOf judges the voters. The links of a silent node do not count.
+// QuorumOf judges the voters. The links of an unreachable node do not count.
 func QuorumOf(t schema.Getter, silent func(node string) bool) Quorum {
 	wanted := slices.Sorted(slices.Values(schema.Voters.Get(t).Nodes))
 	newest := VoterState{Members: wanted}

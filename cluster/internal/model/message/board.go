@@ -27,7 +27,7 @@ func (b Board) Say(key, text string) { b.Set(key, Message{Text: text}) }
 // Set publishes a message if it is new. An empty text clears it.
 func (b Board) Set(key string, m Message) { b.SetSince(b.Now(), key, m) }
 
-// SetSince is Set for something that began earlier.
+// SetSince publishes a message about something that began earlier.
 func (b Board) SetSince(since time.Time, key string, m Message) {
 	link, reasonLink := b.Link(key), b.ReasonLink(key)
 	old := b.Read(b.Tree, key)

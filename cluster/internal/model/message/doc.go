@@ -1,5 +1,5 @@
-// Package message publishes and reads what marsd has to say. A message has a text for people, and a reason for
-// programs: a code with arguments.
+// Package message publishes the errors, warnings and notes of marsd in the tree, so that each node can show them. A
+// message has a text for people, and a reason for programs: a code with arguments.
 //
 // The link msg-KEY has the text. For most messages the key is all that a program needs. The others also have the link
 // reason-KEY, which begins with the two stamps of its message:

@@ -5,8 +5,8 @@ import (
 	"mars/symlinktree"
 )
 
-// InForce returns the tree as the source uses it: the broken links that it reports have their last valid value. An order
-// or a setting that never had one is missing.
+// InForce returns the tree as the source uses it: the broken links that it reports have their last valid value. A
+// request or a setting that never had one is missing.
 func (s Source) InForce(t *symlinktree.Snapshot) *symlinktree.Snapshot {
 	var put []symlinktree.Entry
 	var hide []string

@@ -20,7 +20,8 @@ func OldSecretMessage(file string, err error) Message {
 		Reason: OldSecret.With(Path, file).With(Cause, err.Error())}
 }
 
-// ReadOldSecret returns the file from which host cannot remove the old secret, and why; empty if it has not published that.
+// ReadOldSecret returns the file from which host cannot remove the old secret, and why; empty if it has not published
+// that.
 func ReadOldSecret(t schema.Getter, host string) (file, cause string) {
 	r := OfNode(host).Get(t, KeyOldSecret).Reason
 	return r.Arg(Path), r.Arg(Cause)

@@ -45,7 +45,7 @@ const (
 	EmergencyLimit Code = "emergency-limit" // less space is free than the emergency limit of the resource
 	NoSpace        Code = "no-space"        // the file system of the logs is too full for fetching
 	NoSource       Code = "no-source"       // no live member has the log
-	Queued         Code = "queued"          // the full sync waits because of sync-limit
+	Queued         Code = "queued"          // the resync waits because of sync-limit
 )
 
 // Names of arguments.

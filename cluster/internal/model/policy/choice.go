@@ -1,10 +1,13 @@
-// Package policy chooses the members that keep the past and write the archive of a resource. Its functions are pure.
+// Package policy chooses the members that keep the recovery window and write the archive of a resource. The
+// administrator sets a retention and an archive for the whole resource, and all nodes have to derive the same choice
+// from that without a coordinator. So its functions are pure.
 //
 // # Guarantees
 //
 //   - A member that has a setting stays its keeper through handovers, restarts and drains.
 //   - If all writers of the archive are about to go, a further member is chosen for a second archive.
-//   - No result ends, shortens or redirects a setting, or changes a typed or protected one: each node can write a wish.
+//   - No result removes, shortens or redirects a setting, or changes a typed or protected one, because any node can
+//     write a policy.
 //     Only a second archive without a recovery point can end; see Relief.
 //
 // # Non-guarantees
@@ -23,7 +26,7 @@ import (
 	"mars/internal/sys/lists"
 )
 
-// Kind is the subject of a wish. Its text is part of the names of commands and conditions.
+// Kind is the subject of a policy. Its text is part of the names of commands and conditions.
 type Kind string
 
 // The kinds.
@@ -62,10 +65,10 @@ func (s Settings) Covers(k Kind, other Settings) bool {
 type Member struct {
 	Host     string
 	Settings          // in force
-	Taken    Settings // from wishes
+	Taken    Settings // from policies
 	Silence  time.Duration
 
-	Able      bool // its release meets wishes, and it is no backup node
+	Able      bool // its release supports policies, and it is no backup node
 	HasTarget bool
 	Hindered  bool // it is switched off, delayed, or being moved
 	Primary   bool
@@ -109,7 +112,8 @@ func (r Resource) Member(host string) *Member {
 	return new(Member)
 }
 
-// Follows reports whether a setting of a member has the value of a present or former wish. Any other one was typed there.
+// Follows reports whether a setting of a member has the value of a present or former policy. Any other one was typed
+// there.
 func (r Resource) Follows(k Kind, m Member) bool {
 	return m.Has(k) && (m.equals(k, m.Taken) || m.equals(k, r.Wanted))
 }
@@ -119,7 +123,7 @@ func (r Resource) onlyQueues(m Member) bool {
 	return m.Retention == Queue && (m.Has(Archive) || (m.Taken.Retention == Queue && r.Wanted.Has(Archive)))
 }
 
-// holds reports whether a setting of a member stands for the wish, so that no further member begins.
+// holds reports whether a setting of a member stands for the policy, so that no further member begins.
 func (r Resource) holds(k Kind, m Member) bool {
 	if k == Retention {
 		return m.Has(k) && (!r.onlyQueues(m) || m.Covers(k, r.Wanted))
@@ -127,7 +131,8 @@ func (r Resource) holds(k Kind, m Member) bool {
 	return m.Has(k) && !m.Backup && (m.Archive.Target == r.Wanted.Archive.Target || r.Follows(k, m))
 }
 
-// Keepers returns the members whose setting stands for the wish, apart from those that have been silent for long.
+// Keepers returns the members whose setting stands for the policy, apart from those that have been unreachable for
+// long.
 func (r Resource) Keepers(k Kind) []Member {
 	return lists.Filter(r.Members, func(m Member) bool { return r.holds(k, m) && m.Silence < m.gracePeriod() })
 }
@@ -171,7 +176,7 @@ func (r Resource) Choose(k Kind) string {
 		return ""
 	}
 	rank := func(m Member) (key []byte) {
-		// An archive reads the past, so one member should have both.
+		// An archive reads the recovery window, so one member should have both.
 		hasOther := m.Has(Retention) || (k == Retention && r.Choose(Archive) == m.Host)
 		for _, worse := range []bool{m.Hindered, !m.Succeeds, m.Primary, m.Drained, !hasOther} {
 			if worse {
@@ -199,7 +204,7 @@ func (r Resource) Next(m Member) Settings {
 	if takes(Archive) {
 		next.Archive = LongerArchive(m.Archive, r.Wanted.Archive)
 	}
-	if takes(Retention) && !m.Protected { // a protected replica stands still when its past lacks space
+	if takes(Retention) && !m.Protected { // a protected replica stalls when its recovery window lacks space
 		next.Retention = LongerRetention(m.Retention, r.Wanted.Retention)
 	}
 	if takes(Archive) {
@@ -208,8 +213,8 @@ func (r Resource) Next(m Member) Settings {
 	return next
 }
 
-// Differing returns the members that only a command on their node can bring to the wish: those with more of a former
-// wish, and those with less while no keeper meets it.
+// Differing returns the members that only a command on their node can bring to the policy: those with more of a former
+// policy, and those with less while no keeper meets it.
 func (r Resource) Differing(k Kind) []Member {
 	met := slices.ContainsFunc(r.Keepers(k), func(m Member) bool { return r.Next(m).Covers(k, r.Wanted) })
 	return lists.Filter(r.Keepers(k), func(m Member) bool {

@@ -42,7 +42,8 @@ var traits = map[string]func(*Member){
 	"dead":       func(m *Member) { m.Silence = time.Hour },
 }
 
-// resourceOf returns a resource that wishes four hours in t. Commas separate the traits of the members a, b and c.
+// resourceOf returns a resource whose policy asks for four hours in t. Commas separate the traits of the members a, b
+// and c.
 func resourceOf(members string) Resource {
 	r := Resource{Name: "r", Wanted: settingsOf(4, "t")}
 	for i, words := range strings.Split(members, ",") {
@@ -55,7 +56,8 @@ func resourceOf(members string) Resource {
 	return r
 }
 
-// The result names for the retention, and then for the archive, which members marsd changes (+) and which need a command (!).
+// The result names for the retention, and then for the archive, which members marsd changes (+) and which need a
+// command (!).
 func TestChoice(t *testing.T) {
 	for members, want := range map[string]string{
 		"primary":                         "+a +a",

@@ -8,7 +8,7 @@ import (
 	"mars/internal/sys/lists"
 )
 
-// Judge tells whether a wish is met without the members that are off.
+// Judge tells whether a policy is satisfied without the members that are off.
 func (r Resource) Judge(k Kind, off func(host string) bool) setting.Judgment {
 	if !r.Wanted.Has(k) {
 		return setting.Judgment{}
@@ -44,7 +44,7 @@ func (r Resource) judgeMember(k Kind, m Member) setting.Judgment {
 		return setting.Blocked(r.PauseCause())
 	case !r.Next(m).Covers(k, r.Wanted):
 		return setting.Blocked(fmt.Sprintf("%s has the %s %s", m.Host, k, m.Words(k)))
-	case k == Archive && m.Able && m.ArchiveProblem != "": // an older release leaves a problem of its wishes as it was
+	case k == Archive && m.Able && m.ArchiveProblem != "": // an older release leaves a problem of its policies as it was
 		return setting.Failing(m.ArchiveProblem + " (on " + m.Host + ")")
 	case covers && works:
 		return setting.Judgment{}

@@ -15,7 +15,7 @@ import (
 	"mars/symlinktree"
 )
 
-// Wanted returns the wishes of a resource. One that is not valid counts as none.
+// Wanted returns the policies of a resource. One that is not valid counts as none.
 func Wanted(t schema.Getter, r symlinktree.Resource) (s Settings) {
 	if p := schema.WantedRetention.Of(r).Get(t); p.Keep > 0 {
 		s.Retention = p
@@ -26,7 +26,7 @@ func Wanted(t schema.Getter, r symlinktree.Resource) (s Settings) {
 	return s
 }
 
-// Concerns reports whether a resource has a wish, or one of some members has a setting from one.
+// Concerns reports whether a resource has a policy, or one of some members has a setting from one.
 func Concerns(t schema.Getter, r symlinktree.Resource, members ...string) bool {
 	return schema.WantedRetention.Of(r).Exists(t) || schema.WantedArchive.Of(r).Exists(t) ||
 		slices.ContainsFunc(members, func(m string) bool { return schema.Wishes.Of(r, m).Exists(t) })
@@ -72,7 +72,8 @@ func Read(t readonly.Tree, r symlinktree.Resource, silence func(host string) tim
 	return res
 }
 
-// inForce returns the settings of a member. One that went back to a release without a past or archives still has their links.
+// inForce returns the settings of a member. One that went back to a release without retention or archives still has
+// their links.
 func inForce(t readonly.Tree, r symlinktree.Resource, host string, targets ...string) (s Settings) {
 	if !buildtag.IsOlder(t, host) {
 		s.Retention = schema.Retained.Of(r, host).Get(t).Policy()
@@ -83,8 +84,8 @@ func inForce(t readonly.Tree, r symlinktree.Resource, host string, targets ...st
 	return s
 }
 
-// ArchiveOf returns the setting of an archive. One that was typed with an address gets the first of the names that a node
-// has for that address.
+// ArchiveOf returns the setting of an archive. One that was typed with an address gets the first of the names that a
+// node has for that address.
 func ArchiveOf(t readonly.Tree, a schema.ArchiveState, names ...string) schema.ArchiveWish {
 	if a.Keep <= 0 {
 		return schema.ArchiveWish{}
@@ -110,7 +111,7 @@ func Addresses(t readonly.Tree, name string) (list []string) {
 // ErrLockedDirectory refuses a lock for a target that is no bucket.
 var ErrLockedDirectory = refusal.Usage("--lock needs a bucket with object lock; a directory has no such protection")
 
-// CheckTarget refuses a wish that no node of the cluster can meet.
+// CheckTarget refuses a policy that no node of the cluster can meet.
 func CheckTarget(t readonly.Tree, w schema.ArchiveWish) error {
 	switch addresses := Addresses(t, w.Target); {
 	case w.Keep == 0:
@@ -130,7 +131,7 @@ func Ended(k Kind, r symlinktree.Resource) *schema.Link[schema.EndedSetting] {
 	return schema.EndedArchive.Of(r)
 }
 
-// Continues reports whether one of some members has a setting in the place of an ended one.
+// Continues reports whether one of some members has a setting instead of an ended one.
 func Continues(t schema.Getter, r symlinktree.Resource, k Kind, ended schema.EndedSetting, members ...string) bool {
 	return slices.ContainsFunc(members, func(m string) bool {
 		a := schema.Archived.Of(r, m).Get(t)

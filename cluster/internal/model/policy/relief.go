@@ -79,8 +79,8 @@ func reservedBefore(t readonly.Tree, res symlinktree.Resource, host, target stri
 	return bytes
 }
 
-// PauseCause tells that the archive pauses while its writers are off, if the chosen member has no room for a second one.
-// Otherwise it returns "".
+// PauseCause tells that the archive pauses while its writers are off, if the chosen member has no room for a second
+// one. Otherwise it returns "".
 func (r Resource) PauseCause() string {
 	chosen := *r.Member(r.Choose(Archive))
 	first := r.firstWriters(chosen)

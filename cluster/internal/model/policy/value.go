@@ -12,7 +12,8 @@ import (
 	"mars/symlinktree"
 )
 
-// Queue is the retention of a member that had none before its archive. It is the longest outage of a store without a gap.
+// Queue is the retention of a member that had none before its archive. It is the longest outage of a store without a
+// gap.
 var Queue = schema.RetentionPolicy{Keep: time.Hour}
 
 // DefaultInterval is the time between two uploads of new writes.
@@ -53,7 +54,7 @@ func CheckSpans(keep time.Duration, daily int, lock, interval time.Duration) err
 	return nil
 }
 
-// CheckArchive returns a usage error for a wish that is neither zero nor valid.
+// CheckArchive returns a usage error for a policy that is neither zero nor valid.
 func CheckArchive(w schema.ArchiveWish) error {
 	if w == (schema.ArchiveWish{}) {
 		return nil
@@ -79,7 +80,7 @@ func WithInterval(w schema.ArchiveWish) schema.ArchiveWish {
 	return w
 }
 
-// LongerRetention returns the retention that keeps all moments of two others.
+// LongerRetention returns the retention that keeps all recovery points of two others.
 func LongerRetention(x, y schema.RetentionPolicy) schema.RetentionPolicy {
 	switch {
 	case x.Keep == 0:
@@ -92,7 +93,7 @@ func LongerRetention(x, y schema.RetentionPolicy) schema.RetentionPolicy {
 	return schema.RetentionPolicy{Keep: max(x.Keep, y.Keep), Daily: max(x.Daily, y.Daily), MaxSize: max(x.MaxSize, y.MaxSize)}
 }
 
-// LongerArchive returns an archive with all that a wish adds to it. It keeps its target, and stays within the limits.
+// LongerArchive returns an archive with all that a policy adds to it. It keeps its target, and stays within the limits.
 func LongerArchive(own, w schema.ArchiveWish) schema.ArchiveWish {
 	longer := schema.ArchiveWish{Target: own.Target, Keep: max(own.Keep, w.Keep), Daily: max(own.Daily, w.Daily),
 		Lock: max(own.Lock, w.Lock), Interval: min(own.Interval, w.Interval)}
@@ -105,7 +106,7 @@ func LongerArchive(own, w schema.ArchiveWish) schema.ArchiveWish {
 	return longer
 }
 
-// ShortensRetention reports whether next lacks moments that old keeps.
+// ShortensRetention reports whether next lacks recovery points that old keeps.
 func ShortensRetention(old, next schema.RetentionPolicy) bool {
 	return LongerRetention(old, next) != next
 }

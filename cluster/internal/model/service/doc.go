@@ -1,5 +1,5 @@
-// Package service tells what the primary of a resource has to mount and start, which address it takes, and when it may
-// make a file system.
+// Package service tells what the primary of a resource has to mount and start, which virtual IP it takes, and when it
+// may make a file system. marsd, the commands and status all use it, so that they agree on the service.
 //
 // # Guarantees
 //

@@ -9,9 +9,9 @@ import (
 	"mars/symlinktree"
 )
 
-// IsDormant reports whether no member allows any part of the service. The role then moves as if there were no keys.
-// Members without a report do not count, and a report about former keys does. So neither a new member nor a silent one
-// changes the result.
+// IsDormant reports whether no member allows any part of the service. The primary role then moves as if there were no
+// keys. Members without a report do not count, and a report about former keys does. So neither a new member nor an
+// unreachable one changes the result.
 func IsDormant(t readonly.Tree, r symlinktree.Resource) bool {
 	for _, m := range symlinktree.Members(t, r) {
 		if report, _ := ReportOf(t, r, m); report.AllowsNone {

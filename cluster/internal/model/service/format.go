@@ -11,7 +11,7 @@ import (
 	"mars/symlinktree"
 )
 
-// FormatLink returns the link with the order to format a volume.
+// FormatLink returns the link with the request to format a volume.
 func FormatLink(r symlinktree.Resource, name string) *schema.Link[schema.FormatOrder] {
 	if name == volume.First {
 		return schema.Unformatted.Of(r)
@@ -51,8 +51,8 @@ func HasFormatOrder(t readonly.Tree, r symlinktree.Resource, host, name string) 
 	return sameDisk && !isBeingFilled && !otherHasLogged
 }
 
-// SpendFormat ends the order for a volume durably. It has to succeed before the first write of mkfs, so that no crash
-// leads to a second attempt.
+// SpendFormat deletes the format request of a volume durably. It has to succeed before the first write of mkfs, so that
+// no crash leads to a second attempt.
 func SpendFormat(t *symlinktree.Tree, r symlinktree.Resource, name string) error {
 	return t.SetDurable(FormatLink(r, name).Path, symlinktree.Deleted)
 }

@@ -28,7 +28,7 @@ type Local struct {
 // For returns the service of a resource for a host.
 func For(t readonly.Tree, r symlinktree.Resource, host string) Local { return Wanted(t, r).On(t, host) }
 
-// On returns the parts of the wish that no hold keeps back, with the address for the site of a host.
+// On returns the parts of the service that no hold keeps back, with the virtual IP for the site of a host.
 func (w Spec) On(t readonly.Tree, host string) Local {
 	switch w.Hold.Reason {
 	case schema.HoldArchive:
@@ -82,8 +82,8 @@ const (
 // allowanceLacks begins the text of an obstacle in the allowance.
 const allowanceLacks = "the setting " + servicespec.AllowanceSetting + " lacks "
 
-// LackingWords returns what a member has to add to its allowance, by the text of its obstacles; nil if it needs nothing.
-// The text comes from another node and can be shortened, so it only selects among the words of the wish.
+// LackingWords returns what a member has to add to its allowance, by the text of its obstacles; nil if it needs
+// nothing. The text comes from another node and can be shortened, so it only selects among the words of the Spec.
 func (w Spec) LackingWords(r symlinktree.Resource, unfit string) []string {
 	_, list, lacks := strings.Cut(unfit, allowanceLacks)
 	if !lacks {

@@ -15,13 +15,13 @@ import (
 	"mars/symlinktree"
 )
 
-// Spec has the keys of the service of a resource.
+// Spec is the desired state of the service of a resource. It is the same on all nodes.
 type Spec struct {
 	Volumes   []Volume // those with a key; a mount point comes before those below it
 	Units     []string // in the order of their start
 	Addresses servicespec.Addresses
 	Hold      schema.ServiceHold
-	Broken    string // what is wrong with a link; the wish lacks its value
+	Broken    string // what is wrong with a link; the Spec lacks its value
 }
 
 // Volume has the keys of one volume.
@@ -47,7 +47,7 @@ func MountLink(r symlinktree.Resource, name string) *schema.Link[schema.Mount] {
 	return schema.VolumeMount.Of(r, name)
 }
 
-// Wanted returns the keys that are in force. Templates take the place of keys that only describe volumes.
+// Wanted returns the keys that are in force. Templates replace keys that only describe volumes.
 func Wanted(t schema.Getter, r symlinktree.Resource) Spec {
 	w := Declared(t, r)
 	if w.HasOnlyVolumes() && schema.StartUnit.Of(r).Get(t) != "" {

@@ -11,19 +11,20 @@ import (
 
 // This file tells what the reports of the members mean.
 
-// Follows reports whether a mount, a unit or an address has to move with the role.
+// Follows reports whether a mount, a unit or a virtual IP has to move with the primary role.
 func Follows(t readonly.Tree, r symlinktree.Resource) bool {
 	return Wanted(t, r).HasMovingPart() && !IsDormant(t, r)
 }
 
-// FollowsAfterHold is Follows for the time after marsadm start-service.
+// FollowsAfterHold reports whether a part will move with the primary role once marsadm start-service has lifted the
+// hold.
 func FollowsAfterHold(t readonly.Tree, r symlinktree.Resource) bool {
 	w := Wanted(t, r)
 	w.Hold = schema.ServiceHold{}
 	return w.HasMovingPart() && !IsDormant(t, r)
 }
 
-// HasMovingPart reports whether the wish has a mount, a unit or an address that is not held back.
+// HasMovingPart reports whether the service has a mount, a unit or a virtual IP that is not held back.
 func (w Spec) HasMovingPart() bool {
 	mounts := slices.ContainsFunc(w.Volumes, func(v Volume) bool { return v.Path != "" })
 	switch w.Hold.Reason {

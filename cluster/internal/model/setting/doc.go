@@ -1,5 +1,6 @@
 // Package setting has one row for each setting of marsadm: its command, its parser, its links, the value in force, and
-// what happens to it when a replica or a resource is copied.
+// what happens to it when a replica or a resource is copied. Commands that handle all settings, such as move and clone,
+// read this table, so that none of them can miss a new setting.
 //
 // # Guarantees
 //

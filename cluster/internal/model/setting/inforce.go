@@ -6,8 +6,8 @@ import (
 	"mars/symlinktree"
 )
 
-// Local is a setting whose link stays on its node. marsd publishes the value that it uses. Other nodes know only that one,
-// and it stays in force while the link is broken.
+// Local is a setting whose link stays on its node. marsd publishes the value that it uses. Other nodes know only that
+// one, and it stays in force while the link is broken.
 type Local[T any] struct {
 	Setting[T]
 	// InForce returns the value of a member, on its node.

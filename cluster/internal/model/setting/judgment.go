@@ -8,15 +8,15 @@ type Evidence int
 // The kinds of evidence.
 const (
 	ByLink           Evidence = iota + 1 // marsd reads the link when it needs the value, so nothing else has to follow
-	ByCopies                             // the number of sound copies
+	ByCopies                             // the number of healthy copies
 	ByPools                              // the pools that have the copies
-	ByLabels                             // the labels of the sound copies
+	ByLabels                             // the labels of the healthy copies
 	ByFlush                              // the members that can confirm a FLUSH
-	ByStandbys                           // whether a member would take over
-	ByProofs                             // the results of verify
-	ByRecoveryWindow                     // the past that the members keep
-	ByArchive                            // the moments in the target
-	ByService                            // what the members report about mounts, units and the address
+	ByStandbys                           // whether a member would be promoted
+	ByProofs                             // the results of scrubs
+	ByRecoveryWindow                     // the recovery window that the members keep
+	ByArchive                            // the recovery points in the target
+	ByService                            // what the members report about mounts, units and the virtual IP
 )
 
 // EvidenceOf returns the evidence of the setting that links of a kind store; 0 if there is none.
@@ -30,24 +30,24 @@ func EvidenceOf(kind *schema.Row) Evidence {
 // State tells how far a value holds in fact. Programs see these texts.
 type State string
 
-// The states. A value is on its way only for a limited time, or beside a warning.
+// The states. A value is pending only for a limited time, or beside a warning.
 const (
 	Met      State = ""
 	OnItsWay State = "on its way"
 	NotMet   State = "not met"
 )
 
-// Judgment is the state of a setting. The zero value means that it is met.
+// Judgment is the state of a setting. The zero value means that it is satisfied.
 type Judgment struct {
 	State State
 	Cause string
-	Final bool // it cannot be met without a command
+	Final bool // it cannot be satisfied without a command
 }
 
-// Pending returns the judgment of a value that will be met without a command.
+// Pending returns the judgment of a value that will be satisfied without a command.
 func Pending(cause string) Judgment { return Judgment{State: OnItsWay, Cause: cause} }
 
-// Failing returns the judgment of a value that a fault keeps from being met.
+// Failing returns the judgment of a value that a fault keeps from being satisfied.
 func Failing(cause string) Judgment { return Judgment{State: NotMet, Cause: cause} }
 
 // Blocked returns the judgment of a value that needs a command.

@@ -41,7 +41,7 @@ func ParseLimit(name, text string) (Limit, error) {
 
 // parseThreshold returns seconds, bytes or percent, as the limit of that name counts.
 func parseThreshold(name, text string) (float64, error) {
-	if n, ok := input.Number(text); ok { // it may exceed every span and size, so that it is never reached
+	if n, ok := input.Number(text); ok { // it may exceed every duration and size, so that it is never reached
 		return n, nil
 	}
 	switch name {

@@ -16,7 +16,7 @@ import (
 	"mars/symlinktree"
 )
 
-// MaxSpan is the longest replay delay or verify interval: ten years.
+// MaxSpan is the longest replay delay or scrub interval: ten years.
 const MaxSpan = 10 * 366 * input.Day
 
 // Pair is a value for a node, a volume or a path.
@@ -43,12 +43,12 @@ func usage(format string, err error) error {
 	return refusal.Usage(format, err)
 }
 
-// IsOff reports whether a word ends a setting. Programs for YAML 1.1 rewrite off and no as false.
+// IsOff reports whether a word switches a setting off. Programs for YAML 1.1 rewrite off and no as false.
 func IsOff(word string) bool {
 	return slices.Contains([]string{"off", "no", "none", "false"}, input.Key(word))
 }
 
-// offAs returns what a setting has in the place of a word that ends it, and any other word as it is.
+// offAs returns what a setting has instead of a word that switches it off, and any other word as it is.
 func offAs(unset, word string) string { return either(IsOff(word), unset, word) }
 
 func parseSwitch(command string) func([]string) (bool, error) {
@@ -118,7 +118,8 @@ func parseTraffic(classes ...string) func([]string) (Text, error) {
 	}
 }
 
-// trafficLimit checks class and rate of a limit, and returns the rate in KiB/s. A rate is KiB a second, or a size with a unit.
+// trafficLimit checks class and rate of a limit, and returns the rate in KiB/s. A rate is KiB a second, or a size with
+// a unit.
 func trafficLimit(class, rate string, classes ...string) (int64, error) {
 	if !slices.Contains(classes, class) {
 		return 0, refusal.Usage("%q is not one of %s", class, strings.Join(classes, ", "))

@@ -11,7 +11,7 @@ type Row struct {
 	Links   []Link // the first one has the main value
 	Default string // the value in force without a link, or Unset
 	Fates   Fates
-	// Evidence tells whether the value holds in fact. Each row with a key in the file for apply has it.
+	// Evidence tells whether the value holds in fact. Each row with a key in cluster.yaml has it.
 	Evidence Evidence
 
 	// Parse is Setting.Parse, for code that handles all rows.

@@ -8,7 +8,7 @@ import (
 	"mars/internal/format/servicespec"
 )
 
-// maxServiceText is how many bytes a key of a service can have, so that it fits into its link and into the file for apply.
+// maxServiceText is how many bytes a key of a service can have, so that it fits into its link and into cluster.yaml.
 const maxServiceText = 480
 
 // parseServiceKey returns a parser that gives the usual form of a value, or "" if the key ends.

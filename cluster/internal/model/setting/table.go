@@ -31,7 +31,7 @@ var (
 		Scope: OfReplica, Default: Unset, Fates: withReplica,
 		Links: []Link{{schema.PreferredSources.Row, asStored}},
 	})
-	// A replacement with a delay could not take over for that long.
+	// A replacement with a delay could not be promoted for that long.
 	ReplayDelay = add(parseDelay, Row{
 		Key: "replay-delay", Command: "set-replay-delay", Syntax: oneWord("SECONDS"),
 		Scope: OfReplica, Default: "0", Fates: Fates{Move: CopiedToSecondary, Replacement: Named, Clone: Named, Restore: Named},

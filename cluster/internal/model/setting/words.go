@@ -10,8 +10,8 @@ import (
 	"mars/internal/format/schema"
 )
 
-// wording returns a link in the words of its command; empty if no such command has written it. decoded has the type of the
-// link in the schema.
+// wording returns a link in the words of its command; empty if no such command has written it. decoded has the type of
+// the link in the schema.
 type wording func(v Value, decoded any) string
 
 func asStored(v Value, _ any) string   { return v.Stored }

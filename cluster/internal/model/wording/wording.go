@@ -1,4 +1,4 @@
-// Package wording formats the amounts, durations and lists of reports.
+// Package wording formats the amounts, durations and lists of reports, so that they read alike in all outputs.
 package wording
 
 import (
@@ -58,7 +58,7 @@ func HumanSeconds(s float64) string {
 	return fmt.Sprintf("%02d:%02d:%02d", n/3600, n/60%60, n%60)
 }
 
-// Bytes is HumanNumber for one amount.
+// Bytes formats one amount with three decimals: "24.000 MiB".
 func Bytes(n int64) string { return HumanNumber(float64(n)) }
 
 // SizeText formats an amount of bytes with three digits.
@@ -111,7 +111,7 @@ func Seconds(d time.Duration) *float64 {
 	return &s
 }
 
-// RoughSpan returns a span in one unit, rounded down.
+// RoughSpan returns a duration in one unit, rounded down.
 func RoughSpan(seconds float64) string {
 	const minute, hour, day = 60, 3600, 86400
 	switch n := int64(max(0, seconds)); {
