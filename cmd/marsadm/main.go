@@ -1,4 +1,5 @@
-// Command marsadm controls a MARS cluster and shows its state. It reads and writes only the symlink tree; see `marsadm help`.
+// Command marsadm controls a MARS cluster and shows its state. It reads and writes only the symlink tree; see `marsadm
+// help`.
 package main
 
 import (
@@ -30,17 +31,17 @@ func isTerminal(f *os.File) bool {
 	return err == nil
 }
 
-// stopSignals make a command undo what is half done, and end.
+// stopSignals make a command undo what is half done, and exit.
 var stopSignals = []os.Signal{os.Interrupt, syscall.SIGTERM, syscall.SIGHUP}
 
-// untilSignal returns a context that the first of stopSignals cancels. end then ends the process by the same signal, so that a shell loop
-// around marsadm ends, too. Signals that were ignored at the start stay ignored (nohup).
+// untilSignal returns a context that the first of stopSignals cancels. end then kills the process with the same signal,
+// so that a shell loop around marsadm stops, too. Signals that were ignored at the start stay ignored (nohup).
 func untilSignal(parent context.Context) (ctx context.Context, end func()) {
 	caught := make(chan os.Signal, 1)
 	if list := slices.DeleteFunc(slices.Clone(stopSignals), signal.Ignored); len(list) > 0 {
 		signal.Notify(caught, list...)
 	}
-	// With a receiver, writing to a closed pipe is an error and not the end of the process.
+	// While a channel receives SIGPIPE, a write to a closed pipe returns an error instead of killing the process.
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
 
 	ctx, cancel := context.WithCancelCause(parent)
@@ -55,7 +56,7 @@ func untilSignal(parent context.Context) (ctx context.Context, end func()) {
 		case s := <-received:
 			signal.Reset(s)
 			if syscall.Kill(os.Getpid(), s) == nil {
-				select {} // the signal is on its way
+				select {} // wait for the signal to arrive
 			}
 		default:
 		}

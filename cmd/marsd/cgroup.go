@@ -10,7 +10,7 @@ import (
 )
 
 // leastMemoryLimit is the smallest limit of a cgroup that marsd accepts without a warning, in bytes. With the default
-// settings it holds the buffers of the clients and the index of a busy resource, and as much garbage.
+// settings it holds the buffers of the clients and the index of a busy resource, and the same amount of garbage.
 const leastMemoryLimit = 1 << 30
 
 // checkCgroups returns an error if a memory limit of this process can stop its devices. root is the directory "/".
@@ -32,7 +32,8 @@ func checkCgroups(root fs.FS) error {
 	return nil
 }
 
-// memoryCgroups returns the directories of the cgroups of this process and of all cgroups above them, for version 1 and 2.
+// memoryCgroups returns the directories of the cgroups of this process and of all cgroups above them, for version 1 and
+// 2.
 func memoryCgroups(root fs.FS) []string {
 	text, _ := fs.ReadFile(root, "proc/self/cgroup") // a kernel without cgroups has no limits
 	var dirs []string

@@ -21,10 +21,11 @@ const (
 // flusherEnv tells marsd that it has executed itself as an I/O flusher.
 const flusherEnv = "MARSD_IO_FLUSHER"
 
-// becomeFlusher tells the kernel that this process writes dirty pages of others to disk. The kernel then does not make it wait for memory
-// that only its own writes can free. Without the flag, a host whose memory is full of dirty pages of its own block devices hangs for 10
-// to 30 seconds at a time. The flag belongs to a thread and is inherited by new threads, child processes (nbdfuse) and executed programs.
-// Call it before there is a load: it waits for threads that are in the middle of a write.
+// becomeFlusher tells the kernel that this process writes dirty pages of others to disk. The kernel then does not make
+// it wait for memory that only its own writes can free. Without the flag, a host whose memory is full of dirty pages of
+// its own block devices hangs for 10 to 30 seconds at a time. The flag belongs to a thread and is inherited by new
+// threads, child processes (nbdfuse) and executed programs. Call it before there is a load: it waits for threads that
+// are in the middle of a write.
 func becomeFlusher() error {
 	if on, err := unix.PrctlRetInt(prGetIOFlusher, 0, 0, 0, 0); err == nil && on == 1 {
 		return nil
@@ -56,9 +57,9 @@ func flusherError() syscall.Errno {
 	return errno
 }
 
-// execAsFlusher sets the flag in programs linked with cgo, where becomeFlusher cannot reach all threads: it sets the flag for one thread
-// and executes this program again from that thread. Call it before anything is opened. It returns if the flag is set already, or cannot
-// be set; becomeFlusher then reports the error.
+// execAsFlusher sets the flag in programs linked with cgo, where becomeFlusher cannot reach all threads: it sets the
+// flag for one thread and executes this program again from that thread. Call it before anything is opened. It returns
+// if the flag is set already, or cannot be set; becomeFlusher then reports the error.
 func execAsFlusher() {
 	if os.Getenv(flusherEnv) != "" {
 		os.Unsetenv(flusherEnv)
@@ -76,7 +77,8 @@ func execAsFlusher() {
 	_ = unix.Prctl(prSetIOFlusher, 0, 0, 0, 0)
 }
 
-// ownPath returns the path by which this program was started. The kernel takes the name of the process from its last part.
+// ownPath returns the path by which this program was started. The kernel takes the name of the process from its last
+// part.
 func ownPath() string {
 	const self = "/proc/self/exe"
 	path, err := exec.LookPath(os.Args[0])

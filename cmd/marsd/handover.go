@@ -14,12 +14,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// handoverEnv has the number of the file descriptor from which marsd reads the handover of its predecessor. The predecessor was the same
-// process before exec.
+// handoverEnv has the number of the file descriptor from which marsd reads the handover of its predecessor. The
+// predecessor was the same process before exec.
 const handoverEnv = "MARSD_HANDOVER"
 
-// handover lists the open file descriptors that marsd leaves to its successor. Devices have the names of their
-// exports: db, db.wal, db@snap or db.wal@snap.
+// handover lists the open file descriptors that marsd passes to its successor in an upgrade, so that clients and block
+// devices stay connected. Devices have the names of their exports: db, db.wal, db@snap or db.wal@snap.
 type handover struct {
 	Listeners map[string]int // by network and address
 	Devices   map[string][]deviceSocket
@@ -74,7 +74,7 @@ func parseHandover(b []byte) (h handover, err error) {
 	used := make(map[int]bool)
 	checkFD := func(fd int) {
 		if fd < 3 || used[fd] {
-			err = errors.Join(err, fmt.Errorf("descriptor %d is impossible or there twice", fd))
+			err = errors.Join(err, fmt.Errorf("descriptor %d is invalid or repeated", fd))
 		}
 		used[fd] = true
 	}

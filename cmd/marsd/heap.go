@@ -14,7 +14,7 @@ const (
 	trimInterval = 15 * time.Second
 	// minTrim is the least number of unused bytes that is worth a collection.
 	minTrim = 16 << 20
-	// trimShare divides the live bytes. At least that many have to be unused, because a collection scans all live ones.
+	// At least 1/trimShare of the live bytes has to be unused, because a collection scans all live bytes.
 	trimShare = 4
 )
 
@@ -31,7 +31,7 @@ func trimHeap(ctx context.Context, interval time.Duration) {
 	}
 }
 
-// heapState describes the heap at one moment.
+// heapState is one sample of the statistics of the heap.
 type heapState struct {
 	collections uint64
 	live        uint64 // bytes that the last collection has found in use

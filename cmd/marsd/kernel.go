@@ -13,8 +13,8 @@ import (
 	"mars/device/kernel"
 )
 
-// openKernel sets the makers of block devices: FUSE always, a driver of the kernel unless --block-device is off or
-// auto finds none.
+// openKernel sets the providers of block devices. FUSE is always one. A kernel driver is another, unless --block-device
+// is off or auto finds none.
 func openKernel(s *settings.Settings) error {
 	c, k := &s.Node, s.KernelConfig()
 	c.NBDDeadTimeout = k.DeadConn // also without a driver
@@ -63,8 +63,8 @@ func findDriver(s *settings.Settings) (*kernel.Kernel, error) {
 	return found, nil
 }
 
-// warningFuse logs the missing protection against deadlocks when a FUSE device is attached. There is no warning at the start, because
-// most nodes without an NBD driver have no block devices.
+// warningFuse logs the missing protection against deadlocks when a FUSE device is attached. There is no warning at the
+// start, because most nodes without an NBD driver have no block devices.
 type warningFuse struct {
 	*kernel.Fuse
 	warn func()

@@ -9,8 +9,8 @@ import (
 	"syscall"
 )
 
-// newLogHandler writes lines of text. Lines for journald begin with their priority, as sd-daemon(3) describes it. lost returns
-// how many lines could not be written.
+// newLogHandler writes lines of text. Lines for journald begin with their priority, as sd-daemon(3) describes it. lost
+// returns how many lines could not be written.
 func newLogHandler(w *os.File, level slog.Leveler) (h slog.Handler, lost func() int64) {
 	out := newMessageWriter(w)
 	if !isJournal(w, os.Getenv("JOURNAL_STREAM")) {

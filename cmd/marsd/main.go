@@ -1,5 +1,5 @@
-// Command marsd is the daemon of one node. It exchanges the symlink tree with the other nodes and brings every resource into the state
-// that the tree asks for.
+// Command marsd is the daemon of one node. It exchanges the symlink tree with the other nodes, and brings every
+// resource into the desired state that the tree describes.
 package main
 
 import (
@@ -21,7 +21,8 @@ const maxThreads = 100_000
 
 // spareProcs is added to GOMAXPROCS for goroutines that wait in the kernel for a client or the disk. If these hold all
 // processors of the runtime, it takes them away in each such call, which costs more thread switches than the request.
-// The runtime then no longer follows changes of a cgroup's CPU limit. The environment variable GOMAXPROCS overrides all this.
+// The runtime then no longer follows changes of a cgroup's CPU limit. The environment variable GOMAXPROCS overrides all
+// this.
 const spareProcs = 6
 
 func main() {
@@ -41,7 +42,7 @@ func newCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "marsd",
 		Short: "replicate block devices asynchronously over any distance",
-		Long: `marsd is the daemon of one node. It reads the intent from the symlink tree
+		Long: `marsd is the daemon of one node. It reads the desired state from the symlink tree
 (--root), carries it out, and writes its status into that tree. marsadm and ln -s
 are its user interface. "marsd demo" shows everything on this machine.`,
 		Version:      build.Version(),
@@ -73,8 +74,8 @@ are its user interface. "marsd demo" shows everything on this machine.`,
 		},
 	}
 	s.Flags(cmd.Flags())
-	cmd.Flags().BoolVar(&check, "check", false, "name everything that would keep marsd from starting, and end")
-	cmd.Flags().BoolVar(&show, "print", false, "print the effective value of each setting, and go on as with --check")
+	cmd.Flags().BoolVar(&check, "check", false, "list everything that would keep marsd from starting, and exit")
+	cmd.Flags().BoolVar(&show, "print", false, "print the effective value of each setting, and continue as with --check")
 	cmd.AddCommand(demo.Command(), nbdClientCommand(&s.Node), reloadCommand(), claimCommand(), dropCommand(), libvirtCommand())
 	cmd.AddCommand(shutdownCommands()...)
 	return cmd

@@ -60,7 +60,8 @@ func lockProgram() error {
 // that alone exceeds the limit of its container would hang instead of being restarted.
 const killedLast = "-999"
 
-// lowerOOMScore writes killedLast to the file oom_score_adj. It keeps a negative value, which systemd or Kubernetes has set.
+// lowerOOMScore writes killedLast to the file oom_score_adj. It keeps a negative value, which systemd or Kubernetes has
+// set.
 func lowerOOMScore(file string) error {
 	text, err := os.ReadFile(file)
 	if err != nil {

@@ -11,15 +11,16 @@ import (
 )
 
 const (
-	// messageTimeout is how long marsd waits for the reader of its messages, once for each time that it hangs.
+	// messageTimeout is how long marsd waits for the reader of its log messages. It waits only once per hang of the
+	// reader.
 	messageTimeout = 100 * time.Millisecond
 	// queuedMessages is the number of lines that are kept while the reader hangs.
 	queuedMessages = 4096
 )
 
-// messageWriter writes lines to a reader that may hang or be gone. It counts the lines that are lost, and reports their
-// number when the reader takes lines again. While the reader keeps up, a line is written when Write returns, so that a
-// crash loses none.
+// messageWriter keeps a reader of the log messages that hangs or is gone from blocking marsd. It counts the lines that
+// are lost, and reports their number when the reader takes lines again. While the reader keeps up, a line has been
+// written when Write returns, so that a crash loses none.
 type messageWriter struct {
 	queue    chan message
 	hangs    atomic.Bool  // until the queue is empty again

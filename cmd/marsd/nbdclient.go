@@ -15,7 +15,7 @@ func nbdClientCommand(c *cluster.Config) *cobra.Command {
 		Use:   "nbd-client DIR",
 		Short: "write the TLS files of an NBD client (qemu, libnbd) into DIR",
 		Long: `nbd-client writes ca-cert.pem, client-cert.pem and client-key.pem into DIR, made from the
-cluster secret. Whoever has them can read and write every device of the cluster at the ports of
+cluster secret. A client with them can read and write every device of the cluster at the ports of
 --nbd-tcp, but is no member. They are valid until the secret changes.
 
   nbdinfo "nbds://HOST/RESOURCE?tls-certificates=DIR"`,

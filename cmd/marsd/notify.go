@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// notify reports the state of marsd to systemd in one datagram, see sd_notify(3). Without NOTIFY_SOCKET it does nothing.
+// notify reports the state of marsd to systemd in one datagram, see sd_notify(3). Without NOTIFY_SOCKET it does
+// nothing.
 func notify(state string) {
 	path := os.Getenv("NOTIFY_SOCKET")
 	if path == "" {

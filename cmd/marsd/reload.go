@@ -19,12 +19,13 @@ import (
 	"mars/symlinktree"
 )
 
-// requestFile, in the root directory, passes a new command line to the running marsd, which writes its answer into the same file.
+// requestFile, in the root directory, passes a new command line to the running marsd, which writes its answer into the
+// same file.
 const requestFile = ".marsd-reload"
 
 // reloadRequest is the content of requestFile.
 type reloadRequest struct {
-	From   int      // process that waits for the answer; the request is invalid once it has ended
+	From   int      // process that waits for the answer; the request is invalid once that process has exited
 	Args   []string // of marsd, without the program
 	Answer string   `json:",omitempty"` // reloadDone, or an error
 }
@@ -41,8 +42,8 @@ func reloadCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "reload [FLAGS]",
 		Short: "make the running marsd execute the installed program, with these flags and the current settings",
-		Long: `reload checks the settings first. If they are wrong it names the cause, and the running marsd goes on with
-the old ones. Block devices and clients of the unix sockets pause for a moment; clients of --nbd-tcp are disconnected.
+		Long: `reload checks the settings first. If they are wrong it names the cause, and the running marsd continues with
+the old ones. Block devices and clients of the unix sockets pause briefly; clients of --nbd-tcp are disconnected.
 Without FLAGS, marsd keeps those with which it runs. Otherwise give all flags, as for a start.
 systemctl reload marsd calls it.`,
 		DisableFlagParsing:    true, // they are those of marsd
@@ -114,16 +115,16 @@ func reload(args []string, out io.Writer) error {
 			fmt.Fprintln(out, "marsd runs with the current settings")
 			return nil
 		case r.Answer != "":
-			return fmt.Errorf("marsd goes on as before: %s", r.Answer)
+			return fmt.Errorf("marsd continues as before: %s", r.Answer)
 		}
 		if syscall.Kill(running.PID, 0) != nil {
-			return errors.New("marsd has ended; its log has the reason")
+			return errors.New("marsd has exited; its log has the reason")
 		}
 	}
-	return fmt.Errorf("no answer of marsd within %s; its log has the reason", reloadTimeout)
+	return fmt.Errorf("marsd has not answered within %s; its log has the reason", reloadTimeout)
 }
 
-// lockReloads waits until no other reload runs, because all use requestFile. Closing the result ends the lock.
+// lockReloads waits until no other reload runs, because all use requestFile. Closing the result releases the lock.
 func lockReloads(root string) (*os.File, error) {
 	dir, err := os.Open(root)
 	if err != nil {
@@ -177,8 +178,8 @@ func answerRequest(root, answer string) {
 	}
 }
 
-// execRequested executes this program again if its command line differs from that of the open request: an older marsd does not know
-// requests and has executed this program with its own command line. Call it before anything is opened.
+// execRequested executes this program again if its command line differs from that of the open request: an older marsd
+// does not know requests and has executed this program with its own command line. Call it before anything is opened.
 func execRequested(root string) {
 	if os.Getenv(handoverEnv) == "" {
 		return

@@ -21,7 +21,7 @@ import (
 // run serves until SIGTERM or SIGINT. SIGHUP reads the settings again, SIGUSR2 executes the installed program.
 func run(ctx context.Context, s *settings.Settings) error {
 	hup, usr2 := caught(syscall.SIGHUP), caught(syscall.SIGUSR2)
-	caught(syscall.SIGPIPE) // a write to a closed error output fails, and does not end marsd
+	caught(syscall.SIGPIPE) // a write to a closed standard error fails, and does not kill marsd
 	execRequested(s.Node.Root)
 	if err := s.Validate(); err != nil {
 		return err
@@ -48,7 +48,7 @@ func run(ctx context.Context, s *settings.Settings) error {
 	if err != nil {
 		return err
 	}
-	// done at SIGTERM and SIGINT, but not at the end for an upgrade
+	// done at SIGTERM and SIGINT, but not when the node stops for an upgrade
 	signalled, stop := signal.NotifyContext(ctx, syscall.SIGTERM, syscall.SIGINT)
 	defer stop()
 	ctx, end := context.WithCancel(signalled)
@@ -70,7 +70,7 @@ func run(ctx context.Context, s *settings.Settings) error {
 		return err
 	}
 	if signalled.Err() != nil {
-		log.Warn("stopped during an upgrade: no upgrade; the block devices wait for the next marsd")
+		log.Warn("stopped during an upgrade, which is cancelled; the block devices wait for the next marsd")
 		return nil
 	}
 	return up.exec(node.Handed())
@@ -87,7 +87,7 @@ func awaitReady(ctx context.Context, node *cluster.Node) bool {
 	return wait.For(ctx, node.Ready()) == nil
 }
 
-// caught returns a channel that receives sig. From now on the signal does not end marsd.
+// caught returns a channel that receives sig. From now on the signal does not kill marsd.
 func caught(sig os.Signal) <-chan os.Signal {
 	c := make(chan os.Signal, 1)
 	signal.Notify(c, sig)
@@ -117,8 +117,8 @@ func announce(ctx context.Context, node *cluster.Node, up *upgrade) {
 	}
 }
 
-// reloadOnSignal reads the settings again at each SIGHUP. It applies those that can change in a running marsd, and logs the names of
-// other changed ones.
+// reloadOnSignal reads the settings again at each SIGHUP. It applies those that can change in a running marsd, and logs
+// the names of other changed ones.
 func reloadOnSignal(ctx context.Context, hup <-chan os.Signal, node *cluster.Node, level *slog.LevelVar, now *settings.Settings) {
 	for wait.For(ctx, hup) == nil {
 		next, err := settings.Read(os.Args[1:])
@@ -139,7 +139,8 @@ func reloadOnSignal(ctx context.Context, hup <-chan os.Signal, node *cluster.Nod
 	}
 }
 
-// recordTrend records lag, rates and events for marsadm history, from when the node serves its resources until ctx ends.
+// recordTrend records lag, rates and events for marsadm history, from when the node serves its resources until ctx
+// ends.
 func recordTrend(ctx context.Context, s *settings.Settings, node *cluster.Node) {
 	if !awaitReady(ctx, node) {
 		return

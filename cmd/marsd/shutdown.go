@@ -22,8 +22,8 @@ func shutdownCommands() []*cobra.Command {
 	return []*cobra.Command{shutdownCommand(shutdown.ReleaseCommand, releaseDevices), shutdownCommand("drop-left-devices", dropLeftDevices)}
 }
 
-// shutdownCommand returns a command with the flags of marsd. A mistake in the file of settings does not stop it, because
-// the file can have changed since marsd has read it.
+// shutdownCommand returns a command with the flags of marsd. A mistake in the file of settings does not stop it,
+// because the file can have changed since marsd has read it.
 func shutdownCommand(name string, run func(*cobra.Command, *settings.Settings) error) *cobra.Command {
 	return &cobra.Command{
 		Use: name + " [FLAGS]", Hidden: true, DisableFlagParsing: true, SilenceUsage: true, SilenceErrors: true,
@@ -37,7 +37,8 @@ func shutdownCommand(name string, run func(*cobra.Command, *settings.Settings) e
 	}
 }
 
-// releaseStepLimit is the time that systemd gives to one step of release-devices, such as an unmount with much to write.
+// releaseStepLimit is the time that systemd gives to one step of release-devices, such as an unmount with much to
+// write.
 const releaseStepLimit = 5 * time.Minute
 
 func extendTimeout() { notify(fmt.Sprint("EXTEND_TIMEOUT_USEC=", releaseStepLimit.Microseconds())) }
@@ -67,8 +68,9 @@ func linkedDevices(dirs ...string) (names []string) {
 	return slices.Compact(names)
 }
 
-// dropLeftDevices removes the devices that wait for a next marsd, so that their users get errors and the shutdown goes on.
-// It refuses if any marsd stays: one of another unit or of a container can serve this node from another root.
+// dropLeftDevices removes the devices that wait for the next marsd, so that their users get errors and the shutdown
+// continues. It refuses while any marsd runs, because the marsd of another unit or of a container can serve this node
+// from another root.
 func dropLeftDevices(cmd *cobra.Command, s *settings.Settings) error {
 	if running, ok := shutdown.LastingLockHolder(cmd.Context(), symlinktree.DaemonLock, extendTimeout); ok {
 		return fmt.Errorf("%s still runs, and may serve the devices", running)

@@ -35,7 +35,7 @@ func blockedThreads() map[string]string {
 	blocked := make(map[string]string)
 	files, _ := filepath.Glob("/proc/self/task/*/status")
 	for _, file := range files {
-		text, _ := os.ReadFile(file) // the thread can have ended
+		text, _ := os.ReadFile(file) // the thread may have exited
 		if head, switches, ok := strings.Cut(string(text), "\nvoluntary_ctxt_switches:"); ok && strings.Contains(head, "\nState:\tD") {
 			blocked[file] = switches
 		}

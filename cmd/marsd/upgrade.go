@@ -30,8 +30,8 @@ import (
 	"mars/symlinktree"
 )
 
-// upgrade replaces the running marsd by another program without an interruption for users of devices: at SIGUSR2 the process
-// executes the file that is at the path of its program now.
+// upgrade replaces the running marsd by another program without an interruption for the users of devices. At SIGUSR2
+// the process executes the file that is now installed at the path of its program.
 type upgrade struct {
 	node      string
 	devDir    string   // has the links to the block devices
@@ -71,11 +71,11 @@ func (u *upgrade) inherit() (cluster.Handed, error) {
 	defer f.Close()
 	b, err := io.ReadAll(f)
 	if err != nil {
-		return nil, fmt.Errorf("read what the predecessor has left: %w", err)
+		return nil, fmt.Errorf("read the list of descriptors from the previous marsd: %w", err)
 	}
 	h, err := parseHandover(b)
 	if err != nil {
-		return nil, fmt.Errorf("what the predecessor has left: %w", err)
+		return nil, fmt.Errorf("the list of descriptors from the previous marsd: %w", err)
 	}
 	for key, fd := range h.Listeners {
 		unix.CloseOnExec(fd)
@@ -139,7 +139,8 @@ func (l *keptListener) Close() error {
 	return l.TCPListener.Close()
 }
 
-// keep copies the socket of a listener that is about to be closed. Copies that no successor takes are closed with the process.
+// keep copies the socket of a listener that is about to be closed. Copies that no successor takes are closed with the
+// process.
 func (u *upgrade) keep(key string, l *net.TCPListener) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -163,7 +164,8 @@ func (u *upgrade) closeUnused() {
 	}
 }
 
-// watch waits for SIGUSR2 and checks the new program. If it can start, watch stops the node, so that run can execute the program.
+// watch waits for SIGUSR2 and checks the new program. If it can start, watch stops the node, so that run can execute
+// the program.
 func (u *upgrade) watch(ctx context.Context, usr2 <-chan os.Signal, node *cluster.Node, stop func(), log *slog.Logger) {
 	for wait.For(ctx, usr2) == nil {
 		args := os.Args[1:]
@@ -178,7 +180,7 @@ func (u *upgrade) watch(ctx context.Context, usr2 <-chan os.Signal, node *cluste
 			err = checkThreads(ctx)
 		}
 		if err != nil {
-			log.Error("no upgrade: the new program does not start", "err", err, "hint", "this one goes on; nothing has changed")
+			log.Error("no upgrade: the new program does not start", "err", err, "hint", "the running marsd continues; nothing has changed")
 			answerRequest(u.root, err.Error())
 			continue
 		}
@@ -186,7 +188,7 @@ func (u *upgrade) watch(ctx context.Context, usr2 <-chan os.Signal, node *cluste
 		if !u.exports {
 			log.Warn("upgrade: the new program is an older release: clients of the sockets are disconnected, devices of attach-fuse fail")
 		}
-		log.Info("upgrade: making room for the new program", "path", u.program)
+		log.Info("upgrade: stopping to execute the new program", "path", u.program)
 		notify("RELOADING=1\nMONOTONIC_USEC=" + strconv.FormatInt(uptime.Monotonic().Microseconds(), 10))
 		node.HandOver()
 		stop()
@@ -198,7 +200,8 @@ func (u *upgrade) watch(ctx context.Context, usr2 <-chan os.Signal, node *cluste
 // stop of the node, the check has to fit into reloadTimeout.
 const checkTimeout = 40 * time.Second
 
-// checkProgram runs the program at u.program with --check: it returns an error if the program does not start or refuses the settings.
+// checkProgram runs the program at u.program with --check: it returns an error if the program does not start or refuses
+// the settings.
 func (u *upgrade) checkProgram(ctx context.Context, args []string) error {
 	if u.program == "" {
 		return errors.New("the path of this program is not known: start it by its absolute path")
@@ -216,7 +219,7 @@ func (u *upgrade) checkProgram(ctx context.Context, args []string) error {
 		out, err = exec.CommandContext(ctx, u.program, args...).CombinedOutput()
 	}
 	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		return fmt.Errorf("%s %s has not ended within %s; if the machine is busy, repeat the reload",
+		return fmt.Errorf("%s %s has not exited within %s; if the machine is busy, repeat the reload",
 			u.program, strings.Join(args, " "), checkTimeout)
 	}
 	if err != nil {
@@ -228,8 +231,8 @@ func (u *upgrade) checkProgram(ctx context.Context, args []string) error {
 	return nil
 }
 
-// exec executes the new program in this process and leaves it the listeners and the connections of devices. It returns only if that
-// fails.
+// exec executes the new program in this process and leaves it the listeners and the connections of devices. It returns
+// only if that fails.
 func (u *upgrade) exec(devices cluster.Handed) error {
 	h := handover{Listeners: make(map[string]int), Devices: make(map[string][]deviceSocket),
 		Exports: make(map[string][]exportPart), Snapshots: make(map[string][]exportPart)}

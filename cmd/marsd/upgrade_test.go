@@ -267,7 +267,7 @@ func TestUpgradeCheckTimesOut(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
 	err := u.checkProgram(ctx, nil)
-	if err == nil || !strings.Contains(err.Error(), "--check has not ended within") {
+	if err == nil || !strings.Contains(err.Error(), "--check has not exited within") {
 		t.Errorf("error %v, want one that names the time limit", err)
 	}
 }

@@ -48,8 +48,8 @@ func overview(node *cluster.Node, reports *web.Reporter) (*status.Overview, erro
 	return reports.Overview(), nil
 }
 
-// summary reports on all nodes and on the given resources, or on all resources if none are given. Resources that do not exist are left
-// out.
+// summary reports on all nodes and on the given resources, or on all resources if none are given. Resources that do not
+// exist are left out.
 func summary(node *cluster.Node, name string, resources []string) (*status.Summary, error) {
 	if err := started(node); err != nil {
 		return nil, err

@@ -85,8 +85,8 @@ func TestDemo(t *testing.T) {
 	if err != nil || !strings.Contains(text, "PASSED") {
 		t.Fatalf("marsd demo: %v\n%s", err, text)
 	}
-	for _, want := range []string{"gamma is primary", "their requests cross the network", "after the handover, no error",
-		"beta has taken over", "gamma has rejoined by itself",
+	for _, want := range []string{"gamma is primary", "their requests cross the network", "after the handover, without an error",
+		"beta is the new primary", "gamma has rejoined by itself",
 		"e2fsck -fn: the filesystem on beta is clean", "bisect has found the write", "all 64.0 MiB are equal", "100 %"} {
 		if !strings.Contains(text, want) {
 			t.Errorf("the output of the demo lacks %q\n%s", want, text)

@@ -96,7 +96,7 @@ os.execv(%q, sys.argv)
 	a.Start()
 	a.Bin = bin
 	a.Adm("wait-resource", "r0", "is-device")
-	if !strings.Contains(a.Log(), "what the predecessor has left") {
+	if !strings.Contains(a.Log(), "the list of descriptors from the previous marsd") {
 		t.Errorf("marsd does not report the handover:\n%s", a.LogFile().Tail(20))
 	}
 }
@@ -119,7 +119,7 @@ func TestReloadsAtOnce(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	if n := strings.Count(a.Log(), "making room for the new program"); n != reloads {
+	if n := strings.Count(a.Log(), "stopping to execute the new program"); n != reloads {
 		t.Errorf("marsd was replaced %d times, want %d", n, reloads)
 	}
 	if err := client.Flush(t.Context()); err != nil {

@@ -372,7 +372,7 @@ func TestSystemdUnit(t *testing.T) {
 		ctl(how...)
 		testutil.WaitFor(t, serviceLimit, "marsd runs after systemctl "+how[0], func() bool {
 			same := show("MainPID") == pid
-			return show("ActiveState") == "active" && same == (how[0] == "reload") && (!same || strings.Contains(a.Log(), "making room for the new program"))
+			return show("ActiveState") == "active" && same == (how[0] == "reload") && (!same || strings.Contains(a.Log(), "stopping to execute the new program"))
 		})
 		pid = show("MainPID")
 		a.Adm("wait-resource", "r0", "is-device")

@@ -44,7 +44,7 @@ func TestPage(t *testing.T) {
 	a.CreateResource(a.RandomDisk("disk", size))
 	a.Adm("set-traffic-limit", "sync", "1000")
 	bb.Adm("join-resource", "r0", bb.Disk("disk", size), "--no-wait")
-	b.Shows("full sync", "hosta → hostb")
+	b.Shows("syncing", "hosta → hostb")
 	b.Picture("syncing")
 	a.Adm("set-traffic-limit", "sync", "0")
 	d.JoinResource(d.Disk("disk", size))
@@ -65,7 +65,7 @@ func TestPage(t *testing.T) {
 	}
 
 	d.Kill()
-	b.Shows("hostc has been unreachable", "on hostc: systemctl start marsd", "no connection", "silent for")
+	b.Shows("hostc has been unreachable", "on hostc: systemctl start marsd", "no connection", "unreachable for")
 	b.Picture("dead-node")
 	b.Size(360, 800, "dark")
 	b.Picture("dead-node-phone")

@@ -18,8 +18,8 @@ import (
 type Options struct {
 	// Keep leaves the cluster running and prints how to use it.
 	Keep bool
-	// Dir is the directory of the nodes; empty means a new temporary one. A directory that is named must not exist yet, and is removed at
-	// the end unless Keep is set.
+	// Dir is the directory of the nodes; empty means a new temporary one. A directory that is named must not exist yet,
+	// and is removed at the end unless Keep is set.
 	Dir string
 	// Size of the replicated device in bytes, a multiple of 1 MiB. 0 means 128 MiB.
 	Size int64
@@ -38,11 +38,11 @@ func Command() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "demo",
 		Short: "a cluster of three nodes on this machine, driven and explained step by step",
-		Long: `Starts three nodes on 127.0.0.11 to 127.0.0.13 in a temporary directory, replicates
-a block device with an ext4 filesystem on it from one to the two others, kills a
-replica, hands over under a running writer, kills the primary, compares its automatic
-successor with what was written, destroys the filesystem and brings it back.
-Exit code 0: everything was as it should be.`,
+		Long: `Starts three nodes on 127.0.0.11 to 127.0.0.13 in a temporary directory, and replicates
+a block device with an ext4 filesystem from one node to the two others. Then it kills a
+replica, hands over while an application writes, kills the primary, compares the data
+after the automatic failover, destroys the filesystem, and rolls it back.
+The exit code is 0 if all checks have passed.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			o.Terminal = isTerminal(os.Stdout) && os.Getenv("TERM") != "dumb"
@@ -56,7 +56,7 @@ Exit code 0: everything was as it should be.`,
 			return err
 		},
 	}
-	cmd.Flags().BoolVar(&o.Keep, "keep", false, "leave the cluster running, and tell how to play with it")
+	cmd.Flags().BoolVar(&o.Keep, "keep", false, "leave the cluster running, and explain how to use it")
 	cmd.Flags().StringVar(&o.Dir, "dir", "", "directory to create for the nodes (a temporary one)")
 	cmd.Flags().Var(input.NewFlag(&o.Size, "size", parseSize, input.FormatSize), "size",
 		"size of the replicated device; a number alone counts in MiB")
@@ -64,11 +64,12 @@ Exit code 0: everything was as it should be.`,
 	return cmd
 }
 
-// marsadmCommand is marsadm inside marsd: with it, a cluster that was kept can be used although only marsd has been built.
+// marsadmCommand is marsadm inside marsd: with it, a cluster that was kept can be used although only marsd has been
+// built.
 func marsadmCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:                "marsadm COMMAND [ARGS]",
-		Short:              "marsadm, for playing with a demo that was kept",
+		Short:              "marsadm, for the cluster that demo --keep has left running",
 		Hidden:             true,
 		DisableFlagParsing: true,
 		RunE: func(cmd *cobra.Command, args []string) error {

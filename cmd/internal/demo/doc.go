@@ -1,5 +1,5 @@
-// Package demo is `marsd demo`: a cluster of three nodes on loopback addresses, in
-// a temporary directory, driven and explained step by step.
+// Package demo implements `marsd demo`, which shows MARS without any setup. It runs a cluster of three nodes on
+// loopback addresses in a temporary directory, and explains each step.
 //
 // # Guarantees
 //

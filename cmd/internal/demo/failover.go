@@ -9,7 +9,7 @@ import (
 	"mars/internal/format/schema"
 )
 
-// failOver kills the primary gamma under the application on alpha. The takeover and the rejoin need no command.
+// failOver kills the primary gamma under the application on alpha. The failover and the rejoin need no command.
 func (s *scenario) failOver(ctx context.Context) error {
 	b, g := s.beta(), s.gamma()
 	for _, args := range [][]string{
@@ -25,12 +25,12 @@ func (s *scenario) failOver(ctx context.Context) error {
 		return err
 	}
 	s.kill(g)
-	s.ui.say("No command follows. beta waits until the lease of gamma has ended.")
+	s.ui.say("No command is needed. beta waits until the lease of gamma has expired.")
 	if err := s.awaitWrites(ctx, someWrites); err != nil {
 		return err
 	}
 	_, slowest := s.app.resetStats()
-	s.ui.check("%s has taken over. The application paused for %s, and got no error", b.get(res("primary")), seconds(slowest))
+	s.ui.check("%s is the new primary. The application paused for %s, and got no error", b.get(res("primary")), seconds(slowest))
 	s.ui.links(b.links(res("primary"), res("actual-beta/is-primary")))
 
 	begin := time.Now()
@@ -44,11 +44,11 @@ func (s *scenario) failOver(ctx context.Context) error {
 	if err := s.app.finish(); err != nil {
 		return err
 	}
-	s.ui.say("The application on alpha ends: its last FLUSH has been answered, the device is closed.")
+	s.ui.say("The application on alpha stops. Its last FLUSH has completed, and the device is closed.")
 	return s.marsadm(ctx, s.alpha(), "close-device", resource)
 }
 
-// awaitStandby waits until a node may take over from the primary.
+// awaitStandby waits until a node is ready to be promoted.
 func (s *scenario) awaitStandby(ctx context.Context, primary, n *node) error {
 	return s.until(ctx, n.name+" is a standby", func() (bool, string) {
 		list, _, _ := primary.marsadm(ctx, "view-standbys", resource)

@@ -75,7 +75,7 @@ func (n *node) daemonArgs() []string {
 	return []string{"--bind", n.addr, "--nbd-dir", n.nbdDir(), "--kernel-nbd", "off", "--http", n.page()}
 }
 
-// page returns the address of the node's page for browsers.
+// page returns the address of the node's status page.
 func (n *node) page() string {
 	host, port, err := net.SplitHostPort(n.addr)
 	if err != nil {
@@ -85,8 +85,8 @@ func (n *node) page() string {
 	return net.JoinHostPort(host, strconv.Itoa(number+pagePort))
 }
 
-// start starts the daemon. Unless keep is set, the kernel kills it when the demo ends, even if that is killed. For this Run stays on one
-// thread.
+// start starts the daemon. Unless keep is set, the kernel kills it when the demo ends, even if that is killed. For this
+// Run stays on one thread.
 func (n *node) start(keep bool) error {
 	out, err := os.OpenFile(n.logFile(), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
@@ -128,7 +128,7 @@ func (n *node) running() bool {
 
 func (n *node) pid() int { return n.cmd.Process.Pid }
 
-// kill ends the daemon by SIGKILL. As after a power cut, the node has no sockets and no clients afterwards.
+// kill stops the daemon with SIGKILL. As after a power failure, the node has no sockets and no clients afterwards.
 func (n *node) kill() {
 	if n.running() {
 		_ = n.cmd.Process.Kill()
@@ -137,7 +137,7 @@ func (n *node) kill() {
 	_ = os.RemoveAll(n.nbdDir())
 }
 
-// stop ends the daemon by SIGTERM, or by SIGKILL if that takes longer than timeout.
+// stop stops the daemon with SIGTERM, or with SIGKILL if that takes longer than timeout.
 func (n *node) stop(timeout time.Duration) {
 	if !n.running() {
 		return

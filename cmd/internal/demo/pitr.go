@@ -42,7 +42,8 @@ func hasFilesystem(ctx context.Context) error {
 
 var errNoFilesystem = errors.New("the snapshot has no filesystem")
 
-// destroyAndRewind overwrites the start of the filesystem, backwards, finds the fatal write, and returns to a mark.
+// destroyAndRewind overwrites the start of the filesystem, backwards, finds the fatal write, and rolls back to a
+// restore point.
 func (s *scenario) destroyAndRewind(ctx context.Context) error {
 	b, g := s.beta(), s.gamma()
 	if err := s.awaitReplay(ctx, g); err != nil {
@@ -52,7 +53,7 @@ func (s *scenario) destroyAndRewind(ctx context.Context) error {
 		return err
 	}
 	const blocks, fatal = 64, 41
-	s.ui.say("A program gone wrong makes %d writes on beta. One of them hits the superblock, and all are replicated.", blocks)
+	s.ui.say("A faulty program makes %d writes on beta. One of them hits the superblock, and all are replicated.", blocks)
 	if err := s.overwrite(ctx, b, blocks, fatal); err != nil {
 		return err
 	}

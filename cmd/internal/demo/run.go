@@ -94,9 +94,9 @@ func (s *scenario) play(ctx context.Context) error {
 		{"beta and gamma become replicas, while an application keeps writing", s.joinResource},
 		{"gamma is killed, the application does not notice, gamma comes back", s.killAndRecover},
 		{"Live handover: gamma becomes primary, while the application on alpha keeps writing", s.handover},
-		{"Automatic failover: the primary gamma is killed, beta takes over, gamma rejoins", s.failOver},
+		{"Automatic failover: the primary gamma is killed, beta is promoted, gamma rejoins", s.failOver},
 		{"Everything is read back on beta and compared", s.readBack},
-		{"The filesystem is destroyed; gamma finds the write that did it, and beta rewinds", s.destroyAndRewind},
+		{"The filesystem is destroyed; gamma finds the write that did it, and beta rolls back", s.destroyAndRewind},
 		{"The three disks are compared, byte by byte", s.compareDisks},
 	} {
 		if err := ctx.Err(); err != nil {
@@ -186,7 +186,7 @@ func (s *scenario) install(exe string) (string, error) {
 	return to, errors.Join(os.WriteFile(to, b, 0o700), os.WriteFile(filepath.Join(bin, "marsadm"), []byte(script), 0o700))
 }
 
-// fillDisk writes data to alpha's disk, so that a full sync has something to copy.
+// fillDisk writes data to alpha's disk, so that the initial sync has something to copy.
 func (s *scenario) fillDisk() error {
 	var seed [32]byte
 	copy(seed[:], "a disk that has been in use")
@@ -194,8 +194,8 @@ func (s *scenario) fillDisk() error {
 	if _, err := s.app.rnd.Read(s.app.image); err != nil {
 		return err
 	}
-	// Every disk has free space: three quarters of each MiB after the filesystem
-	// are left empty here. Full sync sees that and does not send it.
+	// Every disk has free space: three quarters of each MiB after the filesystem are left empty here. The initial sync
+	// detects that and does not send them.
 	const mib = 1 << 20
 	for off := imageSize + mib/4; off < len(s.app.image); off += mib {
 		clear(s.app.image[off : off+3*mib/4])
@@ -289,19 +289,19 @@ func (s *scenario) until(ctx context.Context, what string, look func() (done boo
 	}
 }
 
-// startDaemon starts marsd and waits for its first sign of life.
+// startDaemon starts marsd and waits for its first heartbeat.
 func (s *scenario) startDaemon(ctx context.Context, n *node) error {
 	s.ui.command(n.name, "marsd "+strings.Join(n.daemonArgs(), " ")+" &")
 	if err := n.start(s.opt.Keep); err != nil {
 		return err
 	}
 	s.ui.output([]byte(fmt.Sprintf("pid %d", n.pid())), 1)
-	return s.until(ctx, "marsd of "+n.name+" gives a sign of life", func() (bool, string) {
+	return s.until(ctx, "marsd of "+n.name+" sends a heartbeat", func() (bool, string) {
 		return n.get(symlinktree.ActualPath(n.name, "time")) != "", "no time link"
 	})
 }
 
-// kill ends marsd by SIGKILL, and begins new statistics of the application.
+// kill stops marsd with SIGKILL, and resets the statistics of the application.
 func (s *scenario) kill(n *node) {
 	s.app.resetStats()
 	s.ui.command(n.name, fmt.Sprintf("kill -9 %d", n.pid()))
@@ -323,7 +323,7 @@ func (s *scenario) showLogs() {
 	}
 }
 
-// cleanup ends all daemons and removes the directory.
+// cleanup stops all daemons and removes the directory.
 func (s *scenario) cleanup() error {
 	if s.app != nil && s.app.stop != nil {
 		_ = s.app.finish()
@@ -346,7 +346,7 @@ func (s *scenario) explainCluster() {
 	u := s.ui
 	u.line("")
 	u.say("The cluster is still running. To see it in a browser: http://%s/", s.beta().page())
-	u.say("To play with it:")
+	u.say("To use it:")
 	u.line("")
 	u.line("     export PATH=%s:$PATH", input.ShellWord(filepath.Join(s.dir, "bin")))
 	u.line("     . %s      %s", input.ShellWord(filepath.Join(s.beta().dir, "env")),
@@ -356,7 +356,7 @@ func (s *scenario) explainCluster() {
 	u.line("     tail -f %s", input.ShellWord(s.beta().logFile()))
 	u.line("     qemu-img info 'nbd+unix:///%s?socket=%s'", resource, s.beta().socket(resource))
 	u.line("")
-	u.say("To end it:")
+	u.say("To stop it:")
 	u.line("")
 	var pids []string
 	for _, n := range s.nodes {

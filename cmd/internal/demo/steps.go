@@ -104,7 +104,7 @@ func (s *scenario) writeImage(ctx context.Context) error {
 	}
 	took := time.Since(begin)
 	copy(s.app.image, img)
-	s.ui.check("%s written and flushed in %s: FLUSH means that it is durable in alpha's logfile", bytesText(imageSize), millis(took))
+	s.ui.check("%s written and flushed in %s: FLUSH means that it is durable in alpha's log", bytesText(imageSize), millis(took))
 	log := filepath.Join(a.root(), res("log-000000001-alpha"))
 	if st, err := os.Stat(log); err == nil {
 		s.ui.links([]link{{"alpha:/mars/" + res("log-000000001-alpha"),
@@ -160,7 +160,7 @@ func (s *scenario) joinResource(ctx context.Context) error {
 		return err
 	}
 	writes, slowest := s.app.resetStats()
-	s.ui.check("full sync in %s. Meanwhile the application made %d writes, the slowest answer took %s",
+	s.ui.check("initial sync in %s. Meanwhile the application made %d writes, and the slowest took %s",
 		seconds(time.Since(begin)), writes, millis(slowest))
 	s.ui.links(s.beta().links(res("syncstatus-beta"), res("syncpos-beta"), res("replay-beta")))
 	return s.marsadm(ctx, s.beta(), "view", "all")
@@ -176,7 +176,7 @@ func (s *scenario) killAndRecover(ctx context.Context) error {
 		return err
 	}
 	writes, slowest := s.app.resetStats()
-	s.ui.check("%d writes while gamma was dead, the slowest answer took %s", writes, millis(slowest))
+	s.ui.check("%d writes while gamma was down, and the slowest took %s", writes, millis(slowest))
 	s.ui.links(s.alpha().links(res("replay-gamma"), res("version-000000001-alpha")))
 	if err := s.startDaemon(ctx, g); err != nil {
 		return err
@@ -214,7 +214,7 @@ func (s *scenario) reached(n *node, version string) bool {
 	return err == nil && symlinktree.CompareReplay(r, symlinktree.Replay{Seq: v.Seq, Origin: v.Origin, Min: v.Pos}) >= 0
 }
 
-// handover moves the role under the application, which keeps its connection to alpha.
+// handover moves the primary role under the application, which keeps its connection to alpha.
 func (s *scenario) handover(ctx context.Context) error {
 	g := s.gamma()
 	s.app.resetStats()
@@ -228,7 +228,7 @@ func (s *scenario) handover(ctx context.Context) error {
 		return err
 	}
 	writes, slowest := s.app.resetStats()
-	s.ui.check("%d writes on alpha during and after the handover, no error, the slowest answer took %s", writes, millis(slowest))
+	s.ui.check("%d writes on alpha during and after the handover, without an error; the slowest took %s", writes, millis(slowest))
 	return nil
 }
 
@@ -238,7 +238,7 @@ const someWrites = 500
 // awaitWrites waits until the application has made further writes.
 func (s *scenario) awaitWrites(ctx context.Context, count int64) error {
 	enough := s.app.written() + count
-	return s.until(ctx, "the application has gone on writing", func() (bool, string) {
+	return s.until(ctx, "the application has continued to write", func() (bool, string) {
 		n := s.app.written()
 		return n >= enough, fmt.Sprintf("%d writes", n)
 	})
@@ -268,7 +268,7 @@ func (s *scenario) readBack(ctx context.Context) error {
 		}
 	}
 	c.Close()
-	s.ui.say("beta's turn to write: the application goes on there.")
+	s.ui.say("The application now continues on beta.")
 	if err := s.app.start(ctx, s.export(b)); err != nil {
 		return err
 	}
@@ -277,7 +277,7 @@ func (s *scenario) readBack(ctx context.Context) error {
 		return err
 	}
 	writes, slowest := s.app.resetStats()
-	s.ui.check("%d writes on beta, the slowest answer took %s; alpha and gamma follow its new log", writes, millis(slowest))
+	s.ui.check("%d writes on beta, and the slowest took %s; alpha and gamma follow its new log", writes, millis(slowest))
 	s.ui.links(b.links(res("replay-beta")))
 	return nil
 }

@@ -18,8 +18,8 @@ const (
 	writeRate  = 1000 // writes per second
 )
 
-// application writes like a small database: random blocks after the filesystem image, and a FLUSH after every 16th. It remembers what
-// the device must contain.
+// application writes like a small database: random blocks after the filesystem image, and a FLUSH after every 16th. It
+// remembers what the device must contain.
 type application struct {
 	image []byte // the expected content of the whole device
 	rnd   *rand.ChaCha8
@@ -33,7 +33,7 @@ type application struct {
 	done chan struct{}
 }
 
-// start begins to write to an export. finish ends that.
+// start begins to write to an export, until finish is called.
 func (a *application) start(ctx context.Context, o nbdclient.Options) error {
 	c, err := nbdclient.Dial(ctx, o)
 	if err != nil {
@@ -114,14 +114,14 @@ func (a *application) written() int64 {
 	return a.writes
 }
 
-// failed returns the error that has ended the load, if any.
+// failed returns the error that has stopped the load, if any.
 func (a *application) failed() error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.err
 }
 
-// finish ends the load after its next FLUSH and closes the connection.
+// finish stops the load after its next FLUSH and closes the connection.
 func (a *application) finish() error {
 	if a.stop == nil {
 		return errors.New("the application does not run")

@@ -88,7 +88,7 @@ func (h Hook) parse(text io.Reader) (guest, error) {
 	return g, nil
 }
 
-// diskOf reports whether an image is the device or the socket of a resource. A snapshot is none.
+// diskOf reports whether an image is the device or the socket of a resource. A snapshot does not count.
 func (h Hook) diskOf(i image) (d disk, ok bool) {
 	path, dir := cmp.Or(i.Source.Dev, i.Source.File), h.DeviceDir
 	if path == "" {

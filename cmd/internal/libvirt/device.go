@@ -9,10 +9,11 @@ import (
 	"mars/cluster/admin"
 )
 
-// patient limits each wait, for example for a replica that lags.
+// patient sets the timeout of each wait, for example for a replica that lags.
 var patient = admin.Options{Timeout: 2 * time.Minute}
 
-// acquire returns when the devices of a resource are here. An incoming guest still runs on another host.
+// acquire returns when the devices of a resource are available on this host. An incoming guest still runs on another
+// host.
 func (h Hook) acquire(ctx context.Context, u users, incoming bool) error {
 	st, silent, err := h.currentStatus(ctx, u.resource)
 	if err != nil {
@@ -22,7 +23,8 @@ func (h Hook) acquire(ctx context.Context, u users, incoming bool) error {
 	if err != nil {
 		return err
 	}
-	// A planned handover only warns of a wrong copy, and libvirt shows no warning. The role follows an opening only to a sound one.
+	// A planned handover only warns of a copy that differs, and libvirt shows no warning. With a remote attachment, the
+	// primary role moves only to a healthy copy.
 	differs := slices.ContainsFunc(st.Conditions, func(c admin.Condition) bool { return c.Name == "copy-differs" })
 	followOff := chosen && !follows
 	primaryElsewhere := st.Primary != "" && st.Primary != st.Host
@@ -41,17 +43,17 @@ func (h Hook) acquire(ctx context.Context, u users, incoming bool) error {
 	return s.forWriting(ctx)
 }
 
-// start is the start of a guest, as it concerns one resource.
+// start has the facts that decide how a starting guest gets one of its resources.
 type start struct {
 	users
 	st         admin.Status
 	silent     []string
 	incoming   bool
-	mayPromote bool // this host may take the role by a planned handover
+	mayPromote bool // this host may become primary by a planned handover
 	setsFollow bool
 }
 
-// closeLeftover closes an opening that a crash has left on this host. It may have lost the right to write.
+// closeLeftover closes a remote attachment that a crash has left on this host. It may have lost the right to write.
 func (s *start) closeLeftover(ctx context.Context) error {
 	i := slices.IndexFunc(s.st.Openings, func(o admin.OpeningStatus) bool { return o.Host == s.st.Host && o.OpenCount == 0 })
 	if i < 0 || len(s.others) > 0 {
@@ -62,7 +64,8 @@ func (s *start) closeLeftover(ctx context.Context) error {
 	return err
 }
 
-// forReading takes the role only from a host that has no use for it.
+// forReading promotes this host only if the primary does not use the device. Otherwise it attaches the device
+// read-only.
 func (s *start) forReading(ctx context.Context) error {
 	if s.mayPromote && len(s.st.Openings) == 0 && (s.st.Primary == s.st.Host || !slices.Contains(s.st.GuestHosts, s.st.Primary)) {
 		if err := s.hook.promote(ctx, s.st); admin.CodeOf(err) != admin.CodeInUse {
@@ -85,7 +88,7 @@ func (s *start) forWriting(ctx context.Context) error {
 	needsLive := len(s.st.Openings) > 0 && s.st.Primary != "" && s.st.Primary != s.st.Host
 	switch {
 	case own.Host != "" && (s.incoming || (own.Migrate && !own.Writes)):
-		return fmt.Errorf("%s is in use on %s, and a migration needs it alone: stop its users first", s.resource, own.Host)
+		return fmt.Errorf("%s is in use on %s, and a migration needs exclusive access: stop its users first", s.resource, own.Host)
 	case s.incoming:
 		return s.migrate(ctx)
 	case silent || (own.Host != "" && other.Migrate):
@@ -93,15 +96,16 @@ func (s *start) forWriting(ctx context.Context) error {
 	case s.mayPromote && own.Host == "" && other.Host == "" && !needsLive:
 		return s.hook.promote(ctx, s.st)
 	}
-	err := s.open(ctx, admin.OpenDeviceOptions{}) // waits for the openings that end by themselves
+	err := s.open(ctx, admin.OpenDeviceOptions{}) // waits for the attachments that close by themselves
 	if other.Host != "" && admin.CodeOf(err) == admin.CodeInUse {
 		return inUse(s.st, other.Host, false)
 	}
 	return err
 }
 
-// migrate opens the device beside the source. QEMU can write to the header of an image before it ends on the source, and
-// would wait for itself. So only a migration of raw disks has an owner; in any other the first write takes the right.
+// migrate attaches the device while the source host still uses it. QEMU can write to the header of an image before it
+// exits on the source, and would then wait for itself. So only a migration of raw disks has an owner. In any other, the
+// first write takes the right to write.
 func (s *start) migrate(ctx context.Context) error {
 	if !slices.ContainsFunc(s.guest.written(), func(d disk) bool { return d.resource == s.resource && d.format != "raw" }) {
 		return s.open(ctx, admin.OpenDeviceOptions{Migrate: true, Owner: s.guest.owner()})
@@ -120,7 +124,8 @@ func (s *start) open(ctx context.Context, o admin.OpenDeviceOptions) (err error)
 	return err
 }
 
-// currentStatus asks the peers if one can have taken over while this host was down, or can have closed its device.
+// currentStatus asks the peers first if one of them may have been promoted while this host was down, or may have closed
+// its device.
 func (h Hook) currentStatus(ctx context.Context, resource string) (st admin.Status, silent []string, err error) {
 	if st, err = h.Admin.Status(ctx, resource, patient); err == nil && len(st.Unheard)+len(st.Openings) > 0 {
 		if silent, err = h.Admin.WaitCluster(ctx, admin.WaitClusterOptions{Options: patient, Resources: []string{resource}}); err == nil {
@@ -130,7 +135,8 @@ func (h Hook) currentStatus(ctx context.Context, resource string) (st admin.Stat
 	return st, silent, err
 }
 
-// inUse refuses a start beside the opening of another host. Even without users, a guest can be about to start there.
+// inUse refuses a start while another host has the device attached. Even if the device has no users, a guest can be
+// about to start there.
 func inUse(st admin.Status, host string, silent bool) error {
 	command := fmt.Sprintf("marsadm close-device %s --host=%s", st.Resource, host)
 	switch {
@@ -144,7 +150,8 @@ func inUse(st admin.Status, host string, silent bool) error {
 	return fmt.Errorf("%s is in use on %s, which does not answer; if that host is switched off: %s", st.Resource, host, command)
 }
 
-// promote makes a planned handover. Unlike an opening, that works with older releases and without a primary.
+// promote makes a planned handover. Unlike a remote attachment, a handover works with older releases and without a
+// primary.
 func (h Hook) promote(ctx context.Context, st admin.Status) (err error) {
 	if st.Primary != st.Host {
 		_, err = h.Admin.Primary(ctx, st.Resource, admin.PrimaryOptions{Options: patient})
@@ -152,13 +159,13 @@ func (h Hook) promote(ctx context.Context, st admin.Status) (err error) {
 	if err == nil {
 		err = h.Admin.Wait(ctx, st.Resource, "is-device", patient)
 	}
-	if err == nil { // waits until the right to write has returned from the last opening
+	if err == nil { // waits until the last attachment has returned the right to write
 		_, err = h.Admin.CloseDevice(ctx, st.Resource, patient)
 	}
 	return err
 }
 
-// release closes the opening of this host, unless it has other users.
+// release closes the remote attachment of this host, unless other guests use it.
 func (h Hook) release(ctx context.Context, u users) error {
 	st, err := h.Admin.Status(ctx, u.resource, patient)
 	if len(u.others) == 0 && slices.ContainsFunc(st.Openings, func(o admin.OpeningStatus) bool { return o.Host == st.Host }) {

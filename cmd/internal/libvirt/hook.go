@@ -1,5 +1,6 @@
-// Package libvirt is the qemu hook of libvirt. It gives this host the devices of a guest that starts or migrates here, and
-// lets the primary role follow the guest. It never takes anything from a silent host. Other guests need no marsd.
+// Package libvirt is the qemu hook of libvirt, with which virtual machines start and migrate without a manual handover.
+// The hook provides the devices of a guest that starts on this host or migrates to it, and lets the primary role follow
+// the guest. It never takes a device from an unreachable host. Guests without MARS disks need no marsd.
 package libvirt
 
 import (
@@ -14,7 +15,7 @@ import (
 	"mars/internal/format/input"
 )
 
-// Hook is the hook of one host.
+// Hook handles the calls of libvirt on one host. Each call is a new process, so the state between calls is in files.
 type Hook struct {
 	Admin                *admin.Client
 	DeviceDir, SocketDir string // the settings dev-dir and nbd-dir
@@ -24,7 +25,8 @@ type Hook struct {
 
 // Run handles one call of libvirt, which passes the definition of the guest. An error stops a start or a migration.
 //
-// A migration calls "migrate" and "prepare" on the target, and then "release" on the host that is left without the guest.
+// A migration calls "migrate" and "prepare" on the target, and then "release" on the host that is left without the
+// guest.
 func (h Hook) Run(ctx context.Context, operation string, definition io.Reader) error {
 	handle := map[string]func(context.Context, guest) error{
 		"migrate": h.migrate, "restore": h.restore, "prepare": h.prepare, "release": h.releaseAll,
@@ -57,8 +59,8 @@ func (h Hook) migrate(_ context.Context, g guest) error {
 // managedSaves is where libvirt keeps the memory that the next start of a guest restores without asking.
 const managedSaves = "/var/lib/libvirt/qemu/save"
 
-// restore refuses a managed save that is older than the disks. Any other file can belong to an earlier moment to which the
-// administrator has rewound them, and libvirt does not name that file.
+// restore refuses a managed save that is older than the disks. It cannot check other save files: the administrator may
+// have rolled the disks back to the time of such a file, and libvirt does not name the file.
 func (h Hook) restore(ctx context.Context, g guest) error {
 	if _, err := os.Stat(filepath.Join(managedSaves, g.name+".save")); errors.Is(err, os.ErrNotExist) {
 		return nil
@@ -99,7 +101,7 @@ func (h Hook) prepare(ctx context.Context, g guest) error {
 	return nil
 }
 
-// releaseAll runs when QEMU has ended, or has failed to start. libvirt only logs its error.
+// releaseAll runs when QEMU has exited, or has failed to start. libvirt only logs its error.
 func (h Hook) releaseAll(ctx context.Context, g guest) (err error) {
 	h.takeIncoming(g.name)
 	for _, resource := range h.heldBy(g) {

@@ -7,10 +7,11 @@ import (
 	"time"
 )
 
-// libvirt's call "prepare" does not tell a migration from a start, so the call "migrate" before it leaves a note. A start
-// must not use a note that was left over: the new guest would get the disks when the one that runs elsewhere ends.
+// libvirt's call "prepare" does not tell a migration from a start, so the call "migrate" before it leaves a note. A
+// start must not use a leftover note, because the new guest would then get the disks as soon as the guest on the other
+// host stops.
 
-// noteLife is how long a note counts. libvirt makes the two calls in one request.
+// noteLife is how long a note is valid. libvirt makes the two calls in one request.
 const noteLife = 10 * time.Second
 
 // noteIncoming notes that a guest migrates to this host.
@@ -21,7 +22,7 @@ func (h Hook) noteIncoming(guest string) error {
 	return os.WriteFile(filepath.Join(h.NoteDir, guest), []byte(h.definedAt(guest)), 0o600)
 }
 
-// takeIncoming removes the note of a guest, and reports whether it counts.
+// takeIncoming removes the note of a guest, and reports whether it was valid.
 func (h Hook) takeIncoming(guest string) bool {
 	path := filepath.Join(h.NoteDir, guest)
 	info, err := os.Stat(path)

@@ -15,8 +15,8 @@ import (
 	"mars/internal/sys/logkey"
 )
 
-// usersDir is below NoteDir, and so empty after a reboot. It has a file RESOURCE/GUEST with the owner for each guest that
-// has started with a resource. The packaged script reads it, too.
+// usersDir is below NoteDir, and so empty after a reboot. It has a file RESOURCE/GUEST with the owner for each guest
+// that has started with a resource. The packaged script reads it, too.
 const usersDir = ".users"
 
 // users are the guests of one resource on this host, as one of them sees them.

@@ -19,8 +19,8 @@ func conditions() string {
 Words in capitals stand for names and numbers. JSON output has the name in ` + "`condition`" + `.
 Where the table says "varies", the command chooses the action or the host by the cause, and prints both.
 
-The severity OK explains a state. The table has the lowest severity of each condition: silence, lag and space become
-critical at the limits of ` + "`marsadm check`" + `.
+The severity OK only explains a state. The table shows the lowest severity of each condition. An unreachable node, a lag
+and a lack of space become critical at the limits of ` + "`marsadm check`" + `.
 
 | name | severity | problem | effect | action | on |
 |---|---|---|---|---|---|

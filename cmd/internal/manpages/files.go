@@ -95,7 +95,7 @@ func settingsFlags() *pflag.FlagSet {
 func settingsFile(flags *pflag.FlagSet) string {
 	var b strings.Builder
 	b.WriteString("# Settings of marsd(8). Remove the # of a line to change a setting, then: " +
-		"systemctl reload marsd\n# Sizes: 4096, 64M, 1.5G (units of 1024). Spans of time: 500ms, 5s, 2m.\n")
+		"systemctl reload marsd\n# Sizes: 4096, 64M, 1.5G (units of 1024). Durations: 500ms, 5s, 2m.\n")
 	flags.VisitAll(func(f *pflag.Flag) {
 		if f.Name == "config" {
 			return
@@ -163,34 +163,34 @@ func daemon(flags *pflag.FlagSet) string {
 	p.Para("`marsd demo`")
 	p.Section("DESCRIPTION")
 	p.Para("`marsd` runs on every node of a MARS cluster. On the primary of a resource it serves the device, " +
-		"appends each write to a transaction logfile and later writes it back to the disk; " +
-		"on the secondaries it copies the logfile and replays it in the same order. " +
-		"A secondary always is a consistent, perhaps older, version of the device.")
-	p.Para("It is told what to do by links below its root, which marsadm(8) or a person writes, see mars(5), " +
-		"and reports in links as well. Nodes need the same cluster secret. They talk on two ports: " +
-		"gossip (UDP and TCP), and one above it data and tree (TLS 1.3).")
+		"appends each write to a transaction log and later writes it back to the disk; " +
+		"on the secondaries it fetches the log and replays it in the same order. " +
+		"A secondary is always a crash-consistent, perhaps older, version of the device.")
+	p.Para("It reads the desired state from links below its root, which marsadm(8) or the administrator writes, see mars(5), " +
+		"and reports its status in links as well. Nodes need the same cluster secret. They use two ports: " +
+		"one for gossip (UDP and TCP), and the next higher one for the data and the tree (TLS 1.3).")
 	p.Para("It runs in the foreground, logs to standard error and tells systemd when it is ready.")
 	p.Section("OPTIONS")
 	flags.VisitAll(func(f *pflag.Flag) { p.Item("--"+f.Name, f.Usage) })
-	p.Item("--check", "name everything that would keep marsd from starting, and end")
+	p.Item("--check", "list everything that would keep marsd from starting, and exit")
 	p.Section("COMMANDS")
 	p.Item("marsd reload [options]",
 		"Check the settings, make the running marsd execute the installed program with them, and wait for the result. "+
-			"Block devices and clients of the unix sockets pause for a moment; clients of --nbd-tcp are disconnected. "+
-			"If the settings are wrong, the running marsd goes on with the old ones.")
+			"Block devices and clients of the unix sockets pause briefly; clients of --nbd-tcp are disconnected. "+
+			"If the settings are wrong, the running marsd continues with the old ones.")
 	p.Item("marsd drop-device DEVICE", "Remove a ublk device that waits for marsd. Its users get I/O errors.")
-	p.Item("marsd nbd-client DIR", "Write the TLS files of a foreign NBD client into DIR.")
+	p.Item("marsd nbd-client DIR", "Write the TLS files of an external NBD client into DIR.")
 	p.Item("marsd demo", "Show a cluster of three nodes on this machine.")
 	p.Section("SIGNALS")
-	p.Item("SIGTERM, SIGINT", "Stop: devices are released, disks written back, positions published.")
+	p.Item("SIGTERM, SIGINT", "Release the devices, write back to the disks, publish the positions, and exit.")
 	p.Item("SIGHUP", "Read the file of --config again, for --log-rotate-size, --log-level and --verify-rate; "+
 		"other settings need a restart or marsd reload.")
-	p.Item("SIGUSR2", "Put the program that is at the path of this one now into its place, as marsd reload does, with the same options.")
+	p.Item("SIGUSR2", "Execute the program that is now installed at the path of marsd, as marsd reload does, with the same options.")
 	p.Section("ENVIRONMENT")
-	p.Para("MARS_ROOT, MARS_NODE and MARS_SECRET are as --root, --node and --secret; MARS_SECRET may hold the secret itself.")
+	p.Para("MARS_ROOT, MARS_NODE and MARS_SECRET correspond to --root, --node and --secret; MARS_SECRET may hold the secret itself.")
 	p.Section("FILES")
-	p.Item("/mars", "The root: tree and logfiles, a file system of its own.")
-	p.Item("/etc/mars/marsd.conf", "Settings, one SETTING = VALUE a line, if --config names it, as the packaged unit does.")
+	p.Item("/mars", "The root, with the tree and the logs. It is a file system of its own.")
+	p.Item("/etc/mars/marsd.conf", "Settings, one SETTING = VALUE per line, if --config names it, as the packaged unit does.")
 	p.Item("/etc/mars/secret", "The cluster secret, mode 0600, the same on all nodes.")
 	p.Item("/run/mars/RES.sock", "The device of a resource, as an NBD export named RES, while this node is its primary.")
 	p.Section("SEE ALSO")

@@ -21,7 +21,7 @@ var mergeRules = []struct {
 }{
 	{schema.Authored, "authored", "A value counts only if H, or ORIGIN, has written it ([TRUST](../reference/TRUST.md)). " +
 		"In a directory this holds for all links."},
-	{schema.Orderable, "orderable", "H sets the link when a member orders that with `todo-H/links`."},
+	{schema.Orderable, "orderable", "H sets the link when a member requests that with `todo-H/links`."},
 	{schema.MergedFirst, "first", "The link is merged before the other entries that arrive with it."},
 	{schema.Designates, "designates", "If H has to refuse the stamp of such a link, H does not become primary without `--force`."},
 	{schema.KeptWhileNeeded, "needed", "H refuses the tombstone of a log that it has, and that a member still needs."},
@@ -31,7 +31,7 @@ var mergeRules = []struct {
 			"and sets the link again."},
 	{schema.KeptWhilePrimary, "primary", "The primary does the same."},
 	{schema.OwnWhileOpen, "own",
-		"While H has its disk open, H answers another value with its value and a newer stamp, " +
+		"While H has its disk open, H overrides a different value with its own value and a newer stamp, " +
 			"except in its first exchange with a peer."},
 	{schema.OwnPosition, "position", "A value from before the start of H does not replace that of H, " +
 		"which may have been restored ([MEMBERSHIP](../reference/MEMBERSHIP.md))."},

@@ -4,21 +4,21 @@ import "mars/internal/format/roff"
 
 // tree returns the manual page mars(5).
 func tree() string {
-	p := roff.New("mars", 5, "the symlink tree, the logfiles and the templates of MARS")
+	p := roff.New("mars", 5, "the symlink tree, the logs and the templates of MARS")
 	p.Section("DESCRIPTION")
-	p.Para("Below the root, usually /mars, all state of a cluster is in symlinks: " +
-		"the path is a key, the target its value, the time stamp of the link decides which of two values is newer. " +
-		"marsd(8) exchanges them with the other nodes; `ls -l` shows them, `ln -sfn VALUE PATH` changes them and is " +
-		"taken up within a second. A link to .deleted is a tombstone: what was there is deleted, " +
-		"and that has to be told to others. H is a host, R a resource, N a number of nine digits.")
+	p.Para("All state of a cluster is in symlinks below the root, usually /mars. " +
+		"The path of a link is a key, its target is the value, and its time stamp decides which of two values is newer. " +
+		"marsd(8) exchanges the links with the other nodes. `ls -l` shows them, and `ln -sfn VALUE PATH` changes one, " +
+		"which marsd notices within a second. A link to .deleted is a tombstone, which tells the other nodes " +
+		"about a deletion. H is a host, R a resource, and N a number of nine digits.")
 	p.Section("THE CLUSTER")
 	items(p, [][2]string{
 		{"uuid", "Identity of the cluster; (any) while a node joins."},
 		{"ips/ip-H", "Address of host H: ADDR or ADDR:PORT."},
-		{"actual-H/time, alive", "Sign of life, renewed every second; 1 while marsd runs."},
+		{"actual-H/time, alive", "Heartbeat, renewed every second; 1 while marsd runs."},
 		{"actual-H/msg-*", "What H reports, as STAMP STAMP TEXT, or OK."},
-		{"actual-H/rest-space, total-space, emergency", "Space of the root in GiB; whether it is short of it."},
-		{"defaults-H/sync-limit", "How many full syncs may run at once on H."},
+		{"actual-H/rest-space, total-space, emergency", "Space of the root in GiB; whether space is short."},
+		{"defaults-H/sync-limit", "How many initial syncs and resyncs may run at once on H."},
 		{"defaults/nbd-default-export", "Resource that clients of the NBD port get when they name none."},
 		{"todo-global/uuid-UUID", "Nodes that still have UUID belong to this cluster: it has been merged."},
 		{"local-H/", "Requests of marsadm to marsd of the same node; never leaves the host."},
@@ -32,24 +32,24 @@ func tree() string {
 		{"data-H, device-H", "The backing disk at H, and the name of the device. A host with a disk is a member, " +
 			"and one with only a device link is a guest."},
 		{"actsize-H", "Bytes of the disk at H."},
-		{"syncstatus-H, syncpos-H", "Bytes that have been synced; the position that replay must reach until the copy is consistent."},
-		{"replay-H", "log-N-ORIGIN,MIN,LEN: what the disk of H holds for certain, and how far after it may be dirty."},
+		{"syncstatus-H, syncpos-H", "Bytes that have been synced; the position that replay must reach before the copy is consistent."},
+		{"replay-H", "log-N-ORIGIN,MIN,LEN: the position that the disk of H has certainly reached, and the length of the dirty zone after it."},
 		{"version-N-H", "DIGEST,log-N-ORIGIN,POS:PREDECESSOR: how long log N is as H knows it, and what came before it. " +
-			"From these links split brain is seen."},
+			"A split brain is detected from these links."},
 		{"maxnr", "The highest number of a log so far."},
 		{"todo-H/attach, connect, allow-replay, sync", "Switches: 1 or 0."},
 		{"todo-H/emergency-limit", "When less than this percentage of the space is left, the resource enters emergency mode on H."},
-		{"actual-H/is-attached, is-primary, is-copying, is-replaying, is-syncing, if-on, open-count", "What is the case at H."},
-		{"actual-H/replay-code, disk-error, has-emergency, log-damage, msg-*", "What is wrong there."},
+		{"actual-H/is-attached, is-primary, is-copying, is-replaying, is-syncing, if-on, open-count", "The actual state on H."},
+		{"actual-H/replay-code, disk-error, has-emergency, log-damage, msg-*", "The problems on H."},
 		{"systemd-start-unit, systemd-stop-unit, systemd-want", "Services that follow the primary, and where they are wanted."},
 		{"systemd-trigger", "A regular file that marsd rewrites when these change; for a .path unit to watch."},
-		{"userspace/", "For administrators and their scripts: marsd passes it on and does not look into it."},
-		{"log-N-ORIGIN", "A transaction logfile, written by ORIGIN. `marsadm log-dump` prints it."},
+		{"userspace/", "For administrators and their scripts: marsd replicates it and does not interpret it."},
+		{"log-N-ORIGIN", "A transaction log, written by ORIGIN. `marsadm log-dump` prints it."},
 	})
 	p.Section("SYSTEMD TEMPLATES")
-	p.Para("In systemd-templates below the directories of MARS_PATH. " +
-		"Of a template NAME.service (mount, path, target, ...) a unit is made in /run/systemd/system, of NAME.script " +
-		"an executable in /etc/marsadm/systemd-generated-scripts, which is run with start or stop. In names and texts:")
+	p.Para("Templates are in systemd-templates below the directories of MARS_PATH. " +
+		"A template NAME.service (mount, path, target, ...) yields a unit in /run/systemd/system. NAME.script yields " +
+		"an executable in /etc/marsadm/systemd-generated-scripts, which is run with start or stop. Names and texts can contain:")
 	items(p, [][2]string{
 		{"@{VAR}", "A variable: res, resdir, mars, host, node, dev, disk, socket, start_unit, stop_unit, marsadm, cmd. " +
 			"volumes has the names of the further volumes, and devs the devices of all volumes, separated by spaces. " +

@@ -1,3 +1,3 @@
-// Package settings defines the settings of marsd: flags, environment and the file of --config. The manual and the commented file in
-// packaging are made from it.
+// Package settings defines the settings of marsd in one place, for the flags, the environment and the file of --config.
+// The manual and the commented file in packaging are generated from these definitions.
 package settings

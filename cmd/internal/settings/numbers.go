@@ -27,7 +27,7 @@ func numberWithUnit[T int | int64](to *T, most int64, unit string) pflag.Value {
 	}, plain)
 }
 
-// smallestSize is the least size without a unit. A smaller number was meant in another unit than bytes.
+// smallestSize is the smallest size that may lack a unit. A smaller number was surely not meant in bytes.
 const smallestSize = 4096
 
 // size returns a flag for an amount of memory or disk space: 0, or least bytes and more.
@@ -38,7 +38,7 @@ func size(to *int64, least int64) pflag.Value {
 		case n > 0 && n < max(least, smallestSize) && strings.Trim(digits, "0123456789") == "":
 			err = fmt.Errorf("%s would be bytes: add a unit, as in %sM", digits, digits)
 		case n > 0 && n < least:
-			err = fmt.Errorf("%q is less than the least size, %s", s, input.FormatSize(least))
+			err = fmt.Errorf("%q is less than the minimum size, %s", s, input.FormatSize(least))
 		}
 		return n, err
 	}, input.FormatSize)

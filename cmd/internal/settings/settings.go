@@ -23,7 +23,7 @@ import (
 	"mars/transport"
 )
 
-// Settings of one marsd.
+// Settings is the whole configuration of one marsd, merged from the flags, the environment and the file of --config.
 type Settings struct {
 	Node     cluster.Config
 	Kernel   kernel.Config
@@ -38,7 +38,7 @@ type Settings struct {
 	flags *pflag.FlagSet // set by Complete
 }
 
-// HTTP is the server for metrics and the page.
+// HTTP configures the server for the metrics and the status page.
 type HTTP struct {
 	Addr  string   // ADDR:PORT; "" for none
 	Names []string // further host names that requests may have, beside addresses, localhost and the name of the machine
@@ -77,19 +77,19 @@ func (s *Settings) Flags(f *pflag.FlagSet) {
 	s.nodeFlags(f)
 	s.nbdFlags(f)
 	s.logFlags(f)
-	f.Var(text(&s.Pools, s.Pools.with), "pools", "space in which the cluster may make disks, separated by commas: NAME, "+
+	f.Var(text(&s.Pools, s.Pools.with), "pools", "pools in which the cluster may create disks, separated by commas: NAME, "+
 		"then dir=DIRECTORY, lvm=GROUP or thin=GROUP/POOL, then optionally limit=SIZE and labels like site=east")
 	f.Var(wordList(&s.Node.AllowServices, checkAllowed), servicespec.AllowanceSetting,
-		"what the services of resources may use on this node: directories for mounts, units, addresses or networks, "+
+		"what the services of resources may use on this node: directories for mounts, units, virtual IPs or their networks, "+
 			"and the mount options suid and dev (nothing)")
 	f.Var(duration(&s.Cron), "cron", "how often marsd does the work of marsadm cron by itself; 0 = never")
 	s.intervalFlags(f)
 	f.Var(text(&s.HTTP.Addr, parsePort), "http",
-		"ADDR:PORT of a page with the state of the cluster, and of metrics for Prometheus. "+
+		"ADDR:PORT of the status page, and of the metrics for Prometheus. "+
 			"Every program that reaches it can read them (off)")
 	f.Var(wordList(&s.HTTP.Names, checkHostName), "http-names", "further host names in requests to --http; "+
 		"addresses, localhost and the name of the machine are always accepted")
-	f.Var(logLevel(&s.LogLevel), "log-level", "least important messages in the log: debug, info, warn or error")
+	f.Var(logLevel(&s.LogLevel), "log-level", "lowest level of the messages that are logged: debug, info, warn or error")
 	f.StringVar(&s.File, fileFlag, "", "file with lines SETTING = VALUE; the command line wins; read again by SIGHUP and systemctl reload")
 }
 
@@ -104,13 +104,13 @@ func (s *Settings) nodeFlags(f *pflag.FlagSet) {
 	f.Var(text(&c.Node, parseNodeName), "node", "name of this node (MARS_NODE, or the name of the machine)")
 	f.StringVar(&c.Bind, "bind", c.Bind, "ADDR[:PORT] for gossip; data uses PORT+1")
 	f.Var(secretFile(c), "secret", "file with the cluster secret, mode 0600 (MARS_SECRET: the file, or the secret itself)")
-	onOff(f, &c.Gossip, "gossip", "spread changes by gossip; everything works, slower, without")
+	onOff(f, &c.Gossip, "gossip", "spread changes by gossip; without it everything still works, but more slowly")
 	f.Var(number(&c.Transport.LogConnections, 64), "log-connections",
-		"most connections that one log may take over a line with a long round trip; 1 to 64")
+		"maximum number of connections for one log over a WAN with a long round trip; 1 to 64")
 	f.StringVar(&c.Transport.Congestion, "tcp-congestion", c.Transport.Congestion,
 		"congestion control of TCP between the nodes: a name like cubic, or auto (bbr if the kernel offers it)")
 	f.Var(compression(&c.Transport.AlwaysCompress), "compression",
-		"when this node compresses the logs and syncs that it sends: auto (on a slow line) or always")
+		"when this node compresses the logs, initial syncs and resyncs that it sends: auto (on a slow network) or always")
 }
 
 func (s *Settings) nbdFlags(f *pflag.FlagSet) {
@@ -126,19 +126,19 @@ func (s *Settings) nbdFlags(f *pflag.FlagSet) {
 		"TLS at --nbd-tcp: require, on (for clients that ask for it) or off; clients get their files from marsd nbd-client")
 	f.StringVar(&c.NBDTLS.Cert, "nbd-tls-cert", "", "certificate of --nbd-tcp in PEM form (derived from the cluster secret)")
 	f.StringVar(&c.NBDTLS.Key, "nbd-tls-key", "", "key of --nbd-tls-cert in PEM form")
-	f.StringVar(&c.NBDTLS.CA, "nbd-tls-ca", "", "authority in PEM form that vouches for the clients of --nbd-tcp")
-	f.Var(number(&c.NBDMaxClients, math.MaxInt32), "nbd-max-clients", "most connections of each socket in --nbd-dir, and of --nbd-tcp")
+	f.StringVar(&c.NBDTLS.CA, "nbd-tls-ca", "", "certificate authority in PEM form that signs the certificates of the clients of --nbd-tcp")
+	f.Var(number(&c.NBDMaxClients, math.MaxInt32), "nbd-max-clients", "maximum number of connections to each socket in --nbd-dir, and to --nbd-tcp")
 	f.Var(size(&c.NBDClientMemory, 4*nbdproto.MaxPayload), "nbd-client-memory",
 		"memory for the data of all clients of the sockets together, and as much for those of --nbd-tcp; "+
 			"clients that need more wait")
 	f.Var(choice(&s.Block, KernelAuto, "ublk", "nbd", KernelOff), "block-device",
 		"driver of new block devices: auto (ublk from Linux 7.0 on, else NBD, else none), ublk, nbd or off")
 	f.Var(choice(&s.NBD, KernelAuto, KernelOn, KernelOff), "kernel-nbd",
-		"older form of --block-device, which counts while that is auto: auto, on (nbd) or off")
+		"older form of --block-device, which applies while that is auto: auto, on (nbd) or off")
 	f.StringVar(&k.Dir, "dev-dir", k.Dir, "directory of the links to the block devices, one per resource")
 	f.Var(duration(&k.Timeout), "nbd-timeout",
 		"time that the kernel gives one request before it sends it again on another connection; "+
-			"the stall after a marsd that was killed has come back")
+			"requests stall that long after a killed marsd has restarted")
 	f.Var(duration(&k.DeadConn), "nbd-dead-timeout",
 		"time that requests wait for a marsd that is gone, before they fail; ublk has no such limit. "+
 			"Requests of marsadm open-device wait as long for a primary, with any driver")
@@ -152,7 +152,7 @@ func (s *Settings) logFlags(f *pflag.FlagSet) {
 	c := &s.Node
 	f.Var(text(&c.Durability, parseDurability), "durability", "when a write is acknowledged: flush, always or none")
 	f.Var(size(&c.LogRotateSize, 0), "log-rotate-size",
-		"size at which a primary starts its next logfile, unless a member has too little space; 0 = only on demand")
+		"size at which a primary starts its next log, unless a member has too little space; 0 = only on demand")
 	f.Var(choice(&c.LogFormat, cluster.LogNative, cluster.LogKernel), "log-format",
 		"native, or kernel: logs that a kernel MARS can replay (larger with TRIM; whole sectors only)")
 	f.Var(input.NewFlag(&c.Reserves, "amounts", cluster.ParseReserves, plain), "space-reserve",
@@ -161,17 +161,17 @@ func (s *Settings) logFlags(f *pflag.FlagSet) {
 	f.StringVar(&c.SnapshotDir, "snapshot-dir", "", "existing directory for the data of new snapshots (the file system of --root)")
 	f.Var(number(&c.MaxLinks, math.MaxInt32), "max-links",
 		"number of links at which the tree begins to refuse new links of other nodes; status warns at a fifth of it")
-	onOff(f, &c.Emergency, "emergency", "a primary without space for its log goes on without one; else its clients get errors")
-	f.Var(duration(&c.EmergencyHold), "emergency-hold", "shortest time that a primary goes on without a log")
+	onOff(f, &c.Emergency, "emergency", "a primary without space for its log continues without a log (emergency mode); otherwise its clients get errors")
+	f.Var(duration(&c.EmergencyHold), "emergency-hold", "minimum time that a primary stays in emergency mode")
 	f.Var(percent(&c.Throttle.StartPercent), "write-throttle-start-percent",
-		"from this use of the file system of --root on, large writes are slowed down; 0 = never")
+		"usage of the file system of --root from which large writes are throttled; 0 = never")
 	f.Var(percent(&c.Throttle.EndPercent), "write-throttle-end-percent",
-		"use of the file system of --root at which large writes are slowed down most")
+		"usage of the file system of --root at which large writes are throttled most")
 	f.Var(number(&c.Throttle.RateKB, math.MaxInt32), "write-throttle-ratelimit-kb",
-		"KiB a second that large writes of a resource keep when they are slowed down most")
+		"KiB per second that the large writes of a resource still get when they are throttled most")
 	f.Var(duration(&c.WritebackAge), "writeback-age",
 		"dirty data older than this goes to the disk; under load a primary waits up to ten times as long")
-	f.Var(duration(&c.DiskDeadline), "disk-deadline", "a disk that gives no answer for so long counts as failed")
+	f.Var(duration(&c.DiskDeadline), "disk-deadline", "timeout after which a disk that does not respond counts as failed")
 	f.Var(wordList(&c.DiscardZeroes, checkDiskPattern), "discard-zeroes",
 		"disks that read zeroes after a discard although the kernel does not say so, as patterns like /dev/ssd/*; "+
 			"TRIM frees their space. Thin volumes and disks with an efficient command for zeroes need none")
@@ -179,11 +179,11 @@ func (s *Settings) logFlags(f *pflag.FlagSet) {
 		"how much of the page cache writes to all logs and disks may fill, at least 64M; "+
 			"marsd uses up to half of it as buffers for the recent logs; 0 = no limit and no such buffers")
 	f.Var(size(&c.VerifyRate, 0), "verify-rate",
-		"how much marsadm verify reads in a second, of all disks of this node together, "+
+		"how much a scrub (marsadm verify) reads per second from all disks of this node together, "+
 			"and how much it repairs; 0 = no limit")
 	f.Var(size(&c.IndexMemory, 0), "index-memory",
 		"memory per resource for the index of data that is logged and not yet on the disk (64 bytes per extent); "+
-			"writers are slowed down from a quarter on and wait beyond")
+			"writes are throttled when a quarter is used, and wait when it is full")
 }
 
 func (s *Settings) intervalFlags(f *pflag.FlagSet) {
@@ -192,10 +192,10 @@ func (s *Settings) intervalFlags(f *pflag.FlagSet) {
 		to          *time.Duration
 		name, usage string
 	}{
-		{&c.Heartbeat, "heartbeat", "how often this node says that it is alive"},
-		{&c.AliveWindow, "alive-window", "silence after which a peer counts as unreachable"},
+		{&c.Heartbeat, "heartbeat", "how often this node sends a heartbeat"},
+		{&c.AliveWindow, "alive-window", "time without a heartbeat after which a peer counts as unreachable"},
 		{&c.Publish, "publish-interval", "progress links change at most this often"},
-		{&c.RetryMax, "retry-max", "longest pause between two tries to reach a peer"},
+		{&c.RetryMax, "retry-max", "longest pause between two attempts to reach a peer"},
 	} {
 		f.Var(duration(d.to), d.name, d.usage)
 	}
@@ -218,7 +218,7 @@ func (s *Settings) Complete(f *pflag.FlagSet) error {
 	return readFile(s.File, f)
 }
 
-// Warnings tells how the values with two meanings were read.
+// Warnings tells how ambiguous values were interpreted.
 func (s *Settings) Warnings() (list []string) {
 	s.flags.VisitAll(func(f *pflag.Flag) {
 		if v, ok := f.Value.(*spanValue); ok && v.warning != "" {
@@ -235,7 +235,7 @@ func (s *Settings) Warnings() (list []string) {
 func (s *Settings) MissingPools() (list []string) {
 	for _, p := range s.Pools {
 		if _, err := os.Stat(p.Place); err != nil && p.Kind == poolspec.Dir {
-			list = append(list, fmt.Sprintf("pool %s can have no disks: %v", p.Name, err))
+			list = append(list, fmt.Sprintf("pool %s cannot hold disks: %v", p.Name, err))
 		}
 	}
 	return list
@@ -268,7 +268,7 @@ func hostname() string {
 // Validate returns all errors in the settings themselves. The start, --check, a reload and SIGHUP use it.
 func (s *Settings) Validate() error { return errors.Join(s.Node.Validate(), s.validateRest()) }
 
-// CheckStart is Validate, and also returns what on this machine would keep marsd from starting.
+// CheckStart returns the errors of Validate, and also everything on this machine that would keep marsd from starting.
 func (s *Settings) CheckStart() error { return errors.Join(s.Node.CheckStart(), s.validateRest()) }
 
 // validateRest checks what cluster.Config does not.

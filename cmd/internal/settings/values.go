@@ -29,7 +29,8 @@ func text[T any](to *T, parse func(string) (T, error)) pflag.Value {
 	return input.NewFlag(to, "string", parse, plain)
 }
 
-// spanValue is a flag for a span of time. It also takes what only version 0.3 took, so that marsd starts after an upgrade.
+// spanValue is a flag for a duration. It also accepts the spellings that only version 0.3 accepted, so that marsd
+// starts after an upgrade.
 type spanValue struct {
 	pflag.Value
 	warning string

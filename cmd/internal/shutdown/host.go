@@ -62,7 +62,7 @@ func stoppingUnits(ctx context.Context) int {
 	return runningStops(jobs)
 }
 
-// runningStops counts the units that stop at the moment, in the output of "systemctl list-jobs". It leaves devices out,
+// runningStops counts the units that are stopping, in the output of "systemctl list-jobs". It leaves devices out,
 // because their jobs can wait for marsd.
 func runningStops(jobs string) (count int) {
 	for line := range strings.Lines(jobs) {

@@ -14,11 +14,11 @@ import (
 	"mars/internal/sys/targets"
 )
 
-// layer is a user in the kernel.
+// layer is a user of a device inside the kernel, such as a mount, a swap area or a mapping. No signal stops it.
 type layer struct {
 	name      string
 	isMapping bool // it is a block device itself
-	// remove writes the cached data of the layer, and ends it. It does not force a layer that is in use.
+	// remove flushes the cached data of the layer, and tears it down. It does not force a layer that is in use.
 	remove func(context.Context) error
 }
 
@@ -65,7 +65,7 @@ func mappingLayer(device string) layer {
 	case strings.HasPrefix(device, "dm-"):
 		name := readLine(dir + "/dm/name")
 		l.name = "mapping " + name
-		l.remove = running("dmsetup", "remove", "--noudevsync", name) // udevd can have ended
+		l.remove = running("dmsetup", "remove", "--noudevsync", name) // udevd may have exited
 	case strings.HasPrefix(device, "md"):
 		l.remove = writing(dir+"/md/array_state", "clear") // as mdadm --stop
 	case strings.HasPrefix(device, "loop"):
@@ -84,8 +84,8 @@ func targetLayer(t targets.Target) layer {
 	return l
 }
 
-// removeBackstore removes a backstore of LIO, target/core/HBA/NAME, which cannot be disabled. The links of its LUNs have
-// to go first.
+// removeBackstore removes a backstore of LIO, target/core/HBA/NAME, which cannot be disabled. The links of its LUNs
+// have to go first.
 func removeBackstore(dir string) error {
 	links, _ := filepath.Glob(filepath.Join(dir, "../../../*/*/tpgt_*/lun/lun_*/*"))
 	for _, link := range links {

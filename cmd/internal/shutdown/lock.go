@@ -13,8 +13,8 @@ import (
 // exclusiveLock matches the entry in /proc/PID/fdinfo of a descriptor with an exclusive flock.
 var exclusiveLock = regexp.MustCompile(`(?m)^lock:.* FLOCK .* WRITE `)
 
-// LastingLockHolder finds a process that holds the exclusive flock of a file with this name, and that does not end with
-// the units that systemd stops. It calls alive while it waits for these.
+// LastingLockHolder finds a process that holds the exclusive flock of a file with this name, and that outlives the
+// units that systemd is stopping. It calls alive while it waits for those units.
 func LastingLockHolder(ctx context.Context, name string, alive func()) (procfd.Process, bool) {
 	return lockHolderAfter(ctx, func(ctx context.Context) bool { return stoppingUnits(ctx) > 0 }, name, alive)
 }

@@ -1,4 +1,4 @@
-// Package shutdown ends the use of block devices while marsd still serves them.
+// Package shutdown stops the users of block devices during a system shutdown, while marsd still serves the devices.
 //
 // systemd stops most users before marsd, by the order of the units. It stops others at the same time as marsd, and
 // leaves mappings and stray processes to its last stage. There they would lose their cached writes, or wait for ever.
@@ -11,7 +11,7 @@
 //
 // # Non-guarantees
 //
-// An unmount waits as long as its device does. The time limit of the unit ends that.
+// An unmount waits as long as its device does. Only the timeout of the unit limits that wait.
 package shutdown
 
 import (
@@ -41,7 +41,7 @@ type machine interface {
 	// search returns the current users.
 	search() stack
 	shutsDown(ctx context.Context) bool
-	// stopsOtherUnits reports whether systemd waits for the end of a unit that does not run Release.
+	// stopsOtherUnits reports whether systemd is waiting for a unit to stop that does not run Release.
 	stopsOtherUnits(ctx context.Context) bool
 	signal(pid int, sig syscall.Signal)
 	// flush writes all cached data. It blocks while a device does.
@@ -57,8 +57,8 @@ type release struct {
 	removed    map[string]bool   // the names of layers
 }
 
-// Release takes everything off the block devices with these names, such as nbd0. It reports each step to out, and calls
-// alive before each search. The error names the users that stay.
+// Release stops all users of the block devices with these names, such as nbd0. It reports each step to out, and calls
+// alive before each search. The error names the users that remain.
 func Release(ctx context.Context, devices []string, out io.Writer, alive func()) error {
 	return releaseOn(ctx, host{devices}, out, alive)
 }
@@ -90,7 +90,8 @@ func releaseOn(ctx context.Context, m machine, out io.Writer, alive func()) erro
 	}
 }
 
-// awaitUnits gives a program the time that its unit allows for a stop. It waits while units stop and the program remains.
+// awaitUnits gives a program the time that its unit allows for a stop. It waits while units stop and the program
+// remains.
 func awaitUnits(ctx context.Context, unitsStop func(context.Context) bool, remains func() bool, alive func()) {
 	ctx, cancel := context.WithTimeout(ctx, unitsTimeout)
 	defer cancel()
@@ -107,8 +108,8 @@ func awaitUnits(ctx context.Context, unitsStop func(context.Context) bool, remai
 	}
 }
 
-// awaitProcesses terminates the remaining applications, and leaves all layers in place meanwhile. For its last writes, a
-// process can need a file system on which it has nothing open yet.
+// awaitProcesses terminates the remaining applications, and leaves all layers in place meanwhile. For its last writes,
+// a process can need a file system on which it has nothing open yet.
 func (r *release) awaitProcesses(ctx context.Context) {
 	for begin := time.Now(); time.Since(begin) < killAfter; {
 		r.alive()

@@ -170,7 +170,8 @@ func (s storage) isOpenIn(dir string) bool {
 	return slices.ContainsFunc(append(files, dir+"/cwd", dir+"/root", dir+"/exe"), s.has)
 }
 
-// isMappedIn reports whether the process has a device or a file of the storage in its memory, which needs no descriptor.
+// isMappedIn reports whether the process has a device or a file of the storage in its memory, which needs no
+// descriptor.
 func (s storage) isMappedIn(dir string) bool {
 	for line := range strings.Lines(readLine(dir + "/maps")) {
 		f := strings.Fields(line) // ADDRESSES MODE OFFSET DEVICE INODE [PATH]

@@ -1,9 +1,12 @@
-// Package web is the HTTP server of marsd --http: metrics, and a page for people. Both show the report of cluster/status.
+// Package web is the HTTP server of marsd --http. It lets monitoring systems and operators watch the cluster without a
+// login on a node: it serves metrics for Prometheus, health checks and the status page. All of them show the reports of
+// cluster/status.
 //
 // # Guarantees
 //
-// It reads only. Requests that would change something, have a body or an unknown host name are refused. The latter keeps foreign web pages from
-// reading it by DNS rebinding. Connections, requests and waits are bounded. A port that cannot be used does not keep marsd from running.
+// The server is read-only. It refuses requests that would change something, have a body, or name an unknown host. The
+// check of the host name keeps foreign web pages from reading the server by DNS rebinding. Connections, requests and
+// waits are bounded. marsd runs even if the port cannot be used.
 //
 // # Non-guarantees
 //

@@ -4,8 +4,8 @@ import "mars/cluster/status"
 
 // The metrics of a forecast. They exist on the primary, for each member that does not keep up.
 var (
-	backlogWritten = gauge("backlog_write_bytes_per_second", "Log that this primary writes while a member is behind.", "resource", "replica")
-	backlogCarried = gauge("backlog_line_bytes_per_second", "Log that arrives at a member that is behind, before compression.", "resource", "replica")
+	backlogWritten = gauge("backlog_write_bytes_per_second", "Rate at which this primary writes its log while a member lags.", "resource", "replica")
+	backlogCarried = gauge("backlog_line_bytes_per_second", "Network throughput of the log to a member that lags, before compression.", "resource", "replica")
 	backlogGrowth  = gauge("backlog_growth_bytes_per_second", "Growth of the backlog of a member; negative while it catches up.", "resource", "replica")
 	backlogEnd     = gauge("backlog_catch_up_seconds", "Time until a member has caught up; missing if it does not.", "resource", "replica")
 	backlogFull    = gauge("backlog_space_full_seconds", "Time until growing backlogs fill the space for logs.", "resource", "replica")
@@ -26,7 +26,7 @@ func (o out) forecasts(r *status.Report) {
 
 // forecastTable lists the members that do not keep up.
 func forecastTable(sum *status.Summary) *table {
-	t := newTable("Backlogs", "Resource", "Replica", "Backlog", "Written", "The line carries", "Forecast")
+	t := newTable("Backlogs", "Resource", "Replica", "Backlog", "Written", "Network throughput", "Forecast")
 	for _, r := range sum.Resources {
 		for _, f := range r.Forecasts {
 			outcome := cell{Text: "does not catch up", Hint: f.Text}

@@ -21,8 +21,9 @@ func newKnownHosts(names ...string) knownHosts {
 
 func plainName(name string) string { return strings.ToLower(strings.TrimSuffix(name, ".")) }
 
-// accepts reports whether the Host header of a request is accepted. Addresses are, because DNS rebinding needs a name. A missing header
-// is, because browsers always send it and health checks of load balancers may not.
+// accepts reports whether the Host header of a request is acceptable. IP addresses are accepted, because DNS rebinding
+// needs a name. A missing header is accepted, too: browsers always send one, but health checks of load balancers may
+// not.
 func (k knownHosts) accepts(header string) bool {
 	if header == "" {
 		return true

@@ -24,7 +24,7 @@ type Counts interface {
 	Load(r symlinktree.Resource) (l cluster.Load, ok bool)
 	// ClockOffsets returns how far the clocks of other nodes are ahead.
 	ClockOffsets() map[string]time.Duration
-	// CacheUsage returns how much the node does without the page cache.
+	// CacheUsage returns the counters of the I/O that bypasses the page cache.
 	CacheUsage() cluster.CacheUsage
 }
 
@@ -39,8 +39,8 @@ func (s *Server) serveMetrics(w http.ResponseWriter, r *http.Request) {
 		promhttp.HandlerOpts{ErrorHandling: promhttp.ContinueOnError}).ServeHTTP(w, r)
 }
 
-// disjoint gathers from several gatherers that have no metric in common. prometheus.Gatherers would sort and check all metrics again,
-// which takes long for hundreds of resources.
+// disjoint gathers from several gatherers that have no metric in common. prometheus.Gatherers would sort and check all
+// metrics again, which takes long for hundreds of resources.
 type disjoint []prometheus.Gatherer
 
 func (d disjoint) Gather() (all []*dto.MetricFamily, err error) {
@@ -64,7 +64,7 @@ func newProcessMetrics(lostMessages func() int64) prometheus.Gatherer {
 	r.MustRegister(collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), collectors.NewGoCollector())
 	if lostMessages != nil {
 		opts := prometheus.CounterOpts{Name: "mars_messages_lost_total",
-			Help: "Messages that marsd could not write, because their reader was hanging or gone."}
+			Help: "Log messages that marsd has dropped, because their reader was hanging or gone."}
 		r.MustRegister(prometheus.NewCounterFunc(opts, func() float64 { return float64(lostMessages()) }))
 	}
 	return r
@@ -88,58 +88,58 @@ func counter(name, help string, labels ...string) metric {
 var (
 	nodeInfo  = gauge("node_info", "Name of the node and version of marsd; always 1.", "node", "version")
 	condition = gauge("condition", "A condition of docs/reference/CONDITIONS.md that is true now: "+
-		"0 is a state, 1 a warning, 2 critical. Without resource it concerns the node.", "resource", "condition")
+		"0 is a state, 1 a warning, 2 critical. Without the label resource, it concerns the node.", "resource", "condition")
 	emergencyLevel = gauge("emergency_level", "How short the space for logs is, from 0 to 4. "+
 		"From 3 on secondaries stop fetching, at 4 primaries enter emergency mode.")
 	spaceFree   = gauge("space_free_bytes", "Free space in the file system of the tree and the logs.")
 	spaceSize   = gauge("space_size_bytes", "Size of the file system of the tree and the logs.")
-	inodesUsed  = gauge("space_inodes_used_ratio", "Part of the inodes that is in use in the file system of the tree, from 0 to 1.")
-	peerUp      = gauge("peer_up", "Whether marsd on another node is heard.", "peer")
-	peerSilent  = gauge("peer_silence_seconds", "Time since the last sign of life of another node.", "peer")
+	inodesUsed  = gauge("space_inodes_used_ratio", "Share of the inodes that are in use in the file system of the tree, from 0 to 1.")
+	peerUp      = gauge("peer_up", "Whether marsd on another node is reachable.", "peer")
+	peerSilent  = gauge("peer_silence_seconds", "Time since the last heartbeat of another node.", "peer")
 	peerDrained = gauge("peer_drained", "Another node is drained, and may be off; always 1.", "peer")
 	clockAhead  = gauge("peer_clock_offset_seconds", "How far the clock of another node was ahead when it was last connected.", "peer")
-	sentBytes   = counter("sent_bytes", "Logs and syncs that this node has sent, before compression.")
-	lineBytes   = counter("line_bytes", "The same after compression.")
+	sentBytes   = counter("sent_bytes", "Bytes of logs, initial syncs and resyncs that this node has sent, before compression.")
+	lineBytes   = counter("line_bytes", "Bytes of logs, initial syncs and resyncs that this node has sent, after compression.")
 	logMemory   = gauge("log_memory_bytes", "Memory in which marsd keeps the recent logs of busy resources.")
-	directBytes = counter("direct_written_bytes", "Bytes written past the page cache, to a log or to a disk.", "to")
+	directBytes = counter("direct_written_bytes", "Bytes written to a log or to a disk that have bypassed the page cache.", "to")
 
-	resourceInfo = gauge("resource_info", "State of a resource on this node, in the words of marsadm view; always 1.",
+	resourceInfo = gauge("resource_info", "State of a resource on this node, as marsadm view shows it; always 1.",
 		"resource", "role", "disk", "replication")
-	size       = gauge("resource_size_bytes", "Size of the device; with several volumes, of all of them.", "resource")
+	size       = gauge("resource_size_bytes", "Size of the device; with several volumes, their total size.", "resource")
 	primary    = gauge("resource_primary", "Whether this node is primary.", "resource")
 	consistent = gauge("resource_consistent",
-		"Whether the disk of this node alone is, or at any moment could be made, a consistent copy.", "resource")
+		"Whether the disk of this node is a consistent copy, or can be made one at any time without other nodes.", "resource")
 	emergencyMode = gauge("resource_emergency",
-		"Whether this node is in emergency mode: it logs nothing, and the others get no new data.", "resource")
+		"Whether this node is in emergency mode: it logs nothing, and the replicas get no new data.", "resource")
 	diskFailure = gauge("disk_failure", "The disk of this node is failing, full or hanging; always 1.", "resource", "kind")
 	diskReserve = gauge("disk_reserve_seconds", "How long this primary can take writes without its disk, at the present rate.", "resource")
-	fetchLag    = gauge("fetch_lag_seconds", "Age of the oldest write of the primary that is not in the logs of this node.", "resource")
-	fetchRest   = gauge("fetch_lag_bytes", "Log that is not on this node yet.", "resource")
+	fetchLag    = gauge("fetch_lag_seconds", "Age of the oldest write of the primary that is not in the logs of this node: the RPO of a failover to this node.", "resource")
+	fetchRest   = gauge("fetch_lag_bytes", "Bytes of log that this node has not fetched yet.", "resource")
 	replayLag   = gauge("replay_lag_seconds", "Age of the oldest write of the primary that is not on the disk of this node.", "resource")
-	replayRest  = gauge("replay_lag_bytes", "Log that is not on the disk of this node yet.", "resource")
+	replayRest  = gauge("replay_lag_bytes", "Bytes of log that this node has not replayed to its disk yet.", "resource")
 	replicaLag  = gauge("replica_lag_seconds",
-		"Like mars_replay_lag_seconds for another member, as the primary knows it.", "resource", "replica")
-	replicaRest = gauge("replica_lag_bytes", "Like mars_replay_lag_bytes for another member, as the primary knows it.",
+		"Age of the oldest write that is not on the disk of another member, as the primary knows it.", "resource", "replica")
+	replicaRest = gauge("replica_lag_bytes", "Bytes of log that another member has not replayed yet, as the primary knows it.",
 		"resource", "replica")
-	syncRest    = gauge("sync_remaining_bytes", "What a full sync still has to compare or copy.", "resource")
-	logSize     = gauge("log_bytes", "Logs on this node.", "resource")
-	logFreeable = gauge("log_deletable_bytes", "Logs on this node that no member needs.", "resource")
+	syncRest    = gauge("sync_remaining_bytes", "Bytes that the initial sync or a resync still has to compare or copy.", "resource")
+	logSize     = gauge("log_bytes", "Size of the logs on this node.", "resource")
+	logFreeable = gauge("log_deletable_bytes", "Size of the logs on this node that no member needs.", "resource")
 	clients     = gauge("device_users", "Users of the device: mounts, processes and connections.", "resource")
-	inFlight    = gauge("device_requests_in_flight", "Requests to the device without an answer.", "resource")
+	inFlight    = gauge("device_requests_in_flight", "Requests to the device that have not completed yet.", "resource")
 
 	readBytes     = counter("device_read_bytes", "Bytes that clients have read.", "resource")
 	writtenBytes  = counter("device_written_bytes", "Bytes that clients have written, TRIM and WRITE_ZEROES included.", "resource")
-	replicaReads  = counter("replica_reads", "Reads of clients that a replica has answered in place of the disk.", "resource")
-	repairedBytes = counter("healed_bytes", "Bad blocks of the disk that were rewritten with the data of a replica.", "resource")
-	fetchedBytes  = counter("fetched_bytes", "Log copied from other nodes.", "resource")
-	replayed      = counter("replayed_bytes", "Data taken from logs by replay.", "resource")
+	replicaReads  = counter("replica_reads", "Client reads that a replica has served instead of the local disk.", "resource")
+	repairedBytes = counter("healed_bytes", "Bytes of bad blocks that read repair has rewritten with the data of a replica.", "resource")
+	fetchedBytes  = counter("fetched_bytes", "Bytes of log fetched from other nodes.", "resource")
+	replayed      = counter("replayed_bytes", "Bytes of data that replay has read from logs.", "resource")
 	diskBytes     = counter("disk_written_bytes", "Bytes written from the log to the disk.", "resource")
-	syncedBytes   = counter("sync_compared_bytes", "Bytes that full syncs have compared.", "resource")
+	syncedBytes   = counter("sync_compared_bytes", "Bytes that initial syncs and resyncs have compared.", "resource")
 
-	writeTime = prometheus.NewDesc("mars_write_duration_seconds", "Time to answer a write, TRIM or WRITE_ZEROES.",
+	writeTime = prometheus.NewDesc("mars_write_duration_seconds", "Latency of a write, TRIM or WRITE_ZEROES.",
 		[]string{"resource"}, nil)
 	flushTime = prometheus.NewDesc("mars_flush_duration_seconds",
-		"Time to answer a FLUSH, or a write with FUA: until the data is durable.", []string{"resource"}, nil)
+		"Latency of a FLUSH, or of a write with FUA, until the data is durable.", []string{"resource"}, nil)
 )
 
 // collector sends the metrics of one report to Prometheus' client library.
@@ -314,7 +314,7 @@ func (o out) load(res string, counts Counts) {
 	}
 }
 
-var operationsRunning = gauge("operations_running", "Long operations of a kind that have begun and not ended; missing if there is none.",
+var operationsRunning = gauge("operations_running", "Long operations of one kind that are in progress; missing if there is none.",
 	"resource", "kind")
 
 // operations puts the number of running operations of each kind.

@@ -2,11 +2,12 @@ package web
 
 import "mars/cluster/status"
 
-// The metrics of archives and backups. Each member has those of all members, so they outlast the writer.
+// The metrics of archives and backups. Each member reports those of all members, so they survive a failure of the
+// writer.
 var (
 	archiveNewest = gauge("archive_newest_age_seconds",
-		"Age of the newest moment that can be restored from the archive of a member; 0 if that is the present.", "resource", "replica")
-	archiveOldest = gauge("archive_oldest_age_seconds", "Age of its oldest moment.", "resource", "replica")
+		"Age of the newest recovery point in the archive of a member (its RPO); 0 if the archive is up to date.", "resource", "replica")
+	archiveOldest = gauge("archive_oldest_age_seconds", "Age of the oldest recovery point in the archive of a member.", "resource", "replica")
 	backupAge     = gauge("backup_age_seconds", "Age of the last backup of a member.", "resource", "replica")
 )
 

@@ -2,16 +2,16 @@ package web
 
 import "mars/cluster/status"
 
-// The metrics of the past that this node keeps. A resource without retention has none.
+// The metrics of the recovery window on this node. A resource without retention has none.
 var (
-	retentionWanted = gauge("retention_wanted_seconds", "Span of which this node has to keep every position.", "resource")
+	retentionWanted = gauge("retention_wanted_seconds", "Retention: for how long this node has to keep every write recoverable.", "resource")
 	timelineExact   = gauge("timeline_exact_seconds",
-		"Span up to now of which this node keeps every position; 0 while the timeline is interrupted.", "resource")
-	timelineOldest = gauge("timeline_oldest_age_seconds", "Age of the oldest moment that this node keeps.", "resource")
-	timelineSize   = gauge("timeline_used_bytes", "Space that the past takes on this node.", "resource")
+		"Length of the continuous recovery window up to now on this node; 0 while it is interrupted.", "resource")
+	timelineOldest = gauge("timeline_oldest_age_seconds", "Age of the oldest recovery point on this node.", "resource")
+	timelineSize   = gauge("timeline_used_bytes", "Space that the recovery window uses on this node.", "resource")
 )
 
-// timeline puts the past of this node.
+// timeline puts the metrics of the recovery window on this node.
 func (o out) timeline(r *status.Report) {
 	for _, t := range r.Timelines {
 		if t.Host != r.Host {
@@ -30,24 +30,24 @@ func (o out) timeline(r *status.Report) {
 	}
 }
 
-// The metrics of snapshots and rehearsals. A resource without any has none.
+// The metrics of snapshots and failover tests. A resource without any has none.
 var (
-	snapshotCount  = gauge("snapshots", "Snapshots on this node that have their content.", "resource")
-	snapshotsEnded = gauge("snapshots_ended", "Snapshots on this node that have ended, and are not deleted yet.", "resource")
-	snapshotSize   = gauge("snapshot_used_bytes", "Space that the snapshots on this node take.", "resource")
-	snapshotOldest = gauge("snapshot_oldest_age_seconds", "Age of the oldest snapshot on this node that has its content.", "resource")
-	snapshotNewest = gauge("snapshot_newest_age_seconds", "Age of the newest snapshot on this node that has its content.", "resource")
+	snapshotCount  = gauge("snapshots", "Usable snapshots on this node.", "resource")
+	snapshotsEnded = gauge("snapshots_ended", "Snapshots on this node that have lost their content, and are not deleted yet.", "resource")
+	snapshotSize   = gauge("snapshot_used_bytes", "Space that the snapshots on this node use.", "resource")
+	snapshotOldest = gauge("snapshot_oldest_age_seconds", "Age of the oldest usable snapshot on this node.", "resource")
+	snapshotNewest = gauge("snapshot_newest_age_seconds", "Age of the newest usable snapshot on this node.", "resource")
 
-	preResyncSnapshotUsable = gauge("kept_state_usable", "Whether a member that is copied again still has its former consistent state.", "resource", "replica")
-	preResyncSnapshotAge    = gauge("kept_state_age_seconds", "Time since the last write of the kept state of a member.", "resource", "replica")
-	preResyncSnapshotSize   = gauge("kept_state_used_bytes", "Space that the kept state of a member takes.", "resource", "replica")
+	preResyncSnapshotUsable = gauge("kept_state_usable", "Whether a member that resyncs still has a usable pre-resync snapshot.", "resource", "replica")
+	preResyncSnapshotAge    = gauge("kept_state_age_seconds", "Time since the last write in the pre-resync snapshot of a member.", "resource", "replica")
+	preResyncSnapshotSize   = gauge("kept_state_used_bytes", "Space that the pre-resync snapshot of a member uses.", "resource", "replica")
 
-	drillAge    = gauge("rehearsal_age_seconds", "Time since the last rehearsal on a member.", "resource", "replica")
-	drillPassed = gauge("rehearsal_passed", "Whether the last rehearsal on a member has passed.", "resource", "replica")
-	drillTime   = gauge("rehearsal_duration_seconds", "How long the last rehearsal on a member took.", "resource", "replica")
+	drillAge    = gauge("rehearsal_age_seconds", "Time since the last failover test on a member.", "resource", "replica")
+	drillPassed = gauge("rehearsal_passed", "Whether the last failover test on a member has passed.", "resource", "replica")
+	drillTime   = gauge("rehearsal_duration_seconds", "How long the last failover test on a member took.", "resource", "replica")
 )
 
-// snapshots puts the snapshots of this node, and the rehearsals of all members.
+// snapshots puts the metrics of the snapshots on this node, and of the failover tests of all members.
 func (o out) snapshots(r *status.Report) {
 	var ages []float64 // the oldest first
 	var ended, used int64

@@ -7,7 +7,7 @@ var (
 	poolUp      = gauge("pool_up", "Whether marsd can read the pool.", "pool")
 	poolLimit   = gauge("pool_limit_bytes", "Limit of the sizes of all disks in the pool.", "pool")
 	poolUsed    = gauge("pool_used_bytes", "Sum of the sizes of the disks in the pool.", "pool")
-	poolFree    = gauge("pool_free_bytes", "Room for further disks in the pool.", "pool")
+	poolFree    = gauge("pool_free_bytes", "Space for further disks in the pool.", "pool")
 	poolBacking = gauge("pool_backing_free_bytes", "Free space of the file system, volume group or thin pool.", "pool")
 	poolDisks   = gauge("pool_disks", "Disks in the pool.", "pool")
 )
@@ -28,8 +28,8 @@ func (o out) pools(list []status.PoolReport) {
 
 // The metrics of a resource for which a number of copies was asked.
 var (
-	copiesWanted = gauge("copies_wanted", "Copies that were asked for.", "resource")
-	copiesSound  = gauge("copies_sound", "Copies on running members that can take over.", "resource")
+	copiesWanted = gauge("copies_wanted", "Desired number of copies.", "resource")
+	copiesSound  = gauge("copies_sound", "Healthy copies: those on running members that can be promoted.", "resource")
 )
 
 func (o out) copies(r *status.Report) {

@@ -2,14 +2,14 @@ package web
 
 import "mars/cluster/status"
 
-// The metrics of open-device. Each member and each opener has those of all openers.
+// The metrics of remote attachments (open-device). Each member and each attached node reports those of all attachments.
 var (
 	attachmentUsers     = gauge("opening_users", "Users of a device that open-device or a live handover keeps open.", "resource", "opener")
-	attachmentWrites    = gauge("opening_writes", "Whether that device has the right to write.", "resource", "opener")
-	attachmentForwarded = gauge("opening_forwarded", "Whether the requests of that device cross the network.", "resource", "opener")
-	attachmentWaits     = gauge("opening_waits", "Whether that device reaches no primary.", "resource", "opener")
-	attachmentStalled   = gauge("opening_stalled", "Whether a request of that device waits for long, or has failed at its deadline.", "resource", "opener")
-	attachmentStale     = gauge("opening_stale", "Whether each request of that device fails until it is closed.", "resource", "opener")
+	attachmentWrites    = gauge("opening_writes", "Whether a remote attachment has the right to write.", "resource", "opener")
+	attachmentForwarded = gauge("opening_forwarded", "Whether the requests of a remote attachment cross the network.", "resource", "opener")
+	attachmentWaits     = gauge("opening_waits", "Whether a remote attachment cannot reach a primary.", "resource", "opener")
+	attachmentStalled   = gauge("opening_stalled", "Whether a request of a remote attachment has waited for long, or has timed out.", "resource", "opener")
+	attachmentStale     = gauge("opening_stale", "Whether a remote attachment is stale: every request fails until it is closed.", "resource", "opener")
 )
 
 func (o out) attachments(r *status.Report) {

@@ -187,7 +187,7 @@ func TestWorkOfScrape(t *testing.T) {
 	}
 }
 
-// The report of a resource is made again when one of its links has changed, a host has become silent, or it has a
+// The report of a resource is made again when one of its links has changed, a host has become unreachable, or it has a
 // problem.
 func TestReporterNoticesChanges(t *testing.T) {
 	tree := bigTree(t, 3)

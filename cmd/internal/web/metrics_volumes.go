@@ -6,8 +6,8 @@ import "mars/cluster/status"
 var (
 	volumeSize       = gauge("volume_size_bytes", "Size of a volume.", "resource", "volume")
 	volumeHasDisk    = gauge("volume_disk_present", "Whether this node has a usable disk for a volume.", "resource", "volume")
-	volumeConsistent = gauge("volume_consistent", "Whether this node can take over with a volume.", "resource", "volume")
-	volumeSyncRest   = gauge("volume_sync_remaining_bytes", "What a full sync still has to compare or copy of a volume.",
+	volumeConsistent = gauge("volume_consistent", "Whether this node has a consistent copy of a volume, with which it can be promoted.", "resource", "volume")
+	volumeSyncRest   = gauge("volume_sync_remaining_bytes", "Bytes of a volume that the initial sync or a resync still has to compare or copy.",
 		"resource", "volume")
 	volumeUsers = gauge("volume_users", "Users of the device of a volume: mounts, processes and connections.", "resource", "volume")
 )

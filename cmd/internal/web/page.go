@@ -14,14 +14,14 @@ import (
 	"mars/internal/storage/timeline"
 )
 
-// PageSource has the data of the page.
+// PageSource supplies the data of the status page, so that the page can be tested without a running node.
 type PageSource struct {
 	Node string // on which marsd runs
 	// Summary reports on the given resources, or on all if none are given.
 	Summary func(resources ...string) (*status.Summary, error)
 	// Trend returns the recorded history. It is called at most once a second.
 	Trend func() (*trend.Trend, error)
-	// Timeline returns the past that this node keeps of a resource; nil: it is not shown.
+	// Timeline returns the recovery window of a resource on this node. If it is nil, the page shows none.
 	Timeline func(resource string) (timeline.Timeline, error)
 }
 
@@ -34,7 +34,7 @@ var pageTemplates = template.Must(template.ParseFS(pageFiles, "page/*.html"))
 const pagePolicy = "default-src 'none'; style-src 'self'; script-src 'self'; connect-src 'self'; img-src 'self'; " +
 	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 
-// page serves the state of the cluster to people.
+// page serves the status page, which shows the state of the cluster in a browser.
 type page struct {
 	src     PageSource
 	cluster shared[*view] // the view of the whole cluster
@@ -97,7 +97,7 @@ func (p *page) makeView(ctx context.Context, resource string) (*view, error) {
 	if resource != "" {
 		v.Charts = newCharts(t, only, until)
 		if v.known() && p.src.Timeline != nil {
-			line, _ := p.src.Timeline(resource) // marsd reports a damage as a problem
+			line, _ := p.src.Timeline(resource) // marsd reports damage as a problem
 			v.Past = newPITR(resource, line, now)
 		}
 		return v, nil
@@ -140,10 +140,11 @@ func (p *page) serve(w http.ResponseWriter, r *http.Request) {
 	_, _ = w.Write(b.Bytes()) // the client may have gone
 }
 
-// part is a piece of the page that is updated by itself. id is the id of its element.
+// part is a piece of the page that can be updated on its own. id is the id of its HTML element.
 type part struct{ id, html string }
 
-// render returns the parts of the page in their order. Each row in the list of resources is a part of its own: most rows do not change.
+// render returns the parts of the page in their order. Each row in the list of resources is a part of its own: most
+// rows do not change.
 func (v *view) render() ([]part, error) {
 	var b strings.Builder
 	var out []part
@@ -166,8 +167,8 @@ func (v *view) render() ([]part, error) {
 	return out, nil
 }
 
-// changes returns the parts that differ from old, the parts that a client has. If the list of resources has become longer or shorter, it
-// returns everything.
+// changes returns the parts that differ from old, the parts that a client has. If the list of resources has become
+// longer or shorter, it returns everything.
 func (v *view) changes(old []part) (map[string]string, error) {
 	now, err := v.parts()
 	if err != nil {

@@ -26,8 +26,8 @@ const (
 	chartHeight = 40
 )
 
-// newCharts draws the writes to resources, and the largest lag of a replica. It shows the last hour, or the last ten minutes while less
-// than that is recorded.
+// newCharts draws the writes to resources, and the largest lag of a replica. It shows the last hour, or the last ten
+// minutes while less than that is recorded.
 func newCharts(t *trend.Trend, resources []string, until time.Time) []chart {
 	for _, step := range []time.Duration{time.Minute, trend.Step} {
 		writes, lag := curves(t, resources, until, step)
@@ -42,7 +42,7 @@ func newCharts(t *trend.Trend, resources []string, until time.Time) []chart {
 		}
 		from := until.Add(-time.Duration(len(writes)) * step)
 		return []chart{
-			newChart("Writes of applications", writes, from, until, 1<<20, func(v float64) string {
+			newChart("Application writes", writes, from, until, 1<<20, func(v float64) string {
 				return status.SizeText(int64(v)) + "/s"
 			}),
 			newChart("Largest lag", lag, from, until, 1, status.SpanText),
@@ -62,7 +62,7 @@ func curves(t *trend.Trend, resources []string, until time.Time, step time.Durat
 			for i, s := range t.Curve(trend.Series{Resource: res, Host: host}, until, step, chartSteps) {
 				if s.Known {
 					writes[i] = max(writes[i], 0) + float64(s.Write)
-					if s.SyncLeft == 0 { // else it is no replica yet
+					if s.SyncLeft == 0 { // a syncing member is no replica yet
 						lag[i] = max(lag[i], s.Lag)
 					}
 				}

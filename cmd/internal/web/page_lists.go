@@ -17,12 +17,12 @@ func answers(sum *status.Summary, host string) bool {
 	return slices.ContainsFunc(sum.Nodes, func(n status.NodeSummary) bool { return n.Host == host && n.State == "alive" })
 }
 
-// nodeCell names a node, and tells if its links can be out of date.
+// nodeCell names a node, and notes if it is unreachable, because its links can then be out of date.
 func nodeCell(sum *status.Summary, host string) cell {
 	if host == "" || answers(sum, host) {
 		return plain(host)
 	}
-	return cell{Text: host, Note: "does not answer", Badge: unknown}
+	return cell{Text: host, Note: "unreachable", Badge: unknown}
 }
 
 func operationTable(sum *status.Summary) *table {
@@ -129,7 +129,7 @@ func snapshotTable(sum *status.Summary) *table {
 }
 
 func drillTable(sum *status.Summary) *table {
-	t := newTable("Rehearsals", "Resource", "Last rehearsed")
+	t := newTable("Failover tests", "Resource", "Last test")
 	for _, r := range sum.Resources {
 		if len(r.Rehearsals) > 0 {
 			m := warning
@@ -142,11 +142,11 @@ func drillTable(sum *status.Summary) *table {
 	return t
 }
 
-// keptTable lists the past and the archives of each member of a resource.
+// keptTable lists the recovery window and the archives of each member of a resource.
 func keptTable(sum *status.Summary, r status.ResourceSummary) *table {
-	t := newTable("Past and archives", "Kind", "Node", "Content")
+	t := newTable("Recovery windows and archives", "Kind", "Node", "Content")
 	for _, x := range r.Timelines {
-		t.add(row{Name: "Retention"}, nodeCell(sum, x.Host), cell{Text: x.String(), Note: "wanted: " + x.Wanted()})
+		t.add(row{Name: "Recovery window"}, nodeCell(sum, x.Host), cell{Text: x.String(), Note: "retention: " + x.Wanted()})
 	}
 	for _, x := range r.Archives {
 		t.add(row{Name: "Archive"}, nodeCell(sum, x.Host), cell{Text: x.String(), Note: x.Problem})

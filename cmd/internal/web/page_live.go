@@ -9,15 +9,16 @@ import (
 	"time"
 )
 
-// The load by one client is bounded: the pause between two updates is livePart times as long as it takes to make one, but at most
-// livePause. page.js reports marsd as silent after a multiple of livePause.
+// The load that one client causes is bounded: the pause between two updates is livePart times as long as it takes to
+// make one, but at most livePause. page.js reports marsd as unreachable after a multiple of livePause.
 const (
 	livePart  = 20
 	livePause = 5 * time.Second
 )
 
-// serveLive answers with one server-sent event: the parts of the page that have changed since the previous event of the client. The
-// browser asks again after a pause. A lasting stream would block the seventh tab, because browsers open at most six connections to a host.
+// serveLive answers with one server-sent event, which has the parts of the page that have changed since the client's
+// previous event. The browser asks again after a pause. A persistent stream would block the seventh tab, because
+// browsers open at most six connections to a host.
 func (p *page) serveLive(w http.ResponseWriter, r *http.Request) {
 	begin := time.Now()
 	event, err := p.update(r)
@@ -44,7 +45,8 @@ func (p *page) update(r *http.Request) (string, error) {
 	return fmt.Sprintf("id: %s\ndata: %s\n", v.id, data), err
 }
 
-// recentViews keeps the views of the cluster that clients can still show. The page of a resource is small, and is always sent whole.
+// recentViews keeps the views of the cluster that clients can still show. The page of a resource is small, and is
+// always sent whole.
 type recentViews struct {
 	mu   sync.Mutex
 	list []*view

@@ -14,7 +14,7 @@ type flow struct {
 	Links []link
 }
 
-// box is a node.
+// box shows one node in the diagram of the cluster.
 type box struct {
 	Host    string
 	Primary bool
@@ -42,7 +42,7 @@ type arrow struct {
 	Moving  bool
 	Text    string
 	Detail  string
-	Percent int // progress of full syncs; -1: there are none
+	Percent int // progress of initial syncs and resyncs; -1: there are none
 }
 
 // edge is the flow of logs from one node to another.
@@ -52,8 +52,8 @@ type edge struct{ from, to string }
 type streams struct {
 	replicas       []replica
 	broken         int   // number of replicas that get nothing
-	rate           int64 // bytes a second, of fetch and full sync
-	synced, syncOf int64 // bytes of full syncs: done, and in all
+	rate           int64 // bytes per second, of fetches and resyncs
+	synced, syncOf int64 // bytes of initial syncs and resyncs: done, and in total
 }
 
 // picture arranges the nodes in flows, each node once. alone are the nodes that exchange no logs.
@@ -124,7 +124,8 @@ func connected(host string, edges map[edge]*streams) map[string]bool {
 	return group
 }
 
-// arrowsOf returns the arrows beside the box of host: those from and to first, which begins the flow, then those from other nodes.
+// arrowsOf returns the arrows beside the box of host: those from and to first, which begins the flow, then those from
+// other nodes.
 func arrowsOf(host, first string, order []string, edges map[edge]*streams) (list []arrow) {
 	for _, e := range []edge{{first, host}, {host, first}} {
 		if s := edges[e]; s != nil {
@@ -159,8 +160,8 @@ func mostSent(order []string, edges map[edge]*streams) string {
 // noFlow are the replication states in which a replica fetches nothing.
 var noFlow = []string{"BehindHole", "NotStarted", "Orphan", "PausedFetch", "PrimaryUnreachable"}
 
-// addEdges adds the edges from the primary of a resource to its other members. Without a primary the edges begin at the designated one,
-// or else at the first member, and are broken.
+// addEdges adds the edges from the primary of a resource to its other members. Without a primary the edges begin at the
+// designated one, or else at the first member, and are broken.
 func addEdges(edges map[edge]*streams, r status.ResourceSummary, m badges) {
 	if len(r.Members) == 0 {
 		return
@@ -183,7 +184,7 @@ func addEdges(edges map[edge]*streams, r status.ResourceSummary, m badges) {
 		}
 		rep := newReplica(r, member, m)
 		if member.Silent || (source.Silent && rep.State == upToDate) {
-			rep.State = "no connection" // the box of the silent node tells for how long
+			rep.State = "no connection" // the box of the unreachable node tells for how long
 		}
 		s.replicas = append(s.replicas, rep)
 		split := rep.State == splitBrain
@@ -280,6 +281,9 @@ func newBox(n status.NodeSummary, r *role, m badges) box {
 	b := box{Host: status.Printable(n.Host), Role: r.text(alive), Primary: r != nil && r.primary > 0, Badge: m.of("", n.Host)}
 	if !alive {
 		b.State = n.State
+		if n.State == "silent" {
+			b.State = "unreachable"
+		}
 		b.Away = true
 		b.Badge = worst(b.Badge, warning)
 		if n.NewsAge != nil {

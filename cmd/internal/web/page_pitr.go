@@ -9,7 +9,7 @@ import (
 	"mars/internal/storage/timeline"
 )
 
-// pitr is the timeline that this node keeps of a resource.
+// pitr is the chart of the recovery window that this node has of a resource.
 type pitr struct {
 	Most    string
 	From    string
@@ -19,7 +19,7 @@ type pitr struct {
 	Daily   []timestamp
 }
 
-// column is a span of the timeline. Choosing it shows the command for its start.
+// column is one interval of the recovery window. Choosing it shows the command that opens its start.
 type column struct {
 	Height int // in percent of the highest one
 	Kept   bool
@@ -27,10 +27,10 @@ type column struct {
 	timestamp
 }
 
-// timestamp is a moment with the command that opens it.
+// timestamp is a point in time with the command that opens it.
 type timestamp struct{ Label, Command string }
 
-// newPITR draws a timeline; nil if it is empty.
+// newPITR draws a recovery window. It returns nil if the window is empty.
 func newPITR(resource string, line timeline.Timeline, now time.Time) *pitr {
 	buckets := line.Buckets(chartSteps, now)
 	if len(buckets) == 0 {
@@ -52,7 +52,7 @@ func newPITR(resource string, line timeline.Timeline, now time.Time) *pitr {
 	p := &pitr{Most: "up to " + perSecond(most), From: text(buckets[0].From)}
 	for _, b := range buckets {
 		c := column{Height: int(b.Written * 100 / most), Kept: b.Kept}
-		for _, r := range ranges { // the first moment of the span that can be opened
+		for _, r := range ranges { // find the first recovery point in the interval
 			at := timeline.Later(b.From, r.From.Time)
 			inRange := r.Hole == "" || !at.After(r.To.Time)
 			if c.Command == "" && !at.After(b.To) && inRange {

@@ -3,16 +3,19 @@ package web
 import "mars/cluster/status"
 
 func policyTable(sum *status.Summary) *table {
-	t := newTable("Wishes that are not met yet", "Resource", "Key", "State", "Cause")
+	t := newTable("Settings that are not satisfied yet", "Resource", "Key", "State", "Cause")
 	for _, w := range sum.UnmetWishes {
-		first := rowOf(w.Resource, warning)
-		if w.State == "on its way" {
-			first.Badge = busy
+		first, state := rowOf(w.Resource, warning), w.State
+		switch w.State {
+		case "on its way":
+			first.Badge, state = busy, "pending"
+		case "not met":
+			state = "not satisfied"
 		}
 		if w.Resource == "" {
 			first.Name = "the cluster"
 		}
-		t.add(first, plain(w.Key), plain(w.State), plain(w.Cause))
+		t.add(first, plain(w.Key), plain(state), plain(w.Cause))
 	}
 	return t
 }

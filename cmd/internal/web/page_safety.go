@@ -43,7 +43,7 @@ func replicaNote(sum *status.Summary, r status.ResourceSummary, m badges) string
 		switch rep := newReplica(r, member, m); {
 		case member.Primary:
 		case member.Silent:
-			hosts = append(hosts, member.Host+" (silent)")
+			hosts = append(hosts, member.Host+" (unreachable)")
 		case rep.Badge != fine && rep.State != upToDate:
 			hosts = append(hosts, member.Host+" ("+rep.State+")")
 		case backup:
@@ -98,9 +98,10 @@ func factTable(s status.Safety) *table {
 	return t
 }
 
-// lastCopyTable lists the deleted resources that a node protects. It has no links, because a new resource can have the same name.
+// lastCopyTable lists the deleted resources that a node protects. It has no links, because a new resource can have the
+// same name.
 func lastCopyTable(sum *status.Summary) *table {
-	t := newTable("Last copies of deleted resources", "Resource", "Kept on", "To see its moments there")
+	t := newTable("Last copies of deleted resources", "Resource", "Kept on", "To list its recovery points there")
 	for _, host := range slices.Sorted(maps.Keys(sum.LastCopies)) {
 		for _, res := range sum.LastCopies[host] {
 			t.add(row{Name: res, Badge: warning}, nodeCell(sum, host), plain("marsadm timeline "+res))
@@ -111,7 +112,7 @@ func lastCopyTable(sum *status.Summary) *table {
 
 // failoverTable tells whether each resource with automatic failover would fail over now.
 func failoverTable(sum *status.Summary) *table {
-	t := newTable("Automatic failover", "Resource", "If the primary fails now", "No standby, last day", "Last takeover")
+	t := newTable("Automatic failover", "Resource", "If the primary fails now", "No standby, last day", "Last failover")
 	for _, r := range sum.Resources {
 		if a := r.AutoFailover; a != nil {
 			m := warning

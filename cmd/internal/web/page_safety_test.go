@@ -63,7 +63,7 @@ func holds(host string, mib int) string {
 	return ofR0("replay-"+host+" -> "+at+",0", "version-000000001-"+host+" -> "+strings.Repeat("1", 32)+","+at+":")
 }
 
-// The row of a resource has a tick only if a copy is known that can take over.
+// The row of a resource has a tick only if a copy is known that can be promoted.
 func TestSafetyOfTrees(t *testing.T) {
 	const plain = " | none | never | none"
 	const equal = " -> 900000000000000,equal,900000000000000,0,,0,0,0,0,,,"
@@ -122,7 +122,7 @@ func TestDeadNodeIsOneProblem(t *testing.T) {
 		if len(sum.Problems) != 2 {
 			t.Errorf("%s has %+v, want an entry for each condition", node, sum.Problems)
 		}
-		wantWords(t, sum, "/", "1 problem 2 resources", "r0, r1 are down: their primary hosta has been unreachable for 16 min loss none known",
+		wantWords(t, sum, "/", "1 problem 2 resources", "r0, r1 are down: their primary hosta has been unreachable for 16 min data at risk none known",
 			"action marsadm failover --from hosta Details",
 			"marsadm failover r0,r1", "only 2 of 3 copies are healthy")
 		wantWords(t, summaryOn(node, links+ofR0(`defaults/copies -> {"copies":4}`)), "/", "2 problems")
@@ -137,7 +137,7 @@ func TestPageTables(t *testing.T) {
 		links += "actual-" + host + "/buildtag -> x\nactual-" + host + pool
 	}
 	sum := summaryOn("hosta", links)
-	wantWords(t, sum, "/", "fast hosta dir 0 1.0 MiB of 2.0 MiB free", "fast hostd does not answer dir 0 unknown",
+	wantWords(t, sum, "/", "fast hosta dir 0 1.0 MiB of 2.0 MiB free", "fast hostd unreachable dir 0 unknown",
 		"r0 sync hostb 50 % are copied", "hostc backup node", "r0 hostc up to date none", "old hostc marsadm timeline old")
 	wantWords(t, sum, "/?resource=r0", "Copies 1 of 2 hosta: healthy, hostb: syncing")
 }
@@ -157,7 +157,7 @@ func TestLossPrefersCopyThatFetches(t *testing.T) {
 	}
 }
 
-// A program must not take the amount that a silent copy lacks for a copy that can take over.
+// A program must not take the amount that an unreachable copy lacks for that of a copy that can be promoted.
 func TestLossOfSilentCopies(t *testing.T) {
 	sum := summaryOn("hosta", healthyLinks(t, "r0")+holds("hostb", 2)+holds("hostc", 5)+dead("hostb")+dead("hostc"))
 	s := sum.Resources[0].Safety

@@ -12,7 +12,7 @@ type table struct {
 
 // row is a row of a table. Its name is the first column.
 type row struct {
-	ID    string // only of a row that is updated by itself
+	ID    string // only set for a row that is updated on its own
 	Name  string
 	Link  string // the resource to which the name leads, not changed to be printable; empty: none
 	Badge badge  // empty: no sign

@@ -191,17 +191,17 @@ func TestPicture(t *testing.T) {
 		want string
 	}{
 		{"healthy", clusterOf(resource("r0", member("a", isPrimary), behind, member("c"))), "a (primary) --->[fine 2.5 s behind 1.0 MiB/s] b (secondary); --->[fine up to date ] c (secondary);\n"},
-		{"syncing", clusterOf(resource("r0", member("a", isPrimary), member("b", isSyncing))), "a (primary) --->[busy full sync 43 %, 65 s left 1.0 MiB/s] b (secondary);\n"},
+		{"syncing", clusterOf(resource("r0", member("a", isPrimary), member("b", isSyncing))), "a (primary) --->[busy syncing 43 %, 65 s left 1.0 MiB/s] b (secondary);\n"},
 		{"split brain", clusterOf(split), "a (primary) -x->[critical split brain ] b (secondary);\n"},
-		{"silent secondary", clusterOf(resource("r0", member("a", isPrimary), member("b", isSilent))), "a (primary) -x->[warning no connection ] b (secondarysilent for 90 s);\n"},
+		{"silent secondary", clusterOf(resource("r0", member("a", isPrimary), member("b", isSilent))), "a (primary) -x->[warning no connection ] b (secondaryunreachable for 90 s);\n"},
 		{"silent primary", clusterOf(resource("r0", member("a", isPrimary, isSilent), member("b", func(m *status.MemberSummary) { m.State.ReplicationState = "PrimaryUnreachable" }))),
 			"a (was primary) -x->[warning no connection to the primary ] b (secondary);\n"},
 		{"... which the secondary has not reported yet", clusterOf(resource("r0", member("a", isPrimary, isSilent), member("b"))),
 			"a (was primary) -x->[warning no connection ] b (secondary);\n"},
 		{"emergency mode", clusterOf(resource("r0", member("a", isPrimary, func(m *status.MemberSummary) { m.State.Emergency = true }), member("b", func(m *status.MemberSummary) { m.State.ReplicationState = "BehindHole" }))),
-			"a (primary) -x->[warning before a gap ] b (secondary);\n"},
+			"a (primary) -x->[warning needs a resync ] b (secondary);\n"},
 		{"after emergency mode", clusterOf(resource("r0", member("a", isPrimary), member("b", func(m *status.MemberSummary) { m.State.ReplicationState = "BehindHole" }))),
-			"a (primary) -x->[warning before a gap ] b (secondary);\n"},
+			"a (primary) -x->[warning needs a resync ] b (secondary);\n"},
 		{"both ways", clusterOf(resource("r0", member("a", isPrimary), member("b")), resource("r1", member("a", isPrimary), member("b", isSilent)), resource("r2", member("b", isPrimary), member("a"))),
 			"a (primary of 2 resources) --->[warning no connection 1 of 2 resources] <---[fine up to date ] b (primary of 1 resource);\n"},
 		{"split brain in one resource", clusterOf(resource("r1", member("a", isPrimary), member("b"), member("c")), forced),
@@ -404,7 +404,7 @@ func TestPageNamesDelay(t *testing.T) {
 	}
 }
 
-// The pages of the cluster and of a resource show its last rehearsal and its snapshots.
+// The pages of the cluster and of a resource show its last failover test and its snapshots.
 func TestPageDrill(t *testing.T) {
 	r := resource("r0", member("hosta", isPrimary), member("hostb"))
 	r.Rehearsals = []status.RehearsalReport{{Host: "hostb", Passed: true, Age: 100000, Duration: 14}}
@@ -412,7 +412,7 @@ func TestPageDrill(t *testing.T) {
 	r.Snapshots = []status.SnapshotReport{{Resource: "r0", Name: "old", Host: "hostb", State: "ended", Problem: "no space", Exact: taken},
 		{Resource: "r0", Name: "new", Host: "hostb", State: "ready", UsedBytes: 4096, Exact: taken.Add(time.Hour)}}
 	for _, path := range []string{"/", "/?resource=r0"} {
-		wantWords(t, clusterOf(r), path, "Last rehearsed r0 yesterday on hostb, passed, 14 s",
+		wantWords(t, clusterOf(r), path, "Last test r0 yesterday on hostb, passed, 14 s",
 			"r0 new hostb 2026-05-04 16:00 4.0 KiB ready r0 old hostb 2026-05-04 15:00 0 B ended no space")
 	}
 }
@@ -440,7 +440,7 @@ func TestPageAutoFailover(t *testing.T) {
 	}
 }
 
-// The timeline shows gaps and marks, and offers only moments that can be opened.
+// The recovery window shows gaps and restore points, and offers only points in time that can be opened.
 func TestPITROnPage(t *testing.T) {
 	begin := time.Date(2026, 12, 24, 10, 0, 0, 0, time.UTC)
 	point := func(minute int, gap timeline.Hole) timeline.Point {

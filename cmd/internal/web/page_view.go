@@ -20,17 +20,17 @@ type badge string
 
 const (
 	fine     badge = "fine"
-	busy     badge = "busy"   // a full sync
+	busy     badge = "busy"   // the initial sync or a resync
 	absent   badge = "absent" // not set up; it has no rank
 	unknown  badge = "unknown"
 	warning  badge = "warning"
 	critical badge = "critical"
 )
 
-// ranks are the marks, the worst last.
+// ranks orders the badges, the worst last.
 var ranks = []badge{fine, busy, unknown, warning, critical}
 
-// worst returns the worse of two marks. No mark counts as fine.
+// worst returns the worse of two badges. A missing badge counts as fine.
 func worst(a, b badge) badge { return ranks[max(0, slices.Index(ranks, a), slices.Index(ranks, b))] }
 
 // badgeOf translates the level of a summary.
@@ -77,13 +77,13 @@ type view struct {
 	parts func() ([]part, error) // result of render, made once for all clients
 }
 
-// problem is a problem with its effect and the action that ends it.
+// problem is a problem with its effect and the action that fixes it.
 type problem struct {
 	Badge                           badge
 	Resources                       string
 	Text, Effect, Action, On, Since string
 	All                             []resourceLink // its resources, if Resources does not name all
-	Parts                           []problem      // that one silent node causes
+	Parts                           []problem      // those that one unreachable node causes
 	Incident                        bool           // its parts are folded up
 	Loss                            string
 }
@@ -97,7 +97,7 @@ type replica struct {
 	Primary bool
 	Badge   badge
 	State   string
-	Percent int // of a full sync; -1: there is none
+	Percent int // progress of the initial sync or a resync; -1: there is none
 	Rates   string
 }
 
@@ -191,7 +191,7 @@ func plural(n int, what string) string {
 	return fmt.Sprintf("%d %ss", n, what)
 }
 
-// badges has the worst mark of each member, by resource and host. Problems of a whole node have no resource.
+// badges has the worst badge of each member, by resource and host. Problems of a whole node have no resource.
 type badges map[trend.Series]badge
 
 func newBadges(problems []status.Problem) badges {
@@ -265,10 +265,10 @@ func newReplica(r status.ResourceSummary, member status.MemberSummary, m badges)
 	st := member.State
 	switch {
 	case member.NewsAge == nil:
-		out.State, out.Badge = "never heard", worst(out.Badge, warning)
+		out.State, out.Badge = "never seen", worst(out.Badge, warning)
 		return out
 	case member.Silent || st == nil:
-		out.State, out.Badge = "silent for "+status.AgeText(*member.NewsAge), worst(out.Badge, warning)
+		out.State, out.Badge = "unreachable for "+status.AgeText(*member.NewsAge), worst(out.Badge, warning)
 		return out
 	}
 	var rates []string
@@ -296,7 +296,7 @@ const (
 	splitBrain = "split brain"
 )
 
-// stateText describes a member that is not silent. Usual states are left out.
+// stateText describes a reachable member. Usual states are left out.
 func stateText(m status.MemberSummary) string {
 	st := m.State
 	var words []string
@@ -304,7 +304,7 @@ func stateText(m status.MemberSummary) string {
 	case st.Syncs() && st.Lacks != "":
 		return "copies " + status.Printable(st.Lacks) + ", " + status.SizeText(st.Sync.Rest) + " left"
 	case st.Syncs():
-		words = append(words, fmt.Sprintf("full sync %.0f %%", 100*st.Sync.Progress()))
+		words = append(words, fmt.Sprintf("syncing %.0f %%", 100*st.Sync.Progress()))
 		if st.Sync.Remaining != nil {
 			words = append(words, status.AgeText(*st.Sync.Remaining)+" left")
 		}
@@ -344,9 +344,9 @@ var plainStates = map[string]string{
 	"NotStarted": "detached", "Detached": "detached",
 	"NotYetPrimary": "not primary yet", "NoPrimaryDesignated": "no primary", "NoSuchPrimary": "no primary",
 	"PrimaryUnreachable": "no connection to the primary",
-	"BehindHole":         "before a gap", "Orphan": "orphan", "EmergencyMode": "emergency mode", "Syncing": "syncing",
+	"BehindHole":         "needs a resync", "Orphan": "orphan", "EmergencyMode": "emergency mode", "Syncing": "syncing",
 	"ModuleNotLoaded": "marsd stopped",
-	"UnResponsive":    "silent", "DefectiveLog": "damaged log", "IncompleteLog": "incomplete log", "MissingLog": "missing log",
+	"UnResponsive":    "unresponsive", "DefectiveLog": "damaged log", "IncompleteLog": "incomplete log", "MissingLog": "missing log",
 }
 
 func plainState(word string) string {
@@ -368,7 +368,7 @@ type event struct {
 
 const (
 	lastEvents  = 12
-	eventWindow = time.Minute // events with the same text within this time are shown as one: that of a node concerns many resources
+	eventWindow = time.Minute // events with the same text within this time are shown as one, because an event of a node affects many resources
 )
 
 // newEvents lists the last events, the newest first.

@@ -11,12 +11,12 @@ import (
 	"mars/symlinktree"
 )
 
-// quietAge is the maximum age of a report that is used again. That is done for quiet resources: no link has changed, nothing is left to
-// copy or replay, and there is no problem, so that only ages are out of date.
+// quietAge is the maximum age of a cached report. Only the reports of quiet resources are cached: no link has changed,
+// nothing is left to copy or replay, and there is no problem, so only the ages in them get out of date.
 const quietAge = 30 * time.Second
 
-// Reporter makes the overviews of marsd. It uses the reports of quiet resources again, which saves most of the work. It must not be used
-// concurrently.
+// Reporter makes the overviews of marsd. It caches the reports of quiet resources, which saves most of the work. It
+// must not be used concurrently.
 type Reporter struct {
 	Tree *symlinktree.Tree
 	Node string
@@ -64,8 +64,8 @@ func (r *Reporter) Overview() *status.Overview {
 	return o
 }
 
-// forget deletes the reports of resources with changed links. It deletes all if the changes are not known (all), or if a node has become
-// silent, unable to write its tree, or well again.
+// forget deletes the reports of resources with changed links. It deletes all reports if the changes are not known
+// (all), or if a node has become unreachable, has become unable to write its tree, or has recovered.
 func (r *Reporter) forget(c *status.Context, changed []symlinktree.Entry, all bool) {
 	alive := slices.DeleteFunc(status.Hosts(c.Tree), func(h string) bool { return c.Silent(h) || c.TreeFault(h) != "" })
 	if all || r.quiet == nil || !slices.Equal(alive, r.alive) {

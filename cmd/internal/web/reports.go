@@ -15,7 +15,7 @@ const maxAge = time.Second
 // reports makes at most one report a second for all readers.
 type reports = shared[*status.Overview]
 
-// shared makes a value and returns it to all readers within maxAge.
+// shared caches a value that is expensive to make, so that all readers within maxAge get the same one.
 type shared[T any] struct {
 	make func() (T, error)
 
@@ -31,8 +31,8 @@ type attempt[T any] struct {
 	at    time.Time
 }
 
-// get returns a value that is not older than maxAge. Readers share it and must not change it. It waits while the value is made, for
-// example for a disk that does not answer, until ctx ends.
+// get returns a value that is not older than maxAge. Readers share it and must not change it. It waits while the value
+// is made, for example for a disk that does not answer, until ctx ends.
 func (s *shared[T]) get(ctx context.Context) (T, error) {
 	a := s.current()
 	if err := wait.For(ctx, a.done); err != nil {

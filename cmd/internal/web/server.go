@@ -26,7 +26,7 @@ const (
 	headerTimeout  = 5 * time.Second
 	answerTimeout  = 30 * time.Second
 	idleTimeout    = time.Minute
-	endTimeout     = 500 * time.Millisecond // for open requests when the server ends; users of block devices may wait for that
+	endTimeout     = 500 * time.Millisecond // for open requests when the server stops; users of block devices may have to wait that long
 	listenRetry    = 5 * time.Second
 )
 
@@ -34,7 +34,7 @@ const (
 type Config struct {
 	Addr  string   // ADDR:PORT
 	Names []string // further host names that requests may have, beside addresses, localhost and the name of the machine
-	// Listen is net.Listen, or also takes over sockets of the previous marsd.
+	// Listen opens the socket like net.Listen, but may also return one that the previous marsd has left.
 	Listen func(network, addr string) (net.Listener, error)
 	Log    *slog.Logger
 	// Ready is closed when the node serves its resources.
@@ -48,7 +48,7 @@ type Config struct {
 	Page PageSource
 }
 
-// Server answers HTTP requests.
+// Server serves the metrics, the health checks and the status page, independently of replication.
 type Server struct {
 	cfg     Config
 	hosts   knownHosts
@@ -56,7 +56,7 @@ type Server struct {
 	process prometheus.Gatherer
 	http    *http.Server
 	open    sync.WaitGroup // open connections
-	// ending is done when the server has to end.
+	// ending is done when the server has to stop.
 	ending context.Context
 	end    context.CancelFunc
 	done   chan struct{}
@@ -70,7 +70,7 @@ func Start(ctx context.Context, cfg Config) *Server {
 		defer close(s.done)
 		for reported := ""; err != nil; l, err = s.listen() {
 			if err.Error() != reported {
-				cfg.Log.Error("no HTTP server: metrics and page are missing until the address can be used",
+				cfg.Log.Error("cannot listen for HTTP: the metrics and the status page are unavailable until the address can be used",
 					logkey.Addr, cfg.Addr, logkey.Err, err)
 				reported = err.Error()
 			}
@@ -114,7 +114,8 @@ func (s *Server) listen() (net.Listener, error) {
 	return net.Listen("tcp", s.cfg.Addr)
 }
 
-// serve accepts connections until the server ends. Then it gives the open connections up to endTimeout to get their answers.
+// serve accepts connections until the server stops. Then it gives the open connections up to endTimeout to get their
+// answers.
 func (s *Server) serve(l net.Listener) {
 	defer context.AfterFunc(s.ending, func() { l.Close() })()
 	err := s.http.Serve(netutil.LimitListener(l, maxConnections))
@@ -129,7 +130,7 @@ func (s *Server) serve(l net.Listener) {
 	_ = s.http.Close() // errors of connections that are closed anyway
 }
 
-// Close ends the server, if ctx has not, and returns when it has ended. A nil Server has nothing to end.
+// Close stops the server, if ctx has not done so, and waits until it has stopped. It does nothing on a nil Server.
 func (s *Server) Close() {
 	if s != nil {
 		s.end()
@@ -146,7 +147,8 @@ func (s *Server) routes() http.Handler {
 	return mux
 }
 
-// guard refuses requests that would change something, have a body or an unknown host name, and sets the headers of all answers.
+// guard refuses requests that would change something, have a body or an unknown host name, and sets the headers of all
+// answers.
 func (s *Server) guard(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h := w.Header()
@@ -167,7 +169,7 @@ func (s *Server) guard(next http.Handler) http.Handler {
 			refuse(http.StatusMisdirectedRequest, "unknown host name in the request. "+
 				"Use the address, localhost or the name of the machine, or add the name to the setting http-names of marsd")
 		case r.ContentLength != 0:
-			refuse(http.StatusRequestEntityTooLarge, "a request has no body here")
+			refuse(http.StatusRequestEntityTooLarge, "this server accepts no request with a body")
 		default:
 			next.ServeHTTP(w, r)
 		}

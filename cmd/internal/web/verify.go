@@ -6,19 +6,19 @@ import (
 	"mars/internal/format/verifyreport"
 )
 
-// The metrics of verify. Each member reports all copies, because the verdicts are in the tree.
+// The metrics of scrubs (marsadm verify). Each member reports all copies, because the results are in the tree.
 var (
-	verifyRunning  = gauge("verify_running", "Whether a verify is ordered or running.", "resource")
-	verifyInterval = gauge("verify_interval_seconds", "Interval at which verify is scheduled.", "resource")
+	verifyRunning  = gauge("verify_running", "Whether a scrub (marsadm verify) is requested or running.", "resource")
+	verifyInterval = gauge("verify_interval_seconds", "Interval at which scrubs are scheduled.", "resource")
 	verifyEqualAge = gauge("verify_equal_age_seconds",
-		"Time since the copy of a member was last proven equal; missing if it never was.", "resource", "replica")
+		"Time since a scrub last found the copy of a member equal; missing if none ever has.", "resource", "replica")
 	verifyDifferent = gauge("verify_different_bytes",
 		"Bytes of the copy of a member that are known to differ or to be unreadable.", "resource", "replica")
-	verifyRest = gauge("verify_remaining_bytes", "What a member still has to read for the verify that is running.",
+	verifyRest = gauge("verify_remaining_bytes", "Bytes that a member still has to read for the running scrub.",
 		"resource", "replica")
 )
 
-// verify puts the metrics of a resource that was verified or has a schedule.
+// verify puts the metrics of a resource that has been scrubbed or has a scrub schedule.
 func (o out) verify(res string, r *verifyreport.Report) {
 	if r == nil {
 		return
@@ -36,29 +36,29 @@ func (o out) verify(res string, r *verifyreport.Report) {
 	}
 }
 
-// verified is the state of verify on the page of a resource.
+// verified is the state of the scrubs on the page of a resource.
 type verified struct {
 	Progress string
 	Copies   []proof
 }
 
-// proof is what verify has shown about one copy.
+// proof is the result of the scrubs for one copy.
 type proof struct {
 	Host         string
 	Badge        badge
 	Outcome, Age string
 }
 
-// newVerified returns nil if the resource was never verified and has no schedule.
+// newVerified returns nil if the resource was never scrubbed and has no schedule.
 func newVerified(r *verifyreport.Report) *verified {
 	if r == nil {
 		return nil
 	}
 	v := &verified{Progress: status.Printable(r.Progress)}
 	for _, c := range r.Copies {
-		p := proof{Host: status.Printable(c.Host), Badge: fine, Outcome: status.Printable(c.Text), Age: "never proven equal"}
+		p := proof{Host: status.Printable(c.Host), Badge: fine, Outcome: status.Printable(c.Text), Age: "never verified"}
 		if c.EqualAge != nil {
-			p.Age = "proven equal " + verifyreport.Days(*c.EqualAge, status.SpanText) + " ago"
+			p.Age = "verified " + verifyreport.Days(*c.EqualAge, status.SpanText) + " ago"
 		}
 		switch {
 		case c.Defect != nil:

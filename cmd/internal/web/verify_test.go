@@ -20,12 +20,12 @@ func someVerify() *verifyreport.Report {
 // The page of a resource tells when each copy was proven equal.
 func TestPageVerify(t *testing.T) {
 	r := resource("r0", member("hosta", isPrimary), member("hostb"))
-	if got := pageOf(t, clusterOf(r)).get("/?resource=r0").Body.String(); strings.Contains(got, "Verify") {
-		t.Error("a resource that was never verified has a section Verify")
+	if got := pageOf(t, clusterOf(r)).get("/?resource=r0").Body.String(); strings.Contains(got, "Scrub") {
+		t.Error("a resource that was never scrubbed has a section Scrub")
 	}
 	r.Verify = someVerify()
 	html := pageOf(t, clusterOf(r)).get("/?resource=r0").Body.String()
-	for _, want := range []string{"comparing: hosta 25 %", "proven equal 30 s ago", "differs &lt;b&gt;", "never proven equal", `<i class="sign critical"></i><b>hostb`} {
+	for _, want := range []string{"comparing: hosta 25 %", "verified 30 s ago", "differs &lt;b&gt;", "never verified", `<i class="sign critical"></i><b>hostb`} {
 		if !strings.Contains(html, want) {
 			t.Errorf("the page lacks %q: %s", want, words(html))
 		}

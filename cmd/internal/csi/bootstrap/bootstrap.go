@@ -67,7 +67,7 @@ func (n *Node) WriteSettings(dir, file string) error {
 	return os.WriteFile(file, fmt.Appendf(nil, format, kube.MarsName(n.Name), text), 0o644)
 }
 
-// Enter returns when the node is in the cluster, or has the request to join that marsd carries out.
+// Enter returns when the node is in the cluster, or has a request to join it, which marsd then carries out.
 func (n *Node) Enter(ctx context.Context) error {
 	st, err := n.Admin.NodeStatus(ctx)
 	if err != nil {
@@ -88,8 +88,9 @@ func (n *Node) Enter(ctx context.Context) error {
 	return context.Cause(ctx)
 }
 
-// updateSecret is the step of a member. It removes the founder, which would create a second cluster after the loss of
-// its tree. It fills an empty Secret, as after the manifests were deleted and applied again.
+// updateSecret runs on a node that is already a member. It removes the name of the founder from the Secret, because the
+// founder would create a second cluster after the loss of its tree. It also fills an empty Secret, as after the
+// manifests were deleted and applied again.
 func (n *Node) updateSecret(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second) // applications wait for marsd meanwhile
 	defer cancel()

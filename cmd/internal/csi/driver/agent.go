@@ -14,18 +14,19 @@ import (
 	"mars/internal/sys/wait"
 )
 
-// agent carries out the tasks of this node, and deletes its records that are out of date.
+// agent carries out the tasks that only this node can do, such as a snapshot, and deletes the outdated records of this
+// node.
 type agent struct {
 	*Driver
 	workers   sync.WaitGroup
-	withdrawn sync.Map  // for the token of each task with a worker, the function that tells it of a withdrawal
+	withdrawn sync.Map  // by the token of each task with a worker: the function that tells the worker of a withdrawal
 	swept     time.Time // when the stages were last compared with the mounts
 }
 
 const (
 	retryPause    = time.Second
 	sweepInterval = 30 * time.Second
-	copyTime      = 10000 * time.Hour // only the withdrawal of its task ends a copy
+	copyTime      = 10000 * time.Hour // no timeout: only the withdrawal of its task cancels a copy
 )
 
 // run works until ctx ends.
@@ -55,7 +56,7 @@ func (a *agent) retry(ctx context.Context, step func() error) {
 		}
 		if err.Error() != last {
 			last = err.Error()
-			a.Log.Warn("a step has failed, and is repeated", logkey.Err, err)
+			a.Log.Warn("a step has failed, and will be retried", logkey.Err, err)
 		}
 	}
 }
@@ -182,7 +183,7 @@ func (a *agent) flushVolume(ctx context.Context, t task) error {
 		}
 	}
 	if err = a.flushMount(ctx, t.Volume); err == nil && len(st.Openings) > 0 {
-		_, err = a.primaryStatus(ctx, t.Volume) // the role can have followed the writer meanwhile
+		_, err = a.primaryStatus(ctx, t.Volume) // the primary role may have followed the writer meanwhile
 	}
 	return err
 }
@@ -223,11 +224,11 @@ func (a *agent) copySnapshot(ctx context.Context, t task) error {
 	return copyError(t, err)
 }
 
-// copyError returns the result of a task that copies. A copy with lost sectors has failed, so its volume never becomes ready,
-// and each repetition copies again.
+// copyError returns the result of a task that copies. A copy with lost sectors has failed, so its volume never becomes
+// ready, and each repetition copies again.
 func copyError(t task, err error) error {
 	if admin.CodeOf(err) == admin.CodeSalvaged {
-		return refused("this moment of %s has lost sectors, so it is not copied; marsadm clone copies the rest", t.Volume)
+		return refused("this recovery point of %s has lost sectors, so it is not copied; marsadm clone copies the rest", t.Volume)
 	}
 	return err
 }

@@ -13,7 +13,7 @@ import (
 	"mars/cluster/admin"
 )
 
-// controller is the controller service.
+// controller implements the CSI controller service, which creates, expands and deletes volumes and snapshots.
 type controller struct {
 	csi.UnimplementedControllerServer
 	*Driver
@@ -122,13 +122,13 @@ func (c *controller) checkNoSnapshots(ctx context.Context, volume string) error 
 	}
 	maps.DeleteFunc(all, func(_ string, t task) bool { return t.Action != keepSnapshot || t.Volume != volume })
 	if len(all) > 0 {
-		return refused("%s stays until its snapshots are deleted: %s", volume, strings.Join(slices.Sorted(maps.Keys(all)), ", "))
+		return refused("%s cannot be deleted until its snapshots are deleted: %s", volume, strings.Join(slices.Sorted(maps.Keys(all)), ", "))
 	}
 	return nil
 }
 
-// checkUnused refuses a volume that a node has opened, or that its primary has staged. Other stages are those of nodes
-// that were taken over from.
+// checkUnused refuses a volume that a node has attached, or that its primary has staged. Any other stage belongs to a
+// node that has lost the volume in a failover.
 func (c *controller) checkUnused(ctx context.Context, volume string) error {
 	st, err := c.status(ctx, volume)
 	if err != nil {
@@ -163,7 +163,7 @@ func (c *controller) checkUnused(ctx context.Context, volume string) error {
 	return refused("%s is in use on %s", volume, st.Primary)
 }
 
-// deadNodes returns the nodes with a pool disk of a volume that are known to be out of service and silent.
+// deadNodes returns the nodes with a pool disk of a volume that are unreachable and known to be out of service.
 func (c *controller) deadNodes(ctx context.Context, volume string) []string {
 	placement, _ := c.Admin.Placement(ctx, volume)
 	marked := slices.DeleteFunc(placement.Nodes, func(host string) bool { return !c.outOfService(ctx, host) })

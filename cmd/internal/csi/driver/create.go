@@ -150,7 +150,7 @@ func (c *controller) claimOf(ctx context.Context, req *csi.CreateVolumeRequest) 
 	return c.Platform.Claim(ctx, req.Parameters[sidecarPrefix+"pvc/namespace"], name)
 }
 
-// pointInTime returns the moment of the past that the claim of a request asks for; "" for none.
+// pointInTime returns the point in time of its source that the claim of a request asks for; "" for none.
 func (c *controller) pointInTime(ctx context.Context, req *csi.CreateVolumeRequest) (string, error) {
 	claim, err := c.claimOf(ctx, req)
 	at := claim.Metadata.Annotations[PointInTimeKey]
@@ -163,7 +163,7 @@ func (c *controller) pointInTime(ctx context.Context, req *csi.CreateVolumeReque
 	return at, err
 }
 
-// maxPointInTime keeps the records with a moment within the size of an annotation.
+// maxPointInTime keeps the records with a point in time within the size limit of an annotation.
 const maxPointInTime = 100
 
 func (c *controller) sourceSize(ctx context.Context, from source) (int64, error) {
@@ -211,8 +211,8 @@ func (c *controller) create(ctx context.Context, id string, v volumeRecord, req 
 	return volumes.put(ctx, c.Admin, id, v)
 }
 
-// fill copies the snapshot of a task to a new volume. A part of a copy is no version of its source, so the copy runs in
-// sync mode, in which its last FLUSH waits for all replicas. The agent of an older release relies on that.
+// fill copies the snapshot of a task to a new volume. A partial copy is no version of its source, so the copy runs in
+// synchronous mode, in which its last FLUSH waits for all replicas. The agent of an older release relies on that.
 func (c *controller) fill(ctx context.Context, id string, copies int, t task) error {
 	onHolder := admin.Options{Host: t.Host}
 	if _, err := c.Admin.SetSyncMode(ctx, id, admin.SyncModeOptions{Options: onHolder, Members: copies - 1}); err != nil {
@@ -232,8 +232,8 @@ func (c *controller) fill(ctx context.Context, id string, copies int, t task) er
 	return formats.put(ctx, c.Admin, id, format)
 }
 
-// configure sets the sync mode, set-follow, automatic failover and the retention. Each member keeps the past, because
-// the role moves.
+// configure sets the sync mode, set-follow, automatic failover and the retention. Each member keeps a recovery window,
+// because the primary role moves.
 func (c *controller) configure(ctx context.Context, id string, p parameters) error {
 	placement, err := c.Admin.Placement(ctx, id)
 	if err == nil && (p.Access != local || p.AutoFailover) {

@@ -27,7 +27,7 @@ func (c *controller) parameters(ctx context.Context, class map[string]string) (p
 	return withDefaults(class, defaults)
 }
 
-// withDefaults leaves out the groups of defaults that contradict the class, such as mode sync for one copy.
+// withDefaults leaves out the groups of defaults that contradict the class, such as synchronous mode for one copy.
 func withDefaults(class, defaults map[string]string) (p parameters, err error) {
 	for n := len(defaultParameters); n >= 0; n-- {
 		all := map[string]string{}
@@ -39,7 +39,7 @@ func withDefaults(class, defaults map[string]string) (p parameters, err error) {
 			}
 		}
 		maps.Copy(all, class)
-		// Without automatic failover, maxLoss would allow the driver's own takeover.
+		// Without automatic failover, maxLoss would allow the driver itself to force a failover.
 		if p, err = parseParameters(all); err == nil && (p.AutoFailover || n < len(defaultParameters)) {
 			break
 		}

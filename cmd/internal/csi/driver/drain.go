@@ -12,11 +12,12 @@ import (
 	"mars/internal/sys/wait"
 )
 
-// A drained node may be switched off without a taint. So it hands the role of each unmounted volume to another member.
+// A drained node may be switched off without a taint. So it hands the primary role of each unmounted volume over to
+// another member.
 const (
 	drainPoll    = 5 * time.Second  // how often a node asks Kubernetes whether it is being drained
 	passRoleTime = time.Minute      // limit of one handover
-	lastPassTime = 20 * time.Second // limit of all handovers when the driver ends; its pod has 30 seconds
+	lastPassTime = 20 * time.Second // limit of all handovers when the driver exits; its pod has 30 seconds
 )
 
 // leaving reports whether a host is known to be drained or to shut down.
@@ -25,7 +26,7 @@ func (d *Driver) leaving(ctx context.Context, host string) bool {
 	return err == nil && node.Leaving()
 }
 
-// watchDrain passes on the roles of idle volumes while this node is leaving, for the last time when ctx ends.
+// watchDrain hands idle volumes over while this node is leaving, for the last time when ctx is done.
 func (d *Driver) watchDrain(ctx context.Context) {
 	wait.Sleep(ctx, drainPoll)
 	for ctx.Err() == nil {
@@ -53,7 +54,7 @@ func (d *Driver) passIdleRoles(ctx context.Context) {
 	}
 }
 
-// passIdleRole passes on the role of a volume that Kubernetes uses, and that is not staged here.
+// passIdleRole hands over a volume that Kubernetes uses, and that is not staged here.
 func (d *Driver) passIdleRole(ctx context.Context, volume string) error {
 	key := stageKey(volume, d.Host)
 	v, made, volumeErr := volumes.get(ctx, d.Admin, volume)
@@ -86,8 +87,8 @@ func (d *Driver) passIdleRole(ctx context.Context, volume string) error {
 	return stages.delete(context.WithoutCancel(ctx), d.Admin, key)
 }
 
-// passRole hands the role of a volume to a member that stays. This node has recorded a stage, so that no other node
-// moves the role meanwhile; see acquire. After a failure watchDrain tries again.
+// passRole hands a volume over to a member that stays. This node has recorded a stage, so that no other node moves the
+// primary role meanwhile; see acquire. After a failure watchDrain tries again.
 func (d *Driver) passRole(ctx context.Context, volume string) {
 	checks, cancel := context.WithTimeout(ctx, passRoleTime)
 	defer cancel()
@@ -107,7 +108,7 @@ func (d *Driver) passRole(ctx context.Context, volume string) {
 	}
 }
 
-// passRoleTo offers the role to those of the members whose nodes stay.
+// passRoleTo offers the primary role to those members whose nodes stay.
 func (d *Driver) passRoleTo(ctx context.Context, st admin.Status, members []string, o admin.Options) error {
 	ctx, cancel := context.WithTimeout(ctx, passRoleTime*time.Duration(len(members)))
 	defer cancel()

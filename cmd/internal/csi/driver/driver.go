@@ -28,7 +28,7 @@ const (
 	Name = "csi.mars"
 	// TopologyKey is the label of a node that has its name in the MARS cluster.
 	TopologyKey = Name + "/node"
-	// PointInTimeKey is the annotation by which a claim asks for a past moment of its source.
+	// PointInTimeKey is the annotation by which a claim asks for an earlier point in time of its source.
 	PointInTimeKey = Name + "/at"
 )
 
@@ -41,7 +41,7 @@ type Platform interface {
 	GuardNode(ctx context.Context, ownPod, node, reason string) error
 }
 
-// Driver has what all services need.
+// Driver holds the clients and the locks that the CSI services of one process share.
 type Driver struct {
 	Host      string // the name of this node in the MARS cluster
 	Pod       string // the name of the pod of the driver; "": it does not guard last copies
@@ -175,7 +175,7 @@ func ignoreMissing(err error) error {
 	return err
 }
 
-// identity is the identity service.
+// identity implements the CSI identity service.
 type identity struct {
 	csi.UnimplementedIdentityServer
 	*Driver

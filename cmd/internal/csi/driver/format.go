@@ -58,8 +58,8 @@ func (d *Driver) mountFileSystem(ctx context.Context, volume, device, dir string
 	return err
 }
 
-// newVolumeCheck is how many allocated bytes are read of a volume that the driver has created empty and never staged. An
-// administrator can have imported data into it.
+// newVolumeCheck limits the allocated bytes that the driver reads of a volume that it has created empty and never
+// staged. The driver checks even such a volume, because an administrator may have imported data into it.
 const newVolumeCheck = 64 << 20
 
 // isEmpty reports whether a volume reads as zeroes.

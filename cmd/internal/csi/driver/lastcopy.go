@@ -14,7 +14,7 @@ import (
 
 const guardInterval = 10 * time.Second
 
-// guardLastCopies keeps this node from being drained while it has the last sound copy of a resource, until ctx ends.
+// guardLastCopies keeps this node from being drained while it has the last healthy copy of a resource, until ctx ends.
 func (d *Driver) guardLastCopies(ctx context.Context) {
 	for ; ctx.Err() == nil; wait.Sleep(ctx, guardInterval) {
 		if node, _ := d.Admin.NodeStatus(ctx); !node.Running {
@@ -30,7 +30,7 @@ func (d *Driver) guardLastCopies(ctx context.Context) {
 	}
 }
 
-// lastCopies returns the resources with a replica here of which no node that stays has another sound copy.
+// lastCopies returns the resources with a replica here of which no remaining node has another healthy copy.
 func (d *Driver) lastCopies(ctx context.Context) (last []string, err error) {
 	copies, err := d.Admin.SoundCopies(ctx)
 	stays := map[string]bool{d.Host: false}

@@ -123,7 +123,7 @@ func (m *mover) move(ctx context.Context, p kube.Pod, host string, silentHosts f
 		case err != nil:
 			return err
 		case !fences(st, silent):
-			return stays("no other node has taken over %s. In a marsd pod, marsadm why %s shows the cause", volume, volume)
+			return stays("%s has not failed over to another node. In a marsd pod, marsadm why %s shows the cause", volume, volume)
 		case slices.Contains(disklessClients(st), host):
 			opened = append(opened, st)
 		}
@@ -136,8 +136,8 @@ func (m *mover) move(ctx context.Context, p kube.Pod, host string, silentHosts f
 	return m.deletePod(ctx, p, true, name+" has failed, and can no longer write to "+strings.Join(automatic, ", "))
 }
 
-// fences reports whether a volume has automatic failover, and the holder of its role answers. A silent node can then
-// write only through an opening, which that holder can close.
+// fences reports whether a volume has automatic failover, and its primary is reachable. An unreachable node can then
+// write only through a remote attachment, which the primary can close.
 func fences(st admin.Status, silent []string) bool {
 	return st.Holder != "" && !slices.Contains(silent, st.Holder)
 }

@@ -16,7 +16,7 @@ import (
 	"mars/internal/sys/wait"
 )
 
-// node is the node service.
+// node implements the CSI node service, which mounts volumes for the pods of this node.
 type node struct {
 	csi.UnimplementedNodeServer
 	*Driver

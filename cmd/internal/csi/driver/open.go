@@ -20,10 +20,11 @@ import (
 	"mars/internal/sys/wait"
 )
 
-// A volume whose access is not local is staged with open-device. marsd lets one opener write, and moves the role to it.
+// A volume whose access is not local is staged with open-device, as a remote attachment. marsd lets one attached node
+// write, and moves the primary role to it.
 
-// disklessClients returns the hosts that have the device open, the earliest first. It leaves out a stale device on a node that
-// answers: that can have been closed by force, and otherwise OpenDevice refuses.
+// disklessClients returns the hosts that have the device attached, the earliest first. It leaves out a stale attachment
+// on a reachable node: that may have been closed by force, and otherwise OpenDevice refuses.
 func disklessClients(st admin.Status) (hosts []string) {
 	for _, o := range st.Openings {
 		if !o.Stale || o.Silent {
@@ -33,13 +34,13 @@ func disklessClients(st admin.Status) (hosts []string) {
 	return hosts
 }
 
-// otherWriters returns the openers beside this node that are not read-only.
+// otherWriters returns the other nodes whose attachment is not read-only.
 func (d *Driver) otherWriters(st admin.Status) []string {
 	st.Openings = lists.Filter(st.Openings, func(o admin.OpeningStatus) bool { return o.Host != d.Host && !o.ReadOnly })
 	return disklessClients(st)
 }
 
-// ownAttachment returns the opening of this node; zero if there is none.
+// ownAttachment returns the remote attachment of this node; zero if there is none.
 func (d *Driver) ownAttachment(st admin.Status) (o admin.OpeningStatus) {
 	if i := slices.IndexFunc(st.Openings, func(x admin.OpeningStatus) bool { return x.Host == d.Host }); i >= 0 {
 		o = st.Openings[i]
@@ -57,8 +58,8 @@ func inUse(volume string, users []string) error {
 	return refused("%s is in use on %s, and serves one node at a time: stop its pods there", volume, nodeNames(users))
 }
 
-// closeDead closes the device by force on the users that are silent, and returns the others. It refuses unless Kubernetes
-// states that they are switched off. With automatic failover it is enough that they have failed.
+// closeDead closes the device by force on the users that are unreachable, and returns the others. It refuses unless
+// Kubernetes states that they are switched off. With automatic failover it is enough that they have failed.
 func (d *Driver) closeDead(ctx context.Context, st admin.Status, users, silent []string) (alive []string, err error) {
 	volume, alive := st.Resource, without(users, silent)
 	for _, host := range without(users, alive) {
@@ -69,7 +70,7 @@ func (d *Driver) closeDead(ctx context.Context, st admin.Status, users, silent [
 		if _, err := d.Admin.CloseDevice(ctx, volume, admin.Options{Host: host, Force: true}); err != nil {
 			return nil, err
 		}
-		d.Log.Warn("closed the device on a silent node", logkey.Resource, volume, logkey.Peer, host)
+		d.Log.Warn("closed the device on an unreachable node", logkey.Resource, volume, logkey.Peer, host)
 	}
 	return alive, nil
 }
@@ -81,7 +82,7 @@ func (d *Driver) failed(ctx context.Context, host string) bool {
 	return failed || errors.Is(err, kube.ErrNotAvailable)
 }
 
-// open opens the device on this node, with shared as the successor of its present user.
+// open attaches the device on this node. With shared, this node is the target of a migration from the present user.
 //
 // That migration has no owner, so its first write takes the right to write. An owner would wait until the source has no
 // users, but the kubelet keeps a raw volume open until the old pod is gone.
@@ -115,15 +116,15 @@ func (d *Driver) checkNotSuperseded(ctx context.Context, volume string) error {
 	if own := d.ownAttachment(st); own.Host == "" || own.Writes {
 		return err
 	}
-	// This keeps the opening of a successor that has not written yet.
+	// This keeps the attachment of a successor that has not written yet.
 	if _, err = d.Admin.OpenDevice(ctx, volume, admin.OpenDeviceOptions{}); admin.CodeOf(err) == admin.CodeInUse {
 		return fmt.Errorf("%v: %w", err, mounts.ErrStale)
 	}
 	return err
 }
 
-// replacePrimary asks a member to take over, unless the primary answers. That member checks the taint and the loss. All
-// openers ask in the same order, so that two of them do not make two primaries.
+// replacePrimary asks a member to force a failover if the primary is unreachable. That member checks the taint and the
+// RPO limit. All diskless clients ask the members in the same order, so that two clients do not create two primaries.
 func (d *Driver) replacePrimary(ctx context.Context, s stage, st admin.Status, silent []string) (refusal error) {
 	if st.Primary != "" && !slices.Contains(silent, st.Primary) {
 		return nil
@@ -137,7 +138,7 @@ func (d *Driver) replacePrimary(ctx context.Context, s stage, st admin.Status, s
 		}
 		err := d.delegate(ctx, task{Action: takeOver, Host: host, Volume: s.Volume, MaxLoss: s.MaxLoss})
 		if err == nil {
-			_, _, err = d.currentStatus(ctx, s.Volume) // the result can arrive before the links of the role
+			_, _, err = d.currentStatus(ctx, s.Volume) // the result can arrive before the links that name the new primary
 			return err
 		}
 		if statusOf(err).Code() != codes.FailedPrecondition {
@@ -151,8 +152,8 @@ func (d *Driver) replacePrimary(ctx context.Context, s stage, st admin.Status, s
 // primaryPoll is how often a node looks for staged volumes that wait for their primary.
 const primaryPoll = 5 * time.Second
 
-// watchPrimaries replaces the dead primaries of the volumes that this node has opened, until ctx ends. Their pods keep
-// running, so Kubernetes makes no call.
+// watchPrimaries replaces the dead primaries of the volumes that this node has attached, until ctx ends. Their pods
+// keep running, so Kubernetes makes no call.
 func (d *Driver) watchPrimaries(ctx context.Context) {
 	for wait.Sleep(ctx, primaryPoll) == nil {
 		own, _ := stages.listFunc(ctx, d.Admin, d.ownKey) // the agent logs it

@@ -18,7 +18,7 @@ import (
 	"mars/internal/format/schema/value"
 )
 
-// parameters are those of a StorageClass.
+// parameters are the settings of a StorageClass, parsed and completed with the defaults of the cluster.
 type parameters struct {
 	Copies    int
 	Pool      string          `json:",omitzero"`
@@ -42,7 +42,7 @@ type access string
 
 const (
 	local      access = ""           // on a node with a replica, which becomes the primary
-	anywhere   access = "anywhere"   // on any node, which opens the device
+	anywhere   access = "anywhere"   // on any node, which attaches the device remotely
 	migratable access = "migratable" // likewise, and with a raw block volume on two nodes for a live migration
 )
 
@@ -92,10 +92,10 @@ func parseParameters(given map[string]string) (parameters, error) {
 	return p, p.checkFailover()
 }
 
-// synchronous reports whether the sync mode is sync.
+// synchronous reports whether the volume is in synchronous mode.
 func (p parameters) synchronous() bool { return p.SyncMode.Members > 0 && p.SyncMode.Patience == 0 }
 
-// failoverLoss returns the loss that automatic failover may cause; 0 in mode sync, or if maxLoss is no span.
+// failoverLoss returns the RPO limit of automatic failover. It is 0 in synchronous mode, or if maxLoss is no duration.
 func (p parameters) failoverLoss() time.Duration {
 	if loss, _ := parseMaxLoss(p.MaxLoss); loss.limit != nil && !p.synchronous() {
 		return *loss.limit
@@ -116,7 +116,7 @@ func (p parameters) checkFailover() error {
 	case p.MaxLoss == "manual":
 		return invalid("maxLoss manual forbids autoFailover")
 	case !p.synchronous() && p.failoverLoss() < minFailoverLoss:
-		return invalid("autoFailover needs syncMode sync, or a span of at least %v as maxLoss", minFailoverLoss)
+		return invalid("autoFailover needs syncMode sync, or a duration of at least %v as maxLoss", minFailoverLoss)
 	case p.FailoverAfter != 0 && p.FailoverAfter < minFailoverAfter:
 		return invalid("failoverAfter must be at least %v", minFailoverAfter)
 	case p.MinCopies > 1 && (!p.synchronous() || p.MinCopies > p.SyncMode.Members+1):
@@ -162,19 +162,19 @@ func (p *parameters) set(key, text string) (err error) {
 	return err
 }
 
-// parseRetention takes 30M with a warning, because a StorageClass cannot be changed. That shortens no past: the driver
-// sets a retention only when it creates a volume.
+// parseRetention accepts 30M with a warning, because a StorageClass cannot be changed. That shortens no recovery
+// window, because the driver sets a retention only when it creates a volume.
 func parseRetention(text string) (keep time.Duration, warning string, err error) {
 	return input.MinutesForM(text, input.Span)
 }
 
-// lossLimit tells which takeovers a volume allows.
+// lossLimit tells which forced failovers a volume allows.
 type lossLimit struct {
 	manual bool           // none
 	limit  *time.Duration // as admin.FailoverOptions.MaxLoss
 }
 
-// parseMaxLoss reads a span of time, "any" or "manual". An empty text allows no known loss.
+// parseMaxLoss reads an RPO limit: a duration, "any" or "manual". An empty text allows no known loss.
 func parseMaxLoss(text string) (lossLimit, error) {
 	if word := input.Key(text); word == "any" || word == "manual" {
 		return lossLimit{manual: word == "manual"}, nil

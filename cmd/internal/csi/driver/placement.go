@@ -16,7 +16,7 @@ import (
 	"mars/internal/sys/logkey"
 )
 
-// provision makes the resource. If content is the task of a snapshot, the node of that becomes the primary.
+// provision creates the resource. If content is the task of a snapshot, the node of that snapshot becomes the primary.
 func (c *controller) provision(ctx context.Context, id string, v volumeRecord, content task, req *csi.CreateVolumeRequest) error {
 	p := v.Parameters
 	o := admin.ProvisionOptions{Size: v.Size, Copies: p.Copies, Pool: p.Pool, Spread: p.Spread, ReplaceAfter: p.ReplaceAfter,
@@ -41,7 +41,7 @@ func (c *controller) provision(ctx context.Context, id string, v volumeRecord, c
 	return err
 }
 
-// survey has the facts from which the nodes of a volume follow. All names are those of the MARS cluster.
+// survey has the facts from which the driver chooses the nodes of a volume. All names are those of the MARS cluster.
 type survey struct {
 	selected             string           // the node that the scheduler has chosen for the pod; "": none
 	access               access           // of the volume
@@ -143,8 +143,8 @@ func (s *survey) choose(o *admin.ProvisionOptions, holder string) error {
 	return nil
 }
 
-// compare orders two nodes by how well they let the pod fail over. The order of the request is the same for all claims of
-// a pod, so claims that are placed at the same time agree, too.
+// compare orders two nodes by how well they let the pod fail over. The order of the request is the same for all claims
+// of a pod, so claims that are placed at the same time agree, too.
 func (s *survey) compare(a, b string) int {
 	position := func(host string) uint { return uint(slices.Index(s.preferred, host)) } // a missing one comes last
 	return cmp.Or(

@@ -13,7 +13,8 @@ import (
 	"mars/cluster/admin"
 )
 
-// table is one kind of record, and the prefix of its annotations. Records are stored as JSON, so fields keep their names.
+// table is one kind of record, and the prefix of its annotations. Records are stored as JSON, so fields keep their
+// names.
 type table[T any] string
 
 const (
@@ -24,7 +25,8 @@ const (
 	targets table[target]       = "csi-target-" // by volume, path and node; that node writes them
 	formats table[string]       = "csi-format-" // by volume: its file system, or a state from format.go
 
-	// By volume and node: a path that the kubelet regards as staged, although the driver has removed a failed mount there.
+	// By volume and node: a path that the kubelet regards as staged, although the driver has removed a failed mount
+	// there.
 	restages table[string] = "csi-restage-"
 )
 
@@ -37,7 +39,7 @@ type volumeRecord struct {
 	Ready      bool   // the creation has finished
 }
 
-// source is the first content of a volume: a snapshot, or another volume at a moment.
+// source is the initial content of a volume: a snapshot, or another volume at a point in time.
 type source struct {
 	Snapshot string `json:",omitzero"`
 	Volume   string `json:",omitzero"`
@@ -78,11 +80,12 @@ type result struct {
 	Time  time.Time  `json:",omitzero"` // likewise
 }
 
-// stage says that a node has mounted a volume at a path, or is about to. Without a path it passes the role on.
+// stage records that a node has mounted a volume at a path, or is about to. Without a path, the node is handing the
+// volume over.
 type stage struct {
 	Volume, Host, Path string
 	Done               bool   `json:",omitzero"` // the steps after the mount have succeeded
-	Opens              bool   `json:",omitzero"` // the node opens the device, and need not be the primary
+	Opens              bool   `json:",omitzero"` // the node attaches the device remotely, and need not be the primary
 	MaxLoss            string `json:",omitzero"` // from the context of the volume
 }
 

@@ -14,11 +14,13 @@ import (
 	"mars/internal/sys/logkey"
 )
 
-// acquire makes this node the primary or an opener of a volume, and returns the block device. It is the only node that
-// stages the volume, or with shared one of two. It clears s.Opens if only the role can give it the device.
+// acquire promotes this node or attaches the volume remotely, and returns the block device. This node is then the only
+// one that stages the volume, or with shared one of two. acquire clears s.Opens if only a promotion can provide the
+// device.
 //
-// marsd refuses a handover only while the device is open, and a staged device can be closed. So a node records its stage
-// first, and then asks for the records of the other members. Of two nodes that do so at once, at least one is refused.
+// marsd refuses a handover only while the device is open, and a staged device can be closed. So a node records its
+// stage first, and then asks for the records of the other members. Of two nodes that do so at once, at least one is
+// refused.
 func (d *Driver) acquire(ctx context.Context, s *stage, loss lossLimit, shared bool) (device string, err error) {
 	if err := stages.put(ctx, d.Admin, stageKey(s.Volume, d.Host), *s); err != nil {
 		return "", err
@@ -54,7 +56,8 @@ func (d *Driver) acquire(ctx context.Context, s *stage, loss lossLimit, shared b
 	}
 	if err == nil && s.Opens {
 		err = d.open(ctx, st, users, shared)
-		// An opening needs a primary that logs, and no older release. A member can do without, as for a local volume.
+		// A remote attachment needs a primary that logs, and no older release. A member can be promoted instead, as for
+		// a local volume.
 		openRefused := admin.CodeOf(err) == admin.CodePrecondition
 		if openRefused && member && len(users) == 0 && !d.ownAttachment(st).Writes {
 			d.Log.Warn("staging the volume as with access local", logkey.Resource, s.Volume, logkey.Err, err)
@@ -69,7 +72,7 @@ func (d *Driver) acquire(ctx context.Context, s *stage, loss lossLimit, shared b
 }
 
 // checkAcquirable refuses a stage if this node lacks a replica that it needs, if the content of the volume is
-// incomplete, or if another answering member has staged the volume.
+// incomplete, or if another reachable member has staged the volume.
 func (d *Driver) checkAcquirable(ctx context.Context, s *stage, members, answering []string) error {
 	if !s.Opens && !slices.Contains(members, d.Host) {
 		return refused("%s has no replica of %s: run the pod on %s, or bring one here: marsadm move %s FROM %s",
@@ -85,7 +88,8 @@ func (d *Driver) checkAcquirable(ctx context.Context, s *stage, members, answeri
 	return d.checkNotStaged(ctx, s.Volume, answering...)
 }
 
-// currentStatus asks the members and openers of a volume for their latest links, and also returns the silent ones.
+// currentStatus asks the members and diskless clients of a volume for their latest links, and also returns those that
+// are unreachable.
 func (d *Driver) currentStatus(ctx context.Context, volume string) (st admin.Status, silent []string, err error) {
 	if silent, err = d.Admin.WaitCluster(ctx, admin.WaitClusterOptions{Resources: []string{volume}}); err == nil {
 		st, err = d.Admin.Status(ctx, volume, admin.Options{})
@@ -97,8 +101,8 @@ func without(hosts, others []string) []string {
 	return slices.DeleteFunc(slices.Clone(hosts), func(h string) bool { return slices.Contains(others, h) })
 }
 
-// checkStillPrimary refuses a primary if this node has heard no other member since it started, because one of them can
-// have taken over meanwhile. The administrator accepts that by marking them out of service. With automatic failover
+// checkStillPrimary refuses a primary that has reached no other member since it started, because one of them may have
+// been promoted meanwhile. The administrator accepts that risk by marking them out of service. With automatic failover,
 // marsd asks the voters instead.
 func (d *Driver) checkStillPrimary(ctx context.Context, st admin.Status) error {
 	unheard := without(st.Unheard, []string{st.Primary})
@@ -108,7 +112,7 @@ func (d *Driver) checkStillPrimary(ctx context.Context, st admin.Status) error {
 	for _, host := range unheard {
 		if name := kube.NodeName(host); !d.outOfService(ctx, host) {
 			return refused("%s may have newer data of %s, and has not answered since this node started. "+
-				"If it is switched off, to go on with this replica: %s", name, st.Resource, taintCommand(name))
+				"If it is switched off, to continue with this replica: %s", name, st.Resource, taintCommand(name))
 		}
 	}
 	return nil
@@ -129,7 +133,7 @@ type divergedError struct{ error }
 
 func (e divergedError) GRPCStatus() *status.Status { return status.Convert(e.error) }
 
-// handOver moves the role to this node without a loss.
+// handOver promotes this node by a planned handover, which loses no write.
 func (d *Driver) handOver(ctx context.Context, volume string) error {
 	_, err := d.Admin.Primary(ctx, volume, admin.PrimaryOptions{IgnoreSync: true})
 	return explainDivergence(volume, err)
@@ -137,13 +141,14 @@ func (d *Driver) handOver(ctx context.Context, volume string) error {
 
 // explainDivergence converts the refusal of a handover that would lose writes.
 func explainDivergence(volume string, err error) error {
-	if admin.CodeOf(err) == admin.CodeWouldLoseData { // its hint is a takeover, which a pod does not need
+	if admin.CodeOf(err) == admin.CodeWouldLoseData { // its hint is a forced failover, which a pod does not need
 		return divergedError{refused("%v. In a marsd pod, marsadm why %s shows the repair", err, volume)}
 	}
 	return err
 }
 
-// checkFlushes refuses a volume that has too few replicas left for its sync mode. Its mount would hang without an event.
+// checkFlushes refuses a volume that has too few replicas left for its sync mode. Its mount would hang without an
+// event.
 func (d *Driver) checkFlushes(ctx context.Context, volume string) error {
 	st, err := d.Admin.Status(ctx, volume, admin.Options{})
 	if err == nil && !slices.Contains(st.Members, d.Host) { // only a member has these conditions
@@ -151,13 +156,13 @@ func (d *Driver) checkFlushes(ctx context.Context, volume string) error {
 	}
 	for _, c := range st.Conditions {
 		if c.Name == "flush-will-wait" || c.Name == "flush-waits" {
-			return refused("%s. To go on without the missing replicas: marsadm set-sync-mode %s async", c.Problem, volume)
+			return refused("%s. To continue without the missing replicas: marsadm set-sync-mode %s async", c.Problem, volume)
 		}
 	}
 	return err
 }
 
-// checkNotStaged refuses a volume that one of the hosts other than this node has staged, unless that is an opener.
+// checkNotStaged refuses a volume that one of the other hosts has staged, unless that host has attached it remotely.
 func (d *Driver) checkNotStaged(ctx context.Context, volume string, hosts ...string) error {
 	for _, host := range without(hosts, []string{d.Host}) {
 		switch s, staged, err := stages.get(ctx, d.Admin, stageKey(volume, host)); {
@@ -172,7 +177,7 @@ func (d *Driver) checkNotStaged(ctx context.Context, volume string, hosts ...str
 	return nil
 }
 
-// failOver moves the role to this node while a member is silent.
+// failOver promotes this node while a member is unreachable.
 func (d *Driver) failOver(ctx context.Context, volume string, loss lossLimit) error {
 	plan, err := d.Admin.Failover(ctx, []string{volume}, admin.FailoverOptions{Options: admin.Options{DryRun: true}})
 	if err != nil && len(plan.Resources) > 0 && plan.Resources[0].Method == admin.MethodHandover {
@@ -186,13 +191,13 @@ func (d *Driver) failOver(ctx context.Context, volume string, loss lossLimit) er
 		if err := d.checkNotStaged(ctx, volume, old); err != nil {
 			return err
 		}
-		// Not Failover: that would take over if the old primary became silent meanwhile.
+		// Do not call Failover: it would force a failover if the old primary became unreachable meanwhile.
 		return d.handOver(ctx, volume)
 	}
 	if err := d.checkFailover(ctx, volume, kube.NodeName(old), loss); err != nil {
 		return err
 	}
-	if plan.Resources[0].KeepsConfirmed { // the loss is that of a power cut
+	if plan.Resources[0].KeepsConfirmed { // no flushed write is lost
 		loss.limit = nil
 	}
 	done, err := d.Admin.Failover(ctx, []string{volume}, admin.FailoverOptions{MaxLoss: loss.limit})
@@ -202,15 +207,16 @@ func (d *Driver) failOver(ctx context.Context, volume string, loss lossLimit) er
 	if err != nil {
 		return err
 	}
-	d.Log.Warn("took over from a node that is out of service", logkey.Resource, volume, logkey.Peer, old,
+	d.Log.Warn("failed over from a node that is out of service", logkey.Resource, volume, logkey.Peer, old,
 		"lost_bytes", done.Resources[0].LostBytes)
 	return nil
 }
 
-// checkFailover refuses unless the volume allows takeovers, and Kubernetes states that the old primary is switched off.
+// checkFailover refuses unless the volume allows forced failovers, and Kubernetes states that the old primary is
+// switched off.
 func (d *Driver) checkFailover(ctx context.Context, volume, old string, loss lossLimit) error {
 	if old == "" {
-		return refused("the last primary of %s is not known. To go on with this replica: %s", volume, d.manualFailover(volume))
+		return refused("the last primary of %s is not known. To continue with this replica: %s", volume, d.manualFailover(volume))
 	}
 	problem := fmt.Sprintf("%s, the primary of %s, does not answer", old, volume)
 	if loss.manual {

@@ -51,7 +51,7 @@ func (d *Driver) checkMount(ctx context.Context, volume string, m *mounts.Mount)
 	if err != nil {
 		return err
 	}
-	if err := m.Check(ctx, cmp.Or(d.ownAttachment(st).Device, st.Device)); err != nil { // the role can be moving
+	if err := m.Check(ctx, cmp.Or(d.ownAttachment(st).Device, st.Device)); err != nil { // the primary role may be moving
 		return fmt.Errorf("%s at %s: %w", volume, m.Path, err)
 	}
 	return nil
@@ -131,7 +131,8 @@ func (d *Driver) mount(ctx context.Context, req stageRequest) (*mounts.Mount, er
 	s := stage{Volume: volume, Host: d.Host, Path: path, Opens: a != local, MaxLoss: input.Lookup(req.GetVolumeContext(), keyMaxLoss)}
 	device, err := d.acquire(ctx, &s, loss, shared(c))
 	if errors.As(err, new(divergedError)) && !s.Opens {
-		// After an automatic takeover the role may be unable to follow the pod until the old primary has rejoined.
+		// After an automatic failover, the primary role may be unable to follow the pod until the old primary has
+		// rejoined.
 		s.Opens, _ = d.failsOver(ctx, volume)
 		if s.Opens {
 			device, err = d.acquire(ctx, &s, loss, shared(c))

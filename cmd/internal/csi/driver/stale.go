@@ -11,8 +11,9 @@ import (
 	"mars/internal/sys/wait"
 )
 
-// A takeover can leave a pod on a sound node with a device that fails for good. Only that node sees this, and only the
-// controller may delete pods. So the node marks the record of the mount, and the controller restarts the pod (move.go).
+// A failover can leave a pod on a healthy node with a device that fails permanently. Only that node sees this, and only
+// the controller may delete pods. So the node flags the record of the mount, and the controller restarts the pod
+// (move.go).
 
 func (t target) key() string { return stageKey(t.Volume+"."+hashedID(t.Path), t.Host) }
 
@@ -22,8 +23,8 @@ func (d *Driver) failsOver(ctx context.Context, volume string) (bool, error) {
 	return st.AutoFailover, err
 }
 
-// recordTarget records the mount of a pod if its volume has automatic failover. An earlier mark stays, because a running
-// container keeps its stale mount.
+// recordTarget records the mount of a pod if its volume has automatic failover. An earlier Stale flag stays, because a
+// running container keeps its stale mount.
 func (d *Driver) recordTarget(ctx context.Context, t target) error {
 	if automatic, err := d.failsOver(ctx, t.Volume); !automatic {
 		return err
@@ -58,7 +59,7 @@ func (d *Driver) watchTargets(ctx context.Context) {
 // ownKey reports whether a result of stageKey belongs to this node.
 func (d *Driver) ownKey(key string) bool { return strings.HasSuffix(key, "."+d.Host) }
 
-// checkTarget marks the record of a mount that has failed, and deletes that of a missing one.
+// checkTarget flags the record of a mount that has failed, and deletes the record of a missing mount.
 func (d *Driver) checkTarget(ctx context.Context, t target) error {
 	checked, err := mounts.At(t.Path)
 	if err != nil {

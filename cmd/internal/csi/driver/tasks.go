@@ -14,7 +14,7 @@ import (
 	"mars/cluster/admin"
 )
 
-// perform records a task unless one has that name, and waits for its result. A task goes on after the end of ctx. One
+// perform records a task unless one has that name, and waits for its result. A task continues after ctx is done. One
 // that has failed is withdrawn, so that the next call tries again.
 func (d *Driver) perform(ctx context.Context, name string, wanted task) (r result, err error) {
 	t, found, err := tasks.get(ctx, d.Admin, name)
@@ -44,7 +44,7 @@ func (d *Driver) perform(ctx context.Context, name string, wanted task) (r resul
 	return r, status.Error(r.Code, r.Error)
 }
 
-// cleanUpTime is how long withdraw waits for the nodes. A node that is down cleans up when it returns.
+// cleanUpTime is how long withdraw waits for the nodes. A node that is down cleans up when it is back.
 const cleanUpTime = 10 * time.Second
 
 // withdraw deletes tasks, which are given by name, and lets their nodes clean up.

@@ -9,8 +9,8 @@ import (
 // guardName is the label of the guard pods, and begins their names. A PodDisruptionBudget forbids their eviction.
 const guardName = "mars-last-copy"
 
-// GuardNode runs a pod on a node that makes each drain wait. An empty reason removes it. The pod has the image of ownPod,
-// and its owner is the node, so that a drain does not refuse it as unmanaged.
+// GuardNode runs a pod on a node that makes each drain wait. An empty reason removes it. The pod has the image of
+// ownPod, and its owner is the node, so that a drain does not refuse it as unmanaged.
 func (c *Client) GuardNode(ctx context.Context, ownPod, node, reason string) error {
 	var guard struct{ Status struct{ Phase string } }
 	name := guardName + "-" + node

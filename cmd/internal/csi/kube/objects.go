@@ -53,7 +53,8 @@ func (n Node) ready() (c nodeCondition) {
 	return c
 }
 
-// FailedSince returns since when the node is not ready. That counts only once a taint keeps new pods away from the node.
+// FailedSince returns since when the node is not ready. That counts only once a taint keeps new pods away from the
+// node.
 func (n Node) FailedSince() (since time.Time, failed bool) {
 	c := n.ready()
 	tainted := n.hasTaint("node.kubernetes.io/unreachable", "node.kubernetes.io/not-ready")
@@ -63,8 +64,8 @@ func (n Node) FailedSince() (since time.Time, failed bool) {
 // OutOfService reports whether the node has OutOfServiceTaint.
 func (n Node) OutOfService() bool { return n.hasTaint(OutOfServiceTaint) }
 
-// Leaving reports whether the node may be switched off soon: it is cordoned, an autoscaler drains it, or its kubelet says
-// that it is not ready, as during a shutdown.
+// Leaving reports whether the node may be switched off soon: it is cordoned, an autoscaler drains it, or its kubelet
+// says that it is not ready, as during a shutdown.
 func (n Node) Leaving() bool {
 	return n.Spec.Unschedulable || n.hasTaint("ToBeDeletedByClusterAutoscaler", "karpenter.sh/disrupted") || n.ready().Status == "False"
 }
@@ -136,7 +137,8 @@ func (c *Client) Claim(ctx context.Context, namespace, name string) (claim Claim
 	return claim, err
 }
 
-// VolumeID returns the ID that a CSI driver has for the volume of a claim; "" if the claim has no volume of that driver.
+// VolumeID returns the ID that a CSI driver has for the volume of a claim; "" if the claim has no volume of that
+// driver.
 func (c *Client) VolumeID(ctx context.Context, driver, namespace, name string) (string, error) {
 	claim, err := c.Claim(ctx, namespace, name)
 	if claim.Spec.VolumeName == "" {

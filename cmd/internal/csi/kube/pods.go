@@ -37,7 +37,8 @@ func (p Pod) Claims() (names []string) {
 	return names
 }
 
-// OtherStorage returns the name of a volume that is no claim, and can keep writes of the pod after its end; "" if there is none.
+// OtherStorage returns the name of a volume that is no claim, and can keep writes of the pod after its end; "" if there
+// is none.
 func (p Pod) OtherStorage() string {
 	for _, v := range p.Spec.Volumes {
 		if v.PersistentVolumeClaim == nil && cmp.Or(v.Ephemeral, v.ConfigMap, v.DownwardAPI, v.EmptyDir, v.Image, v.Projected, v.Secret) == nil {
@@ -72,7 +73,8 @@ func (c *Client) PodsOn(ctx context.Context, node string) ([]Pod, error) {
 	return slices.DeleteFunc(list.Items, func(p Pod) bool { return p.Status.Phase == "Succeeded" || p.Status.Phase == "Failed" }), err
 }
 
-// DeletePod deletes a pod, but no later one of the same name. With force Kubernetes does not wait until the pod has stopped.
+// DeletePod deletes a pod, but no later one of the same name. With force Kubernetes does not wait until the pod has
+// stopped.
 func (c *Client) DeletePod(ctx context.Context, p Pod, force bool) error {
 	options := object{"preconditions": object{"uid": p.Metadata.UID}}
 	if force {

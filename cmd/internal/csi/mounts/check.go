@@ -23,7 +23,8 @@ func deviceNumber(path string) (uint64, error) {
 // ErrStale means that a mount has failed, or does not lead to the present device of its volume.
 var ErrStale = errors.New("this mount no longer works; delete the pod to mount the volume again")
 
-// Check returns an error unless the mount has this block device, and works. It waits for a paused device until ctx ends.
+// Check returns an error unless the mount has this block device, and works. It waits for a paused device until ctx
+// ends.
 func (m *Mount) Check(ctx context.Context, device string) error {
 	number, missing := deviceNumber(device)
 	switch {
@@ -53,7 +54,7 @@ func (m *Mount) Failed(ctx context.Context) bool { return errors.Is(m.Check(ctx,
 // deadDevice has the errors of a device that has failed or was removed.
 var deadDevice = []error{unix.EIO, unix.ENXIO, unix.ENODEV, unix.ENOENT, io.EOF}
 
-// probe asks the file system, and reads the device past its cache.
+// probe queries the file system, and reads from the device without its cache.
 func (m *Mount) probe(device string) error {
 	// ext4 and XFS refuse this after a shutdown, also if they have the answer in their cache.
 	if _, err := unix.Getxattr(m.Path, "user.probe", nil); errors.Is(err, unix.EIO) {

@@ -13,7 +13,7 @@
       old.replaceWith(fresh);
       return;
     }
-    if (old.matches?.('#past details[open]')) return; // the command of a chosen moment must not move
+    if (old.matches?.('#past details[open]')) return; // the command for a chosen point in time must not move
     if (old.nodeType !== Node.ELEMENT_NODE) {
       if (old.data !== fresh.data) old.data = fresh.data;
       return;
