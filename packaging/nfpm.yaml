@@ -8,9 +8,9 @@ section: admin
 priority: optional
 maintainer: MARS in userspace <mars@localhost>
 description: |
-  asynchronous replication of block devices
+  replication of block devices for disaster recovery and high availability
   Writes are logged on the primary and replayed in order on any number of
-  secondaries, over any distance. The application never waits for the network.
+  secondaries, over any distance. By default the application never waits for the network.
 license: Apache-2.0
 recommends: [kmod]
 rpm:

@@ -27,7 +27,7 @@ parameters:
   copies: "2"
   replaceAfter: 30m
 ---
-# A node with the last sound copy of a volume runs a pod with this label. The budget is never met, so a drain waits.
+# A node with the last healthy copy of a volume runs a pod with this label. The budget is never met, so a drain waits.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata: {name: mars-last-copy}

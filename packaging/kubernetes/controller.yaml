@@ -2,7 +2,7 @@ apiVersion: apps/v1
 kind: Deployment
 metadata: {name: mars-controller}
 spec:
-  replicas: 1 # mounts and takeovers do not need it
+  replicas: 1 # mounts and failovers do not need it
   strategy: {type: Recreate}
   selector:
     matchLabels: {app.kubernetes.io/name: mars-controller}

@@ -2,7 +2,7 @@ package alerttest
 
 import "testing"
 
-// TestMarsArchiveBehind: the alert tells the age of the newest moment that can be restored.
+// TestMarsArchiveBehind: the alert tells the age of the newest recovery point.
 func TestMarsArchiveBehind(t *testing.T) {
 	series := []dict{
 		{"series": `mars_node_info{job="mars",instance="i",node="a"}`, "values": "1x12"},
@@ -14,8 +14,8 @@ func TestMarsArchiveBehind(t *testing.T) {
 		{"eval_time": "20m", "alertname": "MarsArchiveBehind", "exp_alerts": []dict{{
 			"exp_labels": dict{"severity": "warning", "job": "mars", "instance": "i", "node": "a", "resource": "r0", "condition": "archive-behind"},
 			"exp_annotations": dict{
-				"summary":     "the archive of r0 lacks the newest writes",
-				"description": "Newest restorable moment: b 10m 0s ago. On a: marsadm why r0",
+				"summary":     "the archive of r0 lags, as seen by a: the newest writes cannot be restored from it",
+				"description": "Newest recovery point (RPO): b 10m 0s ago. On a: marsadm why r0",
 			},
 		}}},
 	}})

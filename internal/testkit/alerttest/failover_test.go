@@ -11,8 +11,8 @@ func TestMarsFailedOver(t *testing.T) {
 	alert := dict{
 		"exp_labels": dict{"severity": "warning", "job": "mars", "instance": "i", "node": "a", "resource": "r0", "cause": "disk"},
 		"exp_annotations": dict{
-			"summary":     "r0 has failed over; cause: disk",
-			"description": "On a, marsadm why r0 names the loss and the saved writes.",
+			"summary":     "r0 has failed over automatically, as seen by a; cause: disk",
+			"description": "On a, marsadm why r0 shows how much data was lost, and which writes were saved.",
 		},
 	}
 	run(t, "../../..", "5m", dict{"interval": "5m", "input_series": series, "alert_rule_test": []dict{

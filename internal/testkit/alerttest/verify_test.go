@@ -2,7 +2,7 @@ package alerttest
 
 import "testing"
 
-// TestMarsNotVerified: the alert tells when each copy was last proven equal.
+// TestMarsNotVerified: the alert tells when each copy was last verified.
 func TestMarsNotVerified(t *testing.T) {
 	series := []dict{}
 	for name, value := range map[string]string{
@@ -19,8 +19,8 @@ func TestMarsNotVerified(t *testing.T) {
 		return dict{
 			"exp_labels": dict{"severity": "warning", "job": "mars", "instance": "i", "node": "a", "resource": res, "condition": "verify-overdue"},
 			"exp_annotations": dict{
-				"summary":     "copies of " + res + " have not been proven equal for two intervals",
-				"description": "Last proof: " + proofs + " On a: marsadm verify " + res,
+				"summary":     "the scrub of " + res + " is overdue: a has not seen its copies verified for two intervals",
+				"description": "Last verified: " + proofs + " On a: marsadm verify " + res,
 			},
 		}
 	}
