@@ -55,8 +55,8 @@ func (c *smallCluster) keepUp(ctx context.Context) error {
 	return err
 }
 
-// leaveAndReturn writes ten times /mars while one member is away, and lets that return over a long line. The past of the
-// other replica keeps all these writes, so its /mars is not small.
+// leaveAndReturn writes ten times /mars while one member is away, and lets it resync over a WAN. The recovery window of
+// the other replica keeps all these writes, so its /mars is not small.
 func (c *smallCluster) leaveAndReturn(ctx context.Context) error {
 	var outcome string
 	target := c.b.Path("archive")
@@ -71,7 +71,7 @@ func (c *smallCluster) leaveAndReturn(ctx context.Context) error {
 		return err
 	}
 	c.row("one of three is away while ten times /mars is written", "no emergency mode, no gap",
-		"%s; %d gaps in the past, %d in the archive", outcome, inRecoveryWindow, inArchive)
+		"%s; %d gaps in the recovery window, %d in the archive", outcome, inRecoveryWindow, inArchive)
 	if err := c.measureReturn(ctx, "its return at 150 ms", "no command, 1.2 times", c.hotBytes()); err != nil {
 		return err
 	}
@@ -84,7 +84,7 @@ func (c *smallCluster) leaveAndReturn(ctx context.Context) error {
 		scatteredWrites*smallBlock)
 }
 
-// countGaps returns the numbers of gaps in the past of a node, and in its archive.
+// countGaps returns the numbers of gaps in the recovery window of a node, and in its archive.
 func (n *marsNode) countGaps(ctx context.Context, target string) (inRecoveryWindow, inArchive int, err error) {
 	var window struct{ Ranges []any }
 	var archive struct {
@@ -96,7 +96,7 @@ func (n *marsNode) countGaps(ctx context.Context, target string) (inRecoveryWind
 	}
 	err = errors.Join(n.decode(ctx, &window, "timeline", "r0"), n.decode(ctx, &archive, "archive", "list", target))
 	if err != nil || len(window.Ranges) == 0 || len(archive.Resources) != 1 {
-		return 0, 0, errors.Join(errors.New("the past or the archive is not listed"), err)
+		return 0, 0, errors.Join(errors.New("the recovery window or the archive is not listed"), err)
 	}
 	for i, span := range archive.Resources[0].Spans {
 		if i > 0 && span.GapBefore != "" { // no log leads to the first image
@@ -115,7 +115,7 @@ func (n *marsNode) decode(ctx context.Context, result any, args ...string) error
 	return json.Unmarshal(out, result)
 }
 
-// measureReturn starts the absent member behind a long line, and waits until it has the bytes that differ.
+// measureReturn starts the absent member behind a WAN, and waits until it has the bytes that differ.
 func (c *smallCluster) measureReturn(ctx context.Context, name, goal string, differ int64) error {
 	c.path.Set(packetpath.Shape{RoundTrip: packetpath.Distant, Rate: c.o.distanceMbit * packetpath.Mbit, Queue: time.Second})
 	defer c.path.Set(packetpath.Shape{})
@@ -126,17 +126,18 @@ func (c *smallCluster) measureReturn(ctx context.Context, name, goal string, dif
 		return err
 	}
 	sent := c.path.Carried(packetpath.East, packetpath.West).Bytes
-	c.row(name, goal+", always a kept state", "%.0f s; %.1f MiB of packets for %.1f MiB: **%.2f** times; a kept state in %d of %d samples",
+	c.row(name, goal+", always a pre-resync snapshot", "%.0f s; %.1f MiB of packets for %.1f MiB: **%.2f** times; a pre-resync snapshot in %d of %d samples",
 		time.Since(began).Seconds(), inMiB(sent), inMiB(differ), float64(sent)/float64(differ), withState, samples)
 	return realnode.CompareDisks(c.a.disk, c.far.disk)
 }
 
-// samplePreResyncSnapshot waits for a sync of the returning member, and counts how often that offers its kept state meanwhile.
+// samplePreResyncSnapshot waits for the resync of the rejoining member, and counts how often that member offers its
+// pre-resync snapshot meanwhile.
 func (c *smallCluster) samplePreResyncSnapshot(samples, withState *int) step {
 	n := c.far
 	incomplete := func() bool { return n.Link("resource-r0/syncstatus-"+n.Name) != n.Link("resource-r0/size") }
 	return func(context.Context) error {
-		return n.proc.Await(5*time.Minute, n.Name+" syncs by itself", func() bool {
+		return n.proc.Await(5*time.Minute, n.Name+" resyncs by itself", func() bool {
 			began := incomplete()
 			state := n.Link("resource-r0/actual-" + n.Name + "/kept-state")
 			if !began || !incomplete() {
@@ -169,7 +170,7 @@ func (c *smallCluster) recordSize(ctx context.Context) error {
 	}
 	err := inOrder(ctx, c.shrinkRoots(c.a), c.form, measure(&before), c.far.kill, c.a.writeScattered(1000, smallBlock, 1),
 		c.outdateFar, measure(&after))
-	c.row(fmt.Sprintf("the record for %d GiB", c.size>>30), "a fixed size", "%.1f MiB before an absence, %.1f MiB after it",
+	c.row(fmt.Sprintf("the dirty bitmap for %d GiB", c.size>>30), "a fixed size", "%.1f MiB before an absence, %.1f MiB after it",
 		inMiB(before), inMiB(after))
 	return err
 }

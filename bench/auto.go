@@ -47,7 +47,7 @@ type trio struct {
 	resources                 int
 }
 
-// startTrio starts a cluster in mode sync below o.dir. After an error, the end of ctx kills its nodes.
+// startTrio starts a cluster in synchronous mode below o.dir. After an error, the end of ctx kills its nodes.
 func startTrio(ctx context.Context, o options, bin string, resources int, automatic bool) (*trio, error) {
 	dir, err := os.MkdirTemp(o.dir, "")
 	if err != nil {
@@ -90,7 +90,7 @@ func (c *trio) setVoters(ctx context.Context) (last error) {
 	return errors.Join(err, last)
 }
 
-// switchOn resets the count of takeovers, and returns when each resource has a standby.
+// switchOn resets the count of failovers, and returns when each resource has a standby.
 func (c *trio) switchOn(ctx context.Context) error {
 	return inOrder(ctx, c.primary.command("set-auto-failover", "all", "on", "--max-loss=10s"), c.awaitStandbys)
 }
@@ -190,7 +190,7 @@ func pauseTable(ctx context.Context, o options, bin string) (*table, error) {
 		}
 		longest[victim] = append(longest[victim], pause.Seconds())
 	}
-	return &table{Title: "Automatic failover: the longest write with FLUSH in mode sync", Head: []string{"kill -9 of", "median s", "worst s", "goal"},
+	return &table{Title: "Automatic failover: the longest write with FLUSH in synchronous mode", Head: []string{"kill -9 of", "median s", "worst s", "goal"},
 		Rows: [][]string{secondsRow("the witness", longest[c.witness], "no pause"), secondsRow("the standby", longest[c.standby], "3")}}, nil
 }
 
@@ -229,7 +229,7 @@ func guardTable(ctx context.Context, o options, bin string) (_ *table, err error
 	return &table{Title: "Automatic failover: random requests of 4 KiB on the primary", Head: []string{"IOPS", "on", "off", "ratio", "goal"},
 		Rows: [][]string{
 			comparedRow("reads at depth 32", ways[0].reads, ways[1].reads, "0.98"),
-			comparedRow("writes at depth 32, mode async", ways[0].writes, ways[1].writes, "0.98"),
-			comparedRow("writes with FLUSH at depth 1, mode sync", commits[0], commits[1], "0.98"),
+			comparedRow("writes at depth 32, asynchronous mode", ways[0].writes, ways[1].writes, "0.98"),
+			comparedRow("writes with FLUSH at depth 1, synchronous mode", commits[0], commits[1], "0.98"),
 		}}, nil
 }

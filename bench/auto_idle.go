@@ -11,7 +11,8 @@ import (
 	"mars/internal/testkit/realnode"
 )
 
-// traceTime is how long the syncs of an idle node are counted. Each marsd probes its /mars with one sync in 10 seconds.
+// traceTime is how long the fsyncs of an idle node are counted. Each marsd probes its /mars with one fsync in 10
+// seconds.
 const traceTime = 20 * time.Second
 
 // idleCost is what an idle marsd uses.
@@ -42,7 +43,7 @@ func autoIdleTable(ctx context.Context, o options, bin string) (*table, error) {
 		return nil, err
 	}
 	t := &table{Title: "Automatic failover: idle nodes; the goal is at most 1 % of a core more, and no further sync",
-		Head: []string{"resources", "node", "CPU % of a core", "without voters", fmt.Sprint("syncs in ", traceTime), "without voters"}}
+		Head: []string{"resources", "node", "CPU % of a core", "without voters", fmt.Sprint("fsyncs in ", traceTime), "without voters"}}
 	for i := 0; i < len(clusters); i += 2 {
 		for k, role := range []string{"primary", "standby", "witness"} {
 			with, without := costs[clusters[i].nodes()[k]], costs[clusters[i+1].nodes()[k]]

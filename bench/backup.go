@@ -187,7 +187,8 @@ func (r *backupRun) delayed() {
 
 const yearSize = 16000 * 4096
 
-// year measures the uploads of 365 backups, each after scattered writes to 0.1 % of the device. It fails above its goal.
+// year measures the uploads of 365 backups, each after scattered writes to 0.1 % of the device. It fails above its
+// goal.
 func (r *backupRun) year() {
 	r.untimed = true
 	r.adm(r.node, "backup", "r0", "target", writerKey)
@@ -242,7 +243,8 @@ func (r *backupRun) scatter(bytes int64) {
 	r.err = cmp.Or(r.err, err)
 }
 
-// changes measures what few writes cost on a secondary, how soon its archive has them, and how soon a moment opens.
+// changes measures what few writes cost on a secondary, how soon its archive has them, and how soon a recovery point
+// opens.
 func (r *backupRun) changes() {
 	b, err := newMarsNode(r.bin, r.node.Path("replica"), "nodeb", "127.0.0.62", r.node.Secret)
 	r.err = cmp.Or(r.err, err)

@@ -19,8 +19,8 @@ import (
 )
 
 // hugeImage turns the first backup of a sparse device into one that has data everywhere, in the format of
-// docs/internals/ARCHIVE-FORMAT.md. All its parts are copies of the first one, and exist only when they are requested. So
-// it can be listed, checked and continued, but not restored.
+// docs/internals/ARCHIVE-FORMAT.md. All its parts are copies of the first one, and exist only when they are requested.
+// So it can be listed, checked and continued, but not restored.
 type hugeImage struct {
 	groups string   // their directory in the bucket
 	part   []string // the fields of the name of the first part
@@ -65,7 +65,8 @@ func (h *hugeImage) serve(w http.ResponseWriter, r *http.Request, key string) bo
 	return true
 }
 
-// inflate replaces the only backup of a bucket, which has one part and no key. It returns the stored bytes of the new one.
+// inflate replaces the only backup of a bucket, which has one part and no key. It returns the stored bytes of the new
+// one.
 func (b *bucket) inflate(size int64) (total int, err error) {
 	parts, _ := filepath.Glob(b.dir + "/*/*/*.part.*")
 	images, _ := filepath.Glob(b.dir + "/*/*/*.backup.*")

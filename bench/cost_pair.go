@@ -58,8 +58,8 @@ func (p *costPair) measure(ctx context.Context, row costRow) (costSample, error)
 	return sample, err
 }
 
-// prepareCache syncs the file system, and drops both disks from the page cache. If the row measures cached reads, it then
-// reads the primary's disk into the cache.
+// prepareCache syncs the file system, and drops both disks from the page cache. If the row measures cached reads, it
+// then reads the primary's disk into the cache.
 func (p *costPair) prepareCache(row costRow) error {
 	disk, err := os.Open(p.primary.disk)
 	if err != nil {

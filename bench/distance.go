@@ -13,7 +13,7 @@ import (
 	"mars/internal/testkit/realnode"
 )
 
-// transfer is the cost of one operation over the long line.
+// transfer is the cost of one operation over the WAN.
 type transfer struct {
 	seconds float64
 	bytes   int64 // in both directions, with the headers of the packets
@@ -40,24 +40,24 @@ type distanceRow struct {
 	measure               func(*distantPair, context.Context) (ours, reference transfer, err error)
 }
 
-// distanceTable measures copies over a line with a round trip of 150 ms. Each row runs once, on new nodes.
+// distanceTable measures copies over a WAN with a round trip of 150 ms. Each row runs once, on new nodes.
 func distanceTable(ctx context.Context, o options, bin string, rep *report) error {
-	t := &table{Title: "Over a line with a round trip of 150 ms and " + o.distanceTCP, Head: []string{"row", "Mbit/s", "loss, %", "s", "MB",
+	t := &table{Title: "Over a WAN with a round trip of 150 ms and " + o.distanceTCP, Head: []string{"row", "Mbit/s", "loss, %", "s", "MB",
 		"reference", "its s", "its MB", "speed / reference", "the same after 5 s", "bytes / reference", "goal"}}
 	const lossy = 0.001
 	for _, row := range []distanceRow{
-		{"distance-live", "the line", "speed 0.9", 100, 0, (*distantPair).liveLog},
-		{"distance-live-loss", "the line", "speed 0.7", 100, lossy, (*distantPair).liveLog},
-		{"distance-catchup", "the line", "speed 0.9", 100, 0, (*distantPair).catchUp},
-		{"distance-catchup-loss", "the line", "speed 0.7", 100, lossy, (*distantPair).catchUp},
-		{"distance-sync", "the line", "speed 0.9", 100, 0, (*distantPair).syncDifferent},
-		{"distance-sync-loss", "the line", "speed 0.7", 100, lossy, (*distantPair).syncDifferent},
-		{"distance-1gbit", "the line", "speed 0.9", 1000, 0, (*distantPair).syncDifferent},
+		{"distance-live", "the bandwidth", "speed 0.9", 100, 0, (*distantPair).liveLog},
+		{"distance-live-loss", "the bandwidth", "speed 0.7", 100, lossy, (*distantPair).liveLog},
+		{"distance-catchup", "the bandwidth", "speed 0.9", 100, 0, (*distantPair).catchUp},
+		{"distance-catchup-loss", "the bandwidth", "speed 0.7", 100, lossy, (*distantPair).catchUp},
+		{"distance-sync", "the bandwidth", "speed 0.9", 100, 0, (*distantPair).syncDifferent},
+		{"distance-sync-loss", "the bandwidth", "speed 0.7", 100, lossy, (*distantPair).syncDifferent},
+		{"distance-1gbit", "the bandwidth", "speed 0.9", 1000, 0, (*distantPair).syncDifferent},
 		{"distance-two", "one replica", "bytes 1.1", 100, 0, (*distantPair).twoReplicas},
 		{"distance-scattered", "rsync --inplace", "speed above 1", o.distanceMbit, 0, (*distantPair).syncScattered},
 		{"distance-rejoin", "catching up", "speed 0.67, bytes 1.5", o.distanceMbit, 0, (*distantPair).rejoin},
-		{"distance-rewind", "the line", "speed 0.7", o.distanceMbit, 0, (*distantPair).rewind},
-		{"distance-move", "the line", "speed 0.7", o.distanceMbit, 0, (*distantPair).move},
+		{"distance-rewind", "the bandwidth", "speed 0.7", o.distanceMbit, 0, (*distantPair).rewind},
+		{"distance-move", "the bandwidth", "speed 0.7", o.distanceMbit, 0, (*distantPair).move},
 	} {
 		if !o.rows.MatchString(row.name) {
 			continue
@@ -76,7 +76,7 @@ func distanceTable(ctx context.Context, o options, bin string, rep *report) erro
 		mb := func(bytes int64) string { return figures(1, float64(bytes)/1e6) }
 		speed := ref.seconds / ours.seconds
 		later := ""
-		if row.reference == "the line" && ours.early > 0 {
+		if row.reference == "the bandwidth" && ours.early > 0 {
 			later = figures(2, speed*ours.gainAfterRampUp())
 		}
 		t.Rows = append(t.Rows, []string{row.name, fmt.Sprint(row.mbit), fmt.Sprint(100 * row.loss), figures(1, ours.seconds), mb(ours.bytes),
@@ -89,7 +89,8 @@ func distanceTable(ctx context.Context, o options, bin string, rep *report) erro
 	return nil
 }
 
-// distantPair is a cluster with a in the east of a line, and b in the west. The line is long only during a measurement.
+// distantPair is a cluster with a in the east of a WAN, and b in the west. The WAN has its delay only during a
+// measurement.
 type distantPair struct {
 	pair
 	o         options
@@ -144,12 +145,12 @@ func (p *distantPair) stop() {
 	p.path.Close()
 }
 
-// amount returns the bytes that the line carries in the time of one transfer, in whole MiB.
+// amount returns the bytes that the WAN carries in the time of one transfer, in whole MiB.
 func (p *distantPair) amount() int64 {
 	return max(1, int64(float64(p.shape.Rate)*p.o.distanceTime.Seconds())>>20) << 20
 }
 
-// timed runs steps while the line is long, and stores their cost.
+// timed runs steps while the WAN has its delay, and stores their cost.
 func (p *distantPair) timed(cost *transfer, steps ...step) step {
 	return func(ctx context.Context) error {
 		p.path.Set(p.shape)

@@ -10,9 +10,9 @@ import (
 	"mars/internal/testkit/packetpath"
 )
 
-// distantFlushTable measures how long applications in mode sync wait for a distant replica.
+// distantFlushTable measures how long applications in synchronous mode wait for a distant replica.
 func distantFlushTable(ctx context.Context, o options, bin string, rep *report) error {
-	t := &table{Title: "Writes and their FLUSH in mode sync, over 150 ms with " + o.distanceTCP,
+	t := &table{Title: "Writes and their FLUSH in synchronous mode, over 150 ms with " + o.distanceTCP,
 		Head: []string{"row", "Mbit/s", "count", "first, s", "median", "p99", "longest", "goal"}}
 	for _, row := range []struct {
 		name, goal string
@@ -46,7 +46,7 @@ func distantFlushTable(ctx context.Context, o options, bin string, rep *report) 
 	return nil
 }
 
-// synchronous makes the line long for good, and then replicates r0 in mode sync.
+// synchronous turns the delay of the WAN on for good, and then replicates r0 in synchronous mode.
 func (p *distantPair) synchronous(ctx context.Context) error {
 	p.path.Set(p.shape)
 	return inOrder(ctx, p.replicate("r0"), p.a.command("set-sync-mode", "r0", "sync", "1"), p.a.command("wait-cluster"),
@@ -68,7 +68,7 @@ func (p *distantPair) flushes(ctx context.Context, count int, bytes int64, pause
 	return seconds, nil
 }
 
-// flushBursts measures checkpoints of 64 MiB on an idle line. TCP begins each with a slow start.
+// flushBursts measures checkpoints of 64 MiB on an idle WAN. TCP begins each with a slow start.
 func (p *distantPair) flushBursts(ctx context.Context) ([]float64, error) {
 	if err := p.synchronous(ctx); err != nil {
 		return nil, err
@@ -76,8 +76,8 @@ func (p *distantPair) flushBursts(ctx context.Context) ([]float64, error) {
 	return p.flushes(ctx, 5, 64<<20, 3*time.Second)
 }
 
-// flushBesideOverload measures commits of 8 KiB, from the moment at which four other resources begin to write twice as
-// much as the line carries.
+// flushBesideOverload measures commits of 8 KiB, from the time at which four other resources begin to write twice as
+// much as the WAN carries.
 func (p *distantPair) flushBesideOverload(ctx context.Context) ([]float64, error) {
 	var writers []step
 	for i := range 4 {

@@ -18,7 +18,7 @@ import (
 // logDisk is the size of the disks of the rows that measure logs.
 const logDisk = 128 << 20
 
-// liveLog measures a replica that follows while an application writes at the rate of the line.
+// liveLog measures a replica that follows while an application writes at the bandwidth of the WAN.
 func (p *distantPair) liveLog(ctx context.Context) (ours, line transfer, err error) {
 	err = inOrder(ctx, p.replicate("r0"),
 		p.profiled(p.timed(&ours, p.a.writeAtRate("r0", p.amount(), p.shape.Rate), p.b.fetches(p.a))))

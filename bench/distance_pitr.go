@@ -6,10 +6,11 @@ import (
 	"time"
 )
 
-// changedBlock is the size of the writes after the marked moment.
+// changedBlock is the size of the writes after the restore point.
 const changedBlock = 64 << 10
 
-// rewind measures a rewind on a to a moment that only b has. Half of the device has changed since, in scattered blocks.
+// rewind measures a rollback on a to a recovery point that only b has. Half of the device has changed since, in
+// scattered blocks.
 func (p *distantPair) rewind(ctx context.Context) (ours, line transfer, err error) {
 	a := p.a
 	b := p.b
@@ -20,8 +21,8 @@ func (p *distantPair) rewind(ctx context.Context) (ours, line transfer, err erro
 	return ours, p.atFullRate(changed), err
 }
 
-// move measures the move of the only replica with its past, in which a quarter of the device has changed. The new node
-// needs the device, the old data of the changed blocks, and the log of their writes.
+// move measures the move of the only replica with its recovery window, in which a quarter of the device has changed.
+// The new node needs the device, the old data of the changed blocks, and the log of their writes.
 func (p *distantPair) move(ctx context.Context) (ours, line transfer, err error) {
 	a := p.a
 	b := p.b
@@ -34,17 +35,17 @@ func (p *distantPair) move(ctx context.Context) (ours, line transfer, err error)
 	return ours, p.atFullRate(6 * changed), err
 }
 
-// atFullRate returns the cost of so many bytes on a line that is always filled.
+// atFullRate returns the cost of so many bytes on a WAN that is always saturated.
 func (p *distantPair) atFullRate(bytes int64) transfer {
 	return transfer{seconds: float64(bytes) / float64(p.shape.Rate), bytes: bytes}
 }
 
-// keepRecoveryWindow sets a retention, and waits until the past of the node has begun.
+// keepRecoveryWindow sets a retention, and waits until the recovery window of the node has begun.
 func (n *marsNode) keepRecoveryWindow(ctx context.Context) error {
 	if _, err := n.adm(ctx, "set-retention", "r0", "1d"); err != nil {
 		return err
 	}
-	return n.proc.Await(time.Minute, n.Name+" keeps its past", func() bool {
+	return n.proc.Await(time.Minute, n.Name+" has a recovery window", func() bool {
 		out, _ := n.adm(ctx, "timeline", "r0", "--json")
 		return strings.Contains(out, `"growing": true`)
 	})

@@ -6,12 +6,12 @@ import (
 	"time"
 )
 
-// failoverTable measures takeovers from a primary that was just killed, each in a new cluster.
+// failoverTable measures forced failovers from a primary that was just killed, each in a new cluster.
 func failoverTable(ctx context.Context, o options, bin string, rep *report) error {
 	if !o.rows.MatchString("failover") {
 		return nil
 	}
-	o.syncSize = min(o.syncSize, 64<<20) // a takeover copies no disk
+	o.syncSize = min(o.syncSize, 64<<20) // a failover copies no disk
 	var took []float64
 	for range o.rounds {
 		seconds, err := timeFailover(ctx, o, bin)

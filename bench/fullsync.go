@@ -143,7 +143,7 @@ func loopback() (n int64) {
 }
 
 func (p *pair) syncs(ctx context.Context, o options, rep *report) error {
-	t := &table{Title: fmt.Sprintf("Full sync of %d MiB of noise, until the target is consistent and synced", o.syncSize>>20),
+	t := &table{Title: fmt.Sprintf("Resync of %d MiB of noise, until the target is consistent and synced", o.syncSize>>20),
 		Head: []string{"target before", "marsd s", "marsd MiB sent", "rsync s", "rsync MiB sent", "rsync / marsd",
 			"nbdcopy s", "nbdcopy / marsd"}}
 	for _, c := range []struct {
@@ -342,8 +342,8 @@ func (p *pair) current() (string, error) {
 	return name, err
 }
 
-// handovers moves the role back and forth. The time runs from the command to the first successful read on the new
-// primary.
+// handovers moves the primary role back and forth. The time runs from the command to the first successful read on the
+// new primary.
 func (p *pair) handovers(ctx context.Context, o options, rep *report) error {
 	var took []float64
 	to, from := p.b, p.a

@@ -20,14 +20,14 @@ type hugeRun struct {
 	peakMemory  int64     // of each marsd that has ended
 }
 
-// agedRow is a measurement on a resource with a long past.
+// agedRow is a measurement on a resource with a long recovery window.
 type agedRow struct {
 	name       string
 	needsTenth bool
 	measure    step
 }
 
-// hugeTable measures a resource of terabytes with a month of the past.
+// hugeTable measures a resource of terabytes with a recovery window of a month.
 func hugeTable(ctx context.Context, o options, bin string, rep *report) error {
 	r := &hugeRun{o: o, table: table{Head: []string{"what", "result", "goal", "measured"},
 		Title: fmt.Sprintf("%.3g TiB, %d periods with %d scattered writes of 4 KiB", float64(o.hugeSize)/(1<<40), o.hugePeriods, o.hugeWrites)}}
@@ -36,7 +36,7 @@ func hugeTable(ctx context.Context, o options, bin string, rep *report) error {
 		{"huge-read", false, r.reads},
 		{"huge-merge", true, r.bothSizes("merge", (*agedNode).merge)},
 		{"huge-backup", true, r.bothSizes("second backup", (*agedNode).secondBackup)},
-		{"huge-rewind", true, r.bothSizes("rewind", (*agedNode).rewind)},
+		{"huge-rewind", true, r.bothSizes("rollback", (*agedNode).rewind)},
 		{"huge-clone", true, r.bothSizes("clone", (*agedNode).clone)},
 		{"huge-start", false, r.starts},
 		{"huge-fstrim", false, r.secondTrim},
@@ -58,7 +58,7 @@ func (r *hugeRun) measureAged(ctx context.Context, rows []agedRow) error {
 		return nil
 	}
 	if r.o.programs != "" {
-		fmt.Fprintln(os.Stderr, "bench: -programs leaves out the huge rows with a past, which need a build with a shifted clock")
+		fmt.Fprintln(os.Stderr, "bench: -programs leaves out the huge rows with a recovery window, which need a build with a shifted clock")
 		return nil
 	}
 	bin, err := buildWithClock(r.o)
@@ -80,7 +80,7 @@ func (r *hugeRun) measureAged(ctx context.Context, rows []agedRow) error {
 		aging = append(aging, n.age)
 	}
 	if err := together(ctx, aging...); err != nil {
-		return fmt.Errorf("write the past of the huge rows: %w", err)
+		return fmt.Errorf("write the recovery window of the huge rows: %w", err)
 	}
 	for _, n := range nodes { // with the default settings
 		r.stop(n.marsNode)

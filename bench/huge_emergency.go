@@ -34,8 +34,8 @@ func (r *hugeRun) emergencies(ctx context.Context, bin string) error {
 // announced finds the bytes to compare in the output of invalidate.
 var announced = regexp.MustCompile(`(?:at most|all) (\d+) `)
 
-// comparedAfter writes in emergency mode, ends and starts the primary, and returns the bytes that the resync covers. The
-// disks are sparse files, so that a comparison of everything ends, too.
+// comparedAfter writes in emergency mode, ends and starts the primary, and returns the bytes that the resync covers.
+// The disks are sparse files, so that a comparison of everything ends, too.
 func (r *hugeRun) comparedAfter(ctx context.Context, bin string, end func(*marsNode)) (int64, error) {
 	dir := filepath.Join(r.o.dir, "emergency")
 	defer os.RemoveAll(dir)

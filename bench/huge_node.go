@@ -25,10 +25,11 @@ const (
 	hotDeltas  = 64   // so many periods overwrite each hot block once, on average
 	fileBlocks = 16   // the data lies in extents of this length
 	sampleSize = 4096 // blocks that a measurement reads
-	changeSize = 1024 // blocks that change before a backup or a rewind
+	changeSize = 1024 // blocks that change before a backup or a rollback
 )
 
-// agedNode is a primary with a long past. Its data is scattered over the first half of the device; the rest is free.
+// agedNode is a primary with a long recovery window. Its data is scattered over the first half of the device; the rest
+// is free.
 type agedNode struct {
 	*marsNode
 	o        options
@@ -37,7 +38,7 @@ type agedNode struct {
 	loop     string
 	random   *rand.Rand
 
-	// Offsets of blocks. The past overwrites hot ones, and never cold ones; free ones have no data.
+	// Offsets of blocks. The recorded writes overwrite hot ones, and never cold ones; free ones have no data.
 	hot, cold, free []int64
 	versions        map[int64]uint64 // how often a block was written
 }
@@ -111,7 +112,7 @@ func (n *agedNode) remove() {
 // age creates the resource, trims it as mkfs does, and writes its data. Then it overwrites hot blocks hour by hour.
 func (n *agedNode) age(ctx context.Context) error {
 	usual := n.Args
-	n.Args = append(n.Args, "--writeback-age=10ms", "--publish-interval=10ms") // a point needs a writeback
+	n.Args = append(n.Args, "--writeback-age=10ms", "--publish-interval=10ms") // a base snapshot needs a writeback
 	defer func() { n.Args = usual }()
 	err := inOrder(ctx, n.create, n.trimFrom(0), n.write(n.cold), n.write(n.hot), n.writeBack,
 		n.command("set-retention", "r0", fmt.Sprint(n.o.hugePeriods+24, "h")), n.hasPoints(1), n.command("mark", "r0", "oldest"))
@@ -122,10 +123,10 @@ func (n *agedNode) age(ctx context.Context) error {
 	return err
 }
 
-// hasPoints waits until the past has at least so many points.
+// hasPoints waits until the recovery window has at least so many base snapshots.
 func (n *agedNode) hasPoints(count int) step {
 	return func(context.Context) error {
-		return n.proc.Await(time.Minute, fmt.Sprintf("the past has %d points", count), func() bool {
+		return n.proc.Await(time.Minute, fmt.Sprintf("the recovery window has %d base snapshots", count), func() bool {
 			line, _ := snapshot.ReadTimeline(vfs.OS, n.stateDir()) // an error leaves it empty
 			return len(line.Points) >= count
 		})

@@ -45,11 +45,11 @@ func (r *hugeRun) space(ctx context.Context) error {
 		return err
 	}
 	used, written := inMiB(r.node.recoveryWindowBytes()), inMiB(int64(r.o.hugePeriods*r.o.hugeWrites)*smallBlock)
-	r.row("space of the past / written bytes", used/written, 2.1, fmt.Sprintf("%.0f MiB / %.0f MiB", used, written))
+	r.row("space of the recovery window / written bytes", used/written, 2.1, fmt.Sprintf("%.0f MiB / %.0f MiB", used, written))
 	return nil
 }
 
-// reads compares both ends of the past. Only a search through all periods shows that a block is unchanged.
+// reads compares both ends of the recovery window. Only a search through all periods shows that a block is unchanged.
 func (r *hugeRun) reads(ctx context.Context) error {
 	n := r.node
 	var oldHot, newHot, oldCold, newCold realnode.Work
@@ -63,8 +63,8 @@ func (r *hugeRun) reads(ctx context.Context) error {
 		n.command("snapshot-delete", "r0", "old"), n.command("snapshot-delete", "r0", "new")); err != nil {
 		return err
 	}
-	r.ratioRow("reads of overwritten blocks, oldest / newest moment", oldHot, newHot)
-	r.ratioRow("reads of unchanged blocks, oldest / newest moment", oldCold, newCold)
+	r.ratioRow("reads of overwritten blocks, oldest / newest recovery point", oldHot, newHot)
+	r.ratioRow("reads of unchanged blocks, oldest / newest recovery point", oldCold, newCold)
 	return nil
 }
 

@@ -1,5 +1,6 @@
 // Command bench compares marsd with other NBD servers on the same machine and file system. The servers take turns in
-// several rounds; the tables show the median of each and the ratio. It prints the tables of docs/reference/BENCHMARKS.md.
+// several rounds; the tables show the median of each and the ratio. It prints the tables of
+// docs/reference/BENCHMARKS.md.
 package main
 
 import (
@@ -22,7 +23,7 @@ func main() {
 	flag.Int64Var(&o.syncSize, "sync-size", 1<<30,
 		"device size of the sync, lag, handover, verify and distance-scattered rows, in bytes; the snapshot rows use half of it")
 	flag.Int64Var(&o.recoveryWindowSize, "past-size", 1<<30,
-		"bytes of 4 KiB writes after which a moment is opened, and again after ten times as many")
+		"bytes of 4 KiB writes after which a recovery point is opened, and again after ten times as many")
 	flag.Int64Var(&o.backupSize, "backup-size", 1<<30, "bytes that are backed up and restored, and then four and ten times as many")
 	flag.Int64Var(&o.sustainedSize, "sustained-size", 2<<30, "device size of the sustained rows, in bytes; a multiple of 1 MiB")
 	flag.DurationVar(&o.sustainedTime, "sustained-time", 6*time.Second, "time of one sustained load; half of it on tmpfs")
@@ -30,13 +31,13 @@ func main() {
 	flag.Int64Var(&o.costSize, "cost-size", 512<<20, "device size of the cost rows, in bytes; a multiple of 1 MiB")
 	flag.DurationVar(&o.costTime, "cost-time", 3*time.Second, "time of one load of the cost rows")
 	flag.IntVar(&o.costRounds, "cost-rounds", 6, "rounds of the cost rows")
-	flag.DurationVar(&o.distanceTime, "distance-time", 25*time.Second, "the distance rows copy as much as their line carries in this time")
+	flag.DurationVar(&o.distanceTime, "distance-time", 25*time.Second, "the distance rows copy as much as their WAN carries in this time")
 	flag.Int64Var(&o.distanceMbit, "distance-mbit", 100, "Mbit/s of the rows distance-scattered, -rejoin, -rewind and -move")
 	flag.StringVar(&o.distanceTCP, "distance-tcp", "cubic", "congestion control of the distance rows, which need root")
 	flag.IntVar(&o.distanceWrites, "distance-writes", 100000, "writes that a node has missed in the row distance-rejoin")
 	flag.Int64Var(&o.absenceRoot, "absence-root", 128<<20, "size of /mars in the absence rows, in bytes; they write ten times as much")
 	flag.Int64Var(&o.hugeSize, "huge-size", 10<<40, "device size of the huge rows, in bytes; they compare it with a tenth")
-	flag.IntVar(&o.hugePeriods, "huge-periods", 720, "hours of the past in the huge rows")
+	flag.IntVar(&o.hugePeriods, "huge-periods", 720, "hours of the recovery window in the huge rows")
 	flag.IntVar(&o.hugeWrites, "huge-writes", 256, "writes of 4 KiB in each of those hours")
 	flag.BoolVar(&o.hugeFiles, "huge-files", false, "the huge rows use sparse files instead of block devices")
 	flag.StringVar(&o.tmpfs, "tmpfs", "/dev/shm", "directory on a tmpfs, in which the sustained loads are measured again, and for the replica of some rows")
@@ -109,7 +110,7 @@ type options struct {
 	costTime   time.Duration
 	costRounds int
 
-	// The table of the long line.
+	// The table of the WAN.
 	distanceTime   time.Duration
 	distanceMbit   int64
 	distanceWrites int

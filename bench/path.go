@@ -13,7 +13,8 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// pathTable measures the bytes of pgbench on the line and in the past. It counts all traffic of the loopback interface.
+// pathTable measures the bytes of pgbench on the network and in the recovery window. It counts all traffic of the
+// loopback interface.
 func pathTable(ctx context.Context, o options, bin string, rep *report) (err error) {
 	if !o.rows.MatchString("line") {
 		return nil
@@ -33,8 +34,8 @@ func pathTable(ctx context.Context, o options, bin string, rep *report) (err err
 		return err
 	}
 	defer db.stop()
-	t := &table{Title: "pgbench on the line, with compression = always",
-		Head: []string{"the replica", "WAL MB", "log MB", "line MB", "line / log", "goal"}}
+	t := &table{Title: "pgbench on the network, with compression = always",
+		Head: []string{"the replica", "WAL MB", "log MB", "network MB", "network / log", "goal"}}
 	var logs []string // of the latest row
 	for _, row := range []struct {
 		name, goal string
@@ -82,7 +83,8 @@ func loopbackBytes() (n float64) {
 	return n
 }
 
-// keptLogTable lets a replica with retention replay the fetched logs, and shows what a compressed copy would save and cost.
+// keptLogTable lets a replica with retention replay the fetched logs, and shows what a compressed copy would save and
+// cost.
 func keptLogTable(ctx context.Context, b *marsNode, logs []string, rep *report) error {
 	begin := time.Now()
 	if err := errors.Join(b.admAll(ctx, []string{"resume-replay", "r0"}), b.view(ctx, "work-rest", "0")); err != nil {
@@ -90,7 +92,7 @@ func keptLogTable(ctx context.Context, b *marsNode, logs []string, rep *report) 
 	}
 	replay := time.Since(begin).Seconds()
 	window := sumFiles([]string{filepath.Join(b.Root(), "resource-r0", "local-*", "snapshot*")}, allocatedBytes)
-	t := &table{Title: fmt.Sprintf("The past of that log: %d MB, replayed in %.2f s", window/1e6, replay),
+	t := &table{Title: fmt.Sprintf("The recovery window of that log: %d MB, replayed in %.2f s", window/1e6, replay),
 		Head: []string{"bare copy of the log in pieces of 1 MiB, synced", "MB", "s"}}
 	packer, err := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest))
 	if err != nil {

@@ -17,7 +17,7 @@ import (
 	"mars/internal/sys/vfs"
 )
 
-// pitrTable measures what retention on a secondary costs, and how fast its moments open.
+// pitrTable measures what retention on a secondary costs, and how fast its recovery points open.
 func pitrTable(ctx context.Context, o options, bin string, rep *report) (err error) {
 	if !o.rows.MatchString("past") && !o.rows.MatchString("retention") {
 		return nil
@@ -34,12 +34,12 @@ func pitrTable(ctx context.Context, o options, bin string, rep *report) (err err
 	}
 	defer os.Remove(a.server.disk)
 	defer a.stop()
-	t := &table{Title: fmt.Sprintf("The past: 4 KiB random writes on %d MiB, retention on the secondary", o.size>>20),
+	t := &table{Title: fmt.Sprintf("Point-in-time recovery: 4 KiB random writes on %d MiB, retention on the secondary", o.size>>20),
 		Head: []string{"what", "with retention", "without", "ratio", "goal"}}
-	for _, measure := range []func(context.Context, options, *marsNode, *marsNode) ([][]string, error){retentionRows, attachmentRows} {
+	for _, measure := range []func(context.Context, options, *marsNode, *marsNode) ([][]string, error){retentionRows, recoveryPointRows} {
 		rows, err := measure(ctx, o, a, b)
 		if err != nil {
-			return fmt.Errorf("the past: %w", err)
+			return fmt.Errorf("point-in-time recovery: %w", err)
 		}
 		t.Rows = append(t.Rows, rows...)
 		if !o.rows.MatchString("past") {
@@ -118,8 +118,9 @@ func replayRate(ctx context.Context, o options, a, b *marsNode) (float64, error)
 	return float64(o.size) / 1e6 / time.Since(begin).Seconds(), errors.Join(err, a.deleteLogs(ctx))
 }
 
-// attachmentRows measures the slowest moment, the space and the memory after o.recoveryWindowSize of writes, and after ten times as many.
-func attachmentRows(ctx context.Context, o options, a, b *marsNode) (rows [][]string, err error) {
+// recoveryPointRows measures the slowest recovery point, the space and the memory after o.recoveryWindowSize of writes,
+// and after ten times as many.
+func recoveryPointRows(ctx context.Context, o options, a, b *marsNode) (rows [][]string, err error) {
 	for _, span := range []string{"0", "24h"} {
 		if _, err := b.adm(ctx, "set-retention", "r0", span, "--force"); err != nil {
 			return nil, err
@@ -139,7 +140,7 @@ func attachmentRows(ctx context.Context, o options, a, b *marsNode) (rows [][]st
 		}
 		_, peak := rss(b.proc.Pid)
 		after := fmt.Sprintf(" after %.1f GiB", float64(written)/(1<<30))
-		rows = append(rows, []string{"opening the slowest moment" + after + ", s", fmt.Sprintf("%.2f", seconds),
+		rows = append(rows, []string{"opening the slowest recovery point" + after + ", s", fmt.Sprintf("%.2f", seconds),
 			"-", "-", []string{"2", "4"}[i]},
 			[]string{"space" + after + ", of the bytes written", fmt.Sprintf("%.2f", float64(used)/float64(written)), "-", "-", "2"},
 			[]string{"peak memory of marsd" + after + ", MiB", strconv.FormatInt(peak>>20, 10), "-", "-", "bounded"})
@@ -147,12 +148,12 @@ func attachmentRows(ctx context.Context, o options, a, b *marsNode) (rows [][]st
 	return rows, nil
 }
 
-// openSlowest returns the seconds for a snapshot of the last write of the point with the longest log, and the bytes of all
-// files of the past.
+// openSlowest returns the seconds for a snapshot of the last write of the base snapshot with the longest log, and the
+// bytes of all files of the recovery window.
 func (n *marsNode) openSlowest(ctx context.Context) (seconds float64, used int64, err error) {
 	line, err := snapshot.ReadTimeline(vfs.OS, n.stateDir())
 	if err != nil || len(line.Points) == 0 {
-		return 0, 0, errors.Join(err, errors.New("the timeline is empty"))
+		return 0, 0, errors.Join(err, errors.New("the recovery window is empty"))
 	}
 	longest := slices.MaxFunc(line.Points, func(p, q timeline.Point) int { return cmp.Compare(p.Length(), q.Length()) })
 	begin := time.Now()
@@ -167,7 +168,7 @@ func (n *marsNode) openSlowest(ctx context.Context) (seconds float64, used int64
 
 func (n *marsNode) stateDir() string { return filepath.Join(n.Root(), "resource-r0", "local-"+n.Name) }
 
-// recoveryWindowBytes returns the space of all files of snapshots and of the past.
+// recoveryWindowBytes returns the space of all files of snapshots and of the recovery window.
 func (n *marsNode) recoveryWindowBytes() (used int64) {
 	files, _ := filepath.Glob(filepath.Join(n.stateDir(), "snapshot*")) // the pattern is valid
 	for _, name := range files {

@@ -14,7 +14,7 @@ import (
 	"mars/transport"
 )
 
-// remoteSize is the size of the device in the tables of openings, in bytes.
+// remoteSize is the size of the device in the tables of remote attachments, in bytes.
 const remoteSize = 64 << 20
 
 var (
@@ -43,11 +43,12 @@ func remoteTables(ctx context.Context, o options, bin string, rep *report) (err 
 // access is a way to the device of a primary, with the IOPS of each round.
 type access struct {
 	server        *server
-	opener        *marsNode // nil: it needs no opening
+	opener        *marsNode // nil: it needs no remote attachment
 	reads, writes []float64
 }
 
-// attachmentTable compares an opening on the primary with none, and one on a node without a replica with nbd-tcp.
+// attachmentTable compares a remote attachment on the primary with none, and one on a node without a replica with
+// nbd-tcp.
 func attachmentTable(ctx context.Context, o options, bin string, rep *report) error {
 	address, err := freeAddress("127.0.0.63")
 	if err != nil {
@@ -83,10 +84,10 @@ func attachmentTable(ctx context.Context, o options, bin string, rep *report) er
 			return err
 		}
 	}
-	rep.add(&table{Title: "Random requests of 4 KiB at depth 32 through an opening", Head: []string{"IOPS", "opening", "other", "ratio", "goal"},
+	rep.add(&table{Title: "Random requests of 4 KiB at depth 32 through a remote attachment", Head: []string{"IOPS", "attachment", "other", "ratio", "goal"},
 		Rows: [][]string{
-			comparedRow("reads on the primary, against no opening", ways[0].reads, ways[1].reads, "0.98"),
-			comparedRow("writes on the primary, against no opening", ways[0].writes, ways[1].writes, "0.98"),
+			comparedRow("reads on the primary, against the plain device", ways[0].reads, ways[1].reads, "0.98"),
+			comparedRow("writes on the primary, against the plain device", ways[0].writes, ways[1].writes, "0.98"),
 			comparedRow("forwarded reads, against nbd-tcp with TLS", ways[2].reads, ways[3].reads, "0.6"),
 			comparedRow("forwarded writes, against nbd-tcp with TLS", ways[2].writes, ways[3].writes, "0.6"),
 		}})
@@ -124,7 +125,7 @@ func (n *marsNode) clientTLS(ctx context.Context) (*tls.Config, error) {
 	return &tls.Config{ServerName: n.Name, Certificates: files.Certificates, RootCAs: files.ClientCAs}, nil
 }
 
-// liveTable moves the role away from a writer under full load, and back to it while it is nearly idle.
+// liveTable moves the primary role away from a writer under full load, and back to it while it is nearly idle.
 func liveTable(ctx context.Context, o options, bin string, rep *report) error {
 	a, b, err := startPairNodes(ctx, o, bin, o.dir)
 	if err != nil {
@@ -140,8 +141,8 @@ func liveTable(ctx context.Context, o options, bin string, rep *report) error {
 		from, to   *marsNode
 		longest    []float64
 	}{
-		{"at depth 32; the role leaves the writer", "2", remoteWrites, a, b, nil},
-		{"one every 10 ms; the role returns", "0.5", load{block: 4096, depth: 1, pause: 10 * time.Millisecond}, b, a, nil},
+		{"at depth 32; the primary role leaves the writer", "2", remoteWrites, a, b, nil},
+		{"one every 10 ms; the primary role returns", "0.5", load{block: 4096, depth: 1, pause: 10 * time.Millisecond}, b, a, nil},
 	}
 	for turn := range o.rounds * len(rows) {
 		r := &rows[turn%len(rows)]

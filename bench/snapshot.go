@@ -147,9 +147,9 @@ func pairSnapshotRows(ctx context.Context, o options, bin, dir string) (rows [][
 	return rows, err
 }
 
-// snapshotWriteRows compares a load with a count on the primary a without a snapshot, with one on b and with one on a. Each
-// measurement has a new snapshot, so that old data has to be saved. Writeback can follow after the load, so a second
-// rate includes the time until both disks have all writes.
+// snapshotWriteRows compares a load with a count on the primary a without a snapshot, with one on b and with one on a.
+// Each measurement has a new snapshot, so that old data has to be saved. Writeback can follow after the load, so a
+// second rate includes the time until both disks have all writes.
 func snapshotWriteRows(ctx context.Context, o options, l load, a, b *marsNode) (rows [][]string, err error) {
 	holders := []*marsNode{nil, b, a}
 	client, settled := make([][]float64, len(holders)), make([][]float64, len(holders)) // MB/s

@@ -107,7 +107,7 @@ func checkTmpfs(dir string, need int64) error {
 }
 
 // measure runs the loads on one server after the other. All use the same disk. marsd with its replica is the first, so
-// that their disks are still equal and the full sync is short.
+// that their disks are still equal and the initial sync is short.
 func (p *place) measure(ctx context.Context, o options, bin string) (err error) {
 	if o.dir, err = os.MkdirTemp(o.dir, "sustained-"); err != nil {
 		return err

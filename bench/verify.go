@@ -13,8 +13,8 @@ import (
 	"mars/internal/storage/snapshot"
 )
 
-// verifyTable compares marsadm verify of two members with a plain direct read of their disks. Both disks are on one file
-// system, so the plain read has both at the same time, too.
+// verifyTable compares marsadm verify of two members with a plain direct read of their disks. Both disks are on one
+// file system, so the plain read has both at the same time, too.
 func verifyTable(ctx context.Context, o options, bin string, rep *report) error {
 	if !o.rows.MatchString("verify") {
 		return nil
@@ -24,7 +24,7 @@ func verifyTable(ctx context.Context, o options, bin string, rep *report) error 
 		return err
 	}
 	defer p.stop()
-	t := &table{Title: fmt.Sprintf("Verify of two members with %d MiB of noise, from the command to its result", o.syncSize>>20),
+	t := &table{Title: fmt.Sprintf("Scrub of two members with %d MiB of noise, from the command to its result", o.syncSize>>20),
 		Head: []string{"disks", "marsadm verify s", "direct read s", "direct read / verify", "% of the size on the wire"}}
 	for _, c := range []struct {
 		name   string

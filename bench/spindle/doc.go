@@ -1,8 +1,8 @@
-// Package spindle simulates a mechanical disk with seeks, rotation and one head. It measures the write engine on a server
-// whose log and data share one disk, with the same results on every machine.
+// Package spindle simulates a mechanical disk with seeks, rotation and one head. It measures the write engine on a
+// server whose log and data share one disk, with the same results on every machine.
 //
-// Time is the clock of package time. In a bubble of testing/synctest that clock is virtual, so ten minutes of a disk pass in
-// seconds and every figure is repeatable.
+// Time is the clock of package time. In a bubble of testing/synctest that clock is virtual, so ten minutes of a disk
+// pass in seconds and every figure is repeatable.
 //
 // This package is not meant for other programs: use mars/cluster/admin. Its exported names stay, so that programs
 // written for a released version compile.
