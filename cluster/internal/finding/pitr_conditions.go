@@ -53,5 +53,5 @@ var PITRConditions = []Row{
 	{"rewind-stuck", Critical, "", "a rollback was interrupted on {member}, and marsd cannot undo it: {cause}",
 		"the disk may be a mixture of two points in time, so {member} exports no device as a primary. " +
 			"Roll back again, or accept the content with marsadm rewind {res} --keep-content --force",
-		"marsadm rewind {res} --to MOMENT", "{primary}"},
+		"marsadm rewind {res} --to TIME", "{primary}"},
 }

@@ -224,7 +224,7 @@ func fillPlaceholders(c *rig.Cluster, n *rig.Node, w []string) {
 				size, _ := strconv.ParseInt(n.Res("size"), 10, 64)
 				w[i] = n.Disk("disk", size)
 			}
-		case "MOMENT":
+		case "TIME":
 			w[i] = "good"
 		case "COMMAND":
 			w[i] = "true"

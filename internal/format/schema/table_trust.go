@@ -20,7 +20,7 @@ var (
 		"H sets these links of its own, with the stamp of this link. It takes only a disk that it has named itself")
 	KeyFile   = ofHost("local-H/key", file, marsd, 0, "the private key of H, if marsd gets the cluster secret from its environment")
 	ProofFile = ofHost("local-H/proofs", file, marsd, 0,
-		"the signatures with which H passes the links of other nodes on ([WIRE-PROTOCOL](WIRE-PROTOCOL.md#proofs))")
+		"the signatures with which H passes the links of other nodes on ([WIRE-PROTOCOL](WIRE-PROTOCOL.md#signatures))")
 )
 
 // Invitations. They are not replicated, so only the node that has made an invitation redeems it.

@@ -77,7 +77,7 @@ func TestStatusOfDeadNode(t *testing.T) {
 		{Level: "WARNING", Condition: "copies-missing", SilentNode: "b", Resources: []string{"r0", "r1"}, Text: "1 of 2", Command: "add"}}})
 	const want = `: 1 critical problem
 
-CRITICAL r0, r1: the node b does not answer
+CRITICAL r0, r1: the node b is unreachable
   action: ping b
   - r1: no primary
     effect: no device

@@ -179,7 +179,7 @@ func KeepMixture(ctx context.Context, s *control.Session) error {
 		return refusal.New(fmt.Sprintf("marsadm why %s", s.Res), "no member has an interrupted rollback")
 	case stuck(s.Host) && !s.Force:
 		return refusal.WouldLoseData.New(
-			fmt.Sprintf("marsadm rewind %s --to MOMENT gives an exact state; --force keeps the mixture", s.Res),
+			fmt.Sprintf("marsadm rewind %s --to TIME gives an exact state; --force keeps the mixture", s.Res),
 			"the device is a mixture of two points in time")
 	case s.DryRun:
 		s.ChangeSet.NoteChange()
