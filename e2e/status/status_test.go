@@ -77,11 +77,8 @@ func TestDeadDaemonIsSeen(t *testing.T) {
 		t.Errorf("the killed marsd was reported after %v, want one minute at most", took)
 	}
 	b.Start()
-	for _, s := range []string{"check", "view"} {
-		delete(signs[a], s)
-		signs[a][s] = "silent"
-	}
-	signs[a]["why"], signs[b]["why"] = "silent", "not running"
+	signs[a]["check"], signs[a]["view"] = "unreachable", "silent"
+	signs[a]["why"], signs[b]["why"] = "unreachable", "not running"
 	says(b, false)
 	says(a, false)
 }
