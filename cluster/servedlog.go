@@ -12,7 +12,7 @@ import (
 	"mars/transport"
 )
 
-// openLog returns a logfile of this node for a peer: an own log or a copy.
+// openLog returns a logfile for a peer to read: one that this node has written, or a copy that it has fetched.
 func (w *worker) openLog(name logfile.Name) (*servedLog, error) {
 	chain := w.Chain()
 	if chain == nil {
@@ -24,8 +24,9 @@ func (w *worker) openLog(name logfile.Name) (*servedLog, error) {
 	return &servedLog{w.own, w.fetch.Copies, chain, name}, nil
 }
 
-// servedLog shows an own log only as far as it was published, until recovery has found its real end: recovery could cut
-// the rest off. It shows a copy only as far as this node vouches for its content (fetch.Copies).
+// servedLog keeps peers from fetching bytes that may be discarded later. Until recovery has found the real end of a log
+// that this node has written, peers get only the published length, because recovery could cut the rest off. Of a
+// fetched copy they get only the part that this node vouches for (fetch.Copies).
 type servedLog struct {
 	own    *ownLogs
 	copies *fetch.Copies

@@ -24,8 +24,8 @@ func (e *Engine) Mark(ctx context.Context, token string) (logfile.Position, erro
 // The content comes from read, in pieces of up to 1 MiB; nil stands for this device. read must return the content at
 // since or at a later position of this log, as ReadReplica of a secondary does.
 //
-// Rewrite returns ErrState unless the engine logs all the time, and ErrDirect in emergency mode. After an error a part
-// of the range can be logged; another call does no harm. Calls can be concurrent.
+// Rewrite returns ErrState unless the engine is logging during the whole call, and ErrDirect in emergency mode. After
+// an error a part of the range can be logged; another call does no harm. Calls can be concurrent.
 func (e *Engine) Rewrite(ctx context.Context, off, length int64,
 	read func(ctx context.Context, p []byte, off int64, since logfile.Position) error,
 ) error {

@@ -17,9 +17,9 @@ import (
 type NodeOptions struct {
 	Options
 	Live         bool           // for Drain and Failback, as in PrimaryOptions
-	MaxPause     time.Duration  // likewise
+	MaxPause     time.Duration  // for Drain and Failback, as in PrimaryOptions
 	MaxLoss      *time.Duration // for FailoverFrom, as in FailoverOptions
-	AdmitClients bool           // likewise
+	AdmitClients bool           // for FailoverFrom, as in FailoverOptions
 }
 
 // NodeResult is the result of an operation on nodes. It is also valid with an error.

@@ -140,7 +140,7 @@ type EvacuateOptions struct {
 	Lift bool   // move nothing, and let the node get new replicas again
 
 	Live     bool          // as in MoveOptions
-	MaxPause time.Duration // likewise
+	MaxPause time.Duration // as in MoveOptions
 }
 
 // Evacuate moves each replica away from a node, as Move does. After a failure it goes on with the other resources. From

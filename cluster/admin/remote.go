@@ -13,11 +13,14 @@ import (
 // OpenDeviceOptions are the options of OpenDevice.
 type OpenDeviceOptions struct {
 	Options
-	// Migrate opens the device beside its present user. The first write here takes the right to write from that user.
+	// Migrate opens the device for a live migration, while another node still uses it. The first write on this node
+	// takes the right to write away from the other node.
 	Migrate bool
-	// Owner names the guest that migrates. Its writes then take nothing, but wait until the present user has stopped.
+	// Owner names the guest that migrates. If it is set, a write on this node does not take the right to write, but
+	// waits until the user on the other node has stopped.
 	Owner string
-	// ReadOnly opens the device beside any users on other nodes. It changes nothing if this node has the device in use.
+	// ReadOnly opens the device for reading, even while other nodes use it. It changes nothing if this node has the
+	// device in use.
 	ReadOnly bool
 }
 
@@ -37,7 +40,7 @@ func (c *Client) CloseDevice(ctx context.Context, res string, o Options) (Result
 	return c.onResource(ctx, "close-device", res, rules.Access{AnyResource: true}, o, remoteops.Close)
 }
 
-// SetFollow sets whether the primary role moves to the node that writes through OpenDevice, if that has a replica.
+// SetFollow sets whether the primary role moves to the node that writes through OpenDevice, if that node has a replica.
 func (c *Client) SetFollow(ctx context.Context, res string, on bool, o Options) (Result, error) {
 	return c.set(ctx, setting.Follow.Row, res, o, func(_ context.Context, s *control.Session) error {
 		return remoteops.SetFollow(s, on)

@@ -55,7 +55,7 @@ type OpeningStatus struct {
 	Device    string // as in Status
 	Problem   string // why it is stale, waits or has no device, or why the primary role does not follow it
 	ReadOnly  bool   // see OpenDeviceOptions
-	Owner     string // likewise
+	Owner     string // see OpenDeviceOptions
 	Stalled   bool   // a request waits for long, or has failed at its deadline
 	Refuses   bool   // a write of its present users has lacked the right
 }

@@ -61,7 +61,8 @@ var replicationConditions = []finding.Row{
 		"logs and messages show wrong times. Set the clock, and keep it synchronized with NTP",
 		"timedatectl set-ntp true", "{member}"},
 	{"emergency-level", Warning, "", "the file system for logs on {host} is {fill} (emergency level {level})",
-		"at level 3 secondaries stop fetching, at level 4 primaries enter emergency mode{use}",
+		"at level 3 secondaries stop fetching. At level 4 primaries enter emergency mode: " +
+			"they write without a log, so their secondaries need a resync{use}",
 		"{command}", "{at}"},
 	{"space-used", Warning, "", "the file system for logs on {host} is {fill}",
 		"when it is full, primaries enter emergency mode, and secondaries get no new data{use}",
@@ -87,18 +88,18 @@ var replicationConditions = []finding.Row{
 	{"outsider", Info, "", "{host} has no copy of the resource. Members: {members}", "",
 		"marsadm join-resource {res} {disks}", "{host}"},
 	{"unconfirmed", Critical, "disk",
-		"the disk of {member} is not known to be a replica, because the machine was reinstalled or restored, or an " +
-			"old tree came back",
+		"the disk of {member} is not known to be a replica, because the machine was reinstalled or restored, " +
+			"or a node has brought back outdated cluster metadata",
 		"marsd does not use the disk. The action resyncs {memberdisk}, which overwrites the blocks that differ. " +
 			"If that disk has another use now, or the resource was deleted, run instead: marsadm leave-resource {res}",
 		"marsadm join-resource {res} {memberdisk}", "{member}"},
 	{"primary-replaced", Critical, "",
 		"the primary {lost} was reinstalled or restored, and does not use its disk. " +
-			"{best} has every write that {lost} had reported",
+			"{best} has every write that {lost} had reported to the cluster",
 		"the resource is down. The action promotes {best}. " +
 			"Afterwards run on {lost}: marsadm join-resource {res} {lostdisk}. " +
-			"If the resource was deleted and an old tree has brought it back, run on {lost}: marsadm leave-resource " +
-			"{res}",
+			"If the resource was deleted, and a node with outdated cluster metadata has brought it back, " +
+			"run on {lost}: marsadm leave-resource {res}",
 		"marsadm primary {res}", "{best}"},
 	{"primary-replaced-ahead", Critical, "",
 		"the primary {lost} was reinstalled or restored, and does not use its disk. " +
@@ -110,12 +111,12 @@ var replicationConditions = []finding.Row{
 	{"primary-replaced-behind", Critical, "",
 		"the primary {lost} was restored from an older state than that of {best}. " +
 			"{best} lacks {missing} that {lost} had written since",
-		"the resource is down. If only the tree of {lost} was restored, its disk {lostdisk} may still have these " +
-			"writes, so copy that disk first. The action promotes {best} without them",
+		"the resource is down. If only the cluster metadata of {lost} was restored, its disk {lostdisk} may " +
+			"still have these writes, so copy that disk first. The action promotes {best} without them",
 		"marsadm pause-fetch {res}; marsadm primary --force {res}", "{best}"},
 	{"primary-replaced-alone", Critical, "",
-		"the primary {lost} was reinstalled or restored, or an old tree came back, and no other member has a usable " +
-			"copy",
+		"the primary {lost} was reinstalled or restored, or a node has brought back outdated cluster metadata, " +
+			"and no other member has a usable copy",
 		"the resource is down. The action adopts the old disk {lostdisk}. " +
 			"If the resource was deleted, run on {lost}: marsadm leave-resource {res}",
 		"marsadm primary --force {res}", "{lost}"},
@@ -238,10 +239,10 @@ var replicationConditions = []finding.Row{
 	{"log-damaged-primary", Critical, "",
 		"the log of {host} is damaged at {position}, with {bytes} bytes of log after it",
 		"the resource is down. If another member has these bytes, promote that member instead. " +
-			"The action discards them",
+			"The action promotes {host}, and discards the log after the damage",
 		"marsadm primary --force {res}", "{host}"},
 	{"log-damaged-elsewhere", Critical, "",
-		"the log of {host} is damaged at {position}. {best} has every write that {host} had reported",
+		"the log of {host} is damaged at {position}. {best} has every write that {host} had reported to the cluster",
 		"the resource is down. The action promotes {best}. Afterwards run on {host}: marsadm invalidate {res}",
 		finding.ForcedFailover, "{best}"},
 	{"log-damaged", Critical, "", "the log of {host} is damaged at {position}, with {bytes} bytes of log after it",
@@ -260,7 +261,7 @@ var replicationConditions = []finding.Row{
 		"marsadm primary {res}", "{best}"},
 	{"replay-damaged-primary", Critical, "disk", "replay stopped on {host} at {position}: {error}. {where}",
 		"the resource is down. If another member has the writes after the damage, promote that member instead. " +
-			"The action discards them",
+			"The action promotes {host}, and discards these writes",
 		finding.ForcedFailover, "{host}"},
 	{"replay-damaged-source", Critical, "disk",
 		"replay stopped on {host} at {position}: {error}. {where}, and {primary} still writes it",

@@ -105,7 +105,7 @@ func (x *finder) withoutDisk(p string) bool {
 		lacks = sound + " lacks " + MissingText(bytes, why) + " that " + p + " had written"
 	case !other && !complete:
 		name = "primary-without-disk-ahead"
-		lacks = sound + " has every write that " + p + " had reported, but may lack its last ones"
+		lacks = sound + " has every write that " + p + " had reported to the cluster, but may lack later writes"
 	}
 	f := x.Add(name, schema.IsAttached.Of(r, p).Path, "lost", p, "lostdisk", input.ShellWords(x.c.disks(p)...), "sound", sound,
 		"lacks", lacks, "reason", reason)

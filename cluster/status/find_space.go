@@ -89,14 +89,14 @@ func (c *Context) spaceUse(host string) (use, command, at string) {
 		return fmt.Sprintf(". The action deletes %s of logs that no member needs", wording.Bytes(unused)),
 			"marsadm log-delete-all --force all", host
 	case logs < filled/2:
-		return fmt.Sprintf(". Only %s of it are logs. The action shows what else fills it", wording.Bytes(logs)),
+		return fmt.Sprintf(". Only %s of the used space are logs. The action shows what else fills the file system", wording.Bytes(logs)),
 			"du -xahd1 " + input.ShellWord(c.mountOfRoot()) + " | sort -h | tail", host
 	case overfull != "":
 		return ". One log of " + overfull + " is larger than the space for logs on " + host +
 				". Enlarge the file system, or skip that log with a resync",
 			"marsadm invalidate " + overfull, host
 	case kept.bytes > 0 && kept.bytes >= logs/2:
-		use = fmt.Sprintf(". %s of it are logs, kept for %s, which has not replayed them", wording.Bytes(logs), kept.member)
+		use = fmt.Sprintf(". %s of the used space are logs, kept for %s, which has not replayed them", wording.Bytes(logs), kept.member)
 		if !kept.c.Contact(kept.member).Within(c.silenceLimit()) {
 			use += fmt.Sprintf(". If %s is gone for good: marsadm --host=%s --force leave-resource %s",
 				kept.member, kept.member, kept.c.Res)
@@ -104,8 +104,8 @@ func (c *Context) spaceUse(host string) (use, command, at string) {
 		command, at = kept.catchUpCommand()
 		return use, command, at
 	}
-	return fmt.Sprintf(". %s of it are logs. The action begins new ones. Then the old ones can be deleted as soon as "+
-		"all members have replayed them", wording.Bytes(logs)), "marsadm cron", host
+	return fmt.Sprintf(". %s of the used space are logs. The action begins new logs. "+
+		"Then the old logs can be deleted as soon as all members have replayed them", wording.Bytes(logs)), "marsadm cron", host
 }
 
 // logExceedsRoom reports whether a member cannot store the log that it replays, and the primary has left that log. The

@@ -42,7 +42,7 @@ type Source struct {
 	Node string
 	// Context returns the present state as seen by this node.
 	Context func() *status.Context
-	// Since is the method of the symlink tree.
+	// Since returns the links that have changed after seq; see symlinktree.Tree.Since.
 	Since func(seq uint64) (list []symlinktree.Entry, next uint64, ok bool)
 }
 
@@ -99,7 +99,7 @@ func (r *Recorder) Run(ctx context.Context, failed func(error)) {
 	}
 }
 
-// Step records what has changed since the last call, and samples every Step.
+// Step records the events since the last call. It records samples only at the interval of the constant Step.
 func (r *Recorder) Step() error {
 	list, next, ok := r.src.Since(r.seq) // read before the snapshot, so that no change is missed
 	r.seq = next
@@ -169,7 +169,7 @@ func threadTime() time.Duration {
 	return time.Duration(t.Nano())
 }
 
-// check checks one resource, or the node. It returns samples only every Step.
+// check checks one resource, or the node. It returns samples only at the interval of the constant Step.
 func (r *Recorder) check(c *status.Context, res string, l *schedule) (map[Series]Sample, []Event) {
 	now := c.Real
 	c.Res = res

@@ -21,7 +21,7 @@ var DrainConditions = []Row{
 		"{command}", "{on}"},
 }
 
-// MayBeOff reports whether a drain excuses the silence of a node.
+// MayBeOff reports whether a node is drained, so that it is expected to be unreachable.
 func (v *View) MayBeOff(node string) bool {
 	return failover.Drained(v.Tree, node) && v.Silence(node) < failover.DrainLimit
 }

@@ -16,7 +16,7 @@ import (
 
 // This file judges each key of cluster.yaml. It reuses the reports and the conditions, so it reads few links.
 
-// met is the judgment of a value that holds, and of a key that is off.
+// met is the judgment of a key that is satisfied or off.
 var met setting.Judgment
 
 // judges has the function for each kind of evidence.
@@ -43,7 +43,7 @@ type Judge struct {
 	Growth   string          // a running resize or add-volume in words
 }
 
-// Unmet returns the keys of the resource that do not hold in fact.
+// Unmet returns the keys of cluster.yaml that the actual state of the resource does not satisfy.
 func (j Judge) Unmet() (list []WishReport) {
 	add := func(key string, verdict setting.Judgment) {
 		list = append(list, reportOf(string(j.Res), key, verdict)...)
@@ -71,7 +71,7 @@ func (j Judge) found(names ...string) *Finding {
 	return nil
 }
 
-// unless is met unless one of some conditions was found.
+// unless returns a failure if one of the named conditions was found, and met otherwise.
 func (j Judge) unless(names ...string) setting.Judgment {
 	if f := j.found(names...); f != nil {
 		return setting.Failing(f.Problem)
@@ -94,7 +94,7 @@ func (j Judge) size() setting.Judgment {
 	return met
 }
 
-// settings stands for the keys that a command has yet to store.
+// settings judges whether the command that has created the resource has stored all of its settings.
 func (j Judge) settings() setting.Judgment {
 	if f := j.found("settings-unfinished", "restore-incomplete"); f != nil && schema.Unconfigured.Of(j.Res).Exists(j.Tree) {
 		return setting.Blocked(f.Problem)
@@ -113,7 +113,8 @@ func (j Judge) census() pool.Census {
 	return CensusOf(j.Tree, j.Res, j.Copies)
 }
 
-// suffice judges a demand on the healthy copies. It is pending if it holds with those that are syncing or may be off.
+// suffice judges whether the healthy copies satisfy a requirement. The result is pending if they do so only together
+// with the copies that are syncing, or whose nodes are drained and unreachable.
 func (j Judge) suffice(holds func([]pool.Copy) bool, lack string) setting.Judgment {
 	census := j.census()
 	sound := census.In(pool.Sound)
@@ -145,7 +146,8 @@ func (j Judge) copies(*desired.Key) setting.Judgment {
 	return j.suffice(enough, fmt.Sprintf("%d of %d copies are healthy", j.Copies.Sound, j.Copies.Wanted))
 }
 
-// labels leaves a lack of copies to that key.
+// labels judges whether the copies are spread over different values of the label. Too few copies are reported for the
+// key copies, not here.
 func (j Judge) labels(*desired.Key) setting.Judgment {
 	if j.Copies == nil || j.Copies.Spread == "" {
 		return met
@@ -222,6 +224,7 @@ func (j Judge) standbys(*desired.Key) setting.Judgment {
 	return setting.Failing(r.Obstacle)
 }
 
+// proofs judges whether the scheduled scrubs confirm the data in time.
 func (j Judge) proofs(*desired.Key) setting.Judgment { return j.unless("verify-overdue") }
 
 func (j Judge) pitr(*desired.Key) setting.Judgment {

@@ -16,10 +16,10 @@ var AttachmentConditions = []Row{
 		"{command}", "{at}"},
 	{"device-stale", Critical, "", "the device on {member} is stale: {cause}",
 		"each request fails, so that applications never read older data. " +
-			"Stop them, close the device, and open it again",
+			"Stop the applications, close the device, and open it again",
 		"{command}", "{member}"},
 	{"device-read-only", Warning, "", "the device on {member} is in use, but {cause}",
-		"applications get errors when they write, and their caches are out of date. Stop them",
+		"applications get errors when they write, and their caches are out of date. Stop these applications",
 		"{command}", "{member}"},
 	{"opener-silent", Warning, "", "the device is open on {member}, which is unreachable",
 		"it stays {state} for {member}. If that node stays down: marsadm close-device {res} --host={member} --force",

@@ -16,7 +16,7 @@ import (
 // ReplicaConditions is the part of status.Conditions about unfinished commands that create, join, leave or delete.
 var ReplicaConditions = []Row{
 	{"create-unfinished", Warning, "", "the creation of the resource on {member} has not finished",
-		"it has no device. The action completes it; marsadm delete-resource {res} cancels it",
+		"the resource has no device. The action completes the creation; marsadm delete-resource {res} cancels it",
 		"marsadm create-resource {res} {disks}", "{member}"},
 	{"join-unfinished", Warning, "", "{member} has not finished joining the resource",
 		"{member} replicates nothing. The action completes the join; marsadm leave-resource {res} cancels it",
@@ -105,11 +105,11 @@ func findDeletion(x *Finder, end membership.End) {
 	command := "delete-resource"
 	on := end.Node
 	if members := symlinktree.Members(x.Tree, x.Res); end.State == membership.Announced && len(members) > 0 {
-		hint = "nothing is deleted yet, but disks can be closed. The action cancels it; the repeated delete-resource completes it"
+		hint = "nothing is deleted yet, but disks can be closed. The action cancels the deletion; repeat delete-resource to complete it"
 		command = "up"
 		on = cmp.Or(strings.Join(end.Detached, ", "), members[0])
 	} else if end.State == membership.Announced {
-		hint = "the action completes it"
+		hint = "the action completes the deletion"
 	}
 	x.Add("delete-unfinished", end.Link.Path, "hint", hint, "command", "marsadm "+command+" "+res, "on", on, "member", end.Node)
 }
@@ -117,7 +117,7 @@ func findDeletion(x *Finder, end membership.End) {
 func findLeave(x *Finder, end membership.End) {
 	hint, command := "it is no longer a member. The action deletes its remaining links and logs", "marsadm leave-resource "+string(x.Res)
 	if end.State == membership.Announced && schema.Disk.Of(x.Res, end.Host).Exists(x.Tree) {
-		hint, command = "it is still a member. The action cancels that; the repeated leave-resource completes it", "marsadm up "+string(x.Res)
+		hint, command = "it is still a member. The action cancels the removal; repeat leave-resource to complete it", "marsadm up "+string(x.Res)
 	}
 	if end.Node != end.Host {
 		command += " --host=" + input.ShellWord(end.Host)

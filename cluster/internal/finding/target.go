@@ -21,6 +21,7 @@ var TargetConditions = []Row{
 			"{address}",
 		"a restore from one directory lacks the archives in the other. " +
 			"Mount the share where it is missing, and run the action there. " +
+			"The second {name} in the action stands for the stored address. " +
 			"If the directories differ on purpose, add --unshared",
 		"marsadm set-target {name} {name} --create", "{on}"},
 	{"target-unshared", Info, "",
@@ -28,6 +29,7 @@ var TargetConditions = []Row{
 			"{address}",
 		"a restore from one directory lacks the archives in the other. " +
 			"If a share was not mounted, mount it and run on that node: marsadm set-target {name} {name} --create. " +
+			"The second {name} stands for the stored address. " +
 			"If the directories differ on purpose, use --unshared instead of --create",
 		"", ""},
 }

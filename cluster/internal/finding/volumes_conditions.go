@@ -39,7 +39,7 @@ var VolumeConditions = []Row{
 	{"primary-lacks-volume", Critical, "replication", "{host} is designated as primary, but has no copy of {volumes}",
 		"the resource is down. {choice}",
 		"{command}", "{at}"},
-	{"size-missing", Critical, "", "the link with the size of the resource is missing",
+	{"size-missing", Critical, "", "the symlink that stores the size of the resource is missing",
 		"no member can open its disk after a restart of marsd",
 		"{command}", "{at}"},
 }

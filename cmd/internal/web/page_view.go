@@ -64,9 +64,9 @@ type view struct {
 	Charts   []chart
 	Events   []event
 	Replicas []replica   // of the only resource
-	Volumes  []volumeRow // likewise
-	Verified *verified   // likewise
-	Past     *pitr       // likewise
+	Volumes  []volumeRow // of the only resource
+	Verified *verified   // of the only resource
+	Past     *pitr       // of the only resource
 
 	Resources *table
 	Verdict   string   // the resources, counted by their safety

@@ -57,7 +57,7 @@ type Replayer struct {
 	announced     atomic.Int64 // the largest size that AnnounceGrowth was called with
 	growthAwaited atomic.Bool
 	obeysLayouts  atomic.Bool            // see AnnounceLayout
-	postponed     atomic.Int64           // likewise
+	postponed     atomic.Int64           // see AnnounceLayout
 	layoutAwaited atomic.Pointer[string] // the layout record before which replay waits; nil: none
 
 	adding sync.Mutex // held from disk.Writer.Touch until the record is in the index

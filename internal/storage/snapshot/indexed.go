@@ -6,10 +6,10 @@ import (
 	"mars/internal/storage/snapshot/blockindex"
 )
 
-// stretchParts is how many answers of the index one call of stretch joins at most. Writeback waits meanwhile.
+// stretchParts limits how many hits of the index one call of stretch merges, because writeback waits during the call.
 const stretchParts = 1024
 
-// indexed is the block source of all deltas of listFormat in a range.
+// indexed finds the blocks of a range of deltas in listFormat through the block index.
 type indexed struct {
 	index  *blockindex.Index
 	deltas blockindex.Range
@@ -53,5 +53,6 @@ func (x *indexed) stretch(blocks span) (n int64, has content, err error) {
 	return n, has, err
 }
 
-// SetIndexMemory sets how many entries the index of a Store keeps in memory, so that small tests get its files, too.
+// SetIndexMemory sets how many entries the index of a Store keeps in memory, so that small tests also make the index
+// write its files.
 func SetIndexMemory(s *Store, entries int64) { s.index.SetMemoryLimit(entries) }

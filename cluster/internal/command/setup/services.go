@@ -13,8 +13,8 @@ import (
 	"mars/internal/format/servicespec"
 )
 
-// missingAllowance returns the words that the setting allow-services has to get. An invitation counts only for a node
-// that has neither the option nor the setting.
+// missingAllowance returns the entries that setup has to add to the setting allow-services. It uses the entries of an
+// invitation only if the node has neither the option nor the setting.
 func (r *run) missingAllowance() (missing []string) {
 	wanted := r.AllowServices
 	_, hasSetting := r.settings.values[servicespec.AllowanceSetting]
@@ -29,7 +29,7 @@ func (r *run) missingAllowance() (missing []string) {
 	return missing
 }
 
-// allowance returns the words of that setting after the setup.
+// allowance returns the entries that allow-services has after the setup.
 func (r *run) allowance() []string { return slices.Concat(r.settings.allowed, r.missingAllowance()) }
 
 func (r *run) allowanceLine() string {
@@ -55,7 +55,8 @@ func (r *run) daemonHasAllowance() bool {
 	return schema.Allowance.Of(r.node).Get(r.s.Tree) == service.AllowanceDigest(r.allowance())
 }
 
-// onlyAllows reports whether the command only allows services on a node without a pool, as one that was set up by hand.
+// onlyAllows reports whether the command does nothing but allow services on a node that has no pool, for example
+// because the node was set up by hand.
 func (r *run) onlyAllows() bool {
 	describesNode := r.Group != "" || r.Dir != "" || r.Site != "" || r.Address != "" || r.LogSize != 0
 	concernsCluster := r.Join != "" || len(r.Invite) > 0 || r.Archive != archiveops.Target{}

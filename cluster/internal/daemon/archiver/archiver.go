@@ -33,14 +33,15 @@ type Config struct {
 	PITR        *pitr.Controller
 	Now         func() time.Time
 	Peer        func(name string) *transport.Peer // nil: it is not known
-	Turns       Turns
-	FirstImages Turns
+	Turns       Turns                             // limits the uploads of the node
+	FirstImages Turns                             // limits how many first images the node stores at a time
 	Poll        time.Duration
 	ReadRate    func() int64 // bytes in a second that a comparison may read; 0: no limit
 	SecretDir   string       // gets the credentials and the writer key
 }
 
-// Turns limits how many objects a node builds and uploads at a time. Each takes up to 40 MiB.
+// Turns is a semaphore. It limits how many objects a node builds and uploads at a time, because each takes up to
+// 40 MiB.
 type Turns chan struct{}
 
 // NewTurns returns the Turns of a node.
@@ -86,16 +87,16 @@ type Archiver struct {
 	file        stateFile
 	orders      Turns // one request changes the targets at a time
 	continuous  atomic.Pointer[follower]
-	demands     atomic.Int64
+	demands     atomic.Int64           // numbers the requests to store all writes; see demand
 	ending      atomic.Bool            // see End
-	deleted     atomic.Bool            // likewise
+	deleted     atomic.Bool            // the resource was deleted; see End
 	successor   atomic.Pointer[string] // see archive.HandOver
 	answering   atomic.Bool            // see answerWait
 	policyState policyState
-	second      second
+	second      second // used while this member continues the archive of a drained member
 
 	comparing       Turns                  // one comparison with the disk runs at a time
-	pinned          atomic.Pointer[string] // the anchor that it reads
+	pinned          atomic.Pointer[string] // the hidden snapshot (anchor) that the comparison reads
 	verifiedAtStart schema.VerifyToken
 }
 
@@ -226,7 +227,7 @@ func (a *Archiver) link() *schema.Link[schema.ArchiveState] {
 // publishLoss reports an archive that is in the tree although this node has no settings for it. That happens when the
 // node was reinstalled, or its file of targets is damaged.
 func (a *Archiver) publishLoss() {
-	if s, ok := a.link().Lookup(a.r.Tree); ok && s.Keep == 0 { // of a handover that has failed
+	if s, ok := a.link().Lookup(a.r.Tree); ok && s.Keep == 0 { // the link is left over from a failed handover
 		a.publish(a.link(), schema.ArchiveState{})
 	} else if ok && s.Problem != lostSettings {
 		s.Current, s.Problem = false, lostSettings

@@ -20,7 +20,7 @@ type collector struct {
 	line    timeline.Timeline
 	builder *archive.Builder
 	state   state     // after the records so far
-	cursor  cursor    // likewise
+	cursor  cursor    // after the records so far
 	plain   bool      // the resource has never had a further volume
 	latest  time.Time // a later time is that of a wrong clock
 

@@ -17,7 +17,7 @@ import (
 // A second archive continues that of a drained member. It must not take the space that the first one needs, so this
 // file decides whether it fits. withdraw.go deletes one that does not.
 
-// second is the state of a second archive.
+// second is the state of a member that continues the archive of a drained member.
 type second struct {
 	relief atomic.Pointer[policy.Relief] // nil: this member has none, and has to begin none
 	filled atomic.Bool                   // see schema.WishState

@@ -113,7 +113,7 @@ type image struct {
 	Volumes string // see archive.Header
 
 	SameLayoutSince string        `json:"Alike"`      // see archive.Header
-	Lost            extent.Ranges `json:",omitempty"` // likewise
+	Lost            extent.Ranges `json:",omitempty"` // see archive.Header
 }
 
 // parent returns the ID of the image on which it lies.

@@ -20,7 +20,7 @@ type addressKeeper struct {
 	network      Network
 	guard        *fencing.Enforcer
 	restartLease func() time.Time // see PartConfig
-	endRestart   func()           // likewise
+	endRestart   func()           // see PartConfig
 	changed      func()           // wakes the worker
 	due          chan struct{}
 

@@ -13,7 +13,7 @@ import (
 type Service struct {
 	Volumes map[string]service.Volume // by name; copies of a Spec share the map, so only SetVolume changes it
 	Units   string                    // as in the link
-	Address string                    // likewise
+	Address string                    // as in the link
 }
 
 func serviceOf(w service.Spec) Service {

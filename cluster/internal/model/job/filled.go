@@ -9,10 +9,11 @@ import (
 	"mars/internal/storage/extent"
 )
 
-// Filled is the result of Fill. In JSON it is a text: the bad blocks as OFFSET+LENGTH, and then the position. A marsadm
-// of an older release expects only the position, and so leaves a clone with bad blocks incomplete.
+// Filled is the result of the job Fill, which copies a snapshot or a restored backup into a new resource. In JSON it is
+// a text: the bad blocks as OFFSET+LENGTH, and then the position. A marsadm of an older release expects only the
+// position, and so leaves a clone with bad blocks incomplete.
 type Filled struct {
-	End       logrecord.Position // after the copy
+	End       logrecord.Position // the log position after the last copied write
 	BadBlocks extent.Ranges      // of the clone; no member could read them in the source
 }
 

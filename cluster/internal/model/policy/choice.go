@@ -80,7 +80,7 @@ type Member struct {
 	Succeeds   bool   // it is the new replica of that move
 	CanRelieve bool   // its release begins an archive beside writers that are about to go
 	Relieves   bool   // see schema.WishState
-	NoRoom     string // likewise
+	NoRoom     string // see schema.WishState
 
 	RecoveryWindowGrows bool
 	HasPointInTime      bool   // in its archive

@@ -20,7 +20,7 @@ const (
 	Arriving CopyState = "arriving" // it is requested, or its initial sync or full resync has not finished
 	Impaired CopyState = "impaired" // it needs a command, but no new disk
 	Silent   CopyState = "silent"   // its node does not answer
-	Failed   CopyState = "lost"     // its disk is gone, or cannot be made or filled
+	Failed   CopyState = "lost"     // its disk is gone, or cannot be created or synced
 	Left     CopyState = "left"     // its node has left the resource, and can still join again
 )
 

@@ -18,7 +18,7 @@ const (
 
 // Calls describes the calls of this node to the voters.
 type Calls struct {
-	Failed    bool          // the last one
+	Failed    bool          // the last call has failed
 	AnswerAge time.Duration // since the last answer
 	Undecided bool          // this member has proposed a record, and has no answer yet
 }
@@ -47,14 +47,14 @@ func decideByRole(f *Facts) Plan {
 	}
 	awaitsRole := f.Promotes || f.ClaimStamp != 0
 	if awaitsRole && f.Calls.AnswerAge > rereadInterval {
-		p.Asks = true // the holder can have failed before it has told of its release
+		p.Asks = true // the holder may have released the role and failed before it told this node
 	}
 	return p
 }
 
-// dropsOnlyAnswering reports whether the next record enrols no standby, and drops none that is unreachable. Their lease
-// grants then prove that the holder receives messages, which saves the application the wait for a further fsync of the
-// voters.
+// dropsOnlyAnswering reports whether the next record enrols no standby, and drops none that is unreachable. The lease
+// grants of the dropped standbys then prove that the holder receives messages, so the application need not wait for a
+// further fsync of the voters.
 func (f *Facts) dropsOnlyAnswering(next *schema.RoleRecord) bool {
 	enrols := slices.ContainsFunc(next.Standbys, func(s schema.Standby) bool { return !slices.Contains(f.Record.Standbys, s) })
 	dropsSilent := slices.ContainsFunc(f.Record.Standbys, func(s schema.Standby) bool {

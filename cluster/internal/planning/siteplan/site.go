@@ -14,8 +14,8 @@ import (
 	"mars/symlinktree"
 )
 
-// Neighbours returns the other members at the site of node, by name; none if writer is at that site, too. A backup node
-// has no site.
+// Neighbours returns the other members at the site of node, sorted by name. It returns none if writer, the member that
+// writes the log, is at that site, too. A backup node has no site.
 func Neighbours(t *symlinktree.Snapshot, r symlinktree.Resource, node, writer string) []string {
 	members := symlinktree.Members(t, r)
 	if len(members) < 3 || !slices.Contains(members, writer) {

@@ -67,7 +67,7 @@ func (p parameters) volumeContext() map[string]string {
 
 const (
 	keyMaxLoss   = "maxLoss" // also in the context of a volume
-	keyAccess    = "access"  // likewise
+	keyAccess    = "access"  // also in the context of a volume
 	keyRetention = "retention"
 	// sidecarPrefix begins the parameters that the sidecars add or read.
 	sidecarPrefix = "csi.storage.k8s.io/"

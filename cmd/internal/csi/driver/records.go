@@ -77,7 +77,7 @@ type result struct {
 	Code  codes.Code `json:",omitzero"`
 	Error string     `json:",omitzero"`
 	Size  int64      `json:",omitzero"` // of a snapshot
-	Time  time.Time  `json:",omitzero"` // likewise
+	Time  time.Time  `json:",omitzero"` // of a snapshot
 }
 
 // stage records that a node has mounted a volume at a path, or is about to. Without a path, the node is handing the

@@ -14,7 +14,8 @@ import (
 
 // This file collects the facts for package recordplan, and carries out its plan. Service.mu is held in all its functions.
 
-// waited reports whether this holder has waited until its predecessor has stopped serving.
+// waited reports whether this node, which holds the primary role in the record, has waited until the previous primary
+// has stopped serving.
 func (p *Part) waited(now time.Time) bool {
 	r := p.record()
 	if r.Phase != schema.RoleClaimed || !now.Before(r.leaseEnd) {
@@ -53,7 +54,7 @@ func (p *Part) poll(now time.Time) {
 	}
 }
 
-// knowsRecord reports whether the newest voters have answered.
+// knowsRecord reports whether the current group of voters has answered, so that this node knows the role record.
 func (p *Part) knowsRecord() bool {
 	g := p.service.group
 	return g.ready() && p.seen.group <= g.id

@@ -53,7 +53,7 @@ type other struct {
 	granted  time.Time        // when the heartbeat was sent that this grant has answered
 	goal     logfile.Position // the end of the log when the member became a candidate
 	has      logfile.Position // by its last report
-	arriving logfile.Position // likewise
+	arriving logfile.Position // by its last report
 	advanced time.Time        // when it has last received a part of the log
 	missed   period           // its replies have no report
 	failed   period           // it has a failure

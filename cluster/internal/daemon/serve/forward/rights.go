@@ -22,7 +22,7 @@ type claim struct {
 	attachment uint64
 	local      bool // on the primary
 	held       bool // see hello
-	regrant    bool // likewise
+	regrant    bool // see hello
 	writing    bool // a write waits for the right
 }
 
