@@ -219,8 +219,8 @@ func TestFailoverWithoutVolume(t *testing.T) {
 	noSplit(t, a, b)
 }
 
-// takeOverUnaware returns a stopped member that has added wal, and a member that is promoted without knowing of wal.
-func takeOverUnaware(t *testing.T) (a, b *testNode) {
+// failOverUnaware returns a stopped member that has added wal, and a member that is promoted without knowing of wal.
+func failOverUnaware(t *testing.T) (a, b *testNode) {
 	a, b = members(t, "r0")
 	b.stop()
 	a.addVolume("wal")
@@ -234,7 +234,7 @@ func takeOverUnaware(t *testing.T) (a, b *testNode) {
 func TestPrimaryOverrulesUnknownVolume(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
-	a, b := takeOverUnaware(t)
+	a, b := failOverUnaware(t)
 	data := b.device("r0")
 	defer data.Close()
 	a.startAfterFailover()
@@ -276,7 +276,7 @@ func TestRemovalWaitsForClientsAndReplay(t *testing.T) {
 func TestVolumeIsAddedOnTwoPrimaries(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
-	a, b := takeOverUnaware(t)
+	a, b := failOverUnaware(t)
 	b.device("r0").Close()
 	b.edit(func(tr *symlinktree.Tree) error { return tr.Delete(schema.VolumeDisk.Of("r0", "a", "wal").Path) })
 	b.giveDisk("wal", size, 'V', true)

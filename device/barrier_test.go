@@ -22,21 +22,21 @@ import (
 
 const barrierSize = 64 << 10
 
-// markWorld is a world whose engine takes a snapshot at each barrier, with the token as its name.
-type markWorld struct {
+// barrierWorld is a world whose engine takes a snapshot at each barrier, with the token as its name.
+type barrierWorld struct {
 	*world
 	store *snapshot.Store
 }
 
 // newBarrierWorld returns a world with a disk of zeroes. tune may be nil.
-func newBarrierWorld(t *testing.T, seed uint64, tune func(*EngineConfig)) markWorld {
+func newBarrierWorld(t *testing.T, seed uint64, tune func(*EngineConfig)) barrierWorld {
 	w := newWorld(t, seed, barrierSize, nil, nil)
 	w.close()
 	return openBarrierWorld(t, w.fs, w.jour, tune)
 }
 
 // openBarrierWorld returns a world on existing files.
-func openBarrierWorld(t *testing.T, fs *crashfs.FS, jour *memCheckpointer, tune func(*EngineConfig)) markWorld {
+func openBarrierWorld(t *testing.T, fs *crashfs.FS, jour *memCheckpointer, tune func(*EngineConfig)) barrierWorld {
 	store := snapshot.Open(snapshot.Config{FS: fs, StateDir: logDir + "/local-a", Log: slog.New(slog.DiscardHandler)})
 	t.Cleanup(func() { store.Close() })
 	w := &world{t: t, fs: fs, jour: jour, size: barrierSize, host: "a", tune: func(c *EngineConfig) {
@@ -47,14 +47,14 @@ func openBarrierWorld(t *testing.T, fs *crashfs.FS, jour *memCheckpointer, tune 
 		}
 	}}
 	w.open()
-	return markWorld{w, store}
+	return barrierWorld{w, store}
 }
 
 // barriers has the position of each token.
 type barriers map[string]logfile.Position
 
 // barrier appends a barrier and notes its position.
-func (w markWorld) barrier(all barriers) (token string) {
+func (w barrierWorld) barrier(all barriers) (token string) {
 	w.t.Helper()
 	token = fmt.Sprint("m", len(all))
 	at, err := w.e.Mark(context.Background(), token)
@@ -64,7 +64,7 @@ func (w markWorld) barrier(all barriers) (token string) {
 }
 
 // checkBarriers compares the snapshot of each barrier with the logs.
-func (w markWorld) checkBarriers(when string, all barriers) {
+func (w barrierWorld) checkBarriers(when string, all barriers) {
 	w.t.Helper()
 	for token, at := range all {
 		snap := w.store.Get(token)
@@ -80,7 +80,7 @@ func (w markWorld) checkBarriers(when string, all barriers) {
 }
 
 // barriersInLogs returns the marks that the logs have.
-func (w markWorld) barriersInLogs() barriers {
+func (w barrierWorld) barriersInLogs() barriers {
 	all := barriers{}
 	for _, log := range list(w.t, w.world) {
 		size, err := w.chain.Size(log)
@@ -95,7 +95,7 @@ func (w markWorld) barriersInLogs() barriers {
 	return all
 }
 
-func (w markWorld) writeSome(r *rand.Rand, n int) {
+func (w barrierWorld) writeSome(r *rand.Rand, n int) {
 	for range n {
 		must(w.t, w.e.Submit([]nbd.Op{randomOp(r, barrierSize, 8<<10, 512)}))
 	}
@@ -147,7 +147,7 @@ func TestBarrierOnAllMembers(t *testing.T) {
 }
 
 // replayLogsOf replays the logs of a primary, and writes them back.
-func (w markWorld) replayLogsOf(primary *world) {
+func (w barrierWorld) replayLogsOf(primary *world) {
 	must(w.t, w.e.SetReplay(context.Background(), true))
 	for _, log := range list(w.t, primary) {
 		data, err := primary.fs.ReadFile(logDir + "/" + log.String())
@@ -247,23 +247,23 @@ func TestBarrierLogRestart(t *testing.T) {
 // Where the disk never is exactly at a barrier, or the snapshot cannot be taken, there is none, and writeback goes on.
 func TestBarrierWithoutSnapshot(t *testing.T) {
 	// Each case gets a primary, and returns the world that has passed the barrier.
-	for name, pass := range map[string]func(t *testing.T, w markWorld) markWorld{
-		"unwanted": func(t *testing.T, w markWorld) markWorld {
+	for name, pass := range map[string]func(t *testing.T, w barrierWorld) barrierWorld{
+		"unwanted": func(t *testing.T, w barrierWorld) barrierWorld {
 			_, err := w.e.Mark(t.Context(), "unwanted")
 			must(t, err)
 			return w
 		},
-		"file error": func(t *testing.T, w markWorld) markWorld {
+		"file error": func(t *testing.T, w barrierWorld) barrierWorld {
 			w.fs.Inject(crashfs.Fault{Ops: crashfs.OpCreate, Path: "snapshot-*", Err: syscall.EIO})
 			w.barrier(barriers{})
 			return w
 		},
-		"full sync": func(t *testing.T, w markWorld) markWorld {
+		"full sync": func(t *testing.T, w barrierWorld) barrierWorld {
 			must(t, w.e.diskWriter.BeginSync(0))
 			w.barrier(barriers{})
 			return w
 		},
-		"dirty zone": func(t *testing.T, w markWorld) markWorld {
+		"dirty zone": func(t *testing.T, w barrierWorld) barrierWorld {
 			w.e.cfg.AtMark = nil // as a released version, whose cycles do not end at marks
 			w.barrier(barriers{})
 			must(t, w.e.Submit([]nbd.Op{write(0, 2, 4096)}))
@@ -273,7 +273,7 @@ func TestBarrierWithoutSnapshot(t *testing.T) {
 			n.recover()
 			return n
 		},
-		"full disk": func(t *testing.T, w markWorld) markWorld {
+		"full disk": func(t *testing.T, w barrierWorld) barrierWorld {
 			makeRoom := w.fs.Inject(crashfs.Fault{Ops: crashfs.OpWrite, Path: diskPath, Err: syscall.ENOSPC})
 			all := barriers{}
 			w.barrier(all)

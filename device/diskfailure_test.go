@@ -17,7 +17,7 @@ const (
 	longestRequest = 32 * time.Second
 )
 
-func awaitSoundDisk(t *testing.T, e *Engine) {
+func awaitHealthyDisk(t *testing.T, e *Engine) {
 	t.Helper()
 	testutil.WaitFor(t, testutil.Timeout, "the disk works", func() bool { return e.Status().DiskErr == nil })
 }
@@ -112,7 +112,7 @@ func TestDiskFailure(t *testing.T) {
 					wantErr(t, within(t, 0, op), ErrDiskFailed, "")
 				}
 				end()
-				awaitSoundDisk(t, w.e)
+				awaitHealthyDisk(t, w.e)
 				w.close()
 				must(t, diff(w.diskContent(), want))
 			})
@@ -217,7 +217,7 @@ func TestSnapshotOutlastsDiskFailure(t *testing.T) {
 			wantErr(t, within(t, longestRequest, func() error { return w.e.WriteBack(t.Context()) }), ErrDiskFailed, "")
 			time.Sleep(time.Second)
 			end()
-			awaitSoundDisk(t, w.e)
+			awaitHealthyDisk(t, w.e)
 			must(t, w.e.WriteBack(t.Context()))
 			must(t, diff(snapshotContent(t, snap), base[:w.size]))
 		})
@@ -252,7 +252,7 @@ func TestDiskFailureOfSecondary(t *testing.T) {
 		wantErr(t, within(t, longestRequest, func() error { return p.b.e.SetReplay(t.Context(), false) }), ErrDiskFailed, "")
 		p.b.wantFailure(DiskHanging)
 		end()
-		awaitSoundDisk(t, p.b.e)
+		awaitHealthyDisk(t, p.b.e)
 		p.b.close()
 		must(t, diff(p.b.diskContent(), p.a.content()))
 	})

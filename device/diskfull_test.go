@@ -157,7 +157,7 @@ func TestFullPoolBlocksNoClient(t *testing.T) {
 func TestTrimMakesRoomOnFullDisk(t *testing.T) {
 	e := fullDisk(t, nil)
 	must(t, e.Submit(ops(nbd.Op{Kind: nbd.OpTrim, Off: 8 << 20, Len: 3 << 20})))
-	awaitSoundDisk(t, e)
+	awaitHealthyDisk(t, e)
 	must(t, e.WriteBack(t.Context()))
 	p := make([]byte, 16<<20)
 	_, err := e.disk.ReadAt(p, 0)
@@ -176,7 +176,7 @@ func TestWritersOfFullDiskGetAnError(t *testing.T) {
 	}
 	wantErr(t, err, syscall.ENOSPC, "is full")
 	must(t, e.Submit(ops(nbd.Op{Kind: nbd.OpTrim, Off: 8 << 20, Len: 3 << 20})))
-	awaitSoundDisk(t, e)
+	awaitHealthyDisk(t, e)
 	must(t, e.WriteBack(t.Context()))
 	must(t, e.Submit(ops(nbd.Op{Off: 12 << 20, Data: []byte("more")})))
 }

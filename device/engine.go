@@ -203,7 +203,7 @@ func (e *Engine) stop(clean bool) {
 	defer e.recording.Unlock()
 	e.grow.stopAnd(func(int64) {})
 	e.diskWriter.EndFreeze(report.ErrClosed)
-	e.diskWriter.CancelMendings()
+	e.diskWriter.CancelBlockRepairs()
 	e.bypass.Close()
 	e.logging.Abandon()
 	e.replay.Close()

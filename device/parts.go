@@ -28,7 +28,7 @@ func (e *Engine) assemble(from logfile.Position, dirtyEnd int64, beforeOverwrite
 	logs := logio.Logs{Chain: cfg.Chain, Mode: cfg.ReaderMode}
 	e.logs = logs
 	repairedLogs := logs
-	repairedLogs.Spare = e.readRepairer.soundRecord
+	repairedLogs.Spare = e.readRepairer.intactRecord
 	e.idx = extent.NewIndex(from, cfg.indexLimits())
 	e.rep = report.New(cfg.Resource, cfg.Log.With("resource", cfg.Resource), cfg.Events, e.ctx.Done())
 	e.gracePeriod = report.NewGracePeriod(e.ctx)

@@ -31,8 +31,8 @@ func (r *readRepairer) fetch(ctx context.Context, p []byte, off int64, parts ext
 	return r.reader.Load().Fetch(ctx, p, off, parts, at)
 }
 
-func (r *readRepairer) soundRecord(ctx context.Context, at logfile.Position) ([]byte, error) {
-	return r.reader.Load().SoundRecord(ctx, at)
+func (r *readRepairer) intactRecord(ctx context.Context, at logfile.Position) ([]byte, error) {
+	return r.reader.Load().IntactRecord(ctx, at)
 }
 
 // repairedDisk is a disk whose bad sectors come from replicas.

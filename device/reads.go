@@ -137,7 +137,7 @@ func (e *Engine) ZerosStable(ctx context.Context, off, length int64) (n int64, e
 			return err
 		}
 		for n < length {
-			more, zero := e.soundExtent(off+n, off+length)
+			more, zero := e.intactExtent(off+n, off+length)
 			if !zero {
 				break
 			}

@@ -119,7 +119,7 @@ func (d scrubSumsDisk) HasPresent(r extent.Range) bool {
 type presentContent struct{ *Engine }
 
 func (c presentContent) Extent(off, end int64) (length int64, zero bool, err error) {
-	length, zero = c.soundExtent(off, end)
+	length, zero = c.intactExtent(off, end)
 	return length, zero, nil
 }
 

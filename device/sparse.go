@@ -45,9 +45,9 @@ func HidesHoles(e *Engine, off, end int64) (length int64, hides bool) {
 	return disk.HidesHoles(e.disk, off, end)
 }
 
-// soundExtent returns the first extent of a range for another member; see syncer.FirstExtent. The lost part of a
+// intactExtent returns the first extent of a range for another member; see syncer.FirstExtent. The lost part of a
 // truncated disk looks empty, too. It counts as data, so that a read reports the error.
-func (e *Engine) soundExtent(off, end int64) (length int64, zero bool) {
+func (e *Engine) intactExtent(off, end int64) (length int64, zero bool) {
 	length, zero = syncer.FirstExtent(e.idx, e.disk, disk.State, off, end)
 	return length, zero && disk.Refresh(e.disk) == nil && e.checkLost(off, length) == nil
 }

@@ -153,7 +153,7 @@ func (s *source) readFromReplica(ctx context.Context, off int64, p []byte) (logf
 	here := eng.Status().IngestEnd
 	since := transport.Position{Log: here.Log.String(), Offset: here.Offset}
 	failed := fmt.Errorf("the disk of %s cannot be read at %d, and no other member has a healthy replica", s.primary.name, off)
-	for _, m := range soundMembers(s.s.r.Links(), s.s.res, s.s.node, s.primary.name, s.s.cfg.Alive()) {
+	for _, m := range healthyMembers(s.s.r.Links(), s.s.res, s.s.node, s.primary.name, s.s.cfg.Alive()) {
 		p2 := s.s.cfg.Peer(m)
 		if p2 == nil || !trust.MaySupply(s.s.r.Links(), s.s.res, m) {
 			continue
@@ -167,9 +167,9 @@ func (s *source) readFromReplica(ctx context.Context, off int64, p []byte) (logf
 	return logfile.Position{}, failed
 }
 
-// soundMembers returns the reachable members, except node and primary, whose replica is consistent and in the history
+// healthyMembers returns the reachable members, except node and primary, whose replica is consistent and in the history
 // of the primary.
-func soundMembers(t *symlinktree.Snapshot, r symlinktree.Resource, node, primary string, alive map[string]bool) (list []string) {
+func healthyMembers(t *symlinktree.Snapshot, r symlinktree.Resource, node, primary string, alive map[string]bool) (list []string) {
 	h := history.Read(t, r)
 	now := h.Newest(primary)
 	for _, m := range symlinktree.Members(t, r) {

@@ -24,7 +24,7 @@ func (x *finder) disk() bool {
 	r := x.r
 	attach := schema.Attach.Of(x.Res, x.Host).Path
 	missing, link := x.missingDisk()
-	logIsSound := r.Log.Damage == "" && (r.Log.ReplayCode == nil || *r.Log.ReplayCode >= 0)
+	logIsIntact := r.Log.Damage == "" && (r.Log.ReplayCode == nil || *r.Log.ReplayCode >= 0)
 	switch failure := diskstate.Kind(r.Disk.Failure); {
 	case x.Designated() == r.Host && x.withoutDisk(r.Host):
 	case missing != "" && slices.Contains(r.ActualPrimaries, r.Host) && x.SoundCopy(r.Host) != "":
@@ -44,7 +44,7 @@ func (x *finder) disk() bool {
 	case !r.Wanted.Attach:
 		x.Add("detached", attach)
 	case finding.KnowsNoVolumes(x.View, r.Host): // FindReleaseWithoutVolumes reports it
-	case !r.Active.Attach && logIsSound && !OtherDisk(x.Tree, r.Resource, r.Host):
+	case !r.Active.Attach && logIsIntact && !OtherDisk(x.Tree, r.Resource, r.Host):
 		x.Add("not-attached", schema.IsAttached.Of(x.Res, x.Host).Path, "disk", x.c.failedDisk(r.Host),
 			"reason", AttachError(x.Tree, x.Res, r.Host))
 	default:

@@ -240,8 +240,8 @@ func (c *Context) refusedLog(host string) string {
 	return v.V.Text
 }
 
-// canTakeOver reports whether a forced failover to host ends with a device.
-func (c *Context) canTakeOver(host string) bool {
+// canBePromoted reports whether a forced failover to host ends with a device.
+func (c *Context) canBePromoted(host string) bool {
 	return hasUsableDisk(c.Tree, c.Resource(), host) && c.refusedLog(host) == ""
 }
 
@@ -279,7 +279,7 @@ func (x *finder) replacement() (best string) {
 		return isAhead(h, m, best)
 	}
 	for _, m := range h.Hosts() {
-		if m == x.Host || !slices.Contains(x.Members, m) || !x.c.canTakeOver(m) {
+		if m == x.Host || !slices.Contains(x.Members, m) || !x.c.canBePromoted(m) {
 			continue
 		}
 		if best == "" || isBetter(m) {

@@ -115,7 +115,7 @@ func (x *finder) takerOn(s side) string {
 		list = slices.Concat([]string{s.writer}, list) // it has its whole log, even if its published length is older
 	}
 	for _, m := range list {
-		if x.reachable(m) && x.c.canTakeOver(m) {
+		if x.reachable(m) && x.c.canBePromoted(m) {
 			return m
 		}
 	}

@@ -37,7 +37,7 @@ var failoverStories = []failoverStory{
 	{"c has more and takes over in mode sync", 3, survivorTakesOver("c", "sync", "1")},
 	{"the source dies during the fetch", 3, sourceDies},
 	{"the old primary returns during the fetch", 3, primaryReturns},
-	{"both survivors run failover at the same time", 3, bothTakeOver},
+	{"both survivors run failover at the same time", 3, bothFailOver},
 	{"the first taker dies before it begins a log", 3, takerDies},
 	{"the first taker dies before it begins a log, and d has more than c", 4, takerDies},
 	{"the taker delays its replay", 3, takerDelays},
@@ -255,8 +255,8 @@ func primaryReturns(w *world) {
 	w.expect(!f.ordered, "b has taken over although a is back: %s", f.text)
 }
 
-// bothTakeOver: one survivor becomes primary, and the other one follows it.
-func bothTakeOver(w *world) {
+// bothFailOver: one survivor becomes primary, and the other one follows it.
+func bothFailOver(w *world) {
 	b, c := w.nodes[1], w.nodes[2]
 	w.loseAheadOfB()
 	b.must("resume-fetch")

@@ -18,7 +18,7 @@ func (x *wornResource) loseWhileDown(block extent.Range, operate func()) {
 	x.sendAway(absent)
 	x.loseAndOperate(block, operate)
 	x.must(absent, "up")
-	x.expectHealing(absent, remaining)
+	x.expectRepair(absent, remaining)
 }
 
 // loseWhileOutdated lets the member return by a sync, after its logs were given up. These had a write to the first sector
@@ -33,7 +33,7 @@ func (x *wornResource) loseWhileOutdated(block extent.Range, operate func()) {
 	x.must(absent, "up")
 	x.pass(reconnectTime)
 	x.must(absent, "invalidate")
-	x.expectHealing(absent, remaining)
+	x.expectRepair(absent, remaining)
 }
 
 // loseWhileDiverged lets a former primary return by a sync. That discards its write to the first sector of the block, so
@@ -59,7 +59,7 @@ func (x *wornResource) loseWhileDiverged(block extent.Range, operate func()) {
 	x.loseAndOperate(block, operate)
 	x.must(absent, "up")
 	x.must(absent, "invalidate")
-	x.expectHealing(absent, remaining)
+	x.expectRepair(absent, remaining)
 }
 
 func (x *wornResource) sendAway(n *node) {
@@ -100,8 +100,8 @@ func (x *wornResource) loseAndOperate(block extent.Range, operate func()) {
 	x.checkDevice()
 }
 
-// expectHealing: after the return of a member, no member lists more than the remaining ranges.
-func (x *wornResource) expectHealing(returned *node, remaining extent.Ranges) {
+// expectRepair: after the return of a member, no member lists more than the remaining ranges.
+func (x *wornResource) expectRepair(returned *node, remaining extent.Ranges) {
 	x.holders = append(x.holders, returned)
 	x.lost = remaining
 	x.awaitCopies()

@@ -23,8 +23,8 @@ var volumeStories = []struct {
 	script   func(w *world)
 }{
 	{"two volumes are added, and b gets its disks late", 1, lateDisks},
-	{"b lacks a volume and takes over, and a returns", 2, takeOverWithout},
-	{"a volume is removed, and b lags and takes over", 3, takeOverBeforeRemoval},
+	{"b lacks a volume and takes over, and a returns", 2, failOverWithout},
+	{"a volume is removed, and b lags and takes over", 3, failOverBeforeRemoval},
 	{"a volume is removed, and b lags and catches up", 3, catchUpWithRemoval},
 	{"a volume grows, and b takes the role", 3, volumeGrows},
 	{"the primary loses its power while a volume is added", 2, powerCutDuring(0, addEverywhere)},
@@ -127,8 +127,8 @@ func lateDisks(w *world) {
 	w.awaitWritesTo(b, "index")
 }
 
-// takeOverWithout: the resource loses the volume, and the old primary needs marsadm invalidate.
-func takeOverWithout(w *world) {
+// failOverWithout: the resource loses the volume, and the old primary needs marsadm invalidate.
+func failOverWithout(w *world) {
 	a, b, c := w.nodes[0], w.nodes[1], w.nodes[2]
 	w.addWithoutB("index")
 	repair := w.fail(a, isolate, 0)
@@ -158,8 +158,8 @@ func (w *world) removeAheadOfB(pause string) {
 	w.expect(b.layout().SizeOf("index") == 0 && growlinks.Layout(b.snapshot(), res, b.name).SizeOf("index") > 0, "b has the layout %v", growlinks.Layout(b.snapshot(), res, b.name))
 }
 
-// takeOverBeforeRemoval: the other volumes of b are from a time at which the application needed the removed one.
-func takeOverBeforeRemoval(w *world) {
+// failOverBeforeRemoval: the other volumes of b are from a time at which the application needed the removed one.
+func failOverBeforeRemoval(w *world) {
 	a, b := w.nodes[0], w.nodes[1]
 	w.removeAheadOfB("pause-fetch")
 	w.fail(a, kill, 0)

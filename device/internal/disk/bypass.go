@@ -18,7 +18,7 @@ func (w *Writer) BeginBypass(left, next int, granule int64) error {
 		return err
 	}
 	w.EndFreeze(report.ErrDirect)
-	w.CancelMendings()
+	w.CancelBlockRepairs()
 	w.bypassed.start(left, w.cfg.Size(), granule)
 	return nil
 }

@@ -100,8 +100,8 @@ func (g *overwriteFilter) reserve(r extent.Range) {
 	g.writebacks = append(g.writebacks, r)
 }
 
-// CancelMendings returns when no BlockRepair that has begun can write any more. It is called before writes that mark no chunk.
-func (w *Writer) CancelMendings() {
+// CancelBlockRepairs returns when no BlockRepair that has begun can write any more. It is called before writes that mark no chunk.
+func (w *Writer) CancelBlockRepairs() {
 	g := &w.filter
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -129,8 +129,8 @@ func (c *Chunk) beginWrite(ranges extent.Ranges) (extent.Ranges, error) {
 	g := &c.w.filter
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	isMending := func(other *Chunk) bool { return other.repairs && slices.ContainsFunc(other.writing, ranges.Overlaps) }
-	for slices.ContainsFunc(g.writebacks, ranges.Overlaps) || slices.ContainsFunc(g.chunks, isMending) {
+	isRepairing := func(other *Chunk) bool { return other.repairs && slices.ContainsFunc(other.writing, ranges.Overlaps) }
+	for slices.ContainsFunc(g.writebacks, ranges.Overlaps) || slices.ContainsFunc(g.chunks, isRepairing) {
 		if err := Hang(c.w.dev); err != nil {
 			return nil, err
 		}

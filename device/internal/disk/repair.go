@@ -97,7 +97,7 @@ type BlockRepair struct{ chunk *Chunk }
 func (w *Writer) BeginBlockRepair(block extent.Range) BlockRepair {
 	m := BlockRepair{w.register(&Chunk{w: w, ranges: extent.Ranges{block}, repairs: true})}
 	if w.cfg.Unlogged() || w.Syncing() {
-		w.CancelMendings()
+		w.CancelBlockRepairs()
 	}
 	return m
 }

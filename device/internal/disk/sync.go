@@ -12,7 +12,7 @@ func (w *Writer) BeginSync(first int64) error {
 	w.syncCursor.Store(first)
 	w.fullSyncs.Add(1) // set before the rest: Freeze and stableEnd check it
 	w.EndFreeze(errors.New("a resync begins"))
-	w.CancelMendings()
+	w.CancelBlockRepairs()
 	w.dev.revokeSplices()
 	return errors.Join(w.cfg.Regions.invalidateForFullSync(), w.cfg.Fingerprint.dropFrom(first))
 }

@@ -48,9 +48,9 @@ type Reader struct {
 	cfg   Config
 	ctx   context.Context
 	rep   *report.Reporter
-	logs  logio.Logs // with SoundRecord
+	logs  logio.Logs // with IntactRecord
 	lag   lagIndex
-	sound soundRanges
+	sound intactRanges
 
 	repaired   chan struct{} // wakes Run
 	readingLog chan struct{} // holds the one request for a log, which a second one would supersede
@@ -63,7 +63,7 @@ type Reader struct {
 // New returns a Reader that works until ctx ends. The caller starts Run.
 func New(ctx context.Context, cfg Config) *Reader {
 	r := &Reader{cfg: cfg, ctx: ctx, rep: cfg.Report, logs: cfg.Logs, repaired: make(chan struct{}, 1), readingLog: make(chan struct{}, 1)}
-	r.logs.Spare = r.SoundRecord
+	r.logs.Spare = r.IntactRecord
 	r.lag = lagIndex{logs: r.logs, limit: cfg.IndexLimit}
 	r.sound.load(cfg.Replicas.RepairedFile())
 	cfg.Index.KeepOutline()

@@ -14,9 +14,9 @@ import (
 	"mars/logfile"
 )
 
-// SoundRecord returns an intact copy, from another member, of a record that is damaged in the log of this node, and
+// IntactRecord returns an intact copy, from another member, of a record that is damaged in the log of this node, and
 // repairs the log. It is logio.Logs.Spare.
-func (r *Reader) SoundRecord(ctx context.Context, at logfile.Position) (record []byte, err error) {
+func (r *Reader) IntactRecord(ctx context.Context, at logfile.Position) (record []byte, err error) {
 	if r == nil {
 		return nil, errNoReplicas
 	}

@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	maxRanges      = 1 << 14 // in toRepair and in the soundRanges; a range that is left out comes again with its next read
+	maxRanges      = 1 << 14 // in toRepair and in the intactRanges; a range that is left out comes again with its next read
 	reportInterval = 10 * time.Second
 	lagLifetime    = 10 * time.Minute // of the lagIndex after its last use
 )

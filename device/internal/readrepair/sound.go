@@ -14,52 +14,52 @@ import (
 	"mars/internal/sys/wait"
 )
 
-// soundRanges remembers which of the ranges that a scrub has found wrong are intact again, because they were written or
+// intactRanges remembers which of the ranges that a scrub has found wrong are intact again, because they were written or
 // found correct since. Its file keeps them across a restart; docs/internals/VERIFY-FORMAT.md has the layout.
-type soundRanges struct {
+type intactRanges struct {
 	file    replicaread.File
 	adding  wait.Mutex
-	current atomic.Pointer[soundList]
+	current atomic.Pointer[intactList]
 }
 
-// soundList does not change.
-type soundList struct {
+// intactList does not change.
+type intactList struct {
 	key    replicaread.Key
 	ranges extent.Ranges
 }
 
-// soundHeader is the start of the file. The ranges and a CRC-32C follow.
-type soundHeader struct {
+// intactHeader is the start of the file. The ranges and a CRC-32C follow.
+type intactHeader struct {
 	Magic   [8]byte
 	Version uint32
 	Count   uint32
 	Key     replicaread.Key
 }
 
-func (l *soundList) encode() []byte {
-	header := soundHeader{Magic: [8]byte([]byte("MARSHEAL")), Version: 1, Count: uint32(len(l.ranges)), Key: l.key}
+func (l *intactList) encode() []byte {
+	header := intactHeader{Magic: [8]byte([]byte("MARSHEAL")), Version: 1, Count: uint32(len(l.ranges)), Key: l.key}
 	b, _ := binary.Append(nil, binary.LittleEndian, header) // all fields have fixed sizes
 	b, _ = binary.Append(b, binary.LittleEndian, l.ranges)
 	return binary.LittleEndian.AppendUint32(b, crc32.Checksum(b, logrecord.Castagnoli))
 }
 
 // decodeSound is the inverse of encode. For anything else it returns an empty list.
-func decodeSound(b []byte) *soundList {
-	var header soundHeader
+func decodeSound(b []byte) *intactList {
+	var header intactHeader
 	n, err := binary.Decode(b, binary.LittleEndian, &header)
 	if err != nil || header.Count > maxRanges {
-		return &soundList{}
+		return &intactList{}
 	}
-	l := &soundList{header.Key, make(extent.Ranges, header.Count)}
+	l := &intactList{header.Key, make(extent.Ranges, header.Count)}
 	_, err = binary.Decode(b[n:], binary.LittleEndian, l.ranges)
 	if err != nil || !bytes.Equal(l.encode(), b) {
-		return &soundList{}
+		return &intactList{}
 	}
 	return l
 }
 
 // load reads the file. Without it, the ranges come from a replica once more.
-func (s *soundRanges) load(file replicaread.File) {
+func (s *intactRanges) load(file replicaread.File) {
 	const maxFile = 1 << 20
 	s.file = file
 	var b []byte
@@ -70,7 +70,7 @@ func (s *soundRanges) load(file replicaread.File) {
 }
 
 // of returns the parts of some findings that are intact again. It does not block.
-func (s *soundRanges) of(found *replicaread.Defects) extent.Ranges {
+func (s *intactRanges) of(found *replicaread.Defects) extent.Ranges {
 	l := s.current.Load()
 	if l.key != found.Key {
 		return nil
@@ -79,11 +79,11 @@ func (s *soundRanges) of(found *replicaread.Defects) extent.Ranges {
 }
 
 // add adds ranges whose right content is durable. After an error they count until the next restart.
-func (s *soundRanges) add(found *replicaread.Defects, more extent.Ranges) error {
+func (s *intactRanges) add(found *replicaread.Defects, more extent.Ranges) error {
 	s.adding.Lock()
 	defer s.adding.Unlock()
 	before := s.of(found)
-	l := &soundList{found.Key, slices.Clone(before)}
+	l := &intactList{found.Key, slices.Clone(before)}
 	for _, r := range more {
 		if len(l.ranges) < maxRanges {
 			l.ranges.Add(r)

@@ -15,8 +15,8 @@ import (
 
 // Neither a bad sector nor a damaged record stops writeback. Their content comes from another member, or is lost.
 
-// errSoundBlock: a block has no bad sector.
-var errSoundBlock = errors.New("the block can be read")
+// errIntactBlock: a block has no bad sector.
+var errIntactBlock = errors.New("the block can be read")
 
 // repairEdges is called after the write of a run has failed. It rewrites the blocks with bad sectors that the run covers
 // partly, and returns nil if the write is worth another attempt.
@@ -40,7 +40,7 @@ func (w *Writeback) repairEdges(ctx context.Context, out disk.Cycle, r run, fail
 			return p, lost, err
 		})
 		switch {
-		case errors.Is(err, errSoundBlock): // another job can have repaired it
+		case errors.Is(err, errIntactBlock): // another job can have repaired it
 		case err != nil:
 			return fmt.Errorf("%w; %w", failure, err)
 		case len(lost) == 0:
@@ -59,7 +59,7 @@ func (w *Writeback) wholeBlock(ctx context.Context, block extent.Range) (p []byt
 	p = make([]byte, block.Len)
 	bad, cause := disk.ReadSectors(w.cfg.Disk, p, block.Off)
 	if len(bad) == 0 {
-		return nil, nil, errSoundBlock
+		return nil, nil, errIntactBlock
 	}
 	if !report.IsMediumError(cause) {
 		return nil, nil, cause

@@ -10,8 +10,8 @@ import (
 
 // A chunk that was found intact is not read again for the other parts of it that follow soon.
 const (
-	soundChunks = 64
-	soundFor    = 10 * time.Second
+	intactChunks = 64
+	soundFor     = 10 * time.Second
 )
 
 // checkState is what the checks of all sources have in common.
@@ -19,10 +19,10 @@ type checkState struct {
 	mu    wait.Mutex
 	table *index   // of the scrub checksums; nil: not read yet
 	wrong chunkSet // found so since table was read
-	sound []soundChunk
+	sound []intactChunk
 }
 
-type soundChunk struct {
+type intactChunk struct {
 	extent.Range
 	at time.Time
 }
@@ -97,7 +97,7 @@ const maxExtraRead = 16
 func (c *checkState) needsWhole(chunk extent.Range, read int64) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	justChecked := slices.ContainsFunc(c.sound, func(s soundChunk) bool { return s.Range == chunk && time.Since(s.at) < soundFor })
+	justChecked := slices.ContainsFunc(c.sound, func(s intactChunk) bool { return s.Range == chunk && time.Since(s.at) < soundFor })
 	affordable := chunk.Len <= maxExtraRead*read
 	return c.wrong.overlaps(chunk) || (affordable && !justChecked)
 }
@@ -108,10 +108,10 @@ func (c *checkState) noteSound(chunk extent.Range) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if len(c.sound) == soundChunks {
+	if len(c.sound) == intactChunks {
 		c.sound = c.sound[1:]
 	}
-	c.sound = append(c.sound, soundChunk{chunk, time.Now()})
+	c.sound = append(c.sound, intactChunk{chunk, time.Now()})
 }
 
 func (c *checkState) noteWrong(chunk extent.Range) {

@@ -12,12 +12,12 @@ func policyPatches() []Patch {
 	const dir = "cluster/internal/finding/"
 	add := func(file, old, code string) Patch { return Patch{File: dir + file, Old: old, New: old + code} }
 	return []Patch{
-		{File: dir + "wish_mutants.go", New: `package finding; import "os"; var wishMutant = os.Getenv("MARS_MUTANT")`},
-		add("auto_voters.go", "for _, node := range removed {", `if wishMutant == "removed-voter-counts" { continue }`),
-		add("policy_judge.go", "case len(removed) > 0:", `if wishMutant == "removed-voter-counts" { return met }`),
-		add("policy.go", "return m.Drained && x.Silent(m.Host)", ` && wishMutant != "drained-writer-counts"`),
-		add("policy_judge.go", "{ return j.Silent(host)", ` && wishMutant != "drained-writer-counts"`),
-		add("policy_judge.go", "return j.MayBeOff(c.Host) })", `; if wishMutant == "drained-copy-counts" && holds(append(sound, drained...)) { return met }`),
-		add("unfinished.go", "x.Age(x.Stamp(link.Path)) < schema.UnfinishedLife", ` || wishMutant == "killed-apply-goes-on"`),
+		{File: dir + "wish_mutants.go", New: `package finding; import "os"; var policyMutant = os.Getenv("MARS_MUTANT")`},
+		add("auto_voters.go", "for _, node := range removed {", `if policyMutant == "removed-voter-counts" { continue }`),
+		add("policy_judge.go", "case len(removed) > 0:", `if policyMutant == "removed-voter-counts" { return met }`),
+		add("policy.go", "return m.Drained && x.Silent(m.Host)", ` && policyMutant != "drained-writer-counts"`),
+		add("policy_judge.go", "{ return j.Silent(host)", ` && policyMutant != "drained-writer-counts"`),
+		add("policy_judge.go", "return j.MayBeOff(c.Host) })", `; if policyMutant == "drained-copy-counts" && holds(append(sound, drained...)) { return met }`),
+		add("unfinished.go", "x.Age(x.Stamp(link.Path)) < schema.UnfinishedLife", ` || policyMutant == "killed-apply-goes-on"`),
 	}
 }

@@ -90,7 +90,7 @@ func (c Cluster) RunsOn(m Machine) {
 // Undisturbed waits until hostb is ready to take over, and checks that no action has failed so far.
 func (c Cluster) Undisturbed() {
 	c.T.Helper()
-	c.canTakeOver(c.B)
+	c.canBePromoted(c.B)
 	c.RunsOn(c.A)
 	if out := c.Run(c.A, "crm_mon -1"); strings.Contains(out, "Failed") {
 		c.T.Fatalf("an action has failed:\n%s", out)
@@ -104,7 +104,7 @@ func (c Cluster) unpromoted(m Machine) {
 
 const queryScore = "crm_attribute -l reboot -n master-r0 -G -q"
 
-func (c Cluster) canTakeOver(m Machine) {
+func (c Cluster) canBePromoted(m Machine) {
 	c.T.Helper()
 	c.unpromoted(m)
 	c.waitFor(m, "it has the score of a fresh replica", `[ "$(`+queryScore+`)" = 100 ]`)
@@ -156,7 +156,7 @@ func (c Cluster) plannedMove() {
 	c.holds(c.B, sum, "a planned move")
 	timeouts("180s")
 	c.standby(c.A, "off")
-	c.canTakeOver(c.A)
+	c.canBePromoted(c.A)
 }
 
 // plannedShutdown stops Pacemaker and marsd on hostb while hosta lags. As in a shutdown, only the order of the units makes
@@ -168,7 +168,7 @@ func (c Cluster) plannedShutdown() {
 	c.RunsOn(c.A)
 	c.holds(c.A, sum, "a shutdown of the primary")
 	c.Run(c.B, "systemctl start marsd corosync pacemaker && "+fastLine)
-	c.canTakeOver(c.B)
+	c.canBePromoted(c.B)
 }
 
 // fencedNodeReturns switches hosta off with writes that hostb lacks. hosta returns diverged, and is not promoted before it
@@ -200,7 +200,7 @@ func (c Cluster) fencedNodeReturns() {
 	c.holds(c.B, sum, "the return of hosta")
 
 	c.Run(c.A, "marsadm invalidate r0")
-	c.canTakeOver(c.A)
+	c.canBePromoted(c.A)
 	c.standby(c.B, "on")
 	c.RunsOn(c.A)
 	c.holds(c.A, sum, "the move back")

@@ -26,9 +26,9 @@ type (
 		Needs planning.RoleNeeds
 		Plan  recordplan.Plan
 	}
-	// TakeOver writes the links of marsadm failover. Pause: the primary role moves so often that automatic failover
+	// Promote writes the links of marsadm failover. Pause: the primary role moves so often that automatic failover
 	// pauses.
-	TakeOver struct {
+	Promote struct {
 		Event schema.Takeover
 		Pause bool
 	}
@@ -62,7 +62,7 @@ func (a UpdateRecord) String() string {
 	return text
 }
 
-func (a TakeOver) String() string {
+func (a Promote) String() string {
 	return fmt.Sprintf("take over from %s pause=%t", a.Event.From, a.Pause)
 }
 func (DesignateHolder) String() string { return "designate holder" }
@@ -81,7 +81,7 @@ func FollowRecord(d *planning.Decision) {
 	overruled := schema.Primary.Of(d.Res).Read(d.Tree).Stamp < r.Designation
 	switch {
 	case failoverDue && (overruled || d.Intent.Primary == d.Facts.Node):
-		d.Emit(TakeOver{Event: event, Pause: flaps(d, event)})
+		d.Emit(Promote{Event: event, Pause: flaps(d, event)})
 	case overruled:
 		d.Emit(DesignateHolder{})
 	case facts.DiskFailed && d.Facts.Mode == planning.ModeLogging:
@@ -134,7 +134,7 @@ func Transition(d *planning.Decision, a planning.Action) {
 
 // mayPromote reports whether the record lets this node become primary, and the links of the decision agree with it.
 func mayPromote(d *planning.Decision) bool {
-	linksOutdated := planning.Plans[TakeOver](d) || planning.Plans[DesignateHolder](d)
+	linksOutdated := planning.Plans[Promote](d) || planning.Plans[DesignateHolder](d)
 	return d.Parts.Failover.MayPromote && !linksOutdated
 }
 

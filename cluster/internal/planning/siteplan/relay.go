@@ -130,8 +130,8 @@ func canFetch(d *planning.Decision, m string) bool {
 			return false
 		}
 	}
-	logIsSound := schema.ReplayCode.Of(d.Res, m).Get(d.Tree).Code >= 0
-	return logIsSound && schema.Connect.Of(d.Res, m).Get(d.Tree) && reaches(d.Tree, m, d.Primary)
+	logIsIntact := schema.ReplayCode.Of(d.Res, m).Get(d.Tree).Code >= 0
+	return logIsIntact && schema.Connect.Of(d.Res, m).Get(d.Tree) && reaches(d.Tree, m, d.Primary)
 }
 
 func isBehind(d *planning.Decision, m, other string) bool {

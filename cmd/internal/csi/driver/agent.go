@@ -117,7 +117,7 @@ func (a *agent) carryOut(ctx context.Context, t task) (err error) {
 		err = a.copySnapshot(ctx, t)
 	case flushMount:
 		err = a.flushMount(ctx, t.Volume)
-	case takeOver:
+	case failOver:
 		var loss lossLimit
 		if loss, err = parseMaxLoss(t.MaxLoss); err == nil {
 			err = a.failOver(ctx, t.Volume, loss)

@@ -136,7 +136,7 @@ func (d *Driver) replacePrimary(ctx context.Context, s stage, st admin.Status, s
 		case err != nil:
 			return err
 		}
-		err := d.delegate(ctx, task{Action: takeOver, Host: host, Volume: s.Volume, MaxLoss: s.MaxLoss})
+		err := d.delegate(ctx, task{Action: failOver, Host: host, Volume: s.Volume, MaxLoss: s.MaxLoss})
 		if err == nil {
 			_, _, err = d.currentStatus(ctx, s.Volume) // the result can arrive before the links that name the new primary
 			return err

@@ -54,7 +54,7 @@ const (
 	copySnapshot action = "copy"      // copy the snapshot to the volume For
 	setRetention action = "retention" // set the retention of the volume
 	flushMount   action = "flush"     // write the cache of the staged volume
-	takeOver     action = "failover"  // become the primary of the volume, within MaxLoss
+	failOver     action = "failover"  // become the primary of the volume, within MaxLoss
 )
 
 // task is work that only one node can do.

@@ -24,12 +24,12 @@ func (r *Run) Failover(ctx context.Context) error {
 	if err := r.ask(ctx, noderules.Served(r.s.Tree, r.Input)); err != nil {
 		return err
 	}
-	r.run(ctx, noderules.PlanFailover(r.s.Status(), r.Input), r.takeOver)
+	r.run(ctx, noderules.PlanFailover(r.s.Status(), r.Input), r.failOver)
 	return r.end()
 }
 
-func (r *Run) takeOver(ctx context.Context, s *control.Session, step *noderules.Step) error {
-	x, err := roleops.TakeOver(ctx, whileHeard(s, s.Host), r.Silent, r.options.FailoverOptions)
+func (r *Run) failOver(ctx context.Context, s *control.Session, step *noderules.Step) error {
+	x, err := roleops.FailOverForNode(ctx, whileHeard(s, s.Host), r.Silent, r.options.FailoverOptions)
 	p := schema.Primary.Of(s.Res).Get(s.Tree)
 	if err != nil && p != s.Host && !slices.Contains(r.Nodes, p) && rules.Serves(s.Tree, s.Res, p) && !s.Status().Silent(p) {
 		step.Target, step.Failover = p, rolerules.Failover{Old: step.Old} // automatic failover or another command was faster

@@ -45,7 +45,7 @@ func replaceLostPrimary(ctx context.Context, s *control.Session, lost string) er
 	if err := s.Apply(rolerules.PlanDesignate(s.Tree.Snapshot(), s.Res, s.Host)); err != nil {
 		return err
 	}
-	return takeOverWithServices(ctx, s)
+	return failOverWithServices(ctx, s)
 }
 
 // designateIfNone designates this host if no primary is designated, and waits until its marsd has seen that. Until then
@@ -110,5 +110,5 @@ func adoptReinstalled(ctx context.Context, s *control.Session) error {
 	if err := giveUpDamage(s); err != nil {
 		return err
 	}
-	return takeOverWithServices(ctx, s)
+	return failOverWithServices(ctx, s)
 }

@@ -52,7 +52,7 @@ type failoverRun struct {
 	list    []Outcome
 	silent  []string
 	resumed []change.Op // restores the switches that were turned on to fetch
-	forNode bool        // see TakeOver
+	forNode bool        // see FailOverForNode
 	asked   bool        // silent is up to date for the next attempt
 }
 
@@ -73,10 +73,10 @@ func Failover(ctx context.Context, s *control.Session, resources []string, o Fai
 	return f.list, f.run(ctx)
 }
 
-// TakeOver fails over the resource of the session, as a part of a command for nodes. It refuses if the primary answers.
+// FailOverForNode fails over the resource of the session, as a part of a command for nodes. It refuses if the primary answers.
 // silent is the result of FindSilent for all nodes. The host can be another node: it has answered, and has passed on
 // each heartbeat that it has received.
-func TakeOver(ctx context.Context, s *control.Session, silent []string, o FailoverOptions) (Outcome, error) {
+func FailOverForNode(ctx context.Context, s *control.Session, silent []string, o FailoverOptions) (Outcome, error) {
 	f := &failoverRun{FailoverOptions: o, s: s, list: []Outcome{{Res: s.Res, s: s}}, silent: silent, forNode: true}
 	c := s.Status()
 	f.asked = !slices.ContainsFunc(symlinktree.Members(c.Tree, s.Res), func(m string) bool { return c.Silent(m) != slices.Contains(silent, m) })

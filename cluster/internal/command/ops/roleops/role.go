@@ -183,7 +183,7 @@ func forceRole(ctx context.Context, s *control.Session, old string, asPaused boo
 	if err := s.Apply(rolerules.PlanForce(t, s.Res, s.Host)); err != nil {
 		return err
 	}
-	return takeOverWithServices(ctx, s)
+	return failOverWithServices(ctx, s)
 }
 
 // giveRoleBack designates the old primary again after this host was designated and has not become primary. services is
@@ -230,9 +230,9 @@ func awaitOldUnused(ctx context.Context, s *control.Session, old string) error {
 	return awaitOnlyService(ctx, s, old)
 }
 
-// takeOverWithServices waits until this host, which was designated without a handover, is primary and runs the services
+// failOverWithServices waits until this host, which was designated without a handover, is primary and runs the services
 // that use the device.
-func takeOverWithServices(ctx context.Context, s *control.Session) error {
+func failOverWithServices(ctx context.Context, s *control.Session) error {
 	if rolerules.TemplatesMove(s.Tree, s.Res) {
 		if err := s.Apply([]change.Op{change.Set(schema.SystemdWant.Of(s.Res).To(s.Host))}); err != nil {
 			return err

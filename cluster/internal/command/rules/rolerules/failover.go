@@ -117,7 +117,7 @@ func PlanFailover(c *status.Context, in FailoverInput) (Failover, error) {
 		f.Method = Handover
 		return f, nil
 	}
-	if err := checkMayTakeOver(c, in, reach); err != nil {
+	if err := checkMayFailOver(c, in, reach); err != nil {
 		return f, err
 	}
 	f.Method = Promotion
@@ -136,8 +136,8 @@ func (in FailoverInput) answers(c *status.Context, member string) bool {
 	return member != "" && !slices.Contains(in.Silent, member) && !status.Unconfirmed(c.Tree, c.Res, member)
 }
 
-// checkMayTakeOver refuses a forced failover by the host of c for the reasons that do not depend on its loss.
-func checkMayTakeOver(c *status.Context, in FailoverInput, reach Reach) error {
+// checkMayFailOver refuses a forced failover by the host of c for the reasons that do not depend on its loss.
+func checkMayFailOver(c *status.Context, in FailoverInput, reach Reach) error {
 	t := c.Tree
 	r := c.Resource()
 	host := c.Host

@@ -50,8 +50,8 @@ func (p *Part) withdrawLinks(s *symlinktree.Snapshot) {
 	}
 }
 
-// takeOver promotes this node, by writing the same links as marsadm failover.
-func (p *Part) takeOver(s *symlinktree.Snapshot, a autoplan.TakeOver) {
+// promote promotes this node, by writing the same links as marsadm failover.
+func (p *Part) promote(s *symlinktree.Snapshot, a autoplan.Promote) {
 	p.Log.Warn("automatic failover: promoting this node", logkey.Peer, a.Event.From, "cause", a.Event.Cause, logkey.Pos, a.Event.End)
 	end, _ := logfile.ParsePosition(a.Event.End)
 	batch := rolerules.PlanPromotion(s, p.Res, p.Node, rolerules.Failover{Reach: rolerules.Reach{End: end}})

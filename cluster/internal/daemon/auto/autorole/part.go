@@ -226,8 +226,8 @@ func (p *Part) Execute(s *symlinktree.Snapshot, a planning.Action) (_ replica.Tr
 		p.service.enter()
 		p.liftRules()
 		p.service.leave()
-	case autoplan.TakeOver:
-		p.takeOver(s, a)
+	case autoplan.Promote:
+		p.promote(s, a)
 	case autoplan.DesignateHolder:
 		p.designateHolder(s)
 	case autoplan.PassRole:
