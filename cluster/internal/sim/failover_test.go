@@ -109,7 +109,7 @@ func (f *failoverRun) forced() bool { return slices.Contains(f.options, "--force
 func (f *failoverRun) command(args ...string) bool {
 	n := f.n
 	code, text := n.marsadmWatched(failoverTime, func(link, output string) {
-		handover := strings.Contains(output, "planned handover") || strings.Contains(output, "had the role last")
+		handover := strings.Contains(output, "planned handover") || strings.Contains(output, "is the last primary")
 		if f.ordered || (link != res.TodoPath(n.name, "accept-loss") && (link != res.PrimaryPath() || handover)) {
 			return
 		}
