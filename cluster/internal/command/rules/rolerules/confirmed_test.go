@@ -46,15 +46,15 @@ func TestLostPrimary(t *testing.T) {
 		next string // the first command, as printed on b
 		says string
 	}{
-		{"b has everything", lost, "marsadm primary r", "b has everything that a had published"},
-		{"a had begun another log and written nothing", lost.With("version-000000002-a", strings.Replace(rulestest.V2a, "000002-a,7", "000002-a,0", 1)), "marsadm primary r", "b has everything"},
+		{"b has everything", lost, "marsadm primary r", "b has every write that a had reported"},
+		{"a had begun another log and written nothing", lost.With("version-000000002-a", strings.Replace(rulestest.V2a, "000002-a,7", "000002-a,0", 1)), "marsadm primary r", "b has every write"},
 		{"b lacks some", lost.With("version-000000001-a", rulestest.V1late), "on a: marsadm primary --force r", "b lacks 50 B that a had written"},
 		{"a was restored from a state before that of b", lost.With("version-000000001-a", rulestest.V1late, "actual-a/restored-at", "log-000000001-a,90"),
 			"marsadm pause-fetch r; marsadm primary --force r", "b lacks 50 B that a had written since"},
 		{"a was restored from a state that is newer than that of b", lost.With("version-000000001-a", rulestest.V1late, "actual-a/restored-at", "log-000000001-a,120"),
 			"on a: marsadm primary --force r", "b lacks 50 B that a had written"},
 		{"c has more", lost.With("version-000000001-a", rulestest.V1late, "version-000000001-c", rulestest.V1late, "replay-c", "log-000000001-a,150,0", "data-c", "/d", "syncstatus-c", "4096"),
-			"on c: marsadm primary r", "c has everything"},
+			"on c: marsadm primary r", "c has every write"},
 		{"c has more, but is no copy yet", lost.With("version-000000001-a", rulestest.V1late, "version-000000001-c", rulestest.V1late, "replay-c", "log-000000001-a,150,0", "data-c", "/d", "syncstatus-c", "10"),
 			"on a: marsadm primary --force r", "b lacks 50 B"},
 		{"no other copy", lost.With("syncstatus-b", "0"), "on a: marsadm primary --force r", "no other member has a usable copy"},
