@@ -131,6 +131,7 @@ func testChangedCopy(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	modified := time.Unix(1e9, 0)
 	overwrite := func(p []byte) {
 		f, err := os.OpenFile(name, os.O_WRONLY, 0)
 		if err != nil {
@@ -138,6 +139,11 @@ func testChangedCopy(t *testing.T) {
 		}
 		defer f.Close()
 		if _, err := f.WriteAt(p, 0); err != nil {
+			t.Fatal(err)
+		}
+		// In fake time, this write can fall into the same tick of the kernel as the last one, and keep its time.
+		modified = modified.Add(time.Second)
+		if err := os.Chtimes(name, time.Time{}, modified); err != nil {
 			t.Fatal(err)
 		}
 	}
