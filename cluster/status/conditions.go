@@ -126,19 +126,19 @@ var replicationConditions = []finding.Row{
 		"the disk {disk} of {host} is missing, or is neither a block device nor a regular file",
 		"{host} has no replica. Check that the path exists and leads to the right disk",
 		"ls -l {disk}", "{host}"},
-	{"disk-lost-primary", Critical, "disk", "the primary {host} has lost its disk {disk}; {sound} has a healthy copy",
+	{"disk-lost-primary", Critical, "disk", "the primary {host} has lost its disk {disk}; {replica} has a healthy copy",
 		"{host} cannot serve the resource after its next restart. If a mount only hides the disk, unmount it. " +
 			"Otherwise hand over with the action, and then replace the disk: leave-resource, then join-resource with " +
 			"the new one",
-		"marsadm primary {res}{live}", "{sound}"},
+		"marsadm primary {res}{live}", "{replica}"},
 	{"primary-without-disk", Critical, "", "the designated primary {lost} cannot use its disk{reason}",
-		"the resource is down. The action promotes {sound}, which has every write of {lost}, or fetches the rest " +
+		"the resource is down. The action promotes {replica}, which has every write of {lost}, or fetches the rest " +
 			"from its log",
-		"marsadm primary {res}", "{sound}"},
+		"marsadm primary {res}", "{replica}"},
 	{"primary-without-disk-ahead", Critical, "", "the designated primary {lost} cannot use its disk{reason}",
 		"the resource is down. {lacks}. To keep these writes, give {lost} its disk {lostdisk} back. " +
-			"The action promotes {sound} without them",
-		finding.ForcedFailover, "{sound}"},
+			"The action promotes {replica} without them",
+		finding.ForcedFailover, "{replica}"},
 	{"primary-without-disk-alone", Critical, "", "the designated primary {lost} cannot use its disk{reason}",
 		"the resource is down, and no other reachable member has a healthy copy. Give {lost} its disk back. " +
 			"The action shows whether the path exists",
@@ -148,9 +148,9 @@ var replicationConditions = []finding.Row{
 			"Enlarge that file system or pool, or free space in it{escape}",
 		"df -h {disks}", "{host}"},
 	{"disk-failed-primary", Critical, "", "disk {disk} of the primary {host} failed: {error}",
-		"{sound} has a healthy copy{reserve}. Hand over with the action, and then replace the disk: leave-resource, " +
-			"then join-resource with the new one",
-		"marsadm primary {res}{live}", "{sound}"},
+		"{replica} has a healthy copy{reserve}. Hand over with the action, and then replace the disk: " +
+			"leave-resource, then join-resource with the new one",
+		"marsadm primary {res}{live}", "{replica}"},
 	{"disk-failed", Critical, "", "disk {disk} of {host} failed: {error}",
 		"{host} cannot be promoted. Look for I/O errors in the kernel log. " +
 			"To replace the disk, run leave-resource, then join-resource with the new one. " +
@@ -169,8 +169,8 @@ var replicationConditions = []finding.Row{
 	{"disk-exchanged-primary", Critical, "disk",
 		"the disk {disk} is not the one that {host} has written: {differ} of {places} sampled places differ",
 		"the resource is down. Give {host} its own disk back. " +
-			"Or promote {sound} with the action, and then resync, on {host}: marsadm invalidate {res}",
-		"marsadm primary {res}", "{sound}"},
+			"Or promote {replica} with the action, and then resync, on {host}: marsadm invalidate {res}",
+		"marsadm primary {res}", "{replica}"},
 	{"disk-exchanged-last", Critical, "disk",
 		"the disk {disk} is not the one that {host} has written: {differ} of {places} sampled places differ",
 		"the resource is down. Give {host} its own disk back. " +
@@ -311,8 +311,8 @@ var replicationConditions = []finding.Row{
 		"{host} cannot sync beyond these blocks. Look for I/O errors in the kernel log",
 		"dmesg | tail", "{primary}"},
 	{"source-failing", Warning, "", "disk {sourcedisk} of the primary {primary} failed: {error}",
-		"the resync reads these blocks from {sound}, which has a healthy copy. The action hands over to that member",
-		"marsadm primary {res}{live}", "{sound}"},
+		"the resync reads these blocks from {replica}, which has a healthy copy. The action hands over to that member",
+		"marsadm primary {res}{live}", "{replica}"},
 	{"fetch-paused", Warning, "replication", "fetching is paused on {host}, which lacks at least {left} of log",
 		"{host} gets no new data",
 		"marsadm resume-fetch {res}", "{host}"},

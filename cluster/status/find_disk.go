@@ -28,7 +28,7 @@ func (x *finder) disk() bool {
 	switch failure := diskstate.Kind(r.Disk.Failure); {
 	case x.Designated() == r.Host && x.withoutDisk(r.Host):
 	case missing != "" && slices.Contains(r.ActualPrimaries, r.Host) && x.SoundCopy(r.Host) != "":
-		x.Add("disk-lost-primary", link, "disk", missing, "sound", x.SoundCopy(r.Host), "live", x.liveOption(r.Host))
+		x.Add("disk-lost-primary", link, "disk", missing, "replica", x.SoundCopy(r.Host), "live", x.liveOption(r.Host))
 	case missing != "":
 		x.Add("disk-missing", link, "disk", missing)
 	case x.Unconfirmed(r.Host): // replacedMachine reports it
@@ -81,7 +81,7 @@ func (x *finder) diskFailed(link, fault string) {
 	case slices.Contains(x.r.ActualPrimaries, x.Host):
 		name = "disk-failed-primary"
 	}
-	x.Add(name, link, "disk", x.c.failedDisk(x.Host), "error", fault, "sound", sound,
+	x.Add(name, link, "disk", x.c.failedDisk(x.Host), "error", fault, "replica", sound,
 		"reserve", x.diskReserve(), "live", x.liveOption(x.Host))
 }
 
@@ -129,7 +129,7 @@ func (x *finder) otherDisk() bool {
 		name = "disk-exchanged-last"
 	}
 	x.Add(name, schema.DiskDiffers.Of(x.Res, x.Host).Path, "disk", x.c.anyDisk(r.Host),
-		"differ", fmt.Sprint(differ), "places", fmt.Sprint(places), "sound", sound)
+		"differ", fmt.Sprint(differ), "places", fmt.Sprint(places), "replica", sound)
 	return true
 }
 
@@ -177,7 +177,7 @@ func (x *finder) sourceDiskFaulty() bool {
 	link := message.Of(x.Res, p).Link(message.KeyDisk)
 	disk := x.c.failedDisk(p)
 	if sound := x.SoundCopy(p); sound != "" && sound != x.Host {
-		x.Add("source-failing", link, "sourcedisk", disk, "error", fault, "sound", sound, "live", x.liveOption(p))
+		x.Add("source-failing", link, "sourcedisk", disk, "error", fault, "replica", sound, "live", x.liveOption(p))
 		return false
 	}
 	x.Add("source-unreadable", link, "sourcedisk", disk, "error", fault)

@@ -107,7 +107,7 @@ func (x *finder) withoutDisk(p string) bool {
 		name = "primary-without-disk-ahead"
 		lacks = sound + " has every write that " + p + " had reported to the cluster, but may lack later writes"
 	}
-	f := x.Add(name, schema.IsAttached.Of(r, p).Path, "lost", p, "lostdisk", input.ShellWords(x.c.disks(p)...), "sound", sound,
+	f := x.Add(name, schema.IsAttached.Of(r, p).Path, "lost", p, "lostdisk", input.ShellWords(x.c.disks(p)...), "replica", sound,
 		"lacks", lacks, "reason", reason)
 	f.About = p
 	if x.c.isOff(schema.Connect, sound) && name == "primary-without-disk" {

@@ -15,7 +15,7 @@ import (
 const wholeCommand = "command"
 
 // wordLists are the words whose value is several arguments, as input.ShellWords joins them.
-var wordLists = []string{"disks", "live", "lostdisk", "memberdisk", "names", "nodes", "own", "wish"}
+var wordLists = []string{"desired", "disks", "live", "lostdisk", "memberdisk", "names", "nodes", "own"}
 
 var (
 	placeholder = input.Pattern(`\{\w+\}`)

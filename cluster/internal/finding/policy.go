@@ -14,11 +14,11 @@ import (
 
 // PolicyConditions is the part of status.Conditions about policies, and settings that have ended with their member.
 var PolicyConditions = []Row{
-	{"retention-unmet", Warning, "", "no member keeps the desired retention of {wish}: {cause}",
+	{"retention-unmet", Warning, "", "no member keeps the desired retention of {desired}: {cause}",
 		"no new recovery points are kept, so you cannot open them or roll back to them. " +
 			"marsd begins as soon as the cause is gone",
-		"marsadm set-retention {res} {wish}", "{on}"},
-	{"archive-unmet", Warning, "", "no member writes the desired archive {wish}: {cause}",
+		"marsadm set-retention {res} {desired}", "{on}"},
+	{"archive-unmet", Warning, "", "no member writes the desired archive {desired}: {cause}",
 		"new writes are not archived, and can be lost if all copies fail. marsd tries again",
 		"marsadm archive wait {res}", "{on}"},
 	{"archive-paused", Warning, "", "the archive gets no new writes: {cause}",
@@ -30,10 +30,10 @@ var PolicyConditions = []Row{
 		"writes are not archived, and are lost if all copies fail. " +
 			"Check the address in the action, and add the usual --key and --credentials",
 		"marsadm set-target {name} {address}", "{on}"},
-	{"wish-differs", Warning, "", "{member} has the {kind} {own}, but the desired state is {wish}",
+	{"wish-differs", Warning, "", "{member} has the {kind} {own}, but the desired state is {desired}",
 		"only a command on {member} changes that, because it can delete recovery points. " +
 			"If you did not ask for this desired state, set the right one instead",
-		"marsadm set-{kind}-wish {res} {wish} --force", "{member}"},
+		"marsadm set-{kind}-wish {res} {desired} --force", "{member}"},
 	{"archive-twice", Warning, "", "{members} write the same archive in {name}",
 		"that takes more space and bandwidth. If one of them stops, its recovery points stay until they expire",
 		"marsadm set-archive {res} {address} off", "{member}"},
@@ -96,9 +96,9 @@ func memberNames(members []policy.Member) string {
 
 func findUnmetPolicy(x *Finder, res policy.Resource, k policy.Kind, link string) {
 	words, name := res.Wanted.Words(k), res.Wanted.Archive.Target
-	unmet := func(on, cause string) { x.Add(string(k)+"-unmet", link, "wish", words, "cause", cause, "on", on) }
+	unmet := func(on, cause string) { x.Add(string(k)+"-unmet", link, "desired", words, "cause", cause, "on", on) }
 	for _, m := range res.Differing(k) {
-		x.Add("wish-differs", link, "member", m.Host, "kind", string(k), "own", m.Words(k), "wish", words)
+		x.Add("wish-differs", link, "member", m.Host, "kind", string(k), "own", m.Words(k), "desired", words)
 	}
 	for _, m := range x.Members {
 		problem := schema.Wishes.Of(x.Res, m).Get(x.Tree).Problem // an older release leaves this link as it was

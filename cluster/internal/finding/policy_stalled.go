@@ -66,7 +66,7 @@ func findStalledKeepers(x *Finder, k policy.Kind, link string) {
 			changes = append(changes, schema.Retained.Of(x.Res, m.Host).Path)
 		}
 		if x.Synced(m.Host) && isOverdue(x, m.Host, changes...) {
-			x.Add(string(k)+"-unmet", link, "wish", res.Wanted.Words(k), "cause", m.Host+" has not begun yet", "on", m.Host)
+			x.Add(string(k)+"-unmet", link, "desired", res.Wanted.Words(k), "cause", m.Host+" has not begun yet", "on", m.Host)
 		}
 	}
 }

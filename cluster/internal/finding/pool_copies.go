@@ -26,7 +26,7 @@ func FindCopies(x *Finder, report *CopiesReport) {
 	link := schema.WantedCopies.Of(x.Res).Path
 	findStalled(x, census)
 	sound := census.In(pool.Sound)
-	values := []string{"sound", fmt.Sprint(len(sound)), "wanted", fmt.Sprint(census.Copies), "label", census.Spread}
+	values := []string{"count", fmt.Sprint(len(sound)), "wanted", fmt.Sprint(census.Copies), "label", census.Spread}
 	expected := slices.Concat(sound, lists.Filter(census.In(pool.Silent), func(c pool.Copy) bool { return x.MayBeOff(c.Host) }))
 	switch {
 	case len(expected) < census.Copies:

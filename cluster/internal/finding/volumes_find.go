@@ -17,12 +17,12 @@ func FindVolumeDisks(x *Finder, member string, volumes []VolumeReport) {
 	if x.Unconfirmed(member) || KnowsNoVolumes(x.View, member) || HasOtherVolumes(x.View, member) {
 		return // it can take no disk before that is repaired
 	}
-	failover := member + " cannot be promoted"
+	promotion := member + " cannot be promoted"
 	if names := x.Lacking(member); names != nil {
-		failover = member + " can be promoted only without " + wording.Volumes(names)
+		promotion = member + " can be promoted only without " + wording.Volumes(names)
 	}
 	for _, v := range volumes {
-		values := []string{"member", member, "volume", v.Name, "takeover", failover}
+		values := []string{"member", member, "volume", v.Name, "promotion", promotion}
 		switch {
 		case v.Disk == "":
 			x.Add("volume-no-disk", schema.VolumeDisk.Of(x.Res, member, v.Name).Path,
