@@ -102,7 +102,7 @@ func (db *database) start(ctx context.Context) error {
 		{do: db.command("pgbench", "-qi", "-s", "5")},
 	} {
 		if step.undo != nil {
-			db.undo = append(db.undo, func() { _, _ = output(context.WithoutCancel(ctx), step.undo...) }) // the step can have failed
+			db.undo = append(db.undo, func() { _, _ = output(context.WithoutCancel(ctx), step.undo...) }) // the step may have failed
 		}
 		if _, err := output(ctx, step.do...); err != nil {
 			return err

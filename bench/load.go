@@ -15,7 +15,7 @@ type result struct {
 	p50, p99, p999 float64
 	cpuPerGB       float64       // CPU seconds of the server per 10^9 bytes
 	rss            float64       // peak memory of the server in bytes
-	bytes          int64         // that fio has read and written
+	bytes          int64         // the bytes that fio has read and written
 	runtime        time.Duration // of fio
 
 	worstP99, longest float64 // of reads, writes or FLUSH, whichever is slowest; only from fio

@@ -102,7 +102,7 @@ func (w *access) measure(ctx context.Context, o options) (err error) {
 		}
 		defer func() { err = errors.Join(err, w.opener.admAll(ctx, []string{"close-device", "r0"})) }()
 	}
-	// Writeback can have dropped the disk from the page cache.
+	// Writeback may have dropped the disk from the page cache.
 	_, errWarm := drive(ctx, w.server, load{block: 1 << 20, reads: 100, seq: true, depth: 1, conns: 1, count: o.size >> 20}, o)
 	reads, errReads := remoteReads.measure(ctx, w.server, o)
 	writes, errWrites := remoteWrites.measure(ctx, w.server, o)

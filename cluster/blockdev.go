@@ -88,7 +88,7 @@ func (n *Node) savedDevices() map[string]kernel.SavedIndex {
 	return list
 }
 
-// servedVolumes returns the volumes of which an earlier marsd can have left devices.
+// servedVolumes returns the volumes of which an earlier marsd may have left devices.
 func (n *Node) servedVolumes(r symlinktree.Resource) []volume.Volume {
 	if remote.IsDisklessClient(n.tree, r, n.cfg.Node) {
 		return schema.Layout.Of(r).Get(n.tree).Volumes()

@@ -72,7 +72,7 @@ func (w *worker) takeMembership() {
 	m := schema.MemberID.Of(w.Res, w.Node).Get(s)
 	w.held = heldMember{HeldMember: schema.HeldMember{ID: m.ID, Resource: cmp.Or(m.Resource, schema.ResourceID.Of(w.Res).Get(s))}}
 	w.setPhase(schema.HeldActive)
-	w.rescan() // a command that has not seen the link yet can have ended this membership, and begun the next one
+	w.rescan() // a command that has not seen the link yet may have ended this membership, and begun the next one
 }
 
 // setPhase stores the phase. A failure is logged, and the next round tries again.

@@ -92,7 +92,7 @@ func (o *ownLogs) publishClosedEnd(ctx context.Context) error {
 	if size, err := chain.Size(newest.Log); err != nil || size <= newest.Offset {
 		return nil // recoverLog reports what is missing
 	}
-	size, err := chain.Rewrite(newest.Log, newest.Offset) // a sync can have failed before the crash
+	size, err := chain.Rewrite(newest.Log, newest.Offset) // a sync may have failed before the crash
 	if err != nil {
 		return fmt.Errorf("sync %s: %w", newest.Log, err)
 	}

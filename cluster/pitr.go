@@ -112,7 +112,7 @@ func (w *worker) atBarrier(token string) (snapshot.Spec, bool) {
 	return w.verify.AtBarrier(token)
 }
 
-// disownSnapshots drops all snapshots if an older release has run here. That release can have resynced a disk, and so
+// disownSnapshots drops all snapshots if an older release has run here. That release may have resynced a disk, and so
 // written it without moving its position.
 func (c *Config) disownSnapshots(s *symlinktree.Snapshot) error {
 	if !buildtag.IsOlder(s, c.Node) {

@@ -199,7 +199,7 @@ func TestSnapshotKernelDevices(t *testing.T) {
 		t.Error("the device of the read-only snapshot has not survived a kill")
 	}
 	a.order("force-delete,ro,ro", "deleted,mounted on /srv")
-	if device(ro) == first[ro] || k.name("r0@ro") != "" { // the device of the resource can have got its index
+	if device(ro) == first[ro] || k.name("r0@ro") != "" { // the device of the resource may have got its index
 		t.Error("the device of a deleted snapshot is still there")
 	}
 }

@@ -67,7 +67,7 @@ func (e *Engine) countRead(length int64) {
 }
 
 // reportFailedRead reports a read error as a fault of the disk, unless a recorded bad block explains it. All members
-// read such ranges again and again, and a healthy disk can have inherited them in a resync.
+// read such ranges again and again, and a healthy disk may have inherited them in a resync.
 func (e *Engine) reportFailedRead(span extent.Range, known badblocks.State, err error) {
 	switch {
 	case !report.IsMediumError(err) || !known.All().Overlaps(span):

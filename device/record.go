@@ -45,7 +45,7 @@ func (b backend) RecordFrom(ctx context.Context, first int, logsUpTo func(last l
 	})
 }
 
-// RecordedBytes returns how many bytes of the disk the logs from number first on can have changed.
+// RecordedBytes returns how many bytes of the disk the logs from number first on may have changed.
 func (b backend) RecordedBytes(first int) (int64, error) {
 	m := NewDirtyBitmap(b.Engine.Size(), b.cfg.FullSync.Fine)
 	if err := disk.AddSince(b.cfg.Written, disk.InLog, first, m); err != nil {

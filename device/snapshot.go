@@ -23,7 +23,7 @@ func (e *Engine) TakeSnapshot(ctx context.Context, spec snapshot.Spec) (snap *sn
 		if e.diskWriter.Syncing() {
 			return e.rep.StateErr(op, "a resync is writing to the disk")
 		}
-		// A resync, or a marsd that was killed, can have left writes in the page cache.
+		// A resync, or a marsd that was killed, may have left writes in the page cache.
 		if err := errors.Join(disk.Truncated(e.disk), e.disk.Flush()); err != nil {
 			return err
 		}

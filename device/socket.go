@@ -39,7 +39,7 @@ func openSocket(path string, group int, inherited *os.File) (*socket, error) {
 		if err != nil {
 			return nil, err
 		}
-	} else { // the group can have changed. Repair creates a removed socket again
+	} else { // the group may have changed. Repair creates a removed socket again
 		_, _ = makeSocketDir(filepath.Dir(path), group), setAccess(path, 0o660, group)
 	}
 	if st, err := os.Lstat(path); err == nil && st.Mode()&fs.ModeSocket != 0 {

@@ -73,7 +73,7 @@ func (c *Chain) createRaw(name Name) (*chainFile, error) {
 	}
 	// ErrNotEmpty: another caller has created it meanwhile.
 	if err == nil {
-		c.tail.Drop(name) // an append can have ended after the removal of an earlier file
+		c.tail.Drop(name) // an append may have ended after the removal of an earlier file
 		if err := file.Close(); err != nil {
 			return nil, fmt.Errorf("create %s: %w", name, err)
 		}

@@ -130,7 +130,7 @@ func (r *restoreDetector) isRestoredEdit(e edit) bool {
 }
 
 // includes reports whether a link that was found with this stamp is part of the restore: it has replaced a link
-// or the tombstone of one. A link that this Tree never knew stays, because marsd can have been started before the
+// or the tombstone of one. A link that this Tree never knew stays, because marsd may have been started before the
 // restore, and marsadm makes new links, too.
 func (r *restoreDetector) includes(path string, known Entry, stamp Stamp) bool {
 	replaced := known.Stamp

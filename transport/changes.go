@@ -31,7 +31,7 @@ func (c *call) changesReply(ctx context.Context, resource string, size int64, si
 	return slices.Concat(bitmap, sectors), err
 }
 
-// Changes returns which parts of the peer's device can have changed since a position of its log, as a bitmap of length
+// Changes returns which parts of the peer's device may have changed since a position of its log, as a bitmap of length
 // bytes (device.DirtyBitmapLen). fs.ErrNotExist: the peer does not know it.
 func (p *Peer) Changes(ctx context.Context, resource string, size, length int64, since Position) ([]byte, error) {
 	bitmap, _, err := p.fetchChanges(ctx, resource, changesQuery(size, since), length, 0)

@@ -16,7 +16,7 @@ type InviteOptions struct {
 	Options
 	Valid     time.Duration // from one second to a day; default: 15 minutes
 	Backup    bool          // the node gets no cluster secret, and cannot administer the cluster
-	Resources []string      // that a backup node may store
+	Resources []string      // the resources that a backup node may store
 }
 
 // Invite returns a token with which the named node can call JoinCluster once, with this node as its peer.

@@ -41,7 +41,7 @@ func (c *Client) Secondary(ctx context.Context, res string, o Options) (Result, 
 }
 
 // AdmitClients makes all members forget the NBD clients that are not connected now. After a rollback, or a forced
-// failover that can have lost writes, the primary refuses the clients that had the device open. Stop them first: one
+// failover that may have lost writes, the primary refuses the clients that had the device open. Stop them first: one
 // that still runs would read older data. A process on a socket stays refused until it ends.
 func (c *Client) AdmitClients(ctx context.Context, res string, o Options) (Result, error) {
 	return c.onResource(ctx, "admit-clients", res, rules.Access{}, o, roleops.AdmitClients)

@@ -2,10 +2,12 @@ package export
 
 import "context"
 
-// RemakeBlock returns a transition that replaces the block device with a read-only or a writable one; nil if there is
-// nothing to replace. The transition fails with kernel.ErrInUse if the device has a user. The sockets stay.
+// RemakeBlock returns a function that replaces the block device with a read-only or a writable one; nil if there is
+// nothing to replace. That function detaches the old device, or fails with kernel.ErrInUse if the device is in use. Its
+// result, apply, attaches the new device. The sockets stay.
 //
-// blockdev --setro would need no new device, but its effect stays on the number of the device, also for other programs.
+// blockdev --setro would need no new device, but the kernel keeps that flag for the device number, so it would also
+// affect the next program that gets this number.
 func (d *frontend) RemakeBlock(readOnly bool) func(context.Context) (apply func(), err error) {
 	b := d.block()
 	if b == nil || b.readOnly == readOnly {

@@ -109,7 +109,7 @@ func (s *syncer) checkLogs(ctx context.Context, primary *transport.Peer, parts [
 }
 
 // replayBrings reports whether replay brings all writes of a source, whose position is now, since the base of m. An
-// older marsadm, or one that has found the first log deleted, lets replay begin later. The source can have been
+// older marsadm, or one that has found the first log deleted, lets replay begin later. The source may have been
 // invalidated itself since the map was made.
 func (s *syncer) replayBrings(ctx context.Context, source string, now logfile.Position, m *changeMap) bool {
 	r := m.Rejoin

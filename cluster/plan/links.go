@@ -41,7 +41,7 @@ func Leftovers(s *symlinktree.Snapshot, r symlinktree.Resource, node string) (li
 			list = append(list, e.Path)
 		}
 	}
-	// A transition that was running when the tombstone arrived can have published more links.
+	// A transition that was running when the tombstone arrived may have published more links.
 	verdicts := verifystate.Obsolete(s, r, node)
 	if schema.Size.Of(r).Read(s).Deleted {
 		verdicts = []string{schema.Verified.Of(r, node).Path, schema.Differed.Of(r, node).Path}

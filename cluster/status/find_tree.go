@@ -12,8 +12,8 @@ import (
 	"mars/internal/format/schema"
 )
 
-// TreeFault returns why host cannot write its tree; "" if it can, or if it is another node and unreachable. The links
-// of such a node are out of date, and it accepts no commands.
+// TreeFault returns why host cannot write its tree, the cluster metadata in /mars; "" if it can, or if it is another
+// node and unreachable. The links of a node with such a fault are out of date, and it accepts no commands.
 func (c *Context) TreeFault(host string) string { return c.treeFault(host).Text }
 
 // TreeRepair returns the repair of that fault, as an imperative sentence, and the command that shows where to begin.

@@ -69,7 +69,7 @@ type Report struct {
 	Archives   []ArchiveReport      `json:"archives,omitempty"`
 	Openings   []OpeningReport      `json:"openings,omitempty"`
 	Verify     *verifyreport.Report `json:"verify,omitempty"`     // missing before the first verify
-	Operations []OperationReport    `json:"operations,omitempty"` // that have begun and not ended
+	Operations []OperationReport    `json:"operations,omitempty"` // the operations that have begun and not ended
 	Copies     *CopiesReport        `json:"copies,omitempty"`     // missing if no number was asked for
 
 	AutoFailover *AutoFailoverReport `json:"auto_failover,omitempty"` // missing while it is off
@@ -485,8 +485,8 @@ func (c *Context) BlockSize() int64 {
 // OperationReport is a long operation that has begun and not ended.
 type OperationReport struct {
 	Kind     string `json:"kind"`
-	Host     string `json:"host"`     // that carries it out; of a handover or a move, the target
-	Volume   string `json:"volume"`   // that is added or removed
+	Host     string `json:"host"`     // the node that carries it out; of a handover or a move, the target
+	Volume   string `json:"volume"`   // the volume that is added or removed
 	Text     string `json:"text"`     // a sentence without its full stop
 	Progress string `json:"progress"` // in words; empty if it has none
 }

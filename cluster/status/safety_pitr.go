@@ -11,7 +11,7 @@ import (
 )
 
 // pitrFact tells the oldest recovery point that can be restored. The recovery window on an unreachable member and an
-// archive with an error do not count. Neither does a writable snapshot, whose content can have changed.
+// archive with an error do not count. Neither does a writable snapshot, whose content may have changed.
 func (c safetyCheck) pitrFact(r ResourceSummary) Fact {
 	f := fact(FactNone, "none", "no retention, snapshot or archive has a recovery point")
 	offer := func(age *float64, reachable bool, source string) {

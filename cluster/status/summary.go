@@ -87,7 +87,7 @@ type ResourceSummary struct {
 	Archives   []ArchiveReport      `json:"archives,omitempty"`
 	Openings   []OpeningReport      `json:"openings,omitempty"`
 	Verify     *verifyreport.Report `json:"verify,omitempty"`     // missing before the first verify
-	Operations []OperationReport    `json:"operations,omitempty"` // that have begun and not ended
+	Operations []OperationReport    `json:"operations,omitempty"` // the operations that have begun and not ended
 	Copies     *CopiesReport        `json:"copies,omitempty"`     // missing if no number was asked for
 
 	AutoFailover *AutoFailoverReport `json:"auto_failover,omitempty"` // missing while it is off

@@ -7,7 +7,8 @@
 //
 // # Guarantees
 //
-//   - The file never grows beyond its limit. Older samples are merged into longer steps, then deleted.
+//   - The file never grows beyond its limit. Each sample covers one time interval, called a step. Older samples are
+//     merged into longer steps, then deleted.
 //   - If marsd is killed during a write, only that step is lost. A damaged file is read up to the damage.
 //
 // # Non-guarantees

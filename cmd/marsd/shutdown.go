@@ -23,7 +23,7 @@ func shutdownCommands() []*cobra.Command {
 }
 
 // shutdownCommand returns a command with the flags of marsd. A mistake in the file of settings does not stop it,
-// because the file can have changed since marsd has read it.
+// because the file may have changed since marsd has read it.
 func shutdownCommand(name string, run func(*cobra.Command, *settings.Settings) error) *cobra.Command {
 	return &cobra.Command{
 		Use: name + " [FLAGS]", Hidden: true, DisableFlagParsing: true, SilenceUsage: true, SilenceErrors: true,

@@ -125,7 +125,7 @@ func (c *claims) open(device string) (release func(), err error) {
 	if err != nil {
 		return nil, err
 	}
-	for range 2 { // twice, because another process can have used the device during the first flush
+	for range 2 { // twice, because another process may have used the device during the first flush
 		if c.files.Users([]string{device})[device].Count() > 0 {
 			err = ErrInUse
 		} else {

@@ -31,7 +31,7 @@ func TestAdviceAfterAbsence(t *testing.T) {
 	rig.WantSaid(c, 1, "run it on "+a.Name, "failover", "r0")
 	a.Adm("failover", "r0")
 	x.Overwrite(a, rig.AbsenceMars/8)
-	b.Start() // it can have diverged, which must not concern the sync
+	b.Start() // it may have diverged, which must not concern the sync
 	followOnly(c, "copy-outdated")
 	x.AwaitReturn(a)
 	x.WantExactSync()

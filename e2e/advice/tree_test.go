@@ -27,7 +27,7 @@ func limitInodes(n *rig.Node, percent uint64) {
 		if syscall.Mount("", n.Root(), "", syscall.MS_REMOUNT, fmt.Sprint("nr_inodes=", total)) != nil {
 			return false
 		}
-		// A temporary link can have been counted.
+		// A temporary link may have been counted.
 		return percent < 100 || (strings.Contains(n.Log(), "has no free inodes") && os.Symlink("x", n.Root()+"/.probe") != nil)
 	})
 }

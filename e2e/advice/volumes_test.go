@@ -60,7 +60,7 @@ func TestAdviceVolumes(t *testing.T) {
 			operator.Finds(b, "volume-no-disk", nil)
 			a.Kill()
 			c.Cure = func() {
-				if !a.Running() { // the advice can have started it
+				if !a.Running() { // the advice may have started it
 					a.Start()
 				}
 			}

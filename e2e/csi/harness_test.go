@@ -162,7 +162,7 @@ func (c *cluster) start(command func() *exec.Cmd, log realnode.Log) *process {
 	p := &process{t: c.t, log: log, command: command, env: c.env}
 	p.start()
 	c.t.Cleanup(func() {
-		_ = p.Stop() // the test can have killed it
+		_ = p.Stop() // the test may have killed it
 		if crash := log.Crash(); c.t.Failed() || crash != "" {
 			c.t.Errorf("%s\n%s", crash, log.Tail(20))
 		}

@@ -192,7 +192,7 @@ func (s *postgresStory) killMachine() {
 func (s *postgresStory) restoreAll() {
 	s.stopWriting()
 	s.run(s.primary, "marsadm set-auto-failover db on")                 // the third takeover has paused it
-	s.run(s.primary, "marsadm leave-cluster --force --host="+s.standby) // it can have written the archive
+	s.run(s.primary, "marsadm leave-cluster --force --host="+s.standby) // it may have written the archive
 	s.await(s.primary, "marsadm archive wait db --timeout=30")
 	for host := range s.machines {
 		s.powerOff(host)

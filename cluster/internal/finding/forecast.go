@@ -21,7 +21,7 @@ type ForecastReport struct {
 	Host       string `json:"host"`
 	Primary    string `json:"primary"`
 	Bottleneck string `json:"bottleneck"` // fetch or replay
-	RestBytes  int64  `json:"rest_bytes"` // that wait before the bottleneck
+	RestBytes  int64  `json:"rest_bytes"` // the bytes that wait before the bottleneck
 	WriteRate  int64  `json:"write_rate_bytes_per_second"`
 	LineRate   int64  `json:"line_rate_bytes_per_second"`
 	ReplayRate int64  `json:"replay_rate_bytes_per_second"`

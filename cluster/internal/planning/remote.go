@@ -47,7 +47,7 @@ type RouteFacts struct {
 // OwnAttachment describes the attachment of this node.
 type OwnAttachment struct {
 	ID       uint64
-	Primary  string // that gets its requests; "": there is no connection
+	Primary  string // the node that gets its requests; "": there is no connection
 	Writes   bool   // it has the right to write
 	Stale    bool
 	Overdue  bool // requests fail at once, because there is no primary

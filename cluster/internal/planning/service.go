@@ -46,10 +46,10 @@ type ServiceState struct {
 	SpecNeedsStop bool // it has other mounts than that start, or lacks one of its units
 	DeviceLost    bool // a mount is on a former device of its volume
 
-	TakenAddress netip.Prefix // by any marsd, and not dropped since; it can have expired
+	TakenAddress netip.Prefix // by any marsd, and not dropped since; it may have expired
 
 	DevicesReady bool     // each volume of the spec has its block device
-	Formatting   []string // volumes on which mkfs runs; it can have outlasted an earlier marsd
+	Formatting   []string // volumes on which mkfs runs; it may have outlasted an earlier marsd
 	Unproven     []string // volumes without a mount that have not shown a file system since the start
 	GrowDue      []string // volumes whose file system can be smaller than their device
 	ShutsDown    bool     // the machine stops

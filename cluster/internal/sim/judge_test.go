@@ -218,7 +218,7 @@ func (w *world) rebase(s *session, h *history, img []byte) {
 	w.outdate(s.n)
 }
 
-// padded returns the image of a device, extended by the initial content: the device can have grown on another node.
+// padded returns the image of a device, extended by the initial content: the device may have grown on another node.
 func (w *world) padded(img []byte) []byte {
 	if len(img) == len(w.base) {
 		return img

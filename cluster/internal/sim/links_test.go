@@ -23,7 +23,7 @@ type links struct {
 	seen map[*node]map[string]symlinktree.Entry
 	last map[*node]*symlinktree.Snapshot
 	life map[*node]*incarnation // in which it was last looked at
-	// inherited are the links of other nodes that a node had at its start. A crash can have taken their proofs, and then
+	// inherited are the links of other nodes that a node had at its start. A crash may have taken their proofs, and then
 	// the value of their author replaces them.
 	inherited map[*node]map[symlinktree.Entry]bool
 	// purged: tombstones were deleted on all nodes, so that older links can return.

@@ -28,7 +28,7 @@ type exposure struct {
 	taker      bool   // a migration without an owner can take that right
 	rebootedIn uint64 // the opening that the node had at its last power cut
 	restarted  bool   // marsd has lost its copies of unflushed writes
-	powerCut   bool   // a primary can have lost unflushed writes
+	powerCut   bool   // a primary may have lost unflushed writes
 	failover   bool   // a primary can have another history or epoch
 	fragile    bool   // a takeover can end it without the loss of a flushed write: it was on the primary, or has grown
 	excused    bool   // its requests may fail

@@ -20,7 +20,7 @@ type remoteClient struct {
 // clientModel has the clients of a scenario.
 type clientModel struct {
 	list     []remoteClient
-	wentBack bool // a command can have lost writes, or the member that knew the epoch
+	wentBack bool // a command may have lost writes, or the member that knew the epoch
 }
 
 // clientRegistry is the registry of a volume, as the request layer uses it for a client of the port.

@@ -84,7 +84,7 @@ func (m *model) takeInventory() {
 	for _, n := range m.w.nodes {
 		x, store := m.machines[n], m.store(n)
 		if n.snapshot() != nil && !n.isMember() {
-			x.holdings = holdings{line: timeline.Timeline{Policy: x.holdings.line.Policy}} // its moments can have expired
+			x.holdings = holdings{line: timeline.Timeline{Policy: x.holdings.line.Policy}} // its moments may have expired
 		} else if store != nil {
 			x.holdings = holdings{line: snapshot.RecoveryWindowOf(store).Timeline()}
 			for _, info := range store.List() {

@@ -89,7 +89,7 @@ func (x *pointInTimeModel) begin(c *command) {
 	}
 }
 
-// releasePointsInTime forgets the moments that have expired, were deleted, or can have got into a gap.
+// releasePointsInTime forgets the moments that have expired, were deleted, or may have got into a gap.
 func (m *model) releasePointsInTime() {
 	m.pointsInTime.owed = slices.DeleteFunc(m.pointsInTime.owed, func(o *owedPointInTime) bool {
 		x := m.machines[o.on]

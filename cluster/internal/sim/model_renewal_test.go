@@ -265,7 +265,7 @@ func (m *model) readSuccessor(n *node) (_ state, ok bool) {
 	return now, err == nil
 }
 
-// checkInitial: a new resource has the content of its disk. The former replica on that disk can have written back.
+// checkInitial: a new resource has the content of its disk. The former replica on that disk may have written back.
 func (m *model) checkInitial(now state) {
 	r := m.renewal
 	c, want := r.creation, state{volume.Plain(scenarioSize), r.initial}

@@ -105,7 +105,7 @@ type machineState struct {
 // replicaState is the part of a machineState that ends with the deletion of the resource.
 type replicaState struct {
 	sound                 bool          // its replica was consistent, and nothing has discarded it since
-	mayLoseRecoveryWindow bool          // a command or a fault can have ended its snapshots
+	mayLoseRecoveryWindow bool          // a command or a fault may have ended its snapshots
 	corrupted             bool          // the step "rot" has changed its disk
 	invalidated           *invalidation // nil: it need not keep a state
 	promised              *modelDevice  // was in mode sync when a failover began

@@ -259,7 +259,7 @@ func (m *model) checkRead(u *user, r *request) {
 	}
 	since := m.versions[r.first:]
 	if !m.seesPrimaryOf(n) || slices.ContainsFunc(since, func(v *version) bool { return v.write == nil }) {
-		return // a new primary can have answered before the model has seen it
+		return // a new primary may have answered before the model has seen it
 	}
 	if !slices.ContainsFunc(slices.Concat(r.heads, since), func(v *version) bool { return m.difference(v.state, r.state) == "" }) {
 		m.w.violation("read", "the user on %s reads what no primary has: %s", n.name, m.difference(m.heads[m.latest].state, r.state))

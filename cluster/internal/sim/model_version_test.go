@@ -100,7 +100,7 @@ type version struct {
 	write   *request      // of a user, if that has made it
 	// flushed is set if a FLUSH of it was answered, and confirmed if that was in mode sync with voters.
 	flushed, confirmed bool
-	// fallbacks are the earlier versions to which a power cut can have taken it back.
+	// fallbacks are the earlier versions to which a power cut may have taken it back.
 	fallbacks []*version
 	// otherOrder has existed instead if a growth has preceded the rewind. The model has seen only the result of both.
 	otherOrder *version

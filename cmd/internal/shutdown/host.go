@@ -12,9 +12,12 @@ import (
 	"mars/internal/sys/systemd"
 )
 
-// host is the real machine.
+// host implements machine with the real kernel and systemd. devices are the names, below /dev, of the block devices
+// that have to be released.
 type host struct{ devices []string }
 
+// search returns the mounts and other users of the devices. If the kernel lists none, it tests each device for a hidden
+// exclusive user.
 func (h host) search() stack {
 	s := stackOn(h.devices)
 	if !s.empty() {
@@ -76,7 +79,7 @@ func runningStops(jobs string) (count int) {
 }
 
 func (host) signal(pid int, sig syscall.Signal) {
-	_ = syscall.Kill(pid, sig) // the process can have ended
+	_ = syscall.Kill(pid, sig) // the process may have ended
 }
 
 func (host) flush() { syscall.Sync() }

@@ -16,7 +16,7 @@ import (
 
 // PageSource supplies the data of the status page, so that the page can be tested without a running node.
 type PageSource struct {
-	Node string // on which marsd runs
+	Node string // the node on which marsd runs
 	// Summary reports on the given resources, or on all if none are given.
 	Summary func(resources ...string) (*status.Summary, error)
 	// Trend returns the recorded history. It is called at most once a second.

@@ -81,7 +81,7 @@ func picture(sum *status.Summary, m badges, all bool) (flows []flow, alone []box
 			order = append(order, n.Host)
 		}
 	}
-	for _, host := range slices.Sorted(maps.Keys(roles)) { // a member can have left the cluster
+	for _, host := range slices.Sorted(maps.Keys(roles)) { // a member may have left the cluster
 		if _, ok := boxes[host]; !ok {
 			boxes[host] = box{Host: status.Printable(host), Role: roles[host].text(false), State: "not in the cluster",
 				Away: true, Badge: warning}

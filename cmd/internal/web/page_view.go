@@ -49,7 +49,7 @@ const rowID = "row-"
 
 // view is the content of the page: texts only, all of them printable.
 type view struct {
-	Node     string // on which marsd runs
+	Node     string // the node on which marsd runs
 	Resource string // the only one that is shown; empty: the cluster
 	Live     string // address of the updates
 	Badge    badge

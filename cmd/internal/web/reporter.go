@@ -80,7 +80,7 @@ func (r *Reporter) forget(c *status.Context, changed []symlinktree.Entry, all bo
 		}
 	}
 	for res, q := range r.quiet {
-		if left := q.until.Sub(c.Real); left <= 0 || left > quietAge { // the clock can have been set
+		if left := q.until.Sub(c.Real); left <= 0 || left > quietAge { // the clock may have been set
 			delete(r.quiet, res)
 		}
 	}

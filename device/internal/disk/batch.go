@@ -188,7 +188,7 @@ func (b batch) writeTogether(fd int, runs []*Run) {
 	}
 }
 
-// hasStalePages reports whether a read ahead can have cached the old content of a run during its asynchronous write. A
+// hasStalePages reports whether a read ahead may have cached the old content of a run during its asynchronous write. A
 // file system drops such pages, but a block device does not.
 func (b batch) hasStalePages(r *Run) bool {
 	return b.disk.block && !b.disk.uncached(r.Off+b.shift, len(r.Data))

@@ -125,7 +125,7 @@ func (m *DirtyBitmap) addWithin(o *DirtyBitmap, ranges extent.Ranges) {
 	}
 }
 
-// changedSectors returns the parts of a few marked ranges whose sectors can have changed. See NextMarked.
+// changedSectors returns the parts of a few marked ranges whose sectors may have changed. See NextMarked.
 func (m *DirtyBitmap) changedSectors(ranges extent.Ranges) (changed extent.Ranges) {
 	for _, r := range ranges {
 		for sector := range badblocks.Aligned(r, badblocks.Sector) {

@@ -192,7 +192,7 @@ func wordMasks(off, length, granule int64) iter.Seq2[int64, uint64] {
 type bitmapEdit struct {
 	file    *bitmapFile
 	handle  vfs.File
-	sectors map[int][]byte // that were read
+	sectors map[int][]byte // the sectors that were read
 	changed map[int]bool
 	err     error // the first one; commit returns it
 }

@@ -25,7 +25,7 @@ type emptyTracker struct {
 	known *emptymap.Map
 	log   *slog.Logger
 
-	// inheritedEnd is the end of a dirty zone that an earlier marsd has left; nil: there is none. That marsd can have been
+	// inheritedEnd is the end of a dirty zone that an earlier marsd has left; nil: there is none. That marsd may have been
 	// a release without the map.
 	inheritedEnd atomic.Pointer[logfile.Position]
 
@@ -132,7 +132,7 @@ func (t *emptyTracker) changesFor(ranges extent.Ranges) iter.Seq[emptymap.Change
 	return slices.Values(changes)
 }
 
-// writing is called before writeback writes a range. A resync can have zeroed it since advance.
+// writing is called before writeback writes a range. A resync may have zeroed it since advance.
 func (t *emptyTracker) writing(off, length int64) {
 	if t != nil && t.waiting.Load() {
 		t.mu.Lock()
@@ -251,7 +251,7 @@ func (t *emptyTracker) checkRead(p []byte, off int64, read func() error) error {
 		}
 		before := additions
 		additions = t.known.Additions()
-		if additions == before { // else the range can have been zeroed after the read
+		if additions == before { // else the range may have been zeroed after the read
 			break
 		}
 	}

@@ -27,7 +27,7 @@ func (d *Device) Splice(off int64, length int) (pages splice.Pages) {
 }
 
 // acceptRead reports whether the client may get what was read at the place of a range, and then counts the read.
-// Meanwhile the range can have become a bad block, or the node can have been demoted.
+// Meanwhile the range may have become a bad block, or the node may have been demoted.
 func (d *Device) acceptRead(place inplace.Place, off int64, length int) bool {
 	now, ok := inplace.Locate(d.backend, off, int64(length))
 	if !ok || now != place {

@@ -27,7 +27,7 @@ type flusher struct {
 	flushed int64
 }
 
-// settleUnflushed flushes the writes of the last pass, or notes that the disk can have lost them. It returns where the
+// settleUnflushed flushes the writes of the last pass, or notes that the disk may have lost them. It returns where the
 // next pass begins.
 func (s *Syncer) settleUnflushed(from int64) int64 {
 	if u := s.unflushed; u.Len <= 0 {

@@ -31,7 +31,7 @@ func (p *pipeline) plan(ctx context.Context, from int64) error {
 	return b.close()
 }
 
-// addExtents adds the parts of a range that can have data at the source or here.
+// addExtents adds the parts of a range that may have data at the source or here.
 func (p *pipeline) addExtents(ctx context.Context, b *batcher, r extent.Range) error {
 	for r.Len > 0 {
 		answer, err := p.ask(ctx, syncquery.Query{Kind: syncquery.Extents, Ranges: extent.Ranges{r}}, nil)

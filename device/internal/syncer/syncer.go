@@ -84,7 +84,7 @@ func (s *Syncer) Run(
 		r.maxRanges = 1
 	}
 	if !s.begun {
-		// An earlier marsd can have been killed before its last flush, so what looks right can be in the page cache only.
+		// An earlier marsd may have been killed before its last flush, so what looks right can be in the page cache only.
 		s.begun = true
 		s.epoch = s.Disk.Epoch()
 		s.unflushed = extent.Between(from, size)

@@ -40,7 +40,7 @@ func (w *Writeback) repairEdges(ctx context.Context, out disk.Cycle, r run, fail
 			return p, lost, err
 		})
 		switch {
-		case errors.Is(err, errIntactBlock): // another job can have repaired it
+		case errors.Is(err, errIntactBlock): // another job may have repaired it
 		case err != nil:
 			return fmt.Errorf("%w; %w", failure, err)
 		case len(lost) == 0:
@@ -53,7 +53,7 @@ func (w *Writeback) repairEdges(ctx context.Context, out disk.Cycle, r run, fail
 // wholeBlock returns the content of a block with bad sectors at the end of the running cycle.
 func (w *Writeback) wholeBlock(ctx context.Context, block extent.Range) (p []byte, lost extent.Ranges, err error) {
 	pieces, end := w.idx.LookupOldest(block.Off, block.End())
-	if ctx.Err() != nil { // the cycle has left this job behind, and its memtable can have changed
+	if ctx.Err() != nil { // the cycle has left this job behind, and its memtable may have changed
 		return nil, nil, context.Cause(ctx)
 	}
 	p = make([]byte, block.Len)

@@ -149,7 +149,7 @@ func (w *Writeback) writeUnits(ctx context.Context, out disk.Cycle, src *source,
 		if err := w.waitUnit(out, last); err != nil {
 			return err
 		}
-		if last.runs > 0 { // the first unit can have gone no further than the page cache
+		if last.runs > 0 { // the first unit may have gone no further than the page cache
 			w.sizer.observe(u.runs, began.Sub(idleSince), time.Since(began))
 		}
 		last = u

@@ -199,7 +199,7 @@ func (p *TwoDisks) Abort() {
 	p.T.Helper()
 	for _, x := range []*pgProcess{p.load, p.server} {
 		if x != nil {
-			_ = x.cmd.Process.Signal(syscall.SIGQUIT) // it can have ended
+			_ = x.cmd.Process.Signal(syscall.SIGQUIT) // it may have ended
 			testutil.WaitFor(p.T, rig.WaitLimit, x.cmd.Path+" has ended", x.ended)
 		}
 	}

@@ -214,7 +214,7 @@ func (d *SickDisk) Die() { d.signal(syscall.SIGKILL) }
 func (d *SickDisk) signal(s syscall.Signal) (sent bool) {
 	lists, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", d.Cmd.Process.Pid))
 	for _, path := range lists {
-		children, _ := os.ReadFile(path) // the thread can have ended
+		children, _ := os.ReadFile(path) // the thread may have ended
 		for _, field := range strings.Fields(string(children)) {
 			pid, err := strconv.Atoi(field)
 			if err == nil && syscall.Kill(pid, s) == nil {

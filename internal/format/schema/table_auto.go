@@ -131,7 +131,7 @@ const (
 
 // Takeover describes an automatic failover.
 type Takeover struct {
-	Term    uint64        `json:"term"` // that it has begun
+	Term    uint64        `json:"term"` // the term that it has begun
 	From    string        `json:"from"`
 	To      string        `json:"to"`
 	At      value.Stamp   `json:"at"`

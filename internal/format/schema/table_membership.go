@@ -67,6 +67,6 @@ const (
 // Ending describes a command that ends a resource or a membership.
 type Ending struct {
 	ID       int64    `json:"id"`                 // of that resource or membership
-	Node     string   `json:"node"`               // on which the command runs
+	Node     string   `json:"node"`               // the node on which the command runs
 	Detached []string `json:"detached,omitempty"` // the members whose disks the command closes first
 }

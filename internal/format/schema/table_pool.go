@@ -93,7 +93,7 @@ type CloneOrder struct {
 // RestoreOrder is the part of a CloneOrder about an archive.
 type RestoreOrder struct {
 	At    string `json:"at"`    // the position that the options have meant
-	Chain string `json:"chain"` // that has this position
+	Chain string `json:"chain"` // the chain that has this position
 
 	// The options, for a repeated command.
 	Resource        string `json:"resource,omitempty"`
@@ -250,7 +250,7 @@ type DiskReport struct {
 	Problem string `json:"problem,omitempty"`
 	NoSpace bool   `json:"no_space,omitempty"`
 	Lost    bool   `json:"lost,omitempty"` // the pool works, and lacks a disk of the replica
-	Used    bool   `json:"used,omitempty"` // the node has been a member with these disks, so they can have data
+	Used    bool   `json:"used,omitempty"` // the node has been a member with these disks, so they may have data
 }
 
 // ReleasedDisks is the request to delete pool disks.

@@ -17,7 +17,7 @@ const UnfinishedLife = time.Minute
 
 // UnfinishedCommand tells how to repeat a command.
 type UnfinishedCommand struct {
-	Host   string   `json:"host"`             // on which its paths are valid
+	Host   string   `json:"host"`             // the node on which its paths are valid
 	Args   []string `json:"args,omitempty"`   // the words after the verb; none if they are unknown
 	Failed bool     `json:"failed,omitempty"` // it has ended, and reported its errors
 

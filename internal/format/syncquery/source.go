@@ -65,7 +65,7 @@ func (s *ByRange) Ask(ctx context.Context, q Query, dst []byte) (_ []byte, end l
 	return dst, end, nil
 }
 
-// firstExtent returns the first part of a range that can have data. After an error it begins at the start.
+// firstExtent returns the first part of a range that may have data. After an error it begins at the start.
 func (s *ByRange) firstExtent(ctx context.Context, r extent.Range) (extent.Range, logrecord.Position) {
 	finder, ok := s.RangeSource.(zeroSource)
 	if !ok {

@@ -77,7 +77,7 @@ func Open(fsys vfs.FS, path string, log *slog.Logger) (m *Map, label Label, foun
 		m.warn(err)
 		return m, Label{}, false
 	}
-	_ = fsys.Remove(m.tempPath()) // a crash can have left one
+	_ = fsys.Remove(m.tempPath()) // a crash may have left one
 	return m, h.Label, true
 }
 

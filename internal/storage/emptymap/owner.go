@@ -9,7 +9,7 @@ type Owner struct {
 
 	Member   string // changes when the node joins again
 	Start    string // changes when the position of the disk is set without replay
-	Unlogged bool   // a resync or emergency mode can have changed the disk at its present position
+	Unlogged bool   // a resync or emergency mode may have changed the disk at its present position
 	Replaced bool   // it is another disk
 
 	// Accepted changes its result when the disk is accepted without a comparison. That invalidates the map only if the

@@ -13,7 +13,7 @@ type ImageTimes struct {
 	Inode    string `json:"inode"` // its number, mode, owner, group and count of links
 }
 
-// showsWriteSince reports whether the content can have changed. A program can set the modification time back, but not
+// showsWriteSince reports whether the content may have changed. A program can set the modification time back, but not
 // the change time. So a new change time counts, too, unless chmod, chown, a hard link or a copy explains it.
 func (now ImageTimes) showsWriteSince(was ImageTimes) bool {
 	return now.Modified != was.Modified || (now.Changed != was.Changed && now.Inode == was.Inode)
@@ -42,7 +42,7 @@ func modifiedAfter(images []ImageTimes, t time.Time) bool {
 	return slices.ContainsFunc(images, func(image ImageTimes) bool { return image.Modified > t.UnixNano() })
 }
 
-// imagesEdited reports whether another program can have written to an image file since the record was stored. mu is held.
+// imagesEdited reports whether another program may have written to an image file since the record was stored. mu is held.
 func (l *Store) imagesEdited() bool {
 	images, err := l.disk.Images()
 	if err != nil {

@@ -47,7 +47,7 @@ func (l *Store) Adopt(barrier string, disputed extent.Ranges, accept bool) error
 	})
 }
 
-// Edited reports whether another program can have written the closed disk since the copies were last equal.
+// Edited reports whether another program may have written the closed disk since the copies were last equal.
 func (l *Store) Edited() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -85,7 +85,7 @@ var (
 	errUnlogged = errors.New("the disk gets writes that are in no log")
 )
 
-// Attach reads the record of a disk whose dirty zone has an end. unlogged: the disk can have changed at that position.
+// Attach reads the record of a disk whose dirty zone has an end. unlogged: the disk may have changed at that position.
 func (l *Store) Attach(disk Disk, end lineage.LogPoint, unlogged bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -99,7 +99,7 @@ func (l *Store) Attach(disk Disk, end lineage.LogPoint, unlogged bool) {
 	table, closeTable := openTable(l.cfg.FS, l.cfg.Remembered)
 	closeTable()
 	if table != nil {
-		l.record.dropBefore(table.barrier) // a crash can have interrupted install
+		l.record.dropBefore(table.barrier) // a crash may have interrupted install
 	}
 	now, _ := disk.OfflineFingerprint() // the zero fingerprint proves nothing
 	why := l.findGap(end, now, unlogged)

@@ -26,7 +26,7 @@ func (s *Store) MakeRoom() {
 	if s.openMounted() != nil {
 		return
 	}
-	s.startMerging() // a merge can have waited for room
+	s.startMerging() // a merge may have waited for room
 	checked := make(map[string]bool)
 	for _, p := range slices.Backward(s.deltas) {
 		if !checked[p.Dir] {

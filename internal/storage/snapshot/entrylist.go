@@ -141,7 +141,7 @@ func (l *entryList) commit(updates []update, _ sync.Locker) error {
 
 // Entries makes entryList a blockindex.List.
 func (l *entryList) Entries(from, to int64) (list []blockindex.Entry, next int64, err error) {
-	// A killed process can have left a header that is not durable. The blocks of its entries would not be saved again.
+	// A killed process may have left a header that is not durable. The blocks of its entries would not be saved again.
 	if err := l.syncLoaded(); err != nil {
 		return nil, 0, err
 	}

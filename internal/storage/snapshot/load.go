@@ -15,7 +15,7 @@ import (
 func (s *Store) load() error {
 	c, err := readCatalog(s.cfg.FS, s.cfg.StateDir)
 	c, err = s.keepLaterVersion(c, err)
-	if err == nil && c.Version != 0 { // a killed process can have left the catalog without making it durable
+	if err == nil && c.Version != 0 { // a killed process may have left the catalog without making it durable
 		err = s.cfg.FS.SyncDir(s.cfg.StateDir)
 	}
 	if err != nil { // the disk is going to change without these snapshots, so they must never be opened again

@@ -20,7 +20,7 @@ import (
 type RecoveryWindow struct {
 	s        *Store
 	timeline atomic.Pointer[timeline.Timeline]
-	damage   atomic.Pointer[timeline.Loss] // that a read has found; it is not stored
+	damage   atomic.Pointer[timeline.Loss] // the damage that a read has found; it is not stored
 	zeroed   atomic.Pointer[[2]int64]      // see GrewByZeroes
 
 	// Guarded by Store.change.

@@ -71,7 +71,7 @@ func (p *RecoveryWindow) KeepSamples() {
 	p.sampleDisk(false)
 }
 
-// recognises reports whether a disk is the one that was sampled. After a crash, replay can have changed some samples.
+// recognises reports whether a disk is the one that was sampled. After a crash, replay may have changed some samples.
 func (p *RecoveryWindow) recognises(d Disk) bool {
 	if p.samples == nil {
 		return false
@@ -149,7 +149,7 @@ func (s *Store) savedAt(off int64) place {
 	return at[0]
 }
 
-// overwritten reports whether the block of a sample can have changed. change is held.
+// overwritten reports whether the block of a sample may have changed. change is held.
 func (s *Store) overwritten(sample blocksample.Sample) bool {
 	return s.savedAt(sample.Off).file != nil
 }

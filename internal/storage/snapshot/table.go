@@ -30,7 +30,7 @@ const longTable = 64 << 10
 
 // load counts what a file of that length uses.
 func (f table) load(fsys vfs.FS, length int64) error {
-	// A killed process can have left entries that are not durable. Their blocks would not be saved again.
+	// A killed process may have left entries that are not durable. Their blocks would not be saved again.
 	if err := f.file.Datasync(); err != nil {
 		return err
 	}

@@ -54,7 +54,7 @@ const (
 	askLog     = "log"     // a part of a segment
 	askDigests = "digests" // of the content at the start of a delta
 	askBlocks  = "blocks"  // of that content
-	askRegions = "regions" // in which that content can have data
+	askRegions = "regions" // in which that content may have data
 )
 
 // byteRange has an offset and a length in bytes.
@@ -137,7 +137,7 @@ func (f *blockFile) usedRanges(length int64) (list []byteRange, err error) {
 	return appendRange(list, f.dataStart, length-f.dataStart), err
 }
 
-// readRanges returns ranges of the file. A crash can have left the last slot incomplete.
+// readRanges returns ranges of the file. A crash may have left the last slot incomplete.
 func (f *blockFile) readRanges(ranges []byteRange) ([]byte, error) {
 	all := make([]byte, totalLength(ranges))
 	size, err := f.file.Size()

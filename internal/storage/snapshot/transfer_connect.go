@@ -49,7 +49,7 @@ func (t *transfer) connect(ctx context.Context, f *blockFile, theirs uint64) err
 	})
 }
 
-// compareAll compares the regions in which either side can have data.
+// compareAll compares the regions in which either side may have data.
 func (c *connector) compareAll(ctx context.Context, q *window.Queue) error {
 	for off := int64(0); off < c.to.size; {
 		regions, err := c.nextRegions(ctx, byteRange{off, c.to.size - off})
@@ -72,7 +72,7 @@ func (c *connector) compareAll(ctx context.Context, q *window.Queue) error {
 	return nil
 }
 
-// nextRegions returns the next regions in which either side can have data. A sender of version 0.4 can have data in
+// nextRegions returns the next regions in which either side may have data. A sender of version 0.4 may have data in
 // each region.
 func (c *connector) nextRegions(ctx context.Context, r byteRange) (regions []int64, err error) {
 	first := r[0] / regionSize

@@ -49,7 +49,7 @@ type Request struct {
 type Result struct {
 	Slot  uint64
 	_     uint64
-	Bytes int64 // that were transferred, or a negative errno
+	Bytes int64 // the bytes that were transferred, or a negative errno
 	_     int64
 }
 

@@ -8,7 +8,7 @@ type RWMutex struct {
 	writer Mutex // held from Lock to Unlock
 
 	mu      sync.Mutex
-	readers int           // that hold the lock
+	readers int           // the readers that hold the lock
 	waiting int           // readers
 	drained chan struct{} // the writer waits for it; nil: it does not
 	written chan struct{} // the waiting readers wait for it; nil: there is no writer

@@ -39,7 +39,7 @@ type Queue struct {
 	ctx    context.Context
 	pause  Pause
 	window *Window
-	err    error // that has ended the Queue
+	err    error // the error that has ended the Queue
 
 	requests  []Request
 	started   int          // so many of the first requests are in window

@@ -37,7 +37,7 @@ type Traffic struct {
 	// arrived, on any connection. A request is what the connecting side sends. The handshake of TCP does not count.
 	// Requests that do not depend on each other also form a chain if the sender is slow, so this is an upper bound.
 	RoundTrips int
-	Bytes      int64 // that have arrived
+	Bytes      int64 // the bytes that have arrived
 	InFlight   int64 // the most bytes that were on their way at once
 }
 

@@ -15,7 +15,7 @@ import (
 // Node is one machine: its directories, and the settings of its programs. A change applies to the next command.
 type Node struct {
 	Name   string
-	Addr   string // on which marsd listens, with or without a port
+	Addr   string // the address on which marsd listens, with or without a port
 	Dir    string // holds all files of the node
 	Secret string // file with the secret of the cluster
 

@@ -16,7 +16,7 @@ type State struct {
 	Sent, Acked int64 // positions in the stream
 	Sacked      int64 // acknowledged behind a lost packet
 	Unsent      int64 // written, and not sent yet
-	Window      int64 // that TCP sends in a round trip
+	Window      int64 // the bytes that TCP sends in a round trip
 	Stuck       bool  // the receiver does not read, or does not answer
 
 	RoundTrip, Deviation time.Duration // smoothed

@@ -63,7 +63,7 @@ func executable(path string) bool {
 	return err == nil && st.Mode().IsRegular() && st.Mode()&0o111 != 0
 }
 
-// trusted returns an error for a file that another user can have written.
+// trusted returns an error for a file that another user may have written.
 func trusted(path string) error {
 	st, err := os.Stat(path)
 	if err != nil {

@@ -64,7 +64,7 @@ type resourceResult struct {
 	Socket   *string               `json:"nbd_socket,omitempty"`
 	Volumes  []status.VolumeReport `json:"volumes,omitempty"`
 
-	document json.RawMessage // that the command has printed for it
+	document json.RawMessage // the JSON that the command has printed for it
 }
 
 // of returns the result for a resource, and adds it if there is none.

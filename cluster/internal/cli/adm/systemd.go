@@ -360,7 +360,7 @@ func (j *job) updateServices(ctx context.Context) error {
 		return nil // another command has removed the units
 	}
 	if verb == "start" && schema.Role.Of(j.Res, j.Host).Get(j.Tree).Active() && !j.DaemonExists() {
-		verb = "" // the links are from before a crash, and a standby can have been promoted
+		verb = "" // the links are from before a crash, and a standby may have been promoted
 	}
 	var refused error
 	if _, err = j.generate(ctx); err == nil && verb != "" {

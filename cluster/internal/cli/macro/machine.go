@@ -27,8 +27,8 @@ type machine struct {
 	vars    *scope
 	src     *source       // of the text being evaluated
 	stack   []string      // names of the macros that are being evaluated
-	steps   int           // that may still follow
-	bytes   int           // that may still be made
+	steps   int           // the steps that may still follow
+	bytes   int           // the bytes that may still be made
 	loops   int           // nested loops that run in the current macro
 	nesting int           // builtins that are being evaluated
 	timeout time.Duration // of %wait

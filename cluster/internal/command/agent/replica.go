@@ -124,7 +124,7 @@ func (r *replica) adjustDisks(ctx context.Context) error {
 			err = fmt.Errorf("the disk %s %w", path, errLost)
 		case n.ID == r.placed.ID && order.Start == 0 && order.Volume == v.Name && order.Size > 0:
 			err = r.store.Grow(ctx, n, max(order.Size, v.Size))
-		case n.ID == r.placed.ID: // the primary can have grown without knowing this replica
+		case n.ID == r.placed.ID: // the primary may have grown without knowing this replica
 			err = r.store.Grow(ctx, n, v.Size)
 		}
 		if err != nil {

@@ -55,7 +55,7 @@ func (a *agent) deleteUnjoined(ctx context.Context, s *control.Session) error {
 	if !waits {
 		return nil
 	}
-	if !pool.Joined(a.tree, s.Res, made) { // an administrator can have joined with these disks
+	if !pool.Joined(a.tree, s.Res, made) { // an administrator may have joined with these disks
 		if placed, _ := schema.Placed.Of(s.Res).Get(a.tree).On(a.node); placed.ID == made.ID {
 			return nil
 		}

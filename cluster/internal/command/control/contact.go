@@ -22,12 +22,12 @@ type Unreachable struct {
 	Since symlinktree.Stamp // each unknown link of these hosts is newer
 	// NoMajority is set if the hosts are at least half of the cluster.
 	NoMajority bool
-	// CutOff is set if the cluster can have continued without this node: the node hears no majority, or has not heard
-	// one of the hosts since its start. Such a host can have run while all others were down, unless it is drained.
+	// CutOff is set if the cluster may have continued without this node: the node hears no majority, or has not heard
+	// one of the hosts since its start. Such a host may have run while all others were down, unless it is drained.
 	CutOff bool
 }
 
-// Unreachable returns the nodes whose changes this node can have missed.
+// Unreachable returns the nodes whose changes this node may have missed.
 func (s *Session) Unreachable() Unreachable {
 	peers := s.orderingPeers()
 	silent := lists.Filter(peers, func(peer string) bool { return !s.Follows([]string{peer}) })

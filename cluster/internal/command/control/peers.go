@@ -180,7 +180,7 @@ func (s *Session) askAll(ctx context.Context, peersIn func(status.Tree) []string
 		return len(unknown) == 0, "no answer from " + strings.Join(unknown, " ")
 	})
 	if err == nil && !s.DryRun {
-		// The answers can have changed other directories, too.
+		// The answers may have changed other directories, too.
 		_, err = s.Tree.Rescan()
 	}
 	return dead, err

@@ -249,7 +249,7 @@ func (a *Archiver) switchOff(name string) (err error) {
 	if name == "" || a.link().Get(a.r.Tree).Target == name {
 		a.publish(a.link(), schema.ArchiveState{})
 	}
-	if name == "" || archivestate.BackupIn(a.r.Tree, a.r.Res, a.r.Node, name).Target != "" { // the file can have been lost
+	if name == "" || archivestate.BackupIn(a.r.Tree, a.r.Res, a.r.Node, name).Target != "" { // the file may have been lost
 		a.publishBackups()
 	}
 	return nil
@@ -426,7 +426,7 @@ func (w *writer) anchorPresent(ctx context.Context) (s state, err error) {
 		s.At = info.At
 		s.Time = w.timeOf(info.At, info.Time)
 		s.Layout = device.LayoutOf(eng).Cut(info.Size)
-		_, err = w.cfg.PITR.ConsistentEngine() // the device can have grown by a part that is not copied yet
+		_, err = w.cfg.PITR.ConsistentEngine() // the device may have grown by a part that is not copied yet
 		if err != nil {
 			return s, err
 		}

@@ -125,7 +125,7 @@ func (a *Archiver) applyPolicy(w schema.ArchiveWish) error {
 		s.Name = w.Target
 	}
 	if w.Keep > 0 {
-		w = policy.LongerArchive(policy.ArchiveOf(a.r.Tree, t.state(), w.Target), w) // a command can have changed t since the choice
+		w = policy.LongerArchive(policy.ArchiveOf(a.r.Tree, t.state(), w.Target), w) // a command may have changed t since the choice
 		s.Policy = archive.Policy{Keep: policy.Span(w.Keep), Daily: w.Daily, Lock: policy.Span(w.Lock)}
 		s.Interval, s.Wished = policy.Span(w.Interval), true
 	}

@@ -25,59 +25,60 @@ import (
 	"mars/symlinktree"
 )
 
-// settings are what set-archive has configured for a target. A target of backups has only its name.
+// settings are what set-archive has configured for a target. For a target that gets only single backups, and no
+// continuous archive, only its name is set.
 type settings struct {
 	Target   string
-	Dir      string // of the resource in the target
+	Dir      string // the directory of the resource in the target
 	Policy   archive.Policy
 	Interval time.Duration
-	Former   []string // see archive.Facts
+	Former   []string // the earlier chains that this one continues; see archive.Facts
 
-	Identities []string `json:",omitempty"` // that are accepted under this name; several for disks that alternate
+	Identities []string `json:",omitempty"` // the accepted directories; several if removable disks alternate
 
-	Name     string `json:",omitempty"` // of the named target whose file the archive follows
-	Revision string `json:",omitempty"` // of that file
-	Wished   bool   `json:",omitempty"` // see IsFromPolicy
+	Name     string `json:",omitempty"` // the name from set-target; the archive follows the file of that name
+	Revision string `json:",omitempty"` // the revision of that file
+	Wished   bool   `json:",omitempty"` // the last change came from the desired state; see IsFromPolicy
 }
 
 // target is what this node knows about one backup target. It is saved after each upload, so the store can be ahead of
 // it by one object. Nothing refers to that object then.
 type target struct {
 	settings
-	Key    string // fingerprint
-	Secret bool   // the file of the Access exists
+	Key    string // the fingerprint of the encryption key
+	Secret bool   // the file with the key and the credentials exists; see accessPath
 	Chain  string
-	Number int64 // of the last ID
+	Number int64 // the sequence number in the last ID
 
-	Tip      state  // the newest one that is stored
+	Tip      state  // the newest state that is stored
 	Cursor   cursor // its place in the retained log; zero: it has none
-	LogBytes int64  // since the last image
+	LogBytes int64  // the amount of log since the last image
 
-	Day, Step image  // on which the next images lie
-	Pending   image  // that is being stored
+	Day, Step image  // the images on which the next daily and the next step image build
+	Pending   image  // the image that is being uploaded
 	Base      int64  // stored bytes of the last base
 	Gap       string // see schema.ArchiveState
 
 	Listed   int64          // stored bytes of Step and the images below it
 	Samples  int64          // how often those were checked
 	Outlined string         // the first image with an outline
-	Covers   archive.Covers // of Day
-	Again    extent.Ranges  // that the next image has whole
+	Covers   archive.Covers // the ranges that Day and the images before it store in full
+	Again    extent.Ranges  // the ranges that the next image stores in full
 
 	Scrubs   int64     // objects that were read back
-	Scrubbed time.Time // when that was done last
-	Faults   int       // that the chain is known to have
-	GapFound time.Time // when the last one was found
+	Scrubbed time.Time // the time of the last read-back
+	Faults   int       // the number of known faults in the chain
+	GapFound time.Time // when the last fault was found
 	Findings []string  `json:",omitempty"` // faulty objects that the target does not name yet
 
-	Backup archivestate.Backup `json:",omitzero"` // the status of the last one
+	Backup archivestate.Backup `json:",omitzero"` // the status of the last backup
 
 	Digests, PendingDigests imageDigests       // of Step and of Pending
 	Verified                schema.VerifyToken // the last scrub after which the target was compared
 	Outdated                string             // see archive.Facts
 
 	Oldest, From   time.Time // see schema.ArchiveState
-	Pruned, Locked time.Time // when that was done last
+	Pruned, Locked time.Time // when the target was last pruned, and last locked
 
 	Withdrawal withdrawal `json:",omitempty"` // why this second archive ends; "": it does not
 
@@ -107,7 +108,7 @@ type image struct {
 	Gap    string // why no log leads to it; "": one does
 	Cursor cursor
 	Taken  time.Time
-	Bytes  int64 // that are stored
+	Bytes  int64 // the stored size
 
 	Onto    string // it merges the images above this one, up to Below; "": it merges none
 	Volumes string // see archive.Header
@@ -116,7 +117,7 @@ type image struct {
 	Lost            extent.Ranges `json:",omitempty"` // see archive.Header
 }
 
-// parent returns the ID of the image on which it lies.
+// parent returns the ID of the image on which this incremental image builds.
 func (img image) parent() string { return cmp.Or(img.Onto, img.Below) }
 
 // anchorPrefix begins the names of anchors. The chain and the ID of the state follow.
@@ -144,7 +145,7 @@ type storedTargets struct {
 const (
 	fileVersion = 1
 	maxFile     = 1 << 20
-	maxTargets  = 8 // the one with the oldest backup is forgotten for a further one
+	maxTargets  = 8 // beyond that, the target with the oldest backup is forgotten
 )
 
 func (f *stateFile) all() []target { return *f.targets.Load() }
@@ -237,7 +238,7 @@ func (a *Archiver) accessPath() string {
 // accessFile is the content of a file with secrets.
 type accessFile struct {
 	archive.OrderFile
-	Target, Chain string // to which they belong; empty in that of a request
+	Target, Chain string // the owner of the secrets; empty in the file that comes with a request
 }
 
 // readAccess reads such a file; the zero one for the path "".

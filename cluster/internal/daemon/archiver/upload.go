@@ -102,7 +102,7 @@ func (w *writer) storeRound(ctx context.Context, read partReader, h archive.Head
 // round is one call of storeRound.
 type round struct {
 	*writer
-	turns   int      // that it holds
+	turns   int      // the turns that it holds
 	running []upload // oldest first
 	err     error    // of the first upload that has failed
 }

@@ -26,9 +26,9 @@ import (
 type attachment struct {
 	*forward.Client
 	id      uint64
-	layout  volume.Layout // that the devices have
+	layout  volume.Layout // the layout that the devices have
 	adopted forward.State // the records of the clients have its epoch
-	seen    forward.State // on which the plan of this round rests
+	seen    forward.State // the input on which the plan of this round rests
 
 	readOnly      bool // as requested
 	looksReadOnly bool // as requested, its block devices are read-only

@@ -102,7 +102,7 @@ func (s *Set) NewServer(id *transport.Identity, h transport.Handler) *transport.
 // Start reads the first list of peers. The wait of FirstContactDone begins then.
 func (s *Set) Start(ctx context.Context) {
 	s.Refresh(ctx)
-	s.started = time.Now() // reading a large tree from a cold disk can have taken minutes
+	s.started = time.Now() // reading a large tree from a cold disk may have taken minutes
 }
 
 func (s *Set) get(name string) *peer {

@@ -116,7 +116,7 @@ func (p *Controller) checkByLog(ctx context.Context, snap *snapshot.Snapshot, ra
 		}
 	}
 	err := line.Records(ctx, place, checkedLog, func(rec *logfile.Record) error { return lastwrite.Sectors(rec, ranges, compare) })
-	if err != nil { // it can have expired meanwhile
+	if err != nil { // it may have expired meanwhile
 		p.r.Log.Warn("cannot compare a recovery point with the retained log", logkey.Err, err)
 	}
 	if err != nil || len(wrong) == 0 {

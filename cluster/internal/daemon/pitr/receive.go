@@ -20,7 +20,7 @@ type receiver struct {
 
 	queue  *window.Queue
 	next   int64   // offset after the last frame that has arrived
-	listed []frame // that are not in the queue yet
+	listed []frame // the frames that are not in the queue yet
 }
 
 // run returns when the device has the recovery point.

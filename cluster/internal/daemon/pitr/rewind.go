@@ -24,7 +24,7 @@ import (
 type Device struct {
 	Primary bool         // this node logs, and is the designated primary
 	Hidden  bool         // ... and has no device, and has planned the round with plan.Facts.Withheld
-	Log     logfile.Name // that it writes
+	Log     logfile.Name // the log that it writes
 }
 
 // rewinder rolls the device of a primary back, and undoes interrupted rollbacks.

@@ -24,7 +24,7 @@ import (
 func (w *rewinder) keepPresent(
 	ctx context.Context, eng *device.Engine, request string, args job.RewindArgs, result *schema.RewindResult,
 ) (taken string, err error) {
-	if kept, ok := w.keptFor(request); ok { // by an earlier marsd, which can have changed the content
+	if kept, ok := w.keptFor(request); ok { // by an earlier marsd, which may have changed the content
 		result.Before = ""
 		if kept.Ended == "" {
 			result.Undo = kept.Name

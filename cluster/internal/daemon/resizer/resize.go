@@ -45,7 +45,7 @@ type Resizer struct {
 const zeroingTimeout = 10
 
 // Prepare tells the engine the coming size. Zeroing waits for the links of the other members: if the tree was restored
-// from a backup, the disk can have data of a larger device. The facts are read afterwards, so that a record of the new
+// from a backup, the disk may have data of a larger device. The facts are read afterwards, so that a record of the new
 // part does not count as damage.
 func (rs *Resizer) Prepare(s *symlinktree.Snapshot) {
 	eng := rs.Engine()

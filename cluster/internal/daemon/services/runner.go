@@ -24,10 +24,10 @@ const (
 	lookLimit = 30 * time.Second
 	stepLimit = time.Hour // the units have their own limits, and a database can recover for long
 
-	toleratedLooks = 2 // so many can fail in a row without being an obstacle, as during an upgrade of systemd
+	toleratedLooks = 2 // this many polls may fail in a row unreported, as during an upgrade of systemd
 )
 
-// step is work on the machine.
+// step is one change to the service on this machine, such as its start or its stop.
 type step struct {
 	name  planning.ServiceStep
 	force bool
@@ -42,7 +42,8 @@ func (s *step) replaces(other *step) bool {
 	return other.name != planning.StepStop || (s.force && !other.force)
 }
 
-// runner carries out one step at a time, and looks at the machine in between.
+// runner carries out one step at a time. In between it polls the state of the service on the machine; each poll is
+// called a look.
 type runner struct {
 	machine Steps
 	log     *slog.Logger
@@ -54,8 +55,8 @@ type runner struct {
 	step         *step              // runs or is about to; nil: none
 	interrupt    context.CancelFunc // ends the present step or look
 	state        planning.ServiceState
-	fresh        bool
-	failedLooks  int // in a row
+	fresh        bool // state was polled after the last step and the last change of target
+	failedLooks  int  // in a row
 	runningSince time.Time
 	staysUp      bool
 	failures     failures
@@ -65,7 +66,7 @@ func newRunner(m Steps, t Target, log *slog.Logger, changed func()) *runner {
 	return &runner{machine: m, target: t, log: log, changed: changed, due: make(chan struct{}, 1), interrupt: func() {}}
 }
 
-// aimAt sets the target of the next looks.
+// aimAt sets the desired state of the service, against which the next polls check the machine.
 func (r *runner) aimAt(t Target) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -94,6 +95,7 @@ func (r *runner) begin(s step) {
 	r.changed()
 }
 
+// forget clears the failures of all steps.
 func (r *runner) forget() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -146,7 +148,7 @@ func (r *runner) work(ctx context.Context) (stepped bool) {
 	return true
 }
 
-// nextLook lets all resources look at the same time, so that they can share a question to systemd.
+// nextLook lets all resources look at the same time, so that they can share one query to systemd.
 func (r *runner) nextLook() <-chan time.Time {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -43,7 +43,7 @@ type keptSectors struct {
 
 func (k keptSectors) encode() []byte {
 	text, _ := json.Marshal(k) // it has only numbers and bytes
-	// A crash can have left half a line before.
+	// A crash may have left half a line before.
 	return fmt.Appendf(nil, "\n%08x %s", crc32.ChecksumIEEE(text), text)
 }
 

@@ -35,7 +35,7 @@ const NoMajority = "without the primary the voters have no majority"
 // Prospect tells whether the voters could decide on a failover.
 type Prospect struct {
 	Obstacle string        // "": they could
-	Delay    time.Duration // that their slow disks would add
+	Delay    time.Duration // the time that their slow disks would add
 }
 
 // shortage tells why the voters cannot afford another failure.

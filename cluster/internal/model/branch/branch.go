@@ -51,7 +51,7 @@ func CompleteUntil(t *symlinktree.Snapshot, r symlinktree.Resource, host string)
 	h := history.Read(t, r)
 	end, _ := h.Stands(p)
 	if !known || end.Log.Host != p {
-		return time.Time{} // also if p has not begun a log: the writer before it can have gone on
+		return time.Time{} // also if p has not begun a log: the writer before it may have gone on
 	}
 	if p != host && h.Relate(host, p).Kind != history.Equal {
 		return time.Time{}

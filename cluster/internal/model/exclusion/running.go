@@ -18,8 +18,8 @@ import (
 // Operation is a long operation that has begun and not ended.
 type Operation struct {
 	Kind     Kind
-	Host     string // that carries it out; of a handover or a move, the target
-	Volume   string // that is added or removed
+	Host     string // the node that carries it out; of a handover or a move, the target
+	Volume   string // the volume that is added or removed
 	Text     string // a sentence without its full stop
 	Progress string // in words; empty if it has none
 	Hint     string // how it ends

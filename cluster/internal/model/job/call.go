@@ -6,12 +6,12 @@ import (
 	"mars/symlinktree"
 )
 
-// Call is a request, and the two links that carry it and its answer.
+// Call is one request for a job. A command writes the request to one link, and marsd answers in another one.
 type Call struct {
 	Request    schema.JobRequest
 	Resource   symlinktree.Resource
-	Token      string
-	Path, Text string // of the link of the request
+	Token      string // tells this call from others; it is part of the paths of both links
+	Path, Text string // the path and the value of the link that carries the request
 	Reply      Reply
 }
 
@@ -22,7 +22,7 @@ type Reply interface {
 }
 
 // NewCall returns a call in the form that the marsd of node reads. It fails with Unsupported if that form cannot
-// express the request.
+// express the request. Versions 0.3 and 0.4 need the older form of released.go.
 func NewCall(t schema.Getter, node string, res symlinktree.Resource, token string, r schema.JobRequest) (Call, error) {
 	if !buildtag.Supports(t, node, schema.RunsJobs) {
 		return newReleasedCall(t, node, res, token, r)
@@ -31,7 +31,7 @@ func NewCall(t schema.Getter, node string, res symlinktree.Resource, token strin
 	return Call{r, res, token, path, text, schema.JobReply.Of(node, string(res), token)}, nil
 }
 
-// ReadCall returns the call that a link makes; false if the link asks for no job.
+// ReadCall decodes a link as a call, in the present or the older form. It returns false if the link requests no job.
 func ReadCall(path, text string) (Call, bool) {
 	at, ok := schema.JobAsk.Row.Match(path)
 	if !ok {

@@ -36,8 +36,8 @@ const (
 	Snapshots
 	RecoveryWindow // recovery points and named restore points
 	Retention      // no member keeps or archives future recovery points
-	KeptSectors    // that a repair without a majority has overwritten
-	BadBlocks      // that all remaining copies have lost
+	KeptSectors    // the sectors that a repair without a majority has overwritten
+	BadBlocks      // the blocks that all remaining copies have lost
 
 	// OutnumberedBlocks can be right, although most copies differ. They only cause a warning, so Everything lacks them.
 	OutnumberedBlocks

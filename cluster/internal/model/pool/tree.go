@@ -67,7 +67,7 @@ func IsMember(t schema.Getter, r symlinktree.Resource, host string) bool {
 	return placed && Joined(t, r, replica)
 }
 
-// WasUsed reports whether the disks of a replica can have data. Left alone does not tell: an older marsadm does not
+// WasUsed reports whether the disks of a replica may have data. Left alone does not tell: an older marsadm does not
 // set it, and of two simultaneous changes of the placement one is lost.
 func WasUsed(t schema.Getter, r symlinktree.Resource, replica schema.PlacedReplica) bool {
 	report, _ := Report(t, r, replica)

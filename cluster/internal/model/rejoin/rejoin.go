@@ -17,7 +17,7 @@ import (
 
 // Fork is the branch on which a failover has left a member.
 type Fork struct {
-	Term      uint64            // that an automatic failover has begun; else 0
+	Term      uint64            // the term that an automatic failover has begun; else 0
 	Holder    string            // serves the surviving branch
 	Divergent []history.Stretch // oldest first; each has its end
 

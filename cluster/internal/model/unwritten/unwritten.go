@@ -23,7 +23,7 @@ import (
 	"mars/symlinktree"
 )
 
-// Doubt returns why a resource can have data; "" if it provably has none.
+// Doubt returns why a resource may have data; "" if it provably has none.
 func Doubt(t readonly.Tree, r symlinktree.Resource) string {
 	placement := schema.Placed.Of(r).Get(t)
 	if placement.Creator == "" {

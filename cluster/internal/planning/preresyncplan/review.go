@@ -19,7 +19,7 @@ type (
 	End struct {
 		planning.Preliminary
 		Why          string
-		OtherDisk    bool // a disk can have been exchanged
+		OtherDisk    bool // a disk may have been exchanged
 		AllSnapshots bool // the other snapshots end, too
 	}
 )

@@ -81,7 +81,7 @@ func succeed(f *Facts, next schema.RoleRecord, ordered, promotes bool) Plan {
 	case ordered && f.Claim.Force && !(standby && f.hasConfirmed()), promotes && f.HolderLeft:
 		next.Forced = true
 		return Plan{Next: &next}
-	case !standby: // the holder can have enrolled this member, and failed before it has told of that
+	case !standby: // the holder may have enrolled this member, and failed before it has told of that
 		return Plan{Suspects: cause != "" && f.Unfit == ""}
 	case ordered:
 	case cause != "":
@@ -112,7 +112,7 @@ func (f *Facts) hasConfirmed() bool {
 }
 
 // automatic reports whether the primary role may move without a command. After an outage of the voters the peers get
-// time to connect again, because the cause can have been the network of this node.
+// time to connect again, because the cause may have been the network of this node.
 func (f *Facts) automatic() bool {
 	return f.Settings.Switch == schema.FailoverOn && f.SettingsStamp >= f.Record.Settings && f.QuorumAge >= f.Record.Limits.After
 }

@@ -1,5 +1,7 @@
 // Package recordplan decides how a member changes the role record, in which the voters store the primary of a resource
 // and its standbys. These changes are the steps of automatic failover. The package has no I/O and no clock.
+//
+// The holder is the member that the record names as primary. It enrols a standby by adding it to the record.
 package recordplan
 
 import (
@@ -57,12 +59,12 @@ type Replica struct {
 	Unfit      string           // why it could not be promoted
 	Replayed   logfile.Position // its engine has read or written the log up to here
 	Torn       int64            // the length of that log, if it ends inside the next record
-	Logging    bool
-	MayServe   bool // it logs, begins to, or has users from an earlier marsd
-	Promotes   bool // the planner would make it primary now
-	NeedsAlone bool // it is about to change the content in a way that no standby may continue
-	DiskFails  bool // it is designated, and its disk has failed
-	Remembers  bool // its next marsd will know that the resource has a role record
+	Logging    bool             // it serves as primary, and writes a log
+	MayServe   bool             // it logs, begins to, or has users from an earlier marsd
+	Promotes   bool             // the planner would make it primary now
+	NeedsAlone bool             // it is about to change the content in a way that no standby may continue
+	DiskFails  bool             // it is designated, and its disk has failed
+	Remembers  bool             // its next marsd will know that the resource has a role record
 
 	// RestingEnd is the end of all its writes, while a failed disk keeps it from logging; zero: that end is not certain.
 	RestingEnd logfile.Position

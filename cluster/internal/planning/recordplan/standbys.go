@@ -9,7 +9,8 @@ import (
 	"mars/internal/format/schema"
 )
 
-// This file decides for which members the holder waits.
+// This file chooses the standbys: the members that may be promoted automatically, and for whose confirmations the
+// holder (the primary that the role record names) therefore waits.
 
 // chooseStandbys drops and enrols standbys. A member is a candidate first, until it has caught up.
 func chooseStandbys(f *Facts) (p Plan) {
@@ -80,14 +81,15 @@ func (f *Facts) rankedMembers() []Member {
 func (f *Facts) enrolled(m Member) bool { return slices.Contains(f.Record.Standbys, m.Standby) }
 
 // hasWholeLog reports whether a member has all writes of a holder that cannot serve. Its promotion loses nothing, so it
-// need not be a candidate first. That replaces a standby which the holder has dropped for a missing voter before its
-// restart.
+// need not be a candidate first. This gives a successor to a holder that dropped its standby because a voter was
+// missing, and that has restarted since.
 func (f *Facts) hasWholeLog(m Member) bool {
 	needsSuccessor := f.Failed && f.Record.Limits.Sync == 0
 	return needsSuccessor && f.Remembers && !f.RestingEnd.Log.IsZero() && m.Has == f.RestingEnd
 }
 
-// awaited reports whether the holder waits for a member, or for an earlier instance of it.
+// awaited reports whether the holder waits for a member as a standby or a candidate, even if that member has reopened
+// its disk since, and so has a new Instance.
 func (f *Facts) awaited(m Member) bool {
 	sameNode := func(s schema.Standby) bool { return s.Node == m.Node }
 	return slices.ContainsFunc(f.Record.Standbys, sameNode) || slices.ContainsFunc(f.Candidates, sameNode)
@@ -117,7 +119,7 @@ func (f *Facts) candidatesDuring(next schema.RoleRecord) (list []schema.Standby)
 	return list
 }
 
-// The exclusions that have made the application wait.
+// These reasons for excluding a member mean that the application has had to wait for it.
 const (
 	isSilent    = "it does not answer"
 	standsStill = "it receives no log"
@@ -204,9 +206,9 @@ func (f *Facts) delaysWrites(m Member) bool {
 	return f.Logging && bound > 0 && m.WriteLag > bound
 }
 
-// waitsInVain reports whether standbys would only tie the application to their networks, because no failover could
-// follow the death of the holder. Synchronous mode needs them as copies. A holder whose storage fails needs a
-// successor, and can vote for it.
+// waitsInVain reports whether standbys are useless, because the other voters have no majority for a failover if the
+// holder dies. Standbys would then only stall the application when their network fails. There are two exceptions.
+// Synchronous mode needs standbys as copies. A holder whose storage fails needs a successor, and can vote for it.
 func (f *Facts) waitsInVain() bool {
 	timeout := max(auto.VoterSilence, auto.DropAfter(f.Record.Limits, f.Settings))
 	needsSuccessor := f.Failed || f.DiskFails

@@ -32,7 +32,7 @@ func (p *planner) successor() string {
 		case !untried, report.Unfit != "", report.Active:
 		case !failover.Drained(p.Tree, m):
 			return m
-		case lastResort == "" && p.isAlive(m): // it can have been switched off a moment ago
+		case lastResort == "" && p.isAlive(m): // it may have been switched off a moment ago
 			lastResort = m
 		}
 	}

@@ -18,7 +18,7 @@ func (p *planner) machineStops() bool {
 	return p.ShutsDown || (p.Parts.Failover != nil && p.Parts.Failover.ShutsDown)
 }
 
-// hasLostRole reports whether another member can have been promoted, so that the device answers no request any more.
+// hasLostRole reports whether another member may have been promoted, so that the device answers no request any more.
 func (p *planner) hasLostRole() bool {
 	if p.Facts.Deposed || p.Parts.Fenced() {
 		return true

@@ -67,7 +67,7 @@ func (p *Pace) choose() {
 		p.left = TrialPause * p.Unit
 	case p.left > 0:
 	case p.direct:
-		p.direct = false // for one measurement, because the suppliers can have recovered
+		p.direct = false // for one measurement, because the suppliers may have recovered
 	default:
 		p.direct = true
 		p.siteRate = rate

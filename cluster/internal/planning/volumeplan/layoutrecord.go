@@ -32,7 +32,7 @@ func passLayoutRecord(d *planning.Decision) (done bool) {
 	case d.Facts.Mode == planning.ModeLogging || next.Same(own):
 		return false
 	case !next.LeadsTo(published):
-		// The writer can have failed before it has announced its change of the volumes. A member that is promoted does
+		// The writer may have failed before it has announced its change of the volumes. A member that is promoted does
 		// that.
 		_, takesOver := failover.Accepted(d.Tree, d.Res, d.Facts.Node, d.Facts.Current)
 		return takesOver && d.Primary == d.Facts.Node && changesVolumes(d, next) && beginReshape(d, planning.Reshape{Layout: next.String()})
@@ -94,7 +94,7 @@ func TakePrepared(d *planning.Decision) (due bool) {
 }
 
 // LogLayout lets a primary write a layout record if a member waits for one that its log may lack, and reports that. This
-// primary can have changed its layout before it began to log.
+// primary may have changed its layout before it began to log.
 func LogLayout(d *planning.Decision) (due bool) {
 	own, _ := layouts(d)
 	if d.Facts.LogState != planning.LogSound || d.Facts.Holdoff != "" || d.Facts.Withheld {

@@ -81,7 +81,7 @@ func TailUnmarked(d *planning.Decision) bool {
 		!slices.ContainsFunc(d.Facts.Layout.Volumes(), func(v volume.Volume) bool { return v.Start >= d.Intent.Synced }) // it lacks that volume
 }
 
-// InvalidTailStart returns the offset up to which the sync progress of this replica is valid. The device can have grown
+// InvalidTailStart returns the offset up to which the sync progress of this replica is valid. The device may have grown
 // on two nodes, and each has declared its own new part to be right. A replica then compares the new part, unless its
 // resync progress is newer than that declaration. In a split brain, invalidate does this instead.
 func InvalidTailStart(d *planning.Decision) int64 {

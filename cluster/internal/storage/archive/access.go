@@ -77,10 +77,10 @@ type Choices struct {
 type Stored struct {
 	At    string    `json:"at"`
 	Time  time.Time `json:"time"`
-	Bytes int64     `json:"bytes"`           // that the request has uploaded
+	Bytes int64     `json:"bytes"`           // the bytes that the request has uploaded
 	Full  string    `json:"full,omitempty"`  // why a backup has all blocks; "": it has the changes
 	Lost  string    `json:"lost,omitempty"`  // of Learn: what the target has lost
 	Stale string    `json:"stale,omitempty"` // why the recovery point can lack writes of the primary
 
-	LostBytes int64 `json:"lost_bytes,omitempty"` // that a backup lacks, because no member could read them
+	LostBytes int64 `json:"lost_bytes,omitempty"` // the bytes that a backup lacks, because no member could read them
 }

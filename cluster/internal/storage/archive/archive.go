@@ -19,7 +19,7 @@ import (
 // pruning all start from it.
 type Archive struct {
 	Dir       string   // see ResourceDir
-	Chains    []*Chain // that were written with the key
+	Chains    []*Chain // the chains that were written with the key
 	OtherKeys []string // the names of the other chains
 	Bytes     int64    // of all objects
 	Objects   int      // the number of listed objects, which leaves out the parts in groups

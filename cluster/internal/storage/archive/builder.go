@@ -42,7 +42,7 @@ type Builder struct {
 	records []Record
 	sum     dataSum
 	bytes   int64
-	frame   *[frameSize]byte // that is being filled
+	frame   *[frameSize]byte // the frame that is being filled
 	blobs   [1 + maxFrames][]byte
 	sealers errgroup.Group
 }

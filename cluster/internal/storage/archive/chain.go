@@ -20,7 +20,7 @@ type Chain struct {
 	order     []*state          // those with a log or an image, oldest first
 	summaries map[*entry]Header // see summary
 	reported  []string          // the faults that the target names
-	faults    faultSet          // that are known; nil: Faults has not read them yet
+	faults    faultSet          // the faults that are known; nil: Faults has not read them yet
 }
 
 // state is one content of the device. A log, an image, or both lead to it.
@@ -129,7 +129,7 @@ func (c *Chain) path(id string) (list []*entry, err error) {
 type recipe struct {
 	images   []*object  // the base first
 	parts    [][]*entry // of each image, by their ranges, without those that a later image covers
-	indexes  []*entry   // that are listed
+	indexes  []*entry   // the indexes that are listed
 	logs     []*entry
 	complete bool // each object has an entry, though parts can be lost
 }

@@ -23,7 +23,7 @@ type Named struct {
 	Version    int      `json:"version"`
 	Address    string   `json:"address"`
 	Access              // with the writer key
-	Identities []string `json:"identities,omitempty"` // that set-target has found there
+	Identities []string `json:"identities,omitempty"` // the identities that set-target has found there
 	Present    []string `json:"present,omitempty"`    // all identities of the place that it has found last; since version 0.6
 	Unshared   bool     `json:"unshared,omitempty"`   // other nodes have other places on purpose; since version 0.6
 	Revision   string   `json:"revision"`

@@ -127,7 +127,7 @@ type pruner struct {
 	*Chain
 	result *Pruned
 	needed map[*entry]bool
-	lost   extent.Ranges // that the newest image of the archive lacks
+	lost   extent.Ranges // the ranges that the newest image of the archive lacks
 
 	active map[string]bool  // the states of images that are being stored
 	swept  map[string]error // the results of deleteGroups, by directory

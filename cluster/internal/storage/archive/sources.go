@@ -20,8 +20,8 @@ import (
 type search struct {
 	Query
 	chains []*Chain
-	found  []*Place // that match the query, the preferred one first
-	faults faultSet // that it has met
+	found  []*Place // the places that match the query, the preferred one first
+	faults faultSet // the faults that it has met
 	warned []string
 }
 

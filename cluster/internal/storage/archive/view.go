@@ -21,7 +21,7 @@ type View struct {
 
 const (
 	objectShift = 32
-	runFrames   = 2 // that one request fetches
+	runFrames   = 2 // the frames that one request fetches
 	cachedMaps  = 256
 	cachedRuns  = 128
 )

@@ -96,7 +96,7 @@ func report(ctx context.Context, kind, fields string, args ...string) ([]row, er
 
 func (g *volumeGroup) scan(ctx context.Context, id string) (content, error) {
 	group, err := g.describe(ctx)
-	if err != nil || group["vg_uuid"] != id || group.isPartial() { // the group can have got another device
+	if err != nil || group["vg_uuid"] != id || group.isPartial() { // the group may have got another device
 		if err = g.findDevices(ctx, id); err == nil {
 			group, err = g.describe(ctx)
 		}

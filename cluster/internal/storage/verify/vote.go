@@ -134,7 +134,7 @@ func byNumber(b ballot, all []ballot) voter {
 	return itself(b, all)
 }
 
-// voterOf returns the voter of a ballot. A copy votes with its source if it can have inherited its difference: another
+// voterOf returns the voter of a ballot. A copy votes with its source if it may have inherited its difference: another
 // copy is older, and has not been proven equal since.
 func voterOf(b ballot, all []ballot) voter {
 	mayHaveInherited := slices.ContainsFunc(all, func(other ballot) bool {

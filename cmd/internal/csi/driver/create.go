@@ -100,7 +100,7 @@ func (c *controller) record(ctx context.Context, id string, req *csi.CreateVolum
 	if found {
 		from.At = v.Source.At
 		r := req.CapacityRange
-		sameClass := v.Parameters == params || v.Class == classID(req.Parameters) // the defaults can have changed
+		sameClass := v.Parameters == params || v.Class == classID(req.Parameters) // the defaults may have changed
 		sizeFits := v.Size >= r.GetRequiredBytes() && v.Size <= cmp.Or(r.GetLimitBytes(), v.Size)
 		if !sameClass || v.Source != from || !sizeFits {
 			return v, status.Errorf(codes.AlreadyExists, "%s exists with another size, another source or other parameters", id)

@@ -20,7 +20,7 @@ import (
 
 // Records of the table formats that name no file system.
 const (
-	formatting = "formatting" // the volume was empty, and mkfs can have begun
+	formatting = "formatting" // the volume was empty, and mkfs may have begun
 	usedRaw    = "raw"        // it has been staged as a raw block volume
 )
 
@@ -96,7 +96,7 @@ func (d *Driver) isEmpty(ctx context.Context, volume, device string, neverStaged
 // mapEntry is an extent in the output of nbdinfo --map. Type has the status bits of NBD.
 type mapEntry struct{ Offset, Length, Type int64 }
 
-// readsAsZeroes reads the extents that can have data, at most limit bytes.
+// readsAsZeroes reads the extents that may have data, at most limit bytes.
 func readsAsZeroes(ctx context.Context, f *os.File, extents []mapEntry, limit int64) (bool, error) {
 	buf := make([]byte, 1<<20)
 	for _, x := range extents {

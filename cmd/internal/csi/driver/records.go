@@ -144,7 +144,7 @@ func (t table[T]) get(ctx context.Context, c *admin.Client, id string) (record T
 	return records[id], err == nil, err
 }
 
-// find is get that asks the other nodes before it reports a record as missing. The controller can have moved to a node
+// find is get that asks the other nodes before it reports a record as missing. The controller may have moved to a node
 // whose tree is not current.
 func (t table[T]) find(ctx context.Context, c *admin.Client, id string) (record T, found bool, err error) {
 	if record, found, err = t.get(ctx, c, id); found || err != nil {

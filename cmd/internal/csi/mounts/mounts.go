@@ -35,7 +35,7 @@ type Mount struct {
 	failed bool // the file system has stopped writing after an error
 }
 
-// At returns the mount at a path, or nil. It does not touch the mounted file system, which can have failed.
+// At returns the mount at a path, or nil. It does not touch the mounted file system, which may have failed.
 func At(path string) (*Mount, error) {
 	if path == "" {
 		return nil, nil

@@ -15,7 +15,7 @@ const packet = 4 << 10
 type Path struct {
 	RoundTrip time.Duration
 	Rate      int64 // bytes a second
-	Window    int64 // that each connection sends in a round trip
+	Window    int64 // the bytes that each connection sends in a round trip
 
 	mu        sync.Mutex
 	busyUntil time.Time

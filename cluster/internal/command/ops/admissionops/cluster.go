@@ -250,7 +250,7 @@ func LeaveCluster(ctx context.Context, s *control.Session) error {
 	}
 	if replicarules.LeftCluster(s.Tree, s.Host, s.Node) {
 		s.Done("%s is not a member of the cluster any more", s.Host)
-		return s.Apply(admissionrules.PlanRevoke(s.Tree, s.Host)) // it can have deleted only its address
+		return s.Apply(admissionrules.PlanRevoke(s.Tree, s.Host)) // it may have deleted only its address
 	}
 	if err := admissionrules.CheckLeaveCluster(s.Tree, s.Host, s.Force); err != nil {
 		return err

@@ -35,7 +35,7 @@ type SpanReport struct {
 	Gap       string            `json:"gap_before"`
 	Discarded float64           `json:"discarded_after_seconds,omitempty"`
 	Volumes   []VolumeReport    `json:"volumes"`              // at its end
-	LostBytes int64             `json:"lost_bytes,omitempty"` // that its first image lacks
+	LostBytes int64             `json:"lost_bytes,omitempty"` // the bytes that its first image lacks
 }
 
 // PointInTimeReport is one recovery point.

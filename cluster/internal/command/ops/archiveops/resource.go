@@ -59,7 +59,7 @@ func LastingPath(path string) string {
 }
 
 // Continuing returns the source with the recovery point of an earlier request, if the user has typed the same source.
-// The backup target can have received newer recovery points since.
+// The backup target may have received newer recovery points since.
 func (src Source) Continuing(s *control.Session, o schema.CloneOrder) Source {
 	r := o.Restore
 	ordered := Source{Target: src.Target, Drill: src.Drill, Resource: r.Resource, Branch: r.Branch, At: o.Moment, StoredBefore: r.StoredBefore}

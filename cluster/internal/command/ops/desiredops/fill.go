@@ -134,7 +134,7 @@ func (p placeholder) checkRoom(offers []pool.Offer, q pool.Request) error {
 // and that the pools can take it. stored has the settings of the archive.
 func (w worker) removePlaceholder(ctx context.Context, src archiveops.Source, stored desired.Spec) (placeholder, error) {
 	old := w.readPlaceholder()
-	if err := poolops.CheckUnwritten(w.Session, w.silent); err != nil { // it can have changed while other resources were restored
+	if err := poolops.CheckUnwritten(w.Session, w.silent); err != nil { // it may have changed while other resources were restored
 		return old, refusal.Exists.New("marsadm restore --as restores the archive under another name", "it stays as it is: %v", err)
 	}
 	err := src.ForResource(ctx, w.Session, func(p *archive.Place) error {

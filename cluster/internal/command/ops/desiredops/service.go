@@ -25,7 +25,8 @@ import (
 	"mars/symlinktree"
 )
 
-// SetService gives one key of the session's service the value that it has in to. It never requests a file system.
+// SetService sets the key k of the session's service, and takes the value from the parameter to. Unlike apply, it never
+// makes marsd format a volume.
 func SetService(s *control.Session, k *desired.Key, to desired.Service) error {
 	want := desired.Spec{Service: to}
 	if want.Text(k) != desired.Off {
@@ -67,7 +68,7 @@ func warnUnknownSites(s *control.Session, r symlinktree.Resource, settings desir
 	}
 }
 
-// cautionLostMounts asks before some settings let units go on without a mount.
+// cautionLostMounts asks for confirmation if the settings remove a mount while the units keep running.
 func cautionLostMounts(s *control.Session, settings desired.Settings) error {
 	now := desired.SpecOf(s.Tree, s.Res)
 	points := desiredrules.LostMounts(now.Service, now.With(settings).Service)
@@ -132,7 +133,8 @@ func storeService(s *control.Session, settings desired.Settings) error {
 	return s.Apply(batch)
 }
 
-// StartService releases the hold of the session's service.
+// StartService lets a service start that is held back until an administrator decides: after a restore, or because an
+// archive may have the data of a new resource.
 func StartService(s *control.Session) error {
 	spec := service.Wanted(s.Tree, s.Res)
 	_, incomplete := schema.CloneOf(s.Tree, s.Res)
@@ -196,7 +198,8 @@ func (w worker) planRestoredHold(settings desired.Settings) []change.Op {
 	return nil
 }
 
-// configureRestored sets the keys of an archive, except for those of volumes that the restored recovery point lacks.
+// configureRestored applies the keys of cluster.yaml that were saved in an archive, except for those of volumes that
+// the restored recovery point lacks.
 func (w worker) configureRestored(ctx context.Context, want desired.Spec) error {
 	sizes := desired.SizesOf(w.Tree, w.Res)
 	isMissing := func(k *desired.Key) bool { return sizes[k.Volume] == 0 }

@@ -91,7 +91,7 @@ func (r *Run) checkStop() {
 				c.Tree = noderules.AfterHandover(c.Tree, row.Step)
 			}
 			row.Err = noderules.CheckStop(&c, r.Input)
-			if row.Err == nil && row.Target == "" { // an earlier run can have moved the role
+			if row.Err == nil && row.Target == "" { // an earlier run may have moved the role
 				row.Err = noderules.CheckServiceRunsElsewhere(&c, r.Input)
 			}
 		}

@@ -173,7 +173,7 @@ func provisionClone(ctx context.Context, s *control.Session, q pool.Request, fur
 	if err != nil {
 		return err
 	}
-	if order, _ := schema.CloneOf(s.Tree, s.Res); !q.Clone.Continues(order) { // another command can have made it
+	if order, _ := schema.CloneOf(s.Tree, s.Res); !q.Clone.Continues(order) { // another command may have made it
 		return cloneExists(s)
 	}
 	wanted := append([]cloneVolume{{name: volume.First, size: q.Size}}, further...)

@@ -66,7 +66,7 @@ func SetCopies(ctx context.Context, s *control.Session, edit func(*schema.CopyPo
 }
 
 // dropReplaced takes the replica of a host out that is no member or is dead, if the other copies fulfil the policy. A
-// disk that can have data stays.
+// disk that may have data stays.
 func dropReplaced(ctx context.Context, s *control.Session, host string, silent bool) (done bool, err error) {
 	member := schema.Disk.Of(s.Res, host).Exists(s.Tree)
 	moves := slices.ContainsFunc(schema.Placed.Of(s.Res).Get(s.Tree).Replicas, func(x schema.PlacedReplica) bool { return x.Replaces != "" })

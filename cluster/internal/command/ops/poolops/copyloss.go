@@ -44,7 +44,7 @@ func (c *copying) passOnLoss(ctx context.Context) error {
 	})
 }
 
-// leaveLog returns when all replicas are in a log that has no part of the copy. The copy can have written arbitrary
+// leaveLog returns when all replicas are in a log that has no part of the copy. The copy may have written arbitrary
 // bytes to the bad blocks. A new member replays the current log from its start, and such a write would clear them.
 func (c *copying) leaveLog(ctx context.Context) error {
 	if c.end.Offset == 0 {

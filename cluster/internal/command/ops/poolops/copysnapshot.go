@@ -68,7 +68,7 @@ type copying struct {
 	token      string
 	designated symlinktree.Stamp // of the link primary; a failover can lose a part of the copy
 	end        logfile.Position
-	lost       extent.Ranges // that the source lacks
+	lost       extent.Ranges // the ranges that the source lacks
 }
 
 func newCopying(s *control.Session) *copying {

@@ -32,7 +32,7 @@ func compareMoved(ctx context.Context, s *control.Session, m poolrules.Move) err
 		if c := presentStatus(s); c.Silent(m.From) || !schema.IsAttached.Of(s.Res, m.From).Get(s.Tree) || rules.CheckVerifier(c) != nil {
 			return nil
 		}
-		joins = verifystate.Read(s.Tree, s.Res).Active() // that scrub can have begun without the new replica
+		joins = verifystate.Read(s.Tree, s.Res).Active() // that scrub may have begun without the new replica
 		order, err := verifyops.OrderVerify(ctx, s, schema.VerifyCompare, "")
 		if err == nil {
 			err = verifyops.AwaitVerify(ctx, s, order.Token)
@@ -133,7 +133,7 @@ func awaitTransfer(ctx context.Context, s *control.Session, to schema.PlacedRepl
 	skipsWait := held && (s.Force || len(operation.LossOn(s, loss.Snapshots|loss.RecoveryWindow, from)) == 0)
 	what := fmt.Sprintf("%s has the snapshots and the recovery window of %s", to.Host, from)
 	err = awaitReplicas(ctx, s.Measuring(control.InWords), what, []schema.PlacedReplica{to}, func(schema.PlacedReplica) string {
-		now, _ := schema.Placed.Of(s.Res).Get(s.Tree).On(to.Host) // another command can have requested a transfer, or ended the move
+		now, _ := schema.Placed.Of(s.Res).Get(s.Tree).On(to.Host) // another command may have requested a transfer, or ended the move
 		report = schema.TransferTo(s.Tree, s.Res, now)
 		if report.Ended() || now.Replaces == "" || (report.Phase == schema.TransferWaits && skipsWait) {
 			return ""

@@ -16,7 +16,7 @@ import (
 	"mars/symlinktree"
 )
 
-// CheckUnwritten returns why the session's resource can have data or a user. silent are the nodes that have not
+// CheckUnwritten returns why the session's resource may have data or a user. silent are the nodes that have not
 // answered.
 func CheckUnwritten(s *control.Session, silent []string) error {
 	t := s.Tree.Snapshot()

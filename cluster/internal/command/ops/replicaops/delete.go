@@ -186,7 +186,7 @@ func DeleteClosed(ctx context.Context, s *control.Session) error {
 		return err
 	}
 	letRelease(ctx, s)
-	var rest []change.Op // marsd can have released the replica before the links of the other members were deleted
+	var rest []change.Op // marsd may have released the replica before the links of the other members were deleted
 	for _, l := range DeletableLogs(s) {
 		if unheld == nil && slices.ContainsFunc(logs, func(old logfile.Info) bool { return old.Name == l.Name }) {
 			rest = append(rest, change.Delete(schema.Log.For(s.Res, l.Name).Path))

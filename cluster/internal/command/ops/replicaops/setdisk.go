@@ -83,8 +83,8 @@ func marsdHasOpen(s *control.Session, path string) bool {
 	return ok && real != "" && marsd.Has(real)
 }
 
-// checkContent returns an error unless the disk a has what marsd has written to the old one, which is closed. renamed
-// is set if both are the same disk.
+// checkContent returns an error unless the new disk, a.Path, has the data that marsd has written to the old disk, which
+// is closed. renamed is set if both paths lead to the same disk.
 func checkContent(s *control.Session, a rules.Disk, old string, renamed bool) error {
 	have, err := operation.MeasureDisk(s, a)
 	if err != nil {
@@ -110,7 +110,8 @@ func checkContent(s *control.Session, a rules.Disk, old string, renamed bool) er
 	return nil
 }
 
-// compareSamples compares a disk with the samples that marsd has stored of the disk of this node.
+// compareSamples spot-checks a new disk against the samples of the content that marsd has stored for the present disk
+// of this node.
 func compareSamples(s *control.Session, t *symlinktree.Snapshot, a rules.Disk) (c device.Comparison, err error) {
 	at, ok := schema.Replay.Of(s.Res, s.Host).Lookup(t)
 	if !ok {
@@ -138,7 +139,8 @@ func compareSamples(s *control.Session, t *symlinktree.Snapshot, a rules.Disk) (
 	if a.Volume == volume.First {
 		return c, nil
 	}
-	// A further disk can only be read together with the first one, whose samples do not count.
+	// The disk of an additional volume can only be read together with the first disk, so subtract the result
+	// for that one.
 	further, err := device.OpenDisk(s.Env.FS, a.Path)
 	if err != nil {
 		return c, err

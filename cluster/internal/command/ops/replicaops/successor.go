@@ -10,7 +10,7 @@ import (
 	"mars/internal/format/schema"
 )
 
-// SparingSuccessor returns the session for the links of a deletion. Unreachable nodes can have deleted the resource
+// SparingSuccessor returns the session for the links of a deletion. Unreachable nodes may have deleted the resource
 // already, and have created another one with its name. So the tombstones of shared links, and of the links of these
 // nodes, get the time of the last contact. The ID in the link deleted removes the resource there only if it is still
 // the same one.

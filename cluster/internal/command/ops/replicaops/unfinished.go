@@ -38,7 +38,7 @@ func FinishEnds(s *control.Session, chosen func(membership.End) bool) error {
 	return nil
 }
 
-// RepeatEnd repeats a deletion or a departure that is already decided. Other nodes can have begun a successor since.
+// RepeatEnd repeats a deletion or a departure that is already decided. Other nodes may have begun a successor since.
 func RepeatEnd(ctx context.Context, s *control.Session, end membership.End) error {
 	same := func(e membership.End) bool { return e.Host == end.Host }
 	if err := FinishEnds(s, same); err != nil || s.DryRun {

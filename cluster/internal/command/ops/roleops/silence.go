@@ -16,8 +16,8 @@ import (
 )
 
 // deadAfter returns how long a member has to be unreachable before a failover takes it for dead: ten heartbeats, which
-// is longer than a restart of marsd. With a window above the default, half of that window counts, as in other
-// operations.
+// is longer than a restart of marsd. If s.Window, the time after which a node counts as unreachable, is above its
+// default, half of it counts instead, as in other operations.
 func deadAfter(s *control.Session) time.Duration {
 	if s.Window > status.DefaultWindow {
 		return s.Window / 2
@@ -40,7 +40,8 @@ func findSilent(ctx context.Context, s *control.Session, list []Outcome) (silent
 }
 
 // FindSilent asks other nodes for their latest links about a comma list of resources ("": all), and returns those that
-// do not answer. The primaries of the resources in failing get the time for a restart.
+// do not answer. failing lists the resources that are to fail over. It waits long enough for their primaries to
+// restart.
 func FindSilent(ctx context.Context, s *control.Session, members []string, about string, failing []string) (silent []string, err error) {
 	limit := deadAfter(s)
 	s = s.For("")

@@ -111,11 +111,11 @@ type cannotResumeError struct{ error }
 func (e cannotResumeError) Unwrap() error { return e.error }
 
 // AwaitVerify waits until the scrub with that token, or one that has replaced it, is finished. It tolerates a change of
-// the primary that takes less than the window.
+// the primary that takes less than s.Window, the time after which a node counts as unreachable.
 func AwaitVerify(ctx context.Context, s *control.Session, token schema.VerifyToken) error {
 	var finished time.Time
 	var failure error
-	led := s.Env.Clock()
+	primaryLastSeen := s.Env.Clock()
 	err := s.Measuring(slowestScan).Await(ctx, s.Where(), "the copies are compared", statusDirs(s), func(t *symlinktree.Snapshot) (bool, string) {
 		c := s.Status()
 		state := verifystate.Read(t, s.Res)
@@ -127,7 +127,7 @@ func AwaitVerify(ctx context.Context, s *control.Session, token schema.VerifyTok
 		}
 		judged := func(c verifyreport.Copy) bool { return c.Order >= int64(token) }
 		switch run := state.Run; {
-		case !finished.IsZero(): // links are read one by one, so the verdicts count only from the next look on
+		case !finished.IsZero(): // links are read one by one, so the verdicts count only from the next poll on
 			return !slices.ContainsFunc(report.Copies, func(c verifyreport.Copy) bool { return !judged(c) }) ||
 				now.Sub(finished) >= verdictGrace, "the verdicts"
 		case run.Order.Token >= token && run.Phase == schema.PhaseDone, run.Order.Token > token &&
@@ -140,8 +140,8 @@ func AwaitVerify(ctx context.Context, s *control.Session, token schema.VerifyTok
 				"the primary %s has gone back to a release that cannot continue the scrub of %s", c.Designated(), s.Res)}
 		default:
 			if err := rules.CheckVerifier(c); err == nil {
-				led = now
-			} else if now.Sub(led) >= s.Window {
+				primaryLastSeen = now
+			} else if now.Sub(primaryLastSeen) >= s.Window {
 				failure = refusal.Incomplete.New(refusal.Hint(err)+"; the scrub goes on when a primary works again", "%v", err)
 			}
 		}
@@ -165,7 +165,7 @@ func AwaitVerify(ctx context.Context, s *control.Session, token schema.VerifyTok
 func reportVerify(s *control.Session, order schema.VerifyOrder) ([]verifyreport.Copy, error) {
 	c := s.Status()
 	copies := c.Verify().Copies
-	var different, open []string
+	var different, uncompared []string
 	tie := false
 	for i := range copies {
 		one := &copies[i]
@@ -183,7 +183,7 @@ func reportVerify(s *control.Session, order schema.VerifyOrder) ([]verifyreport.
 				tie = true
 			}
 		default:
-			open = append(open, one.Host)
+			uncompared = append(uncompared, one.Host)
 		}
 		s.Inform("%s: %s", one.Host, status.Printable(one.Text))
 	}
@@ -195,8 +195,8 @@ func reportVerify(s *control.Session, order schema.VerifyOrder) ([]verifyreport.
 		hasSource := func(host string) bool { return !badblockstate.BeyondRepair(s.Tree, s.Res, host) }
 		if !slices.ContainsFunc(different, hasSource) {
 			hint = fmt.Sprintf("no reachable member has these sectors; bring absent members back, or see marsadm why %s for the lost ranges", s.Res)
-		} else if tie && len(open) > 0 {
-			hint = fmt.Sprintf("there is no majority without %s; repeat the scrub when all members take part", strings.Join(open, ", "))
+		} else if tie && len(uncompared) > 0 {
+			hint = fmt.Sprintf("there is no majority without %s; repeat the scrub when all members take part", strings.Join(uncompared, ", "))
 		} else if order.Mode.Repairs() {
 			hint = "look for errors of the disk with dmesg on that host; a disk that fails again needs to be replaced"
 		} else if tie {
@@ -207,9 +207,9 @@ func reportVerify(s *control.Session, order schema.VerifyOrder) ([]verifyreport.
 			hint = fmt.Sprintf("marsadm verify --repair %s restores the content that was verified last; --from HOST chooses another copy", s.Res)
 		}
 		return copies, refusal.Different.New(hint, "copies differ or are unreadable: %s", strings.Join(different, ", "))
-	case len(open) > 0:
+	case len(uncompared) > 0:
 		return copies, refusal.Incomplete.New(fmt.Sprintf("marsadm status %s shows the state of the members", s.Res),
-			"copies were not compared: %s", strings.Join(open, ", "))
+			"copies were not compared: %s", strings.Join(uncompared, ", "))
 	}
 	s.Inform("all %d copies of %s are equal", len(copies), s.Res)
 	return copies, nil

@@ -84,7 +84,8 @@ func Resize(ctx context.Context, s *control.Session, name string, wanted int64, 
 	return awaitSize(ctx, s, size, "now")
 }
 
-// howToGrow ends the message for a volume that has the requested size. disks describes those that are too small.
+// howToGrow returns the end of the message for a volume that has the requested size already. disks names the disks that
+// are too small for more.
 func howToGrow(s *control.Session, name, disks string) string {
 	if pool.IsMember(s.Tree, s.Res, s.Host) {
 		return fmt.Sprintf("already; to let it grow: marsadm resize %s SIZE", volume.DeviceName(s.Res, name))
@@ -110,7 +111,7 @@ func cancelResize(s *control.Session, now growth.Sizes) error {
 	return nil
 }
 
-// resizeKeeping enlarges the resource with the content of the primary's disk.
+// resizeKeeping enlarges the resource without zeroing: the new part keeps the content of the primary's disk.
 func resizeKeeping(s *control.Session, size int64, cause string) error {
 	if missing := volumerules.MissingSize(s.Tree, s.Res, s.Host); missing != "" {
 		return refusal.New("marsadm why "+string(s.Res), "%s", missing)
@@ -136,7 +137,8 @@ func warnCopying(s *control.Session, members []string, cause string) {
 	}
 }
 
-// awaitSize reports the size of the resource when the primary has it. when ends that sentence.
+// awaitSize reports the size of the resource once the primary has it. The parameter when is the end of that message,
+// such as "now".
 func awaitSize(ctx context.Context, s *control.Session, size int64, when string) error {
 	if !s.NoWait {
 		if err := awaitGrown(ctx, s, size); err != nil {
@@ -181,7 +183,8 @@ func awaitGrown(ctx context.Context, s *control.Session, size int64) error {
 
 // AwaitFullSize waits until the replica of this host has the size of the device, so that a handover does not shrink it.
 func AwaitFullSize(ctx context.Context, s *control.Session) error {
-	// Without a primary no layout record may come, and rules.CheckPositions refuses a delay.
+	// A replica that grows by a layout record in the log would wait in vain in two cases. Without a primary, that
+	// record may never arrive. With a replay delay, rules.CheckPositions refuses the handover anyway.
 	serves := rules.Serves(s.Tree, s.Res, rules.OldPrimary(s.Tree, s.Res))
 	inVain := growth.Read(s.Tree, s.Res, s.Host).ByLog && (!serves || schema.ReplayDelay.Of(s.Res, s.Host).Get(s.Tree) > 0)
 	if volumerules.MissingSize(s.Tree, s.Res, s.Host) == "" || inVain {

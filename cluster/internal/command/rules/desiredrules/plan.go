@@ -37,7 +37,7 @@ type Goal struct {
 	desired.Resource
 	Request     *pool.Request // nil: it is created already
 	Differences []Difference
-	Archived    schema.ServiceHold // names the backup target that can have data of this new resource
+	Archived    schema.ServiceHold // names the backup target that may have data of this new resource
 
 	Err   error    // why the resource cannot be changed now
 	Notes []string // about values that were read otherwise than typed

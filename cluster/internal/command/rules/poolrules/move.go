@@ -276,7 +276,7 @@ func PlanMovedProtection(t status.Tree, r symlinktree.Resource, replica schema.P
 	return []change.Op{change.Set(link.To(true))}
 }
 
-// PlanKeepMoved undoes the PlanReleaseMoved of an interrupted move. The member can have written since.
+// PlanKeepMoved undoes the PlanReleaseMoved of an interrupted move. The member may have written since.
 func PlanKeepMoved(t status.Tree, r symlinktree.Resource, host string) []change.Op {
 	if old, placed := schema.Placed.Of(r).Get(t).On(host); placed {
 		return rules.DeleteAll(t, schema.Release.Of(r, old.ID).Path)

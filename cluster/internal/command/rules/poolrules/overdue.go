@@ -155,7 +155,7 @@ func lacksLog(c *status.Context, host string, wasGivenUp bool) bool {
 	if !known {
 		return false
 	}
-	if !wasGivenUp { // a node can have deleted the log just when the copy came back
+	if !wasGivenUp { // a node may have deleted the log just when the copy came back
 		return schema.Log.Of(c.Resource(), at.Seq, at.Origin).Read(c.Tree).Deleted && c.BehindHole(host) == ""
 	}
 	logs := c.Logs(c.Res)

@@ -114,7 +114,7 @@ func (f *Failover) boundByRecord(t status.Tree, r symlinktree.Resource, host str
 }
 
 // WithdrawBound withdraws the bound of the loss, unless the claimed record proves that the host was still a standby. The
-// links of the plan can have been outdated. It reports whether the plan has changed.
+// links of the plan may have been outdated. It reports whether the plan has changed.
 func (f *Failover) WithdrawBound(claimed schema.RoleRecord) bool {
 	_, automatic := auto.FailoverOf(claimed)
 	asStandby := automatic || (claimed.Phase == schema.RoleClaimed && !claimed.Forced)

@@ -261,7 +261,7 @@ func (f *Failover) describePreResyncLoss(c *status.Context, silent []string) {
 	f.describeAttachments(c)
 }
 
-// PlanRestore requests the restore of the pre-resync snapshot. An interrupted invalidate can have left the switches
+// PlanRestore requests the restore of the pre-resync snapshot. An interrupted invalidate may have left the switches
 // off.
 func PlanRestore(t status.Tree, r symlinktree.Resource, host string) []change.Op {
 	return append([]change.Op{

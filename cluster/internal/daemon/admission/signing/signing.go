@@ -46,7 +46,7 @@ type Keeper struct {
 // signedEntry is an entry with its signature.
 type signedEntry struct {
 	transport.TreeEntry
-	key string // that has made the signature; "" if no key was pinned when it arrived
+	key string // the key that has made the signature; "" if no key was pinned when it arrived
 
 	// before is the entry that this one has replaced. A signature is kept before its entry is merged, so the tree can
 	// still have the older entry.

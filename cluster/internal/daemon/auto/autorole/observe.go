@@ -38,7 +38,7 @@ type observation struct {
 	trouble      trouble
 	closing      closing
 	logFailed    time.Time         // when a round has last found the log failed
-	engine       *device.Engine    // to which Instance belongs
+	engine       *device.Engine    // the engine to which Instance belongs
 	durable      logfile.Position  // the end of the durable log of a primary
 	published    schema.RoleRecord // by this node, also before its start
 }

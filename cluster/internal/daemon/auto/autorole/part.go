@@ -40,7 +40,7 @@ type Part struct {
 	seen    observation // of the last round. Changed under Service.mu
 	shared
 
-	collected planning.FailoverFacts // on which the plan of this round rests
+	collected planning.FailoverFacts // the input on which the plan of this round rests
 	withdrawn bool                   // the role record has withdrawn a permission of collected since
 	sendsLog  bool                   // by the plan of this round
 
@@ -144,7 +144,7 @@ func (p *Part) follow(s *symlinktree.Snapshot, key string, serves bool) schema.R
 	}
 	succeeded := own.HeldBy(p.Node) && own.Group == r.Group && r.Term > own.Term && r.Holder != p.Node
 	if key != "" && serves && succeeded {
-		p.deposed = true // while no marsd ran. The successor can have turned automatic failover off since
+		p.deposed = true // while no marsd ran. The successor may have turned automatic failover off since
 		p.enforce()
 	}
 	return r
@@ -154,7 +154,7 @@ func (p *Part) follow(s *symlinktree.Snapshot, key string, serves bool) schema.R
 func (p *Part) remembersRecord(s *symlinktree.Snapshot, own schema.RoleRecord) bool {
 	voters := schema.Voters.Get(s)
 	active := own.Active() && own.Group >= voters.ID
-	// A successor can have turned automatic failover off before its designation has arrived here.
+	// A successor may have turned automatic failover off before its designation has arrived here.
 	primary := schema.Primary.Of(p.Res).Read(s)
 	outdated := primary.V == p.Node && own.Holder != p.Node && own.Group == voters.ID && primary.Stamp < own.Designation
 	return active || outdated

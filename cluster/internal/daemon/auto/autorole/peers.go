@@ -20,8 +20,8 @@ type peer struct {
 	heartbeat heartbeat.Message // the last one
 	answered  time.Time         // when this node has sent the last heartbeat that the peer has answered
 	reports   heartbeat.Reports
-	reported  time.Time // when a report has last changed
-	hurry     chan struct{}
+	reported  time.Time          // when a report has last changed
+	hurry     chan struct{}      // makes the next heartbeat go out at once
 	cancel    context.CancelFunc // ends the heartbeats to the peer; nil: there are none
 }
 
@@ -43,7 +43,8 @@ func (g *group) steady(now time.Time) bool {
 	return true
 }
 
-// keepConnections sends heartbeats to exactly the needed nodes. During a stop they outlast the workers. mu is held.
+// keepConnections sends heartbeats to exactly the needed nodes. While marsd stops, the heartbeats continue even after
+// the workers of the resources have exited. mu is held.
 func (s *Service) keepConnections(g *group, needed map[string]bool) {
 	for node := range needed {
 		g.peer(node)
@@ -124,8 +125,8 @@ type listener struct {
 	delayed bool // a timer will send on hurry
 }
 
-// leaseGrant answers the heartbeats of a peer.
-func (s *Service) leaseGrant(g *group, node string, conn io.ReadWriteCloser) {
+// answerHeartbeats answers the heartbeats of a peer, and thereby grants it leases.
+func (s *Service) answerHeartbeats(g *group, node string, conn io.ReadWriteCloser) {
 	defer context.AfterFunc(g.ctx, func() { conn.Close() })()
 	l := &listener{node: node, changed: heartbeat.Reports{}, hurry: make(chan struct{}, 1)}
 	s.mu.Lock()

@@ -140,7 +140,7 @@ func (s *Service) collect(g *group) (changes []raftstore.Entry, sent []*Part) {
 	for _, key := range slices.Sorted(maps.Keys(s.parts)) {
 		if p := s.parts[key]; p.proposed != nil {
 			sent = append(sent, p)
-			if !g.failed { // otherwise the call only decides it, because its cause can have ended
+			if !g.failed { // otherwise the call only decides it, because its cause may have ended
 				value, _ := json.Marshal(p.proposed) // it cannot fail for this type
 				changes = append(changes, raftstore.Entry{Key: key, Version: p.proposed.Version, Value: value})
 			}

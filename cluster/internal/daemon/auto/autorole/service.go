@@ -165,7 +165,7 @@ func (s *Service) ServeChannel(peer, channel string) (func(io.ReadWriteCloser), 
 	case channel == voterChannel:
 		return func(conn io.ReadWriteCloser) { g.raftStore.Serve(peer, conn) }, nil
 	case channel == heartbeatChannel:
-		return func(conn io.ReadWriteCloser) { s.leaseGrant(g, peer, conn) }, nil
+		return func(conn io.ReadWriteCloser) { s.answerHeartbeats(g, peer, conn) }, nil
 	}
 	return nil, fmt.Errorf("%s has no channel %s: %w", s.cfg.Node, channel, transport.ErrRefused)
 }

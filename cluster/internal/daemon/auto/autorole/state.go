@@ -49,7 +49,7 @@ type term struct {
 
 // other is what a member notes about another one.
 type other struct {
-	instance uint64           // that has given the last lease grant
+	instance uint64           // the instance that has given the last lease grant
 	granted  time.Time        // when the heartbeat was sent that this grant has answered
 	goal     logfile.Position // the end of the log when the member became a candidate
 	has      logfile.Position // by its last report

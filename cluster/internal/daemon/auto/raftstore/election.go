@@ -92,7 +92,7 @@ func (v *voter) answerPreVote(m *pb.Message) {
 	case v.awaitsVotes():
 		// A voter of version 0.5 does not wait for slow disks.
 	case v.winsTie(m):
-		_ = v.node.Campaign() // the rival can have ignored the first request
+		_ = v.node.Campaign() // the rival may have ignored the first request
 	default:
 		_ = v.node.Step(m)
 	}

@@ -287,7 +287,7 @@ func (k *Keeper) beginTake(a take, eng *device.Engine) {
 		a.Spec = snapshot.EndingAt(a.Spec, end)
 		_, err := eng.TakeSnapshot(ctx, a.Spec)
 		if err == nil && ctx.Err() == nil {
-			limit, why := k.extent(k.r.Intent()) // a full resync can have begun meanwhile
+			limit, why := k.extent(k.r.Intent()) // a full resync may have begun meanwhile
 			volumesChanged := limit != 0 && limit != end
 			if why != "" || volumesChanged {
 				err = errors.Join(errors.New(cmp.Or(why, "the volumes have changed meanwhile")), k.cfg.Store.Delete(a.Name))

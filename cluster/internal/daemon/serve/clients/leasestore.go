@@ -31,7 +31,7 @@ func (g *Registry) storeLeases() error {
 	return g.r.Tree.Set(g.storedLeases().To(next))
 }
 
-// inheritLeases continues the leases that an earlier marsd can have granted.
+// inheritLeases continues the leases that an earlier marsd may have granted.
 func (g *Registry) inheritLeases() {
 	expiryOf := func(sinceBoot time.Duration) time.Time {
 		return time.Now().Add(min(sinceBoot-uptime.Now(), failover.ClientLease))

@@ -49,7 +49,7 @@ func (g *Registry) promise(batches uint64, end logfile.Position) {
 	}
 }
 
-// inheritPromise keeps the promise of an earlier marsd. A power cut can have lost the link although peers have it, so
+// inheritPromise keeps the promise of an earlier marsd. A power cut may have lost the link although peers have it, so
 // the durable record of an address counts as well.
 func (g *Registry) inheritPromise() {
 	ordered, inForce := g.modeSync()

@@ -33,7 +33,7 @@ func (g *Registry) limitInherited(deadline time.Time) error {
 	stale := staleAddresses(v, g.addresses.records(v))
 	err := g.markInherited(func(address string) symlinktree.Stamp {
 		if slices.Contains(stale, address) {
-			return noEpoch // it can have missed an earlier deadline
+			return noEpoch // it may have missed an earlier deadline
 		}
 		return mustReconnect
 	})

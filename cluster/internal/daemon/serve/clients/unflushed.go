@@ -26,10 +26,10 @@ func resends(t schema.Getter, r symlinktree.Resource, host string) bool {
 }
 
 // mayLoseUnflushed reports whether a failover in synchronous mode promotes node. current is its last log. A clean
-// shutdown of the old primary proves nothing: it can have started again without contact.
+// shutdown of the old primary proves nothing: it may have started again without contact.
 func mayLoseUnflushed(s *symlinktree.Snapshot, r symlinktree.Resource, node string, current logfile.Name) bool {
 	_, forced := failover.Accepted(s, r, node, current)
-	takesOver := forced || current.Host != node // marsadm can have been killed before it wrote accept-loss
+	takesOver := forced || current.Host != node // marsadm may have been killed before it wrote accept-loss
 	return takesOver && isLossless(s, r, node) && slices.ContainsFunc(symlinktree.Members(s, r), func(m string) bool {
 		return m != node && schema.SyncModeInForce.Of(r, m).Get(s).Members > 0
 	})

@@ -9,7 +9,7 @@ import (
 )
 
 // pulse times the heartbeats of a session, and notices when the process has stalled for longer than Silence. The Client
-// has then left the connection, and can have sent its requests to a successor. A write that is still in the socket, or
+// has then left the connection, and may have sent its requests to a successor. A write that is still in the socket, or
 // the log that begins for its writer, would start a split brain.
 type pulse struct {
 	due atomic.Pointer[time.Time] // of the next heartbeat; nil while one is sent, which a slow network can delay

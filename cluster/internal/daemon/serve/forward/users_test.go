@@ -7,7 +7,7 @@ import (
 	"mars/internal/format/schema"
 )
 
-// The right returns to the device of the primary unless a user of it can have missed a write, whatever the count says.
+// The right returns to the device of the primary unless a user of it may have missed a write, whatever the count says.
 func TestReturnOfTheRight(t *testing.T) {
 	for name, c := range map[string]struct {
 		prove func(*world, *Route) error // after a read of the primary's device; nil: there is no claim

@@ -42,7 +42,7 @@ type writeHistory struct {
 	kept      []*keptWrite
 	keptBytes int
 	answered  uint64 // number of the last kept write
-	writer    uint64 // that the last primary has named
+	writer    uint64 // the writer that the last primary has named
 	fromEpoch int64  // see resumption
 }
 

@@ -50,7 +50,7 @@ func filesystemOf(t services.Target, volume string) string {
 	return ""
 }
 
-// growDue includes each volume after a start, because a former primary can have failed before it has grown that.
+// growDue includes each volume after a start, because a former primary may have failed before it has grown that.
 func (m *machine) growDue(t services.Target, mounts mountTable) (volumes []string) {
 	for _, v := range t.Wish.Volumes {
 		device := t.Devices[v.Name]

@@ -15,7 +15,8 @@ import (
 	"mars/cluster/internal/daemon/services"
 )
 
-// formatScript makes the file system $1 on the device $2. As one process, it does not need marsd between its two parts.
+// formatScript makes the file system $1 on the device $2. It checks for a signature and runs mkfs in one
+// process, so it finishes even if marsd exits in between.
 const formatScript = `found=$(wipefs --no-act --noheadings --output=TYPE "$2") || exit
 if [ -n "$found" ]; then
 	echo "$2 has a signature of $found, so marsd does not format it"
@@ -23,16 +24,16 @@ if [ -n "$found" ]; then
 fi
 exec "mkfs.$1" -q "$2"`
 
-// formatLogPrefix and the name of a volume name the file with the output of its mkfs. That file is locked for as long as
-// mkfs has it open.
+// formatLogPrefix begins the name of the file with the output of mkfs; the name of the volume follows. That file is
+// locked for as long as mkfs has it open.
 const formatLogPrefix = "format-"
 
 func (m *machine) formatLog(volume string) string {
 	return filepath.Join(m.dir, formatLogPrefix+volume)
 }
 
-// Format makes a file system on a device without a signature. Neither the end of ctx nor that of marsd ends mkfs, because
-// there is no second attempt.
+// Format makes a file system on a device without a signature. mkfs keeps running if ctx is cancelled or marsd exits,
+// because marsd never tries to format a volume twice.
 func (m *machine) Format(ctx context.Context, t services.Target, volume string) error {
 	if err := asError(m.refusals(t.Wish)); err != nil {
 		return err
@@ -83,7 +84,7 @@ func isLocked(path string) bool {
 
 // formatLogs returns the volumes that have a log, by whether their mkfs runs.
 func (m *machine) formatLogs() (running, ended []string) {
-	files, _ := os.ReadDir(m.dir) // it is missing until the first record
+	files, _ := os.ReadDir(m.dir) // the directory is missing until its first file is written
 	for _, f := range files {
 		volume, isLog := strings.CutPrefix(f.Name(), formatLogPrefix)
 		switch {

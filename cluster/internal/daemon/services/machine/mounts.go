@@ -85,10 +85,10 @@ func (p process) String() string {
 	return fmt.Sprintf("the process %d (%s)", int(p), strings.TrimSpace(string(name)))
 }
 
-func (p process) kill() { _ = unix.Kill(int(p), unix.SIGKILL) } // it can have ended
+func (p process) kill() { _ = unix.Kill(int(p), unix.SIGKILL) } // it may have ended
 
 // users returns the processes that have a file or their directory on the mount, except for systemd and marsd. It sends no
-// request to the file system, which can have failed.
+// request to the file system, which may have failed.
 func (m mount) users() (list []process) {
 	dirs, _ := filepath.Glob("/proc/[0-9]*")
 	for _, dir := range dirs {

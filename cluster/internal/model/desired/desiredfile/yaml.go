@@ -19,7 +19,7 @@ const (
 	maxValues   = 500_000 // with each use of an alias
 	maxMerges   = 8       // within each other
 	maxText     = 500     // bytes of a key or a value
-	maxMistakes = 20      // that are reported
+	maxMistakes = 20      // the number of mistakes that are reported
 )
 
 // decode returns the only document of a file.

@@ -76,7 +76,7 @@ func (d *directory) Put(ctx context.Context, name string, data []byte, lockedUnt
 			return err
 		}
 		err := vfs.WriteFile(d.fs, d.path(name), data, true)
-		// An earlier attempt can have made the directories, and failed before their sync.
+		// An earlier attempt may have made the directories, and failed before their sync.
 		for dir := filepath.Dir(name); dir != "." && err == nil; dir = filepath.Dir(dir) {
 			err = d.fs.SyncDir(d.path(filepath.Dir(dir)))
 		}

@@ -131,7 +131,7 @@ const (
 const (
 	timeout   = 30 * time.Second // for a call that transfers little
 	leastRate = 16 << 10         // of a transfer that does not time out, in bytes per second
-	listBytes = 64 << 20         // that a listing counts for its time limit
+	listBytes = 64 << 20         // the bytes that a listing counts for its time limit
 )
 
 func timeLimit(bytes int) time.Duration { return timeout + time.Duration(bytes/leastRate)*time.Second }
