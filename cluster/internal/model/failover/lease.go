@@ -17,8 +17,8 @@ import (
 const ClientLease = time.Minute
 
 // LeaseDelay tells an administrator about that delay. Its subject is the new mode.
-const LeaseDelay = "takes effect when all members have confirmed it, or a minute after the last contact with them. " +
-	"Until then, they rely on synchronous mode to admit the idle NBD clients after a failover"
+const LeaseDelay = "takes effect as soon as all members have confirmed it. If one is unreachable, that takes up to a minute, " +
+	"because the member holds a lease on the idle NBD clients"
 
 // LeaseExpiry returns when the lease that primary has granted to member expires, by the clock of member. It is zero if
 // there is no lease.

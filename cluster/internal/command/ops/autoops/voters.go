@@ -131,7 +131,7 @@ func endVoters(s *control.Session, silent []string) error {
 }
 
 func warnOfVoidRecords(s *control.Session) {
-	s.Warn("this voids all role records. A node that is only cut off can stay or become primary beside another one: " +
+	s.Warn("this discards what the voters have decided about the primaries. A node that is only cut off can stay or become primary beside another one: " +
 		"switch off all nodes that do not answer")
 }
 

@@ -78,7 +78,7 @@ func CheckDemotion(t status.Tree, r symlinktree.Resource, host string) error {
 }
 
 func noQuorum(host string) error {
-	return refusal.New(auto.QuorumHint, "a change of the primary role needs the voters, and they do not answer %s", host)
+	return refusal.New(auto.QuorumHint, "a change of the primary role needs a quorum of the voters, and %s cannot reach one", host)
 }
 
 // CheckSilentHolder refuses a handover from an unreachable holder, unless host is its standby.

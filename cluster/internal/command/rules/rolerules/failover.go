@@ -75,10 +75,11 @@ type Failover struct {
 	// long they can still reconnect; it is not positive if they cannot.
 	idleClients bool
 	idleLease   time.Duration
-	standbyOf   schema.RoleRecord // the record whose limits bound the loss; zero if the host is no standby
-	forced      bool              // the claim also succeeds if standbyOf is outdated
-	backupHint  string            // see backupHint
-	attachments []string          // see describeAttachments
+	standbyOf   schema.RoleRecord    // the record whose limits bound the loss; zero if the host is no standby
+	forced      bool                 // the claim also succeeds if standbyOf is outdated
+	res         symlinktree.Resource // for the advised commands
+	backupHint  string               // see backupHint
+	attachments []string             // see describeAttachments
 }
 
 // PlanFailover decides how the host of c becomes primary, or refuses. For a handover the checks of CheckPrimary and

@@ -38,6 +38,7 @@ func (f *Failover) describeUnknown(c *status.Context, silent []string) {
 	f.KeepsConfirmed = f.SyncMode && degraded == 0 && getsAll &&
 		missingConfirmers(t, r, c.Host, f.Old, silent) < mode.Members
 	f.boundByRecord(t, r, c.Host)
+	f.res = r
 	f.idleClients = schema.FlushedAt.Of(r, f.Old).Exists(t)
 	f.idleLease = failover.LeaseExpiry(t, r, f.Old, c.Host).Sub(c.Real)
 	if f.KeepsConfirmed || SteppedDown(t, r, f.Old) {
@@ -263,9 +264,9 @@ func (f Failover) Statement() []string {
 
 // idleClientsText tells whether the idle clients of the NBD port can continue after a failover without voters.
 func (f Failover) idleClientsText() string {
-	remedy := fmt.Sprintf("marsadm admit-clients admits them if %s has not been set to another sync mode", f.Old)
+	remedy := fmt.Sprintf("If %s has not been set to another sync mode, you can admit them with: marsadm admit-clients %s", f.Old, f.res)
 	if f.idleLease > 0 {
-		return fmt.Sprintf("idle NBD clients can continue if they reconnect within %s. After that, %s", f.idleLease.Round(time.Second), remedy)
+		return fmt.Sprintf("idle NBD clients can continue if they reconnect within %s, and are refused afterwards. %s", f.idleLease.Round(time.Second), remedy)
 	}
 	return "idle NBD clients are refused, because this node has no valid lease for them. " + remedy
 }

@@ -61,11 +61,11 @@ func (p *Part) Publish(s *symlinktree.Snapshot, msgs message.Set, st device.Stat
 	// In this order: no node may see the new mode together with an old state.
 	p.Put(schema.SyncDegraded.Of(p.Res, p.Node).To(symlinktree.Stamp(c.Since.UnixNano())))
 	mode()
-	text := "fewer than %d members have all that FLUSH of %s on %s has confirmed: until they have caught up it may be on this node alone"
+	text := "flushed writes of %s may exist only on %s, until %d of the other members have caught up"
 	if c.Degraded {
-		text += ", and FLUSH waits for none of them"
+		text += ". Meanwhile, a FLUSH does not wait for them"
 	}
-	msgs.Say(msgDegraded, fmt.Sprintf(text, c.Members, p.Res, p.Node))
+	msgs.Say(msgDegraded, fmt.Sprintf(text, p.Res, p.Node, c.Members))
 }
 
 // status completes the status of the engine, which does not know the standbys.

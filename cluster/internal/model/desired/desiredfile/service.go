@@ -19,7 +19,7 @@ func (r *reader) volumes(of entry, res desired.Resource) {
 		names = append(names, e.name)
 	}
 	if err := volume.CheckNames(names); err != nil {
-		r.fail(of, "rename the volume, or move volumes to another resource", "%v", err)
+		r.fail(of, "move some volumes to another resource", "%v", err)
 		return
 	}
 	for _, e := range entries {
