@@ -24,7 +24,7 @@ func (o out) service(res string, r *status.ServiceReport) {
 
 // serviceTable tells where each application runs.
 func serviceTable(sum *status.Summary) *table {
-	t := newTable("Services", "Resource", "State", "Node", "Virtual IP", "Mounts and units", "Cannot start on")
+	t := newTable("Services", "Resource", "State", "Node", "Address", "Mounts and units", "Cannot start on")
 	for _, r := range sum.Resources {
 		s := r.Service
 		if s == nil {

@@ -119,7 +119,7 @@ func TestServiceWouldFollow(t *testing.T) {
 	expect := func(key string, notes int, options ...string) {
 		t.Helper()
 		args := append([]string{"apply", fileWithText(t, "resources: {r0: {"+key+"}}")}, options...)
-		r.wantPhrases(map[string]int{"ERROR": 0, "no service is configured": notes}, args...)
+		r.wantPhrases(map[string]int{"ERROR": 0, "no service follows the primary": notes}, args...)
 	}
 	expect("verify-interval: 7d", 1, "--dry-run")
 	expect("units: [app]", 0, "--dry-run")

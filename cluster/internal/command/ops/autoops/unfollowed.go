@@ -22,7 +22,7 @@ func TellUnfollowed(s *control.Session, resources ...symlinktree.Resource) {
 		}
 	}
 	if len(names) > 0 {
-		s.Inform("%s: no service is configured, so a failover moves the device, but starts no application; "+
+		s.Inform("%s: no service follows the primary, so a failover moves the device, but starts no application; "+
 			"see marsadm help set-units", strings.Join(names, ", "))
 	}
 }
