@@ -38,7 +38,7 @@ func TestNodeThatCannotBeCalled(t *testing.T) {
 	if text := a.Adm("status"); strings.Contains(text, "has never run") {
 		t.Errorf("the primary blames marsd:\n%s", text)
 	}
-	b.WaitFor("names the cause of the waiting sync", func() bool { return strings.Contains(b.Adm("why", "r0"), "left: hosta cannot connect") })
+	b.WaitFor("names the cause of the waiting sync", func() bool { return strings.Contains(b.Adm("why", "r0"), "left, because hosta cannot connect") })
 	if text, _, code := a.Try("check"); code != 1 {
 		t.Errorf("check has the exit code %d: %s", code, text)
 	}
