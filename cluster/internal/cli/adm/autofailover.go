@@ -15,7 +15,7 @@ var (
 	optAfter = spanOption(0, time.Second, option{name: "after", value: "SECONDS", strict: true, complete: offer("5s", "30s"),
 		help: "how long the primary must be unreachable before a failover (5)"})
 	optDropAfter = spanOption(0, time.Second, option{name: "drop-after", value: "SECONDS", strict: true, complete: offer("2s", "15s"),
-		help: "drop a standby that is unreachable, or stalls commits, for this long (0: two fifths of --after)"})
+		help: "drop a standby that is unreachable or stalled for this long (0: two fifths of --after)"})
 	optStandbys = textOption(option{name: "to", value: "HOST,...", nonEmpty: true, strict: true, complete: hostNames,
 		help: "the members that may be promoted (all)"})
 	optMinCopies = newOption(0, input.Count, option{name: "min-copies", value: "N", strict: true, complete: offer("1", "2"),
