@@ -211,11 +211,12 @@ func TestRecoveryRepairsLog(t *testing.T) {
 				damage(p.a)
 				p.apart.Store(true)
 				p.a.open()
-				if _, _, err := p.a.e.RecoverKnown(t.Context(), known, false); err == nil {
-					t.Fatal("recovery has not met the damage")
+				_, _, err := p.a.e.RecoverKnown(t.Context(), known, false)
+				if _, refused := errors.AsType[*DamageError](err); !refused {
+					t.Fatalf("recovery gives %v, want a DamageError", err)
 				}
 				p.apart.Store(false)
-				_, _, err := p.a.e.RecoverKnown(t.Context(), known, false)
+				_, _, err = p.a.e.RecoverKnown(t.Context(), known, false)
 				must(t, err)
 				must(t, diff(p.a.logBytes(name(1, "a")), p.b.logBytes(name(1, "a"))))
 				must(t, p.a.e.WriteBack(t.Context()))
