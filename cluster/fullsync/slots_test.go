@@ -11,7 +11,7 @@ import (
 )
 
 func TestTurns(t *testing.T) {
-	policies := func(s string) (w []Wish) { // r0 can run, r1! cannot, r2* is running
+	requests := func(s string) (w []Wish) { // r0 can run, r1! cannot, r2* is running
 		for _, f := range strings.Fields(s) {
 			name := strings.TrimRight(f, "!*")
 			w = append(w, Wish{symlinktree.Resource(name), !strings.Contains(f, "!"), strings.Contains(f, "*")})
@@ -21,7 +21,7 @@ func TestTurns(t *testing.T) {
 	for _, tc := range []struct {
 		limit    int
 		prefer   string
-		policies string
+		requests string
 		want     string
 	}{
 		{0, "", "r0 r1 r2 r3", "r0 r1 r2 r3"},
@@ -40,14 +40,14 @@ func TestTurns(t *testing.T) {
 		{0, "", "r0!", ""},
 		{-1, "", "r0 r1", "r0 r1"},
 	} {
-		turns := Turns(tc.limit, strings.Fields(tc.prefer), policies(tc.policies))
+		turns := Turns(tc.limit, strings.Fields(tc.prefer), requests(tc.requests))
 		var got []string
 		for r := range turns {
 			got = append(got, string(r))
 		}
 		slices.Sort(got)
 		if s := strings.Join(got, " "); s != tc.want {
-			t.Errorf("limit %d, order %q, wishes %q: %q, want %q", tc.limit, tc.prefer, tc.policies, s, tc.want)
+			t.Errorf("limit %d, order %q, requests %q: %q, want %q", tc.limit, tc.prefer, tc.requests, s, tc.want)
 		}
 	}
 }

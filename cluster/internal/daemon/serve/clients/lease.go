@@ -113,8 +113,8 @@ func (g *Registry) grantLeases(runs map[string]symlinktree.Stamp, members int) (
 	return values, g.storeLeases()
 }
 
-// forgetLeases is called when this node follows another primary. The requests so far were meant for that one, and the
-// leases that this node has granted before concern an earlier log.
+// forgetLeases is called when this node replaces another primary. The requests so far were meant for that primary, and
+// the leases that this node has granted before concern an earlier log.
 func (g *Registry) forgetLeases() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
