@@ -1,8 +1,9 @@
 package local
 
 import (
-	"math/rand/v2"
 	"time"
+
+	"mars/internal/sys/wait"
 )
 
 // Backoff spaces out the attempts after a failure, with pauses that double.
@@ -16,11 +17,12 @@ type Backoff struct {
 
 // Scatter returns a random duration between 0.5 and 1.5 times pause, so that nodes that have seen the same failure do
 // not retry at the same time.
-func Scatter(pause time.Duration) time.Duration { return pause/2 + rand.N(pause+1) }
+func Scatter(pause time.Duration) time.Duration { return wait.Scatter(pause) }
 
 // Fail starts a pause, twice as long as the last one, up to Max. wake is called at its end.
 func (b *Backoff) Fail(text string, wake func()) {
-	b.Pause = min(max(b.Pause*2, b.Min), b.Max)
+	pauses := wait.Backoff{Min: b.Min, Max: b.Max, Last: b.Pause}
+	b.Pause = pauses.Next()
 	d := Scatter(b.Pause)
 	b.At, b.text = time.Now(), text
 	b.until = b.At.Add(d)
