@@ -1,8 +1,6 @@
 package kernel
 
 import (
-	"bufio"
-	"bytes"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -16,7 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"mars/internal/sys/procfd"
+	"mars/internal/sys/mounttable"
 	"mars/internal/sys/stuck"
 )
 
@@ -246,7 +244,7 @@ func (f *files) swaps(disks []disk, out map[string]*Users) {
 	for line := range strings.Lines(string(b)) {
 		if fields := strings.Fields(line); len(fields) > 1 && filepath.IsAbs(fields[0]) {
 			for _, d := range disks {
-				out[d.name].Swap = out[d.name].Swap || f.stores(d, procfd.UnescapeMountPath(fields[0]))
+				out[d.name].Swap = out[d.name].Swap || f.stores(d, mounttable.Unescape(fields[0]))
 			}
 		}
 	}
@@ -283,21 +281,14 @@ func (f *files) backings() iter.Seq2[string, string] {
 
 // fileSystem returns the device number of the file system that contains a file; 0 if there is none. If nbdfuse was
 // killed, only the mount table contains it.
-func (f *files) fileSystem(file string) (dev uint64) {
+func (f *files) fileSystem(file string) uint64 {
 	var st unix.Stat_t
 	if unix.Stat(file, &st) == nil {
 		return st.Dev
 	}
-	b, err := os.ReadFile(filepath.Join(f.proc, "self", "mountinfo"))
-	if err != nil {
-		return 0
-	}
-	for line := range strings.Lines(string(b)) {
-		if m, ok := parseMountinfo(line); ok && m.Point == filepath.Dir(file) {
-			dev = m.dev
-		}
-	}
-	return dev
+	table, _ := mounttable.Read(filepath.Join(f.proc, "self"))
+	m, _ := table.At(filepath.Dir(file))
+	return m.Device
 }
 
 // backedBy reports whether the file of a loop device is on that file system.
@@ -317,59 +308,32 @@ func (f *files) mounts(dir string, seen map[string]bool, disks []disk, out map[s
 	if err != nil || seen[ns] {
 		return
 	}
-	b, err := os.ReadFile(filepath.Join(dir, "mountinfo"))
-	if err != nil || len(b) == 0 {
+	table, _ := mounttable.Read(dir)
+	if len(table) == 0 { // the process has ended
 		return
 	}
 	seen[ns] = true
-	for sc := bufio.NewScanner(bytes.NewReader(b)); sc.Scan(); {
-		m, ok := parseMountinfo(sc.Text())
-		if !ok {
-			continue
-		}
-		d := byNumber(m.dev, disks)
+	pid, _ := strconv.Atoi(filepath.Base(dir)) // 0 for self
+	for _, m := range table {
+		d := byNumber(m.Device, disks)
 		if d == nil { // btrfs uses device numbers of its own
-			d = f.diskOf(m.source, disks)
+			d = f.diskOf(m.Source, disks)
 		}
 		if d != nil {
-			m.PID, _ = strconv.Atoi(filepath.Base(dir)) // 0 for self
-			out[d.name].addMount(m)
+			out[d.name].addMount(m, pid)
 		}
 	}
 }
 
 // addMount counts a file system once, however often it is mounted.
-func (u *Users) addMount(m mountinfo) {
+func (u *Users) addMount(m mounttable.Mount, pid int) {
 	for _, have := range u.Mounts {
-		if have.dev == m.dev {
+		if have.dev == m.Device {
 			return
 		}
 	}
-	u.Mounts = append(u.Mounts, m.Mount)
-}
-
-type mountinfo struct {
-	Mount
-	source string
-}
-
-// parseMountinfo reads a line of /proc/PID/mountinfo (proc(5)).
-func parseMountinfo(line string) (m mountinfo, ok bool) {
-	left, right, ok := strings.Cut(line, " - ")
-	l, r := strings.Fields(left), strings.Fields(right)
-	if !ok || len(l) < 6 || len(r) < 2 {
-		return m, false
-	}
-	dev, err := parseDev(l[2])
-	if err != nil {
-		return m, false
-	}
-	flags := l[5]
-	if len(r) > 2 {
-		flags += "," + r[2]
-	}
-	mount := Mount{Point: procfd.UnescapeMountPath(l[4]), FSType: r[0], Flags: flags, dev: dev}
-	return mountinfo{mount, procfd.UnescapeMountPath(r[1])}, true
+	flags := m.Options + "," + m.SuperOptions
+	u.Mounts = append(u.Mounts, Mount{Point: m.Point, FSType: m.Type, Flags: flags, PID: pid, dev: m.Device})
 }
 
 func (f *files) openers(dir, pid string, disks []disk, out map[string]*Users) {

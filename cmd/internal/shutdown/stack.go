@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"mars/device/kernel"
+	"mars/internal/sys/mounttable"
 	"mars/internal/sys/procfd"
 	"mars/internal/sys/targets"
 )
@@ -142,7 +143,7 @@ func (s storage) loops() (names []string) {
 func (s storage) swapAreas() (paths []string) {
 	table, _ := os.ReadFile("/proc/swaps")
 	for line := range strings.Lines(string(table)) {
-		path := procfd.UnescapeMountPath(strings.Fields(line)[0])
+		path := mounttable.Unescape(strings.Fields(line)[0])
 		if filepath.IsAbs(path) && s.has(path) {
 			paths = append(paths, path)
 		}

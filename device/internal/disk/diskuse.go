@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"mars/internal/sys/mounttable"
 )
 
 // checkDiskUse refuses disks that must not be written, although the kernel lets this process open them for writing: a
@@ -147,14 +149,10 @@ func isOtherExportFile(backingFile, path string) bool {
 
 // isOtherFuseMount reports whether dir is the mount point of a FUSE file system that does not have the number dev. It
 // does not ask that file system: after a reload, nbdfuse answers only when the disk of its resource is attached.
-func isOtherFuseMount(dir string, dev uint64) (other bool) {
-	table, _ := os.ReadFile("/proc/self/mountinfo")
-	for line := range strings.Lines(string(table)) {
-		if f := strings.Fields(line); len(f) > 4 && f[4] == dir { // the last mount covers earlier ones
-			other = strings.Contains(line, " - fuse") && f[2] != fmt.Sprintf("%d:%d", unix.Major(dev), unix.Minor(dev))
-		}
-	}
-	return other
+func isOtherFuseMount(dir string, dev uint64) bool {
+	table, _ := mounttable.Read(mounttable.Self)
+	m, _ := table.At(dir)
+	return strings.HasPrefix(m.Type, "fuse") && m.Device != dev
 }
 
 // isClaimed reports whether a block device has an exclusive user.

@@ -3,12 +3,10 @@
 package machine
 
 import (
-	"bufio"
 	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -18,7 +16,7 @@ import (
 	"mars/cluster/internal/model/elapsed"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
-	"mars/internal/sys/procfd"
+	"mars/internal/sys/mounttable"
 	"mars/internal/sys/stuck"
 	"mars/internal/sys/uptime"
 	"mars/internal/sys/vfs"
@@ -116,16 +114,10 @@ func Resolve(path string) string {
 
 // Mounts reads the mount table of this process.
 func Mounts() []status.Mount {
-	f, err := os.Open("/proc/self/mounts")
-	if err != nil {
-		return nil
-	}
-	defer f.Close()
+	table, _ := mounttable.Read(mounttable.Self)
 	var out []status.Mount
-	for lines := bufio.NewScanner(f); lines.Scan(); {
-		if w := strings.Fields(lines.Text()); len(w) >= 4 {
-			out = append(out, status.Mount{Device: procfd.UnescapeMountPath(w[0]), Point: procfd.UnescapeMountPath(w[1]), FSType: w[2], Flags: w[3]})
-		}
+	for _, m := range table {
+		out = append(out, status.Mount{Device: m.Source, Point: m.Point, FSType: m.Type, Flags: m.Flags()})
 	}
 	return out
 }

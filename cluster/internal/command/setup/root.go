@@ -12,7 +12,7 @@ import (
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
-	"mars/internal/sys/procfd"
+	"mars/internal/sys/mounttable"
 )
 
 const (
@@ -57,7 +57,7 @@ func (r *run) rootState() (state rootState, err error) {
 		if len(f) < 2 || f[0][0] == '#' {
 			continue
 		}
-		point := filepath.Clean(procfd.UnescapeMountPath(f[1]))
+		point := filepath.Clean(mounttable.Unescape(f[1]))
 		if point == r.root {
 			state.source = f[0]
 		} else if strings.HasPrefix(r.pool.Place+"/", point+"/") && filepath.IsAbs(point) {

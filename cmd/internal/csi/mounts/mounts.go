@@ -10,13 +10,14 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 
 	"golang.org/x/sys/unix"
 	mount "k8s.io/mount-utils"
 	"k8s.io/utils/exec"
 
-	"mars/internal/sys/procfd"
+	"mars/internal/sys/mounttable"
 )
 
 var mounter = sync.OnceValue(func() *mount.SafeFormatAndMount {
@@ -48,28 +49,23 @@ func At(path string) (*Mount, error) {
 		return nil, err
 	}
 	path = filepath.Join(dir, filepath.Base(path))
-	list, err := mount.ParseMountInfo("/proc/self/mountinfo")
-	for _, info := range slices.Backward(list) {
-		info.MountPoint = procfd.UnescapeMountPath(info.MountPoint)
-		if info.MountPoint == path {
-			return newMount(info), nil
-		}
+	table, err := mounttable.Read(mounttable.Self)
+	info, found := table.At(path)
+	if !found {
+		return nil, err
 	}
-	return nil, err
+	return newMount(info), nil
 }
 
-func newMount(info mount.MountInfo) *Mount {
-	m := &Mount{
-		Path: info.MountPoint, Type: info.FsType, ReadOnly: slices.Contains(info.MountOptions, "ro"), source: info.Source,
-		Device: unix.Mkdev(uint32(info.Major), uint32(info.Minor)),
-	}
+func newMount(info mounttable.Mount) *Mount {
+	m := &Mount{Path: info.Point, Type: info.Type, ReadOnly: info.ReadOnly(), Device: info.Device, source: info.Source}
 	if info.Root != "/" { // a part of a file system is bound
 		if number, err := deviceNumber(m.Path); err == nil {
 			m.Raw, m.Device = true, number
 			return m
 		}
 	}
-	m.failed = slices.ContainsFunc(info.SuperOptions, func(o string) bool {
+	m.failed = slices.ContainsFunc(strings.Split(info.SuperOptions, ","), func(o string) bool {
 		return (o == "ro" && !m.ReadOnly) || o == "emergency_ro" || o == "shutdown"
 	})
 	return m

@@ -2,7 +2,6 @@ package archiveops
 
 import (
 	"context"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -10,6 +9,7 @@ import (
 	"mars/cluster/internal/command/control"
 	"mars/cluster/internal/storage/archive/store"
 	"mars/internal/format/input"
+	"mars/internal/sys/mounttable"
 	"mars/internal/sys/vfs"
 )
 
@@ -37,11 +37,11 @@ func mountOf(s *control.Session, target string) mount {
 	if len(fstab) == 0 {
 		return mount{}
 	}
-	mounted, err := os.ReadFile("/proc/self/mounts")
+	mounted, err := mounttable.Read(mounttable.Self)
 	if err != nil {
 		return mount{}
 	}
-	return findMount(string(fstab), string(mounted), target)
+	return findMount(string(fstab), mounted, target)
 }
 
 // belowMissingMount reports whether a command would create a target below a mount point that is not mounted.
@@ -53,28 +53,30 @@ func belowMissingMount(ctx context.Context, s *control.Session, target string) b
 	return err == nil && dir.Check(ctx) != nil
 }
 
-func findMount(fstab, mounted, target string) mount {
+func findMount(fstab string, mounted mounttable.Table, target string) mount {
 	dir, kind, options := innermost(fstab, target)
 	if dir == "" {
 		return mount{}
 	}
 	m := mount{dir: dir, leavesEarly: IsNetworkMount(kind, options) && !slices.Contains(options, beforeDaemon)}
-	if present, _, _ := innermost(mounted, target); len(present) < len(dir) {
+	_, present := mounted.Last(func(at mounttable.Mount) bool { return len(at.Point) >= len(dir) && isBelow(target, at.Point) })
+	if !present {
 		resolved, _ := filepath.EvalSymlinks(dir) // the kernel lists no symbolic links
-		present, _, _ = innermost(mounted, resolved)
-		m.missing = present == "" || present != resolved
+		_, present = mounted.Last(func(at mounttable.Mount) bool { return at.Point == resolved && resolved != "/" })
 	}
+	m.missing = !present
 	return m
 }
 
-// innermost returns the longest mount point above a path, other than the root, in a table of the format of fstab.
-func innermost(table, path string) (dir, kind string, options []string) {
-	for line := range strings.Lines(table) {
+// innermost returns the entry of fstab with the longest mount point above a path, other than the root.
+func innermost(fstab, path string) (dir, kind string, options []string) {
+	for line := range strings.Lines(fstab) {
 		f := append(strings.Fields(line), "")
 		if len(f) < 4 || f[0][0] == '#' {
 			continue
 		}
-		if point := filepath.Clean(strings.ReplaceAll(f[1], `\040`, " ")); len(point) > len(dir) && strings.HasPrefix(path+"/", point+"/") {
+		point := filepath.Clean(mounttable.Unescape(f[1]))
+		if len(point) > len(dir) && isBelow(path, point) {
 			dir = point
 			kind = f[2]
 			options = strings.Split(f[3], ",")
@@ -82,3 +84,6 @@ func innermost(table, path string) (dir, kind string, options []string) {
 	}
 	return dir, kind, options
 }
+
+// isBelow reports whether path is a mount point other than the root, or lies below it.
+func isBelow(path, point string) bool { return strings.HasPrefix(path+"/", point+"/") }

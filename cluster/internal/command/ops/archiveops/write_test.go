@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/storage/archive"
+	"mars/internal/sys/mounttable"
 )
 
 func TestPolicyTextNamesLock(t *testing.T) {
@@ -22,7 +23,7 @@ func TestFindMount(t *testing.T) {
 		"/late/x":     {dir: "/late"},
 		"/late/usb/x": {dir: "/late/usb", missing: true},
 	} {
-		if got := findMount(fstab, "/dev/a / ext4 rw 0 0\nh:/ /late nfs rw 0 0\n", target); got != want {
+		if got := findMount(fstab, mounttable.Table{{Point: "/"}, {Point: "/late"}}, target); got != want {
 			t.Errorf("%s: %+v, want %+v", target, got, want)
 		}
 	}

@@ -13,17 +13,17 @@ import (
 
 // undoDivertedMount fails if the device was mounted elsewhere instead of on point, and removes that mount.
 func (m *machine) undoDivertedMount(ctx context.Context, point, device string, before mountTable) error {
-	table, err := readMounts(m.mountTable)
+	table, err := m.readMounts()
 	if err != nil || table.at(point).exists() {
 		return err
 	}
 	number := deviceNumber(device)
-	diverted := table.last(func(other mount) bool { return !slices.Contains(before, other) && other.isOn(number) })
+	diverted := table.last(func(other mount) bool { return !slices.Contains(before.Table, other.Mount) && other.isOn(number) })
 	if !diverted.exists() {
 		return nil
 	}
-	_, err = runOnVolume(ctx, "umount", "--lazy", "--no-canonicalize", "--", diverted.point)
-	return errors.Join(fmt.Errorf("the path of the mount point %s has led to %s", point, diverted.point), err)
+	_, err = runOnVolume(ctx, "umount", "--lazy", "--no-canonicalize", "--", diverted.Point)
+	return errors.Join(fmt.Errorf("the path of the mount point %s has led to %s", point, diverted.Point), err)
 }
 
 // ownerScript enters the directory $1 before it checks the path, so a later change of that path has no effect.

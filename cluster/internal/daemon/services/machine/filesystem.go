@@ -6,6 +6,8 @@ import (
 	"os"
 	"strings"
 
+	"golang.org/x/sys/unix"
+
 	"mars/cluster/internal/daemon/services"
 	"mars/internal/format/servicespec"
 )
@@ -66,7 +68,7 @@ func (m *machine) Grow(ctx context.Context, t services.Target, volume string) er
 	if err := asError(m.refusals(t.Wish)); err != nil {
 		return err
 	}
-	mounts, err := readMounts(m.mountTable)
+	mounts, err := m.readMounts()
 	device := t.Devices[volume]
 	mount := mounts.writableOf(device)
 	if err != nil || !mount.exists() {
@@ -74,7 +76,7 @@ func (m *machine) Grow(ctx context.Context, t services.Target, volume string) er
 	}
 	size := sectorsOf(device)
 	if filesystemOf(t, volume) == servicespec.XFS {
-		_, err = runOnVolume(ctx, "xfs_growfs", "-d", mount.point)
+		_, err = runOnVolume(ctx, "xfs_growfs", "-d", mount.Point)
 	} else {
 		_, err = runOnVolume(ctx, "resize2fs", device)
 	}
@@ -86,6 +88,7 @@ func (m *machine) Grow(ctx context.Context, t services.Target, volume string) er
 
 // sectorsOf returns the size of a block device as the kernel prints it.
 func sectorsOf(device string) string {
-	text, _ := os.ReadFile("/sys/dev/block/" + deviceNumber(device) + "/size")
+	number := deviceNumber(device)
+	text, _ := os.ReadFile(fmt.Sprintf("/sys/dev/block/%d:%d/size", unix.Major(number), unix.Minor(number)))
 	return string(text)
 }

@@ -20,6 +20,7 @@ import (
 
 	"mars/cluster/internal/daemon/services"
 	"mars/internal/sys/ipaddr"
+	"mars/internal/sys/mounttable"
 	"mars/internal/sys/systemd"
 	"mars/symlinktree"
 )
@@ -29,12 +30,12 @@ var NewHost = func(cfg services.Config) services.Host { return newHost(cfg, syst
 
 type host struct {
 	services.Config
-	engine     *systemd.Engine
-	units      *unitStates
-	mountTable string // the path of the file
-	devDir     string
-	bySystemd  bool // systemd has started marsd
-	left       []symlinktree.Resource
+	engine    *systemd.Engine
+	units     *unitStates
+	procDir   string // of this process, for its mount table
+	devDir    string
+	bySystemd bool // systemd has started marsd
+	left      []symlinktree.Resource
 
 	mu        sync.Mutex
 	installed map[string][]systemd.File // by resource
@@ -43,7 +44,7 @@ type host struct {
 func newHost(cfg services.Config, units systemd.Config) *host {
 	engine := systemd.New(units)
 	h := &host{
-		Config: cfg, engine: engine, units: &unitStates{engine: engine}, mountTable: "/proc/self/mountinfo", devDir: "/dev",
+		Config: cfg, engine: engine, units: &unitStates{engine: engine}, procDir: mounttable.Self, devDir: "/dev",
 		bySystemd: os.Getppid() == 1 && os.Getenv("INVOCATION_ID") != "" && engine.Available(),
 		installed: engine.Installed(cfg.Root),
 	}

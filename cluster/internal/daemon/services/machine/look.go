@@ -21,7 +21,7 @@ type view struct {
 
 func (m *machine) view(ctx context.Context, spec service.Local) (v view, err error) {
 	v.start, v.isStarted = m.started.read()
-	if v.mounts, err = readMounts(m.mountTable); err != nil {
+	if v.mounts, err = m.readMounts(); err != nil {
 		return v, err
 	}
 	v.systemdState, err = m.units.get(ctx, slices.Concat(spec.Units, v.start.Units, m.guardedUnits()))
@@ -90,7 +90,7 @@ func (v view) hasLostDevice(t services.Target) bool {
 	return slices.ContainsFunc(v.start.Mounts, func(vol service.Volume) bool {
 		present := deviceNumber(t.Devices[vol.Name])
 		mount := v.mounts.at(vol.Path)
-		return present != "" && mount.exists() && !mount.isOn(present)
+		return present != 0 && mount.exists() && !mount.isOn(present)
 	})
 }
 

@@ -17,7 +17,7 @@ import (
 	"mars/internal/testkit/testutil"
 )
 
-// fakeSystemctl keeps the state of each unit in a file, and the only mount in the file mounts.
+// fakeSystemctl keeps the state of each unit in a file, and the only mount in the file mountinfo.
 const fakeSystemctl = `#!/bin/sh
 cd "${0%/*}"
 case $1:$3 in
@@ -28,8 +28,8 @@ show:*)
 		[ ! -e $unit ] || { read state status <$unit; load=loaded; }
 		printf 'LoadState=%s\nActiveState=%s\nResult=exit-code\nExecMainStatus=%s\n\n' $load $state "$status"
 	done ;;
-start:*.mount) echo mount >>calls; echo "9 1 1:3 / $PWD/srv/db rw - ext4 /dev/null rw" >mounts ;;
-stop:*.mount) echo unmount >>calls; : >mounts ;;
+start:*.mount) echo mount >>calls; echo "9 1 1:3 / $PWD/srv/db rw - ext4 /dev/null rw" >mountinfo ;;
+stop:*.mount) echo unmount >>calls; : >mountinfo ;;
 start:*) echo start ${3%.*} >>calls; echo active >$3 ;;
 stop:*) echo stop ${3%.*} >>calls; echo inactive >$3 ;;
 esac
@@ -53,7 +53,7 @@ func newBench(t *testing.T) *bench {
 	b.must(err)
 	b.write("systemctl", fakeSystemctl)
 	b.write("units/other", "")
-	b.write("mounts", "")
+	b.write("mountinfo", "")
 	b.write("a.service", "inactive\n")
 	b.write("b.service", "inactive\n")
 	b.write("ssh.service", "active\n")
@@ -70,7 +70,7 @@ func (b *bench) restart() {
 	b.must(err)
 	b.host = newHost(services.Config{Root: "/mars", RunDir: b.path("run"), Allowed: allowed, HasDriver: true},
 		systemd.Config{UnitDir: b.path("units"), AdminDir: b.path("etc"), Systemctl: b.path("systemctl")})
-	b.host.mountTable = b.path("mounts")
+	b.host.procDir = b.path("")
 	b.Machine = b.host.For("db")
 }
 
@@ -139,7 +139,7 @@ func TestChangesOfStartedService(t *testing.T) {
 	}{
 		"failed unit":    {func(b *bench) { b.write("a.service", "failed\n") }, result{died: true}},
 		"restarted unit": {func(b *bench) { b.write("a.service", "deactivating\n") }, result{}},
-		"lost mount":     {func(b *bench) { b.write("mounts", "") }, result{died: true}},
+		"lost mount":     {func(b *bench) { b.write("mountinfo", "") }, result{died: true}},
 		"new device":     {func(b *bench) { b.target.Devices[""] = "/dev/zero" }, result{lostDevice: true}},
 		"no device yet":  {func(b *bench) { b.target.Devices = nil }, result{}},
 		"dropped unit":   {func(b *bench) { b.target.Wish.Units = []string{"a.service"} }, result{differs: true, needsStop: true}},
@@ -170,7 +170,7 @@ func TestObstaclesPreventAllChanges(t *testing.T) {
 		"owner no-such-user":         func(b *bench) { b.target.Wish.Volumes[0].Owner = "no-such-user" },
 		"has the symlink":            func(b *bench) { b.must(os.Symlink("units", b.path("srv"))) },
 		"is no directory":            func(b *bench) { b.write("srv", "") },
-		"another file system":        func(b *bench) { b.write("mounts", "9 1 8:1 / "+b.path("srv/db")+" rw - xfs none rw\n") },
+		"another file system":        func(b *bench) { b.write("mountinfo", "9 1 8:1 / "+b.path("srv/db")+" rw - xfs none rw\n") },
 		"resource web uses":          func(b *bench) { b.must(b.host.For("web").Prepare(b.t.Context(), b.target)) },
 		"overrides the mount unit":   func(b *bench) { b.write("etc/"+mountUnit(b.target.Wish.Volumes[0]), "") },
 	} {

@@ -11,70 +11,50 @@ import (
 	"golang.org/x/sys/unix"
 
 	"mars/internal/format/servicespec"
-	"mars/internal/sys/procfd"
+	"mars/internal/sys/mounttable"
 )
 
-// mount is a line of /proc/self/mountinfo.
-type mount struct {
-	id       string
-	device   string // MAJOR:MINOR
-	point    string
-	source   string
-	readOnly bool
-}
+// mount is a mounted file system. Its zero value stands for none.
+type mount struct{ mounttable.Mount }
 
-type mountTable []mount
+type mountTable struct{ mounttable.Table }
 
-func readMounts(path string) (table mountTable, err error) {
-	text, err := os.ReadFile(path)
-	for line := range strings.Lines(string(text)) {
-		ofMount, ofFilesystem, _ := strings.Cut(line, " - ")
-		f, rest := strings.Split(ofMount, " "), strings.Split(ofFilesystem, " ")
-		if len(f) < 6 || len(rest) < 2 {
-			continue
-		}
-		table = append(table, mount{
-			id: f[0], device: f[2], point: procfd.UnescapeMountPath(f[4]),
-			source: procfd.UnescapeMountPath(rest[1]), readOnly: strings.HasPrefix(f[5], "ro"),
-		})
-	}
-	return table, err
+func (h *host) readMounts() (mountTable, error) {
+	table, err := mounttable.Read(h.procDir)
+	return mountTable{table}, err
 }
 
 // at returns the top mount on a directory.
 func (t mountTable) at(point string) mount {
-	return t.last(func(m mount) bool { return m.point == point })
+	m, _ := t.At(point)
+	return mount{m}
 }
 
 // writableOf returns a mount through which the file system of a block device can be changed.
 func (t mountTable) writableOf(device string) mount {
 	number := deviceNumber(device)
-	return t.last(func(m mount) bool { return m.device == number && !m.readOnly })
+	return t.last(func(m mount) bool { return number != 0 && m.Device == number && !m.ReadOnly() })
 }
 
 func (t mountTable) last(matches func(mount) bool) mount {
-	for _, m := range slices.Backward(t) {
-		if matches(m) {
-			return m
-		}
-	}
-	return mount{}
+	m, _ := t.Last(func(m mounttable.Mount) bool { return matches(mount{m}) })
+	return mount{m}
 }
 
-func (m mount) exists() bool { return m.id != "" }
+func (m mount) exists() bool { return m.Point != "" }
 
 // isOn reports whether the mount is on the device of that number. For btrfs only the source tells.
-func (m mount) isOn(number string) bool {
-	return number != "" && (m.device == number || deviceNumber(m.source) == number)
+func (m mount) isOn(number uint64) bool {
+	return number != 0 && (m.Device == number || deviceNumber(m.Source) == number)
 }
 
-// deviceNumber returns MAJOR:MINOR of a device; "" if there is none.
-func deviceNumber(path string) string {
+// deviceNumber returns the number of a device; 0 if there is none.
+func deviceNumber(path string) uint64 {
 	var st unix.Stat_t
-	if err := unix.Stat(path, &st); err != nil || st.Rdev == 0 {
-		return ""
+	if err := unix.Stat(path, &st); err != nil {
+		return 0
 	}
-	return fmt.Sprintf("%d:%d", unix.Major(uint64(st.Rdev)), unix.Minor(uint64(st.Rdev)))
+	return uint64(st.Rdev)
 }
 
 // process is a process ID.
@@ -107,7 +87,7 @@ func (m mount) users() (list []process) {
 
 // has reports whether a link of /proc leads into the mount. Its text alone could also mean a path in a container.
 func (m mount) has(link string) bool {
-	if path, err := os.Readlink(link); err != nil || !servicespec.IsWithin(path, m.point) {
+	if path, err := os.Readlink(link); err != nil || !servicespec.IsWithin(path, m.Point) {
 		return false
 	}
 	fd, err := unix.Open(link, unix.O_PATH|unix.O_CLOEXEC, 0)
@@ -116,5 +96,5 @@ func (m mount) has(link string) bool {
 	}
 	defer unix.Close(fd)
 	info, _ := os.ReadFile(fmt.Sprintf("/proc/self/fdinfo/%d", fd))
-	return strings.Contains(string(info), "\nmnt_id:\t"+m.id+"\n")
+	return strings.Contains(string(info), "\nmnt_id:\t"+strconv.Itoa(m.ID)+"\n")
 }

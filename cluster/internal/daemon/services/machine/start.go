@@ -98,7 +98,7 @@ func (m *machine) mount(ctx context.Context, v service.Volume, device string) er
 	if err := os.Symlink(device, m.deviceLink(v)); err != nil {
 		return err
 	}
-	before, err := readMounts(m.mountTable)
+	before, err := m.readMounts()
 	if err != nil {
 		return err
 	}
@@ -167,7 +167,7 @@ func (m *machine) unmount(ctx context.Context, v service.Volume, force bool) err
 	}
 	for try := 1; ; try++ {
 		stopErr := m.engine.StopNow(ctx, mountUnit(v)) // it also ends a mount that is still under way
-		table, err := readMounts(m.mountTable)
+		table, err := m.readMounts()
 		mount := table.at(v.Path)
 		if err := errors.Join(err, ctx.Err()); err != nil || !mount.exists() {
 			return err
