@@ -109,7 +109,8 @@ func (e *Engine) PrepareGrowth(size int64, zero bool) {
 
 // zeroUntilReady calls zeroNewPart until it succeeds or ctx ends.
 func (e *Engine) zeroUntilReady(ctx context.Context, size int64) {
-	for pause := e.cfg.RetryMin; ctx.Err() == nil; pause = min(2*pause, e.cfg.RetryMax) {
+	retry := wait.Backoff{Min: e.cfg.RetryMin, Max: e.cfg.RetryMax}
+	for ctx.Err() == nil {
 		err := e.zeroNewPart(ctx, size)
 		e.grow.update(ctx, func(s *GrowthStatus) {
 			s.Err = err
@@ -121,7 +122,7 @@ func (e *Engine) zeroUntilReady(ctx context.Context, size int64) {
 		if err == nil {
 			return
 		}
-		wait.Sleep(ctx, pause)
+		retry.Sleep(ctx)
 	}
 }
 

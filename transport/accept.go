@@ -52,7 +52,7 @@ func (a *authListener) Addr() net.Addr { return a.l.Addr() }
 // run accepts connections until Close. If the process runs out of descriptors or memory, run waits up to a second
 // between attempts and continues.
 func (a *authListener) run() error {
-	pause := time.Duration(0)
+	retry := wait.Backoff{Min: 5 * time.Millisecond, Max: time.Second}
 	for {
 		c, err := a.l.Accept()
 		if wait.TryReceive(a.done) {
@@ -65,14 +65,14 @@ func (a *authListener) run() error {
 			if errors.Is(err, net.ErrClosed) {
 				return fmt.Errorf("accept on %v: %w", a.l.Addr(), err)
 			}
-			pause = min(max(2*pause, 5*time.Millisecond), time.Second)
+			pause := retry.Next()
 			a.s.quiet.Warn("accept", "cannot accept connections", "addr", a.l.Addr().String(), "err", err, "retry_in", pause)
 			if wait.Sleep(a.s.ctx, pause) != nil {
 				return ErrClosed
 			}
 			continue
 		}
-		pause = 0
+		retry.Reset()
 		a.startHandshake(c)
 	}
 }

@@ -114,7 +114,7 @@ func (g *gossipNet) completeAdvertised() error {
 }
 
 func (g *gossipNet) accept() {
-	pause := time.Duration(0)
+	retry := wait.Backoff{Min: 5 * time.Millisecond, Max: time.Second}
 	for {
 		c, err := g.listener.Accept()
 		if g.ctx.Err() != nil {
@@ -124,14 +124,14 @@ func (g *gossipNet) accept() {
 			return
 		}
 		if err != nil {
-			pause = min(max(2*pause, 5*time.Millisecond), time.Second)
+			pause := retry.Next()
 			g.quiet.Warn("accept", "cannot accept gossip connections", "err", err, "retry_in", pause)
 			if wait.Sleep(g.ctx, pause) != nil {
 				return
 			}
 			continue
 		}
-		pause = 0
+		retry.Reset()
 		s := g.track(c, true)
 		if s == nil {
 			g.quiet.Warn("streams", "too many gossip connections, dropping one",

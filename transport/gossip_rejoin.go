@@ -45,8 +45,8 @@ const (
 
 // attempt is when to join a peer next.
 type attempt struct {
-	next time.Time
-	wait time.Duration
+	next  time.Time
+	retry wait.Backoff
 }
 
 // rejoin joins every configured peer that is not alive, again and again. memberlist itself stops trying to reach dead
@@ -70,7 +70,7 @@ func (g *Gossip) rejoin() {
 		for peer := range todo { // in random order
 			t := tries[peer]
 			if t == nil {
-				t = &attempt{wait: base}
+				t = &attempt{retry: wait.Backoff{Min: base, Max: 6 * base}}
 				tries[peer] = t
 			}
 			mu.Lock()
@@ -80,8 +80,7 @@ func (g *Gossip) rejoin() {
 				continue
 			}
 			begun++
-			t.next = now.Add(jitter(t.wait))
-			t.wait = min(2*t.wait, 6*base)
+			t.next = now.Add(jitter(t.retry.Next()))
 			mu.Lock()
 			running[peer] = true
 			mu.Unlock()

@@ -5,6 +5,7 @@ import (
 
 	"mars/cluster/history"
 	"mars/cluster/plan"
+	"mars/internal/sys/wait"
 	"mars/logfile"
 )
 
@@ -54,10 +55,10 @@ type refetches struct {
 	at     int64
 	n      int
 	last   time.Time
-	pause  time.Duration // before the next attempt if the source has grown
-	source sourceState   // at the last attempt
+	source sourceState // at the last attempt
 
-	min, slow time.Duration // bounds of pause; slow is also the pause while the source does not change
+	// retry has the pause before the next attempt if the source has grown. Its Max applies while the source does not change.
+	retry wait.Backoff
 }
 
 // SlowRefetch is the time between two rare attempts, in units of RetryMax.
@@ -71,14 +72,14 @@ func (r *refetches) count(log logfile.Name, at int64, now sourceState, t time.Ti
 	if r.n < plan.MaxRefetches {
 		return r.n
 	}
-	wait := r.slow
+	pause := r.retry.Max
 	switch {
 	case now.final != r.source.final, now.pos < r.source.pos:
 		return 0 // the source has a different log now
 	case now.pos > r.source.pos:
-		wait = r.pause
+		pause = r.retry.Last
 	}
-	if t.Sub(r.last) >= wait {
+	if t.Sub(r.last) >= pause {
 		return plan.MaxRefetches - 1
 	}
 	return r.n
@@ -92,9 +93,9 @@ func (r *refetches) add(log logfile.Name, at int64, now sourceState, t time.Time
 		r.log = log
 		r.at = at
 		r.n = 0
-		r.pause = 0
+		r.retry.Reset()
 	}
 	r.n++
 	r.last, r.source = t, now
-	r.pause = min(max(2*r.pause, r.min), r.slow)
+	r.retry.Next()
 }

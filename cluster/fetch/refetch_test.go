@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"mars/cluster/plan"
+	"mars/internal/sys/wait"
 	"mars/logfile"
 )
 
@@ -13,7 +14,7 @@ func TestRefetches(t *testing.T) {
 	l := log(3, "a")
 	state := sourceState{pos: 100, final: -1}
 	giveUp := func() (*refetches, time.Time) {
-		r := &refetches{min: 5 * time.Second, slow: time.Minute}
+		r := &refetches{retry: wait.Backoff{Min: 5 * time.Second, Max: time.Minute}}
 		for n := range plan.MaxRefetches {
 			if got := r.count(l, 40, state, begin); got != n {
 				t.Fatalf("after %d tries %d count", n, got)

@@ -10,6 +10,7 @@ import (
 	"mars/cluster/plan"
 	"mars/device"
 	"mars/internal/format/schema"
+	"mars/internal/sys/wait"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -38,7 +39,7 @@ func New(ctx context.Context, r *local.Replica, cfg Config) *Fetcher {
 	return &Fetcher{r, copies, fetcher{
 		Copies: copies, otherLog: owned.By(r, schema.OtherLog.Of(r.Res, r.Node)), dir: r.Dir(), cfg: cfg, ctx: ctx,
 		sources:   newSources(cfg.RetryMin, cfg.RetryMax, r.Wake),
-		refetches: refetches{min: cfg.RetryMax, slow: SlowRefetch * cfg.RetryMax},
+		refetches: refetches{retry: wait.Backoff{Min: cfg.RetryMax, Max: SlowRefetch * cfg.RetryMax}},
 		replayed:  replayedCopies{modTimes: make(map[logfile.Name]time.Time)},
 	}}
 }

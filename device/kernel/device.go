@@ -219,22 +219,22 @@ const (
 func (d *Device) run(ctx context.Context) {
 	defer close(d.done)
 	defer d.k.unregister(d)
-	pause := retryMin
+	retry := wait.Backoff{Min: retryMin, Max: retryMax}
 	for ctx.Err() == nil {
+		pause := retry.Next()
 		if err := d.attach(); err != nil {
 			if !errors.Is(err, errDisconnected) || !errors.Is(d.State().Err, errDisconnected) { // that can last for days
 				d.log.Warn("cannot attach the block device", keyErr, err, keyRetry, pause)
 			}
 			d.update(func(s *State) { s.Err = err })
 		} else if d.complete() {
-			pause = retryMin
+			retry.Reset()
 			d.wait(ctx, 0)
 			continue
 		} else if pause == retryMax {
 			d.acceptConnLimit()
 		}
 		d.wait(ctx, pause)
-		pause = min(2*pause, retryMax)
 	}
 }
 

@@ -250,22 +250,23 @@ func (d *FuseDevice) Resize(size int64) {
 // run makes the device, checks it regularly, and makes it again when it is lost.
 func (d *FuseDevice) run(ctx context.Context) {
 	defer close(d.done)
-	for pause := retryMin; ctx.Err() == nil && (d.ended != nil || d.spec.Socket != ""); {
+	retry := wait.Backoff{Min: retryMin, Max: retryMax}
+	for ctx.Err() == nil && (d.ended != nil || d.spec.Socket != "") {
 		if d.ended != nil {
 			if err := d.watch(ctx, d.ended); err != nil {
 				d.log.Error("the block device is lost and is made again; programs that still use the old one get errors", keyErr, err)
 				d.takeAway()
 				d.ended = nil
 			}
-			pause = retryMin
+			retry.Reset()
 			continue
 		}
 		var err error
 		if d.ended, err = d.make(ctx); err != nil {
 			d.update(func(s *State) { s.Err = err })
+			pause := retry.Next()
 			d.log.Warn("cannot make the block device", keyErr, err, keyRetry, pause)
 			wait.Sleep(ctx, pause)
-			pause = min(2*pause, retryMax)
 		}
 	}
 }

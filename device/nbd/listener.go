@@ -80,11 +80,11 @@ func (s *Server) serve(l net.Listener, d *listener) error {
 		delete(s.listeners, l)
 		s.mu.Unlock()
 	}()
-	var pause time.Duration
+	retry := wait.Backoff{Min: 5 * time.Millisecond, Max: time.Second}
 	for {
 		nc, err := l.Accept()
 		if err == nil {
-			pause = 0
+			retry.Reset()
 			s.start(nc, d)
 			continue
 		}
@@ -95,7 +95,7 @@ func (s *Server) serve(l net.Listener, d *listener) error {
 		if !errors.As(err, &temporary) || !temporary.Temporary() {
 			return fmt.Errorf("accept on %v: %w", l.Addr(), err)
 		}
-		pause = min(max(2*pause, 5*time.Millisecond), time.Second)
+		pause := retry.Next()
 		s.quiet.Warn("accept", "nbd: cannot accept clients, trying again", keyListener, l.Addr().String(), keyErr, err, keyRetry, pause,
 			keyHint, "raise the limit of open files if it says too many")
 		if wait.AtMost(pause, s.quit) {

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"math"
 	"sync"
 	"time"
 
@@ -95,7 +96,11 @@ func (s *Syncer) Run(
 		}
 	}
 	flushed, err := r.pass(ctx, from)
-	for try := 1; errors.Is(err, errFlush) && try < maxFlushTries && wait.Sleep(ctx, s.RetryMin<<try) == nil; try++ {
+	retry := wait.Backoff{Min: 2 * s.RetryMin, Max: math.MaxInt64}
+	for try := 1; errors.Is(err, errFlush) && try < maxFlushTries; try++ {
+		if retry.Sleep(ctx) != nil {
+			break
+		}
 		flushed, err = r.pass(ctx, flushed)
 	}
 	if errors.Is(err, errFlush) {

@@ -134,7 +134,7 @@ func (w *Writeback) Force() (done func()) {
 func (w *Writeback) Run() {
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
-	backoff := w.cfg.RetryMin
+	retry := wait.Backoff{Min: w.cfg.RetryMin, Max: w.cfg.RetryMax}
 	for w.ctx.Err() == nil {
 		did, ok, due := w.RunCycle()
 		if !did {
@@ -151,10 +151,9 @@ func (w *Writeback) Run() {
 			continue
 		}
 		if ok {
-			backoff = w.cfg.RetryMin
+			retry.Reset()
 			continue
 		}
-		w.pause(backoff)
-		backoff = min(backoff*2, w.cfg.RetryMax)
+		w.pause(retry.Next())
 	}
 }

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"mars/internal/sys/wait"
 )
 
 var errRevoked = errors.New("the disk was closed or began a resync before the client had read its reply")
@@ -103,7 +105,8 @@ const (
 // buffer has room only when it is nearly empty.
 func awaitReceipt(socket int) error {
 	setSendBuffer(socket, 0)
-	for pause := minPause; ; pause = min(2*pause, maxPause) {
+	poll := wait.Backoff{Min: minPause, Max: maxPause}
+	for {
 		if err := awaitRoom(socket); err != nil {
 			return err
 		}
@@ -114,6 +117,6 @@ func awaitReceipt(socket int) error {
 		if memory <= 1 { // the kernel counts one byte while it wakes the sender
 			return nil
 		}
-		time.Sleep(pause)
+		time.Sleep(poll.Next())
 	}
 }

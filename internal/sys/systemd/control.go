@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -155,7 +156,7 @@ func (e *Engine) control(ctx context.Context, verb, unit string) error {
 	if err := validUnit(unit); err != nil {
 		return err
 	}
-	pause := e.cfg.Retry
+	retry := wait.Backoff{Min: e.cfg.Retry, Max: math.MaxInt64}
 	for try := 1; ; try++ {
 		var err error
 		if filepath.Ext(unit) == scriptSuffix {
@@ -167,10 +168,9 @@ func (e *Engine) control(ctx context.Context, verb, unit string) error {
 		if err == nil || try >= e.cfg.Tries || ctx.Err() != nil {
 			return err
 		}
-		if wait.Sleep(ctx, pause) != nil {
+		if retry.Sleep(ctx) != nil {
 			return errors.Join(err, context.Cause(ctx))
 		}
-		pause *= 2
 	}
 }
 

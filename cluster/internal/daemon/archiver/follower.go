@@ -92,7 +92,8 @@ const maxRetry = 30 * time.Second
 func (f *follower) run(ctx context.Context) {
 	defer close(f.done)
 	defer f.releaseFirstImage()
-	for retry := f.cfg.Poll; f.Withdrawal == ""; {
+	retry := wait.Backoff{Min: f.cfg.Poll}
+	for f.Withdrawal == "" {
 		more, err := f.step(ctx)
 		if ctx.Err() != nil || f.withdrawIfDue(ctx, err) {
 			break
@@ -107,9 +108,11 @@ func (f *follower) run(ctx context.Context) {
 		f.problem = err
 		switch {
 		case err != nil:
-			pause, retry = retry, min(2*retry, maxRetry, max(f.Interval, f.cfg.Poll))
+			retry.Max = min(maxRetry, max(f.Interval, f.cfg.Poll))
+			pause = retry.Next()
 		case more:
-			pause, retry = 0, f.cfg.Poll
+			pause = 0
+			retry.Reset()
 		}
 		f.show()
 		limited, cancel := context.WithTimeout(ctx, pause)

@@ -14,6 +14,7 @@ import (
 	"mars/cluster/internal/storage/archive/store"
 	"mars/internal/format/input"
 	"mars/internal/format/schema"
+	"mars/internal/sys/wait"
 )
 
 // policyState tracks the changes that no command waits for. They come from the backup policy, or from the file of a
@@ -27,7 +28,7 @@ type policyState struct {
 	// orders guards these.
 	revision string // of the target at the last attempt
 	tried    time.Time
-	pause    time.Duration
+	retry    wait.Backoff
 }
 
 // The longest pauses between two attempts, in multiples of Config.Poll. An attempt interrupts the uploads of a running
@@ -99,9 +100,10 @@ func (a *Archiver) dueChange(t target) func() error {
 	name := cmp.Or(t.Name, order.Target)
 	revision := cmp.Or(a.revisionOf(name), x.revision)
 	if revision != x.revision || time.Since(x.tried) > 2*limit {
-		x.revision, x.pause = revision, 0
+		x.revision = revision
+		x.retry.Reset()
 	}
-	if time.Since(x.tried) < x.pause {
+	if time.Since(x.tried) < x.retry.Last {
 		return nil
 	}
 	return func() error {
@@ -110,8 +112,8 @@ func (a *Archiver) dueChange(t target) func() error {
 			x.problem.Store(new(shortened(err.Error())))
 		}
 		x.tried = time.Now()
-		x.pause = min(max(2*x.pause, a.cfg.Poll), limit)
-		time.AfterFunc(x.pause, a.r.Wake)
+		x.retry.Min, x.retry.Max = a.cfg.Poll, limit
+		time.AfterFunc(x.retry.Next(), a.r.Wake)
 		return err
 	}
 }

@@ -28,9 +28,9 @@ const longestPause = time.Hour
 // Repairer runs the repair attempts of one resource in the background, one at a time. It implements replica.Part.
 type Repairer struct {
 	replica.NopPart
-	r          *replica.Local
-	ctx        context.Context
-	firstPause time.Duration
+	r     *replica.Local
+	ctx   context.Context
+	retry wait.Backoff // before any attempt
 
 	attempts sync.WaitGroup
 	last     *attempt      // nil: there was none since the last range was lost
@@ -41,9 +41,9 @@ type Repairer struct {
 
 // attempt is one execution of an action of package badblockplan, and the pause after it.
 type attempt struct {
-	suppliers []string // of a Repair
-	order     string   // the token of an Inherit
-	pause     time.Duration
+	suppliers []string     // of a Repair
+	order     string       // the token of an Inherit
+	pause     wait.Backoff // its Last follows this attempt
 	cancel    context.CancelFunc
 	ended     atomic.Bool
 	paused    atomic.Bool // the pause has ended, too
@@ -51,7 +51,7 @@ type attempt struct {
 
 // New returns the Repairer of a resource. Its pauses begin with firstPause, and double.
 func New(ctx context.Context, r *replica.Local, firstPause time.Duration) *Repairer {
-	return &Repairer{r: r, ctx: ctx, firstPause: firstPause}
+	return &Repairer{r: r, ctx: ctx, retry: wait.Backoff{Min: firstPause, Max: longestPause}}
 }
 
 // Collect adds the facts for package badblockplan while the open disk has bad blocks, or is going to inherit some.
@@ -84,13 +84,13 @@ func (h *Repairer) inheritedToken() string {
 func (h *Repairer) Execute(_ *symlinktree.Snapshot, a planning.Action) (background replica.Transition, handled bool) {
 	switch a := a.(type) {
 	case badblockplan.Repair:
-		next := &attempt{suppliers: a.Suppliers, pause: h.firstPause}
+		next := &attempt{suppliers: a.Suppliers, pause: h.retry}
 		if h.last != nil && !a.Changed {
-			next.pause = min(2*h.last.pause, longestPause)
+			next.pause = h.last.pause
 		}
 		h.begin(next, func(ctx context.Context, eng replica.Controls) error { return eng.RepairBadBlocks(ctx) })
 	case badblockplan.Inherit:
-		h.begin(&attempt{order: a.Order.Token, pause: h.firstPause}, func(ctx context.Context, eng replica.Controls) error {
+		h.begin(&attempt{order: a.Order.Token, pause: h.retry}, func(ctx context.Context, eng replica.Controls) error {
 			err := eng.InheritBadBlocks(ctx, a.Order.Ranges)
 			if err == nil {
 				h.inherited.Store(a.Order.Token)
@@ -111,6 +111,7 @@ func (h *Repairer) begin(next *attempt, work func(context.Context, replica.Contr
 	}
 	ctx, cancel := context.WithCancel(h.ctx)
 	next.cancel = cancel
+	next.pause.Next()
 	h.forgetAttempt()
 	h.last = next
 	h.attempts.Go(func() {
@@ -124,7 +125,7 @@ func (h *Repairer) begin(next *attempt, work func(context.Context, replica.Contr
 func (h *Repairer) pauseAfter(ctx context.Context, a *attempt) {
 	a.ended.Store(true)
 	h.r.Wake()
-	if wait.Sleep(ctx, a.pause) == nil {
+	if wait.Sleep(ctx, a.pause.Last) == nil {
 		a.paused.Store(true)
 		h.r.Wake()
 	}

@@ -10,7 +10,6 @@ import (
 
 	"mars/cluster/internal/daemon/merge"
 	"mars/cluster/internal/model/message"
-	"mars/cluster/local"
 	"mars/internal/sys/logkey"
 	"mars/internal/sys/wait"
 	"mars/symlinktree"
@@ -88,7 +87,7 @@ func (p *peer) start(ctx context.Context) {
 // run keeps a session with the peer as long as it is wanted. After a partition of any length the next try connects.
 func (p *peer) run(ctx context.Context) {
 	cfg := &p.set.cfg
-	pause := cfg.RetryMin
+	backoff := wait.Backoff{Min: cfg.RetryMin, Max: cfg.RetryMax}
 	nudge := p.retry // nil after a try that a nudge had caused: two peers that greet each other in vain would never pause
 	for ctx.Err() == nil {
 		begun := time.Now()
@@ -110,14 +109,15 @@ func (p *peer) run(ctx context.Context) {
 			continue // the stream has reached its age limit; the next one continues
 		}
 		if time.Since(begun) > cfg.RetryMax {
-			pause = cfg.RetryMin // it had worked for a while
+			backoff.Reset() // it had worked for a while
 		}
 		select {
 		case <-ctx.Done():
 		case <-nudge:
-			pause, nudge = cfg.RetryMin, nil
-		case <-time.After(local.Scatter(pause)):
-			pause, nudge = min(pause*2, cfg.RetryMax), p.retry
+			backoff.Reset()
+			nudge = nil
+		case <-time.After(wait.Scatter(backoff.Next())):
+			nudge = p.retry
 		}
 	}
 }

@@ -39,7 +39,7 @@ func (p *Part) memberFacts(listed member, now time.Time) recordplan.Member {
 		ChangesLog: report.ChangesLog,
 		Standstill: now.Sub(later(notes.advanced, watching)),
 		CaughtUp:   position.Reached(report.Has, notes.goal) && notes.instance == report.Instance,
-		HeldOff:    now.Sub(notes.dropped) < notes.holdoff,
+		HeldOff:    now.Sub(notes.dropped) < notes.holdoff.Last,
 	}
 	answers := m.Silence <= auto.DropAfter(r.Limits, p.seen.Settings)
 	if answers {

@@ -61,7 +61,7 @@ type other struct {
 	stopped  time.Time        // its last heartbeat that has listed the primary role as unsent
 	end      logfile.Position // of its log, by that heartbeat
 	dropped  time.Time
-	holdoff  time.Duration
+	holdoff  wait.Backoff
 }
 
 func (t *term) other(node string) *other {
@@ -69,7 +69,7 @@ func (t *term) other(node string) *other {
 		t.others = map[string]*other{}
 	}
 	if t.others[node] == nil {
-		t.others[node] = &other{}
+		t.others[node] = &other{holdoff: wait.Backoff{Min: minHoldoff, Max: maxHoldoff}}
 	}
 	return t.others[node]
 }
@@ -111,10 +111,11 @@ func (p *Part) recordChanged(old schema.RoleRecord) {
 
 // holdOff delays the next enrolment.
 func (f *other) holdOff(now time.Time) {
-	if now.Sub(f.dropped) > f.holdoff+maxHoldoff {
-		f.holdoff = 0
+	if now.Sub(f.dropped) > f.holdoff.Last+maxHoldoff {
+		f.holdoff.Reset()
 	}
-	f.dropped, f.holdoff = now, min(maxHoldoff, max(minHoldoff, 2*f.holdoff))
+	f.dropped = now
+	f.holdoff.Next()
 }
 
 // takeLeaseGrant extends the lease, unless the member knows another term.

@@ -70,9 +70,11 @@ func (a *Store) queueTo(node string) chan<- frame {
 
 func (a *Store) dial(node string, l *peerConn) {
 	defer l.unused.Stop()
-	for pause := minRedial; l.ctx.Err() == nil; pause = min(2*pause, keepAlive) {
+	redial := wait.Backoff{Min: minRedial, Max: keepAlive}
+	for l.ctx.Err() == nil {
 		ctx, cancel := context.WithCancel(l.ctx)
-		next, limit := time.After(pause), time.AfterFunc(silence, cancel)
+		next := time.After(redial.Next())
+		limit := time.AfterFunc(silence, cancel)
 		_ = a.cfg.Connect(ctx, node, silence, func(conn io.ReadWriteCloser) error { // the exchange of links reports a failed peer
 			limit.Stop()
 			a.exchange(node, conn, l.queue, true)

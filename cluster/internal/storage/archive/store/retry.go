@@ -53,7 +53,9 @@ func (r *retrying) limitFor(err error) time.Duration {
 
 func (r *retrying) repeat(ctx context.Context, call func() error) error {
 	err := call()
-	for began, pause := time.Now(), firstPause; err != nil; pause = min(2*pause, longestPause) {
+	began := time.Now()
+	retry := wait.Backoff{Min: firstPause, Max: longestPause}
+	for err != nil {
 		limit := r.limitFor(err)
 		if limit == 0 || ctx.Err() != nil {
 			return err
@@ -66,7 +68,7 @@ func (r *retrying) repeat(ctx context.Context, call func() error) error {
 			r.report(fmt.Sprintf("%v; trying again for up to %s", err, input.FormatDuration((limit - time.Since(began)).Round(time.Second))))
 		}
 		r.mu.Unlock()
-		if err := wait.Sleep(ctx, pause); err != nil {
+		if err := retry.Sleep(ctx); err != nil {
 			return err
 		}
 		err = call()
