@@ -12,9 +12,9 @@ import (
 	"sync"
 	"testing"
 
-	"mars/internal/testkit/testutil"
-
 	"golang.org/x/sys/unix"
+
+	"mars/internal/testkit/testutil"
 )
 
 // tree creates the files of list, a map from path to content. A content that begins with -> makes a symlink.
@@ -350,17 +350,6 @@ func TestLoopOfOtherContainer(t *testing.T) {
 	if got := fuse.loopOf(image); got != "" {
 		t.Errorf("the loop device of the file is %q, which belongs to another container", got)
 	}
-}
-
-func FuzzMountinfo(f *testing.F) {
-	f.Add(`36 35 98:0 /mnt1 /mnt\0402 rw,noatime master:1 - ext3 /dev/root rw,errors=continue`)
-	f.Add(`1 2 3:4 \ \1 rw - x`)
-	f.Fuzz(func(t *testing.T, line string) {
-		m, ok := parseMountinfo(line)
-		if ok && m.FSType == "" {
-			t.Errorf("%q: no file system", line)
-		}
-	})
 }
 
 func TestDeviceNumber(t *testing.T) {

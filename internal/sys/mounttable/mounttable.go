@@ -68,7 +68,7 @@ func parse(line string) (Mount, bool) {
 	line = escapeBackslashes(line)
 	line = line[:min(len(line), bufio.MaxScanTokenSize-1)]
 	list, err := mountinfo.GetMountsFromReader(strings.NewReader(line), nil)
-	if err != nil || len(list) == 0 {
+	if err != nil || len(list) == 0 || list[0].FSType == "" {
 		return Mount{}, false
 	}
 	info := list[0]

@@ -98,3 +98,15 @@ func TestOwnTable(t *testing.T) {
 		t.Errorf("a process that has ended: %v, want fs.ErrNotExist", err)
 	}
 }
+
+func FuzzMountinfo(f *testing.F) {
+	f.Add(`36 35 98:0 /mnt1 /mnt\0402 rw,noatime master:1 - ext3 /dev/root rw,errors=continue`)
+	f.Add(`1 2 3:4 \ \1 rw - x`)
+	f.Add(`1 2 3:4 / /mnt rw -  none rw`)
+	f.Fuzz(func(t *testing.T, line string) {
+		m, ok := parse(line)
+		if ok && m.Type == "" {
+			t.Errorf("%q: no file system", line)
+		}
+	})
+}
