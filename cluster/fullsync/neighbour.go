@@ -6,22 +6,20 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"io/fs"
 	"slices"
 	"sync"
 	"time"
 
+	"mars/cluster/internal/daemon/blockreader"
 	"mars/cluster/internal/planning/siteplan"
 	"mars/cluster/local"
 	"mars/device"
-	"mars/internal/format/replicaread"
 	"mars/internal/format/syncquery"
 	"mars/internal/storage/extent"
 	"mars/internal/sys/defaults"
 	"mars/internal/sys/logkey"
 	"mars/internal/sys/wait"
 	"mars/logfile"
-	"mars/transport"
 )
 
 // siteSource saves WAN bandwidth: it reads blocks from neighbours, the members at the site of this node, instead of
@@ -29,19 +27,16 @@ import (
 // one that the primary could have given.
 type siteSource struct {
 	querySource
-	key     []byte // of the digests; no neighbour gets it
-	sizes   device.SyncSizes
-	timeout time.Duration // for a neighbour that makes no progress
+	key        []byte // of the digests; no neighbour gets it
+	sizes      device.SyncSizes
+	timeout    time.Duration // for a neighbour that makes no progress
+	neighbours *blockreader.Reader
 
 	choosing  sync.Mutex
 	suppliers []siteplan.Supplier
-	chosen    time.Time            // when suppliers was read
-	failed    map[string]time.Time // when a neighbour has failed last
+	chosen    time.Time // when suppliers was read
 	pace      siteplan.Pace
 }
-
-// failurePause is for how long a neighbour is not asked after a failure, in multiples of the timeout.
-const failurePause = 6
 
 var errNoProgress = errors.New("its own resync makes no progress")
 
@@ -52,8 +47,13 @@ func newSiteSource(primary querySource) *siteSource {
 		key:         make([]byte, syncquery.KeyLen),
 		sizes:       defaults.Fill(cfg.Sizes, device.SyncSizes{Chunk: syncquery.MaxAnswer, Fine: device.DefaultGranule}),
 		timeout:     local.StallRetries * cfg.RetryMax,
-		failed:      make(map[string]time.Time),
 	}
+	reader := s.s.readerConfig()
+	reader.Timeout = s.timeout
+	reader.Excluded = func(neighbour string, err error) {
+		s.s.log.Warn("the resync goes on without a member at this site", logkey.Peer, neighbour, logkey.Err, err)
+	}
+	s.neighbours = blockreader.New(blockreader.Neighbour, reader)
 	s.pace.Unit = s.timeout / siteplan.Trial
 	rand.Read(s.key)
 	return s
@@ -98,9 +98,6 @@ func (s *siteSource) readBlocks(ctx context.Context, q syncquery.Query, dst []by
 	answer := slices.Grow(dst, int(length))[:len(dst)+int(length)]
 	data := answer[len(dst):]
 	if err := s.readSupplier(ctx, from, q.Ranges, data); err != nil {
-		if ctx.Err() == nil {
-			s.noteFailure(from.Name, err)
-		}
 		return s.querySource.Ask(ctx, q, dst)
 	}
 	defer s.reading.Add(-length)
@@ -134,7 +131,7 @@ func (s *siteSource) awaitSupplier(ctx context.Context, ranges extent.Ranges) (f
 			leader = list[i]
 			advanced = time.Now()
 		} else if time.Since(advanced) >= s.timeout {
-			s.noteFailure(leader.Name, errNoProgress)
+			s.neighbours.Exclude(leader.Name, errNoProgress)
 		}
 		if wait.Sleep(ctx, s.s.cfg.Publish) != nil {
 			return from, false
@@ -151,46 +148,13 @@ func (s *siteSource) usableSuppliers() []siteplan.Supplier {
 		s.suppliers = siteplan.Suppliers(s.s.r.Links(), s.s.res, s.s.node, s.primary.name, s.s.cfg.Alive())
 		s.chosen = time.Now()
 	}
-	return slices.DeleteFunc(slices.Clone(s.suppliers), func(m siteplan.Supplier) bool { return s.pauses(m.Name) })
-}
-
-// pauses reports whether a neighbour has failed recently. The caller holds choosing.
-func (s *siteSource) pauses(neighbour string) bool {
-	return time.Since(s.failed[neighbour]) < failurePause*s.timeout
-}
-
-func (s *siteSource) noteFailure(neighbour string, err error) {
-	s.choosing.Lock()
-	defer s.choosing.Unlock()
-	if !s.pauses(neighbour) {
-		s.failed[neighbour] = time.Now()
-		s.s.log.Warn("the resync goes on without a member at this site", logkey.Peer, neighbour, logkey.Err, err)
-	}
+	return slices.DeleteFunc(slices.Clone(s.suppliers), func(m siteplan.Supplier) bool { return s.neighbours.Failure(m.Name) != nil })
 }
 
 // readSupplier fills data with the ranges as a neighbour has them. It does not wait for the replay of that neighbour.
 func (s *siteSource) readSupplier(ctx context.Context, from siteplan.Supplier, ranges extent.Ranges, data []byte) error {
-	client := s.s.cfg.Peer(from.Name)
-	if client == nil {
-		return errors.New("there is no connection")
-	}
-	since := transport.Position{Log: replicaread.AnyLog}
-	if !from.Disk.Log.IsZero() {
-		since = transport.Position{Log: from.Disk.Log.String(), Offset: from.Disk.Offset}
-	}
-	read := func(off int64, p []byte) error {
-		ctx, cancel := context.WithTimeout(ctx, s.timeout)
-		defer cancel()
-		for {
-			_, err := client.ReadReplica(ctx, string(s.s.res), off, p, since)
-			mayPass := errors.Is(err, transport.ErrBusy) || errors.Is(err, fs.ErrPermission) // it may not know this new member yet
-			if !mayPass || wait.Sleep(ctx, s.s.cfg.RetryMin) != nil {
-				return err
-			}
-		}
-	}
 	for _, r := range ranges {
-		if err := read(r.Off, data[:r.Len]); err != nil {
+		if err := s.neighbours.ReadFrom(ctx, from.Name, blockreader.Fill(data[:r.Len], r.Off, from.Disk)); err != nil {
 			return err
 		}
 		s.arrived.Add(r.Len)

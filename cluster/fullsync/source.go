@@ -11,14 +11,11 @@ import (
 	"sync/atomic"
 	"syscall"
 
-	"mars/cluster/history"
-	"mars/cluster/internal/model/trust"
-	"mars/cluster/plan"
+	"mars/cluster/internal/daemon/blockreader"
 	"mars/internal/format/position"
 	"mars/internal/format/syncquery"
 	"mars/internal/sys/logkey"
 	"mars/logfile"
-	"mars/symlinktree"
 	"mars/transport"
 )
 
@@ -27,12 +24,24 @@ import (
 type source struct {
 	s       *syncer
 	primary *peer
+	others  *blockreader.Reader
 	noZeros bool          // the primary does not know this request
 	reading atomic.Int64  // bytes of the reads that run
 	arrived *atomic.Int64 // counts the bytes of answers
 
 	mu         sync.Mutex
 	unreadable map[int64]bool // by unreadableUnit. Not requested again: each bad sector can take a minute
+}
+
+func (s *syncer) newSource(primary *peer, arrived *atomic.Int64) *source {
+	cfg := s.readerConfig()
+	cfg.Primary = primary.name
+	others := blockreader.New(blockreader.Resync, cfg)
+	return &source{s: s, primary: primary, others: others, arrived: arrived, unreadable: make(map[int64]bool)}
+}
+
+func (s *syncer) readerConfig() blockreader.Config {
+	return blockreader.Config{Node: s.node, Res: s.res, Links: s.r.Links, Peer: s.cfg.Peer, Alive: s.cfg.Alive, Retry: s.cfg.RetryMin}
 }
 
 // unreadableUnit is the size of the parts that are not requested from the primary again after a read error, in bytes.
@@ -150,38 +159,15 @@ func (s *source) readFromReplica(ctx context.Context, off int64, p []byte) (logf
 	if eng == nil {
 		return logfile.Position{}, fmt.Errorf("the disk of %s was closed", s.s.res)
 	}
-	here := eng.Status().IngestEnd
-	since := transport.Position{Log: here.Log.String(), Offset: here.Offset}
-	failed := fmt.Errorf("the disk of %s cannot be read at %d, and no other member has a healthy replica", s.primary.name, off)
-	for _, m := range healthyMembers(s.s.r.Links(), s.s.res, s.s.node, s.primary.name, s.s.cfg.Alive()) {
-		p2 := s.s.cfg.Peer(m)
-		if p2 == nil || !trust.MaySupply(s.s.r.Links(), s.s.res, m) {
-			continue
-		}
-		pos, err := p2.ReadReplica(ctx, string(s.s.res), off, p, since)
-		if err == nil {
-			return Position(pos)
-		}
-		failed = errors.Join(failed, err)
+	var end logfile.Position
+	err := s.others.Read(ctx, blockreader.Fill(p, off, eng.Status().IngestEnd), func(a blockreader.Answer) error {
+		end = a.End
+		return nil
+	})
+	if err != nil {
+		return end, fmt.Errorf("the disk of %s cannot be read at %d, and no other member has a healthy replica: %w", s.primary.name, off, err)
 	}
-	return logfile.Position{}, failed
-}
-
-// healthyMembers returns the reachable members, except node and primary, whose replica is consistent and in the history
-// of the primary.
-func healthyMembers(t *symlinktree.Snapshot, r symlinktree.Resource, node, primary string, alive map[string]bool) (list []string) {
-	h := history.Read(t, r)
-	now := h.Newest(primary)
-	for _, m := range symlinktree.Members(t, r) {
-		in := plan.ReadIntent(t, r, m)
-		if m == node || m == primary || !alive[m] || !in.Consistent() || in.OtherDisk {
-			continue
-		}
-		if parts, err := h.Since(primary, now.Log, in.DiskPosition()); err == nil && !history.HasGap(parts) {
-			list = append(list, m)
-		}
-	}
-	return list
+	return end, nil
 }
 
 // Position converts a position from a message.

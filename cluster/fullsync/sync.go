@@ -204,7 +204,7 @@ func (p *progress) publish() error {
 // run copies what differs. The cursor survives restarts. It is reset to 0 if the history of the source does not
 // contain, or no longer contains, what was copied so far.
 func (s *syncer) run(ctx context.Context, j *job, from *peer, restart bool) error {
-	src, now, err := (&source{s: s, primary: from, arrived: &j.arrived, unreadable: make(map[int64]bool)}).open(ctx)
+	src, now, err := s.newSource(from, &j.arrived).open(ctx)
 	if err != nil {
 		return err
 	}

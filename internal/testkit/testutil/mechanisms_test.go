@@ -17,6 +17,7 @@ type mechanism struct {
 	job    string
 	owner  string         // the directory of that package
 	byHand *regexp.Regexp // matches code that does the job itself
+	others []string       // the folders and files that byHand matches because they implement the mechanism
 	sample string         // such code, for the negative control
 }
 
@@ -25,6 +26,13 @@ var mechanisms = []mechanism{
 		job: "reads the mount table", owner: "internal/sys/mounttable",
 		byHand: regexp.MustCompile(`mountinfo"|"/proc/[^"]*mounts"|"/etc/mtab"|\.ParseMountInfo\(`),
 		sample: `f, err := os.Open("/proc/self/mounts")`,
+	},
+	{
+		job: "reads blocks from another member", owner: "cluster/internal/daemon/blockreader",
+		// The request ReadReplica has five arguments. The methods of that name that answer it have four.
+		byHand: regexp.MustCompile(`\.ReadReplica\(([^,\n]+, ){4}|\.ReadFor(Member|Primary)\(`),
+		others: []string{"transport/", "cluster/internal/daemon/readrepair/rules.go"},
+		sample: `_, err := client.ReadReplica(ctx, string(s.res), off, p, since)`,
 	},
 }
 
@@ -44,7 +52,8 @@ func secondMechanisms(t *testing.T, root fs.FS) (faults []string) {
 		}
 		text, err := fs.ReadFile(root, name)
 		for _, m := range mechanisms {
-			if path.Dir(name) != m.owner && m.byHand.Match(text) {
+			isOther := slices.ContainsFunc(m.others, func(prefix string) bool { return strings.HasPrefix(name, prefix) })
+			if path.Dir(name) != m.owner && !isOther && m.byHand.Match(text) {
 				faults = append(faults, fmt.Sprintf("%s %s; use %s", name, m.job, m.owner))
 			}
 		}

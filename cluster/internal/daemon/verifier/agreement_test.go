@@ -42,7 +42,7 @@ func TestAgreement(t *testing.T) {
 }
 
 func TestMemberGoesBackDuringRun(t *testing.T) {
-	f := leadFacts{State: running(), limits: limits{grace: 1, timeout: 1}, members: []member{{name: "b", lacksKey: true}}}
+	f := leadFacts{State: running(), limits: limits{grace: 1, timeout: 1}, members: []memberFacts{{name: "b", lacksKey: true}}}
 	for keyOnly, want := range map[bool]step{false: stepWait, true: stepBarrier} {
 		f.Run.KeyOnly = keyOnly
 		if got := planLead(f).step; got != want {

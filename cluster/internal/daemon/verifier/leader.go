@@ -127,7 +127,7 @@ func (l *leader) facts(s *symlinktree.Snapshot, state verifystate.State) leadFac
 			w = new(watch)
 			l.watches[name] = w
 		}
-		m := member{name: name, scan: view.scan(name, state.Run.Mark), obstacle: view.obstacle(name), lost: w.lost, lacks: view.lacks(name)}
+		m := memberFacts{name: name, scan: view.scan(name, state.Run.Mark), obstacle: view.obstacle(name), lost: w.lost, lacks: view.lacks(name)}
 		m.lacksKey = !buildtag.Has(s, name, buildtag.Level06)
 		if now := view.progress(name, state.Run); now != w.progress {
 			w.progress, w.stalled = now, stopwatch{}

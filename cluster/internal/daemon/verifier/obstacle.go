@@ -5,7 +5,8 @@ import (
 
 	"mars/cluster/history"
 	"mars/cluster/internal/model/buildtag"
-	"mars/cluster/plan"
+	"mars/cluster/internal/model/member"
+	"mars/internal/format/position"
 	"mars/internal/format/schema"
 	"mars/logfile"
 	"mars/symlinktree"
@@ -21,6 +22,10 @@ type survey struct {
 	maxDelay time.Duration
 }
 
+func (v survey) state(m string) member.State {
+	return member.In(v.links, v.res).Following(v.primary).State(m)
+}
+
 // obstacle returns what keeps a member from reaching a barrier of the primary and reading its disk there; "" if nothing
 // does.
 func (v survey) obstacle(m string) schema.VerifyReason {
@@ -28,25 +33,28 @@ func (v survey) obstacle(m string) schema.VerifyReason {
 	if m == v.primary {
 		return ""
 	}
-	switch in := plan.ReadIntent(s, r, m); {
+	state := v.state(m)
+	switch {
 	case !v.alive[m] || !schema.Alive.Of(m).Get(s):
 		return schema.ReasonUnreachable
 	case !buildtag.Supports(s, m, schema.Verifies):
 		return schema.ReasonOldRelease
-	case !schema.IsAttached.Of(r, m).Get(s):
+	case state.Has(member.Closed):
 		return schema.ReasonDetached
-	case !in.Consistent():
+	case state.Disk() != member.Consistent:
 		return schema.ReasonInconsistent
 	}
-	switch kind := history.Read(s, r).Relate(m, v.primary).Kind; {
-	case kind == history.Diverged || schema.IsPrimary.Of(r, m).Get(s) || !schema.OtherLog.Of(r, m).Get(s).IsZero():
+	switch kind := state.Replication(); {
+	case state.Has(member.Diverged) || schema.IsPrimary.Of(r, m).Get(s) || !schema.OtherLog.Of(r, m).Get(s).IsZero():
 		return schema.ReasonSplitBrain
-	case kind == history.BeforeGap || kind == history.AfterGap:
+	case kind == history.BeforeGap || kind == history.AfterGap || state.Has(member.MissesUnlogged):
 		return schema.ReasonBeforeGap
-	case !schema.Connect.Of(r, m).Get(s) || !schema.AllowReplay.Of(r, m).Get(s):
+	case state.Has(member.Paused):
 		return schema.ReasonPaused
 	case float64(schema.ReplayDelay.Of(r, m).Get(s)) > v.maxDelay.Seconds():
 		return schema.ReasonDelayed
+	case !state.Allows(member.Vote): // the released reasons have no word for the other defects
+		return schema.ReasonInconsistent
 	}
 	return ""
 }
@@ -84,6 +92,8 @@ func (v survey) progress(m string, run schema.VerifyRun) progress {
 		}
 		return p
 	}
-	in, scan := plan.ReadIntent(v.links, v.res, m), v.scan(m, run.Mark)
-	return progress{upToBarrier(schema.Fetched.Of(v.res, m).Get(v.links)), upToBarrier(in.DiskPosition()), scan.State, scan.Read}
+	fetched := schema.Fetched.Of(v.res, m).Get(v.links)
+	replayed := position.Start(schema.Replay.Of(v.res, m).Get(v.links))
+	scan := v.scan(m, run.Mark)
+	return progress{upToBarrier(fetched), upToBarrier(replayed), scan.State, scan.Read}
 }

@@ -27,6 +27,7 @@ func TestObstacle(t *testing.T) {
 		"actual-b/buildtag=downgraded":        schema.ReasonOldRelease,
 		"resource-r/actual-b/is-attached=0":   schema.ReasonDetached,
 		"resource-r/syncstatus-b=0":           schema.ReasonInconsistent,
+		"resource-r/actual-b/unconfirmed=1":   schema.ReasonInconsistent,
 		"resource-r/actual-b/is-primary=1":    schema.ReasonSplitBrain,
 		diverged:                              schema.ReasonSplitBrain,
 		"resource-r/todo-b/connect=0":         schema.ReasonPaused,

@@ -11,8 +11,8 @@ import (
 	"mars/internal/sys/lists"
 )
 
-// member is what the primary knows about one member of a run, itself included.
-type member struct {
+// memberFacts is what the primary knows about one member of a run, itself included.
+type memberFacts struct {
 	name     string
 	scan     schema.VerifyScan   // zero unless it is about the barrier of the run
 	obstacle schema.VerifyReason // what keeps it from taking part now
@@ -24,7 +24,7 @@ type member struct {
 }
 
 // isSilent reports whether the digests of the member cannot be fetched.
-func (m member) isSilent() bool { return m.obstacle == schema.ReasonUnreachable || m.lost != "" }
+func (m memberFacts) isSilent() bool { return m.obstacle == schema.ReasonUnreachable || m.lost != "" }
 
 // leadFacts is what the primary knows when it decides about a run.
 type leadFacts struct {
@@ -32,7 +32,7 @@ type leadFacts struct {
 	limits
 	node     string
 	layout   volume.Layout // of this node
-	members  []member
+	members  []memberFacts
 	due      bool          // the interval has passed since the last request
 	excluded bool          // another operation keeps the pending request from starting
 	failure  string        // why the last step has failed; "": it has not
@@ -93,11 +93,11 @@ func planLead(f leadFacts) leadPlan {
 		return leadPlan{step: stepOrder}
 	case !f.Running():
 		return leadPlan{}
-	case run.Tries < maxTries && slices.ContainsFunc(f.members, func(m member) bool {
+	case run.Tries < maxTries && slices.ContainsFunc(f.members, func(m memberFacts) bool {
 		return m.name == f.node && m.scan.Reason == schema.ReasonMissedMark
 	}):
 		return f.repeatBarrier(run) // the barrier was lost in a failover
-	case run.KeyOnly && slices.ContainsFunc(f.members, func(m member) bool { return m.lacksKey }):
+	case run.KeyOnly && slices.ContainsFunc(f.members, func(m memberFacts) bool { return m.lacksKey }):
 		return f.repeatBarrier(run) // a member went back to an earlier version, and computes other digests
 	case f.failure != "" && f.failing >= f.timeout:
 		return f.abort(run)
@@ -137,7 +137,7 @@ func (f leadFacts) abort(run schema.VerifyRun) leadPlan {
 
 // takeCensus sorts the members. settled is false while the run has to wait for one of them.
 func (f leadFacts) takeCensus() (c census, settled bool) {
-	var done []member
+	var done []memberFacts
 	for _, m := range f.members {
 		switch reason, detail := f.exclusion(m); {
 		case reason == schema.ReasonInconsistent:
@@ -156,8 +156,8 @@ func (f leadFacts) takeCensus() (c census, settled bool) {
 			c.absent = append(c.absent, absentee{name: m.name, reason: schema.ReasonOtherSize})
 		}
 	}
-	done = slices.DeleteFunc(done, func(m member) bool { return m.scan.Size != size })
-	agreed := !slices.ContainsFunc(done, func(m member) bool { return !sameContent(m.scan, done[0].scan) })
+	done = slices.DeleteFunc(done, func(m memberFacts) bool { return m.scan.Size != size })
+	agreed := !slices.ContainsFunc(done, func(m memberFacts) bool { return !sameContent(m.scan, done[0].scan) })
 	for _, m := range done {
 		switch source := f.sourceOf(m, done); {
 		case source != "" || agreed:
@@ -175,7 +175,7 @@ func (f leadFacts) takeCensus() (c census, settled bool) {
 
 // exclusion returns why a member does not take part; "" if it has done so, or may still do so. A member that has begun
 // to read gets more time, so that it can be restarted.
-func (f leadFacts) exclusion(m member) (reason schema.VerifyReason, detail string) {
+func (f leadFacts) exclusion(m memberFacts) (reason schema.VerifyReason, detail string) {
 	switch state := m.scan.State; {
 	case state == schema.ScanFailed:
 		return cmp.Or(m.scan.Reason, schema.ReasonFailed), m.scan.Detail
@@ -193,7 +193,7 @@ func (f leadFacts) exclusion(m member) (reason schema.VerifyReason, detail strin
 
 // commonSize returns the size that most members have read; that of this node if there is no such size. Sizes differ
 // while the device grows.
-func (f leadFacts) commonSize(done []member) (size int64) {
+func (f leadFacts) commonSize(done []memberFacts) (size int64) {
 	votes := make(map[int64]int)
 	for _, m := range done {
 		votes[m.scan.Size] += 2
@@ -208,7 +208,7 @@ func (f leadFacts) commonSize(done []member) (size int64) {
 }
 
 // sourceOf returns a reachable member that has the same digests as m, this node if possible; "" if there is none.
-func (f leadFacts) sourceOf(m member, done []member) (source string) {
+func (f leadFacts) sourceOf(m memberFacts, done []memberFacts) (source string) {
 	for _, other := range done {
 		usable := !other.isSilent() && (other.name == m.name || sameContent(other.scan, m.scan))
 		if usable && (source == "" || other.name == f.node) {

@@ -143,7 +143,7 @@ func TestPlanLead(t *testing.T) {
 	} {
 		f := leadFacts{State: running(), limits: testLimits, node: "a"}
 		for _, m := range []string{"a", "b", "c"} {
-			f.members = append(f.members, member{name: m, scan: schema.VerifyScan{Mark: 20, State: schema.ScanDone, Size: 1 << 20, Digest: "x"}})
+			f.members = append(f.members, memberFacts{name: m, scan: schema.VerifyScan{Mark: 20, State: schema.ScanDone, Size: 1 << 20, Digest: "x"}})
 		}
 		c.change(&f)
 		if got := describe(planLead(f)); got != c.want {

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"mars/cluster/internal/daemon/blockreader"
 	"mars/cluster/internal/storage/lastwrite"
 	"mars/cluster/internal/storage/verify"
 	"mars/device"
@@ -90,20 +91,20 @@ type repairer struct {
 	*env
 	eng     *device.Engine
 	barrier schema.VerifyToken
+	members *blockreader.Reader
 	kept    *keeper
 	first   error // of the first job without a source
 
 	overruled atomic.Bool // see repair
 
 	mu      sync.Mutex
-	failed  map[string]error // members that are not asked again
-	waiting map[string]int   // reads that are being repeated, by member
+	waiting map[string]int // reads that are being repeated, by member
 }
 
 // repair logs the right content of the ranges that differ, many at a time. It goes on after a range without a source, and
 // returns the first error. overruled: the log has decided a sector against most copies.
 func (e *env) repair(ctx context.Context, run schema.VerifyRun, c census, diffs verify.Differences) (overruled bool, err error) {
-	r := repairer{env: e, eng: e.r.Engine(), barrier: run.Mark, failed: make(map[string]error), waiting: make(map[string]int)}
+	r := repairer{env: e, eng: e.r.Engine(), barrier: run.Mark, members: e.newReader(), waiting: make(map[string]int)}
 	if r.eng == nil {
 		return false, errDetached
 	}
@@ -141,7 +142,7 @@ func (r *repairer) startJobs(ctx context.Context, jobs *window.Window, p piece) 
 		if err := r.cfg.Room(); err != nil {
 			return err
 		}
-		hasSource := slices.ContainsFunc(p.from, func(m string) bool { return r.failure(m) == nil })
+		hasSource := slices.ContainsFunc(p.from, func(m string) bool { return r.members.Failure(m) == nil })
 		if err := jobs.Go(r.job(p)); err != nil || !hasSource { // then one job reports the error for the whole piece
 			return err
 		}

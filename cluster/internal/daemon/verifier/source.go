@@ -7,35 +7,35 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	"mars/cluster/history"
+	"mars/cluster/internal/daemon/blockreader"
 	"mars/cluster/internal/daemon/pitr/snapshots"
-	"mars/cluster/internal/model/trust"
+	"mars/cluster/internal/model/member"
 	"mars/device"
 	"mars/internal/format/schema"
-	"mars/internal/sys/wait"
 	"mars/logfile"
-	"mars/transport"
 )
 
 // A repair reads the right content from the members, and waits for those that lag or do not answer.
+
+// newReader returns the reader of one repair, which does not ask a member again after it has failed.
+func (e *env) newReader() *blockreader.Reader {
+	return blockreader.New(blockreader.ScrubRepair, blockreader.Config{
+		Node: e.r.Node, Res: e.r.Res, Links: e.r.Links, Peer: e.cfg.Peer, Alive: e.cfg.Alive, Retry: e.cfg.RetryMin, Timeout: e.cfg.Timeout,
+	})
+}
 
 // read reads from this node or from another member. spare are the members that can replace it.
 func (r *repairer) read(ctx context.Context, m string, spare []string, p []byte, off int64, since logfile.Position) error {
 	if m == r.r.Node {
 		return r.readOwn(ctx, spare, p, off)
 	}
-	if err := r.failure(m); err != nil {
-		return err
-	}
-	err := r.readMember(ctx, m, spare, p, off, since)
-	if err != nil {
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		r.failed[m] = err
-	}
-	return err
+	waiter := &memberWait{repairer: r, member: m, spare: spare}
+	defer waiter.end()
+	q := blockreader.Fill(p, off, since)
+	q.Supervisor = waiter
+	return r.members.ReadFrom(ctx, m, q)
 }
 
 // readOwn reads from this node. Without a spare member it waits for a hanging disk as long as for a member that lags.
@@ -49,38 +49,46 @@ func (r *repairer) readOwn(ctx context.Context, spare []string, p []byte, off in
 	return snapshots.AwaitDisk(ctx, r.r, r.eng, read)
 }
 
-// failure returns why a member is not asked again; nil if it is.
-func (r *repairer) failure(m string) error {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.failed[m]
+// memberWait publishes that a read waits for a member, and can end that wait early. A read tries for Timeout, because
+// the member can lag and the network can fail. It tries only for Grace if the member has another obstacle, or if a spare
+// one has none. It implements blockreader.Supervisor.
+type memberWait struct {
+	*repairer
+	member string
+	spare  []string
+
+	blocked stopwatch
+	overdue bool // Grace has passed
+	counted bool // by countWaiting
 }
 
-// readMember reads from a member that has replayed the log up to since. It tries for Timeout, because the member can lag
-// and the network can fail. It tries for Grace if the member has another obstacle, or if a spare one has none.
-func (r *repairer) readMember(ctx context.Context, m string, spare []string, p []byte, off int64, since logfile.Position) error {
-	usable := func(m string) bool {
-		return m == r.r.Node || (r.failure(m) == nil && r.checkSource(m, r.barrier) == nil)
+// Ready returns the obstacle of the member.
+func (w *memberWait) Ready() error {
+	err := w.checkSource(w.member, w.barrier)
+	outage := !w.cfg.Alive()[w.member] && schema.Alive.Of(w.member).Get(w.r.Tree)
+	blocked := err != nil && (!outage || slices.ContainsFunc(w.spare, w.isUsable))
+	w.overdue = w.blocked.while(blocked) >= w.cfg.Grace
+	return err
+}
+
+// Again publishes the wait, and reports whether it goes on.
+func (w *memberWait) Again() bool {
+	if !w.counted {
+		w.counted = true
+		w.countWaiting(w.member, 1)
 	}
-	var blocked stopwatch
-	for begin, first := time.Now(), true; ; first = false {
-		err := r.checkSource(m, r.barrier)
-		outage := !r.cfg.Alive()[m] && schema.Alive.Of(m).Get(r.r.Tree)
-		stop := blocked.while(err != nil && (!outage || slices.ContainsFunc(spare, usable))) >= r.cfg.Grace
-		if err == nil {
-			err = r.readReplica(ctx, m, p, off, since)
-		}
-		if err == nil {
-			return nil
-		}
-		if first && ctx.Err() == nil {
-			r.countWaiting(m, 1)
-			defer r.countWaiting(m, -1)
-		}
-		if stop || time.Since(begin) >= r.cfg.Timeout || wait.Sleep(ctx, r.cfg.RetryMin) != nil {
-			return fmt.Errorf("read from %s: %w", m, err)
-		}
+	return !w.overdue
+}
+
+func (w *memberWait) end() {
+	if w.counted {
+		w.countWaiting(w.member, -1)
 	}
+}
+
+// isUsable reports whether a read from a member can begin now.
+func (r *repairer) isUsable(m string) bool {
+	return m == r.r.Node || (r.members.Failure(m) == nil && r.checkSource(m, r.barrier) == nil)
 }
 
 // countWaiting changes the number of reads that wait for a member.
@@ -110,30 +118,15 @@ func (e *env) checkSource(m string, barrier schema.VerifyToken) error {
 	if reason := view.obstacle(m); reason != "" {
 		return fmt.Errorf("it is not available: %s", reason)
 	}
-	if !trust.MaySupply(view.links, e.r.Res, m) {
+	state := view.state(m)
+	if state.Has(member.Untrusted) {
 		return errors.New("it is a backup node, and no member has it among its preferred sources")
 	}
 	if view.scan(m, barrier).State != schema.ScanDone {
 		return errors.New("its copy was replaced after the comparison")
 	}
-	if history.Read(view.links, e.r.Res).Relate(m, e.r.Node).Kind == history.Unknown {
+	if state.Replication() == history.Unknown {
 		return errors.New("its history is not known")
-	}
-	return nil
-}
-
-// readReplica makes one request. It refuses content that another primary has written.
-func (e *env) readReplica(ctx context.Context, m string, p []byte, off int64, since logfile.Position) error {
-	peer := e.cfg.Peer(m)
-	if peer == nil {
-		return errNoPeer
-	}
-	end, err := peer.ReadReplica(ctx, string(e.r.Res), off, p, transport.Position{Log: since.Log.String(), Offset: since.Offset})
-	if err != nil {
-		return err
-	}
-	if log, err := logfile.ParseName(end.Log); err != nil || (log != since.Log && log.Host != e.r.Node) {
-		return fmt.Errorf("it replays %s, which is not a log of this primary", end.Log)
 	}
 	return nil
 }

@@ -6,17 +6,18 @@ import (
 	"slices"
 	"time"
 
+	"mars/cluster/internal/daemon/blockreader"
 	"mars/cluster/internal/model/buildtag"
-	"mars/cluster/internal/model/trust"
+	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/verifystate"
 	"mars/cluster/local"
 	"mars/cluster/plan"
-	"mars/internal/format/replicaread"
 	"mars/internal/format/schema"
 	"mars/internal/storage/extent"
 	"mars/internal/storage/scrubsums"
 	"mars/internal/sys/logkey"
 	"mars/internal/sys/wait"
+	"mars/logfile"
 	"mars/symlinktree"
 	"mars/transport"
 )
@@ -37,7 +38,7 @@ func NewScrubSums(r *local.Replica, peers Peers) *scrubsums.Store {
 		Scanned:    localFile(r, schema.ScannedFile),
 		Temporary:  localFile(r, schema.NextAgreedFile),
 		Era:        buildtag.Era(r.Links(), r.Node),
-		Cluster:    &supplier{r: r, peers: peers},
+		Cluster:    newSupplier(r, peers),
 
 		LastWriteback: schema.Replay.Of(r.Res, r.Node).Read(r.Links()).Stamp.Time(),
 	})
@@ -58,20 +59,28 @@ const (
 // supplier fetches intact chunks from other members when the source of a resync, a clone or a backup no longer matches
 // its scrub checksums. It implements scrubsums.Cluster.
 type supplier struct {
-	r     *local.Replica
-	peers Peers
+	r       *local.Replica
+	members *blockreader.Reader
 
 	mu       wait.Mutex
 	misses   int
 	lastMiss time.Time
 }
 
+func newSupplier(r *local.Replica, peers Peers) *supplier {
+	members := blockreader.New(blockreader.Checksum, blockreader.Config{
+		Node: r.Node, Res: r.Res, Links: r.Links, Peer: peers.Client, Alive: peers.Alive, Retry: busyPause, Timeout: supplyTimeout,
+	})
+	return &supplier{r: r, members: members}
+}
+
+var errOtherContent = errors.New("its chunk does not match the scrub checksum either")
+
 // Overrule implements scrubsums.Cluster.
 func (x *supplier) Overrule(chunk extent.Range) bool {
 	s := x.r.Links()
 	ordered := slices.ContainsFunc(symlinktree.Members(s, x.r.Res), func(m string) bool {
-		in := plan.ReadIntent(s, x.r.Res, m)
-		return schema.CopyAsIs.Of(x.r.Res, m).Get(s) && in.Synced < in.Size
+		return schema.CopyAsIs.Of(x.r.Res, m).Get(s) && member.Read(s, x.r.Res, m).Disk() == member.Copying
 	})
 	if ordered {
 		x.r.Log.Warn("invalidate --full copies content that has changed without a write", "offset", chunk.Off)
@@ -93,19 +102,18 @@ func (x *supplier) Replace(ctx context.Context, p []byte, off int64, isRight fun
 	if x.pauses() {
 		return false
 	}
-	s := x.r.Links()
-	alive := x.peers.Alive()
-	for _, m := range symlinktree.Members(s, x.r.Res) {
-		mayAsk := m != x.r.Node && alive[m] && trust.MaySupply(s, x.r.Res, m)
-		if mayAsk && x.read(ctx, m, p, off) == nil && isRight() {
-			x.r.Log.Info("a chunk that has changed here is copied from another member", logkey.Peer, m, "offset", off)
-			x.noteAnswer(true)
-			return true
+	err := x.members.Read(ctx, blockreader.Fill(p, off, logfile.Position{}), func(a blockreader.Answer) error {
+		if !isRight() {
+			return errOtherContent
 		}
+		x.r.Log.Info("a chunk that has changed here is copied from another member", logkey.Peer, a.Member, "offset", off)
+		return nil
+	})
+	if err != nil {
+		x.r.Log.Warn("no reachable member has the verified content of a chunk, so it is copied as it is", "offset", off, logkey.Err, err)
 	}
-	x.r.Log.Warn("no reachable member has the verified content of a chunk, so it is copied as it is", "offset", off)
-	x.noteAnswer(false)
-	return false
+	x.noteAnswer(err == nil)
+	return err == nil
 }
 
 // report adds a chunk to the published change.
@@ -140,33 +148,4 @@ func (x *supplier) noteAnswer(right bool) {
 	}
 	x.misses++
 	x.lastMiss = time.Now()
-}
-
-// read fills p from a member, and waits while that is busy.
-func (x *supplier) read(ctx context.Context, m string, p []byte, off int64) error {
-	ctx, cancel := context.WithTimeout(ctx, supplyTimeout)
-	defer cancel()
-	for {
-		_, err := x.request(ctx, m, p, off)
-		if !errors.Is(err, transport.ErrBusy) || wait.Sleep(ctx, busyPause) != nil {
-			return err
-		}
-	}
-}
-
-func (x *supplier) request(ctx context.Context, m string, p []byte, off int64) (transport.Position, error) {
-	peer := x.peers.Client(m)
-	if peer == nil {
-		return transport.Position{}, errNoPeer
-	}
-	in := plan.ReadIntent(x.r.Links(), x.r.Res, m)
-	isPrimary := func(host string) bool { return schema.IsPrimary.Of(x.r.Res, host).Get(x.r.Tree) }
-	if isPrimary(m) && !isPrimary(x.r.Node) { // a primary checks its answer, so two of them would ask each other
-		return peer.ReadRange(ctx, string(x.r.Res), off, p)
-	}
-	since := transport.Position{Log: replicaread.AnyLog} // also the target of a resync can have the right content
-	if in.Consistent() {
-		since.Log = in.DiskPosition().Log.String()
-	}
-	return peer.ReadReplica(ctx, string(x.r.Res), off, p, since)
 }

@@ -72,7 +72,7 @@ func amountBefore(l volume.Layout, only schema.Spans, addr int64) (n int64) {
 }
 
 // readOtherVolumes reports whether a member that is done has read a volume that this primary has removed.
-func (f leadFacts) readOtherVolumes(m member) bool {
+func (f leadFacts) readOtherVolumes(m memberFacts) bool {
 	return !f.layout.IsPlain() && m.scan.State == schema.ScanDone && m.scan.Total != amountBefore(f.layout, f.Run.Only, m.scan.Size)
 }
 

@@ -127,7 +127,7 @@ var (
 	LacksVolumes = define(row{
 		name:    "lacks a volume",
 		text:    "it lacks a volume",
-		effects: effects{Primary: NeedsDecision, Standby: Forbids, Copy: Forbids},
+		effects: effects{Primary: NeedsDecision, Standby: Forbids, Copy: Forbids, Vote: Forbids},
 		holds:   func(s State) bool { return len(s.LackingVolumes()) > 0 },
 		detail:  firstLackingVolume,
 	})
