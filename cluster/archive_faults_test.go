@@ -15,7 +15,7 @@ import (
 // compared runs a scrub that finds the disks equal, and checks the result for the archive and the backup.
 func (x archived) compared(want schema.VerifyOutcome) {
 	x.t.Helper()
-	link, tree := schema.ArchivesCompared.Of("r0", x.writer.name), x.writer.node.worker("r0").Tree
+	link, tree := schema.ArchivesCompared.Of("r0", x.writer.name), x.writer.node.workers.Get("r0").Tree
 	before := link.Get(tree).Order
 	x.nodes[0].verify(schema.VerifyCompare, "a equal, b equal")
 	x.writer.await("has compared its targets", func() bool { return link.Get(tree).Order > before && !link.Get(tree).Running })
@@ -77,7 +77,7 @@ func TestArchiveKeepsEachBackup(t *testing.T) {
 		first := archive.Order{Action: archive.BackUp, Target: x.target, MaxAge: new(time.Hour)}
 		second := archive.Order{Action: archive.BackUp, Target: t.TempDir()}
 		shown := func(o archive.Order) archivestate.Backup {
-			return archivestate.BackupIn(x.writer.node.worker("r0").Tree, "r0", "b", o.Target)
+			return archivestate.BackupIn(x.writer.node.workers.Get("r0").Tree, "r0", "b", o.Target)
 		}
 		want := func(problem string) {
 			t.Helper()

@@ -63,7 +63,7 @@ func (x archived) pass(span time.Duration) {
 		n.start()
 	}
 	x.nodes[0].device("r0").Close()
-	if err := x.writer.node.worker("r0").pitr.TakePoint(x.t.Context()); err != nil { // as marsd does within minutes
+	if err := x.writer.node.workers.Get("r0").PITR.TakePoint(x.t.Context()); err != nil { // as marsd does within minutes
 		x.t.Fatal(err)
 	}
 }
@@ -79,7 +79,7 @@ func (x archived) objects(kind string) []string {
 }
 
 func (x archived) state() schema.ArchiveState {
-	return schema.Archived.Of("r0", x.writer.name).Get(x.writer.node.worker("r0").Tree)
+	return schema.Archived.Of("r0", x.writer.name).Get(x.writer.node.workers.Get("r0").Tree)
 }
 
 // restoredImage is an archive.Disk.
@@ -176,7 +176,7 @@ func TestArchiveAfterLongOutage(t *testing.T) {
 				marks[block] = a.logEnd()
 				a.put(schema.Mark.Of("r0", name).To(schema.MarkedPosition{Time: a.node.tree.Clock().Now(), At: marks[block]}))
 				a.await("keeps the mark", func() bool {
-					_, kept := snapshot.RecoveryWindowOf(a.node.worker("r0").snapshots.Store).Timeline().RestorePoint(name)
+					_, kept := snapshot.RecoveryWindowOf(a.node.workers.Get("r0").Snapshots.Store).Timeline().RestorePoint(name)
 					return kept
 				})
 			}

@@ -2,20 +2,17 @@ package cluster
 
 import (
 	"context"
-	"io"
+	"log/slog"
 
 	"mars/cluster/internal/command/change"
 	"mars/cluster/internal/command/control"
 	"mars/cluster/internal/daemon/auto/autorole"
-	"mars/internal/format/schema"
-	"mars/transport"
+	"mars/symlinktree"
 )
-
-var _ transport.ChannelServer = (*handler)(nil)
 
 func (n *Node) newAutoService() *autorole.Service {
 	return autorole.New(autorole.Config{Node: n.cfg.Node, Tree: n.tree, FS: n.cfg.FS, Log: n.log,
-		Peer: n.peers.Client, TreeFails: n.treeFails, WakeAll: n.wakeAll})
+		Peer: n.peers.Client, TreeFails: n.root.Fails, WakeAll: n.workers.WakeAll})
 }
 
 // runAutoService runs the service until the workers have ended, because their last requests need a lease.
@@ -36,19 +33,7 @@ func (n *Node) announceStop() {
 	}
 }
 
-func (w *worker) newAutoPart() *autorole.Part {
-	return w.n.auto.NewPart(autorole.PartConfig{Local: w.Local,
-		ID:        func() int64 { return w.held.Resource },
-		HasDevice: func() bool { return w.device.Exists() && !schema.Opened.Of(w.Res, w.Node).Exists(w.Tree) },
-		Apply: func(batch []change.Op) error {
-			return control.InDaemon("auto-failover", w.Tree, control.Env{FS: w.FS, Now: w.cfg.Now}, w.Log).For(string(w.Res)).Apply(batch)
-		}})
-}
-
-// ServeChannel passes the connections of voters and of heartbeats to the service for automatic failover.
-func (h *handler) ServeChannel(_ context.Context, peer, channel string) (func(io.ReadWriteCloser), error) {
-	if err := h.checkFullMember(peer); err != nil {
-		return nil, err
-	}
-	return h.n.auto.ServeChannel(peer, channel)
+// ApplyFailover writes the links of an automatic failover in a session of a command.
+func (n workerNode) ApplyFailover(r symlinktree.Resource, log *slog.Logger, batch []change.Op) error {
+	return control.InDaemon("auto-failover", n.tree, control.Env{FS: n.cfg.FS, Now: n.cfg.Now}, log).For(string(r)).Apply(batch)
 }

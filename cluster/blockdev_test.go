@@ -14,6 +14,7 @@ import (
 
 	"mars/cluster/export"
 	"mars/cluster/internal/daemon/replica"
+	"mars/cluster/internal/daemon/worker"
 	"mars/device/kernel"
 	"mars/internal/format/schema"
 	"mars/internal/sys/vfs"
@@ -275,7 +276,7 @@ func TestStopWithHiddenUser(t *testing.T) {
 	k.hide(true)
 	begin := time.Now()
 	a.stop()
-	if d := time.Since(begin); d > shutdownTimeout/2 || !k.has(0) {
+	if d := time.Since(begin); d > worker.StopTimeout/2 || !k.has(0) {
 		t.Fatalf("stopped after %v; the device is there: %v", d, k.has(0))
 	}
 	waiting := k.startWrite(4096, "2")
@@ -418,7 +419,7 @@ func TestUnwrittenAtHandover(t *testing.T) {
 func TestBlockDeviceTimeouts(t *testing.T) {
 	t.Parallel()
 	n := &Node{cfg: Config{Node: "a", DiskPatience: 20 * time.Second, Emergency: true}}
-	if got := n.bypassTimeout(); got != 40*time.Second {
+	if got := n.workerConfig().BypassTimeout(); got != 40*time.Second {
 		t.Errorf("without block devices the patience is %v, want 40s", got)
 	}
 	made, err := kernel.Open(kernel.Config{Node: "a", DeadConn: 10 * time.Minute, Netlink: newFakeKernel(t), Files: newFakeKernel(t)})
@@ -426,7 +427,7 @@ func TestBlockDeviceTimeouts(t *testing.T) {
 		t.Fatal(err)
 	}
 	n.cfg.BlockDevices = KernelDevices(made)
-	if got := n.bypassTimeout(); got != 10*time.Minute {
+	if got := n.workerConfig().BypassTimeout(); got != 10*time.Minute {
 		t.Errorf("with block devices the patience is %v, want 10m", got)
 	}
 }

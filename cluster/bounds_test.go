@@ -12,6 +12,7 @@ import (
 	"mars/cluster/fullsync"
 	"mars/cluster/internal/daemon/peers"
 	"mars/cluster/internal/daemon/serve/syncmode"
+	"mars/cluster/internal/daemon/worker"
 	"mars/cluster/local"
 	"mars/cluster/plan"
 	"mars/internal/testkit/testutil"
@@ -25,11 +26,11 @@ func TestDocumentedBounds(t *testing.T) {
 	known := testutil.Durations(c)
 	delete(known, "TreePoll") // only the simulation sets it
 	maps.Copy(known, map[string]time.Duration{
-		"failoverLinksDelay": failoverLinksDelay,
+		"failoverLinksDelay": worker.FailoverLinksDelay,
 		"nudgeTimeout":       peers.NudgeTimeout, "lastReportTimeout": fetch.LastReportTimeout, "mergeProbeTimeout": peers.ProbeTimeout,
-		"offerDeadline": fullsync.OfferDeadline, "maxHoldoff": maxHoldoff,
+		"offerDeadline": fullsync.OfferDeadline, "maxHoldoff": worker.MaxHoldoff,
 		"feedDrainTimeout": peers.DrainTimeout, "gossipLeaveTimeout": peers.LeaveTimeout, "leavePatience": export.LeavePatience, "exportPatience": export.Patience,
-		"shutdownTimeout": shutdownTimeout, "RejoinInterval": peers.RejoinRetries * c.RetryMax,
+		"shutdownTimeout": worker.StopTimeout, "RejoinInterval": peers.RejoinRetries * c.RetryMax,
 	})
 	for name, d := range known {
 		if told[name] != d.String() {

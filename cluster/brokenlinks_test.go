@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"mars/cluster/internal/model/message"
 	"mars/cluster/local"
 	"mars/internal/sys/vfs"
 	"mars/symlinktree"
@@ -44,8 +45,8 @@ func testBrokenLinks(t *testing.T) {
 	write(t, c, 0, content)
 	b.await("in sync", func() bool { return settled(a, b, "r0") })
 	const res = "resource-r0/"
-	resMsg := func(n *testNode) string { return n.get(res + "actual-" + n.name + "/msg-" + msgBroken) }
-	hostMsg := func(n *testNode) string { return n.get("actual-" + n.name + "/msg-" + msgBroken) }
+	resMsg := func(n *testNode) string { return n.get(res + "actual-" + n.name + "/msg-" + message.KeyBroken) }
+	hostMsg := func(n *testNode) string { return n.get("actual-" + n.name + "/msg-" + message.KeyBroken) }
 	now := time.Time{}
 	for _, tt := range []struct {
 		at    *testNode
@@ -215,8 +216,8 @@ func TestLongMessage(t *testing.T) { fakeTime(t, testLongMessage) }
 func testLongMessage(t *testing.T) {
 	a := newTestNodes(t, "a")["a"]
 	a.start()
-	path := symlinktree.ActualPath("a", "msg-"+msgSecret) // one that marsd does not change here
-	a.node.messages().Say(msgSecret, strings.Repeat("ü", 3000))
+	path := symlinktree.ActualPath("a", "msg-"+message.KeySecret) // one that marsd does not change here
+	a.node.messages().Say(message.KeySecret, strings.Repeat("ü", 3000))
 	if v := a.get(path); len(v) < 1000 || len(v) > symlinktree.MaxNewValue {
 		t.Errorf("the link has %d bytes, want at least 1000 and at most symlinktree.MaxNewValue", len(v))
 	}

@@ -20,7 +20,7 @@ func TestFillClone(t *testing.T) {
 		a.makeDisk('S')
 		a.create("source")
 		a.device("source").Close()
-		if _, err := a.node.worker("source").Engine().TakeSnapshot(t.Context(), snapshot.Spec{Name: "s"}); err != nil {
+		if _, err := a.node.workers.Get("source").Engine().TakeSnapshot(t.Context(), snapshot.Spec{Name: "s"}); err != nil {
 			t.Fatal(err)
 		}
 		link := schema.Incomplete.Of("r0")
@@ -48,7 +48,7 @@ func TestRewindBesideLaggingRecoveryWindow(t *testing.T) {
 		a, b := x.nodes[0], x.nodes[1]
 		b.retain()
 		a.await("hears of the past of b", func() bool { return schema.Retained.Of("r0", "b").Get(a.node.tree).Growing })
-		w := a.node.worker("r0")
+		w := a.node.workers.Get("r0")
 		snap, err := w.Engine().TakeSnapshot(t.Context(), snapshot.Spec{Name: "s"})
 		if err != nil {
 			t.Fatal(err)
@@ -68,7 +68,7 @@ func TestRewindBesideLaggingRecoveryWindow(t *testing.T) {
 func TestRepeatedRewindKeepsUndo(t *testing.T) {
 	fakeTime(t, func(t *testing.T) {
 		a := newSnapshotNode(t)
-		w := a.node.worker("r0")
+		w := a.node.workers.Get("r0")
 		snap, err := w.Engine().TakeSnapshot(t.Context(), snapshot.Spec{Name: "s"})
 		if err != nil {
 			t.Fatal(err)

@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"path"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"time"
@@ -20,6 +21,7 @@ import (
 	"mars/internal/format/servicespec"
 	"mars/internal/sys/pagecache"
 	"mars/internal/sys/vfs"
+	"mars/internal/sys/vfs/timedfs"
 	"mars/symlinktree"
 	"mars/transport"
 )
@@ -39,7 +41,7 @@ type Config struct {
 	NBDTCP     string // ADDR:PORT of an additional NBD listener for all exports, "" = off
 	NBDTLS     NBDTLS // of that listener
 	// NBDDefaultExport is the resource for clients of that listener that name no export; "" = the one in the tree
-	// (chooseDefaultExport).
+	// (exports.Server.DefaultExport).
 	NBDDefaultExport string
 
 	NBDGroup        int   // ID of a group that may use the sockets; 0 = none
@@ -378,8 +380,32 @@ func (c *Config) WriteNBDClient(dir, name string) error {
 // Reload applies the settings that can change while the node runs. The others need a restart, which costs clients a
 // pause.
 func (n *Node) Reload(c Config) {
-	n.rotateSize.Store(c.LogRotateSize)
-	n.verifiers.SetRate(c.VerifyRate)
+	n.workers.SetRotateSize(c.LogRotateSize)
+	n.workers.SetVerifyRate(c.VerifyRate)
 	n.log.Info("settings reloaded", "log-rotate-size", c.LogRotateSize, "verify-rate", c.VerifyRate)
-	n.wakeAll()
+	n.workers.WakeAll()
+}
+
+// checkSnapshotDir returns an error for a SnapshotDir that cannot work. The directory need not exist yet: a missing
+// mount must not keep marsd from replicating.
+func (c *Config) checkSnapshotDir() error {
+	switch rel, _ := filepath.Rel(c.Root, c.SnapshotDir); {
+	case c.SnapshotDir == "":
+	case !filepath.IsAbs(c.SnapshotDir):
+		return errors.New("it is not an absolute path")
+	case filepath.IsLocal(rel):
+		return errors.New("it is inside the root, where snapshots are without this setting")
+	}
+	return nil
+}
+
+// roomTimeout limits the wait for the free space of SnapshotDir. Without an answer the space counts as sufficient.
+const roomTimeout = 5 * time.Second
+
+// roomFS returns the file layer that tells the free space for snapshots.
+func (c *Config) roomFS() vfs.FS {
+	if c.SnapshotDir == "" {
+		return c.FS
+	}
+	return timedfs.New(c.FS, c.SnapshotDir, roomTimeout, func() bool { return true })
 }

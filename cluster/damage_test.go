@@ -61,7 +61,7 @@ func (n *testNode) rotateLog(seq int) {
 		n.t.Fatal(err)
 	}
 	f.Close()
-	n.await("has rotated", func() bool { return n.node.worker("r0").Engine().Status().Current.Seq == seq })
+	n.await("has rotated", func() bool { return n.node.workers.Get("r0").Engine().Status().Current.Seq == seq })
 }
 
 // A primary with damage in its own log does not serve the device. It reports the position and the command that discards
@@ -76,7 +76,7 @@ func TestDamagedOwnLog(t *testing.T) {
 			flush(t, c)
 			kept := contentSum(t, c)
 			b.await("is settled", func() bool { return settled(a, b, "r0") && b.diskSum() == kept })
-			at := a.node.worker("r0").Engine().Status().IngestEnd
+			at := a.node.workers.Get("r0").Engine().Status().IngestEnd
 			b.pauseFetch()       // b lacks the following writes
 			bad.disk.Store(true) // no writeback: the restart needs the log
 			write(t, c, 8192, bytes.Repeat([]byte("2"), 4096))
@@ -125,7 +125,7 @@ func TestDamagedOwnLog(t *testing.T) {
 			}
 			a.awaitLink("resource-r0/actual-a/log-damage", "0")
 			a.awaitLink("resource-r0/actual-a/log-recovered", "1")
-			if seq := a.node.worker("r0").Engine().Status().Current.Seq; seq != at.Log.Seq+later+plan.HoleDistance {
+			if seq := a.node.workers.Get("r0").Engine().Status().Current.Seq; seq != at.Log.Seq+later+plan.HoleDistance {
 				t.Errorf("continues in log %d, want a gap of plan.HoleDistance", seq)
 			}
 			b.put("resource-r0/todo-b/connect", "1")
@@ -160,7 +160,7 @@ func stoppedBeforeWriteback(t *testing.T) (a, b *testNode, at logfile.Position, 
 	flush(t, c)
 	want = contentSum(t, c)
 	b.await("is settled", func() bool { return settled(a, b, "r0") && b.diskSum() == want })
-	at = a.node.worker("r0").Engine().Status().IngestEnd
+	at = a.node.workers.Get("r0").Engine().Status().IngestEnd
 	bad.disk.Store(true) // no writeback: the restart needs the log
 	write(t, c, 8192, bytes.Repeat([]byte("2"), 4096))
 	flush(t, c)
@@ -277,7 +277,7 @@ func TestForceOverDamagedCopy(t *testing.T) {
 			if !bytes.Equal(got, want) {
 				t.Error("the device does not have exactly the writes before the damage")
 			}
-			if cur := n.node.worker("r0").Engine().Status().Current; cur != log(2, "b") {
+			if cur := n.node.workers.Get("r0").Engine().Status().Current; cur != log(2, "b") {
 				t.Errorf("continues in %v, want log 2 of b", cur)
 			}
 			v, err := symlinktree.ParseVersion(n.get("resource-r0/version-000000002-b"))
@@ -304,7 +304,7 @@ func TestFlippedBitWhereFetchContinues(t *testing.T) {
 			flush(t, c)
 			b.await("has the first write", func() bool { return settled(a, b, "r0") && diskHas(t, a, 0, "1") && diskHas(t, b, 0, "1") })
 			b.pauseFetch()
-			end := a.node.worker("r0").Engine().Status().IngestEnd
+			end := a.node.workers.Get("r0").Engine().Status().IngestEnd
 			root := []*testNode{a, b}[damaged].cfg.Root
 			flip(t, filepath.Join(root, "resource-r0", end.Log.String()), end.Offset-200)
 

@@ -144,7 +144,7 @@ func TestCloneWaitsForPausingDisk(t *testing.T) {
 				a.device("other").Close()
 				source := a.device(string(c.source))
 				defer source.Close()
-				if _, err := a.node.worker(c.source).Engine().TakeSnapshot(t.Context(), snapshot.Spec{Name: "s"}); err != nil {
+				if _, err := a.node.workers.Get(c.source).Engine().TakeSnapshot(t.Context(), snapshot.Spec{Name: "s"}); err != nil {
 					t.Fatal(err)
 				}
 				incomplete := schema.Incomplete.Of(c.clone)
@@ -187,7 +187,7 @@ func TestLiveHandoverWithFullIndex(t *testing.T) {
 			}
 		}
 		a := newVerified(t, prepare, "a", "b").nodes[0]
-		route := a.node.worker("r0").remote.Route // the exports in fake time do not pass the writer lock, which a handover pauses
+		route := a.node.workers.Get("r0").Remote.Route // the exports in fake time do not pass the writer lock, which a handover pauses
 		resume := storage.hold(t)
 		defer resume()
 		ended := make(chan error, 1)
@@ -198,7 +198,7 @@ func TestLiveHandoverWithFullIndex(t *testing.T) {
 			}
 			ended <- err
 		}()
-		engine := a.node.worker("r0").Engine()
+		engine := a.node.workers.Get("r0").Engine()
 		a.await("has a full index", func() bool {
 			st := engine.Status()
 			full := st.DiskFailure != nil && st.IndexLimit-st.Extents < 8

@@ -7,8 +7,10 @@ import (
 	"time"
 
 	"mars/cluster/internal/daemon/peers"
-	"mars/cluster/internal/model/remote"
+	"mars/cluster/internal/daemon/worker"
+	"mars/cluster/internal/model/policy"
 	"mars/internal/format/schema"
+	"mars/internal/sys/wait"
 	"mars/symlinktree"
 )
 
@@ -18,8 +20,7 @@ func (n *Node) dispatch(ctx context.Context, seq uint64) {
 	wake, stop := n.tree.Subscribe()
 	defer stop()
 	defer n.stopPeers()
-	systemd := &triggers{&n.cfg, n.log, n.tree, make(map[symlinktree.Resource]*time.Timer), make(map[symlinktree.Resource]bool)}
-	defer systemd.stop()
+	defer n.triggers.Stop()
 	n.reportBrokenLinks()
 	n.peers.ApplyTraffic()
 	n.peers.Start(ctx)
@@ -49,14 +50,14 @@ func (n *Node) dispatch(ctx context.Context, seq uint64) {
 			n.finishEnds(ctx, nil)
 			n.peers.Follow(ctx)
 		} else {
-			n.dispatchChanges(ctx, list, systemd)
+			n.dispatchChanges(ctx, list)
 		}
 		n.handleRequests(ctx)
 	}
 }
 
 // dispatchChanges handles a list of changes: first those that concern all peers, then each link by its row.
-func (n *Node) dispatchChanges(ctx context.Context, list []symlinktree.Entry, systemd *triggers) {
+func (n *Node) dispatchChanges(ctx context.Context, list []symlinktree.Entry) {
 	places := make([]schema.Place, len(list))
 	for i, e := range list {
 		places[i] = schema.Find(e.Path)
@@ -69,7 +70,7 @@ func (n *Node) dispatchChanges(ctx context.Context, list []symlinktree.Entry, sy
 	})
 	if refollow {
 		n.peers.Refresh(ctx)
-		n.wakeAll() // this node may have been taken out of the cluster
+		n.workers.WakeAll() // this node may have been taken out of the cluster
 	}
 	touched := make(map[symlinktree.Resource]bool)
 	urgent := make(map[symlinktree.Resource]bool) // by more than progress
@@ -78,9 +79,9 @@ func (n *Node) dispatchChanges(ctx context.Context, list []symlinktree.Entry, sy
 			continue
 		}
 		touched[at.Res] = true
-		systemd.noteChange(at, list[i].Value)
-		if w := n.worker(at.Res); w != nil && isProgress(at, list[i]) {
-			w.noteProgress()
+		n.triggers.NoteChange(at, list[i].Value)
+		if w := n.workers.Get(at.Res); w != nil && worker.IsProgress(at, list[i]) {
+			w.NoteProgress()
 			continue
 		}
 		urgent[at.Res] = true
@@ -107,7 +108,7 @@ func (n *Node) dispatchNodeLink(ctx context.Context, at schema.Place) (handled b
 	case at.Row == schema.Voters.Row:
 		n.auto.VotersChanged()
 	case at.Row == schema.FailsOver.Row && schema.Voters.Exists(n.tree):
-		n.wakeAll()
+		n.workers.WakeAll()
 	case at.Row == schema.Target.Row || at.Row == schema.MeetsWishes.Row || (at.Row == schema.Drained.Row && !own):
 		n.wakePolicies()
 	case at.Row == schema.LogRoom.Row || at.Row == schema.SpaceLevel.Row:
@@ -115,26 +116,16 @@ func (n *Node) dispatchNodeLink(ctx context.Context, at schema.Place) (handled b
 	case at.Row == schema.Time.Row:
 		n.peers.NoteHeartbeat(at.Host)
 	case at.Dir == schema.HostDefaultsDir.Row && own:
-		n.wakeAll() // the limit of syncs, or their order
+		n.workers.WakeAll() // the limit of syncs, or their order
 	default:
 		return false
 	}
 	return true
 }
 
-// refreshWorkers starts workers for the resources of which this node has a disk, a remote attachment or old links, and
-// wakes those that were touched (nil = all).
+// refreshWorkers wakes the workers of the resources that were touched (nil = all), and starts those that are missing.
 func (n *Node) refreshWorkers(touched map[symlinktree.Resource]bool) {
-	s := n.tree.Snapshot()
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	for _, r := range touchedResources(s, touched) {
-		if w := n.workers[r]; w != nil {
-			w.Wake()
-		} else if !n.stopping && (n.needsWorker(s, r) || n.cfg.hasLeftSnapshots(s, r)) {
-			n.startWorker(r)
-		}
-	}
+	n.workers.Refresh(touchedResources(n.tree.Snapshot(), touched))
 }
 
 // touchedResources returns the touched resources by name; all if touched is nil.
@@ -145,46 +136,44 @@ func touchedResources(s symlinktree.Reader, touched map[symlinktree.Resource]boo
 	return slices.Sorted(maps.Keys(touched))
 }
 
-// startWorker starts the worker of a resource that has none. The caller holds mu.
-func (n *Node) startWorker(r symlinktree.Resource) {
-	w := newWorker(n, r)
-	n.workers[r] = w
-	n.space.Open(string(r), schema.HasEmergency.Of(r, n.cfg.Node).Get(n.tree), w.emergencyLimit())
-	go func() {
-		defer close(w.done)
-		if removable := w.run(); removable {
-			w.retireService()
-			n.retire(w)
-		}
-	}()
-	w.Wake()
-}
-
-func (n *Node) worker(r symlinktree.Resource) *worker {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.workers[r]
-}
-
-// allWorkers returns the workers of all resources.
-func (n *Node) allWorkers() []*worker {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return slices.Collect(maps.Values(n.workers))
-}
-
-// wakeAll wakes every resource, after a change that can concern all of them.
-func (n *Node) wakeAll() {
-	for _, w := range n.allWorkers() {
-		w.Wake()
-	}
-}
-
 // stopPeers closes the connections to the peers. Remote attachments and leases need them until the last requests are
 // answered.
 func (n *Node) stopPeers() {
-	if slices.ContainsFunc(n.allWorkers(), func(w *worker) bool { return w.auto.Active() || remote.IsDisklessClient(n.tree, w.Res, w.Node) }) {
+	if slices.ContainsFunc(n.workers.All(), (*worker.Worker).NeedsPeers) {
 		<-n.workersEnded
 	}
 	n.peers.Stop()
+}
+
+// wakeResourcesOf wakes the resources of which host is a member.
+func (n *Node) wakeResourcesOf(host string) {
+	for _, w := range n.workers.All() {
+		if schema.Disk.Of(w.Res, host).Exists(n.tree) {
+			w.Wake()
+		}
+	}
+}
+
+// wakePolicies wakes the resources that have a retention or backup policy, or an archive, after a change of a node.
+func (n *Node) wakePolicies() {
+	for _, w := range n.workers.All() {
+		if policy.Concerns(n.tree, w.Res) || schema.Archived.Of(w.Res, w.Node).Exists(n.tree) {
+			w.Wake()
+		}
+	}
+}
+
+// watchPeers wakes all resources when a peer has become unreachable or has come back.
+func (n *Node) watchPeers(ctx context.Context) {
+	tick := time.NewTicker(n.cfg.Scan)
+	defer tick.Stop()
+	for alive := n.peers.Alive(); ; {
+		if wait.For(ctx, tick.C) != nil {
+			return
+		}
+		if now := n.peers.Alive(); !maps.Equal(now, alive) {
+			alive = now
+			n.workers.WakeAll()
+		}
+	}
 }

@@ -1,5 +1,6 @@
-// Package cluster is the core of marsd. It runs one node of a cluster: it exchanges the symlink tree with the peers,
-// and brings each resource of this node to the state that the tree asks for. See DESIGN.md beside this file.
+// Package cluster runs one node of a cluster. It configures, connects, starts and stops the parts in internal/daemon,
+// which exchange the symlink tree with the peers, and bring each resource of this node to the state that the tree asks
+// for. See DESIGN.md beside this file.
 //
 // This package is not meant for other programs: use mars/cluster/admin. Its exported names stay, so that programs
 // written for a released version compile.
@@ -11,9 +12,9 @@
 //  1. The link gets into the tree: symlinktree.Watch reads it from the root, or internal/daemon/peers receives it and
 //     internal/daemon/merge merges it.
 //  2. dispatch.go wakes the worker of R. It passes no data.
-//  3. worker.go runs a round: facts.go collects the links and the state of the replica.
+//  3. internal/daemon/worker runs a round: it collects the links and the state of the replica.
 //  4. plan.Decide returns the actions. It is pure.
-//  5. act.go executes them, and publish.go writes the status links.
+//  5. The worker executes them, and writes the status links.
 //
 // The result of an action is a fact of the next round; no step calls an earlier one.
 //

@@ -288,7 +288,7 @@ func testRotateWithoutSpaceForLinks(t *testing.T) {
 		t.Fatal(err)
 	}
 	f.Close()
-	a.await("has rotated", func() bool { return a.node.worker("r0").Engine().Status().Current.Seq == 2 })
+	a.await("has rotated", func() bool { return a.node.workers.Get("r0").Engine().Status().Current.Seq == 2 })
 	write(t, c, 4096, []byte(strings.Repeat("2", 4096)))
 	if v := a.get("resource-r0/version-000000002-a"); v != "" {
 		t.Errorf("the new log was published with a stale predecessor: %s", v)

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"mars/cluster/internal/daemon/nodestatus"
 	"mars/symlinktree"
 )
 
@@ -42,9 +43,9 @@ func testHeardLink(t *testing.T) {
 
 	deaf.Store(true)
 	b.start()
-	later.Store(int64(2 * heardStep))
+	later.Store(int64(2 * nodestatus.HeardStep))
 	a.put("userspace/word", "1")
-	said := symlinktree.Stamp(time.Now().Add(2 * heardStep).UnixNano())
+	said := symlinktree.Stamp(time.Now().Add(2 * nodestatus.HeardStep).UnixNano())
 	a.put("local-a/trigger", "3")
 	a.await("has a heartbeat of b", func() bool { return stamp("actual-b/time") > said && stamp("actual-b/heard") > 0 })
 	if at := stamp("actual-b/heard"); at >= said {

@@ -16,10 +16,10 @@ func TestHeartbeatOfIdleResource(t *testing.T) {
 	a.start()
 	a.create("r0")
 	a.awaitLink(actualA+"is-attached", "1")
-	w := a.node.worker("r0")
+	w := a.node.workers.Get("r0")
 	look := func() {
-		w.device.PublishUse()
-		w.resizer.PublishNewDiskSize()
+		w.PublishUse()
+		w.PublishNewDiskSize()
 	}
 	a.await("checks an idle resource with at most 2 allocations", func() bool { return testing.AllocsPerRun(100, look) <= 2 })
 	if err := os.Truncate(a.disk, size+4096); err != nil {
@@ -44,7 +44,7 @@ func TestHeartbeatIsSentLast(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	list, _, _, ok, err := (&handler{a.node.peers, a.node}).TreeSince(t.Context(), "b", tree.Epoch(), seq)
+	list, _, _, ok, err := a.node.newHandler().TreeSince(t.Context(), "b", tree.Epoch(), seq)
 	if err != nil || !ok {
 		t.Fatal(ok, err)
 	}

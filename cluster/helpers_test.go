@@ -1,8 +1,6 @@
 package cluster
 
 import (
-	"mars/cluster/internal/daemon/replica"
-	"mars/cluster/local"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -21,9 +19,4 @@ func log(seq int, host string) logfile.Name { return logfile.Name{Seq: seq, Host
 
 func version(seq int, origin string, pos int64, prev string) string {
 	return symlinktree.NewVersion(seq, origin, pos, prev).String()
-}
-
-// bareResource returns r0 on a, without a node.
-func bareResource(tree *symlinktree.Tree) resource {
-	return resource{Local: &replica.Local{Replica: &local.Replica{Node: "a", Res: "r0", Tree: tree}}}
 }

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 
 	"mars/cluster/internal/daemon/admission/secrets"
+	"mars/cluster/internal/model/message"
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
 	"mars/symlinktree"
@@ -21,7 +22,7 @@ func (n *Node) watchSecret(before string) (problem string) {
 	if problem != "" && problem != before {
 		n.log.Warn("no usable cluster secret", logkey.Err, problem)
 	}
-	n.messages().Say(msgSecret, problem)
+	n.messages().Say(message.KeySecret, problem)
 	return problem
 }
 
@@ -50,7 +51,7 @@ func (n *Node) openIdentity() error {
 // useSecrets passes a change of the cluster secret on to the NBD port, to gossip and to the connections of peers.
 func (n *Node) useSecrets(oldestFirst []transport.Secret) error {
 	if n.cfg.NBDTCP != "" {
-		if err := n.exports.renewTLS(&n.cfg, oldestFirst); err != nil {
+		if err := n.renewTLS(oldestFirst); err != nil {
 			return err
 		}
 	}

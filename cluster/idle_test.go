@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"mars/cluster/internal/daemon/worker"
 )
 
 // TestIdle: workers do not check an idle resource, on primary and secondary. A change that does not wake the worker is
@@ -27,22 +29,22 @@ func testIdle(t *testing.T) {
 	want := contentSum(t, c)
 	b.await("has the same disk", func() bool { return settled(a, b, "r0") && b.diskSum() == want })
 
-	last := func(n *testNode) *idle { return n.node.worker("r0").schedule.idle.Load() }
+	rounds := func(n *testNode) uint64 { return n.node.workers.Get("r0").Rounds() }
 	resting := func() {
 		t.Helper()
 		for _, n := range []*testNode{a, b} {
-			n.await("is idle", func() bool { return last(n) != nil })
+			n.await("is idle", n.node.workers.Get("r0").Idle)
 		}
 	}
 	const d = "resource-r0/"
 	scan := a.cfg.Scan
-	// Each round stores a new idle state. One periodic round may fall into the interval.
+	// One periodic round may fall into the interval.
 	quiet := false
 	for i := 0; i < 3 && !quiet; i++ {
 		resting()
-		wasA, wasB := last(a), last(b)
-		time.Sleep(2 * quietScans * scan)
-		quiet = last(a) == wasA && last(b) == wasB
+		wasA, wasB := rounds(a), rounds(b)
+		time.Sleep(2 * worker.QuietScans * scan)
+		quiet = rounds(a) == wasA && rounds(b) == wasB
 	}
 	if !quiet {
 		t.Error("workers check an idle resource")

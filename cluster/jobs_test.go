@@ -48,7 +48,7 @@ func TestJobs(t *testing.T) {
 		}
 		a.failsJob(schema.JobRequest{Kind: "archive", Args: `{"action":"later"}`}, job.Unsupported)
 		a.put(schema.Attach.Of("r0", "a").To(false))
-		a.await("detaches", func() bool { return a.node.worker("r0").Engine() == nil })
+		a.await("detaches", func() bool { return a.node.workers.Get("r0").Engine() == nil })
 		a.failsJob(call.Request, job.NotReady)
 	})
 }

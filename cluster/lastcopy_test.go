@@ -71,7 +71,7 @@ func TestKeptLogDecides(t *testing.T) {
 		b.handOver().Close()
 		a.handOver().Close()
 		v.writeBlock(0, 'Z')
-		chain, _ := a.node.worker("r0").Storage()
+		chain, _ := a.node.workers.Get("r0").Storage()
 		if err := chain.Remove(first); err != nil {
 			t.Fatal(err)
 		}
@@ -80,7 +80,7 @@ func TestKeptLogDecides(t *testing.T) {
 		v.wantByte(off, 'X')
 
 		v.writeBlock(0, 'Z')
-		if _, err := b.node.worker("r0").Engine().TakeSnapshot(t.Context(), snapshot.NextPoint); err != nil {
+		if _, err := b.node.workers.Get("r0").Engine().TakeSnapshot(t.Context(), snapshot.NextPoint); err != nil {
 			t.Fatal(err)
 		}
 		pointInTime := a.logEnd()

@@ -2,9 +2,6 @@ package cluster
 
 import (
 	"cmp"
-	"fmt"
-	"path/filepath"
-	"slices"
 
 	"mars/cluster/internal/model/message"
 	"mars/internal/format/schema"
@@ -28,26 +25,10 @@ func (n *Node) links() *symlinktree.Snapshot {
 // reportBrokenLinks publishes which links of the cluster are broken.
 func (n *Node) reportBrokenLinks() {
 	n.links()
-	n.messages().Set(msgBroken, n.filter.Message())
+	n.messages().Set(message.KeyBroken, n.filter.Message())
 }
 
 // defaultMaxLinks is the default of Config.MaxLinks.
 const defaultMaxLinks = 1_000_000
 
 func (c *Config) maxLinks() int { return cmp.Or(c.MaxLinks, defaultMaxLinks) }
-
-// warnOfManyLinks publishes a warning from a fifth of the limit on, which by default is the supported size of a tree.
-func (n *Node) warnOfManyLinks() {
-	s := n.tree.Snapshot()
-	limit := n.cfg.maxLinks()
-	text := ""
-	if count, step := s.Total(), max(1, limit/100); count > limit/5 {
-		fullest := slices.MaxFunc(s.AllDirs(), func(a, b string) int { return s.Len(a) - s.Len(b) })
-		text = fmt.Sprintf("the tree of %s has about %d links, most of them in %s",
-			n.cfg.Node, count/step*step, filepath.Join(n.cfg.Root, fullest))
-		if count > limit-step {
-			text += ", and takes no more from other nodes"
-		}
-	}
-	n.messages().Say(message.KeyManyLinks, text)
-}

@@ -22,7 +22,7 @@ type Load struct {
 
 // Load returns the counts of a resource; ok is false while its disk is closed. Call it after Ready.
 func (n *Node) Load(r symlinktree.Resource) (l Load, ok bool) {
-	w := n.worker(r)
+	w := n.workers.Get(r)
 	if w == nil {
 		return l, false
 	}
@@ -30,8 +30,8 @@ func (n *Node) Load(r symlinktree.Resource) (l Load, ok bool) {
 	if eng == nil {
 		return l, false
 	}
-	l.Counters, l.FetchedBytes = eng.Counters(), w.fetch.Bytes()
-	l.Writes, l.Flushes, l.Serves = n.exports.server.Latency(string(r))
+	l.Counters, l.FetchedBytes = eng.Counters(), w.Fetcher.Bytes()
+	l.Writes, l.Flushes, l.Serves = n.exports.NBD.Latency(string(r))
 	return l, true
 }
 

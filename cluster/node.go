@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -9,21 +10,23 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"time"
 
-	"mars/cluster/fullsync"
 	"mars/cluster/internal/daemon/admission/auth"
 	"mars/cluster/internal/daemon/admission/secrets"
 	"mars/cluster/internal/daemon/admission/signing"
-	"mars/cluster/internal/daemon/archiver"
 	"mars/cluster/internal/daemon/auto/autorole"
-	"mars/cluster/internal/daemon/backlog"
+	"mars/cluster/internal/daemon/freespace"
+	"mars/cluster/internal/daemon/logs/logfiles"
 	"mars/cluster/internal/daemon/merge"
+	"mars/cluster/internal/daemon/nodestatus"
 	"mars/cluster/internal/daemon/peers"
 	"mars/cluster/internal/daemon/pitr/snapshots"
-	"mars/cluster/internal/daemon/serve/inherited"
+	"mars/cluster/internal/daemon/rootwatch"
+	"mars/cluster/internal/daemon/serve/exports"
+	"mars/cluster/internal/daemon/serve/leftovers"
 	"mars/cluster/internal/daemon/services"
-	"mars/cluster/internal/daemon/verifier"
+	"mars/cluster/internal/daemon/services/triggers"
+	"mars/cluster/internal/daemon/worker"
 	"mars/cluster/internal/model/elapsed"
 	"mars/cluster/internal/model/treefault"
 	"mars/cluster/local"
@@ -33,7 +36,6 @@ import (
 	"mars/internal/sys/pagecache"
 	"mars/internal/sys/stuck"
 	"mars/internal/sys/wait"
-	"mars/internal/sys/window"
 	"mars/symlinktree"
 	"mars/transport"
 )
@@ -43,58 +45,45 @@ const Version = "marsd-userspace-v0.1.x"
 
 // Node is one running marsd: it owns the tree, the sessions with the peers, and a worker for each resource.
 type Node struct {
-	cfg             Config
-	log             *slog.Logger
-	tree            *symlinktree.Tree
-	openedTree      atomic.Pointer[symlinktree.Tree] // tree, for Tree, which can be called before Run
-	lock            *rootLock
-	id              *transport.Identity
-	server          *transport.Server
-	exports         *exports
-	defaultExportMu sync.Mutex    // held by chooseDefaultExport
-	answerMu        sync.Mutex    // held by answerNudge, so that the link has the time of the last question
-	answers         atomic.Uint64 // how many answerNudge has begun
-	lastAlive       time.Time     // last heartbeat of the previous marsd
-	// handsOver: Run ends for the next marsd, which takes the devices over.
-	handsOver atomic.Bool
-	handed    Handed                                     // guarded by mu
-	leftover  map[symlinktree.Resource]int               // block devices of an earlier marsd; written before workers run
-	inherited map[symlinktree.Resource]*inherited.Device // written before workers run
-	// rotateSize can be reloaded; the rest of cfg stays as it was at the start.
-	rotateSize    atomic.Int64
-	ready         chan struct{} // closed when the node serves
-	workersRun    chan struct{} // closed when each resource of the start has a worker
-	workersEnded  chan struct{} // closed when shutdown has stopped them
-	waiting       chan struct{} // closed when the node waits for a cluster
+	cfg        Config // it stays as it was at the start; Reload passes new settings on to the parts
+	log        *slog.Logger
+	tree       *symlinktree.Tree
+	openedTree atomic.Pointer[symlinktree.Tree] // tree, for Tree, which can be called before Run
+	id         *transport.Identity
+	server     *transport.Server
+	nbdTLS     atomic.Pointer[tls.Config] // of the NBD port
+
+	ready        chan struct{} // closed when the node serves
+	workersRun   chan struct{} // closed when each resource of the start has a worker
+	workersEnded chan struct{} // closed when shutdown has stopped them
+	waiting      chan struct{} // closed when the node waits for a cluster
+
+	// The parts. None of them knows the Node; parts.go gives them what they need.
+	workers       *worker.Set
 	peers         *peers.Set
+	root          *rootwatch.Watch
+	status        *nodestatus.Publisher
+	exports       *exports.Server
+	leftovers     *leftovers.Devices
 	secrets       *secrets.Keeper // nil: there is no file that can change
 	merger        *merge.Merger
 	signatures    *signing.Keeper
 	authenticator *auth.Authenticator
 	auto          *autorole.Service
 	services      services.Host
+	triggers      *triggers.Writer
 	space         *space.Watch
-	spaceDue      chan struct{} // see measureSpaceSoon
+	spaceMonitor  *freespace.Monitor
+	snapshotRoom  *snapshots.Room
+	logSaver      *logfiles.Saver
 	pageCache     *pagecache.Budget
-	transfers     *window.Budget // memory of resyncs, repairs, rollbacks and moves
-	verifiers     verifier.Shared
-	slots         fullsync.Slots
-	backlogs      backlog.Space
 	linkAges      *elapsed.Links
-	callTimeouts  callTimeouts
 
-	snapshotRoom *snapshots.Room
-	archiveTurns archiver.Turns
-	firstImages  archiver.Turns
-	finishing    sync.Map // has the resources for which finishEnds waits or works
+	finishing sync.Map // has the resources for which finishEnds waits or works
 
 	filter  local.Filter // for the links of the cluster
 	linksMu sync.Mutex   // passes the snapshots to filter in order
 
-	mu      sync.Mutex
-	workers map[symlinktree.Resource]*worker
-	// stopping: no worker is started any more.
-	stopping  bool
 	abandoned atomic.Bool
 	wg        sync.WaitGroup // shutdown waits for it
 	cancel    context.CancelCauseFunc
@@ -111,22 +100,21 @@ func NewNode(cfg Config) (*Node, error) {
 		workersRun:   make(chan struct{}),
 		workersEnded: make(chan struct{}),
 		waiting:      make(chan struct{}),
-		workers:      make(map[symlinktree.Resource]*worker),
 		space:        space.NewWatch(cfg.Reserves, cfg.Emergency),
-		spaceDue:     make(chan struct{}, 1),
 	}
 	n.filter.Log = n.log
 	n.filter.KeepIn(cfg.FS, cfg.Root, schema.HostLastValidFile.Of(cfg.Node).Path)
+	n.workers = worker.NewSet(n.workerConfig())
+	n.leftovers = leftovers.New(leftovers.Config{Node: cfg.Node, Log: n.log, BlockDevices: cfg.BlockDevices, FuseDevices: cfg.FuseDevices})
 	n.peers = peers.New(n.peersConfig())
 	n.pageCache = cfg.CacheBudget
 	if n.pageCache == nil {
 		n.pageCache = pagecache.New(cfg.PageCache)
 	}
-	n.transfers = window.NewBudget(window.NodeBytes)
-	n.archiveTurns, n.firstImages = archiver.NewTurns(), archiver.NewFirstImages()
 	n.snapshotRoom = &snapshots.Room{FS: cfg.roomFS(), Root: cfg.Root, Reserve: n.space.SnapshotReserve}
-	n.rotateSize.Store(cfg.LogRotateSize)
-	n.verifiers.SetRate(cfg.VerifyRate)
+	n.logSaver = &logfiles.Saver{FS: cfg.FS, Root: cfg.Root, Now: cfg.Now, Log: n.log, CheckRoom: n.snapshotRoom.Check}
+	n.workers.SetRotateSize(cfg.LogRotateSize)
+	n.workers.SetVerifyRate(cfg.VerifyRate)
 	return n, nil
 }
 
@@ -142,28 +130,30 @@ func (n *Node) Tree() *symlinktree.Tree { return n.openedTree.Load() }
 // Run serves until ctx ends, then stops cleanly: devices released, checkpoints
 // written, alive=0 published (not after HandOver). It returns the first fatal error, or nil.
 func (n *Node) Run(ctx context.Context) error {
-	lock, err := lockRoot(n.cfg.FS, n.cfg.Root)
+	root, err := rootwatch.Open(n.rootConfig())
 	if err != nil {
 		return err
 	}
-	defer n.callTimeouts.links.Do(heartbeatLimit, lock.close)
-	n.lock = lock
+	defer root.Close()
+	n.root = root
 	if err := n.openTree(); err != nil {
 		return err
 	}
-	if err := n.cfg.disownSnapshots(n.tree.Snapshot()); err != nil {
+	if err := n.workers.ForgetOlderRun(n.tree); err != nil {
 		return err
 	}
-	n.forgetHeld()
-	n.inherit()
-	defer n.releaseInherited()
+	n.leftovers.Inherit(n.tree, n.cfg.Inherited)
+	n.cfg.Inherited = nil
+	defer n.leftovers.ReleaseInherited()
 	caller, stop := ctx, ctx.Done()
 	ctx, n.cancel = context.WithCancelCause(context.WithoutCancel(caller))
 	defer n.cancel(nil)
 	defer context.AfterFunc(caller, func() {
 		if !n.abandoned.Load() {
 			shutsDown := n.auto.BeginStop(n.HandsOver())
-			n.handOverRoles(shutsDown) // while the node still receives from its peers
+			if !n.HandsOver() { // a reload moves nothing
+				n.workers.HandOverRoles(shutsDown) // while the node still receives from its peers
+			}
 			n.announceStop()
 		}
 		n.cancel(context.Cause(caller))
@@ -185,18 +175,15 @@ func (n *Node) Run(ctx context.Context) error {
 		return err
 	}
 	// Only a node that has all its ports writes status links: a second daemon or a wrong address has failed before.
-	n.server = n.peers.NewServer(n.id, &handler{n.peers, n})
+	n.server = n.peers.NewServer(n.id, n.newHandler())
 	n.merger.Start()
-	n.resetStaleStatus()
-	n.allowPresentUnits()
+	n.status.ResetStaleStatus(n.leftovers)
+	n.triggers.AllowPresentUnits()
 	n.openServices(ctx)
-	n.inheritLevel()
-	n.lookAtSpace()
-	n.publishInodes()
-	n.publishNodeStatus() // alive=1 before the first heartbeat: marsadm checks both
-	n.publishHeard()
-	n.publishAnswerSupport()
-	n.publishHeartbeat()
+	n.workers.Attach(n.sharedParts())
+	n.spaceMonitor.InheritLevel()
+	n.spaceMonitor.Measure()
+	n.status.PublishFirst()
 	seq := n.tree.Seq() // before the first change that dispatch has to see
 	n.wg.Go(func() { n.watch(ctx) })
 	n.wg.Go(func() {
@@ -204,11 +191,9 @@ func (n *Node) Run(ctx context.Context) error {
 			n.cancel(fmt.Errorf("serve %s: %w", listener.Addr(), err))
 		}
 	})
-	n.wg.Go(func() { n.runHeartbeats(ctx) })
-	n.wg.Go(func() { n.watchTreeFault(ctx) })
-	if lock.boot != "" {
-		n.wg.Go(func() { n.probeRoot(ctx) })
-	}
+	n.wg.Go(func() { n.status.Run(ctx) })
+	n.wg.Go(func() { n.root.FenceDuringFaults(ctx, n.tree) })
+	n.wg.Go(func() { n.root.Probe(ctx) })
 	n.wg.Go(func() { n.signatures.Run(ctx) })
 	if n.secrets != nil {
 		n.wg.Go(func() { n.secrets.Watch(ctx, n.useSecrets) })
@@ -216,7 +201,7 @@ func (n *Node) Run(ctx context.Context) error {
 	n.wg.Go(func() { n.runAutoService(ctx) })
 	n.wg.Go(func() { n.runResyncs(ctx) })
 	n.wg.Go(func() { n.publishLostTimes(ctx) })
-	n.wg.Go(func() { n.watchSpace(ctx) })
+	n.wg.Go(func() { n.spaceMonitor.Run(ctx) })
 	n.wg.Go(func() { n.watchPeers(ctx) })
 	if n.cfg.Gossip {
 		n.wg.Go(func() { n.peers.RunGossip(ctx) })
@@ -226,9 +211,9 @@ func (n *Node) Run(ctx context.Context) error {
 	n.log.Info("node runs", logkey.Root, n.cfg.Root, logkey.Addr, listener.Addr().String())
 
 	<-ctx.Done()
-	limit := 2 * (shutdownTimeout + 5*shutdownGrace)
-	if n.callTimeouts.rootHangs() {
-		limit = heartbeatLimit
+	limit := 2 * (worker.StopTimeout + 5*worker.StopGrace)
+	if n.root.Hangs() {
+		limit = rootwatch.WriteLimit
 	}
 	if !new(stuck.CallTimeout).Do(limit, n.shutdown) {
 		return fmt.Errorf("no clean stop in %s: %w", n.cfg.Root, treefault.ErrHangs)
@@ -242,57 +227,32 @@ func (n *Node) Run(ctx context.Context) error {
 	return nil
 }
 
-// resetStaleStatus resets the status links that a killed marsd has left, before the first heartbeat makes them
-// credible: there is no device, and no disk is open. is-primary stays until the real end of this node's log is known.
-func (n *Node) resetStaleStatus() {
-	node := n.cfg.Node
-	for _, r := range symlinktree.Resources(n.tree.Snapshot()) {
-		var stale []string
-		if left, _ := n.leftDevices(r); len(left) == 0 { // else a process may have a device open, and wait for this marsd
-			stale = []string{schema.DeviceOn.Of(r, node).Path, schema.OpenCount.Of(r, node).Path}
-		}
-		for _, flag := range []schema.Flag{schema.IsAttached, schema.IsReplaying, schema.IsCopying, schema.IsSyncing} {
-			stale = append(stale, flag.Of(r, node).Path)
-		}
-		for _, path := range stale {
-			if _, ok := n.tree.Get(path); ok {
-				n.put(path, "0")
-			}
-		}
+// Abandon makes Run end like a killed process when its context ends: nothing is written back, released or published.
+// Call it before the context is cancelled. A simulated power cut uses it, and a node that has to stop because another
+// machine runs under its name.
+func (n *Node) Abandon() { n.abandoned.Store(true) }
+
+// AwaitRecovery waits until Ready is closed and each resource has attached its disk and read its logs, and a primary
+// that need not wait for other members serves its device. It does not wait for a resource that has failed, or has made
+// no progress for Config.DiskPatience. It returns the cause of ctx if that ends before.
+func (n *Node) AwaitRecovery(ctx context.Context) error {
+	if err := wait.For(ctx, n.workersRun); err != nil {
+		return err
 	}
+	n.workers.AwaitRecovery(ctx)
+	return context.Cause(ctx)
 }
-
-// shutdownTimeout bounds a clean stop: once for the resources without, and once for those with block devices. Later
-// workers are stopped without write-back, which the log makes safe. Both and handOverRoles take less than TimeoutStopSec of
-// marsd.service.
-const shutdownTimeout = 50 * time.Second
-
-// shutdownGrace is how long workers may then take to close everything.
-const shutdownGrace = time.Second
 
 // shutdown stops the workers first, because peers still have to receive their last links, and then the rest.
 func (n *Node) shutdown() {
-	n.mu.Lock()
-	n.stopping = true
-	// The workers whose devices stay are stopped last, because the users of these devices wait from then on.
-	var idle, serving []*worker
-	for _, w := range n.workers {
-		if w.device.Outlives() {
-			serving = append(serving, w)
-		} else {
-			idle = append(idle, w)
-		}
-	}
-	n.mu.Unlock()
-	n.stopWorkers(idle)
-	n.stopWorkers(serving)
+	n.workers.Stop()
 	n.announceStop()
 	close(n.workersEnded)
 	if !n.abandoned.Load() {
 		n.publishEnd()
 		n.peers.DrainFeed()
 	}
-	n.exports.server.Close()
+	n.exports.NBD.Close()
 	n.server.Close()
 	n.wg.Wait()
 	if !n.abandoned.Load() {
@@ -307,47 +267,10 @@ func (n *Node) shutdown() {
 // root.
 func (n *Node) publishEnd() {
 	if n.HandsOver() {
-		n.publishHeartbeat()
+		n.status.PublishHeartbeat()
 		return
 	}
 	n.put(schema.Alive.Of(n.cfg.Node).To(false))
-}
-
-func (n *Node) stopWorkers(workers []*worker) {
-	for _, w := range workers {
-		if n.abandoned.Load() {
-			w.cancel()
-		} else {
-			w.Closing.Store(true)
-			w.Wake()
-		}
-	}
-	late, stop := context.WithTimeout(context.Background(), shutdownTimeout)
-	defer stop()
-	if !awaitStopped(late, workers) {
-		for _, w := range workers {
-			if !wait.TryReceive(w.done) {
-				n.log.Error("a resource does not stop; what is missing on its disk is in its log", logkey.Resource, string(w.Res))
-				w.cancel()
-			}
-		}
-		grace, stop := context.WithTimeout(context.Background(), shutdownGrace)
-		defer stop()
-		if n.abandoned.Load() {
-			grace = context.Background()
-		}
-		awaitStopped(grace, workers) // a worker whose disk does not answer is abandoned
-	}
-}
-
-// awaitStopped waits until all workers have ended. It returns false if ctx ends before.
-func awaitStopped(ctx context.Context, workers []*worker) bool {
-	for _, w := range workers {
-		if wait.For(ctx, w.done) != nil {
-			return false
-		}
-	}
-	return true
 }
 
 func (n *Node) openTree() error {
@@ -364,6 +287,9 @@ func (n *Node) openTree() error {
 	n.merger = merge.New(n.mergeConfig())
 	n.peers.Attach(tree, n.merger, n.signatures, n.authenticator)
 	n.auto = n.newAutoService()
+	n.status = nodestatus.New(n.statusConfig())
+	n.spaceMonitor = freespace.New(n.spaceConfig())
+	n.triggers = triggers.New(triggers.Config{Node: n.cfg.Node, Root: n.cfg.Root, Tree: tree, Log: n.log, Repeat: n.cfg.RetryMax})
 	n.openedTree.Store(tree)
 	return nil
 }
@@ -395,7 +321,7 @@ func (n *Node) awaitCluster(ctx context.Context) error {
 			close(n.waiting)
 			n.log.Info("no cluster here yet: waiting for marsadm create-cluster or join-cluster", logkey.Root, n.cfg.Root)
 		}
-		n.publishHeartbeat() // marsadm join-cluster waits for a sign that marsd runs
+		n.status.PublishHeartbeat() // marsadm join-cluster waits for a sign that marsd runs
 		if wait.Sleep(ctx, n.cfg.Scan) != nil {
 			return nil
 		}

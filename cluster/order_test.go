@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"mars/cluster/internal/daemon/worker"
 	"mars/internal/format/schema"
 	"mars/internal/sys/vfs"
 	"mars/internal/testkit/faultnet"
@@ -138,7 +139,7 @@ func testDesignationAfterStop(t *testing.T) {
 func TestSlowFailoverOrder(t *testing.T) { fakeTime(t, testSlowFailoverOrder) }
 
 func testSlowFailoverOrder(t *testing.T) {
-	a, b := pairWithoutPrimary(t, func(_, b *testNode) { b.cfg.FirstContact = failoverLinksDelay })
+	a, b := pairWithoutPrimary(t, func(_, b *testNode) { b.cfg.FirstContact = worker.FailoverLinksDelay })
 	a.stop()
 	b.awaitLink("actual-a/alive", "0")
 	b.put("resource-r0/primary", "b")

@@ -112,7 +112,7 @@ func testDeletedUnderMembers(t *testing.T) {
 	if err := c.Close(); err != nil {
 		t.Error(err)
 	}
-	a.await("closes its disk", func() bool { return a.node.worker("r0") == nil || a.node.worker("r0").Engine() == nil })
+	a.await("closes its disk", func() bool { return a.node.workers.Get("r0") == nil || a.node.workers.Get("r0").Engine() == nil })
 }
 
 // A node of the first release turns files that a cleanup job has removed into deletions for the whole cluster. The

@@ -1,14 +1,94 @@
 package cluster
 
 import (
+	"path/filepath"
 	"slices"
 
+	"mars/cluster/internal/daemon/dataport"
+	"mars/cluster/internal/daemon/freespace"
 	"mars/cluster/internal/daemon/merge"
+	"mars/cluster/internal/daemon/nodestatus"
 	"mars/cluster/internal/daemon/peers"
+	"mars/cluster/internal/daemon/rootwatch"
+	"mars/cluster/internal/daemon/worker"
+	"mars/cluster/internal/model/message"
 	"mars/cluster/local"
 	"mars/device"
 	"mars/symlinktree"
 )
+
+// workerConfig returns the settings of the workers.
+func (n *Node) workerConfig() worker.Config {
+	c := &n.cfg
+	return worker.Config{
+		Node: c.Node, Root: c.Root, FS: c.FS, Now: c.Now, Log: n.log,
+		Heartbeat: c.Heartbeat, AliveWindow: c.AliveWindow, Publish: c.Publish, Scan: c.Scan,
+		RetryMin: c.RetryMin, RetryMax: c.RetryMax, FirstContact: c.FirstContact,
+		SyncInterval: c.SyncInterval, EmergencyHold: c.EmergencyHold, WritebackAge: c.WritebackAge,
+		DiskPatience: c.DiskPatience, DiskDeadline: c.DiskDeadline, NBDDeadTimeout: c.NBDDeadTimeout,
+		Durability: c.Durability, KernelLogs: c.LogFormat == LogKernel, IndexMemory: c.IndexMemory, SyncSizes: c.SyncSizes,
+		Reserves: c.Reserves, Emergency: c.Emergency, Throttle: c.Throttle,
+		SnapshotDir: c.SnapshotDir, SecretDir: filepath.Dir(c.SecretFile), DiscardZeroes: c.discardZeroes,
+		BlockDevices: c.BlockDevices, FuseDevices: c.FuseDevices,
+	}
+}
+
+// sharedParts returns the parts that the workers use. They exist when the node has opened its ports and services.
+func (n *Node) sharedParts() worker.Shared {
+	return worker.Shared{
+		Tree: n.tree, LinkAges: n.linkAges, Peers: n.peers, Merger: n.merger, Auto: n.auto, Services: n.services,
+		Exports: n.exports, Leftovers: n.leftovers, PageCache: n.pageCache,
+		Space: n.space, SpaceMonitor: n.spaceMonitor, SnapshotRoom: n.snapshotRoom, LogSaver: n.logSaver,
+		Node: workerNode{n},
+	}
+}
+
+// workerNode implements worker.Node, whose methods must not become part of the public Node.
+type workerNode struct{ *Node }
+
+func (n workerNode) Links() *symlinktree.Snapshot { return n.links() }
+func (n workerNode) Abandoned() bool              { return n.abandoned.Load() }
+func (n workerNode) PublishFormerResources()      { n.status.PublishFormerResources() }
+
+// rootConfig returns what package rootwatch gets of this node.
+func (n *Node) rootConfig() rootwatch.Config {
+	c := &n.cfg
+	return rootwatch.Config{
+		Root: c.Root, FS: c.FS, Log: n.log, DiskDeadline: c.DiskDeadline, Poll: c.Heartbeat,
+		Peers: n.peers, Workers: n.workers, Spawn: n.wg.Go,
+	}
+}
+
+// statusConfig returns what package nodestatus gets of this node.
+func (n *Node) statusConfig() nodestatus.Config {
+	c := &n.cfg
+	return nodestatus.Config{
+		Node: c.Node, Root: c.Root, Build: c.Build, FS: c.FS, Now: c.Now, Log: n.log,
+		Heartbeat: c.Heartbeat, MaxLinks: c.maxLinks(), AllowServices: c.AllowServices,
+		BlockDevices: c.BlockDevices, FuseDevices: c.FuseDevices, SecretDir: filepath.Dir(c.SecretFile),
+		Tree: n.tree, Messages: n.messages(), LinkAges: n.linkAges, Peers: n.peers, Workers: n.workers, RootWatch: n.root,
+		PinOwnKey:     n.pinOwnKey,
+		DefaultExport: func() string { return n.exports.DefaultInUse() }, // the exports are opened later
+	}
+}
+
+// spaceConfig returns what package freespace gets of this node.
+func (n *Node) spaceConfig() freespace.Config {
+	c := &n.cfg
+	return freespace.Config{
+		Node: c.Node, Root: c.Root, FS: c.FS, Tree: n.tree, Log: n.log,
+		Interval: c.SpaceInterval, Reserves: c.Reserves, Throttles: c.Throttle.StartPercent != 0,
+		Space: n.space, SnapshotRoom: n.snapshotRoom, Workers: n.workers,
+	}
+}
+
+// newHandler returns the handler of the data port.
+func (n *Node) newHandler() *dataport.Handler {
+	return dataport.New(dataport.Config{
+		Node: n.cfg.Node, Tree: n.tree, Peers: n.peers, Workers: n.workers, Auto: n.auto,
+		Poll: n.cfg.Publish, RootHangs: n.root.Hangs, AnswerNudge: n.status.AnswerNudge,
+	})
+}
 
 // peersConfig returns what package peers gets of this node.
 func (n *Node) peersConfig() peers.Config {
@@ -23,16 +103,16 @@ func (n *Node) peersConfig() peers.Config {
 		Heartbeat: c.Heartbeat, AliveWindow: c.AliveWindow, AntiEntropy: c.AntiEntropy,
 		RetryMin: c.RetryMin, RetryMax: c.RetryMax, FirstContact: c.FirstContact,
 		FS: c.FS, Now: c.Now, Log: n.log, Network: c.Network, Transport: conn,
-		Links: n.links, HandsOver: n.HandsOver, Wake: n.wakeAll, Spawn: n.wg.Go,
-		FaultChanged: n.publishSilence, Duplicate: n.stopAsDuplicate,
+		Links: n.links, HandsOver: n.HandsOver, Wake: n.workers.WakeAll, Spawn: n.wg.Go,
+		FaultChanged: func() { n.root.PublishSilence() }, Duplicate: n.stopAsDuplicate,
 		Resources: func() (list []symlinktree.Resource) {
-			for _, w := range n.allWorkers() {
+			for _, w := range n.workers.All() {
 				list = append(list, w.Res)
 			}
 			return list
 		},
 		CopiesFrom: func(peer string) bool {
-			return slices.ContainsFunc(n.allWorkers(), func(w *worker) bool { return w.fetch.Peer() == peer })
+			return slices.ContainsFunc(n.workers.All(), func(w *worker.Worker) bool { return w.Fetcher.Peer() == peer })
 		},
 	}
 }
@@ -43,13 +123,13 @@ func (n *Node) mergeConfig() merge.Config {
 		Node: n.cfg.Node, Root: n.cfg.Root, FS: n.cfg.FS, Log: n.log, Tree: n.tree, Ages: n.linkAges, AliveWindow: n.cfg.AliveWindow,
 		Signatures: n.signatures, MaxLinks: n.cfg.maxLinks(),
 		Replica: func(r symlinktree.Resource) merge.Replica {
-			if w := n.worker(r); w != nil {
+			if w := n.workers.Get(r); w != nil {
 				return mergeReplica{w.Replica}
 			}
 			return nil
 		},
 		HasOpenDisk: func() bool {
-			return slices.ContainsFunc(n.allWorkers(), func(w *worker) bool { return w.Engine() != nil })
+			return slices.ContainsFunc(n.workers.All(), func(w *worker.Worker) bool { return w.Engine() != nil })
 		},
 	}
 }
@@ -64,4 +144,9 @@ func (r mergeReplica) Mode() device.Mode {
 		return eng.Status().Mode
 	}
 	return device.Idle
+}
+
+// messages returns those about the node.
+func (n *Node) messages() message.Board {
+	return message.Board{Source: message.OfNode(n.cfg.Node), Tree: n.tree, Log: n.log, Now: n.cfg.Now}
 }

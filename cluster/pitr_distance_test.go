@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"mars/cluster/internal/daemon/worker"
 	"mars/cluster/internal/model/verifystate"
 	"mars/internal/format/schema"
 	"mars/internal/storage/snapshot"
@@ -61,7 +62,7 @@ func TestRewindRoundTrips(t *testing.T) {
 		r.allHave(r.oldSum, r.nodes...)
 		r.c.await("has closed the moment", func() bool {
 			isSource := func(info snapshot.Info) bool { return strings.HasPrefix(info.Name, ".source-") }
-			return !slices.ContainsFunc(r.c.node.worker("r0").snapshots.List(), isSource)
+			return !slices.ContainsFunc(r.c.node.workers.Get("r0").Snapshots.List(), isSource)
 		})
 	})
 }
@@ -162,7 +163,7 @@ func TestRepairOutage(t *testing.T) {
 			v.linkAll(faultnet.Link{Hold: true})
 			waits := func() bool { return schema.RepairWaits.Of("r0", "a").Exists(a.node.tree) }
 			a.await("publishes that it waits", waits)
-			end := time.Now().Add(a.cfg.AliveWindow + 3*verifyGraceScans*a.cfg.Scan)
+			end := time.Now().Add(a.cfg.AliveWindow + 3*worker.VerifyGraceScans*a.cfg.Scan)
 			a.await("still waits", func() bool { return time.Now().After(end) && waits() })
 			if stop {
 				a.orderVerify(schema.VerifyStop)

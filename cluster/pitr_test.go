@@ -22,8 +22,8 @@ import (
 )
 
 func (n *testNode) pitr() *snapshot.RecoveryWindow {
-	n.await("has a worker", func() bool { return n.node.worker("r0") != nil })
-	return snapshot.RecoveryWindowOf(n.node.worker("r0").snapshots.Store)
+	n.await("has a worker", func() bool { return n.node.workers.Get("r0") != nil })
+	return snapshot.RecoveryWindowOf(n.node.workers.Get("r0").Snapshots.Store)
 }
 
 func (n *testNode) retain() {
@@ -33,7 +33,9 @@ func (n *testNode) retain() {
 }
 
 // logEnd returns the position after the last write of a primary.
-func (n *testNode) logEnd() logfile.Position { return n.node.worker("r0").Engine().Status().IngestEnd }
+func (n *testNode) logEnd() logfile.Position {
+	return n.node.workers.Get("r0").Engine().Status().IngestEnd
+}
 
 func (n *testNode) awaitRecoveryWindow(at logfile.Position) {
 	n.t.Helper()
@@ -47,7 +49,7 @@ func (n *testNode) recoveryWindowSum(at logfile.Position, length int) digest {
 	if err != nil {
 		n.t.Fatalf("%s: %v", n.name, err)
 	}
-	defer n.node.worker("r0").snapshots.Delete(".test")
+	defer n.node.workers.Get("r0").Snapshots.Delete(".test")
 	p := make([]byte, max(int64(length), snap.Size()))
 	if err := snap.ReadAt(p[:snap.Size()], 0); err != nil || len(bytes.Trim(p[length:], "\x00")) > 0 {
 		n.t.Fatalf("%s: %v has data after its end, or: %v", n.name, at, err)
@@ -146,7 +148,7 @@ func (v verified) growByZeroes(to int64) {
 	v.nodes[0].put(schema.GrowTo.Of("r0").To(to))
 	for _, n := range v.nodes {
 		n.awaitLink(d0+"syncstatus-"+n.name, fmt.Sprint(to))
-		n.await("has grown", func() bool { return n.node.worker("r0").Engine().Size() == to })
+		n.await("has grown", func() bool { return n.node.workers.Get("r0").Engine().Size() == to })
 	}
 }
 
@@ -338,7 +340,7 @@ func TestRewindIsStuck(t *testing.T) {
 	fakeTime(t, func(t *testing.T) {
 		r := newRewound(t)
 		r.beginSlowly()
-		if err := r.b.node.worker("r0").snapshots.EndAll(snapshot.BySpace, "no space"); err != nil {
+		if err := r.b.node.workers.Get("r0").Snapshots.EndAll(snapshot.BySpace, "no space"); err != nil {
 			t.Fatal(err)
 		}
 		r.b.put(d0+"primary", "b")
@@ -380,7 +382,7 @@ func TestPITRSurvivesFakeSync(t *testing.T) {
 				return tr.SetAt(schema.Faked.Of("r0", "b").Path, "1", symlinktree.Stamp(time.Now().Add(deadline).UnixNano())) // files have the real time
 			})
 			b.start()
-			b.await("has opened the disk", func() bool { return b.node.worker("r0") != nil && b.node.worker("r0").Engine() != nil })
+			b.await("has opened the disk", func() bool { return b.node.workers.Get("r0") != nil && b.node.workers.Get("r0").Engine() != nil })
 			later, laterSum := a.fillWithNoise(3)
 			if _, kept := b.pitr().Timeline().Cut(old); kept == exchanged {
 				t.Fatalf("the old moment is kept: %v", kept)

@@ -4,34 +4,10 @@ import (
 	"testing"
 	"time"
 
+	"mars/cluster/internal/daemon/worker"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
-
-func TestIsProgress(t *testing.T) {
-	for _, c := range []struct {
-		link, value string
-		want        bool
-	}{
-		{"replay-b", "log-000000001-a,4096,0", true},
-		{"replay-b", symlinktree.Deleted, false},
-		{"actual-b/amount-replay_rate", "12", true},
-		{"actual-a/sync-waiting", "1", true},
-		{"actual-b/replay-code", "0", true},
-		{"actual-b/replay-code", "1", true},
-		{"actual-b/replay-code", "-5", false},
-		{"actual-b/replay-code", "broken", false},
-		{"actual-b/is-primary", "1", false},
-		{"todo-b/connect", "0", false},
-		{"primary", "b", false},
-		{"unknown", "1", false},
-	} {
-		e := symlinktree.Entry{Path: "resource-r0/" + c.link, Value: c.value}
-		if got := isProgress(schema.Find(e.Path), e); got != c.want {
-			t.Errorf("%s -> %s: got %v", c.link, c.value, got)
-		}
-	}
-}
 
 // Under FLUSH after FLUSH each member has about one round in Config.Publish, and publishes its progress as often. No
 // confirmation waits for a round.
@@ -47,7 +23,7 @@ func testProgressSharesRounds(t *testing.T, mode symlinktree.SyncMode) {
 	const intervals = 20
 	a, b := newPair(t, func(a, b *testNode) {
 		for _, n := range []*testNode{a, b} {
-			n.cfg.Publish = steadyRound
+			n.cfg.Publish = worker.SteadyRound
 			n.cfg.Scan = time.Second
 		}
 	})
@@ -58,17 +34,17 @@ func testProgressSharesRounds(t *testing.T, mode symlinktree.SyncMode) {
 	a.awaitLink(schema.SyncModeInForce.Of("r0", "a").To(mode))
 	c := a.device("r0")
 	defer c.Close()
-	time.Sleep(2 * steadyAfter) // of fake time
+	time.Sleep(2 * worker.SteadyAfter) // of fake time
 
-	rounds := func(n *testNode) uint64 { return n.node.worker("r0").schedule.rounds.Load() }
+	rounds := func(n *testNode) uint64 { return n.node.workers.Get("r0").Rounds() }
 	before := map[*testNode]uint64{a: rounds(a), b: rounds(b)}
 	versions := make(map[string]bool)
 	flushes := 0
-	for began := time.Now(); time.Since(began) < intervals*steadyRound; flushes++ {
+	for began := time.Now(); time.Since(began) < intervals*worker.SteadyRound; flushes++ {
 		write(t, c, 0, []byte("progress"))
 		flush(t, c)
 		versions[b.get("resource-r0/version-000000001-b")] = true
-		time.Sleep(minRound)
+		time.Sleep(worker.MinRound)
 	}
 	for n, was := range before {
 		if got := rounds(n) - was; got > intervals*3/2 {

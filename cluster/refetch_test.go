@@ -27,7 +27,7 @@ func testRefetchAfterRepair(t *testing.T) {
 	b.join("r0", "a")
 	b.await("is settled", func() bool { return settled(a, b, "r0") })
 	b.pauseFetch()
-	at := a.node.worker("r0").Engine().Status().IngestEnd
+	at := a.node.workers.Get("r0").Engine().Status().IngestEnd
 	write(t, c, 8192, bytes.Repeat([]byte("2"), 4096))
 	flush(t, c)
 	want := contentSum(t, c)

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"mars/cluster/fullsync"
+	"mars/cluster/internal/daemon/logs/logfiles"
 	"mars/cluster/internal/model/auto"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
@@ -34,7 +35,7 @@ type rejoinFS struct {
 }
 
 func (f *rejoinFS) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File, error) {
-	if filepath.Base(name) == savingFile && (f.full.Load() || f.dead.Load()) {
+	if filepath.Base(name) == logfiles.SavingFile && (f.full.Load() || f.dead.Load()) {
 		return nil, syscall.ENOSPC
 	}
 	return f.FS.OpenFile(name, flag, perm)
@@ -317,7 +318,7 @@ func TestServicesOfCutOffPrimary(t *testing.T) {
 				client.Close()
 			}
 			a.await("starts its services", func() bool {
-				return !deposed() && a.get(actualA+"if-on") == "1" && a.node.worker("r0").device.Published() != nil
+				return !deposed() && a.get(actualA+"if-on") == "1" && a.node.workers.Get("r0").Devices.Published() != nil
 			})
 			a.writeAsPrimary('N')
 		})

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"mars/cluster/internal/daemon/logs/switcher"
 	"mars/cluster/plan"
 )
 
@@ -39,7 +40,7 @@ func testRemovedLog(t *testing.T, lost bool) {
 		t.Fatal(err)
 	}
 	a.await("continues in the next log", func() bool { return strings.HasPrefix(a.get(d0+"replay-a"), "log-000000002-a") })
-	key := msgLogRemoved
+	key := switcher.KeyLogRemoved
 	if lost {
 		key = plan.ReasonLogLost
 	}

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"mars/cluster/internal/daemon/nodestatus"
 	"mars/symlinktree"
 )
 
@@ -23,7 +24,7 @@ func TestRenewStatusLinks(t *testing.T) {
 	renewed := func(from, to, step time.Duration) (names []string) {
 		now := a.node.tree.Clock().Now()
 		for at := from; at < to; at += step {
-			if err := a.node.renewStatusLinks(at, at+step); err != nil {
+			if err := a.node.status.RenewStatusLinks(at, at+step); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -41,17 +42,17 @@ func TestRenewStatusLinks(t *testing.T) {
 		}
 		return names
 	}
-	if names := renewed(0, slowRenewals*renewInterval, time.Second); len(names) > 0 {
+	if names := renewed(0, nodestatus.SlowRenewals*nodestatus.RenewInterval, time.Second); len(names) > 0 {
 		t.Errorf("the primary renews %v, but marsadm why reads from the link since when it is primary", names)
 	}
 	a.put("resource-r0/primary", symlinktree.NoHost)
 	a.awaitLink(d+"is-primary", "0")
 	for _, step := range []time.Duration{time.Second, 5 * time.Second} { // the second: a busy machine skips heartbeats
-		if names := renewed(0, slowRenewals*renewInterval, step); len(names) != 3 {
+		if names := renewed(0, nodestatus.SlowRenewals*nodestatus.RenewInterval, step); len(names) != 3 {
 			t.Errorf("steps of %v: only %v are renewed, want 3 links", step, names)
 		}
-		for i := range time.Duration(slowRenewals) {
-			if names := renewed(i*renewInterval, (i+1)*renewInterval, step); !slices.Contains(names, "is-primary") {
+		for i := range time.Duration(nodestatus.SlowRenewals) {
+			if names := renewed(i*nodestatus.RenewInterval, (i+1)*nodestatus.RenewInterval, step); !slices.Contains(names, "is-primary") {
 				t.Errorf("steps of %v: is-primary is not renewed in interval %d", step, i)
 			}
 		}

@@ -17,7 +17,7 @@ func (n *Node) handleRequests(ctx context.Context) {
 		switch at := schema.Find(e.Path); at.Row {
 		case schema.Trigger.Row:
 			n.answerRequest(ctx, e.Path)
-			n.wakeAll()
+			n.workers.WakeAll()
 			continue
 		case schema.AskRequest.Row:
 			n.answerRequest(ctx, e.Path)
@@ -40,19 +40,19 @@ func (n *Node) handleRequests(ctx context.Context) {
 			n.peers.Visit(ctx, e.Value)
 			continue
 		case schema.HoldRequest.Row:
-			if w := n.worker(at.Res); w != nil && w.freeze.Claim() {
-				n.wg.Go(func() { w.freeze.Serve(ctx, e) })
+			if w := n.workers.Get(at.Res); w != nil && w.Freezer.Claim() {
+				n.wg.Go(func() { w.Freezer.Serve(ctx, e) })
 			}
 			continue // valid as long as marsadm renews it
 		case schema.SnapshotAsk.Row, schema.JobAsk.Row:
-			if w := n.worker(at.Res); w != nil {
-				w.keeper.Wake()
-				w.jobs.Wake()
+			if w := n.workers.Get(at.Res); w != nil {
+				w.Keeper.Wake()
+				w.Jobs.Wake()
 			}
 			continue // valid as long as marsadm renews it
 		case schema.ResyncRequest.Row:
-			if w := n.worker(at.Res); w != nil {
-				n.wg.Go(func() { w.sync.Offer(ctx, e.Value) })
+			if w := n.workers.Get(at.Res); w != nil {
+				n.wg.Go(func() { w.Syncer.Offer(ctx, e.Value) })
 			}
 		default:
 			continue
@@ -60,10 +60,10 @@ func (n *Node) handleRequests(ctx context.Context) {
 		n.removeRequest(e.Path)
 	}
 	if len(woken) > 0 && !caughtUp {
-		n.catchUp() // the round needs the links that the command has written before its request
+		n.status.CatchUp() // the round needs the links that the command has written before its request
 	}
 	for _, r := range woken {
-		if w := n.worker(r); w != nil {
+		if w := n.workers.Get(r); w != nil {
 			w.Wake()
 		}
 	}
@@ -73,7 +73,7 @@ func (n *Node) handleRequests(ctx context.Context) {
 func (n *Node) answerRequest(ctx context.Context, path string) {
 	n.removeRequest(path) // first, so that a request that is written during the answer stays
 	n.peers.NudgeAll(ctx) // their answers travel while this node publishes its own
-	n.answerNudge()
+	n.status.AnswerNudge()
 }
 
 func (n *Node) removeRequest(path string) {

@@ -20,7 +20,7 @@ func testOldPrimaryTakesNoNewClients(t *testing.T) {
 	b.await("is settled", func() bool { return settled(a, b, "r0") })
 	network, _ := networks.Load(t)
 	dial := func(from string) error { // from: the address of a client host
-		client, err := nbdclient.Dial(t.Context(), nbdclient.Options{Address: a.node.worker("r0").device.Published().Path(), Export: "r0", Dialer: network.(*faultnet.Network).Host(from)})
+		client, err := nbdclient.Dial(t.Context(), nbdclient.Options{Address: a.node.workers.Get("r0").Devices.Published().Path(), Export: "r0", Dialer: network.(*faultnet.Network).Host(from)})
 		if err == nil {
 			client.Close()
 		}

@@ -173,7 +173,7 @@ func testResyncWithoutLogs(t *testing.T) {
 	write(t, ca, 6<<20, pattern('A'))
 	flush(t, ca)
 	for _, n := range []*testNode{a, b} {
-		w := n.node.worker("r0")
+		w := n.node.workers.Get("r0")
 		now := w.Engine().Status().Current
 		n.await("has its logs on the disk", func() bool { return w.Engine().Status().Applied.Log == now })
 		chain, _ := w.Storage()
@@ -192,7 +192,7 @@ func testResyncWithoutLogs(t *testing.T) {
 	// Without change tracking, or after a part of a log was discarded, the changes are unknown.
 	b.put(d0+"todo-b/attach", "0")
 	b.awaitLink(d0+"actual-b/is-attached", "0")
-	written := b.node.worker("r0").File("written")
+	written := b.node.workers.Get("r0").File("written")
 	for _, c := range [][3]string{
 		{written, written + ".away", "no record"},
 		{b.disk + ".none", filepath.Join(b.cfg.Root, d0, "given-up-"+log(1, "a").String()), "was discarded"},
@@ -303,7 +303,7 @@ func lostLog(t *testing.T, damaged bool) {
 	a.rotateLog(3)
 	write(t, c, 5<<20, pattern('5'))
 	flush(t, c)
-	a.await("has its logs on the disk", func() bool { return a.node.worker("r0").Engine().Status().Applied.Log == log(3, "a") })
+	a.await("has its logs on the disk", func() bool { return a.node.workers.Get("r0").Engine().Status().Applied.Log == log(3, "a") })
 
 	// b has crashed while it wrote the next records to its disk.
 	at.Len = length(copies[1]) - at.Min
@@ -508,7 +508,7 @@ func testOfferedMapIsVoidWhenTheDiskIsOpened(t *testing.T) {
 	if v := ask(); !strings.HasPrefix(v, "ok,") {
 		t.Fatalf("with the disk closed the answer is %q, want ok", v)
 	}
-	w := b.node.worker("r0")
+	w := b.node.workers.Get("r0")
 	there := func() bool { _, err := os.Stat(w.File("resync")); return err == nil }
 	if !there() {
 		t.Fatal("the answer is ok, but there is no map")
@@ -571,8 +571,11 @@ func testVerifiedLengthOfDetachedCopy(t *testing.T) {
 		t.Fatal(err)
 	}
 	b.start()
-	b.await("has read its logs", func() bool { w := b.node.worker("r0"); return w != nil && w.fetch.Inherited(log) == info.Size()+4096 })
-	if got := b.node.worker("r0").fetch.Vouched(log, info.Size()+4096); got != info.Size() {
+	b.await("has read its logs", func() bool {
+		w := b.node.workers.Get("r0")
+		return w != nil && w.Fetcher.Inherited(log) == info.Size()+4096
+	})
+	if got := b.node.workers.Get("r0").Fetcher.Vouched(log, info.Size()+4096); got != info.Size() {
 		t.Errorf("%d of %d bytes count as verified, want %d", got, info.Size()+4096, info.Size())
 	}
 }

@@ -57,7 +57,7 @@ func (n *testNode) createAndDelete(names ...string) {
 			return errors.Join(errs...)
 		})
 	}
-	n.await("has stopped their workers", func() bool { return len(n.node.allWorkers()) == 0 })
+	n.await("has stopped their workers", func() bool { return len(n.node.workers.All()) == 0 })
 }
 
 // Deleted resources leave no goroutines behind, and their names can be used again.
@@ -95,7 +95,7 @@ func testCreateAgainWithLateEvents(t *testing.T) {
 	withoutEvents.files = vfs.OS
 	withoutEvents.put("resource-r/data-a", a.disk, "resource-r/device-a", "r")
 	a.put(replay, start)
-	a.await("has read the replay link", func() bool { return a.node.worker("r") != nil || a.get(replay) != start })
+	a.await("has read the replay link", func() bool { return a.node.workers.Get("r") != nil || a.get(replay) != start })
 	synctest.Wait() // for the first round of the worker
 	if got := a.get(replay); got != start {
 		t.Errorf("%s is %q, want %q", replay, got, start)
@@ -112,7 +112,7 @@ func TestJoinAgainKeepsRetention(t *testing.T) {
 			a.put("resource-r0/primary", symlinktree.NoHost, "resource-r0/todo-a/attach", "0")
 			a.awaitLink("resource-r0/actual-a/is-attached", "0")
 			a.edit(func(tr *symlinktree.Tree) error { return tr.Delete("resource-r0/data-a") })
-			a.await("has left", func() bool { return !a.node.worker("r0").Member() })
+			a.await("has left", func() bool { return !a.node.workers.Get("r0").Member() })
 			synctest.Wait()
 			if joins {
 				withoutEvents := *a

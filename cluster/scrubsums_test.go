@@ -22,7 +22,7 @@ func (v verified) agree(want string) {
 	v.t.Helper()
 	v.nodes[0].verify(schema.VerifyCompare, want)
 	for _, n := range v.nodes {
-		n.await("has adopted its scan", func() bool { return !isRegular(n.node.worker("r0").Path(schema.ScannedFile)) })
+		n.await("has adopted its scan", func() bool { return !isRegular(n.node.workers.Get("r0").Path(schema.ScannedFile)) })
 	}
 }
 
@@ -161,7 +161,7 @@ func TestEditedPrimaryWins(t *testing.T) {
 		v := newVerified(t, nil, "a", "b")
 		a := v.nodes[0]
 		v.agree("a equal, b equal")
-		samples := a.node.worker("r0").Path(schema.SamplesFile) // by chance they could refuse the disk
+		samples := a.node.workers.Get("r0").Path(schema.SamplesFile) // by chance they could refuse the disk
 		a.stop()
 		if err := os.RemoveAll(samples); err != nil {
 			t.Fatal(err)
@@ -242,7 +242,7 @@ func TestCloneChecksSource(t *testing.T) {
 	fakeTime(t, func(t *testing.T) {
 		v := newVerified(t, nil, "a", "b")
 		a := v.nodes[0]
-		snap, err := a.node.worker("r0").Engine().TakeSnapshot(t.Context(), snapshot.Spec{Name: "s", Writable: true})
+		snap, err := a.node.workers.Get("r0").Engine().TakeSnapshot(t.Context(), snapshot.Spec{Name: "s", Writable: true})
 		if err == nil {
 			err = snap.WriteAt(pattern('W'), mib)
 		}

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"mars/cluster/internal/model/message"
 	"mars/symlinktree"
 	"mars/transport"
 )
@@ -51,7 +52,7 @@ func TestSecretTrouble(t *testing.T) {
 				t.Fatal(err)
 			}
 			node.tree = tree
-			path := symlinktree.ActualPath("a", "msg-"+msgSecret)
+			path := symlinktree.ActualPath("a", "msg-"+message.KeySecret)
 			problem := node.watchSecret("")
 			said, _ := tree.Get(path)
 			for _, w := range c.want {

@@ -21,7 +21,7 @@ func TestServeDeviceNeedsFullMember(t *testing.T) {
 			t.Fatal(err)
 		}
 		for peer, want := range map[string]error{"a": fs.ErrPermission, "b": transport.ErrBusy, "c": fs.ErrPermission, "d": fs.ErrPermission} {
-			if _, err := (&handler{n.peers, n}).ServeDevice(t.Context(), peer, "r0"); !errors.Is(err, want) {
+			if _, err := n.newHandler().ServeDevice(t.Context(), peer, "r0"); !errors.Is(err, want) {
 				t.Errorf("%s: %v, want %v", peer, err, want)
 			}
 		}

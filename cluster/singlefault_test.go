@@ -237,7 +237,7 @@ func (x *singleFaults) inLog(n *testNode) {
 func (x *singleFaults) inSnapshot(n *testNode) {
 	off := x.someBlock()
 	want := x.writeNoise(off, n)
-	snap, err := n.node.worker("r0").Engine().TakeSnapshot(x.t.Context(), snapshot.Spec{Name: "s", Writable: true})
+	snap, err := n.node.workers.Get("r0").Engine().TakeSnapshot(x.t.Context(), snapshot.Spec{Name: "s", Writable: true})
 	x.must(err)
 	x.writeNoise(off, n)
 	if x.rng.IntN(2) == 0 {
@@ -257,7 +257,7 @@ func (x *singleFaults) inSnapshot(n *testNode) {
 func (x *singleFaults) inSnapshotOfBoth(n *testNode) {
 	other := x.other(n)
 	x.wantRepairedSnapshot(n, func() {
-		_, err := other.node.worker("r0").Engine().TakeSnapshot(x.t.Context(), snapshot.Spec{Name: "s"})
+		_, err := other.node.workers.Get("r0").Engine().TakeSnapshot(x.t.Context(), snapshot.Spec{Name: "s"})
 		x.must(err)
 	})
 	other.order("force-delete,s,ro", "deleted,")
@@ -270,7 +270,7 @@ func (x *singleFaults) wantRepairedSnapshot(n *testNode, keep func()) {
 	want := x.writeNoise(off, x.other(n))
 	n.awaitLink(d0+"replay-"+n.name, x.nodes[0].logEnd().String()+",0")
 	keep()
-	snap, err := n.node.worker("r0").Engine().TakeSnapshot(x.t.Context(), snapshot.Spec{Name: "s"})
+	snap, err := n.node.workers.Get("r0").Engine().TakeSnapshot(x.t.Context(), snapshot.Spec{Name: "s"})
 	x.must(err)
 	x.writeNoise(off, n)
 	x.damageBlock(n, "local-*/snapshot-*", want)

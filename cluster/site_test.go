@@ -94,13 +94,13 @@ func TestSiteGetsDataOnce(t *testing.T) {
 		s.expectOnLine("the second copy", size/100, func() { s.join(s.c) })
 		s.c.awaitLink(d0+"actual-c/relay", "b")
 		s.expectOnLine("three logs", 3*mib*11/10, func() {
-			s.a.node.rotateSize.Store(mib)
+			s.a.node.workers.SetRotateSize(mib)
 			for range 3 {
 				seq := s.a.logEnd().Log.Seq
 				s.write(mib)
 				s.a.await("rotates", func() bool { return s.a.logEnd().Log.Seq > seq })
 			}
-			s.a.node.rotateSize.Store(0)
+			s.a.node.workers.SetRotateSize(0)
 			s.write(4096)
 			s.expectEqual(s.b, s.c)
 		})

@@ -376,7 +376,8 @@ func TestKeeperMutants(t *testing.T) {
 	testutil.Long(t)
 	for _, m := range []struct{ name, file, old, new, test string }{
 		{"a writable device survives a kill", "cluster/internal/daemon/pitr/snapshots/steer.go", "(saved.Flushed || !s.Writable)", `s.Name != ""`, "TestSnapshotKernelDevices"},
-		{"snapshots end after the level has risen", "cluster/space.go", "n.snapshotRoom.Make(", "defer n.snapshotRoom.Make(", "TestSnapshotYieldsSpace"},
+		{"snapshots end after the level has risen", "cluster/internal/daemon/freespace/monitor.go",
+			"m.cfg.SnapshotRoom.Make(", "defer m.cfg.SnapshotRoom.Make(", "TestSnapshotYieldsSpace"},
 	} {
 		t.Run(m.name, func(t *testing.T) {
 			testutil.Detects(t, overlay.Patch{File: m.file, Old: m.old, New: m.new}, "-run="+m.test)

@@ -159,14 +159,14 @@ func TestVerifyDuringRemoval(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
 	a, b := membersWithWAL(t)
-	a.node.verifiers.SetRate(1)
+	a.node.workers.SetVerifyRate(1)
 	token := a.orderVerify(schema.VerifyCompare)
 	state := func(n *testNode) schema.ScanState {
 		return schema.VerifyScanning.Of("r0", n.name).Get(a.node.tree).State
 	}
 	a.await("reads, and b is done", func() bool { return state(a) == schema.ScanReads && state(b) == schema.ScanDone })
 	a.orderLayout(a.layout().Remove("wal"))
-	a.node.verifiers.SetRate(0)
+	a.node.workers.SetVerifyRate(0)
 	a.awaitOutcomes(token, "a equal, b equal")
 }
 

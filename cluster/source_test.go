@@ -57,7 +57,7 @@ func TestFetchWaitsForSlowConnections(t *testing.T) {
 	fakeTime(t, func(t *testing.T) {
 		a, b, c, dev := newTrio(t)
 		c.put(d0+"todo-c/connect", "0")
-		c.await("has stopped fetching", func() bool { return c.node.worker("r0").fetch.Peer() == "" })
+		c.await("has stopped fetching", func() bool { return c.node.workers.Get("r0").Fetcher.Peer() == "" })
 		fill(t, dev, '1')
 		end := fmt.Sprintf("%v,0", a.logEnd())
 		c.awaitLink(d0+"replay-b", end)
@@ -136,7 +136,7 @@ func TestDamageFromASecondaryIsFetchedElsewhere(t *testing.T) {
 func testDamageFromASecondaryIsFetchedElsewhere(t *testing.T) {
 	a, b, c, dev := newTrio(t)
 	c.pauseFetch()
-	at := c.node.worker("r0").Engine().Status().IngestEnd
+	at := c.node.workers.Get("r0").Engine().Status().IngestEnd
 	fill(t, dev, '1')
 	want := contentSum(t, dev)
 	b.await("is settled", func() bool { return settled(a, b, "r0") && b.diskSum() == want })

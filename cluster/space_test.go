@@ -176,7 +176,7 @@ func TestEmergencyAfterCrash(t *testing.T) {
 			a.start()
 			c = a.device("r0")
 			defer c.Close()
-			eng := a.node.worker("r0").Engine()
+			eng := a.node.workers.Get("r0").Engine()
 			if tc.still {
 				a.await("is in emergency mode", func() bool { return eng.Status().Mode == device.Bypassing })
 			} else {
@@ -270,7 +270,7 @@ func TestEmergencyShownUntilLogged(t *testing.T) {
 			}
 			release()
 			a.awaitLink(d0+"actual-a/has-emergency", "0")
-			if mode := a.node.worker("r0").Engine().Status().Mode; mode != device.Logging {
+			if mode := a.node.workers.Get("r0").Engine().Status().Mode; mode != device.Logging {
 				t.Errorf("the engine is %s after emergency mode", mode)
 			}
 		})
@@ -438,7 +438,7 @@ func testAllocatedAhead(t *testing.T) {
 	dev := a.device("r0")
 	defer dev.Close()
 	write(t, dev, 0, pattern('1'))
-	st := a.node.worker("r0").Engine().Status()
+	st := a.node.workers.Get("r0").Engine().Status()
 	log, err := vfs.OS.OpenFile(a.cfg.Root+"/"+d0+st.Current.String(), os.O_RDWR, 0)
 	if err != nil {
 		t.Fatal(err)
@@ -447,7 +447,7 @@ func testAllocatedAhead(t *testing.T) {
 	if err := log.(vfs.Allocator).Allocate(st.LogEnd, allocated); err != nil { // on tmpfs, marsd itself does not
 		t.Fatal(err)
 	}
-	if got := a.node.allocatedAhead(a.node.allWorkers()); got < allocated || got >= 2*allocated {
+	if got := a.node.spaceMonitor.AllocatedAhead(a.node.workers.All()); got < allocated || got >= 2*allocated {
 		t.Errorf("%d bytes count as allocated ahead, want about %d", got, allocated)
 	}
 }

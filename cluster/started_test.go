@@ -14,7 +14,7 @@ func testAwaitRecovery(t *testing.T) {
 	a.makeDisk(0)
 	a.create("r0")
 	a.start()
-	if err := a.node.AwaitRecovery(t.Context()); err != nil || a.node.worker("r0").device.Published() == nil {
+	if err := a.node.AwaitRecovery(t.Context()); err != nil || a.node.workers.Get("r0").Devices.Published() == nil {
 		t.Errorf("the node has recovered (%v), but does not serve its device", err)
 	}
 	a.stop()

@@ -22,13 +22,10 @@ func testNotOpenYet(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	h := &handler{n.peers, n}
+	h := n.newHandler()
 	for r, want := range map[string]error{"r0": transport.ErrBusy, "r1": fs.ErrNotExist} {
 		if _, err := h.OpenLog(t.Context(), "b", r, log(1, "a").String()); !errors.Is(err, want) {
 			t.Errorf("%s: %v, want %v", r, err, want)
 		}
-	}
-	if _, err := (&worker{resource: bareResource(nil)}).openLog(log(1, "a")); !errors.Is(err, transport.ErrBusy) {
-		t.Errorf("without a chain: %v, want ErrBusy", err)
 	}
 }

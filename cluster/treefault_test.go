@@ -132,7 +132,7 @@ func testFence(t *testing.T) {
 	defer dev.Close()
 	wantServed := func(want bool) { // dev does not use the route
 		t.Helper()
-		if err := a.node.worker("r0").remote.Route.ReadAt(make([]byte, 4096), 0); (err == nil) != want {
+		if err := a.node.workers.Get("r0").Remote.Route.ReadAt(make([]byte, 4096), 0); (err == nil) != want {
 			t.Fatalf("the result of a read is %v", err)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 
 	"mars/cluster/internal/command/control"
 	"mars/cluster/internal/command/ops/replicaops"
+	"mars/cluster/internal/daemon/worker"
 	"mars/cluster/internal/model/membership"
 	"mars/cluster/internal/model/trust"
 	"mars/internal/sys/logkey"
@@ -33,7 +34,7 @@ func (n *Node) finishEnds(ctx context.Context, touched map[symlinktree.Resource]
 			}
 			if err := n.finishEndsOf(r); err != nil {
 				n.log.Error("cannot complete an interrupted command", logkey.Resource, string(r), logkey.Err, err)
-				wait.Sleep(ctx, maxHoldoff)
+				wait.Sleep(ctx, worker.MaxHoldoff)
 			}
 			n.finishing.Delete(r)
 			n.finishEnds(ctx, map[symlinktree.Resource]bool{r: true})

@@ -4,6 +4,7 @@ import (
 	"context"
 	"os"
 	"path/filepath"
+	"sync"
 	"testing"
 	"time"
 
@@ -23,8 +24,8 @@ func TestNudgeUpdatesOpenCount(t *testing.T) {
 	c := a.device("r0")
 	open := func(want int) {
 		t.Helper()
-		testutil.WaitFor(t, deadline, "the server has counted its clients", func() bool { return a.node.exports.server.OpenCount("r0") == want })
-		if err := (&handler{a.node.peers, a.node}).Nudge(context.Background(), "b"); err != nil {
+		testutil.WaitFor(t, deadline, "the server has counted its clients", func() bool { return a.node.exports.NBD.OpenCount("r0") == want })
+		if err := a.node.newHandler().Nudge(context.Background(), "b"); err != nil {
 			t.Fatal(err)
 		}
 		if v, _ := a.node.tree.Get("resource-r0/actual-a/open-count"); v != string(rune('0'+want)) {
@@ -47,12 +48,12 @@ func TestNudgeUpdatesMounts(t *testing.T) {
 	a.makeDisk('A')
 	a.start()
 	a.create("r0")
-	a.await("has a block device", func() bool { return k.name("r0") == "/dev/nbd0" && a.node.worker("r0").device.Published() != nil })
+	a.await("has a block device", func() bool { return k.name("r0") == "/dev/nbd0" && a.node.workers.Get("r0").Devices.Published() != nil })
 	k.mount(0)
-	a.node.worker("r0").device.Look()
+	a.node.workers.Get("r0").Devices.Look()
 	a.awaitLink(actualA+"open-count", "1")
 	k.umount(0)
-	if err := (&handler{a.node.peers, a.node}).Nudge(context.Background(), "b"); err != nil {
+	if err := a.node.newHandler().Nudge(context.Background(), "b"); err != nil {
 		t.Fatal(err)
 	}
 	if v, _ := a.node.tree.Get(actualA + "open-count"); v != "0" {
@@ -60,15 +61,29 @@ func TestNudgeUpdatesMounts(t *testing.T) {
 	}
 }
 
+// pausedDevices blocks the count of the users, and so each answer of the node, while pause is locked.
+type pausedDevices struct {
+	BlockDevices
+	pause *sync.Mutex
+}
+
+func (d pausedDevices) Look() {
+	d.pause.Lock()
+	defer d.pause.Unlock()
+	d.BlockDevices.Look()
+}
+
 // A trigger that marsadm writes while marsd answers an earlier one gets its own answer.
 func TestTriggerDuringAnswer(t *testing.T) {
 	t.Parallel()
 	a := newTestNodes(t, "a")["a"]
+	var pause sync.Mutex
+	a.cfg.BlockDevices = pausedDevices{newFakeKernel(t).devicesOf(a), &pause}
 	a.start()
 	trigger, tree := schema.Trigger.Of("a"), a.node.tree
 	func() {
-		a.node.answerMu.Lock()
-		defer a.node.answerMu.Unlock()
+		pause.Lock()
+		defer pause.Unlock()
 		a.put(trigger.Path, "2")
 		a.await("takes the trigger before it answers", func() bool {
 			_, err := os.Lstat(filepath.Join(a.cfg.Root, trigger.Path))

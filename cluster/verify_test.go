@@ -148,10 +148,10 @@ func (n *testNode) awaitReading(bytes int64) {
 func (v verified) awaitClean() {
 	v.t.Helper()
 	for _, n := range v.nodes {
-		w := n.node.worker("r0")
+		w := n.node.workers.Get("r0")
 		n.await("has removed snapshot and digests", func() bool {
 			_, err := os.Stat(w.Path(schema.DigestsFile))
-			return len(w.snapshots.List()) == 0 && os.IsNotExist(err)
+			return len(w.Snapshots.List()) == 0 && os.IsNotExist(err)
 		})
 	}
 }
@@ -472,7 +472,7 @@ func TestVerifyEnds(t *testing.T) {
 		a, c := v.nodes[0], v.nodes[2]
 		token := a.orderVerify(schema.VerifyCompare)
 		c.awaitReading(1)
-		if err := c.node.worker("r0").snapshots.EndAll("space", "no space"); err != nil {
+		if err := c.node.workers.Get("r0").Snapshots.EndAll("space", "no space"); err != nil {
 			t.Fatal(err)
 		}
 		a.awaitOutcomes(token, "a equal, b equal, c skipped snapshot-ended")
@@ -500,7 +500,7 @@ func TestVerifySchedule(t *testing.T) {
 		for last := schema.VerifyToken(0); len(proofs) < 2; proofs = append(proofs, last) {
 			a.await("proves b equal", func() bool { return a.verdicts()["b"].Equal > last })
 			last = a.verdicts()["b"].Equal
-			a.await("is idle", func() bool { return a.node.worker("r0").schedule.idle.Load() != nil })
+			a.await("is idle", func() bool { return a.node.workers.Get("r0").Idle() })
 		}
 		if d := time.Duration(proofs[1] - proofs[0]); d < 19*time.Second || d > 22*time.Second {
 			t.Errorf("%v between two verifies, want 20s", d)

@@ -124,7 +124,7 @@ func TestVolumeIsAddedInUse(t *testing.T) {
 	t.Parallel()
 	a, b := members(t, "r0")
 	data := a.device("r0")
-	before := b.node.worker("r0").Engine().Counters()
+	before := b.node.workers.Get("r0").Engine().Counters()
 	a.addVolume("wal")
 	wal := a.openVolume("wal")
 	if wal.Size() != walSize || a.get(d0+"actual-a/device-size") != fmt.Sprint(size) {
@@ -139,7 +139,7 @@ func TestVolumeIsAddedInUse(t *testing.T) {
 	b.giveDisk("wal", size, 'b', false)
 	b.awaitComplete(a.layout())
 	b.awaitOnDisk(".wal", 0, append(append(filled('W', 4096), filled('1', 4096)...), filled('W', walSize-8192)...))
-	if c := b.node.worker("r0").Engine().Counters(); c.SyncSame+c.SyncDifferent-before.SyncSame-before.SyncDifferent != walSize {
+	if c := b.node.workers.Get("r0").Engine().Counters(); c.SyncSame+c.SyncDifferent-before.SyncSame-before.SyncDifferent != walSize {
 		t.Errorf("more than the volume was compared: %+v, before %+v", c, before)
 	}
 

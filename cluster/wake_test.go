@@ -17,7 +17,7 @@ func TestCommandWakesOneResource(t *testing.T) { fakeTime(t, testCommandWakesOne
 
 func testCommandWakesOneResource(t *testing.T) {
 	a, b := newPair(t, func(a, b *testNode) { a.cfg.Scan, b.cfg.Scan = time.Hour, time.Hour })
-	rounds := func(n *testNode, r symlinktree.Resource) uint64 { return n.node.worker(r).schedule.rounds.Load() }
+	rounds := func(n *testNode, r symlinktree.Resource) uint64 { return n.node.workers.Get(r).Rounds() }
 	run := func(n *testNode, command string) {
 		t.Helper()
 		var out strings.Builder

@@ -81,6 +81,6 @@ func TestSmallCacheIsUsed(t *testing.T) {
 // Negative control: the simulation notices a primary that keeps the blocks which it has sent.
 func TestSmallCacheMutant(t *testing.T) {
 	testutil.Long(t)
-	mistake := overlay.Patch{File: "cluster/servedlog.go", Old: "loan.Bytes, loan.Return", New: "loan.Bytes, func() {}"}
+	mistake := overlay.Patch{File: "cluster/internal/daemon/dataport/servedlog.go", Old: "loan.Bytes, loan.Return", New: "loan.Bytes, func() {}"}
 	testutil.DetectsIn(t, testutil.TierAll, mistake, "-run=TestSmallCacheIsUsed")
 }

@@ -124,22 +124,23 @@ func MutantPatches() []Patch {
 		{File: "cluster/internal/daemon/merge/position.go", Old: "keepPosition(link *incoming) bool {", New: "keepPosition(link *incoming) bool { if peersTellPosition { return true }"},
 		{File: "cluster/internal/daemon/merge/position.go", Old: "noticeLostLog(link *incoming) bool {", New: "noticeLostLog(link *incoming) bool { if lostLogIgnored { return true }"},
 		{File: "cluster/internal/daemon/peers/instances.go", Old: "return l.choose(in.epoch, c)", New: "if cloneStays { return instanceAdmitted }; return l.choose(in.epoch, c)"},
-		{File: "cluster/diskcheck.go", Old: "if c.Differ == 0 {", New: "if anyDisk || c.Differ == 0 {"},
+		{File: "cluster/internal/daemon/diskcheck/diskcheck.go", Old: "if c.Differ == 0 {", New: "if anyDisk || c.Differ == 0 {"},
 		{File: "cluster/internal/daemon/merge/membership.go", Old: "		return memberNote{}\n", New: "		if oldMembershipCounts { return note }; return memberNote{}\n"},
 		{File: "cluster/internal/daemon/resizer/resize.go", Old: "	if g.Err != nil {", New: "	if newPartNotZeroed { z.Ready = 1 << 62 }\n	if g.Err != nil {"},
 		{File: "cluster/internal/daemon/resizer/resize.go", Old: "eng.PrepareGrowth(sizes.ZeroTo, zero)", New: "eng.PrepareGrowth(sizes.ZeroTo, zero && !newPartNotZeroed)"},
 		{File: "cluster/internal/daemon/resizer/mutant.go", New: resizerMutants},
 		{File: "cluster/internal/planning/serveplan/syncmode.go", Old: "if mayAnswerFlush(", New: "if !oldPrimaryTakesMode && mayAnswerFlush("},
 		{File: "cluster/internal/planning/serveplan/mutant.go", New: serveplanMutants},
-		{File: "cluster/mutant.go", New: clusterMutants},
+		{File: "cluster/internal/daemon/worker/mutant.go", New: workerMutants},
+		{File: "cluster/internal/daemon/diskcheck/mutant.go", New: diskcheckMutants},
 		{File: "cluster/internal/daemon/merge/mutant.go", New: mergeMutants},
 		{File: "cluster/internal/daemon/peers/mutant.go", New: peersMutants},
 		{File: "cluster/status/copies.go", Old: "	case history.Behind:\n		return rel.ExtraB, \"\"", New: "	case history.Behind:\n		if successorLacksWrites { return 0, \"\" }; return rel.ExtraB, \"\""},
 		{File: "cluster/status/copies.go", Old: "return ok && has.Pos >= at.Offset", New: "return !oldDiskFirst && ok && has.Pos >= at.Offset"},
 		{File: "cluster/status/age.go", Old: "case !measured:", New: "case lagByStamps || !measured:"},
-		{File: "cluster/ages.go", Old: "least, most, _ := ages.Age(at)", New: "if delayByStamps { return a.cfg.Now().Sub(stamp) }; least, most, _ := ages.Age(at)"},
+		{File: "cluster/internal/daemon/worker/ages.go", Old: "least, most, _ := ages.Age(at)", New: "if delayByStamps { return a.cfg.Now().Sub(stamp) }; least, most, _ := ages.Age(at)"},
 		{File: "cluster/status/mutant.go", New: statusMutants},
-		{File: "cluster/facts.go", Old: "w.logs.staleFacts(&f, st, w.versions.lineage)", New: "if !namesIdentifyLogs { w.logs.staleFacts(&f, st, w.versions.lineage) }"},
+		{File: "cluster/internal/daemon/worker/facts.go", Old: "w.logs.StaleFacts(&f, st, w.versions.Lineage)", New: "if !namesIdentifyLogs { w.logs.StaleFacts(&f, st, w.versions.Lineage) }"},
 		{File: "cluster/plan/planners.go", Old: "(*decision).discard,", New: "func(d *decision) bool { return !namesIdentifyLogs && d.discard() },"},
 		{File: "cluster/plan/primary.go", Old: "func (d *decision) unusedLog() logfile.Name {", New: "func (d *decision) unusedLog() logfile.Name { if namesIdentifyLogs { return d.NextOwn() }"},
 		{File: "cluster/plan/mutant.go", New: planMutants},
@@ -162,13 +163,19 @@ func Select(name string) string {
 	return "MARS_MUTANT=" + name
 }
 
-const clusterMutants = `package cluster
+const diskcheckMutants = `package diskcheck
+
+import "mars/internal/sys/vfs"
+
+var anyDisk = vfs.Mutant == "any-disk"
+`
+
+const workerMutants = `package worker
 
 import "mars/internal/sys/vfs"
 
 var (
 	delayByStamps     = vfs.Mutant == "delay-by-stamps"
-	anyDisk           = vfs.Mutant == "any-disk"
 	namesIdentifyLogs = vfs.Mutant == "names-identify-logs" || vfs.Mutant == "engine-admits-all"
 )
 `

@@ -71,6 +71,8 @@ func importFault(from, to string) string {
 	top, _, _ := strings.Cut(from, "/")
 	other, _, _ := strings.Cut(to, "/")
 	switch {
+	case from == "cluster" && slices.ContainsFunc(notForNode, func(prefix string) bool { return strings.HasPrefix(to, prefix) }):
+		return "that is the job of the worker or of one of its parts"
 	case top != other && floors[other] >= floors[top]:
 		return "it is not on a lower floor"
 	case top == "cluster" && other == top:
@@ -78,6 +80,11 @@ func importFault(from, to string) string {
 	}
 	return ""
 }
+
+// notForNode has the packages that package cluster must not import, although they are below it. It only connects the
+// parts of a node. Code that acts on a resource or its logs belongs to the worker and its parts.
+var notForNode = []string{"cluster/internal/planning/", "cluster/internal/daemon/replica", "cluster/history",
+	"cluster/fetch", "cluster/fullsync", "logfile"}
 
 var ownImport = regexp.MustCompile(`^(?:import |\t)(?:[\w.]+ )?"mars/([\w/]+)"\s`)
 
@@ -120,6 +127,9 @@ func TestStructureFinds(t *testing.T) {
 		"internal/up.go":       {Data: []byte("import \"mars/logfile\"\n")},
 		"logfile/sideways.go":  {Data: []byte("import (\n\tx \"mars/transport\"\n\t\"mars/internal/sys/vfs\"\n)\n")},
 		"cluster/status/up.go": {Data: []byte("import \"mars/cluster/plan\"\n")},
+
+		"cluster/round.go":                       {Data: []byte("import \"mars/cluster/internal/daemon/replica\"\n")},
+		"cluster/internal/daemon/worker/node.go": {Data: []byte("import \"mars/cluster\"\n")},
 	}
 	for from, to := range map[string]string{
 		// a higher layer

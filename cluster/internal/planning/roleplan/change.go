@@ -251,7 +251,7 @@ func incompleteAdvice(d *planning.Decision) string {
 	switch {
 	case len(complete) > 0:
 		return fmt.Sprintf("run marsadm primary %s on %s", d.Res, strings.Join(complete, " or "))
-	case d.Copied.From == d.Facts.Node: // see reportLostTail in package cluster
+	case d.Copied.From == d.Facts.Node: // see reportLostTail in package worker
 		return fmt.Sprintf("no other member has a complete copy; give the disk its size back and restart marsd, "+
 			"then marsadm fake-sync %s accepts it with zeroes in the lost part", d.Res)
 	}
