@@ -28,6 +28,7 @@ type layer struct {
 var layers = []layer{
 	{name: "node", folders: []string{"internal/sim"}},
 	{name: "cli", folders: []string{"internal/cli", "cli", "admin"}, avoids: []string{"daemon", "planning"}},
+	{name: "controller", folders: []string{"internal/controller"}, avoids: []string{"daemon"}},
 	{name: "daemon", folders: []string{"internal/daemon", "export", "fetch", "fullsync", "local"}, avoids: []string{"command"}},
 	{name: "command", folders: []string{"internal/command"}, avoids: []string{"planning"}},
 	// The part of command that changes nothing, and that the daemon may use.
@@ -140,10 +141,12 @@ func TestStructureFinds(t *testing.T) {
 		"command/rules/poolrules": "command/control",
 		"command/ops/pitrops":     "daemon/pitr",
 		"daemon/peers":            "cli/macro",
+		"daemon/fencing":          "controller/runner",
 		// a lower layer that is avoided
 		"command/ops/poolops": "planning/roleplan",
 		"daemon/pitr":         "command/ops/pitrops",
 		"cli/adm":             "daemon/archiver",
+		"controller/agent":    "daemon/peers",
 		// no layer
 		"new":       "model/pool",
 		"cli/macro": "new",
