@@ -5,7 +5,6 @@ import (
 	"log/slog"
 
 	"mars/cluster/internal/command/change"
-	"mars/cluster/internal/command/control"
 	"mars/cluster/internal/daemon/auto/autorole"
 	"mars/symlinktree"
 )
@@ -35,5 +34,5 @@ func (n *Node) announceStop() {
 
 // ApplyFailover writes the links of an automatic failover in a session of a command.
 func (n workerNode) ApplyFailover(r symlinktree.Resource, log *slog.Logger, batch []change.Op) error {
-	return control.InDaemon("auto-failover", n.tree, control.Env{FS: n.cfg.FS, Now: n.cfg.Now}, log).For(string(r)).Apply(batch)
+	return n.commands(log).Session("auto-failover", r).Apply(batch)
 }

@@ -25,7 +25,6 @@ func (n *Node) dispatch(ctx context.Context, seq uint64) {
 	n.peers.ApplyTraffic()
 	n.peers.Start(ctx)
 	n.refreshWorkers(nil)
-	n.finishEnds(ctx, nil)
 	close(n.workersRun)
 	n.peers.Follow(ctx)
 	tick := time.NewTicker(n.cfg.Scan)
@@ -47,7 +46,6 @@ func (n *Node) dispatch(ctx context.Context, seq uint64) {
 			n.peers.ApplyTraffic()
 			n.peers.Refresh(ctx)
 			n.refreshWorkers(nil)
-			n.finishEnds(ctx, nil)
 			n.peers.Follow(ctx)
 		} else {
 			n.dispatchChanges(ctx, list)
@@ -72,13 +70,11 @@ func (n *Node) dispatchChanges(ctx context.Context, list []symlinktree.Entry) {
 		n.peers.Refresh(ctx)
 		n.workers.WakeAll() // this node may have been taken out of the cluster
 	}
-	touched := make(map[symlinktree.Resource]bool)
 	urgent := make(map[symlinktree.Resource]bool) // by more than progress
 	for i, at := range places {
 		if n.dispatchNodeLink(ctx, at) || at.Res == "" {
 			continue
 		}
-		touched[at.Res] = true
 		n.triggers.NoteChange(at, list[i].Value)
 		if w := n.workers.Get(at.Res); w != nil && worker.IsProgress(at, list[i]) {
 			w.NoteProgress()
@@ -90,9 +86,8 @@ func (n *Node) dispatchChanges(ctx context.Context, list []symlinktree.Entry) {
 			n.merger.NoteMembership(at.Res)
 		}
 	}
-	if len(touched) > 0 {
+	if len(urgent) > 0 {
 		n.refreshWorkers(urgent)
-		n.finishEnds(ctx, touched)
 	}
 	if refollow {
 		n.peers.Follow(ctx)

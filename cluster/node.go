@@ -79,8 +79,6 @@ type Node struct {
 	pageCache     *pagecache.Budget
 	linkAges      *elapsed.Links
 
-	finishing sync.Map // has the resources for which finishEnds waits or works
-
 	filter  local.Filter // for the links of the cluster
 	linksMu sync.Mutex   // passes the snapshots to filter in order
 
@@ -199,8 +197,7 @@ func (n *Node) Run(ctx context.Context) error {
 		n.wg.Go(func() { n.secrets.Watch(ctx, n.useSecrets) })
 	}
 	n.wg.Go(func() { n.runAutoService(ctx) })
-	n.wg.Go(func() { n.runResyncs(ctx) })
-	n.wg.Go(func() { n.publishLostTimes(ctx) })
+	n.wg.Go(func() { n.runControllers(ctx) })
 	n.wg.Go(func() { n.spaceMonitor.Run(ctx) })
 	n.wg.Go(func() { n.watchPeers(ctx) })
 	if n.cfg.Gossip {

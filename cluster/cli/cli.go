@@ -8,16 +8,14 @@ import (
 	"context"
 	"io"
 	"log/slog"
-	"sync"
 	"time"
 
 	"mars/cluster/internal/cli/adm"
-	"mars/cluster/internal/command/agent"
 	"mars/cluster/internal/command/control"
-	"mars/cluster/internal/command/ops/replicaops"
+	"mars/cluster/internal/controller"
+	"mars/cluster/internal/controller/runner"
 	"mars/internal/format/poolspec"
 	"mars/internal/sys/person"
-	"mars/internal/sys/wait"
 	"mars/symlinktree"
 )
 
@@ -53,33 +51,6 @@ func Maintain(ctx context.Context, tree *symlinktree.Tree, pools string, cron, a
 	if err != nil {
 		log.Error("the node serves no pools", "err", err)
 	}
-	var running sync.WaitGroup
-	defer running.Wait()
-	running.Go(func() { agent.Run(ctx, tree, control.Env{}, specs, log) })
-	window := 2 * aliveWindow // the defaults of marsadm and marsd have this ratio
-	running.Go(func() { pruneLinks(ctx, tree, window, log) })
-	for cron > 0 && wait.Sleep(ctx, cron) == nil {
-		session, err := control.InDaemon("cron", tree, control.Env{}, log).Reopen()
-		if err == nil {
-			session.Window = window
-			err = replicaops.Cron(ctx, session, nil, 0)
-		}
-		if err != nil && ctx.Err() == nil {
-			log.Warn("cron has failed; old logs and links stay until its next run", "err", err)
-		}
-	}
-}
-
-// pruneInterval is the time between two searches for the links of deleted logs.
-const pruneInterval = 30 * time.Second
-
-// pruneLinks keeps the links of the logs that marsd deletes from filling the file system, until ctx ends.
-func pruneLinks(ctx context.Context, tree *symlinktree.Tree, window time.Duration, log *slog.Logger) {
-	for wait.Sleep(ctx, pruneInterval) == nil {
-		session := control.InDaemon("cron", tree, control.Env{}, log)
-		session.Window = window
-		if err := replicaops.PruneLinks(session); err != nil && ctx.Err() == nil {
-			log.Warn("cannot remove the links of deleted logs; marsd tries again", "err", err)
-		}
-	}
+	settings := controller.Maintenance{Pools: specs, Cron: cron, AliveWindow: aliveWindow}
+	controller.RunMaintenance(ctx, runner.Node{Tree: tree, Log: log}, settings)
 }

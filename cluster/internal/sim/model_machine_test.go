@@ -10,7 +10,8 @@ import (
 	"time"
 
 	"mars/cluster"
-	"mars/cluster/internal/command/agent"
+	"mars/cluster/internal/controller"
+	"mars/cluster/internal/controller/runner"
 	"mars/cluster/internal/daemon/serve/forward"
 	growlinks "mars/cluster/internal/model/growth"
 	"mars/cluster/local"
@@ -193,20 +194,31 @@ func (n *node) readReplicaOf(res symlinktree.Resource) (state, error) {
 	return s, nil
 }
 
-// servePool runs the agent of the pool, as marsd does.
-func (inc *incarnation) servePool(ctx context.Context) {
+// maintain runs the controllers that marsd starts by cli.Maintain. Only the nodes of a scenario have a pool. As in
+// marsd, cron is off by default.
+func (inc *incarnation) maintain(ctx context.Context, aliveWindow time.Duration) {
 	select {
 	case <-inc.node.Ready():
 	case <-ctx.Done():
 		return
 	}
+	settings := controller.Maintenance{AliveWindow: aliveWindow}
+	if inc.n.w.model != nil {
+		settings.Pools = []poolspec.Spec{inc.pool()}
+	}
+	env := inc.n.environment(poolFS{inc.fs, &inc.n.events})
+	controller.RunMaintenance(ctx, runner.Node{Tree: inc.node.Tree(), Env: env, Log: inc.n.w.logger(inc.n)}, settings)
+}
+
+// pool returns the pool of a node in a scenario.
+func (inc *incarnation) pool() poolspec.Spec {
 	spec := poolspec.Spec{Name: "default", Kind: poolspec.Dir, Place: poolDir, Limit: 64 << 20}
 	if inc.n.w.model.scenario.drawsCluster() {
 		spec.Labels = map[string]string{"site": inc.n.site()}
 	} else if inc.n.w.model.scenario.drawsNeighbours() {
 		spec.Labels = map[string]string{"site": inc.n.oneOfTwoSites()}
 	}
-	agent.Run(ctx, inc.node.Tree(), inc.n.environment(poolFS{inc.fs, &inc.n.events}), []poolspec.Spec{spec}, inc.n.w.logger(inc.n))
+	return spec
 }
 
 // modelFS is the file layer of marsd in a scenario.

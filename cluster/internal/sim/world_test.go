@@ -408,7 +408,8 @@ func (w *world) start(n *node) {
 	if w.wrap != nil {
 		fs = w.wrap(n, n.files())
 	}
-	node, err := cluster.NewNode(w.config(n, inc, fs))
+	cfg := w.config(n, inc, fs)
+	node, err := cluster.NewNode(cfg)
 	if err != nil {
 		w.violation("start", "node %s: %v", n.name, err)
 		return
@@ -428,9 +429,7 @@ func (w *world) start(n *node) {
 		}
 		close(inc.ended)
 	})
-	if w.model != nil {
-		w.work.Go(func() { inc.servePool(ctx) })
-	}
+	w.work.Go(func() { inc.maintain(ctx, cfg.AliveWindow) })
 	w.note("%s starts", n.name)
 }
 

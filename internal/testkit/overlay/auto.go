@@ -33,7 +33,7 @@ var autoMutants = []Mutant{
 
 func autoPatches() (list []Patch) {
 	const (
-		resync = "cluster/internal/command/ops/resyncops/"
+		resync = "cluster/internal/controller/autoresync/"
 		guard  = "cluster/internal/daemon/serve/fencing/"
 		plan   = "cluster/internal/planning/autoplan/"
 		record = "cluster/internal/planning/recordplan/"

@@ -52,7 +52,7 @@ var (
 		"cluster:TestVolumeIsAddedInUse", "cluster:TestMergeByLinks", "cluster:TestDamagedCopyIsRepaired",
 		"cluster:TestArchiveAtStop", "cluster:TestArchiveOfWrongCopy", "cluster:TestFillClone", "cluster:TestRepairByLog",
 		"cluster/fetch", "cluster/fullsync", "cluster/export", "device/kernel",
-		"cluster/internal/model/pool", "cluster/internal/command/agent",
+		"cluster/internal/model/pool", "cluster/internal/controller/agent", "cluster/internal/controller/runner",
 		"cluster/internal/command/rules/poolrules", "cluster/internal/storage/poolstore",
 		"cluster/internal/daemon/auto/raftstore:TestRandomFaults",
 		sim + ":TestSnapshots", sim + ":TestLiveHandoverFaults",

@@ -14,8 +14,9 @@ import (
 	"time"
 
 	"mars/cluster"
-	"mars/cluster/internal/command/agent"
 	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/controller"
+	"mars/cluster/internal/controller/runner"
 	"mars/cluster/internal/model/refusal"
 	"mars/internal/format/poolspec"
 	"mars/internal/sys/wait"
@@ -244,7 +245,8 @@ func (h *host) startDaemon() {
 	})
 	running.Go(func() {
 		if wait.For(ctx, node.Ready()) == nil {
-			agent.Run(ctx, node.Tree(), control.Env{}, pools, c.Log)
+			settings := controller.Maintenance{Pools: pools, AliveWindow: c.AliveWindow}
+			controller.RunMaintenance(ctx, runner.Node{Tree: node.Tree(), Log: c.Log}, settings)
 		}
 	})
 	h.stop = func() { cancel(); running.Wait() }

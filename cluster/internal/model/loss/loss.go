@@ -42,6 +42,10 @@ const (
 	// OutnumberedBlocks can be right, although most copies differ. They only cause a warning, so Everything lacks them.
 	OutnumberedBlocks
 
+	// Only Resync counts these.
+	Writes          // writes that only the log or the disk of one member has
+	ConsistentState // the state with which a member could be promoted during its resync
+
 	Blocks     = RightBlocks | TiedBlocks | BadBlocks
 	Content    = Volumes | Blocks
 	Everything = Content | Snapshots | RecoveryWindow | Retention | KeptSectors

@@ -59,20 +59,42 @@ func RefuseLoss(s *control.Session, lost loss.Account, obstacle error) error {
 		"it would lose %v. The transfer to the new replica is not possible: %v", lost, obstacle)
 }
 
+// onlyHere lists the reasons for which the replica of a host can have writes that no other member has.
+type onlyHere struct {
+	logged       rules.Loss
+	unlogged     bool
+	createdTwice bool // the host has created the resource from its own disk
+}
+
+func findOnlyHere(s *control.Session) (x onlyHere) {
+	t := s.Tree.Snapshot()
+	x.logged = rules.LogsOnlyAt(t, s.Res, s.Host)
+	if rules.OnlyUnpublished(s.Status(), x.logged, s.Host) {
+		x.logged = rules.Loss{}
+	}
+	x.unlogged = rules.UnloggedOnlyAt(t, s.Res, s.Host)
+	split := status.DetectSplit(t, string(s.Res))
+	x.createdTwice = split.CreatedTwice && (split.Host1 == s.Host || split.Host2 == s.Host)
+	return x
+}
+
+// HasWritesOnlyHere reports whether the replica of this host can have writes that no other member has.
+func HasWritesOnlyHere(s *control.Session) bool {
+	x := findOnlyHere(s)
+	isLastMember := rules.OthersOf(s.Tree, s.Res, s.Host) == ""
+	return x.logged.Bytes > 0 || x.unlogged || x.createdTwice || isLastMember
+}
+
 // WarnOnlyHere warns of writes that no other member has, before the replica of this host is discarded. disk is the disk
 // that keeps its content, empty if it is overwritten.
 func WarnOnlyHere(s *control.Session, others, disk string) {
-	l := rules.LogsOnlyAt(s.Tree.Snapshot(), s.Res, s.Host)
-	if rules.OnlyUnpublished(s.Status(), l, s.Host) {
-		l = rules.Loss{}
-	}
-	unlogged := rules.UnloggedOnlyAt(s.Tree.Snapshot(), s.Res, s.Host)
+	found := findOnlyHere(s)
+	l, unlogged := found.logged, found.unlogged
 	if unlogged {
 		s.WarnOfLoss("%s may have unlogged writes of unknown size that no other member has: the resource goes on without them", s.Host)
 	}
-	split := status.DetectSplit(s.Tree.Snapshot(), string(s.Res))
 	switch {
-	case split.CreatedTwice && (split.Host1 == s.Host || split.Host2 == s.Host):
+	case found.createdTwice:
 		s.WarnOfLoss("%s has created %s from its own disk: no other member has a copy of its %s",
 			s.Host, s.Res, status.HumanNumber(float64(volumerules.DataSize(s.Tree, s.Res))))
 	case l.Bytes > 0 && disk != "" && s.Status().Amounts(s.Host).ReplayRest() == 0:

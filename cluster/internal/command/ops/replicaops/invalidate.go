@@ -44,8 +44,11 @@ func ConfirmSound(s *control.Session) bool {
 
 // Unattended has what differs for an invalidation that marsd runs by itself.
 type Unattended struct {
-	Stamp     symlinktree.Stamp // of the switches that it turns off, which tells them from those of an administrator
-	NeedsKept func() bool       // reports whether it is a loss if the replica cannot keep a pre-resync snapshot
+	Stamp symlinktree.Stamp // of the switches that it turns off, which tells them from those of an administrator
+	// Lossless makes the invalidation fail with ErrLossy where marsadm would only warn of a loss.
+	Lossless bool
+	// NeedsKept reports whether it is a loss if the replica cannot keep a pre-resync snapshot. Lossless requires it.
+	NeedsKept func() bool
 	// SaveLost is set for a rejoin. It saves the writes that the primary lacks, right before the replica is discarded.
 	SaveLost func(context.Context) error
 }
@@ -98,6 +101,9 @@ func invalidate(ctx context.Context, s *control.Session, asked scope, u Unattend
 	if err := operation.RefuseLoss(s, operation.LossOn(s, discarded, s.Host), nil); err != nil {
 		return err
 	}
+	if err := u.refuseLossOfContent(s); err != nil {
+		return err
+	}
 	u.warnOfLoss(s)
 	until := []schema.Flag{schema.IsSyncing, schema.IsCopying, schema.IsReplaying, schema.IsAttached}
 	if s.Force {
@@ -112,6 +118,9 @@ func invalidate(ctx context.Context, s *control.Session, asked scope, u Unattend
 	x, err := u.resync(ctx, s, asked.full || volumesDiffer, skipsLog || replicarules.LacksLog(now))
 	if err == nil {
 		err = u.secureReplica(ctx, s, src.Host)
+	}
+	if errors.Is(err, ErrLossy) {
+		return err // marsd turns on only those switches that no administrator has turned off meanwhile
 	}
 	if err != nil {
 		return errors.Join(err, s.Apply(before)) // the replica is still intact
@@ -174,7 +183,7 @@ func (u Unattended) warnOfLoss(s *control.Session) {
 // secureReplica takes the last steps before the closed replica is discarded. It takes the pre-resync snapshot, confirms
 // that source is still the source of the resync, and saves the lost writes.
 func (u Unattended) secureReplica(ctx context.Context, s *control.Session, source string) error {
-	if err := keepState(ctx, s, u.NeedsKept); err != nil {
+	if err := u.keepState(ctx, s); err != nil {
 		return err
 	}
 	if !s.Force && !s.DryRun {

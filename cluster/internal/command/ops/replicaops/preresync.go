@@ -16,9 +16,8 @@ import (
 	"mars/symlinktree"
 )
 
-// keepState lets marsd take the pre-resync snapshot of the closed replica, and tells what outlasts the resync. needed
-// can be nil.
-func keepState(ctx context.Context, s *control.Session, needed func() bool) error {
+// keepState lets marsd take the pre-resync snapshot of the closed replica, and tells what outlasts the resync.
+func (u Unattended) keepState(ctx context.Context, s *control.Session) error {
 	able := buildtag.Supports(s.Tree, s.Host, schema.KeepsState) && (s.DryRun || s.HostRuns())
 	if able && !s.DryRun {
 		if err := orderKeep(ctx, s); err != nil {
@@ -30,11 +29,12 @@ func keepState(ctx context.Context, s *control.Session, needed func() bool) erro
 	}
 	state := buildtag.PreResyncSnapshot(s.Tree, s.Res, s.Host)
 	kept := able && (state.Restorable() || (s.DryRun && status.Unsynced(s.Tree, s.Res, s.Host) == nil))
+	if err := u.refuseLossOfPast(s, kept); err != nil {
+		return err
+	}
 	own, next := schema.ReplicaLayout.Of(s.Res, s.Host).Get(s.Tree), schema.Layout.Of(s.Res).Get(s.Tree)
 	const unusable = "%s cannot be promoted until its resync has finished, because it cannot keep a pre-resync snapshot: %s"
 	switch fits := kept && next.Cut(own.Size()).Same(own); {
-	case !fits && needed != nil && needed():
-		s.WarnOfLoss("%s cannot keep a pre-resync snapshot, so it could not be promoted during its resync", s.Host)
 	case kept && !fits:
 		s.Warn(unusable, s.Host, "the primary has other volumes")
 	case kept:

@@ -98,7 +98,7 @@ func TestStalledReplacementMakesWay(t *testing.T) {
 	}
 }
 
-func TestResyncDue(t *testing.T) {
+func TestNeedsResync(t *testing.T) {
 	const (
 		outdated = `defaults/overdue-c {"given_up":true,"log":1,"outdated":true,"for_space":true} `
 		byHand   = `defaults/copies {"copies":2} `
@@ -113,7 +113,7 @@ func TestResyncDue(t *testing.T) {
 	} {
 		c := replacedByC("", links, 1, 100)
 		c.Node = "c"
-		if got := ResyncDue(c, func(string, string) time.Duration { return 3 * time.Second }); got != want {
+		if got := NeedsResync(c); got != want {
 			t.Errorf("with %q: %v, want %v", links, got, want)
 		}
 	}

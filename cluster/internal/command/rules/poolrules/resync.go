@@ -19,12 +19,8 @@ import (
 	"mars/symlinktree"
 )
 
-// resyncAfter is how long the position of an outdated copy must not have moved, because the copy first replays the logs
-// that it has.
-const resyncAfter = 2 * time.Second
-
-// ResyncDue reports whether marsd has to resync the copy of this node, because it lacks writes that are in no log.
-func ResyncDue(c *status.Context, unchanged Unchanged) bool {
+// NeedsResync reports whether marsd has to resync the copy of this node, because it lacks writes that are in no log.
+func NeedsResync(c *status.Context) bool {
 	t, r := c.Tree, c.Resource()
 	if !absence.ResyncsByItself(t, r) || schema.SyncStatus.Of(r, c.Node).Get(t) == 0 || c.Designated() == c.Node {
 		return false
@@ -36,8 +32,7 @@ func ResyncDue(c *status.Context, unchanged Unchanged) bool {
 	}
 	// An inconsistent replica before a gap starts over without an invalidation.
 	usable := rolerules.Usable(t, r, c.Node)
-	cannotReplay := pool.Outdated(t, r, c.Node) || (usable && c.BehindHole(c.Node) != "")
-	return cannotReplay && unchanged(c.Node, schema.Replay.Of(r, c.Node).Text(t)) >= resyncAfter
+	return pool.Outdated(t, r, c.Node) || (usable && c.BehindHole(c.Node) != "")
 }
 
 // CheckResync returns why marsd leaves the invalidation of the copy of this node to the administrator.

@@ -1,4 +1,4 @@
-package resyncops
+package autoresync
 
 import (
 	"cmp"
@@ -20,19 +20,21 @@ import (
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
 	"mars/internal/sys/logkey"
+	"mars/internal/sys/wait"
 	"mars/logfile"
 )
 
 const (
+	minRetryPause = time.Second
 	maxRetryPause = time.Minute
 	maxProblem    = 300 // characters
 )
 
 // retry delays the attempt after a failed rejoin, because each one closes the disk.
 type retry struct {
-	basis  string // another poolrules.ResyncBasis ends the pause
-	failed time.Time
-	pause  time.Duration
+	basis   string // another poolrules.ResyncBasis ends the pause
+	failed  time.Time
+	backoff wait.Backoff
 }
 
 // due returns the fork that the replica has to leave, after an automatic failover or for a failback.
@@ -45,40 +47,18 @@ func (x *resyncer) due(c *status.Context) (rejoin.Fork, bool) {
 	return fork, due
 }
 
-// rejoinStep returns the rejoin if it can begin, and otherwise publishes its obstacle.
-func (x *resyncer) rejoinStep(c *status.Context) step {
-	if schema.Resyncing.Of(x.res, x.node).Get(c.Tree) {
-		return nil
-	}
-	fork, due := x.due(c)
-	x.forked = cmp.Or(x.forked, time.Now())
-	if !due {
-		x.forked, x.retry = time.Time{}, retry{}
-		if state := schema.Rejoin.Of(x.res, x.node).Get(c.Tree); state.Problem != "" {
-			state.Problem = ""
-			x.publish(state)
-		}
-		return nil
-	}
-	if err := x.checkRejoin(c); err != nil {
-		if time.Since(x.forked) >= scanInterval { // a starting marsd first opens its disk, and recovers its log
-			x.publishProblem(fork, err)
-		}
-		return nil
-	}
-	pauses := time.Since(x.retry.failed) < x.retry.pause && x.retry.basis == poolrules.ResyncBasis(c)
-	if pauses || c.Silent(fork.Holder) {
-		return nil
-	}
-	return func(ctx context.Context) error {
-		err := x.rejoin(ctx)
-		if err != nil && ctx.Err() == nil {
-			x.retry = retry{poolrules.ResyncBasis(c), time.Now(), min(maxRetryPause, max(time.Second, 2*x.retry.pause))}
-			x.publishProblem(fork, err)
-			err = errors.Join(err, x.resume(ctx))
-		}
+// tryRejoin rejoins. After a failure it publishes the cause, and opens the replica again.
+func (x *resyncer) tryRejoin(ctx context.Context, c *status.Context, fork rejoin.Fork) error {
+	err := x.rejoin(ctx)
+	if err == nil || ctx.Err() != nil {
 		return err
 	}
+	x.retry.basis = poolrules.ResyncBasis(c)
+	x.retry.failed = time.Now()
+	x.retry.backoff.Next()
+	x.publishProblem(fork, err)
+	resumeErr := x.resume(ctx)
+	return errors.Join(err, resumeErr)
 }
 
 // checkRejoin returns why a rejoin that is due cannot begin.
@@ -99,9 +79,8 @@ func (x *resyncer) rejoin(ctx context.Context) error {
 		return nil // while it has waited for its turn
 	}
 	x.Log.Warn("rejoining after a failover", logkey.Resource, string(x.res))
-	_, err = x.begin(ctx, s, replicaops.Unattended{NeedsKept: x.needsKept(s, false),
+	return x.begin(ctx, s, replicaops.Unattended{NeedsKept: x.needsKept(s, false),
 		SaveLost: func(ctx context.Context) error { return x.saveLost(ctx, s) }})
-	return err
 }
 
 // saveLost saves the lost writes of the closed replica, and publishes where they are.
@@ -114,7 +93,7 @@ func (x *resyncer) saveLost(ctx context.Context, s *control.Session) error {
 	if !due || fork.Exceeds() {
 		return errors.New("the primary role or the history has changed meanwhile")
 	}
-	logs, err := logfile.List(x.FS, x.path(""))
+	logs, err := logfile.List(x.Env.FS, x.path(""))
 	if err != nil {
 		return err
 	}
@@ -131,7 +110,7 @@ func (x *resyncer) saveLost(ctx context.Context, s *control.Session) error {
 		if log.Size <= part.From {
 			continue
 		}
-		file, err := x.Save(ctx, x.res, log, part.From)
+		file, err := x.save(ctx, x.res, log, part.From)
 		if err != nil {
 			return fmt.Errorf("save the lost writes of %s: %w", part.Log, err)
 		}
@@ -160,6 +139,15 @@ func (x *resyncer) publishProblem(fork rejoin.Fork, problem error) {
 	x.publish(state)
 }
 
+// clearProblem withdraws the obstacle of a rejoin that is no longer due.
+func (x *resyncer) clearProblem() {
+	state := schema.Rejoin.Of(x.res, x.node).Get(x.Tree)
+	if state.Problem != "" {
+		state.Problem = ""
+		x.publish(state)
+	}
+}
+
 // expireRejoin takes the deleted files out of the link rejoin, and deletes the answer to a withdrawn request.
 func (x *resyncer) expireRejoin() {
 	if link := schema.RejoinRefused.Of(x.res, x.node); link.Exists(x.Tree) && !schema.RejoinOrder.Of(x.res, x.node).Exists(x.Tree) {
@@ -167,7 +155,7 @@ func (x *resyncer) expireRejoin() {
 	}
 	state, exists := schema.Rejoin.Of(x.res, x.node).Lookup(x.Tree)
 	left := lists.Filter(state.Files, func(file string) bool {
-		_, err := x.FS.Lstat(x.path(file))
+		_, err := x.Env.FS.Lstat(x.path(file))
 		return !errors.Is(err, fs.ErrNotExist)
 	})
 	if exists && (len(left) == 0 || len(left) < len(state.Files)) {

@@ -1,4 +1,4 @@
-package cli
+package controller
 
 import (
 	"log/slog"
@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"mars/cluster/internal/controller/runner"
 	"mars/internal/sys/vfs"
 	"mars/symlinktree"
 )
@@ -45,12 +46,12 @@ func afterRotations(t *testing.T) *symlinktree.Tree {
 	return tree
 }
 
-// TestPruneLinks: the loop leaves links alone for two windows, removes them in a later round, and ends with its context.
+// TestPruneLinks: marsd leaves links alone for two windows, and removes them in a later pass.
 func TestPruneLinks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const window = 10 * pruneInterval
 		tree := afterRotations(t)
-		go pruneLinks(t.Context(), tree, window, slog.New(slog.DiscardHandler))
+		go RunMaintenance(t.Context(), runner.Node{Tree: tree, Log: slog.New(slog.DiscardHandler)}, Maintenance{AliveWindow: window / 2})
 		began := time.Now()
 		for _, c := range []struct {
 			after time.Duration

@@ -1,9 +1,8 @@
-package resyncops
+package autoresync
 
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"mars/cluster/internal/command/change"
@@ -33,8 +32,9 @@ func (x *resyncer) resync(ctx context.Context) error {
 	}
 	x.Log.Warn("resyncing an outdated copy", logkey.Resource, string(r))
 	basis := poolrules.ResyncBasis(s.Status())
-	loses, err := x.begin(ctx, s, replicaops.Unattended{NeedsKept: x.needsKept(s, poolrules.AwaitsPreResyncSnapshot(s.Status()))})
-	if loses {
+	needsKept := x.needsKept(s, poolrules.AwaitsPreResyncSnapshot(s.Status()))
+	err = x.begin(ctx, s, replicaops.Unattended{NeedsKept: needsKept})
+	if errors.Is(err, replicaops.ErrLossy) {
 		x.refused = basis
 		x.refusedAt = time.Now()
 	}
@@ -42,7 +42,7 @@ func (x *resyncer) resync(ctx context.Context) error {
 }
 
 // begin sets the link that resume follows, and invalidates the replica unless that loses data.
-func (x *resyncer) begin(ctx context.Context, s *control.Session, u replicaops.Unattended) (loses bool, err error) {
+func (x *resyncer) begin(ctx context.Context, s *control.Session, u replicaops.Unattended) error {
 	begun := append(change.Mkdirs(schema.MemberLocalDir.Of(x.res, x.node)), change.Set(schema.Resyncing.Of(x.res, x.node).To(true)))
 	spare := schema.SpareKeptState.Of(x.res, x.node)
 	if u.SaveLost == nil {
@@ -51,16 +51,11 @@ func (x *resyncer) begin(ctx context.Context, s *control.Session, u replicaops.U
 		begun = append(begun, rules.DeleteAll(x.Tree, spare.Path)...)
 	}
 	if err := x.session(x.res).Apply(begun); err != nil {
-		return false, err
+		return err
 	}
-	guard := &lossGuard{Observer: s.Observer}
 	x.refused = ""
-	s.Observer = guard
-	err = x.invalidate(ctx, s, u)
-	if guard.loss != nil {
-		return true, guard.loss
-	}
-	return false, err
+	u.Lossless = true
+	return x.invalidate(ctx, s, u)
 }
 
 // invalidate does what marsadm invalidate does. After an error, resume continues.
@@ -77,6 +72,7 @@ func (x *resyncer) invalidate(ctx context.Context, s *control.Session, u replica
 // resume follows an invalidation that has failed, or during which marsd has exited. It completes one that has discarded
 // the replica, and undoes any other. A switch that an administrator has turned off stays off.
 func (x *resyncer) resume(ctx context.Context) error {
+	defer func() { x.resumed = time.Now() }()
 	r := x.res
 	s, err := x.session(r).Reopen()
 	switch {
@@ -108,21 +104,6 @@ func (x *resyncer) finish(batch []change.Op) error {
 	}
 	return errors.Join(x.Tree.Unlink(link.Path), x.Tree.SyncDir(schema.MemberLocalDir.Of(r, x.node).Path))
 }
-
-// lossGuard refuses each change after an operation has warned of a loss.
-type lossGuard struct {
-	control.Observer
-	loss error
-}
-
-func (g *lossGuard) Notify(s *control.Session, kind control.Kind, text string) {
-	if kind == control.Loss {
-		g.loss = fmt.Errorf("it could lose data: %s", text)
-	}
-	g.Observer.Notify(s, kind, text)
-}
-
-func (g *lossGuard) Confirm([]string) error { return g.loss }
 
 // needsKept reports whether the pre-resync snapshot is needed: the replica is consistent, and no other secondary is.
 // With always the other secondaries do not count.

@@ -6,10 +6,9 @@ import (
 	"path/filepath"
 	"testing"
 
-	"mars/cluster/internal/storage/poolstore"
+	"mars/cluster/internal/controller/runner"
 	"mars/internal/format/poolspec"
 	"mars/internal/format/schema"
-	"mars/internal/sys/vfs"
 	"mars/symlinktree"
 )
 
@@ -32,10 +31,8 @@ func TestDeleteLogs(t *testing.T) {
 			}
 			tree, err := symlinktree.Open(t.TempDir(), symlinktree.Options{Node: "a"})
 			must(err)
-			a := &agent{tree: tree, node: "a", log: slog.New(slog.DiscardHandler)}
-			a.locks = map[string]*poolLocks{"p": {}}
 			spec := poolspec.Spec{Name: "p", Kind: poolspec.Dir, Place: t.TempDir()}
-			a.stores = map[string]*poolstore.Store{"p": poolstore.New(vfs.OS, spec, "a", memory{a, spec})}
+			a := newAgent(runner.Node{Tree: tree, Log: slog.New(slog.DiscardHandler)}, []poolspec.Spec{spec})
 			replica := schema.PlacedReplica{Host: "a", Pool: "p", ID: "abcdefgh"}
 			must(tree.Set(schema.Address.Of("a").Path, "127.0.0.1"))
 			must(tree.Set(schema.MaxNr.Of(r).To(1)))

@@ -1,7 +1,7 @@
-// Package agent is the part of marsd that manages the disks in its pools, so that a command on any node can place a
-// replica by writing links. It publishes the pools of its node, creates and enlarges disks, joins resources with them,
-// and deletes released disks. On a primary it requests replicas for missing copies, and removes members that stay
-// unreachable.
+// Package agent has the controllers that manage the disks in the pools of a node, so that a command on any node can
+// place a replica by writing links. The agent publishes the pools of its node, creates and enlarges disks, joins
+// resources with them, and deletes released disks. On a primary it requests replicas for missing copies, and removes
+// members that stay unreachable.
 //
 // # Guarantees
 //
@@ -17,12 +17,13 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"maps"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/controller/runner"
 	"mars/cluster/internal/model/pool"
 	"mars/cluster/internal/model/trust"
 	"mars/cluster/internal/storage/poolstore"
@@ -47,19 +48,18 @@ var errWaiting = errors.New("waiting for another node")
 
 type agent struct {
 	tree    *symlinktree.Tree
-	env     control.Env
+	session func(symlinktree.Resource) *control.Session
 	node    string
 	log     *slog.Logger
 	stores  map[string]*poolstore.Store
 	started symlinktree.Stamp
 
-	scanSoon atomic.Bool           // the next scan is due after copyScanInterval
+	disks *runner.Controller // its keys are resources
+	scans *runner.Controller // its keys are pools
+
 	turnMu   sync.Mutex            // held from counting the replacements until a further one has begun
 	unjoined sync.Map              // by resource: the schema.PlacedReplica of a replacement with new disks, until it joins
 	locks    map[string]*poolLocks // like stores
-	wg       sync.WaitGroup
-	mu       sync.Mutex
-	running  map[symlinktree.Resource]chan struct{} // wakes the goroutine of a resource with unfinished requests
 }
 
 // poolLocks belong to one pool, so that a pool that hangs delays no other.
@@ -68,102 +68,78 @@ type poolLocks struct {
 	publish sync.Mutex
 }
 
-// Run manages the pools of this node until ctx ends. It withdraws the pools that only an earlier marsd had. env is the
-// machine with the pools.
-func Run(ctx context.Context, tree *symlinktree.Tree, env control.Env, specs []poolspec.Spec, log *slog.Logger) {
+// New returns the controllers of the agent. node.Env is the machine with the pools.
+func New(node runner.Node, specs []poolspec.Spec) []*runner.Controller {
+	a := newAgent(node, specs)
+	replace := &replacer{agent: a, halfSince: time.Now()}
+	return []*runner.Controller{a.disks, a.scans, runner.Periodic("replace-copies", replaceInterval, replace.round)}
+}
+
+func newAgent(node runner.Node, specs []poolspec.Spec) *agent {
 	a := &agent{
-		tree: tree, env: env, node: tree.Node(), log: log, started: tree.Clock().Now(),
-		stores: make(map[string]*poolstore.Store), running: make(map[symlinktree.Resource]chan struct{}),
-		locks: make(map[string]*poolLocks),
+		tree:    node.Tree,
+		session: func(r symlinktree.Resource) *control.Session { return node.Session("pool", r) },
+		node:    node.Tree.Node(),
+		log:     node.Log,
+		stores:  make(map[string]*poolstore.Store),
+		started: node.Tree.Clock().Now(),
+		locks:   make(map[string]*poolLocks),
 	}
 	for _, spec := range specs {
-		a.stores[spec.Name] = poolstore.New(env.WithDefaults().FS, spec, a.node, memory{a, spec})
+		a.stores[spec.Name] = poolstore.New(node.Env.WithDefaults().FS, spec, a.node, memory{a, spec})
 		a.locks[spec.Name] = new(poolLocks)
 	}
-	defer a.wg.Wait()
-	a.wg.Go(func() { (&replacer{agent: a}).run(ctx) })
-	a.scan(ctx)
+	a.disks = &runner.Controller{
+		Name:    "pool-disks",
+		Prepare: a.scanAll,
+		Reconcile: func(ctx context.Context, res string) (time.Duration, error) {
+			return 0, a.reconcile(ctx, symlinktree.Resource(res))
+		},
+		Backoff:         wait.Backoff{Min: retryMin, Max: retryMax},
+		WakeEndsBackoff: true, // most passes that fail wait for another node
+	}
+	a.scans = &runner.Controller{
+		Name:  "pool-scan",
+		Delay: copyScanInterval,
+		Reconcile: func(ctx context.Context, name string) (time.Duration, error) {
+			a.withdrawFormerPools()
+			a.scan(ctx, name)
+			return 0, nil
+		},
+	}
 	if len(specs) == 0 {
-		return
+		return a // it only withdraws the pools of an earlier marsd
 	}
-	a.wg.Go(func() {
-		for last := time.Now(); wait.Sleep(ctx, copyScanInterval) == nil; {
-			if a.scanSoon.Swap(false) || time.Since(last) >= scanInterval {
-				a.scan(ctx)
-				last = time.Now()
-			}
-		}
-	})
-	a.dispatch(ctx)
+	a.disks.Keys = node.Resources
+	a.disks.Concerns = concernsDisks
+	a.scans.Concerns = a.concernsScans
+	a.scans.Poll = a.poolNames
+	a.scans.PollInterval = scanInterval
+	return a
 }
 
-// dispatch wakes the resources whose links change.
-func (a *agent) dispatch(ctx context.Context) {
-	changed, stop := a.tree.Subscribe()
-	defer stop()
-	var list []symlinktree.Entry
-	for seq, complete := a.tree.Seq(), false; ; list, seq, complete = a.tree.Since(seq) {
-		if !complete {
-			for _, r := range symlinktree.Resources(a.tree) {
-				a.wake(ctx, r)
-			}
-		}
-		for _, e := range list {
-			switch at := schema.Find(e.Path); at.Row {
-			case schema.Placed.Row, schema.DiskOrder.Row, schema.PoolReport.Row, schema.Release.Row,
-				schema.Size.Row, schema.Disk.Row, schema.Attach.Row, schema.Primary.Row, schema.Protected.Row:
-				a.wake(ctx, at.Res)
-			case schema.IsSyncing.Row, schema.CopyStopped.Row, schema.KnownPool.Row:
-				if at.Host == a.node {
-					a.scanSoon.Store(true)
-				}
-			}
-		}
-		if wait.For(ctx, changed) != nil {
-			return
-		}
+// concernsDisks returns the resource of a link that can request, or permit, a change of its pool disks.
+func concernsDisks(at schema.Place) []string {
+	switch at.Row {
+	case schema.Placed.Row, schema.DiskOrder.Row, schema.PoolReport.Row, schema.Release.Row,
+		schema.Size.Row, schema.Disk.Row, schema.Attach.Row, schema.Primary.Row, schema.Protected.Row:
+		return []string{string(at.Res)}
 	}
+	return nil
 }
 
-func (a *agent) wake(ctx context.Context, r symlinktree.Resource) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if again, runs := a.running[r]; runs {
-		if len(again) == 0 {
-			again <- struct{}{}
+// concernsScans returns all pools if a link tells that their free space is about to change.
+func (a *agent) concernsScans(at schema.Place) []string {
+	switch at.Row {
+	case schema.IsSyncing.Row, schema.CopyStopped.Row, schema.KnownPool.Row:
+		if at.Host == a.node {
+			return a.poolNames()
 		}
-		return
 	}
-	again := make(chan struct{}, 1)
-	a.running[r] = again
-	a.wg.Go(func() { a.work(ctx, r, again) })
+	return nil
 }
 
-// work reconciles a resource until nothing is left to do.
-func (a *agent) work(ctx context.Context, r symlinktree.Resource, again chan struct{}) {
-	for pause := retryMin; ; pause = min(pause*3/2, retryMax) {
-		if a.reconcile(ctx, r) == nil && a.retire(r) {
-			return
-		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-again:
-		case <-time.After(pause):
-		}
-	}
-}
-
-// retire stops the work on a resource unless its links have changed again.
-func (a *agent) retire(r symlinktree.Resource) bool {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if len(a.running[r]) > 0 {
-		return false
-	}
-	delete(a.running, r)
-	return true
-}
+func (a *agent) poolNames() []string { return slices.Sorted(maps.Keys(a.stores)) }
 
 // reconcile takes the steps that are due for a resource. They publish their own errors.
 func (a *agent) reconcile(ctx context.Context, r symlinktree.Resource) error {
@@ -191,10 +167,6 @@ func (a *agent) reconcile(ctx context.Context, r symlinktree.Resource) error {
 		}
 	}
 	return errors.Join(errs...)
-}
-
-func (a *agent) session(r symlinktree.Resource) *control.Session {
-	return control.InDaemon("pool", a.tree, a.env, a.log).For(string(r))
 }
 
 // withdraw deletes a link if it exists.

@@ -14,7 +14,6 @@ import (
 	"mars/cluster/internal/model/growth"
 	"mars/cluster/internal/model/pool"
 	"mars/cluster/internal/storage/poolstore"
-	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
 	"mars/internal/sys/logkey"
@@ -37,17 +36,17 @@ type replica struct {
 
 // reconcile makes or adjusts the disks, and reports the result.
 func (r *replica) reconcile(ctx context.Context) (err error) {
-	switch res := r.s.Res; {
-	case r.released(), r.store == nil && pool.Joined(r.t, res, r.placed): // the replica works without its pool
+	switch decideReplica(r.t, r.s.Res, r.placed, r.store != nil) {
+	case leaveAlone:
 		return nil
-	case r.store == nil:
+	case reportNoPool:
 		err = errNoPool
-	case poolrules.AwaitsJoin(r.t, res, r.placed):
+	case becomeMember:
 		err = r.becomeMember(ctx)
-	case pool.Joined(r.t, res, r.placed) && !status.Unconfirmed(r.t, string(res), r.node):
-		err = errors.Join(r.s.Apply(poolrules.PlanMovedProtection(r.t, res, r.placed)), r.adjustDisks(ctx))
-	default:
-		return nil
+	case adjustDisks:
+		protectErr := r.s.Apply(poolrules.PlanMovedProtection(r.t, r.s.Res, r.placed))
+		adjustErr := r.adjustDisks(ctx)
+		err = errors.Join(protectErr, adjustErr)
 	}
 	r.publish(ctx, r.placed.Pool, false)
 	if ctx.Err() != nil || r.released() {

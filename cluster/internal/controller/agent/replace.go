@@ -12,7 +12,6 @@ import (
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
-	"mars/internal/sys/wait"
 	"mars/symlinktree"
 )
 
@@ -23,12 +22,6 @@ type replacer struct {
 	*agent
 	standstills
 	halfSince time.Time // since when this node has heard half of the cluster
-}
-
-func (x *replacer) run(ctx context.Context) {
-	for x.halfSince = time.Now(); wait.Sleep(ctx, replaceInterval) == nil; {
-		x.round(ctx)
-	}
 }
 
 func (x *replacer) round(ctx context.Context) {

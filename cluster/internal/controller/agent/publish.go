@@ -21,31 +21,40 @@ const maxText = 300
 
 func shorten(text string) string { return strings.ToValidUTF8(text[:min(len(text), maxText)], "") }
 
-// scan reads and publishes all pools, and withdraws those that the settings do not have. The next scan repeats a write
-// that has failed.
-func (a *agent) scan(ctx context.Context) {
+// scanAll scans each pool, because the work on disks needs to know their state.
+func (a *agent) scanAll(ctx context.Context) {
+	a.withdrawFormerPools()
+	for name := range a.stores {
+		a.scan(ctx, name)
+	}
+}
+
+// withdrawFormerPools deletes the links of the pools that the settings do not have.
+func (a *agent) withdrawFormerPools() {
 	for at, e := range schema.Pool.Row.In(a.tree.List(schema.HostStatusDir.Of(a.node).Path)) {
 		if a.stores[at.Key] == nil {
 			_ = a.withdraw(e.Path)
 		}
 	}
-	for name, st := range a.stores {
-		a.locks[name].scan.Do(scanInterval, func() {
-			st.Scan(ctx)
-			a.publish(ctx, name, true)
-			a.wakeLost(ctx, name)
-		})
-	}
+}
+
+// scan reads and publishes a pool. The next scan repeats a write that has failed.
+func (a *agent) scan(ctx context.Context, name string) {
+	a.locks[name].scan.Do(scanInterval, func() {
+		a.stores[name].Scan(ctx)
+		a.publish(ctx, name, true)
+		a.wakeLost(name)
+	})
 }
 
 // wakeLost wakes the resources with a disk that has vanished from a pool, or that is in a broken one.
-func (a *agent) wakeLost(ctx context.Context, name string) {
+func (a *agent) wakeLost(name string) {
 	st := a.stores[name]
 	broken := st.State().Problem != ""
 	for _, r := range symlinktree.Resources(a.tree) {
 		for _, use := range rules.DisksOf(a.tree, r, a.node) {
 			if broken || st.Lacks(use.Path) {
-				a.wake(ctx, r)
+				a.disks.Wake(string(r))
 			}
 		}
 	}
@@ -68,7 +77,7 @@ func (a *agent) publish(ctx context.Context, name string, recount bool) {
 	state.Reserve = last.Reserve
 	state.Arriving = last.Arriving
 	if recount {
-		state.Reserve, state.Arriving = a.account(st)
+		state.Reserve, state.Arriving = a.account(name)
 	}
 	if recount || last.Unused > 0 {
 		if unused := a.unusedDisks(st); len(unused) > 0 {
@@ -79,7 +88,8 @@ func (a *agent) publish(ctx context.Context, name string, recount bool) {
 }
 
 // account publishes the space that each replica in a pool takes. For the results see schema.PoolState.
-func (a *agent) account(st *poolstore.Store) (reserve, arriving int64) {
+func (a *agent) account(name string) (reserve, arriving int64) {
+	st := a.stores[name]
 	t := a.tree.Snapshot()
 	allocated := st.Allocated()
 	var newIDs []string
@@ -92,7 +102,7 @@ func (a *agent) account(st *poolstore.Store) (reserve, arriving int64) {
 			newIDs = append(newIDs, replica.ID)
 			arriving += max(0, pool.DataOf(t, r)-bytes)
 			if schema.IsSyncing.Of(r, a.node).Get(t) && !schema.CopyStopped.Of(r, a.node).Get(t) {
-				a.scanSoon.Store(true)
+				a.scans.Wake(name) // the copy fills the pool
 			}
 		case joined && schema.IsAttached.Of(r, a.node).Get(t):
 			shift := max(20, bits.Len64(uint64(bytes))-6) // so that the link seldom changes

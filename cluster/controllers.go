@@ -1,0 +1,20 @@
+package cluster
+
+import (
+	"context"
+	"log/slog"
+
+	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/controller"
+	"mars/cluster/internal/controller/runner"
+)
+
+// runControllers runs the commands that every node needs, and that nobody gives. cli.Maintain runs the others.
+func (n *Node) runControllers(ctx context.Context) {
+	controller.RunReplication(ctx, n.commands(n.log), n.logSaver.Save)
+}
+
+// commands returns what marsd needs to run operations of marsadm on its own tree.
+func (n *Node) commands(log *slog.Logger) runner.Node {
+	return runner.Node{Tree: n.tree, Env: control.Env{FS: n.cfg.FS, Now: n.cfg.Now}, Log: log}
+}

@@ -1,0 +1,257 @@
+// Package autoresync is the controller that resyncs replicas of its node without a command: an outdated copy, and a
+// replica that an automatic failover has left on another branch. It also carries out the rejoins of a failback.
+//
+// A pass collects the facts of one resource (observe.go), chooses a step (decide.go), and executes it (resync.go,
+// rejoin.go).
+//
+// # Guarantees
+//
+//   - It undoes an invalidation that would lose data. The writes that a failover has lost are saved first.
+//   - The next marsd completes what a killed one has begun, or undoes it.
+//   - A switch that an administrator has turned off stays off.
+//   - The resync of an outdated copy pauses before it would lose its pre-resync snapshot.
+package autoresync
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/command/rules/poolrules"
+	"mars/cluster/internal/controller/runner"
+	"mars/cluster/internal/model/rejoin"
+	"mars/cluster/status"
+	"mars/internal/format/schema"
+	"mars/internal/sys/logkey"
+	"mars/internal/sys/wait"
+	"mars/logfile"
+	"mars/symlinktree"
+)
+
+const (
+	pollInterval  = 3 * time.Second        // between two searches for work that no link announces
+	wakeDelay     = 500 * time.Millisecond // from a change of links to the pass
+	awaitInterval = 100 * time.Millisecond // between two reads of the tree by an invalidation that waits
+	warnInterval  = 30 * time.Minute       // between two equal warnings
+	maxSteps      = 32                     // at the same time
+)
+
+// SaveLog copies a log durably from an offset on, and returns the name of the copy. It is idempotent.
+type SaveLog func(ctx context.Context, r symlinktree.Resource, log logfile.Info, from int64) (file string, err error)
+
+// controller has what the resources of a node share.
+type controller struct {
+	runner.Node
+	node  string
+	save  SaveLog
+	steps chan struct{} // has a value for each step that runs
+
+	mu        sync.Mutex
+	resyncers map[symlinktree.Resource]*resyncer
+	busy      map[symlinktree.Resource]bool // a step has been chosen, and has not ended
+	syncing   map[symlinktree.Resource]bool // as of the last poll, and those that were invalidated since
+}
+
+// resyncer is what the passes of one resource remember. Only they use it.
+type resyncer struct {
+	*controller
+	res symlinktree.Resource
+
+	refused    string // the poolrules.ResyncBasis of an attempt that would have lost data
+	refusedAt  time.Time
+	resumed    time.Time // when resume has last ended
+	standstill standstill
+	forked     time.Time // since when a rejoin is due; zero: it is not
+	retry      retry
+	warning    string // the last one
+	warned     time.Time
+}
+
+// New returns the controller. Its keys are the names of resources.
+func New(node runner.Node, save SaveLog) *runner.Controller {
+	node.Env.Poll = awaitInterval
+	node.Env.DiskPresent = func(string) bool { return true } // replicarules.CheckUnattended demands an open disk
+	node.Env.FS = node.Env.WithDefaults().FS
+	n := &controller{
+		Node:      node,
+		node:      node.Tree.Node(),
+		save:      save,
+		steps:     make(chan struct{}, maxSteps),
+		resyncers: make(map[symlinktree.Resource]*resyncer),
+		busy:      make(map[symlinktree.Resource]bool),
+		syncing:   make(map[symlinktree.Resource]bool),
+	}
+	return &runner.Controller{
+		Name:            "auto-resync",
+		Keys:            node.Resources,
+		Concerns:        n.concerns,
+		Poll:            n.poll,
+		PollInterval:    pollInterval,
+		Delay:           wakeDelay,
+		Reconcile:       n.reconcile,
+		Backoff:         wait.Backoff{Min: pollInterval, Max: pollInterval},
+		WakeEndsBackoff: true, // decide has the pauses of the single steps
+	}
+}
+
+// concerns returns the resource of a link that can make a step due.
+func (n *controller) concerns(at schema.Place) []string {
+	if at.Res == "" {
+		return nil
+	}
+	switch at.Row {
+	case schema.Overdue.Row, schema.AutoResync.Row, schema.WantedCopies.Row, schema.HasEmergency.Row,
+		schema.IsAttached.Row, schema.RejoinOrder.Row:
+		return []string{string(at.Res)}
+	}
+	// Any position can reveal a fork. Positions change all the time, so they count only where a rejoin is possible.
+	if schema.Voters.Exists(n.Tree) || schema.RejoinOrder.Of(at.Res, n.node).Exists(n.Tree) {
+		return []string{string(at.Res)}
+	}
+	return nil
+}
+
+// poll returns the resources that may have work.
+func (n *controller) poll() (due []string) {
+	c := n.session("").Status()
+	all := symlinktree.Resources(c.Tree)
+	n.recount(c.Tree, all)
+	for _, r := range all {
+		one := *c
+		one.Res = string(r)
+		if mayHaveWork(&one) {
+			due = append(due, string(r))
+		}
+	}
+	return due
+}
+
+// recount notes which resources resync, and forgets those that were deleted. all is sorted.
+func (n *controller) recount(t status.Tree, all []symlinktree.Resource) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	clear(n.syncing)
+	for _, r := range all {
+		if schema.IsSyncing.Of(r, n.node).Get(t) {
+			n.syncing[r] = true
+		}
+	}
+	maps.DeleteFunc(n.resyncers, func(r symlinktree.Resource, _ *resyncer) bool {
+		_, exists := slices.BinarySearch(all, r)
+		return !exists
+	})
+}
+
+// mayHaveWork is a cheap test that spares healthy resources a pass.
+func mayHaveWork(c *status.Context) bool {
+	r := c.Resource()
+	hasOwnLinks := schema.Resyncing.Of(r, c.Node).Exists(c.Tree) ||
+		schema.Rejoin.Of(r, c.Node).Exists(c.Tree) ||
+		schema.RejoinRefused.Of(r, c.Node).Exists(c.Tree)
+	return hasOwnLinks || poolrules.NeedsResync(c)
+}
+
+// reconcile is one pass for a resource.
+func (n *controller) reconcile(ctx context.Context, res string) (again time.Duration, err error) {
+	x := n.resyncerOf(symlinktree.Resource(res))
+	x.expireRejoin()
+	c := n.session(x.res).Status()
+	f, fork := x.observe(c)
+	if f.last != interrupted && !f.forked {
+		x.clearProblem()
+	}
+
+	next, again := n.beginStep(x.res, f)
+	if next == doNothing {
+		return again, nil
+	}
+	err = x.execute(ctx, next, c, fork, f.obstacle)
+	invalidated := err == nil && (next == doResync || next == doRejoin)
+	n.endStep(x.res, invalidated)
+	if err != nil && ctx.Err() == nil {
+		x.warn(err)
+	}
+	return pollInterval, err
+}
+
+func (n *controller) resyncerOf(r symlinktree.Resource) *resyncer {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.resyncers[r] == nil {
+		n.resyncers[r] = &resyncer{controller: n, res: r}
+		n.resyncers[r].retry.backoff = wait.Backoff{Min: minRetryPause, Max: maxRetryPause}
+	}
+	return n.resyncers[r]
+}
+
+// beginStep decides under the lock, so that two resources cannot both take the last turn.
+func (n *controller) beginStep(r symlinktree.Resource, f facts) (next step, again time.Duration) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if f.outdated {
+		others := maps.Clone(n.syncing)
+		maps.Copy(others, n.busy)
+		delete(others, r)
+		f.othersResyncing = len(others)
+	}
+	next, again = decide(f)
+	if next != doNothing {
+		n.busy[r] = true
+	}
+	return next, again
+}
+
+// endStep gives the turn back, unless the step has started a resync.
+func (n *controller) endStep(r symlinktree.Resource, invalidated bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	delete(n.busy, r)
+	if invalidated {
+		n.syncing[r] = true
+	}
+}
+
+// execute carries out a step, which can take minutes. c, fork and obstacle are what the decision was based on.
+func (x *resyncer) execute(ctx context.Context, next step, c *status.Context, fork rejoin.Fork, obstacle error) error {
+	if next == doPublishObstacle {
+		x.publishProblem(fork, obstacle)
+		return nil
+	}
+	select {
+	case x.steps <- struct{}{}:
+		defer func() { <-x.steps }()
+	case <-ctx.Done():
+	}
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+
+	switch next {
+	case doResume:
+		return x.resume(ctx)
+	case doForgetRefusal:
+		x.refused = ""
+		return x.finish(nil)
+	case doResync:
+		x.standstill = standstill{}
+		return x.resync(ctx)
+	}
+	return x.tryRejoin(ctx, c, fork)
+}
+
+// warn logs why a step has failed. An obstacle that lasts is repeated only after warnInterval.
+func (x *resyncer) warn(err error) {
+	if err.Error() == x.warning && time.Since(x.warned) < warnInterval {
+		return
+	}
+	x.warning = err.Error()
+	x.warned = time.Now()
+	x.Log.Warn("not resyncing an outdated copy; see marsadm why", logkey.Resource, string(x.res), logkey.Err, err)
+}
+
+func (n *controller) session(r symlinktree.Resource) *control.Session {
+	return n.Session("invalidate", r)
+}

@@ -1,0 +1,124 @@
+package controller
+
+import (
+	"context"
+	"log/slog"
+	"os"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/controller/runner"
+	"mars/internal/format/poolspec"
+	"mars/internal/format/schema"
+	"mars/internal/testkit/crashfs"
+	"mars/symlinktree"
+)
+
+const poolDir = "/pool"
+
+// newNode returns the node a, with a file system in memory.
+func newNode(t *testing.T) runner.Node {
+	t.Helper()
+	fs := crashfs.New(1)
+	if err := fs.MkdirAll(poolDir); err != nil {
+		t.Fatal(err)
+	}
+	tree, err := symlinktree.Open("/mars", symlinktree.Options{FS: fs, Node: "a", Create: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	node := runner.Node{Tree: tree, Env: control.Env{FS: fs}, Log: slog.New(slog.DiscardHandler)}
+	write(t, node, linkTo(schema.Address.Of("a").Path, "127.0.0.1"))
+	return node
+}
+
+func write(t *testing.T, node runner.Node, links ...link) {
+	t.Helper()
+	for _, l := range links {
+		var err error
+		if l.value == symlinktree.Deleted {
+			err = node.Tree.Delete(l.path)
+		} else {
+			err = node.Tree.Set(l.path, l.value)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// all returns the controllers of a marsd with a pool.
+func all(node runner.Node, cron time.Duration) []*runner.Controller {
+	pool := poolspec.Spec{Name: "p", Kind: poolspec.Dir, Place: poolDir, Limit: 1 << 20}
+	settings := Maintenance{Pools: []poolspec.Spec{pool}, Cron: cron, AliveWindow: time.Minute}
+	return append(replication(node, nil), maintenance(node, settings)...)
+}
+
+func TestArchitectureListsAllControllers(t *testing.T) {
+	page, err := os.ReadFile("../../../docs/internals/ARCHITECTURE.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, table, _ := strings.Cut(string(page), "\n| controller |")
+	table, _, _ = strings.Cut(table, "\n\n")
+	var listed, want []string
+	for _, row := range regexp.MustCompile("(?m)^\\| `([a-z-]+)` \\|").FindAllStringSubmatch(table, -1) {
+		listed = append(listed, row[1])
+	}
+	for _, c := range all(newNode(t), time.Hour) {
+		want = append(want, c.Name)
+	}
+	if !slices.Equal(listed, want) {
+		t.Errorf("the page lists %q, and marsd runs %q", listed, want)
+	}
+}
+
+// After the start, the healthy resources of an idle node get no pass, and no link of theirs is written.
+func TestIdleResourcesGetNoPass(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const resources = 500
+		node := newNode(t)
+		for i := range resources {
+			r := symlinktree.Resource("r" + strconv.Itoa(i))
+			write(t, node,
+				linkTo(schema.Size.Of(r).To(4096)),
+				linkTo(schema.Primary.Of(r).To("a")),
+				linkTo(schema.Disk.Of(r, "a").Path, "/dev/"+string(r)),
+				linkTo(schema.SyncStatus.Of(r, "a").To(4096)),
+				linkTo(schema.AutoResync.Of(r).To(true)))
+		}
+		var passes atomic.Int64
+		controllers := all(node, 0)
+		for _, c := range controllers {
+			reconcile := c.Reconcile
+			c.Reconcile = func(ctx context.Context, key string) (time.Duration, error) {
+				if schema.Size.Of(symlinktree.Resource(key)).Exists(node.Tree) {
+					passes.Add(1)
+				}
+				return reconcile(ctx, key)
+			}
+		}
+		go runner.Run(t.Context(), node.Tree, controllers)
+
+		time.Sleep(5 * time.Second) // on the clock of synctest
+		synctest.Wait()
+		if n := passes.Swap(0); n < resources {
+			t.Errorf("only %d passes at the start", n)
+		}
+		seq := node.Tree.Seq()
+		time.Sleep(time.Minute)
+		synctest.Wait()
+		changes, _, _ := node.Tree.Since(seq)
+		changes = slices.DeleteFunc(changes, func(e symlinktree.Entry) bool { return schema.Find(e.Path).Res == "" })
+		if n := passes.Load(); n > 0 || len(changes) > 0 {
+			t.Errorf("%d passes in an idle minute, which have written %v", n, changes)
+		}
+	})
+}
