@@ -271,7 +271,8 @@ func (willingSpace) TryReadAt([]byte, int64) (bool, error) { return true, nil }
 
 // admits reports whether a read could begin on a primary. It asks the guard, because a real read would count as a use.
 func (d *modelDevice) admits() bool {
-	worker := reflect.ValueOf(d.inc.node).Elem().FieldByName("workers").MapIndex(reflect.ValueOf(res))
+	set := reflect.ValueOf(d.inc.node).Elem().FieldByName("workers")
+	worker := set.Elem().FieldByName("workers").MapIndex(reflect.ValueOf(res))
 	local := (*replica.Local)(worker.Elem().FieldByName("Local").UnsafePointer())
 	done, _ := local.Fencing.Around(willingSpace{}).TryReadAt(nil, 0)
 	return done
