@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"mars/cluster/history"
+	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/planning"
 	"mars/cluster/internal/planning/pitrplan"
 	"mars/cluster/internal/planning/preresyncplan"
@@ -198,7 +199,7 @@ func (d *decision) refetchTruncated() (done bool) {
 // emptyLogLost reports whether a log was empty at every member, and its writer has lost it together with its
 // membership. A designated primary can then continue with an empty copy.
 func (d *decision) emptyLogLost(log logfile.Name) bool {
-	lost := schema.Unconfirmed.Of(d.Res, log.Host).Get(d.Tree)
+	lost := member.Read(d.Tree, d.Res, log.Host).Has(member.Unconfirmed)
 	return d.Primary == d.Facts.Node && log.Host != d.Facts.Node && lost && d.History.Length(log) == 0
 }
 

@@ -3,6 +3,7 @@ package status
 import (
 	"mars/cluster/internal/finding"
 	"mars/cluster/internal/model/growth"
+	"mars/cluster/internal/model/member"
 	"mars/internal/format/schema"
 	"mars/logfile"
 	"mars/symlinktree"
@@ -125,7 +126,7 @@ func (c *Context) syncAddresses(host string) (pos, size int64) {
 	if size > 0 {
 		size = growth.Read(c.Tree, c.Resource(), host).Replica
 	}
-	return schema.SyncStatus.Of(c.Resource(), host).Get(c.Tree), size
+	return c.stateOf(host).Copied(), size
 }
 
 func (c *Context) SyncRest(host string) int64 {
@@ -138,32 +139,18 @@ func (c *Context) SyncRest(host string) int64 {
 // While a disk has a dirty zone, it is inconsistent if it is detached or nothing is replayed. With strict, that also
 // applies to a primary.
 func (c *Context) Consistent(host string, strict bool) bool {
-	rep, ok := schema.Replay.Of(c.Resource(), host).Lookup(c.Tree)
-	synced, wanted := c.syncAddresses(host)
-	if !ok || synced < wanted {
+	s := c.stateOf(host)
+	progress := s.Progress()
+	if progress.Disk() != member.Consistent || s.HasAny(member.Unconfirmed, member.OtherDisk, member.RollingBack, member.DirtyZone) {
 		return false
 	}
-	wrongDisk := Unconfirmed(c.Tree, c.Res, host) || OtherDisk(c.Tree, c.Res, host)
-	if wrongDisk || schema.Rewinding.Of(c.Resource(), host).Exists(c.Tree) {
-		return false
+	switch {
+	case progress.Position.V.Len == 0:
+		return true
+	case c.is(schema.IsPrimary, host):
+		return !strict
 	}
-	if rep.Len > 0 {
-		primary := c.is(schema.IsPrimary, host)
-		switch {
-		case !c.is(schema.IsAttached, host), strict && primary:
-			return false
-		case !primary && (!c.is(schema.IsReplaying, host) || !c.Alive(host)):
-			return false // no running replay will leave the dirty zone
-		}
-	}
-	end := schema.SyncPos.Of(c.Resource(), host).Read(c.Tree)
-	return end.State == schema.Missing || (end.State == schema.Present && symlinktree.CompareReplay(rep, syncEnd(end.V)) >= 0)
-}
-
-// syncEnd returns the position that replay has to reach after a resync with this link syncpos.
-func syncEnd(pos symlinktree.Replay) symlinktree.Replay {
-	pos.Min, pos.Len = pos.End(), 0
-	return pos
+	return c.Alive(host) // otherwise no running replay will leave the dirty zone
 }
 
 // Orphan reports whether the log at the replay position is missing on this machine, or too short.

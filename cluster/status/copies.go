@@ -1,12 +1,8 @@
 package status
 
 import (
-	"fmt"
-
 	"mars/cluster/history"
-	"mars/cluster/internal/model/diskstate"
-	"mars/cluster/internal/model/growth"
-	"mars/cluster/internal/model/trust"
+	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/wording"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
@@ -36,28 +32,21 @@ func Lacks(t Tree, r symlinktree.Resource, host, lost string) (bytes int64, why 
 	}
 }
 
-// hasUsableDisk reports whether the disk of host is a consistent replica.
-func hasUsableDisk(t Tree, r symlinktree.Resource, host string) bool {
-	return !OtherDisk(t, string(r), host) && !Unconfirmed(t, string(r), host) && Unsynced(t, r, host) == nil
-}
-
 // FullestCopy returns the member that lacks least of what a lost primary had published. Only members with a usable disk
 // count; empty if there is none.
 func FullestCopy(t Tree, r symlinktree.Resource, lost string) (best string, bytes int64, why string) {
-	for _, m := range Members(t, string(r)) {
-		if m == lost || trust.IsBackup(t, m) || !schema.Replay.Of(r, m).Exists(t) || !hasUsableDisk(t, r, m) {
-			continue
-		}
-		b, w := Lacks(t, r, m, lost)
-		lacksLess := w == "" && (why != "" || b < bytes)
-		lacksSame := w == "" && b == bytes
-		if best == "" || lacksLess || (lacksSame && diskstate.Fails(t, r, best)) {
-			best = m
-			bytes = b
-			why = w
+	var list []member.Candidate
+	for _, s := range member.In(t, r).Following(lost).Others(lost) {
+		if s.Synced() {
+			list = append(list, s.Ignoring(member.LogRefused).AsItIs()) // it does not need the log that it has refused
 		}
 	}
-	return best, bytes, why
+	chosen, found := member.Best(list)
+	if !found {
+		return "", 0, ""
+	}
+	bytes, why = Lacks(t, r, chosen.Host, lost)
+	return chosen.Host, bytes, why
 }
 
 // RestoredBehind reports whether a lost primary was restored from a snapshot that is not newer than the replica of
@@ -86,15 +75,5 @@ func MissingText(bytes int64, why string) string {
 // Unsynced returns why the disk of host is not consistent: its resync has not ended, or replay has not passed the
 // sync end.
 func Unsynced(t Tree, r symlinktree.Resource, host string) error {
-	if done, all := schema.SyncStatus.Of(r, host).Get(t), growth.Read(t, r, host).Replica; done < all {
-		return fmt.Errorf("%s has not finished syncing (%d of %d bytes)", host, done, all)
-	}
-	switch end, at := schema.SyncPos.Of(r, host).Read(t), schema.Replay.Of(r, host).Read(t); {
-	case end.State == schema.Broken:
-		return fmt.Errorf("the sync end of %s cannot be read: %w", host, end.Err)
-	case end.State == schema.Present && (at.State != schema.Present || symlinktree.CompareReplay(at.V, syncEnd(end.V)) < 0):
-		return fmt.Errorf("the disk of %s is not consistent yet: replay is at %s, and has to reach the sync end %s",
-			host, at.Text, syncEnd(end.V))
-	}
-	return nil
+	return member.Read(t, r, host).Unsynced()
 }

@@ -4,8 +4,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/finding"
-	"mars/cluster/internal/model/diskstate"
-	"mars/cluster/internal/model/trust"
+	"mars/cluster/internal/model/member"
 	"mars/internal/format/verifyreport"
 )
 
@@ -63,39 +62,5 @@ type facts struct{ *Context }
 
 func (c facts) Silence(host string) time.Duration { return c.Contact(host).Silence }
 func (c facts) SplitBrain() bool                  { return c.Split().Found }
-func (c facts) Synced(host string) bool           { return Unsynced(c.Tree, c.Resource(), host) == nil }
-func (c facts) Unconfirmed(host string) bool      { return Unconfirmed(c.Tree, c.Res, host) }
 
-func (c facts) Faulty(host string) bool {
-	storageFails := diskstate.Fails(c.Tree, c.Resource(), host) || DiskFault(c.Tree, c.Resource(), host) != "" || c.TreeFault(host) != ""
-	if storageFails {
-		return true
-	}
-	cannotReplay := c.BehindHole(host) != "" || c.refusedLog(host) != ""
-	return cannotReplay || (c.SplitBrain() && diverged(c.history(), host, c.Designated()))
-}
-
-func (c facts) SoundCopy(except string) (best string) {
-	var rest int64
-	for _, m := range Members(c.Tree, c.Res) {
-		if m == except || trust.IsBackup(c.Tree, m) {
-			continue
-		}
-		sound := c.Alive(m) && !c.Faulty(m) && c.Consistent(m, true)
-		if !sound || c.SplitBrain() {
-			continue
-		}
-		if left := c.Amounts(m).WorkRest(); best == "" || left < rest {
-			best, rest = m, left
-		}
-	}
-	return best
-}
-
-func (c facts) BestCopy(except string) (best string) {
-	best = c.SoundCopy(except)
-	if best == "" {
-		best, _, _ = FullestCopy(c.Tree, c.Resource(), except)
-	}
-	return best
-}
+func (c facts) Member(host string) member.State { return c.members().State(host) }

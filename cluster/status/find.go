@@ -70,7 +70,7 @@ func (x *finder) find() {
 	x.replicas()
 	x.syncMode()
 	finding.FindAutoFailover(x.Finder, r.AutoFailover)
-	finding.OfferPartialCopy(x.Finder, x.c.designatedOrLast(), x.partialSuccessor)
+	finding.OfferDegradedCopy(x.Finder, x.c.designatedOrLast(), x.successor)
 	x.historyUnknown() // after the silence of a member that could explain it
 	x.messages(r.Messages, x.isCovered)
 	x.amounts()

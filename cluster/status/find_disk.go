@@ -9,6 +9,7 @@ import (
 	"mars/cluster/internal/finding"
 	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/diskstate"
+	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/message"
 	"mars/cluster/internal/model/remote"
 	"mars/cluster/internal/model/service"
@@ -27,8 +28,8 @@ func (x *finder) disk() bool {
 	logIsIntact := r.Log.Damage == "" && (r.Log.ReplayCode == nil || *r.Log.ReplayCode >= 0)
 	switch failure := diskstate.Kind(r.Disk.Failure); {
 	case x.Designated() == r.Host && x.withoutDisk(r.Host):
-	case missing != "" && slices.Contains(r.ActualPrimaries, r.Host) && x.SoundCopy(r.Host) != "":
-		x.Add("disk-lost-primary", link, "disk", missing, "replica", x.SoundCopy(r.Host), "live", x.liveOption(r.Host))
+	case missing != "" && slices.Contains(r.ActualPrimaries, r.Host) && x.HealthyCopy(r.Host) != "":
+		x.Add("disk-lost-primary", link, "disk", missing, "replica", x.HealthyCopy(r.Host), "live", x.liveOption(r.Host))
 	case missing != "":
 		x.Add("disk-missing", link, "disk", missing)
 	case x.Unconfirmed(r.Host): // replacedMachine reports it
@@ -74,14 +75,14 @@ func (x *finder) diskFault(host string) string { return DiskFault(x.Tree, x.Res,
 
 // diskFailed reports a disk error. It never advises to discard the last good replica.
 func (x *finder) diskFailed(link, fault string) {
-	sound, name := x.SoundCopy(x.Host), "disk-failed"
+	healthy, name := x.HealthyCopy(x.Host), "disk-failed"
 	switch {
-	case sound == "":
+	case healthy == "":
 		name = "disk-failed-last"
 	case slices.Contains(x.r.ActualPrimaries, x.Host):
 		name = "disk-failed-primary"
 	}
-	x.Add(name, link, "disk", x.c.failedDisk(x.Host), "error", fault, "replica", sound,
+	x.Add(name, link, "disk", x.c.failedDisk(x.Host), "error", fault, "replica", healthy,
 		"reserve", x.diskReserve(), "live", x.liveOption(x.Host))
 }
 
@@ -95,8 +96,8 @@ func (x *finder) diskReserve() string {
 
 // escapeFromFullDisk returns a sentence with the handover from a primary whose disk stays full; "" if there is none.
 func (x *finder) escapeFromFullDisk() string {
-	if sound := x.SoundCopy(x.Host); sound != "" && slices.Contains(x.r.ActualPrimaries, x.Host) {
-		return fmt.Sprintf(". Or hand over, on %s: marsadm primary %s%s", sound, x.Res, x.liveOption(x.Host))
+	if healthy := x.HealthyCopy(x.Host); healthy != "" && slices.Contains(x.r.ActualPrimaries, x.Host) {
+		return fmt.Sprintf(". Or hand over, on %s: marsadm primary %s%s", healthy, x.Res, x.liveOption(x.Host))
 	}
 	return ""
 }
@@ -121,15 +122,15 @@ func (x *finder) otherDisk() bool {
 		return false
 	}
 	differ, places, _ := DiskDifferences(x.Tree, x.Res, r.Host)
-	sound, name := x.BestCopy(r.Host), "disk-exchanged"
+	healthy, name := x.BestCopy(r.Host), "disk-exchanged"
 	switch {
-	case x.c.designatedOrLast() == r.Host && sound != "":
+	case x.c.designatedOrLast() == r.Host && healthy != "":
 		name = "disk-exchanged-primary"
 	case x.c.designatedOrLast() == r.Host:
 		name = "disk-exchanged-last"
 	}
 	x.Add(name, schema.DiskDiffers.Of(x.Res, x.Host).Path, "disk", x.c.anyDisk(r.Host),
-		"differ", fmt.Sprint(differ), "places", fmt.Sprint(places), "replica", sound)
+		"differ", fmt.Sprint(differ), "places", fmt.Sprint(places), "replica", healthy)
 	return true
 }
 
@@ -176,8 +177,8 @@ func (x *finder) sourceDiskFaulty() bool {
 	}
 	link := message.Of(x.Res, p).Link(message.KeyDisk)
 	disk := x.c.failedDisk(p)
-	if sound := x.SoundCopy(p); sound != "" && sound != x.Host {
-		x.Add("source-failing", link, "sourcedisk", disk, "error", fault, "replica", sound, "live", x.liveOption(p))
+	if healthy := x.HealthyCopy(p); healthy != "" && healthy != x.Host {
+		x.Add("source-failing", link, "sourcedisk", disk, "error", fault, "replica", healthy, "live", x.liveOption(p))
 		return false
 	}
 	x.Add("source-unreadable", link, "sourcedisk", disk, "error", fault)
@@ -186,17 +187,13 @@ func (x *finder) sourceDiskFaulty() bool {
 
 // DiskFault returns the last unacknowledged error of the disk of a host; "" if there is none.
 func DiskFault(t Tree, r symlinktree.Resource, host string) string {
-	if !schema.IsAttached.Of(r, host).Get(t) {
-		return "" // it could not be opened: see AttachError
-	}
-	m := message.Of(r, host).Get(t, message.KeyDisk)
-	return cmp.Or(m.Reason.Arg(message.Cause), m.Text)
+	return member.Read(t, r, host).DiskError()
 }
 
 // DiskDifferences reads the link DiskDiffers: how many of the sampled blocks differ, and the position that the disk
 // should have.
 func DiskDifferences(t Tree, r symlinktree.Resource, host string) (differ, places int64, at string) {
-	d, ok := schema.DiskDiffers.Of(r, host).Lookup(t)
+	d, ok := member.Read(t, r, host).Difference()
 	if ok {
 		at = d.At.String()
 	}
@@ -219,7 +216,7 @@ func (c *Context) anyDisk(host string) string { return strings.Join(c.disks(host
 
 // failedDisk returns the disk that the last disk error of host names; anyDisk if it names none, or several.
 func (c *Context) failedDisk(host string) string {
-	m := diskMessage(c.Tree, c.Resource(), host)
+	m := c.stateOf(host).DiskMessage()
 	named := slices.DeleteFunc(c.disks(host), func(path string) bool { return !message.Concerns(m.Message, path) })
 	if len(named) != 1 {
 		return c.anyDisk(host)

@@ -164,7 +164,7 @@ func (x *finder) copyDamage() {
 		name = "replay-damaged-paused"
 	case p == r.Host && name != "replay-refetch":
 		name = "replay-damaged-primary"
-		best = x.SoundCopy(p)
+		best = x.HealthyCopy(p)
 		if best != "" && x.c.history().Relate(best, p).Kind == history.Ahead {
 			name = "replay-damaged-elsewhere"
 		}
@@ -232,18 +232,7 @@ func (x *finder) repairCommand(path, value string) (command, at string) {
 }
 
 // refusedLog returns why replay on host has refused a log; empty if it has not.
-func (c *Context) refusedLog(host string) string {
-	v := message.Of(c.Resource(), host).Read(c.Tree, message.KeyRefused)
-	if v.State == schema.Broken {
-		return v.Text
-	}
-	return v.V.Text
-}
-
-// canBePromoted reports whether a forced failover to host ends with a device.
-func (c *Context) canBePromoted(host string) bool {
-	return hasUsableDisk(c.Tree, c.Resource(), host) && c.refusedLog(host) == ""
-}
+func (c *Context) refusedLog(host string) string { return c.stateOf(host).RefusedLog() }
 
 // logRefused reports a log that replay has refused. The disk has to be copied again, from a primary on another host.
 func (x *finder) logRefused(text string) {
@@ -266,25 +255,4 @@ func (x *finder) logRefused(text string) {
 		hint = ". The action needs " + best + ", which is unreachable"
 	}
 	x.Add("log-refused-primary", link, "text", text, "best", best, "command", command, "hint", hint)
-}
-
-// replacement returns the other member with the most writes that can be promoted, a reachable one if possible; empty if
-// there is none.
-func (x *finder) replacement() (best string) {
-	h := x.c.history()
-	isBetter := func(m string) bool {
-		if x.reachable(m) != x.reachable(best) {
-			return x.reachable(m)
-		}
-		return isAhead(h, m, best)
-	}
-	for _, m := range h.Hosts() {
-		if m == x.Host || !slices.Contains(x.Members, m) || !x.c.canBePromoted(m) {
-			continue
-		}
-		if best == "" || isBetter(m) {
-			best = m
-		}
-	}
-	return best
 }

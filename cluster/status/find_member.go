@@ -7,7 +7,7 @@ import (
 
 	"mars/cluster/internal/finding"
 	"mars/cluster/internal/model/absence"
-	"mars/cluster/internal/model/diskstate"
+	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/message"
 	"mars/cluster/internal/model/wording"
 	"mars/internal/format/schema"
@@ -177,23 +177,24 @@ func (x *finder) spaceLow(m ReplicaReport) {
 
 // unusable reports a reachable member that cannot be promoted, because its disk or log has an error, or its disk cannot
 // be opened.
-func (x *finder) unusable(member string) {
-	if slices.ContainsFunc(x.Findings, func(f finding.Finding) bool { return f.Name == "replica-unusable" && f.About == member }) {
+func (x *finder) unusable(host string) {
+	if slices.ContainsFunc(x.Findings, func(f finding.Finding) bool { return f.Name == "replica-unusable" && f.About == host }) {
 		return
 	}
 	r := x.Res
-	switch disk := schema.DiskError.Of(r, member); {
-	case OtherDisk(x.Tree, x.r.Resource, member):
-		x.Add("replica-unusable", schema.DiskDiffers.Of(r, member).Path, "member", member, "state", x.c.Diskstate(member))
-	case diskstate.Fails(x.Tree, r, member):
-		x.Add("replica-unusable", disk.Path, "member", member, "state", x.c.Diskstate(member))
-	case x.c.refusedLog(member) != "":
-		x.Add("replica-unusable", message.Of(r, member).Link(message.KeyRefused), "member", member,
-			"state", "replay has refused a log ("+x.c.refusedLog(member)+")")
-	case schema.ReplayCode.Of(x.Res, member).Get(x.Tree).Code < 0:
-		x.Add("replica-unusable", schema.ReplayCode.Of(r, member).Path, "member", member, "state", x.c.Diskstate(member))
-	case x.Is(schema.Attach, member) && !x.Is(schema.IsAttached, member) && x.longUnattached(member):
-		x.Add("replica-unusable", schema.IsAttached.Of(r, member).Path, "member", member,
-			"state", x.c.Diskstate(member)+AttachError(x.Tree, r, member))
+	state := x.Member(host)
+	switch disk := schema.DiskError.Of(r, host); {
+	case state.Has(member.OtherDisk):
+		x.Add("replica-unusable", schema.DiskDiffers.Of(r, host).Path, "member", host, "state", x.c.Diskstate(host))
+	case state.Has(member.DiskFails):
+		x.Add("replica-unusable", disk.Path, "member", host, "state", x.c.Diskstate(host))
+	case state.Has(member.LogRefused):
+		x.Add("replica-unusable", message.Of(r, host).Link(message.KeyRefused), "member", host,
+			"state", "replay has refused a log ("+x.c.refusedLog(host)+")")
+	case state.Has(member.ReplayStopped):
+		x.Add("replica-unusable", schema.ReplayCode.Of(r, host).Path, "member", host, "state", x.c.Diskstate(host))
+	case x.Is(schema.Attach, host) && !x.Is(schema.IsAttached, host) && x.longUnattached(host):
+		x.Add("replica-unusable", schema.IsAttached.Of(r, host).Path, "member", host,
+			"state", x.c.Diskstate(host)+AttachError(x.Tree, r, host))
 	}
 }

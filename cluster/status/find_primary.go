@@ -1,12 +1,10 @@
 package status
 
 import (
-	"cmp"
 	"slices"
 
 	"mars/cluster/internal/finding"
-	"mars/cluster/internal/model/diskstate"
-	"mars/cluster/internal/model/message"
+	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/pool"
 	"mars/cluster/internal/model/trust"
 	"mars/cluster/internal/model/wording"
@@ -44,7 +42,7 @@ func (x *finder) primaryDisk() bool {
 	if !x.c.Contact(p).Within(x.c.silenceLimit()) || x.withoutDisk(p) {
 		return false
 	}
-	switch disk := diskstate.Fails(x.Tree, x.Res, p) || x.diskFault(p) != ""; {
+	switch disk := x.Member(p).HasAny(member.DiskFails, member.DiskError); {
 	case slices.Contains(x.r.ActualPrimaries, p) && disk && x.r.Sync.Rest == 0: // sourceDiskFaulty covers the other case
 		y := x.finderFor(p)
 		y.disk()
@@ -91,26 +89,26 @@ func (x *finder) withoutDisk(p string) bool {
 	if !other {
 		reason = AttachError(t, r, p)
 	}
-	sound := x.SoundCopy(p)
+	healthy := x.HealthyCopy(p)
 	name := "primary-without-disk"
 	lacks := ""
-	bytes, why := Lacks(t, r, sound, p)
+	bytes, why := Lacks(t, r, healthy, p)
 	recovered, known := schema.LogRecovered.Of(r, p).Lookup(t)
 	complete := recovered || !known // the other member can fetch what it lacks
 	switch {
-	case sound == "":
+	case healthy == "":
 		name = "primary-without-disk-alone"
 	case (bytes > 0 && !complete) || why != "":
 		name = "primary-without-disk-ahead"
-		lacks = sound + " lacks " + MissingText(bytes, why) + " that " + p + " had written"
+		lacks = healthy + " lacks " + MissingText(bytes, why) + " that " + p + " had written"
 	case !other && !complete:
 		name = "primary-without-disk-ahead"
-		lacks = sound + " has every write that " + p + " had reported to the cluster, but may lack later writes"
+		lacks = healthy + " has every write that " + p + " had reported to the cluster, but may lack later writes"
 	}
-	f := x.Add(name, schema.IsAttached.Of(r, p).Path, "lost", p, "lostdisk", input.ShellWords(x.c.disks(p)...), "replica", sound,
+	f := x.Add(name, schema.IsAttached.Of(r, p).Path, "lost", p, "lostdisk", input.ShellWords(x.c.disks(p)...), "replica", healthy,
 		"lacks", lacks, "reason", reason)
 	f.About = p
-	if x.c.isOff(schema.Connect, sound) && name == "primary-without-disk" {
+	if x.c.isOff(schema.Connect, healthy) && name == "primary-without-disk" {
 		f.Action = "marsadm resume-fetch " + x.r.Resource + "; " + f.Action
 	}
 	return true
@@ -119,16 +117,10 @@ func (x *finder) withoutDisk(p string) bool {
 // AttachError returns the message of marsd of host about a disk that it cannot open, after a colon; "" if there is
 // none.
 func AttachError(t Tree, r symlinktree.Resource, host string) string {
-	if m := diskMessage(t, r, host); m.Text != "" && !schema.IsAttached.Of(r, host).Get(t) {
-		return ": " + m.Brief()
+	if s := member.Read(t, r, host); s.Has(member.CannotOpen) {
+		return ": " + s.DiskMessage().Brief()
 	}
 	return ""
-}
-
-// diskMessage returns the message that tells why the disk of host fails or is not open.
-func diskMessage(t Tree, r symlinktree.Resource, host string) message.Published {
-	from := message.Of(r, host)
-	return cmp.Or(from.Get(t, message.KeyDisk), from.Get(t, "err-attach"), from.Get(t, "err-transition"))
 }
 
 // unserved reports a resource of which no running member has a complete copy, unless a critical finding tells more.
@@ -149,8 +141,8 @@ func (c *Context) unservedFinding() *finding.Finding {
 		if c.measured().awaitsFirstContact(m) || c.isNew(m) {
 			return true
 		}
-		complete := (hasUsableDisk(t, r, m) && AttachError(t, r, m) == "") || c.Lacking(m) != nil
-		return !c.Silent(m) && (complete || c.is(schema.DeviceOn, m))
+		hasContent := !c.stateOf(m).HasAny(member.Unconfirmed, member.OtherDisk, member.Inconsistent, member.CannotOpen)
+		return !c.Silent(m) && (hasContent || c.Lacking(m) != nil || c.is(schema.DeviceOn, m))
 	}
 	removed := len(pool.Replicas(t, r)) == 0 && pool.PolicyOf(t, r).Copies > 0
 	blind := c.Silent(c.Node) || c.TreeFault(c.Node) != ""

@@ -8,6 +8,7 @@ import (
 
 	"mars/cluster/internal/finding"
 	"mars/cluster/internal/model/buildtag"
+	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/message"
 	"mars/cluster/internal/model/wording"
 	"mars/internal/format/schema"
@@ -79,7 +80,7 @@ func (x *finder) advisePrimaryFirst() {
 			work, unfit = "scrub", ""
 		}
 		if last == unfit || !slices.Contains(x.Members, last) {
-			source = x.SoundCopy(unfit)
+			source = x.HealthyCopy(unfit)
 		}
 		if source == "" {
 			continue
@@ -173,7 +174,7 @@ func (x *finder) awaitsRelay() bool {
 func (x *finder) fetchPaused(host, left string) *finding.Finding {
 	p, link := x.Designated(), schema.Connect.Of(x.Res, host).Path
 	k := x.c.Contact(p)
-	if p == "" || !k.Heard || k.Within(x.c.silenceLimit()) || x.secretDiffers(p) || x.successor(p) != host {
+	if p == "" || !k.Heard || k.Within(x.c.silenceLimit()) || x.secretDiffers(p) || x.successor(p, member.Paused) != host {
 		return x.Add("fetch-paused", link, "host", host, "member", host, "left", left)
 	}
 	l := x.c.checkConnection(x.Node, p)

@@ -4,10 +4,8 @@ import (
 	"slices"
 	"time"
 
-	"mars/cluster/history"
 	"mars/cluster/internal/finding"
 	"mars/cluster/internal/model/failover"
-	"mars/cluster/internal/model/trust"
 	"mars/cluster/internal/model/wording"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
@@ -148,47 +146,6 @@ func (x *finder) oldPrimarySilent(other string) bool {
 			x.c.ResourceLimits().Silent.Rising(k.Silence.Seconds()))
 	}
 	return x.reported[other]
-}
-
-// successor returns the host that can replace a dead primary: the host of the report, unless another member has
-// more, or only the other one is on the side of the primary. A member that lacks volumes is the last choice. It is
-// empty if no reachable member has a consistent replica.
-func (x *finder) successor(dead string) string {
-	complete := func(m string) bool { return Unsynced(x.Tree, x.Res, m) == nil && x.Lacking(m) == nil }
-	if m := x.successorAmong(dead, complete); m != "" {
-		return m
-	}
-	return x.partialSuccessor(dead)
-}
-
-// partialSuccessor returns the successor among the members that lack volumes.
-func (x *finder) partialSuccessor(dead string) string {
-	return x.successorAmong(dead, func(m string) bool { return x.Lacking(m) != nil })
-}
-
-// successorAmong returns the successor among the members for which consistent is true.
-func (x *finder) successorAmong(dead string, consistent func(member string) bool) (best string) {
-	h := x.c.history()
-	isBetter := func(m string) bool {
-		if h.Relate(m, best).Kind == history.Ahead {
-			return true
-		}
-		return diverged(h, m, best) && diverged(h, best, dead) && !diverged(h, m, dead) // only m is on the side of dead
-	}
-	for _, m := range append([]string{x.Host}, x.Members...) {
-		reachable := m == x.Host || x.c.Contact(m).Within(x.c.silenceLimit())
-		if m == dead || !reachable {
-			continue
-		}
-		usable := !x.Unconfirmed(m) && consistent(m) && x.c.refusedLog(m) == "" && x.c.TreeFault(m) == ""
-		if !usable || trust.IsBackup(x.Tree, m) {
-			continue
-		}
-		if best == "" || isBetter(m) {
-			best = m
-		}
-	}
-	return best
 }
 
 // silentMember reports a member from which no heartbeats arrive. never and silent are the names of the conditions for a

@@ -107,26 +107,6 @@ func (x *finder) originalOfEmptyTwin(sides []side) int {
 	return 0
 }
 
-// takerOn returns the reachable member of a side with the most writes on a usable disk; empty if there is none. A
-// member that lacks volumes is the last choice.
-func (x *finder) takerOn(s side) string {
-	h, list := x.c.history(), s.members
-	if lastWriter(h, s.writer) == s.writer && lastWriter(h, s.tip()) == s.writer {
-		list = slices.Concat([]string{s.writer}, list) // it has its whole log, even if its published length is older
-	}
-	for _, m := range list {
-		if x.reachable(m) && x.c.canBePromoted(m) {
-			return m
-		}
-	}
-	for _, m := range list {
-		if x.reachable(m) && x.Lacking(m) != nil && x.c.refusedLog(m) == "" {
-			return m
-		}
-	}
-	return ""
-}
-
 // overtaken returns the members of the kept side that have writes which the taker lacks. They diverge when it becomes
 // primary.
 func (x *finder) overtaken(r resolution) (list []string) {

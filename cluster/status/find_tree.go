@@ -48,8 +48,8 @@ func (x *finder) unwritableMember(member string) bool {
 	if f == nil {
 		return false
 	}
-	if sound := x.SoundCopy(member); sound != "" && x.c.designatedOrLast() == member && failover.CanFence(x.Tree, member) {
-		f.Effect += fmt.Sprintf(". Or fence its device and fail over, on %s: marsadm failover %s", sound, x.Res)
+	if healthy := x.HealthyCopy(member); healthy != "" && x.c.designatedOrLast() == member && failover.CanFence(x.Tree, member) {
+		f.Effect += fmt.Sprintf(". Or fence its device and fail over, on %s: marsadm failover %s", healthy, x.Res)
 	}
 	x.Findings = append(x.Findings, *f)
 	return true

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/remote"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
@@ -46,12 +47,12 @@ func IsMember(t Tree, res, host string) bool {
 
 // Unconfirmed reports whether only links from other nodes say that host is a member. Such a host does not use its disk.
 func Unconfirmed(t Tree, res, host string) bool {
-	return IsMember(t, res, host) && schema.Unconfirmed.Of(symlinktree.Resource(res), host).Get(t)
+	return member.Read(t, symlinktree.Resource(res), host).Has(member.Unconfirmed)
 }
 
 // OtherDisk reports whether host does not use its disk, because it is not the one that host has written.
 func OtherDisk(t Tree, res, host string) bool {
-	return schema.DiskDiffers.Of(symlinktree.Resource(res), host).Get(t).Differ != 0
+	return member.Read(t, symlinktree.Resource(res), host).Has(member.OtherDisk)
 }
 
 // Members lists the hosts with a disk for a resource.

@@ -6,6 +6,7 @@ import (
 
 	"mars/cluster/history"
 	"mars/cluster/internal/model/failover"
+	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/pool"
 	"mars/cluster/internal/model/wording"
 	"mars/internal/format/schema"
@@ -97,29 +98,28 @@ func (c safetyCheck) silentLoss(primary string, copies *CopiesReport) possibleLo
 	return possibleLoss{Fact: f, silentBytes: best.lacks}
 }
 
-// bestStandby returns the copy in a state that lacks least of the log of a primary; of equal ones, one without an
-// obstacle. doubt tells why another copy cannot be judged.
+// bestStandby returns the copy in a state that a failover would prefer if the primary were lost now. doubt tells why
+// another copy cannot be judged.
 func (c safetyCheck) bestStandby(primary string, copies *CopiesReport, state pool.CopyState) (best standby, doubt string) {
-	hindered := func(m string) bool { return c.Context.obstacleOf(primary, m).text != "" }
+	var candidates []member.Candidate
 	for _, x := range copies.Replicas {
 		m := x.Host
-		if m == primary || x.State != string(state) || !hasUsableDisk(c.Tree, c.Resource(), m) ||
-			schema.ReplayCode.Of(c.Resource(), m).Get(c.Tree).Code < 0 {
+		s := c.stateOf(m)
+		canFollow := s.Synced() && !s.HasAny(member.Unconfirmed, member.OtherDisk, member.ReplayStopped)
+		if m == primary || x.State != string(state) || !canFollow {
 			continue
 		}
 		switch kind := c.history().Relate(m, primary).Kind; {
 		case kind == history.Unknown, !c.Amounts(m).ok:
 			doubt = "the histories of " + m + " and " + primary + " cannot be compared"
 		case kind == history.Equal, kind == history.Behind, kind == history.Ahead:
-			s := c.standby(m)
-			if best.host == "" || s.lacks < best.lacks {
-				best = s
-			} else if s.lacks == best.lacks && hindered(best.host) && !hindered(m) {
-				best = s
-			}
+			candidates = append(candidates, member.Candidate{State: s, Loss: member.Loss{Bytes: c.standby(m).lacks}})
 		}
 	}
-	return best, doubt
+	if len(candidates) == 0 {
+		return standby{}, doubt
+	}
+	return c.standby(slices.MinFunc(candidates, member.CompareCandidates).Host), doubt
 }
 
 // standby measures the logs of a member. Logs that it has fetched and not replayed are not lost.

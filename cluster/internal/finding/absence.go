@@ -5,6 +5,7 @@ import (
 
 	"mars/cluster/internal/model/absence"
 	"mars/cluster/internal/model/buildtag"
+	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/message"
 	"mars/cluster/internal/model/pool"
 	"mars/cluster/internal/model/wording"
@@ -82,7 +83,7 @@ func findGivenUp(x *Finder, member string) (found bool) {
 		addGivenUp(x, member)
 	case refused:
 		x.Add("copy-sync-refused", schema.Resyncing.Of(r, member).Path, "member", member)
-	case x.Faulty(member): // a fault has its own condition
+	case hasFault(x.Member(member)): // a fault has its own condition
 	case pool.Outdated(t, r, member):
 		if member == x.Host && !schema.Abandoned(t, r, member) { // for a replaced copy, scripts expect both conditions
 			x.Findings = slices.DeleteFunc(x.Findings, func(f Finding) bool { return f.Name == "log-missing" }) // an effect
@@ -124,4 +125,9 @@ func findShorterWay(x *Finder, member string) {
 	}
 	x.Add("shorter-by-sync", schema.Trailing.Of(x.Res, primary).Path, "member", member,
 		"log", wording.Bytes(ways.Log), "changed", wording.Bytes(ways.Sync))
+}
+
+// hasFault reports whether a member has a defect that a resync by itself would not end.
+func hasFault(s member.State) bool {
+	return s.HasAny(member.TreeFault, member.LogRefused, member.Diverged, member.MissesUnlogged, member.DiskFails, member.DiskError)
 }

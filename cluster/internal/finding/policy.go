@@ -87,7 +87,7 @@ func (x *Finder) policies() policy.Resource {
 
 // advisedMember returns the member on which a setting should be typed.
 func advisedMember(x *Finder) string {
-	return cmp.Or(x.SoundCopy(x.Designated()), x.Designated(), x.Host)
+	return cmp.Or(x.HealthyCopy(x.Designated()), x.Designated(), x.Host)
 }
 
 func memberNames(members []policy.Member) string {

@@ -6,11 +6,11 @@ import (
 	"time"
 
 	"mars/cluster/internal/model/diskstate"
+	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/message"
 	"mars/cluster/internal/model/pool"
 	"mars/cluster/internal/model/treefault"
 	"mars/cluster/internal/model/trust"
-	"mars/cluster/internal/model/verifystate"
 	"mars/internal/format/input"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
@@ -103,35 +103,35 @@ func takeCensus(c *View) pool.Census {
 // placement, if it has one.
 func copyState(c *View, host string, replica schema.PlacedReplica) (pool.CopyState, time.Duration) {
 	t, r := c.Tree, c.Res
-	member := schema.Disk.Of(r, host).Exists(t)
-	attached := c.Is(schema.IsAttached, host)
+	joined := schema.Disk.Of(r, host).Exists(t)
+	state := c.Member(host)
+	attached := !state.Has(member.Closed)
 	report, _ := pool.Report(t, r, replica)
 	poolBroken := schema.Pool.Of(host, replica.Pool).Get(t).Problem != ""
 	tree := message.OfNode(host).Get(t, message.KeyTree)
 	cannotAttach := !attached && c.Is(schema.Attach, host)
-	diskUnusable := report.Problem != "" && (poolBroken || !member || cannotAttach)
+	diskUnusable := report.Problem != "" && (poolBroken || !joined || cannotAttach)
 	neverOpened := !attached && !schema.DiskSize.Of(r, host).Exists(t)
 	switch {
-	case !member && pool.WasUsed(t, r, replica):
+	case !joined && pool.WasUsed(t, r, replica):
 		return pool.Left, c.Age(schema.Disk.Of(r, host).Read(t).Stamp)
 	case pool.Stalled(t, r, replica):
 		return pool.Failed, pool.GracePeriod(t, r) + max(0, c.Age(schema.Overdue.Of(r, host).Read(t).Stamp))
-	case c.Silent(host):
+	case state.Has(member.Unreachable):
 		return pool.Silent, c.Silence(host)
 	case treefault.IsBroken(tree.Reason):
 		return pool.Failed, c.Age(tree.Lamport)
-	case c.Unconfirmed(host):
-		return pool.Failed, c.Age(schema.Unconfirmed.Of(r, host).Read(t).Stamp)
+	case state.Has(member.Unconfirmed):
+		return pool.Failed, c.Age(state.UnconfirmedSince())
 	case report.Lost || diskUnusable:
 		return pool.Failed, c.Age(schema.PoolReport.Of(r, host).Read(t).Stamp)
-	case replica.ID != "" && diskstate.Fails(t, r, host):
+	case replica.ID != "" && state.Has(member.DiskFails):
 		return pool.Failed, c.Age(diskstate.Of(t, r, host).Since)
 	case copyStopped(c, host):
 		return pool.Failed, c.Age(schema.CopyStopped.Of(r, host).Read(t).Stamp)
-	case !member, neverOpened, c.Is(schema.Attach, host) && !c.Synced(host):
+	case !joined, neverOpened, c.Is(schema.Attach, host) && !c.Synced(host):
 		return pool.Arriving, 0
-	case !attached || !c.Synced(host) || c.Faulty(host) || c.Lacking(host) != nil || pool.Outdated(t, r, host),
-		verifystate.HasWrongContent(verifystate.Verdicts(t, r, symlinktree.Members(t, r))[host]):
+	case !state.Allows(member.Copy):
 		return pool.Impaired, 0
 	}
 	return pool.Sound, 0

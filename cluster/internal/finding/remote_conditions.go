@@ -83,7 +83,7 @@ func findWaitingAttachment(x *Finder, r OpeningReport) {
 	at := r.Host
 	source, hasSource := remote.Writer(x.Tree, x.Res)
 	isSource := hasSource && source.Host == r.Host
-	switch taker := x.SoundCopy(primary); {
+	switch taker := x.HealthyCopy(primary); {
 	case primary == "" && taker != "":
 		cause = "none is designated"
 		hint = ""

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/message"
 	"mars/cluster/internal/model/remote"
 	"mars/cluster/internal/model/trust"
@@ -54,15 +55,22 @@ func (x *RoleFinder) Find() {
 	}
 }
 
-// noPrimary reports that no host is designated. A member that lacks a volume cannot become primary, so it names
-// another.
+// isOutranked reports whether a healthy copy on another member is a better primary than the host of the report.
+func (x *RoleFinder) isOutranked() bool {
+	other := x.HealthyCopy(x.Host)
+	own := x.Member(x.Host).Ignoring(member.Unreachable)
+	return other != "" && member.Compare(member.Primary, x.Member(other), own) < 0
+}
+
+// noPrimary reports that no host is designated. It names another member if this one cannot become primary, or has a
+// graver defect.
 func (x *RoleFinder) noPrimary() {
 	host := x.Host
-	if !x.Synced(host) || x.Lacking(host) != nil || trust.IsBackup(x.Tree, host) {
+	if x.Member(host).HasAny(member.Inconsistent, member.LacksVolumes, member.BackupNode) || x.isOutranked() {
 		if last := schema.LastPrimary.Of(x.Res).Get(x.Tree); x.SplitBrain() && slices.Contains(x.Members, last) {
 			host = last // it can go on with its own branch
 		}
-		host = cmp.Or(x.SoundCopy(x.Host), host)
+		host = cmp.Or(x.HealthyCopy(x.Host), host)
 	}
 	x.Add("no-primary", schema.Primary.Of(x.Res).Path, "host", host)
 }

@@ -7,6 +7,7 @@ import (
 
 	"mars/cluster/history"
 	"mars/cluster/internal/model/buildtag"
+	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/trust"
 	"mars/cluster/internal/model/wording"
 	"mars/internal/format/schema"
@@ -44,14 +45,16 @@ func PreResyncSnapshots(c *View, members []string) (list []KeptStateReport) {
 // withoutSuccessor are the conditions of a resource whose primary is lost while no other member is consistent.
 var withoutSuccessor = []string{"primary-silent-last", "primary-without-disk-alone"}
 
-// usableMember returns a reachable member that is consistent and may serve; "" if there is none.
+// usableMember returns the best reachable member that is consistent and may serve; "" if there is none.
 func usableMember(x *Finder) string {
-	for _, m := range x.Members {
-		if !x.Silent(m) && x.Synced(m) && !x.Unconfirmed(m) && mayServe(x.Tree, x.Res, m) {
-			return m
+	var list []member.Candidate
+	for _, host := range x.Members {
+		if s := x.Member(host); s.Synced() && !s.Has(member.Protected) {
+			list = append(list, member.Candidate{State: s})
 		}
 	}
-	return ""
+	best, _ := member.Best(list)
+	return best.Host
 }
 
 // lacksSuccessor reports whether the primary is lost, and no reachable member can be promoted.

@@ -3,8 +3,8 @@ package finding
 import (
 	"mars/cluster/history"
 	"mars/cluster/internal/model/buildtag"
-	"mars/cluster/internal/model/setting"
-	"mars/cluster/internal/model/trust"
+	"mars/cluster/internal/model/member"
+	"mars/cluster/internal/model/readonly"
 	"mars/internal/format/position"
 	"mars/internal/format/schema"
 	"mars/logfile"
@@ -30,7 +30,7 @@ func OnBranch(h *history.History, primary string, at logfile.Position) bool {
 
 // BestPreResync returns the member with the best pre-resync snapshot, and the first of equal ones; "" if none can
 // restore its state.
-func BestPreResync(t schema.Getter, r symlinktree.Resource, h *history.History, primary string, members []string) (host string) {
+func BestPreResync(t readonly.Tree, r symlinktree.Resource, h *history.History, primary string, members []string) (host string) {
 	var best preResyncRank
 	for _, m := range members {
 		v := buildtag.PreResyncSnapshot(t, r, m)
@@ -64,7 +64,7 @@ func (a preResyncRank) beats(b preResyncRank) bool {
 	return a.Time > b.Time
 }
 
-// mayServe reports whether marsd would make a member primary.
-func mayServe(t schema.Getter, r symlinktree.Resource, host string) bool {
-	return !trust.IsBackup(t, host) && !setting.Protection.InForce(t, r, host) && !schema.Protected.Of(r, host).Get(t)
+// mayServe reports whether marsd would make a member primary, once it is consistent.
+func mayServe(t readonly.Tree, r symlinktree.Resource, host string) bool {
+	return !member.Read(t, r, host).HasAny(member.BackupNode, member.Protected)
 }

@@ -92,9 +92,8 @@ func logPassesText(order schema.VerifyOrder, verdicts map[string]schema.VerifyVe
 }
 
 // CopyDiffers reports whether a scrub has found the copy of a member different or unreadable.
-func CopyDiffers(c *View, member string) bool {
-	return schema.Verified.Of(c.Res, member).Get(c.Tree).Defect.Kind != "" &&
-		defectReport(c.Tree, c.Res, verifystate.Verdicts(c.Tree, c.Res, symlinktree.Members(c.Tree, c.Res))[member].Defect) != nil
+func CopyDiffers(c *View, host string) bool {
+	return defectReport(c.Tree, c.Res, c.Member(host).Verdict().Defect) != nil
 }
 
 // unprovenFor returns for how many seconds a scheduled scrub could have proven a copy equal, and has not.

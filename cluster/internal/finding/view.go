@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/readonly"
 	"mars/cluster/internal/model/trust"
 	"mars/internal/format/schema"
@@ -34,15 +35,19 @@ type Facts interface {
 
 	Designated() string
 	SplitBrain() bool
-	SoundCopy(except string) string // the reachable member with the newest healthy replica; "" if there is none
-	BestCopy(except string) string  // SoundCopy, or else any member with a usable disk
+	HealthyCopy(except string) string // the best next primary among the healthy copies; "" if there is none
+	BestCopy(except string) string    // HealthyCopy, or else the best member with a consistent disk
 
+	Member(host string) member.State
 	Consistent(host string, strict bool) bool
-	Synced(host string) bool      // its resync has ended, and replay has passed the sync end
-	Unconfirmed(host string) bool // its disk is not known to be a replica
-	Faulty(host string) bool      // its disk has errors, or it cannot follow the primary
 	Lacking(host string) []string // the volumes without which it would be promoted
 }
+
+// Synced reports whether the resync of a member has ended, and its replay has passed the sync end.
+func (v *View) Synced(host string) bool { return v.Member(host).Synced() }
+
+// Unconfirmed reports whether the disk of a member is not known to be a replica.
+func (v *View) Unconfirmed(host string) bool { return v.Member(host).Has(member.Unconfirmed) }
 
 // Is reports whether a switch or a state of a member is on.
 func (v *View) Is(flag schema.Flag, host string) bool { return flag.Of(v.Res, host).Get(v.Tree) }

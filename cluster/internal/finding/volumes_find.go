@@ -126,23 +126,3 @@ func choosePrimary(x *Finder, member, how string) (values []string) {
 		", run on " + member + ": " + forced,
 		"command", "marsadm primary " + string(x.Res), "at", best}
 }
-
-// lastCopyConditions say that the primary cannot serve, and that no other member has a complete replica.
-var lastCopyConditions = []string{"primary-replaced-alone", "primary-without-disk-alone",
-	"disk-failed-last", "disk-exchanged-last", "log-refused-last"}
-
-// OfferPartialCopy adds to the advice for a primary p without a complete replica that a member has some volumes.
-// successor chooses that member; "" if there is none.
-func OfferPartialCopy(x *Finder, p string, successor func(primary string) string) {
-	for i := range x.Findings {
-		f := &x.Findings[i]
-		aboutOtherDisk := f.Name == "disk-failed-last" && x.Host != p && f.About != p
-		if !slices.Contains(lastCopyConditions, f.Name) || aboutOtherDisk {
-			continue
-		}
-		if taker := successor(p); taker != "" {
-			f.Effect += ". " + taker + " has a consistent copy without " + wording.Volumes(x.Lacking(taker)) +
-				". To continue with that copy instead, run on " + taker + ": " + ForcedFailoverOf(string(x.Res))
-		}
-	}
-}

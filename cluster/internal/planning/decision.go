@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"mars/cluster/history"
+	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/message"
 	"mars/internal/format/schema"
 	"mars/logfile"
@@ -124,11 +125,16 @@ func (d *Decision) OwnLogAfter(log logfile.Name) (next logfile.Name, ok bool) {
 	return next, ok
 }
 
+// MemberStates returns the states of all members, as their links describe them.
+func (d *Decision) MemberStates() *member.Resource {
+	return member.In(d.Tree, d.Res).WithHistory(d.History)
+}
+
 // CompleteMembers returns the other members with a complete replica.
 func (d *Decision) CompleteMembers() (list []string) {
-	for _, m := range d.Members {
-		if in := ReadMemberState(d.Tree, d.Res, m); m != d.Facts.Node && in.Consistent() && !in.OtherDisk {
-			list = append(list, m)
+	for _, s := range d.MemberStates().Others(d.Facts.Node) {
+		if s.Disk() == member.Consistent && !s.HasAny(member.Unconfirmed, member.OtherDisk) {
+			list = append(list, s.Host)
 		}
 	}
 	return list

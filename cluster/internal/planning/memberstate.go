@@ -2,6 +2,7 @@ package planning
 
 import (
 	"mars/cluster/internal/model/growth"
+	"mars/cluster/internal/model/member"
 	"mars/internal/format/position"
 	"mars/internal/format/schema"
 	"mars/logfile"
@@ -31,6 +32,7 @@ type details struct {
 	Sizes                     growth.Sizes
 	HasVolumes                bool  // see growth.HasVolumes
 	otherVolumes              bool  // the volumes of the replica do not fit those of the resource
+	syncPosBroken             bool  // the sync end cannot be read, so replay is not known to have reached it
 	ConsistentSize            int64 // see growth.ConsistentSize
 	FetchOn, ReplayOn, SyncOn bool
 	Copied                    schema.Source // progress of the unfinished resync
@@ -41,13 +43,15 @@ type details struct {
 
 // ReadMemberState reads from the links what node has to do, and what it has.
 func ReadMemberState(s *symlinktree.Snapshot, r symlinktree.Resource, node string) MemberState {
+	state := member.Read(s, r, node)
+	progress := state.Progress()
 	in := MemberState{
 		Disk:      schema.Disk.Of(r, node).Get(s),
 		Primary:   schema.Primary.Of(r).Get(s),
 		Attach:    schema.Attach.Of(r, node).Get(s),
-		Synced:    schema.SyncStatus.Of(r, node).Get(s),
+		Synced:    progress.Copied,
 		GiveUp:    schema.GiveUp.Of(r, node).Text(s),
-		OtherDisk: schema.DiskDiffers.Of(r, node).Get(s).Differ != 0,
+		OtherDisk: state.Has(member.OtherDisk),
 	}
 	in.more = details{
 		Sizes:    growth.Read(s, r, node),
@@ -66,9 +70,26 @@ func ReadMemberState(s *symlinktree.Snapshot, r symlinktree.Resource, node strin
 		in.more.ConsistentSize = growth.ConsistentSize(s, r, node)
 		in.more.otherVolumes = !growth.Layout(s, r, node).Reads(schema.Layout.Of(r).Get(s))
 	}
-	in.Pos, in.PosOK = schema.Replay.Of(r, node).Lookup(s)
-	in.SyncPos, in.SyncPosOK = schema.SyncPos.Of(r, node).Lookup(s)
+	in.Pos, in.PosOK = progress.Position.V, progress.Position.State == schema.Present
+	in.SyncPos, in.SyncPosOK = progress.SyncPos.V, progress.SyncPos.State == schema.Present
+	in.more.syncPosBroken = progress.SyncPos.State == schema.Broken
 	return in
+}
+
+// progress returns the fields from which the disk state follows. A caller may have changed them since they were read.
+func (in *MemberState) progress() member.Progress {
+	p := member.Progress{Copied: in.Synced, Size: in.Size}
+	p.Position.V, p.SyncPos.V = in.Pos, in.SyncPos
+	if in.PosOK {
+		p.Position.State = schema.Present
+	}
+	switch {
+	case in.SyncPosOK:
+		p.SyncPos.State = schema.Present
+	case in.more.syncPosBroken:
+		p.SyncPos.State = schema.Broken
+	}
+	return p
 }
 
 // SyncEnd returns the sync end. It is valid if SyncPosOK.
@@ -79,7 +100,7 @@ func SyncEnd(in *MemberState) logfile.Position {
 // Consistent reports whether the disk is a state that the device has had: the initial sync or resync is complete, and
 // replay has passed the sync end.
 func (in *MemberState) Consistent() bool {
-	return in.Size > 0 && in.Synced >= in.Size && in.PosOK && !AwaitingSyncEnd(in)
+	return in.Size > 0 && in.progress().Disk() == member.Consistent
 }
 
 // Usable reports whether the member is a consistent replica of the resource, at least of the volumes that it has.
@@ -90,9 +111,7 @@ func (in *MemberState) Usable() bool {
 // AwaitingSyncEnd reports whether a resync was completed and replay has not reached the sync end yet. The device may
 // have grown since.
 func AwaitingSyncEnd(in *MemberState) bool {
-	end := in.SyncPos
-	end.Min, end.Len = end.End(), 0
-	return in.SyncPosOK && symlinktree.CompareReplay(in.Pos, end) < 0
+	return in.SyncPosOK && in.progress().AwaitsSyncEnd()
 }
 
 // CopiedUpTo returns the position that the history of a source must contain, so that the data copied so far stays

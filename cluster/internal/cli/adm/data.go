@@ -67,7 +67,7 @@ func dataVerbs() []verb {
 }
 
 func invalidate(ctx context.Context, j *job) error {
-	if j.ofAll && !replicaops.ConfirmSound(j.Session) {
+	if j.ofAll && !replicaops.ConfirmHealthy(j.Session) {
 		j.Inform("the replica of %s on %s stays as it is", j.Res, j.Host)
 		return nil
 	}

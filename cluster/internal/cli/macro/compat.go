@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 
+	"mars/cluster/internal/model/member"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
@@ -148,12 +149,11 @@ func switchLink(what string) string {
 
 // syncEnd returns the position that replay must reach before the copied disk of host is consistent; zero if there is none.
 func (c *Context) syncEnd(host string) symlinktree.Replay {
-	p, ok := schema.SyncPos.Of(c.Resource(), host).Lookup(c.Tree)
+	end, ok := member.Read(c.Tree, c.Resource(), host).Progress().SyncEnd()
 	if !ok {
 		return symlinktree.Replay{}
 	}
-	p.Min, p.Len = p.End(), 0
-	return p
+	return end
 }
 
 func (c *Context) statusText(pattern string) string {

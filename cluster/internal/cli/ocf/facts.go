@@ -8,8 +8,7 @@ import (
 	"mars/cluster/history"
 	"mars/cluster/internal/command/rules/rolerules"
 	"mars/cluster/internal/model/auto"
-	"mars/cluster/internal/model/diskstate"
-	"mars/cluster/internal/model/growth"
+	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/remote"
 	"mars/cluster/internal/model/treefault"
 	"mars/cluster/status"
@@ -61,19 +60,14 @@ type Primary struct {
 	Silence  time.Duration // 0 while it is reachable
 }
 
-// refusedLog is the key of the message of marsd about a log that does not continue what the disk has.
-const refusedLog = "err-log-refused"
-
-// otherVolumes is the key of the message of marsd about volumes that do not fit those of the resource.
-const otherVolumes = "err-volumes"
-
 // Read collects the facts about the resource of c on the node of c.
 func Read(c *status.Context) Facts {
 	r, node := c.Resource(), c.Node
 	if !status.IsMember(c.Tree, c.Res, node) {
 		return Facts{}
 	}
-	h := history.Read(c.Tree, r)
+	members := member.In(c.Tree, r).SeenBy(c)
+	own := ownState(c, members)
 	p := readPrimary(c)
 	f := Facts{
 		Member: true,
@@ -86,9 +80,9 @@ func Read(c *status.Context) Facts {
 		BlockDevice: hasBlockDevice(c),
 		InUse:       schema.OpenCount.Of(r, node).Get(c.Tree) != 0,
 		Waiting:     min(age(c, schema.Primary.Of(r).Path), age(c, schema.DeviceOn.Of(c.Resource(), node).Path)),
-		Unusable:    unusable(c, h, node, p.Host),
-		Impaired:    impaired(c, h, p.Host),
-		DiskDown:    diskstate.Of(c.Tree, r, node).Lasting,
+		Unusable:    reason(c, own, member.NeedsDecision),
+		Impaired:    impaired(c, own, p.Host),
+		DiskDown:    own.Has(member.DiskDown),
 		LogsDown:    c.Daemon != nil && treefault.IsBroken(c.Daemon.TreeFault.Reason),
 		SplitBrain:  c.Split().Found,
 		Primary:     p,
@@ -101,7 +95,7 @@ func Read(c *status.Context) Facts {
 	f.OwnUsers = p.Host != "" && schema.OpenCount.Of(r, p.Host).Get(c.Tree) != 0 && !remote.IsDisklessClient(c.Tree, r, p.Host)
 	f.Opened = len(remote.Attachments(c.Tree, r)) > 0
 	if f.Opened && f.Designated {
-		f.Successors = successors(c)
+		f.Successors = successors(c, members)
 	}
 	if !p.Local {
 		f.Lacks = c.Amounts(node).FetchRest()
@@ -110,7 +104,7 @@ func Read(c *status.Context) Facts {
 		}
 	}
 	for _, m := range status.Members(c.Tree, c.Res) {
-		if m == node || m == p.Host || c.Silent(m) || unusable(c, h, m, p.Host) != "" {
+		if m == node || m == p.Host || !keepsLogs(members.State(m)) {
 			continue
 		}
 		f.Replicated = f.Replicated || c.Amounts(m).FetchRest() == 0
@@ -119,12 +113,13 @@ func Read(c *status.Context) Facts {
 	return f
 }
 
-// successors returns Facts.Successors. The node of the newest remote attachment comes first, because a migration ends
-// there.
-func successors(c *status.Context) []string {
+// successors returns Facts.Successors. Among members with equal defects, the node of the newest remote attachment comes
+// first, because a migration ends there.
+func successors(c *status.Context, members *member.Resource) []string {
 	r := c.Resource()
-	list := lists.Filter(status.Members(c.Tree, c.Res), func(m string) bool {
-		return m != c.Node && !c.Silent(m) && rolerules.CheckPrimary(c.Tree, rolerules.PrimaryInput{Res: r, Host: m, IgnoreSync: true, Live: true}) == nil
+	list := lists.Filter(members.Successors(c.Node), func(m member.Candidate) bool {
+		in := rolerules.PrimaryInput{Res: r, Host: m.Host, IgnoreSync: true, Live: true}
+		return !m.Has(member.Unreachable) && rolerules.CheckPrimary(c.Tree, in) == nil
 	})
 	attachment := func(host string) uint64 {
 		if o, _ := remote.AttachmentOn(c.Tree, r, host); !o.ReadOnly {
@@ -132,10 +127,15 @@ func successors(c *status.Context) []string {
 		}
 		return 0
 	}
-	slices.SortStableFunc(list, func(a, b string) int {
-		return cmp.Or(cmp.Compare(attachment(b), attachment(a)), cmp.Compare(c.Amounts(a).FetchRest(), c.Amounts(b).FetchRest()))
+	slices.SortStableFunc(list, func(a, b member.Candidate) int {
+		return cmp.Or(
+			member.Compare(member.Primary, a.State, b.State),
+			cmp.Compare(attachment(b.Host), attachment(a.Host)),
+			member.CompareCandidates(a, b),
+			cmp.Compare(c.Amounts(a.Host).FetchRest(), c.Amounts(b.Host).FetchRest()),
+		)
 	})
-	return list
+	return lists.Map(list, func(m member.Candidate) string { return m.Host })
 }
 
 func readPrimary(c *status.Context) Primary {
@@ -169,65 +169,36 @@ func alone(c *status.Context) bool {
 	return true
 }
 
-// unusable returns why host cannot continue the history of primary; empty if it can. States that pass by themselves,
-// like a disk that is closed during a reload, are no reason.
-func unusable(c *status.Context, h *history.History, host, primary string) string {
-	r := c.Resource()
-	damage, _ := status.OwnDamage(c.Tree, r, host)
-	switch {
-	case status.Unconfirmed(c.Tree, c.Res, host), status.OtherDisk(c.Tree, c.Res, host):
-		return "the disk is not the replica that the cluster knows"
-	case !schema.Attach.Of(c.Resource(), host).Get(c.Tree):
-		return "the disk is detached"
-	case c.HasDisk(host) != "1", status.AttachError(c.Tree, r, host) != "":
-		return "the disk cannot be opened"
-	case c.TreeFault(host) != "":
-		return c.TreeFault(host)
-	case diskstate.Fails(c.Tree, r, host), status.DiskFault(c.Tree, r, host) != "":
-		return "the disk fails"
-	case growth.Lacks(c.Tree, r, host) != nil: // a failover would remove the volume, so an operator decides
-		return "the volume " + growth.Lacks(c.Tree, r, host)[0].Name + " is not copied"
-	case schema.Message.Of(r, host, otherVolumes).Get(c.Tree).Text != "":
-		return "the volumes differ from those of the resource"
-	case status.Unsynced(c.Tree, r, host) != nil:
-		return "the full sync is not finished"
-	case damage != "", schema.ReplayCode.Of(r, host).Get(c.Tree).Code < 0, schema.Message.Of(r, host, refusedLog).Get(c.Tree).Text != "":
-		return "a log is damaged or missing"
-	case host == c.Designated():
-		return ""
-	case diverged(h, host, primary):
-		return "split brain: the replica has diverged from the primary"
-	case h.GapBehind(host) != "":
-		return "the replica lacks writes from emergency mode"
+// ownState returns the state of this node without what passes by itself, like a stopped marsd or a closed disk during a
+// reload. Each change of a score makes Pacemaker compute the placement again.
+func ownState(c *status.Context, members *member.Resource) member.State {
+	s := members.State(c.Node).Ignoring(member.Unreachable, member.Closed)
+	if c.HasDisk(c.Node) != "1" {
+		s = s.Given(member.CannotOpen, true)
 	}
-	return ""
+	if c.Node == c.Designated() { // its history is the one that counts
+		s = s.Ignoring(member.Diverged, member.MissesUnlogged)
+	}
+	return s
 }
 
-// diverged reports whether host is on another branch than primary. Without a primary, no branch is known to be right.
-func diverged(h *history.History, host, primary string) bool {
-	return slices.ContainsFunc(h.Hosts(), func(other string) bool {
-		return other != host && (other == primary || primary == "") && h.Relate(host, other).Kind == history.Diverged
-	})
+// keepsLogs reports whether a failover could get the log from another member, even if that must not be promoted itself.
+func keepsLogs(s member.State) bool {
+	_, unusable := s.Ignoring(member.BackupNode, member.Protected).Gravest(member.Primary, member.NeedsDecision)
+	return !unusable
 }
 
-// impaired returns why the replica of this node may be older than it seems, or a handover to it would be refused.
-func impaired(c *status.Context, h *history.History, primary string) string {
-	switch node := c.Node; {
-	case !schema.Connect.Of(c.Resource(), node).Get(c.Tree):
-		return "fetching is paused"
-	case !schema.AllowReplay.Of(c.Resource(), node).Get(c.Tree), schema.ReplayDelay.Of(c.Resource(), node).Get(c.Tree) > 0:
-		return "replay is paused or delayed"
-	case schema.HasEmergency.Of(c.Resource(), node).Get(c.Tree):
-		return "the space for logs is used up"
-	case primary != "" && primary != node && h.Relate(node, primary).Kind == history.Unknown:
+// impaired returns why the replica of this node is a worse primary than others, or a handover to it would be refused.
+func impaired(c *status.Context, own member.State, primary string) string {
+	if why := reason(c, own, member.Demotes); why != "" {
+		return why
+	}
+	if primary != "" && primary != c.Node && own.Replication() == history.Unknown {
 		return "the history cannot be compared with that of the primary"
 	}
 	// Without a reachable primary, the promotion is a failover, which needs less.
 	in := rolerules.PrimaryInput{Res: c.Resource(), Host: c.Node, IgnoreSync: true, FetchPaused: true, Force: primary == "" || c.Silent(primary)}
 	if err := rolerules.CheckPrimary(c.Tree, in); err != nil {
-		return err.Error()
-	}
-	if err := rolerules.CheckContent(c.Tree, in.Res, in.Host); err != nil {
 		return err.Error()
 	}
 	return ""

@@ -6,9 +6,9 @@ import (
 	"strings"
 
 	"mars/cluster/internal/command/change"
+	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/message"
 	"mars/cluster/internal/model/refusal"
-	"mars/cluster/internal/model/setting"
 	"mars/cluster/internal/model/trust"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
@@ -82,7 +82,7 @@ func OrderFor(t status.Tree, node string, batch []change.Op) (order Order) {
 // CheckUnprotected refuses an action that would destroy the protected recovery window of host. what completes "HOST
 // does not".
 func CheckUnprotected(t status.Tree, r symlinktree.Resource, host, what string) error {
-	if !setting.Protection.InForce(t, r, host) && !schema.Protected.Of(r, host).Get(t) {
+	if !member.Read(t, r, host).Has(member.Protected) {
 		return nil
 	}
 	return refusal.New(fmt.Sprintf("on %s: marsadm set-protection %s off", host, r),

@@ -6,8 +6,8 @@ import (
 
 	"mars/cluster/history"
 	"mars/cluster/internal/model/buildtag"
-	"mars/cluster/internal/model/diskstate"
 	"mars/cluster/internal/model/growth"
+	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/pool"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/status"
@@ -100,7 +100,7 @@ func CheckSynced(t status.Tree, r symlinktree.Resource, host string) error {
 
 // DiskFails reports whether a disk of host gives errors, or cannot be opened.
 func DiskFails(t status.Tree, r symlinktree.Resource, host string) bool {
-	return diskstate.Fails(t, r, host) || status.DiskFault(t, r, host) != "" || status.AttachError(t, r, host) != ""
+	return member.Read(t, r, host).HasAny(member.DiskFails, member.DiskError, member.CannotOpen)
 }
 
 // SilentBeside reports whether the marsd of node has stopped, or has sent no heartbeat during the last ten heartbeats
@@ -203,8 +203,7 @@ func CheckPositions(t status.Tree, r symlinktree.Resource, old, host string) (mi
 // is missing, fails or hangs, its replay link stays behind, and the end of its log counts instead.
 func handoverPosition(t status.Tree, r symlinktree.Resource, old string, end logfile.Position) string {
 	at := schema.Replay.Of(r, old).Read(t)
-	missing := !schema.IsAttached.Of(r, old).Get(t) && status.AttachError(t, r, old) != ""
-	if at.State == schema.Present && (missing || diskstate.Fails(t, r, old)) {
+	if at.State == schema.Present && member.Read(t, r, old).HasAny(member.CannotOpen, member.DiskFails) {
 		return symlinktree.Replay{Seq: end.Log.Seq, Origin: end.Log.Host, Min: end.Offset}.String()
 	}
 	return at.Text

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"mars/cluster/internal/command/change"
-	"mars/cluster/internal/model/growth"
+	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/remote"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
@@ -36,10 +36,10 @@ func Describe[T any](t status.Tree, link *schema.Link[T]) string {
 
 // ReplayError returns the error at which replay has stopped on host; empty if it has not.
 func ReplayError(t status.Tree, r symlinktree.Resource, host string) string {
-	if code := schema.ReplayCode.Of(r, host).Read(t); code.V.Code < 0 {
-		return status.ErrnoText(code.Text)
+	if !member.Read(t, r, host).Has(member.ReplayStopped) {
+		return ""
 	}
-	return ""
+	return status.ErrnoText(schema.ReplayCode.Of(r, host).Text(t))
 }
 
 // PageSize is the unit of sizes in bytes: they have to be multiples of it.
@@ -79,7 +79,7 @@ func hasLinksOf(t status.Tree, r symlinktree.Resource, host string) bool {
 
 // NeedsSync reports whether the disk of host has not been copied completely.
 func NeedsSync(t status.Tree, r symlinktree.Resource, host string) bool {
-	return schema.SyncStatus.Of(r, host).Get(t) < growth.Read(t, r, host).Replica
+	return member.Read(t, r, host).Disk() == member.Copying
 }
 
 // PeersOf returns the members, guests and diskless clients of a resource, or all hosts of the cluster if res is empty,

@@ -6,6 +6,7 @@ import (
 
 	"mars/cluster/internal/command/change"
 	"mars/cluster/internal/model/buildtag"
+	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/internal/model/verifystate"
 	"mars/cluster/status"
@@ -63,7 +64,7 @@ func CheckRepairSource(c *status.Context, from string, force bool) error {
 		return refusal.New("upgrade marsd on "+c.Designated(), "its primary runs an older release, which does not know --from")
 	case c.Silent(from):
 		return refusal.New("bring it back", "%s does not answer", from)
-	case !force && schema.Verified.Of(r, from).Get(c.Tree).Defect.Kind == schema.DefectOdd:
+	case !force && member.Read(c.Tree, r, from).Verdict().Defect.Kind == schema.DefectOdd:
 		return refusal.WouldLoseData.New("leave out --from; --force accepts that content", "the copy of %s differs from the majority", from)
 	}
 	return nil

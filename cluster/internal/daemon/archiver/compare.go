@@ -9,6 +9,7 @@ import (
 
 	"mars/cluster/internal/daemon/pitr"
 	"mars/cluster/internal/model/archivestate"
+	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/verifystate"
 	"mars/cluster/internal/storage/archive"
 	"mars/device"
@@ -23,7 +24,7 @@ import (
 
 // verdict returns what the last scrub has found about this disk.
 func (a *Archiver) verdict() schema.VerifyVerdict {
-	return schema.Verified.Of(a.r.Res, a.r.Node).Get(a.r.Tree)
+	return member.Read(a.r.Tree, a.r.Res, a.r.Node).OwnVerdict()
 }
 
 // startComparison compares the targets in the background, if a scrub has ended since their last comparison.

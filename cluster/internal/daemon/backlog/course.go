@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/daemon/samples"
-	"mars/internal/format/schema"
+	"mars/cluster/internal/model/member"
 	"mars/symlinktree"
 )
 
@@ -21,8 +21,8 @@ type syncCursor struct {
 	stamp symlinktree.Stamp
 }
 
-func readCursor(s *symlinktree.Snapshot, r symlinktree.Resource, member string) syncCursor {
-	link := schema.SyncStatus.Of(r, member).Read(s)
+func readCursor(s *symlinktree.Snapshot, r symlinktree.Resource, host string) syncCursor {
+	link := member.Read(s, r, host).SyncCursor()
 	return syncCursor{link.V, link.Stamp}
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/model/job"
+	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/verifystate"
 	"mars/device"
 	"mars/internal/format/schema"
@@ -146,8 +147,9 @@ func (w *rewinder) writeUndo() error {
 // checkUndo returns an error if the undo would spread ranges in which a scrub has found this copy different.
 func (w *rewinder) checkUndo(eng *device.Engine) error {
 	s, before := w.r.Links(), w.store.Rewinding()
-	verdict := verifystate.Verdicts(s, w.r.Res, symlinktree.Members(s, w.r.Res))[w.r.Node]
-	if before == nil || before.Info().Ended != "" || !verifystate.HasWrongContent(verdict) {
+	state := member.Read(s, w.r.Res, w.r.Node)
+	verdict := state.Verdict()
+	if before == nil || before.Info().Ended != "" || !state.Has(member.WrongContent) {
 		return nil
 	}
 	return changes(w.ctx, before, device.LayoutOf(eng), 0, func(f frame) error {

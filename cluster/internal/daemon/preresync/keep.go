@@ -9,7 +9,7 @@ import (
 	"mars/cluster/history"
 	"mars/cluster/internal/daemon/replica"
 	"mars/cluster/internal/model/growth"
-	"mars/cluster/internal/model/verifystate"
+	"mars/cluster/internal/model/member"
 	"mars/cluster/plan"
 	"mars/device"
 	"mars/internal/format/lineage"
@@ -127,7 +127,7 @@ func (k *Keeper) describe(s *symlinktree.Snapshot, in plan.Intent) note {
 		at: in.DiskPosition(), layout: volume.Plain(in.Size), Size: k.consistentSize(s),
 		FirstLog: plan.FirstSeq(s, r, node), Links: make(map[string]string),
 		Lineage: k.lineageStore(s).Export(), Discarded: snapshot.RecoveryWindowOf(k.cfg.Storage.Store).Discarded(),
-		Wrong: verifystate.HasWrongContent(verifystate.Verdicts(s, r, symlinktree.Members(s, r))[node]),
+		Wrong: member.Read(s, r, node).Has(member.WrongContent),
 	}
 	if growth.HasVolumes(s, r, node) {
 		n.layout = growth.Layout(s, r, node)

@@ -7,10 +7,10 @@ import (
 	"mars/cluster/internal/model/badblockstate"
 	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/failover"
+	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/message"
 	"mars/cluster/internal/model/pool"
 	"mars/cluster/internal/model/trust"
-	"mars/cluster/internal/model/verifystate"
 	"mars/internal/format/position"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
@@ -109,12 +109,12 @@ func WaysOf(t history.Tree, r symlinktree.Resource, member string) (w Ways) {
 
 // CanSkipLog reports whether a resync of the changed blocks can replace the log that a member lacks. That requires that
 // no logs are kept for the member or that the resync is shorter, and that no scrub has cast doubt on its disk.
-func CanSkipLog(t history.Tree, r symlinktree.Resource, member string) bool {
-	if !schema.GivenUp(t, r, member) && !WaysOf(t, r, member).SyncIsShorter() {
+func CanSkipLog(t history.Tree, r symlinktree.Resource, host string) bool {
+	if !schema.GivenUp(t, r, host) && !WaysOf(t, r, host).SyncIsShorter() {
 		return false
 	}
-	defect := verifystate.Verdicts(t, r, symlinktree.Members(t, r))[member].Defect
+	defect := member.Read(t, r, host).Verdict().Defect
 	// Bad blocks are repaired without a resync, and a comparison of the whole disk would keep the member from supplying
 	// those that the others have lost meanwhile.
-	return defect.Kind == "" || badblockstate.Explains(badblockstate.Of(t, r, member).First, defect)
+	return defect.Kind == "" || badblockstate.Explains(badblockstate.Of(t, r, host).First, defect)
 }

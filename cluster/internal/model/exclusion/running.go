@@ -7,6 +7,7 @@ import (
 	"mars/cluster/history"
 	"mars/cluster/internal/model/growth"
 	"mars/cluster/internal/model/loss"
+	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/pool"
 	"mars/cluster/internal/model/readonly"
 	"mars/cluster/internal/model/verifystate"
@@ -166,7 +167,7 @@ func MoveHint(t readonly.Tree, r symlinktree.Resource, to schema.PlacedReplica) 
 
 func (x reader) syncs() (list []Operation) {
 	for _, m := range x.members {
-		if schema.SyncStatus.Of(x.r, m).Get(x.t) < growth.Read(x.t, x.r, m).Replica {
+		if member.Read(x.t, x.r, m).Disk() == member.Copying {
 			list = append(list, Operation{Kind: Sync, Host: m, Text: m + " is still syncing", Progress: x.copied(m),
 				Hint: "wait until it has finished, or --ignore-sync"})
 		}
@@ -176,8 +177,9 @@ func (x reader) syncs() (list []Operation) {
 
 // copied describes how much of the device a member has.
 func (x reader) copied(m string) string {
-	has, size := schema.SyncStatus.Of(x.r, m).Get(x.t), max(1, growth.Read(x.t, x.r, m).Replica)
-	return fmt.Sprintf("%d %% are copied", int(100*min(1, float64(has)/float64(size))))
+	progress := member.Read(x.t, x.r, m).Progress()
+	share := float64(progress.Copied) / float64(max(1, progress.Size))
+	return fmt.Sprintf("%d %% are copied", int(100*min(1, share)))
 }
 
 // Check returns the conflict, if any, between an operation and those that run on a resource. It skips the running ones

@@ -13,7 +13,7 @@ import (
 	"mars/cluster/history"
 	"mars/cluster/internal/model/badblockstate"
 	"mars/cluster/internal/model/buildtag"
-	"mars/cluster/internal/model/growth"
+	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/readonly"
 	"mars/cluster/internal/model/trust"
 	"mars/cluster/internal/model/verifystate"
@@ -150,8 +150,9 @@ func (x *counter) onlyGone(has func(member string) bool) bool {
 
 // hasCopied reports whether a member has copied the resource beyond an address.
 func (x *counter) hasCopied(m string, addr int64) bool {
-	synced := schema.SyncStatus.Of(x.r, m).Get(x.t)
-	return (synced > addr && synced >= growth.Read(x.t, x.r, m).Replica) || growth.ConsistentSize(x.t, x.r, m) > addr
+	state := member.Read(x.t, x.r, m)
+	hasAll := state.Disk() != member.Copying && state.Copied() > addr
+	return hasAll || state.ConsistentSize() > addr
 }
 
 func (x *counter) volumes() {
@@ -197,7 +198,7 @@ func (x *counter) outnumbered(m string) {
 // badBlocks looks for ranges that each remaining copy has lost, and m has not.
 func (x *counter) badBlocks(m string) {
 	copies := lists.Filter(x.rest, func(other string) bool { return x.hasCopied(other, 0) })
-	defect := schema.Verified.Of(x.r, m).Get(x.t).Defect
+	defect := member.Read(x.t, x.r, m).OwnVerdict().Defect
 	ranges := badblockstate.OnlyOn(x.t, x.r, m, copies)
 	ranges = slices.DeleteFunc(ranges, func(r extent.Range) bool { return verifystate.Touches(defect, r) })
 	if len(ranges) > 0 && x.hasCopied(m, ranges[0].Off) {

@@ -20,7 +20,7 @@ type row struct {
 	text    string // a clause about the member, for messages
 	effects effects
 	holds   func(State) bool   // it must not ask for another Defect, which would change the order of initialization
-	detail  func(State) string // completes text; it can be nil
+	explain func(State) string // a more exact clause than text; it can be nil
 }
 
 // effects has the effect of a defect on each use. A use that a row does not name is not affected.
@@ -83,7 +83,7 @@ var (
 		text:    "it cannot write its cluster metadata",
 		effects: effects{Primary: Forbids, Standby: Forbids, Copy: Forbids},
 		holds:   func(s State) bool { return treeFault(s) != "" },
-		detail:  treeFault,
+		explain: func(s State) string { return "it cannot write its cluster metadata: " + treeFault(s) },
 	})
 	OtherVolumes = define(row{
 		name:    "other volumes",
@@ -115,7 +115,7 @@ var (
 	})
 )
 
-// The defects with which only an administrator promotes a member.
+// The defects with which a promotion costs data.
 var (
 	Diverged = define(row{
 		name:    "split brain",
@@ -129,7 +129,7 @@ var (
 		text:    "it lacks a volume",
 		effects: effects{Primary: NeedsDecision, Standby: Forbids, Copy: Forbids, Vote: Forbids},
 		holds:   func(s State) bool { return len(s.LackingVolumes()) > 0 },
-		detail:  firstLackingVolume,
+		explain: func(s State) string { return "it lacks the volume " + s.LackingVolumes()[0].Name },
 	})
 	// MissesUnlogged: it lacks writes that are in no log.
 	MissesUnlogged = define(row{
@@ -173,7 +173,7 @@ var (
 		name:    "disk fails",
 		text:    "its disk fails",
 		effects: effects{Primary: NeedsDecision, Standby: Demotes, Supply: Demotes, Copy: Forbids},
-		holds:   func(s State) bool { return diskstate.Fails(s.res.tree, s.res.name, s.Host) },
+		holds:   func(s State) bool { return diskstate.Of(s.res.tree, s.res.name, s.Host).Kind != "" },
 	})
 	CannotOpen = define(row{
 		name:    "disk cannot be opened",
@@ -181,17 +181,6 @@ var (
 		effects: effects{Primary: NeedsDecision, Standby: Forbids, Supply: Forbids, Copy: Forbids, Vote: Forbids},
 		holds:   func(s State) bool { return !s.is(schema.IsAttached) && s.DiskMessage().Text != "" },
 	})
-	// Detached: the administrator has switched the disk off. It is Closed as soon as marsd has followed.
-	Detached = define(row{
-		name:    "detached",
-		text:    "its disk is detached",
-		effects: effects{Primary: NeedsDecision, Standby: Forbids},
-		holds:   func(s State) bool { return !s.is(schema.Attach) },
-	})
-)
-
-// The defects with which a member is promoted only if there is no better one.
-var (
 	// WrongContent: it supplies no block of the ranges that State.WrongIn names.
 	WrongContent = define(row{
 		name:    "wrong content",
@@ -205,12 +194,23 @@ var (
 		effects: effects{Primary: Demotes, Standby: Forbids, Copy: Forbids},
 		holds:   func(s State) bool { return pool.Outdated(s.res.tree, s.res.name, s.Host) },
 	})
+)
+
+// The circumstances that make a member a worse primary, although its promotion loses nothing.
+var (
+	// Detached: the administrator has switched the disk off. It is Closed as soon as marsd has followed.
+	Detached = define(row{
+		name:    "detached",
+		text:    "its disk is detached",
+		effects: effects{Primary: NeedsDecision, Standby: Forbids},
+		holds:   func(s State) bool { return !s.is(schema.Attach) },
+	})
 	ServiceUnfit = define(row{
 		name:    "cannot run the service",
 		text:    "it cannot run the service",
 		effects: effects{Primary: Demotes, Standby: Forbids},
 		holds:   func(s State) bool { return whyServiceUnfit(s) != "" },
-		detail:  whyServiceUnfit,
+		explain: func(s State) string { return "it cannot run the service: " + whyServiceUnfit(s) },
 	})
 	ServiceFailed = define(row{
 		name:    "service has failed",
@@ -249,6 +249,7 @@ var (
 		text:    "its fetching or replay is paused",
 		effects: effects{Primary: Demotes, Standby: Forbids, Vote: Forbids},
 		holds:   func(s State) bool { return !s.is(schema.Connect) || !s.is(schema.AllowReplay) },
+		explain: whatIsPaused,
 	})
 	Delayed = define(row{
 		name:    "replay delayed",
@@ -298,11 +299,11 @@ func treeFault(s State) string {
 	return s.res.observer.TreeFault(s.Host)
 }
 
-func firstLackingVolume(s State) string {
-	if lacks := s.LackingVolumes(); len(lacks) > 0 {
-		return lacks[0].Name
+func whatIsPaused(s State) string {
+	if !s.is(schema.Connect) {
+		return "its fetching is paused"
 	}
-	return ""
+	return "its replay is paused"
 }
 
 func whyServiceUnfit(s State) string {

@@ -89,47 +89,55 @@ func Best(list []Candidate) (best Candidate, found bool) {
 	return best, true
 }
 
-// BestOf returns the best of some members whose promotion costs the same, as after a handover; "" if none may become
-// primary.
-func (r *Resource) BestOf(hosts []string) string {
-	list := make([]Candidate, len(hosts))
-	for i, host := range hosts {
-		list[i] = Candidate{State: r.State(host)}
+// BestStandby returns the best of some standbys for a handover, which loses nothing; "" if there is none. Each of them
+// has declared itself fit in its heartbeats, which are newer than its links, so none is refused here.
+func (r *Resource) BestStandby(hosts []string) string {
+	if len(hosts) == 0 {
+		return ""
 	}
-	best, _ := Best(list)
-	return best.Host
+	return slices.MinFunc(hosts, func(a, b string) int {
+		return CompareCandidates(Candidate{State: r.State(a)}, Candidate{State: r.State(b)})
+	})
 }
 
-// Successors returns the other members as candidates for the role of old, sorted by name. Their price is estimated
-// from the links alone. A command that is about to fail over plans it log by log instead.
+// Successors returns the other members as candidates for the role of old, sorted by name. Each would first fetch the
+// logs that the reachable members can send, as a handover and a failover do. The price is an estimate from the
+// positions; a command that is about to fail over plans it log by log.
 func (r *Resource) Successors(old string) (list []Candidate) {
 	isUnreachable := r.State(old).Has(Unreachable)
 	for _, s := range r.Others(old) {
-		c := Candidate{State: s, NeedsForce: isUnreachable && s.lacksEnrolment()}
-		c.Loss, c.Backlog = s.estimate()
+		c := s.AsItIs()
+		c.NeedsForce = isUnreachable && s.lacksEnrolment()
+		if !s.HasAny(Outdated, ReplayStopped) {
+			c.Backlog = s.mostLacking(State.sendsLogs, history.Behind)
+			c.Loss.Bytes -= c.Backlog
+		}
 		list = append(list, c)
 	}
 	return list
 }
 
-// estimate returns what the promotion of the member would lose, and how much log it could fetch before that.
-func (s State) estimate() (loss Loss, fetchable int64) {
-	loss = Loss{Branch: s.Has(Diverged), Volumes: len(s.LackingVolumes()), Unlogged: s.Has(MissesUnlogged)}
-	canReplay := !s.HasAny(Outdated, ReplayStopped)
-	var lacks int64
+// AsItIs returns the member as a candidate that is promoted with only the writes that it has, as by primary --force.
+func (s State) AsItIs() Candidate {
+	everyMember := func(State) bool { return true }
+	return Candidate{State: s, Loss: Loss{
+		Branch:   s.Has(Diverged),
+		Volumes:  len(s.LackingVolumes()),
+		Unlogged: s.Has(MissesUnlogged) || s.Replication() == history.Unknown,
+		Bytes:    s.mostLacking(everyMember, history.Behind, history.BeforeGap),
+	}}
+}
+
+// mostLacking returns the most log, in bytes, that this member lacks of another one on the branch of the primary. Only
+// members count that counts accepts, and to which this one has one of some relations.
+func (s State) mostLacking(counts func(State) bool, kinds ...history.Kind) (bytes int64) {
 	for _, other := range s.res.Others(s.Host) {
 		relation := s.res.readHistory().Relate(s.Host, other.Host)
-		isBehind := relation.Kind == history.Behind || relation.Kind == history.BeforeGap
-		if !isBehind || other.Has(Diverged) {
-			continue
-		}
-		lacks = max(lacks, relation.ExtraB)
-		if canReplay && relation.Kind == history.Behind && other.sendsLogs() {
-			fetchable = max(fetchable, relation.ExtraB)
+		if slices.Contains(kinds, relation.Kind) && counts(other) && !other.Has(Diverged) {
+			bytes = max(bytes, relation.ExtraB)
 		}
 	}
-	loss.Bytes = lacks - fetchable
-	return loss, fetchable
+	return bytes
 }
 
 // sendsLogs reports whether other members can fetch the logs that this one has.

@@ -25,6 +25,20 @@ type State struct {
 // Progress returns how far the disk is synced and replayed.
 func (s State) Progress() Progress { return readProgress(s.res.tree, s.res.name, s.Host) }
 
+// SyncCursor returns the link that tells up to which address the disk is synced. Its stamp dates the last progress.
+func (s State) SyncCursor() schema.Value[int64] {
+	return schema.SyncStatus.Of(s.res.name, s.Host).Read(s.res.tree)
+}
+
+// Copied returns the address up to which the disk is synced.
+func (s State) Copied() int64 { return s.SyncCursor().V }
+
+// Invalidated reports whether a resync is to begin at the first address. A missing or broken link requests none.
+func (s State) Invalidated() bool {
+	cursor := s.SyncCursor()
+	return cursor.State == schema.Present && cursor.V == 0
+}
+
 // Disk returns the disk state.
 func (s State) Disk() DiskState { return s.Progress().Disk() }
 
@@ -51,6 +65,12 @@ func (s State) Replication() history.Kind {
 
 // Verdict returns what the last scrub has found about the copy.
 func (s State) Verdict() schema.VerifyVerdict { return s.res.readVerdicts()[s.Host] }
+
+// OwnVerdict is Verdict as the scrub has published it, even if the copy from which this one differed is gone. It tells
+// which scrub has covered the member, and what became of backups that were made from its disk.
+func (s State) OwnVerdict() schema.VerifyVerdict {
+	return schema.Verified.Of(s.res.name, s.Host).Get(s.res.tree)
+}
 
 // WrongIn reports whether a scrub has found wrong content that can lie in a range.
 func (s State) WrongIn(r extent.Range) bool {

@@ -42,6 +42,9 @@ func (d Defect) bit() defectSet { return 1 << d }
 // String returns the name of the defect in the manual.
 func (d Defect) String() string { return table[d].name }
 
+// Text returns what the defect means, as a clause about the member.
+func (d Defect) Text() string { return table[d].text }
+
 // On returns the effect of the defect on a use.
 func (d Defect) On(u Use) Effect { return table[d].effects[u] }
 
@@ -114,30 +117,30 @@ func (s State) Why(u Use, atLeast Effect) string {
 		return ""
 	}
 	row := table[d]
-	if row.detail == nil {
+	if row.explain == nil || !row.holds(s) { // the links do not explain a defect that was given
 		return row.text
 	}
-	if detail := row.detail(s); detail != "" {
-		return row.text + ": " + detail
+	return row.explain(s)
+}
+
+// Rank sums up the defects that demote a member. A lower rank is better, and one defect outweighs all lesser ones.
+type Rank uint64
+
+// Rank returns the rank of the member among those that are allowed for a use.
+func (s State) Rank(u Use) (rank Rank) {
+	for d := range Defect(len(table)) {
+		rank <<= 1
+		if effect := d.On(u); None < effect && effect < Forbids && s.Has(d) {
+			rank++
+		}
 	}
-	return row.text
+	return rank
 }
 
 // Compare returns a negative number if a is better for a use than b. A member that is allowed comes before one that is
 // not. Then the gravest defect decides that only one of them has.
 func Compare(u Use, a, b State) int {
-	if order := falseFirst(!a.Allows(u), !b.Allows(u)); order != 0 {
-		return order
-	}
-	for d := range Defect(len(table)) {
-		if d.On(u) == None {
-			continue
-		}
-		if order := falseFirst(a.Has(d), b.Has(d)); order != 0 {
-			return order
-		}
-	}
-	return 0
+	return cmp.Or(falseFirst(!a.Allows(u), !b.Allows(u)), cmp.Compare(a.Rank(u), b.Rank(u)))
 }
 
 // falseFirst orders the absence of a drawback before its presence.

@@ -7,6 +7,7 @@ import (
 
 	"mars/cluster/history"
 	"mars/cluster/internal/model/auto"
+	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/readonly"
 	"mars/cluster/internal/model/trust"
 	"mars/internal/format/position"
@@ -73,7 +74,7 @@ func recordOf(t readonly.Tree, r symlinktree.Resource) schema.RoleRecord {
 func forkOf(t readonly.Tree, r symlinktree.Resource, record schema.RoleRecord, node string) (Fork, bool) {
 	holder := record.Holder
 	otherTookOver := len(record.Takeovers) > 0 && holder != node && record.HeldBy(holder)
-	if !otherTookOver || schema.SyncStatus.Of(r, node).Get(t) == 0 {
+	if !otherTookOver || member.Read(t, r, node).Copied() == 0 {
 		return Fork{}, false
 	}
 	h := history.Read(t, r)

@@ -24,14 +24,14 @@ func Deletable(d *planning.Decision, unneeded []logfile.Name) []logfile.Name {
 	}
 	unread := lists.Filter(p.others, p.hasUnreadLogs)
 	return lists.Filter(unneeded, func(log logfile.Name) bool {
-		return !slices.ContainsFunc(unread, func(m member) bool { return m.seq <= log.Seq })
+		return !slices.ContainsFunc(unread, func(m peer) bool { return m.seq <= log.Seq })
 	})
 }
 
 // canHoldLogs reports whether the space lasts for some more seconds, here and on the members that a primary deletes for.
 func (p *planner) canHoldLogs() bool {
 	outlastsBurst := p.Facts.Space.Free-p.record.Fall >= max(p.record.StopReserve, p.limitBytes())
-	otherIsFull := p.leads && slices.ContainsFunc(p.others, func(m member) bool {
+	otherIsFull := p.leads && slices.ContainsFunc(p.others, func(m peer) bool {
 		return !m.absent && !m.givenUp && schema.SpaceLevel.Of(m.name).Get(p.Tree) >= space.LevelPurge
 	})
 	return outlastsBurst && !p.isUsedUp() && !otherIsFull
@@ -39,20 +39,20 @@ func (p *planner) canHoldLogs() bool {
 
 // hasUnreadLogs reports whether a node still has to read into its dirty bitmap the logs that m lacks, a member for
 // which no logs are kept. A primary deletes logs on all nodes, so it also waits for the bitmaps of its secondaries.
-func (p *planner) hasUnreadLogs(m member) bool {
+func (p *planner) hasUnreadLogs(m peer) bool {
 	if !m.givenUp || schema.Overdue.Of(p.Res, m.name).Get(p.Tree).Outdated {
 		return false
 	}
 	if !p.isRecorded(m) {
 		return true
 	}
-	return p.leads && slices.ContainsFunc(p.others, func(keeper member) bool {
+	return p.leads && slices.ContainsFunc(p.others, func(keeper peer) bool {
 		return p.keepsRecord(keeper) && !slices.Contains(absence.Trailing(p.Tree, p.Res, keeper.name).Recorded, m.name)
 	})
 }
 
 // keepsRecord reports whether the secondary m tracks the changed blocks for other members, and publishes its progress.
-func (p *planner) keepsRecord(m member) bool {
+func (p *planner) keepsRecord(m peer) bool {
 	follows := !m.mayNeedSync() && !m.givenUp && schema.IsAttached.Of(p.Res, m.name).Get(p.Tree)
 	return follows && buildtag.Has(p.Tree, m.name, buildtag.Level06)
 }

@@ -5,7 +5,7 @@ import (
 
 	"mars/cluster/history"
 	"mars/cluster/internal/model/auto"
-	"mars/cluster/internal/model/diskstate"
+	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/planning"
 	"mars/internal/format/position"
 	"mars/internal/format/schema"
@@ -16,8 +16,8 @@ import (
 // slowLogs is the lag, in logs, from which a member counts as slow. The reference is the disk of this node.
 const slowLogs = 2
 
-// member is another member, compared with this node.
-type member struct {
+// peer is another member, compared with this node.
+type peer struct {
 	name  string
 	seq   int // number of the log of its position; 0: it has none
 	kind  history.Kind
@@ -34,11 +34,11 @@ type member struct {
 }
 
 // mayNeedSync includes a detached member: during invalidate its new position can arrive before its other links.
-func (m member) mayNeedSync() bool { return m.needsSync || m.absent }
+func (m peer) mayNeedSync() bool { return m.needsSync || m.absent }
 
-func names(list []member) []string { return lists.Map(list, func(m member) string { return m.name }) }
+func names(list []peer) []string { return lists.Map(list, func(m peer) string { return m.name }) }
 
-func otherMembers(d *planning.Decision) (list []member) {
+func otherMembers(d *planning.Decision) (list []peer) {
 	for _, name := range d.Members {
 		if name != d.Facts.Node {
 			list = append(list, describe(d, name))
@@ -47,11 +47,11 @@ func otherMembers(d *planning.Decision) (list []member) {
 	return list
 }
 
-func describe(d *planning.Decision, name string) member {
+func describe(d *planning.Decision, name string) peer {
 	t, r := d.Tree, d.Res
 	in := planning.ReadMemberState(t, r, name)
 	relation := d.History.Relate(name, d.Facts.Node)
-	m := member{
+	m := peer{
 		name:      name,
 		seq:       in.Pos.Seq,
 		kind:      relation.Kind,
@@ -62,7 +62,7 @@ func describe(d *planning.Decision, name string) member {
 		givenUp:   schema.GivenUp(t, r, name),
 	}
 	m.fetches = m.reachable && in.Attach && schema.Connect.Of(r, name).Get(t)
-	replays := schema.AllowReplay.Of(r, name).Get(t) && !diskstate.Fails(t, r, name)
+	replays := schema.AllowReplay.Of(r, name).Get(t) && !member.Read(t, r, name).Has(member.DiskFails)
 	m.absent = !m.fetches || !replays
 	if !relation.Common.Log.IsZero() {
 		m.base = relation.Common.Log
@@ -76,18 +76,18 @@ func describe(d *planning.Decision, name string) member {
 }
 
 // isIndispensable reports whether a member keeps its logs even at the price of emergency mode.
-func (p *planner) isIndispensable(m member) bool {
+func (p *planner) isIndispensable(m peer) bool {
 	serves := m.name == p.Primary || (m.reachable && p.IsPrimary(m.name))
 	return serves || p.isStandby(m) || p.flushNeeds(m)
 }
 
-func (p *planner) isStandby(m member) bool {
+func (p *planner) isStandby(m peer) bool {
 	role := p.Parts.Failover
 	return role != nil && slices.Contains(auto.Names(role.Record.Standbys), m.name)
 }
 
 // flushNeeds reports whether too few secondaries could confirm a FLUSH without a member.
-func (p *planner) flushNeeds(m member) bool {
+func (p *planner) flushNeeds(m peer) bool {
 	limits := auto.Limits(p.Tree, p.Res)
 	needed := limits.Sync
 	if auto.Enabled(p.Tree, p.Res) { // the primary drops standbys down to that number
@@ -96,7 +96,7 @@ func (p *planner) flushNeeds(m member) bool {
 	if p.Primary != p.Facts.Node {
 		needed-- // this node confirms
 	}
-	confirming := lists.Filter(p.others, func(other member) bool {
+	confirming := lists.Filter(p.others, func(other peer) bool {
 		isFurtherSecondary := other.name != m.name && other.name != p.Primary
 		confirms := other.fetches && !other.givenUp && !other.needsSync
 		// Of two members that could stand in for each other, only the one that is further behind can go.

@@ -52,7 +52,7 @@ func (a Judge) String() string {
 type planner struct {
 	*planning.Decision
 	record *planning.AbsenceFacts
-	others []member
+	others []peer
 	leads  bool // this node is actual and designated primary
 }
 
@@ -76,14 +76,14 @@ func Plan(d *planning.Decision) {
 		return
 	}
 	crowding := p.crowding()
-	trailing := lists.Filter(p.others, func(m member) bool { return slices.Contains(crowding, m) || p.trails(m) })
+	trailing := lists.Filter(p.others, func(m peer) bool { return slices.Contains(crowding, m) || p.trails(m) })
 	p.steerRecord(trailing)
 	ready := lists.Filter(crowding, p.isRecorded)
 	watch := Watch{Trailing: names(trailing)}
 	if p.leads {
 		p.judge(ready)
 		watch.Report.Changed = p.measure(trailing)
-		watch.Skipping = names(lists.Filter(p.others, func(m member) bool { return p.skips(m, watch.Report) }))
+		watch.Skipping = names(lists.Filter(p.others, func(m peer) bool { return p.skips(m, watch.Report) }))
 	} else {
 		watch.Report.Crowding = names(ready)
 		watch.Report.Recorded = names(lists.Filter(trailing, p.isRecorded))
@@ -95,7 +95,7 @@ func Plan(d *planning.Decision) {
 
 // trails reports whether changes are tracked for a member. That begins long before space runs out, because the logs
 // that the member lacks have to be read first.
-func (p *planner) trails(m member) bool {
+func (p *planner) trails(m peer) bool {
 	if m.givenUp {
 		return true
 	}
@@ -105,16 +105,16 @@ func (p *planner) trails(m member) bool {
 }
 
 // steerRecord extends the dirty bitmap to the member that is furthest behind, or deletes it.
-func (p *planner) steerRecord(trailing []member) {
+func (p *planner) steerRecord(trailing []peer) {
 	if p.record.Working {
 		return
 	}
 	if lacking := lists.Filter(trailing, p.awaitsRecord); len(lacking) > 0 {
-		last := slices.MinFunc(lacking, func(a, b member) int { return a.base.Compare(b.base) })
+		last := slices.MinFunc(lacking, func(a, b peer) int { return a.base.Compare(b.base) })
 		p.Emit(Record{From: last.base})
 		return
 	}
-	needed := len(trailing) > 0 || slices.ContainsFunc(p.others, member.mayNeedSync)
+	needed := len(trailing) > 0 || slices.ContainsFunc(p.others, peer.mayNeedSync)
 	inGap := p.Facts.LogState == planning.LogBypassed || p.Parts.Step.Bypasses
 	if p.record.GranulesFrom > 0 && !needed && !inGap {
 		p.Emit(EndRecord{})
@@ -122,21 +122,21 @@ func (p *planner) steerRecord(trailing []member) {
 }
 
 // covers reports whether a dirty bitmap that begins with the log of that number has all writes that a member lacks.
-func covers(from int, m member) bool { return 0 < from && from <= m.base.Seq }
+func covers(from int, m peer) bool { return 0 < from && from <= m.base.Seq }
 
 // awaitsRecord reports whether the exact dirty bitmap has yet to be extended to a member. That is impossible if this
 // disk was copied after the member had stopped: its resync then compares everything.
-func (p *planner) awaitsRecord(m member) bool {
+func (p *planner) awaitsRecord(m peer) bool {
 	return covers(p.record.RegionsFrom, m) && !covers(p.record.GranulesFrom, m)
 }
 
 // isRecorded reports whether the logs of a member can add nothing to the dirty bitmap. After a failure it has whole
 // regions.
-func (p *planner) isRecorded(m member) bool { return !p.awaitsRecord(m) || p.record.Failed }
+func (p *planner) isRecorded(m peer) bool { return !p.awaitsRecord(m) || p.record.Failed }
 
 // measure returns the known amounts of change for the members that have the choice between the log and a resync, and
 // renews them.
-func (p *planner) measure(trailing []member) map[string]int64 {
+func (p *planner) measure(trailing []peer) map[string]int64 {
 	wanted := Measure{}
 	known := map[string]int64{}
 	for _, m := range trailing {
@@ -157,7 +157,7 @@ func (p *planner) measure(trailing []member) map[string]int64 {
 }
 
 // skips reports whether a member can begin a resync now, instead of replaying the logs that it lacks.
-func (p *planner) skips(m member, found schema.TrailingMembers) bool {
+func (p *planner) skips(m peer, found schema.TrailingMembers) bool {
 	changed, measured := found.Changed[m.name]
 	shorter := measured && absence.Ways{Log: m.lacks, Sync: changed}.SyncIsShorter()
 	cannotReplay := m.kind == history.BeforeGap || pool.Outdated(p.Tree, p.Res, m.name)

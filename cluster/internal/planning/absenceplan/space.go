@@ -25,17 +25,17 @@ const (
 const maxMargin = 256 << 20
 
 // crowding returns the members whose logs have to be dropped now. Slow ones follow when no absent one is left.
-func (p *planner) crowding() []member {
+func (p *planner) crowding() []peer {
 	_, isFilled := schema.CloneOf(p.Tree, p.Res) // a clone or a restore waits for space
 	if !p.Facts.Space.Allowed || isFilled {
 		return nil
 	}
-	candidates := lists.Filter(p.others, func(m member) bool {
+	candidates := lists.Filter(p.others, func(m peer) bool {
 		lags := m.absent || m.slow || p.cannotHoldLog(m)
 		return lags && !m.givenUp && !p.isIndispensable(m)
 	})
-	absent := lists.Filter(candidates, func(m member) bool { return m.absent })
-	crowds := func(m member) bool {
+	absent := lists.Filter(candidates, func(m peer) bool { return m.absent })
+	crowds := func(m peer) bool {
 		return p.cannotHoldLog(m) || p.crowdsSecondary(m) || p.crowdsThisNode(m, candidates)
 	}
 	if list := lists.Filter(absent, crowds); len(list) > 0 {
@@ -47,7 +47,7 @@ func (p *planner) crowding() []member {
 // cannotHoldLog reports whether this primary knows that a member has stopped in a finished log that exceeds its room,
 // and would get past it by a resync. A member that needs a command for that keeps its logs, because more space also
 // helps it.
-func (p *planner) cannotHoldLog(m member) bool {
+func (p *planner) cannotHoldLog(m peer) bool {
 	if !p.leads || m.absent || m.needsSync || m.seq >= p.Intent.Pos.Seq {
 		return false
 	}
@@ -66,7 +66,7 @@ func (p *planner) cannotHoldLog(m member) bool {
 }
 
 // crowdsThisNode reports whether this node needs the space of the logs that it keeps for one of the candidates.
-func (p *planner) crowdsThisNode(m member, candidates []member) bool {
+func (p *planner) crowdsThisNode(m peer, candidates []peer) bool {
 	if !p.isUsedUp() && !p.isShort(m) {
 		return false
 	}
@@ -84,7 +84,7 @@ func (p *planner) crowdsThisNode(m member, candidates []member) bool {
 
 // givesWayEarly reports whether a resync costs a member little: it needs no command, and leaves no gap in a recovery
 // window or an archive.
-func (p *planner) givesWayEarly(m member) bool {
+func (p *planner) givesWayEarly(m peer) bool {
 	retains := schema.Retained.Of(p.Res, m.name).Get(p.Tree).Policy().Keep > 0
 	archives := schema.Archived.Of(p.Res, m.name).Get(p.Tree).Keep > 0
 	return !retains && !archives && absence.ReturnsByItself(p.Tree, p.Res, m.name)
@@ -92,7 +92,7 @@ func (p *planner) givesWayEarly(m member) bool {
 
 // isShort reports whether the free space has reached the reserves. For a member that gives way early it is enough that
 // a burst could reach them.
-func (p *planner) isShort(m member) bool {
+func (p *planner) isShort(m peer) bool {
 	sp, total := p.Facts.Space, p.record.Total
 	var margin int64
 	if p.givesWayEarly(m) {
@@ -126,7 +126,7 @@ func (p *planner) share() int64 {
 }
 
 // keptFor returns the bytes of the logs here that a member needs, and otherwise only candidates.
-func (p *planner) keptFor(m member, candidates []member) (bytes int64) {
+func (p *planner) keptFor(m peer, candidates []peer) (bytes int64) {
 	own := history.Needs{Known: true}
 	others := history.Needs{Known: true}
 	for _, need := range p.needs() {
@@ -157,8 +157,8 @@ func (p *planner) needs() []history.Need {
 }
 
 // crowdsSecondary reports whether this primary knows a running secondary that lacks the space for the logs of a member.
-func (p *planner) crowdsSecondary(m member) bool {
-	return p.leads && slices.ContainsFunc(p.others, func(keeper member) bool {
+func (p *planner) crowdsSecondary(m peer) bool {
+	return p.leads && slices.ContainsFunc(p.others, func(keeper peer) bool {
 		if keeper.absent || keeper.givenUp || keeper.seq <= m.seq {
 			return false
 		}

@@ -5,12 +5,13 @@ import (
 
 	"mars/cluster/history"
 	"mars/cluster/internal/model/absence"
+	"mars/cluster/internal/model/member"
 	"mars/internal/format/schema"
 )
 
 // judge stops keeping logs for the crowding members, and reviews earlier such verdicts. The verdicts on replaced copies
 // belong to the agent of the pools.
-func (p *planner) judge(crowding []member) {
+func (p *planner) judge(crowding []peer) {
 	for _, m := range p.others {
 		old := schema.Overdue.Of(p.Res, m.name).Get(p.Tree)
 		next := old
@@ -30,15 +31,15 @@ func (p *planner) judge(crowding []member) {
 	}
 }
 
-func givenUp(m member) schema.OverdueCopy {
+func givenUp(m peer) schema.OverdueCopy {
 	return schema.OverdueCopy{ForSpace: true, GivenUp: true, Log: m.seq}
 }
 
 // review returns the next verdict on a member whose logs no node keeps. A verdict lapses when the member moves to another log,
 // but the link stays until the member is known to get all further logs.
-func (p *planner) review(m member, old schema.OverdueCopy) schema.OverdueCopy {
+func (p *planner) review(m peer, old schema.OverdueCopy) schema.OverdueCopy {
 	// A member that begins a resync looks for a log that still exists, so the later ones must not go meanwhile.
-	beginsSync := m.reachable && schema.SyncStatus.Of(p.Res, m.name).Get(p.Tree) == 0
+	beginsSync := m.reachable && member.Read(p.Tree, p.Res, m.name).Copied() == 0
 	switch {
 	case m.givenUp && old.Outdated:
 		return old
@@ -56,7 +57,7 @@ func (p *planner) review(m member, old schema.OverdueCopy) schema.OverdueCopy {
 }
 
 // lacksDeletedLog reports whether a member has yet to fetch a log that this primary does not have any more.
-func (p *planner) lacksDeletedLog(m member) bool {
+func (p *planner) lacksDeletedLog(m peer) bool {
 	if len(p.Facts.Logs) == 0 {
 		return false // the directory could not be listed
 	}

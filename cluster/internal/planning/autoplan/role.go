@@ -4,11 +4,9 @@ package autoplan
 
 import (
 	"fmt"
-	"slices"
 	"time"
 
 	"mars/cluster/internal/model/auto"
-	"mars/cluster/internal/model/failover"
 	"mars/cluster/internal/model/message"
 	"mars/cluster/internal/planning"
 	"mars/cluster/internal/planning/recordplan"
@@ -101,14 +99,13 @@ func flaps(d *planning.Decision, event schema.Takeover) bool {
 	return recent >= auto.FlapCount
 }
 
-// leaveFailedDisk hands the primary role to a standby, if possible to one that is not drained. The log has all writes,
+// leaveFailedDisk hands the primary role to the best standby. The log has all writes,
 // so the role can move without a loss and under the application.
 func leaveFailedDisk(d *planning.Decision, standbys []schema.Standby) {
 	if len(standbys) == 0 || schema.AutoFailover.Of(d.Res).Get(d.Tree).Switch != schema.FailoverOn {
 		return
 	}
-	stays := slices.IndexFunc(standbys, func(s schema.Standby) bool { return !failover.Drained(d.Tree, s.Node) })
-	to := standbys[max(0, stays)].Node
+	to := d.MemberStates().BestStandby(auto.Names(standbys))
 	d.Emit(OrderHandover{schema.LiveHandover{To: to, MaxPause: handoverTimeout / 4, Patience: handoverTimeout, IgnoreSync: true}})
 }
 

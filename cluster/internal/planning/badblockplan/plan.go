@@ -5,10 +5,9 @@ import (
 	"slices"
 
 	"mars/cluster/internal/model/badblockstate"
-	"mars/cluster/internal/model/trust"
+	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/planning"
 	"mars/internal/format/schema"
-	"mars/symlinktree"
 )
 
 // Repair reads the bad blocks again, from this disk and from the other members.
@@ -44,15 +43,11 @@ func Plan(d *planning.Decision) {
 	}
 }
 
-// suppliers returns the other members that answer, and have a consistent disk open.
+// suppliers returns the other members that answer, and may supply blocks.
 func suppliers(d *planning.Decision) (list []string) {
-	for _, m := range symlinktree.Members(d.Tree, d.Res) {
-		if m == d.Facts.Node || !d.Facts.Alive[m] || !trust.MaySupply(d.Tree, d.Res, m) {
-			continue
-		}
-		intent := planning.ReadMemberState(d.Tree, d.Res, m)
-		if intent.Usable() && schema.IsAttached.Of(d.Res, m).Get(d.Tree) {
-			list = append(list, m)
+	for _, s := range d.MemberStates().Others(d.Facts.Node) {
+		if d.Facts.Alive[s.Host] && s.Allows(member.Supply) {
+			list = append(list, s.Host)
 		}
 	}
 	return list

@@ -14,8 +14,8 @@ import (
 const (
 	// rankDelay is the head start of the standby with most log.
 	rankDelay = time.Second
-	// drainedDelay is the head start of the standbys that are not drained.
-	drainedDelay = 5 * time.Second
+	// defectDelay is the head start of a standby with lesser defects.
+	defectDelay = 5 * time.Second
 	// keptFailovers is the number of failovers that a record lists.
 	keptFailovers = 5
 )
@@ -136,14 +136,14 @@ func (f *Facts) cause(holder Member) schema.TakeoverCause {
 	if slices.ContainsFunc(f.Members, f.precedes) {
 		timeout += rankDelay
 	}
-	yields := f.drained(f.Node) && slices.ContainsFunc(f.Members, func(m Member) bool { return f.canClaim(m) && !f.drained(m.Node) })
+	yields := slices.ContainsFunc(f.Members, f.yieldsTo)
 	if yields {
-		timeout += drainedDelay
+		timeout += defectDelay
 	}
 	switch {
 	case !f.automatic(), f.Primary == symlinktree.NoHost, f.AwaitsReboot():
 		return ""
-	case yields && holder.Unheard < timeout && holder.Failing < drainedDelay:
+	case yields && holder.Unheard < timeout && holder.Failing < defectDelay:
 		return ""
 	case holder.Failure == "" && holder.Unheard >= timeout:
 		return schema.CauseSilence
@@ -161,4 +161,9 @@ func (f *Facts) canClaim(m Member) bool {
 	return slices.Contains(f.Record.Standbys, m.Standby) && m.Unfit == "" && m.Unheard < f.Record.Limits.After
 }
 
-func (f *Facts) drained(node string) bool { return slices.Contains(f.Drained, node) }
+// yieldsTo reports whether m is a standby with lesser defects than this one. No write is given up for that, unless this
+// node is drained: it may be switched off at any time, and its writes with it.
+func (f *Facts) yieldsTo(m Member) bool {
+	losesMore := position.Passed(f.Confirmed, m.Has)
+	return f.canClaim(m) && f.Ranks[m.Node] < f.Ranks[f.Node] && (f.Drained || !losesMore)
+}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/model/auto"
+	"mars/cluster/internal/model/member"
 	"mars/internal/format/schema"
 	"mars/logfile"
 	"mars/symlinktree"
@@ -66,7 +67,9 @@ var changes = map[string]func(*Facts){
 		f.Members[1].Has.Offset, f.Record.Standbys = 200, append(f.Record.Standbys, standby("c"))
 	},
 	"for-5s":      func(f *Facts) { f.Members[0].Failing = 5 * time.Second },
-	"b-drained":   func(f *Facts) { f.Drained = []string{"b"} },
+	"b-degraded":  func(f *Facts) { f.Ranks = map[string]member.Rank{"b": 1} },
+	"c-has-less":  func(f *Facts) { f.Members[1].Has = at("a", 50) },
+	"b-drained":   func(f *Facts) { f.Drained, f.Ranks = true, map[string]member.Rank{"b": 1} },
 	"c-standby":   func(f *Facts) { f.Record.Standbys = append(f.Record.Standbys, standby("c")) },
 	"no-standbys": func(f *Facts) { f.Record.Standbys = nil },
 	"no-record":   func(f *Facts) { f.Record = schema.RoleRecord{} },
@@ -139,6 +142,8 @@ func TestDecide(t *testing.T) {
 		{"a", "peer-lags", "awaits c"},
 		{"a", "peer-lags c-ready", "held a 1 [c], awaits c"},
 		{"a", "c-ready", ""},
+		{"a", "no-standbys", "awaits b"},
+		{"a", "no-standbys b-degraded", "awaits c"},
 		{"a", "two-members peer-lags peer-at-rest peer-changes-log", ""},
 		{"a", "two-members peer-lags peer-at-rest-1m peer-changes-log", "held a 1 []"},
 		{"a", "peer-at-rest", ""},
@@ -198,6 +203,10 @@ func TestDecide(t *testing.T) {
 		{"b", "peer-silent-5s c-has-more", ""},
 		{"b", "peer-silent-5s b-drained", failover},
 		{"b", "peer-silent-5s b-drained c-standby", ""},
+		{"b", "peer-silent-5s b-drained c-standby c-has-less", ""},
+		{"b", "peer-silent-5s b-degraded c-standby", ""},
+		{"b", "peer-silent-5s b-degraded c-standby c-has-less", failover},
+		{"b", "peer-silent-5s b-degraded", failover},
 		{"b", "peer-disk-fails b-drained c-standby", ""},
 		{"b", "peer-disk-fails for-5s b-drained c-standby", "claimed b 2 [], disk, designates"},
 		{"b", "peer-silent-1m b-drained c-standby", failover},

@@ -7,6 +7,7 @@ package recordplan
 import (
 	"time"
 
+	"mars/cluster/internal/model/member"
 	"mars/internal/format/schema"
 	"mars/logfile"
 	"mars/symlinktree"
@@ -45,9 +46,10 @@ type TreeState struct {
 	LossAccepted  bool              // an administrator has forced that designation
 	OtherBranch   bool              // the designated member has diverged from this one
 	Claim         schema.Claim
-	ClaimStamp    symlinktree.Stamp // 0: there is no request
-	HolderLeft    bool              // the holder is no member any more
-	Drained       []string          // the members that may be switched off
+	ClaimStamp    symlinktree.Stamp      // 0: there is no request
+	HolderLeft    bool                   // the holder is no member any more
+	Drained       bool                   // this node may be switched off
+	Ranks         map[string]member.Rank // of each member as a standby
 
 	HolderDiskFails bool // the holder has released the primary role in a live handover, and its disk has failed
 	InUse           bool // the device of the holder has a user

@@ -59,8 +59,8 @@ func chooseStandbys(f *Facts) (p Plan) {
 
 func byNode(a, b schema.Standby) int { return cmp.Compare(a.Node, b.Node) }
 
-// rankedMembers returns first the standbys, then the candidates, and then the other members by their lag. A member that
-// slows the application down is last, so that a faster one replaces it.
+// rankedMembers returns first the standbys, then the candidates, and then the other members, each by their defects and
+// their lag. A member that slows the application down is last, so that a faster one replaces it.
 func (f *Facts) rankedMembers() []Member {
 	rank := func(m Member) int {
 		switch {
@@ -74,7 +74,9 @@ func (f *Facts) rankedMembers() []Member {
 		return 2
 	}
 	members := slices.Clone(f.Members)
-	slices.SortStableFunc(members, func(a, b Member) int { return cmp.Or(rank(a)-rank(b), cmp.Compare(a.Lag, b.Lag)) })
+	slices.SortStableFunc(members, func(a, b Member) int {
+		return cmp.Or(rank(a)-rank(b), cmp.Compare(f.Ranks[a.Node], f.Ranks[b.Node]), cmp.Compare(a.Lag, b.Lag))
+	})
 	return members
 }
 

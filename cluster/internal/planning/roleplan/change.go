@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/message"
 	"mars/cluster/internal/planning"
 	"mars/cluster/internal/planning/volumeplan"
@@ -113,6 +114,11 @@ func reportInconsistent(d *planning.Decision, logs Logs) {
 	}
 	logs.CatchUp()
 	if !caughtUp(d) {
+		return
+	}
+	if !d.Intent.SyncPosOK {
+		d.Say(message.KeyInconsistent, "%s cannot become primary of %s: %v",
+			d.Facts.Node, d.Res, member.Read(d.Tree, d.Res, d.Facts.Node).Unsynced())
 		return
 	}
 	d.Say(message.KeyInconsistent, "%s cannot become primary of %s: its replay is at %s, but must reach %s to complete its resync",

@@ -11,6 +11,7 @@ import (
 	"mars/cluster/internal/planning"
 	"mars/cluster/internal/planning/autoplan"
 	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
 )
 
 // This file moves a service that has failed for good, by a handover that loses no write.
@@ -19,24 +20,21 @@ import (
 // role.
 const commandGrace = 3 * time.Second
 
-// successor returns the member on which the service is tried next; "" if it stays. Drained members come last.
+// successor returns the member on which the service is tried next; "" if it stays.
 func (p *planner) successor() string {
 	if !p.hasGivenUp() || !p.mayPassRole() {
 		return ""
 	}
-	lastResort := ""
-	for _, m := range p.candidates() {
-		report, ok := service.Answer(p.Tree, p.Res, m)
-		untried := ok && report.Failure == ""
-		switch {
-		case !untried, report.Unfit != "", report.Active:
-		case !failover.Drained(p.Tree, m):
-			return m
-		case lastResort == "" && p.isAlive(m): // it may have been switched off a moment ago
-			lastResort = m
-		}
+	return p.MemberStates().BestStandby(lists.Filter(p.candidates(), p.mayTry))
+}
+
+// mayTry reports whether a member has accepted the keys of the service, and has not failed with them.
+func (p *planner) mayTry(host string) bool {
+	report, ok := service.Answer(p.Tree, p.Res, host)
+	if !ok || report.Failure != "" || report.Unfit != "" || report.Active {
+		return false
 	}
-	return lastResort
+	return !failover.Drained(p.Tree, host) || p.isAlive(host) // it may have been switched off a moment ago
 }
 
 func (p *planner) isAlive(member string) bool {

@@ -4,10 +4,9 @@ import (
 	"cmp"
 	"slices"
 
-	"mars/cluster/history"
 	"mars/cluster/internal/model/buildtag"
-	"mars/cluster/internal/model/diskstate"
 	"mars/cluster/internal/model/growth"
+	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/planning"
 	"mars/internal/format/schema"
 	"mars/logfile"
@@ -48,9 +47,10 @@ func maySupply(t *symlinktree.Snapshot, r symlinktree.Resource, m, node, primary
 	if at := slices.Index(preferred, primary); at >= 0 && !slices.Contains(preferred[:at], m) {
 		return false
 	}
-	readable := reaches(t, node, m) && !diskstate.Fails(t, r, m)
+	state := member.In(t, r).Following(primary).State(m)
+	readable := reaches(t, node, m) && !state.Has(member.DiskFails)
 	hasVolumes := growth.Layout(t, r, m).Reads(growth.Layout(t, r, primary))
-	return readable && hasVolumes && isSound(t, r, history.Read(t, r), m, primary)
+	return readable && hasVolumes && isIntact(state)
 }
 
 // leads is Supplier.Leads. The order of the names rules out that two nodes wait for each other. An incremental resync
@@ -59,5 +59,5 @@ func leads(t *symlinktree.Snapshot, r symlinktree.Resource, m, node string) bool
 	if m > node || !schema.IsSyncing.Of(r, m).Get(t) || schema.Resync.Of(r, node).Exists(t) {
 		return false
 	}
-	return schema.SyncStatus.Of(r, node).Get(t) <= schema.SyncStatus.Of(r, m).Get(t)+maxLead
+	return member.Read(t, r, node).Copied() <= member.Read(t, r, m).Copied()+maxLead
 }

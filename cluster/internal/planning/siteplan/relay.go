@@ -68,7 +68,7 @@ func confirmedBesidePrimary(d *planning.Decision) bool {
 	site := pool.SiteOf(d.Tree, d.Primary)
 	confirming := lists.Filter(d.CompleteMembers(), func(m string) bool {
 		isBeside := m != d.Primary && site != "" && pool.SiteOf(d.Tree, m) == site
-		return isBeside && d.Peers.Alive[m] && canFetch(d, m) && isSound(d.Tree, d.Res, d.History, m, d.Primary)
+		return isBeside && d.Peers.Alive[m] && canFetch(d, m) && isIntact(d.MemberStates().State(m))
 	})
 	needed := schema.SyncMode.Of(d.Res).Get(d.Tree).Members
 	return needed > 0 && len(confirming) >= needed
@@ -96,14 +96,14 @@ func canRelay(d *planning.Decision, m string) bool {
 		return false
 	}
 	keepsUp := !isBehind(d, m, node) && !standsStill(d, m)
-	return keepsUp && asksPrimary(d, m) && canFetch(d, m) && isSound(d.Tree, d.Res, d.History, m, d.Primary)
+	return keepsUp && asksPrimary(d, m) && canFetch(d, m) && isIntact(d.MemberStates().State(m))
 }
 
 // yieldsTo reports whether this node leaves the WAN to a neighbour that uses it, too. Of two members only one yields.
 func yieldsTo(d *planning.Decision, m string) bool {
 	node := d.Facts.Node
 	choosesNoRelay := !buildtag.Has(d.Tree, m, buildtag.Level06) || len(schema.PreferredSources.Of(d.Res, m).Get(d.Tree)) > 0
-	unfit := isBehind(d, node, m) || !canFetch(d, node) || !isSound(d.Tree, d.Res, d.History, node, d.Primary)
+	unfit := isBehind(d, node, m) || !canFetch(d, node) || !isIntact(d.MemberStates().State(node))
 	if choosesNoRelay || failoverForbidsRelay(d, m) || unfit {
 		return true
 	}

@@ -5,11 +5,9 @@ package siteplan
 import (
 	"slices"
 
-	"mars/cluster/history"
+	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/message"
 	"mars/cluster/internal/model/pool"
-	"mars/cluster/internal/model/verifystate"
-	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
 	"mars/symlinktree"
 )
@@ -28,17 +26,10 @@ func Neighbours(t *symlinktree.Snapshot, r symlinktree.Resource, node, writer st
 	return lists.Filter(members, func(m string) bool { return m != node && pool.SiteOf(t, m) == site })
 }
 
-// isSound reports whether a member has its disk open, and no known difference from the primary.
-func isSound(t *symlinktree.Snapshot, r symlinktree.Resource, h *history.History, member, primary string) bool {
-	if !schema.IsAttached.Of(r, member).Get(t) || schema.Unconfirmed.Of(r, member).Get(t) {
-		return false
-	}
-	verdicts := verifystate.Verdicts(t, r, symlinktree.Members(t, r))
-	if verifystate.HasWrongContent(verdicts[member]) {
-		return false
-	}
-	kind := h.Relate(member, primary).Kind
-	return kind != history.Diverged && kind != history.BeforeGap
+// isIntact reports whether a neighbour may supply logs and blocks, and has no known difference from the primary. One
+// that is still being synced supplies the part that it has.
+func isIntact(s member.State) bool {
+	return s.Ignoring(member.Inconsistent).Allows(member.Supply) && !s.Has(member.WrongContent)
 }
 
 // reaches reports whether a node has published no failure of its connection to another one.

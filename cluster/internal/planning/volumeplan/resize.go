@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 
+	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/message"
 	"mars/cluster/internal/planning"
 	"mars/internal/format/schema"
@@ -86,7 +87,7 @@ func TailUnmarked(d *planning.Decision) bool {
 // resync progress is newer than that declaration. In a split brain, invalidate does this instead.
 func InvalidTailStart(d *planning.Decision) int64 {
 	from := d.Intent.Synced
-	cursor := schema.SyncStatus.Of(d.Res, d.Facts.Node).Read(d.Tree)
+	cursor := member.Read(d.Tree, d.Res, d.Facts.Node).SyncCursor()
 	for _, m := range d.Members {
 		faked := schema.Faked.Of(d.Res, m).Read(d.Tree)
 		if faked.State == schema.Present && faked.V.Grown >= 0 && m != d.Facts.Node && faked.Stamp > cursor.Stamp {

@@ -14,6 +14,7 @@ import (
 	"mars/cluster/internal/command/rules/volumerules"
 	"mars/cluster/internal/model/growth"
 	"mars/cluster/internal/model/loss"
+	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/pool"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/internal/model/verifystate"
@@ -193,7 +194,7 @@ func WarnPurge(s *control.Session, batch []change.Op, logs []logfile.Info) {
 
 // warnDefect warns if a scrub has found the copy of a host wrong. effect tells what the command makes of that.
 func warnDefect(s *control.Session, host, effect string) {
-	d := verifystate.Verdicts(s.Tree, s.Res, symlinktree.Members(s.Tree, s.Res))[host].Defect
+	d := member.Read(s.Tree, s.Res, host).Verdict().Defect
 	if d.Kind != "" && d.Kind != schema.DefectTie {
 		s.Warn("a scrub has found %s of the copy of %s on %s wrong or unreadable: %s. "+
 			"marsadm verify --repair %s corrects the copy", status.SizeText(d.Bytes), s.Res, host, effect, s.Res)

@@ -10,6 +10,7 @@ import (
 	"mars/cluster/internal/command/ops/operation"
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/command/rules/poolrules"
+	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/pool"
 	"mars/cluster/internal/model/refusal"
 	"mars/internal/format/schema"
@@ -107,7 +108,7 @@ func missingReplica(s *control.Session, host string) string {
 	case !schema.IsAttached.Of(s.Res, host).Get(s.Tree):
 		return host + " has not opened its disk"
 	case rules.NeedsSync(s.Tree, s.Res, host):
-		synced, size := schema.SyncStatus.Of(s.Res, host).Get(s.Tree), schema.Size.Of(s.Res).Get(s.Tree)
+		synced, size := member.Read(s.Tree, s.Res, host).Copied(), schema.Size.Of(s.Res).Get(s.Tree)
 		return fmt.Sprintf("%s has copied %d of %d bytes", host, synced, size)
 	case !s.Status().Consistent(host, false):
 		return host + " is not consistent yet"

@@ -35,9 +35,9 @@ func SkipLog(ctx context.Context, s *control.Session) error {
 	return s.Alone(ctx, func() error { return invalidate(ctx, s, scope{skipLog: true}, Unattended{}) })
 }
 
-// ConfirmSound cautions against Invalidate of a replica that does not need it, and reports whether to go on.
-func ConfirmSound(s *control.Session) bool {
-	return !replicarules.IsSoundSecondary(s.Status()) || s.Caution(fmt.Sprintf("Invalidate %s, too?", s.Res),
+// ConfirmHealthy cautions against Invalidate of a replica that does not need it, and reports whether to go on.
+func ConfirmHealthy(s *control.Session) bool {
+	return !replicarules.IsHealthySecondary(s.Status()) || s.Caution(fmt.Sprintf("Invalidate %s, too?", s.Res),
 		"the replica of %s on %s has no known fault: invalidate makes it inconsistent until its resync has finished, and can delete its snapshots",
 		s.Res, s.Host) == nil
 }

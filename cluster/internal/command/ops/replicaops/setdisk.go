@@ -14,6 +14,7 @@ import (
 	"mars/cluster/internal/command/rules/replicarules"
 	"mars/cluster/internal/command/rules/volumerules"
 	"mars/cluster/internal/model/growth"
+	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/refusal"
 	"mars/device"
 	"mars/internal/format/input"
@@ -37,7 +38,7 @@ func setDisk(ctx context.Context, s *control.Session, a rules.Disk) error {
 	switch {
 	case err != nil:
 		return err
-	case v.Name != volume.First && schema.SyncStatus.Of(s.Res, s.Host).Get(t) <= v.Start && old == "":
+	case v.Name != volume.First && member.Read(t, s.Res, s.Host).Copied() <= v.Start && old == "":
 		return refusal.New(fmt.Sprintf("marsadm add-volume %s %s %s", s.Res, v.Name, input.ShellWord(a.Path)),
 			"%s has no disk for the volume %s", s.Host, v.Name)
 	case a.FileSize > 0:

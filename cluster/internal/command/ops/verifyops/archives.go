@@ -9,6 +9,7 @@ import (
 
 	"mars/cluster/internal/command/control"
 	"mars/cluster/internal/model/archivestate"
+	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/internal/model/verifystate"
 	"mars/cluster/status"
@@ -28,7 +29,7 @@ func comparingArchives(c *status.Context) []string {
 // awaitArchives waits until the members that have taken part in a scrub have compared their backup targets, too.
 func awaitArchives(ctx context.Context, s *control.Session, token schema.VerifyToken) error {
 	writers := lists.Filter(status.Members(s.Tree, string(s.Res)), func(m string) bool {
-		v := schema.Verified.Of(s.Res, m).Get(s.Tree)
+		v := member.Read(s.Tree, s.Res, m).OwnVerdict()
 		return v.Order >= token && v.Outcome != schema.CopySkipped &&
 			(schema.Archived.Of(s.Res, m).Get(s.Tree).Comparable || schema.BackedUp.Of(s.Res, m).Get(s.Tree).Comparable)
 	})
@@ -68,7 +69,7 @@ func reportArchives(s *control.Session, order schema.VerifyOrder) (err error) {
 			cure = fmt.Sprintf("marsadm backup %s %s", s.Res, input.ShellWord(status.Printable(a.Target)))
 		}
 		what = fmt.Sprintf("the %s of %s in %s", what, a.Host, status.Printable(a.Target))
-		v := schema.Verified.Of(s.Res, a.Host).Get(c.Tree)
+		v := member.Read(c.Tree, s.Res, a.Host).OwnVerdict()
 		switch {
 		case outcome != schema.CopyDifferent && backup.Problem == archivestate.Away: // as a disk that is kept in a safe
 			s.Warn("%s was not compared: %s", what, backup.Problem)

@@ -14,6 +14,7 @@ import (
 	"mars/cluster/internal/command/rules/rolerules"
 	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/failover"
+	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/internal/model/rejoin"
 	"mars/cluster/internal/model/service"
@@ -54,7 +55,7 @@ func (in Input) secondaries(t status.Tree, r symlinktree.Resource) []string {
 func Unsettled(c *status.Context, in Input) string {
 	t, r := c.Tree, c.Resource()
 	for _, node := range in.secondaries(t, r) {
-		synced := schema.SyncStatus.Of(r, node).Read(t)
+		synced := member.Read(t, r, node).SyncCursor()
 		known, follows := schema.KnownOrder.Of(r, node).Lookup(t)
 		_, byItself := rejoin.Due(t, r, node)
 		attaches := schema.Attach.Of(r, node).Get(t)
@@ -75,7 +76,7 @@ func Unsettled(c *status.Context, in Input) string {
 
 // checkReplica refuses a replica that needs an administrator first.
 func checkReplica(t status.Tree, r symlinktree.Resource, node string) error {
-	if damage, _ := status.OwnDamage(t, r, node); damage != "" || rules.DiskFails(t, r, node) || status.OtherDisk(t, string(r), node) {
+	if member.Read(t, r, node).HasAny(member.LogDamaged, member.OtherDisk) || rules.DiskFails(t, r, node) {
 		return refusal.New(fmt.Sprintf("on %s: marsadm why %s", node, r), "%s cannot use its disk or its log", node)
 	}
 	switch report, _ := service.ReportOf(t, r, node); {

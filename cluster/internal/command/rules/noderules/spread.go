@@ -3,7 +3,6 @@ package noderules
 import (
 	"cmp"
 	"fmt"
-	"math/bits"
 	"slices"
 
 	"mars/cluster/history"
@@ -11,17 +10,14 @@ import (
 	"mars/cluster/internal/command/rules/rolerules"
 	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/failover"
+	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/refusal"
-	"mars/cluster/internal/model/service"
 	"mars/cluster/internal/model/trust"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
 	"mars/symlinktree"
 )
-
-// smallBacklog is the log, in bytes, that a member catches up on so quickly that the spread matters more.
-const smallBacklog = 64 << 20
 
 // PlanFailover chooses a new primary for each resource whose primary is one of the nodes.
 func PlanFailover(c *status.Context, in Input) []Step {
@@ -58,7 +54,8 @@ func spread(c *status.Context, in Input, resources []string, plan planner) (step
 func bestSteps(c *status.Context, in Input, plan planner) (best []Step) {
 	t, r := c.Tree, c.Resource()
 	old := rules.OldPrimary(t, r)
-	var least []int64
+	members := member.In(t, r).SeenBy(c)
+	var leader option
 	for _, m := range symlinktree.Members(t, r) {
 		if in.names(m) || in.silent(m) || trust.StandingOf(t, m) != trust.Member {
 			continue
@@ -68,9 +65,12 @@ func bestSteps(c *status.Context, in Input, plan planner) (best []Step) {
 		if step.Err == nil {
 			step.Err = rules.CheckMember(t, r, m, rules.Access{}, false)
 		}
-		if rank := rankOf(t, step, old); best == nil || slices.Compare(rank, least) < 0 {
-			best, least = []Step{step}, rank
-		} else if slices.Equal(rank, least) {
+		next := optionOf(t, step, members.State(m), old)
+		switch {
+		case best == nil || compareOptions(next, leader) < 0:
+			best = []Step{step}
+			leader = next
+		case compareOptions(next, leader) == 0:
 			best = append(best, step)
 		}
 	}
@@ -81,25 +81,42 @@ func bestSteps(c *status.Context, in Input, plan planner) (best []Step) {
 	return best
 }
 
-// rankOf lists the drawbacks of a step, the gravest first.
-func rankOf(t status.Tree, s Step, old string) []int64 {
-	flag := func(drawback bool) int64 {
-		if drawback {
-			return 1
-		}
-		return 0
+// option is a member with the outcome of the plan for its promotion.
+type option struct {
+	member.Candidate
+	// obstacle is 0 for a step that can be carried out. Of the refused ones, a plan that has come as far as its method
+	// has the more helpful refusal.
+	obstacle int
+}
+
+// optionOf prices a step by its plan, which is exact where the links alone give an estimate.
+func optionOf(t status.Tree, s Step, state member.State, old string) option {
+	o := option{Candidate: member.Candidate{
+		State:      state.Ignoring(member.Unreachable), // the command has asked each node itself
+		NeedsForce: s.Forced,
+		Loss:       member.Loss{Volumes: len(s.Lacks), Unlogged: s.Unlogged, Bytes: s.Lost},
+		Resumes:    s.Target == old,
+		Backlog:    history.Read(t, s.Res).Relate(s.Target, s.Old).ExtraB - s.Lost,
+	}}
+	switch {
+	case s.Method == "":
+		o.obstacle = 2
+	case s.Err != nil:
+		o.obstacle = 1
+	default: // the plan replays up to the sync end first, or restores a pre-resync snapshot
+		o.State = o.Ignoring(member.Inconsistent)
 	}
-	r, m := s.Res, s.Target
-	backlog := max(0, history.Read(t, r).Relate(m, s.Old).ExtraB-s.Lost)
-	report, _ := service.Answer(t, r, m)
-	return []int64{
-		flag(s.Err != nil), flag(s.Method == ""), flag(s.Forced), int64(len(s.Lacks)), flag(s.Unlogged), s.Lost,
-		flag(m != old), // an interrupted command has designated it
-		flag(rolerules.CheckContent(t, r, m) != nil), flag(rolerules.CheckService(t, r, m) != nil), flag(report.Failure != ""),
-		flag(failover.Drained(t, m)), flag(rolerules.CheckStandby(t, r, m) != nil),
-		flag(!schema.IsAttached.Of(r, m).Get(t)), flag(schema.ReplayDelay.Of(r, m).Get(t) > 0), flag(schema.Evacuated.Of(m).Get(t)),
-		int64(bits.Len64(uint64(backlog / smallBacklog))), flag(m != failover.HomeOf(t, r)),
+	return o
+}
+
+// compareOptions prefers a step that can be carried out, but not with a member that must not become primary while
+// another one only lacks a permission.
+func compareOptions(a, b option) int {
+	order := member.CompareCandidates(a.Candidate, b.Candidate)
+	if a.Allows(member.Primary) != b.Allows(member.Primary) {
+		return order
 	}
+	return cmp.Or(cmp.Compare(a.obstacle, b.obstacle), order)
 }
 
 // planFailover uses --force only where the failover is refused without it.

@@ -17,6 +17,7 @@ import (
 	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/exclusion"
 	"mars/cluster/internal/model/growth"
+	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/membership"
 	"mars/cluster/internal/model/pool"
 	"mars/cluster/internal/model/refusal"
@@ -251,7 +252,8 @@ func NeedsComparison(t status.Tree, r symlinktree.Resource, m Move) bool {
 	if !pool.IsMember(t, r, m.From) || IsCancellation(t, r, m) || hasNoConsistentVolume(t, r, m.From) {
 		return false
 	}
-	from, to := schema.Verified.Of(r, m.From).Get(t), schema.Verified.Of(r, m.To).Get(t)
+	from := member.Read(t, r, m.From).OwnVerdict()
+	to := member.Read(t, r, m.To).OwnVerdict()
 	outvoted := from.Order == to.Order && from.Outcome == schema.CopyDifferent && to.Outcome == schema.CopyEqual
 	return to.Equal == 0 || to.Defect.Kind != "" || (from.Equal != to.Equal && !outvoted)
 }

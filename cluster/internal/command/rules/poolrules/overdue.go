@@ -9,9 +9,8 @@ import (
 	"mars/cluster/internal/command/change"
 	"mars/cluster/internal/command/rules/replicarules"
 	"mars/cluster/internal/command/rules/volumerules"
-	"mars/cluster/internal/model/diskstate"
+	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/pool"
-	"mars/cluster/internal/model/verifystate"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
@@ -95,14 +94,10 @@ func planAcquittals(t status.Tree, r symlinktree.Resource, overdue []string) (ba
 	return batch
 }
 
-// intactHosts returns the hosts of the healthy copies that have no defect and no disk error, and lack no unlogged
-// writes.
+// intactHosts returns the hosts of the healthy copies that have not even a minor defect.
 func intactHosts(c *status.Context, census pool.Census) []string {
-	t, r := c.Tree, c.Resource()
-	verdicts := verifystate.Verdicts(t, r, symlinktree.Members(t, r))
-	return lists.Filter(pool.Hosts(census.In(pool.Sound)), func(m string) bool {
-		return verdicts[m].Defect.Kind == "" && !diskstate.Fails(t, r, m) && (m == c.Designated() || c.BehindHole(m) == "")
-	})
+	members := member.In(c.Tree, c.Resource())
+	return lists.Filter(pool.Hosts(census.In(pool.Sound)), func(m string) bool { return members.State(m).Flawless(member.Copy) })
 }
 
 // OverdueHosts returns the hosts with a verdict, also if it does not count any more.
@@ -144,7 +139,7 @@ func syncedElsewhere(t status.Tree, r symlinktree.Resource, host string) (bytes 
 		return 0
 	}
 	for _, other := range symlinktree.Resources(t) {
-		bytes += schema.SyncStatus.Of(other, host).Get(t)
+		bytes += member.Read(t, other, host).Copied()
 	}
 	return bytes
 }

@@ -12,6 +12,7 @@ import (
 	"mars/cluster/internal/command/rules/replicarules"
 	"mars/cluster/internal/command/rules/rolerules"
 	"mars/cluster/internal/model/absence"
+	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/pool"
 	"mars/cluster/status"
 	"mars/internal/format/position"
@@ -22,7 +23,7 @@ import (
 // NeedsResync reports whether marsd has to resync the copy of this node, because it lacks writes that are in no log.
 func NeedsResync(c *status.Context) bool {
 	t, r := c.Tree, c.Resource()
-	if !absence.ResyncsByItself(t, r) || schema.SyncStatus.Of(r, c.Node).Get(t) == 0 || c.Designated() == c.Node {
+	if !absence.ResyncsByItself(t, r) || member.Read(t, r, c.Node).Copied() == 0 || c.Designated() == c.Node {
 		return false
 	}
 	// After a complete copy the next resync compares only what has changed since.

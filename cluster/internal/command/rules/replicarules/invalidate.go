@@ -60,8 +60,8 @@ var repairedByInvalidate = []string{
 	"log-missing", "log-refused", "replay-damaged", "replica-before-gap", "shorter-by-sync", "split-brain", "volumes-differ",
 }
 
-// IsSoundSecondary reports whether the host is a secondary without a known fault that invalidate would repair.
-func IsSoundSecondary(c *status.Context) bool {
+// IsHealthySecondary reports whether the host is a secondary without a known fault that invalidate would repair.
+func IsHealthySecondary(c *status.Context) bool {
 	r, primary := c.Report(c.Host), c.Designated()
 	losesSplit := c.Split().Found && !slices.ContainsFunc(c.SplitSides(), func(side []string) bool {
 		return slices.Contains(side, c.Host) && slices.Contains(side, primary)

@@ -9,6 +9,7 @@ import (
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/command/rules/volumerules"
 	"mars/cluster/internal/model/growth"
+	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/status"
 	"mars/internal/format/input"
@@ -69,7 +70,7 @@ func CheckCreateByMember(t status.Tree, r symlinktree.Resource, host string, a r
 func JoinUnfinished(t status.Tree, r symlinktree.Resource, host string) bool {
 	on := func(sw schema.Flag) bool { return sw.Of(r, host).Get(t) }
 	onlyAttachIsOff := !on(schema.Attach) && on(schema.Connect) && on(schema.AllowSync) && on(schema.AllowReplay)
-	return onlyAttachIsOff && schema.SyncStatus.Of(r, host).Is(t, 0)
+	return onlyAttachIsOff && member.Read(t, r, host).Invalidated()
 }
 
 // CreatedCluster reports whether create-cluster has been carried out on host, with this address if one is given.

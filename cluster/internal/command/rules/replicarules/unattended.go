@@ -8,9 +8,9 @@ import (
 	"mars/cluster/internal/command/change"
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/command/rules/volumerules"
-	"mars/cluster/internal/model/diskstate"
 	"mars/cluster/internal/model/growth"
 	"mars/cluster/internal/model/loss"
+	"mars/cluster/internal/model/member"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
@@ -39,7 +39,7 @@ func CheckUnattended(c *status.Context, copies status.Tree) error {
 	switch lost := loss.Of(copies, r, step, c.Real); {
 	case HeldBack(t, r, c.Node):
 		return errors.New("it is paused or delayed")
-	case !schema.IsAttached.Of(r, c.Node).Get(t) || diskstate.Fails(t, r, c.Node): // it can be a foreign disk
+	case member.Read(t, r, c.Node).HasAny(member.Closed, member.DiskFails): // it can be a foreign disk
 		return errors.New("its disk is not usable")
 	case slices.ContainsFunc(schema.Layout.Of(r).Get(t).Volumes(), tooSmall):
 		return errors.New("its disk is too small")

@@ -7,11 +7,11 @@ import (
 	"mars/cluster/internal/command/rules/volumerules"
 	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/exclusion"
+	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/internal/model/remote"
 	"mars/cluster/internal/model/service"
 	"mars/cluster/internal/model/trust"
-	"mars/cluster/internal/model/verifystate"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
@@ -78,7 +78,7 @@ func checkOpenDevices(t status.Tree, r symlinktree.Resource, to string) error {
 
 // CheckContent refuses a copy that a scrub has found different.
 func CheckContent(t status.Tree, r symlinktree.Resource, host string) error {
-	if verifystate.HasWrongContent(verifystate.Verdicts(t, r, symlinktree.Members(t, r))[host]) {
+	if member.Read(t, r, host).Has(member.WrongContent) {
 		return refusal.New(fmt.Sprintf("marsadm verify --repair %s", r), "a scrub has found the copy of %s different", host)
 	}
 	return nil

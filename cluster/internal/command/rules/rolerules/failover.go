@@ -13,12 +13,14 @@ import (
 	"mars/cluster/internal/command/rules/volumerules"
 	"mars/cluster/internal/model/failover"
 	"mars/cluster/internal/model/growth"
+	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/pool"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/status"
 	"mars/internal/format/position"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
+	"mars/internal/sys/lists"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -358,7 +360,9 @@ func checkLack(t status.Tree, r symlinktree.Resource, host string, f Failover, i
 		return nil
 	}
 	lacks := rules.DeviceNames(r, f.Lacks)
-	better := slices.DeleteFunc(volumerules.WithAllVolumes(t, r, in.Silent...), func(m string) bool { return checkBranch(t, r, m, f.Old) != nil })
+	better := lists.Filter(volumerules.WithAllVolumes(t, r, in.Silent...), func(m string) bool {
+		return member.Read(t, r, m).Allows(member.Primary) && checkBranch(t, r, m, f.Old) == nil
+	})
 	switch {
 	case len(better) > 0 && !in.Force:
 		return refusal.WouldLoseData.New(fmt.Sprintf("run it on %s; marsadm failover --force %s goes on without that volume", better[0], r),

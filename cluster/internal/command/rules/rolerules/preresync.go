@@ -12,8 +12,8 @@ import (
 	"mars/cluster/internal/finding"
 	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/growth"
+	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/refusal"
-	"mars/cluster/internal/model/verifystate"
 	"mars/cluster/status"
 	"mars/internal/format/position"
 	"mars/internal/format/schema"
@@ -64,7 +64,7 @@ func preResyncSnapshotOf(c *status.Context, host string) (k *PreResyncSnapshot, 
 
 // Usable reports whether a member is consistent, at least with its first volumes.
 func Usable(t status.Tree, r symlinktree.Resource, host string) bool {
-	return status.Unsynced(t, r, host) == nil || growth.ConsistentSize(t, r, host) > 0
+	return member.Read(t, r, host).HasContent()
 }
 
 // planPreResyncSnapshot plans a forced failover with the pre-resync snapshot. applies is false if the ordinary rules
@@ -140,37 +140,44 @@ func checkStateLost(t status.Tree, r symlinktree.Resource, host string, silent [
 
 // reachesSyncEnd reports whether host has copied everything, and replays the rest without the unreachable members.
 func reachesSyncEnd(t status.Tree, r symlinktree.Resource, host string, silent []string) bool {
-	end, copied := schema.SyncPos.Of(r, host).Lookup(t)
-	return copied && !rules.NeedsSync(t, r, host) && rules.ReplayError(t, r, host) == "" &&
-		position.Reached(ReachOf(t, r, host, silent).End, position.End(end))
+	state := member.Read(t, r, host)
+	end, copied := state.Progress().SyncEnd()
+	if !copied || state.Disk() == member.Copying || state.Has(member.ReplayStopped) {
+		return false
+	}
+	return position.Reached(ReachOf(t, r, host, silent).End, position.Start(end))
 }
 
 // otherCandidates returns the members beside host that answer, may become primary and have a working disk.
 func otherCandidates(t status.Tree, r symlinktree.Resource, host string, silent []string) (list []string) {
-	for _, m := range status.Members(t, string(r)) {
-		if m == host || slices.Contains(silent, m) || rules.CheckConfirmed(t, r, m) != nil {
+	for _, s := range member.In(t, r).Others(host) {
+		if slices.Contains(silent, s.Host) || s.Has(member.Unconfirmed) {
 			continue
 		}
-		couldServe := rules.CheckMayServe(t, r, m) == nil && !rules.DiskFails(t, r, m) && !status.OtherDisk(t, string(r), m)
-		if schema.IsPrimary.Of(r, m).Get(t) || couldServe {
-			list = append(list, m)
+		couldServe := !s.HasAny(member.BackupNode, member.Protected, member.OtherDisk) && !rules.DiskFails(t, r, s.Host)
+		if schema.IsPrimary.Of(r, s.Host).Get(t) || couldServe {
+			list = append(list, s.Host)
 		}
 	}
 	return list
 }
 
 // betterCopy returns a consistent member that should serve instead of kept, the old primary first; "" if there is none.
-func betterCopy(t status.Tree, r symlinktree.Resource, host string, kept PreResyncSnapshot, silent []string) (better string) {
+func betterCopy(t status.Tree, r symlinktree.Resource, host string, kept PreResyncSnapshot, silent []string) string {
+	var better []member.Candidate
 	for _, m := range otherCandidates(t, r, host, silent) {
 		switch {
 		case rules.CheckSynced(t, r, m) != nil:
 		case m == rules.OldPrimary(t, r):
 			return m
-		case better == "" && beatsPreResync(t, r, m, kept, silent):
-			better = m
+		case beatsPreResync(t, r, m, kept, silent):
+			better = append(better, member.Candidate{State: member.Read(t, r, m)})
 		}
 	}
-	return better
+	if len(better) == 0 {
+		return ""
+	}
+	return slices.MinFunc(better, member.CompareCandidates).Host
 }
 
 // betterSyncing is betterCopy for the members that are being copied. has completes a sentence about that member.
@@ -207,7 +214,7 @@ func beatsPreResync(t status.Tree, r symlinktree.Resource, m string, kept PreRes
 	if !keptIsNewer {
 		return true
 	}
-	return kept.Wrong && !verifystate.HasWrongContent(verifystate.Verdicts(t, r, symlinktree.Members(t, r))[m])
+	return kept.Wrong && !member.Read(t, r, m).Has(member.WrongContent)
 }
 
 // checkNoPrimaryAnswers refuses if another member is primary and answers.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/internal/model/service"
 	"mars/cluster/status"
@@ -20,10 +21,10 @@ func HasApplication(t status.Tree, r symlinktree.Resource) bool {
 
 // CheckService refuses a host that could not run the service.
 func CheckService(t status.Tree, r symlinktree.Resource, host string) error {
-	why := service.WhyUnfit(t, r, host)
-	if why == "" || !service.Follows(t, r) {
+	if !member.Read(t, r, host).Has(member.ServiceUnfit) {
 		return nil
 	}
+	why := service.WhyUnfit(t, r, host)
 	return refusal.New("remove the cause, or choose another member", "%s cannot run the service: %s", host, why)
 }
 

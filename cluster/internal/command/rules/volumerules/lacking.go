@@ -6,6 +6,7 @@ import (
 
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/model/growth"
+	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
@@ -59,7 +60,7 @@ func VolumesDiffer(t status.Tree, r symlinktree.Resource, host, primary string) 
 		return false
 	}
 	l := schema.Layout.Of(r).Get(t)
-	synced := schema.SyncStatus.Of(r, host).Get(t)
+	synced := member.Read(t, r, host).Copied()
 	if !growth.Layout(t, r, host).LeadsTo(l) {
 		return true
 	}

@@ -8,6 +8,7 @@ import (
 	"mars/cluster/internal/command/change"
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/model/growth"
+	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
@@ -71,7 +72,7 @@ func CheckGiveDisk(t status.Tree, r symlinktree.Resource, host string, v volume.
 	old := growth.Disk(t, r, host, v).Path
 	own := growth.Layout(t, r, host)
 	earlier, keeps := own.Find(v.Name)
-	hasContent := schema.SyncStatus.Of(r, host).Get(t) > v.Start
+	hasContent := member.Read(t, r, host).Copied() > v.Start
 	switch {
 	case !own.LeadsTo(schema.Layout.Of(r).Get(t)):
 		return refusal.New(fmt.Sprintf("first: marsadm invalidate %s", r), "the volumes of %s are not those of the resource", host)

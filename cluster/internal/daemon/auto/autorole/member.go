@@ -13,7 +13,7 @@ import (
 )
 
 // memberFacts returns what the heartbeats and reports tell about another member. Service.mu is held.
-func (p *Part) memberFacts(listed member, now time.Time) recordplan.Member {
+func (p *Part) memberFacts(listed listedMember, now time.Time) recordplan.Member {
 	g := p.service.group
 	r := p.record()
 	node := listed.node

@@ -12,6 +12,7 @@ import (
 	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/diskstate"
 	"mars/cluster/internal/model/failover"
+	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/remote"
 	"mars/cluster/internal/model/service"
 	"mars/cluster/internal/model/trust"
@@ -20,7 +21,6 @@ import (
 	"mars/device"
 	"mars/internal/format/position"
 	"mars/internal/format/schema"
-	"mars/internal/sys/lists"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -31,7 +31,7 @@ type observation struct {
 	recordplan.Replica
 	group        int64 // the newest one that the tree names
 	at           time.Time
-	members      []member
+	members      []listedMember
 	usable       bool // the replica counts as a copy
 	handsOver    bool // a live handover runs
 	awaitsLayout bool // replay waits before a layout record
@@ -43,8 +43,8 @@ type observation struct {
 	published    schema.RoleRecord // by this node, also before its start
 }
 
-// member is another member of the resource.
-type member struct {
+// listedMember is another member of the resource.
+type listedMember struct {
 	node  string
 	unfit string // why it gets no heartbeats
 }
@@ -83,10 +83,10 @@ func (p *Part) observe(s *symlinktree.Snapshot, f *planning.Facts, step planning
 	noStandbyMayContinue := f.Withheld || incomplete || f.LogState == planning.LogBypassed
 	o.NeedsAlone = step.Bypasses || (o.Logging && noStandbyMayContinue)
 	o.Remembers = own.Active() && own.Group == r.Group
-	o.usable = !o.Logging && rolerules.Usable(s, p.Res, p.Node)
+	o.usable = !o.Logging && member.Read(s, p.Res, p.Node).HasContent()
 	o.awaitsLayout = f.LayoutRecord != nil
 	o.handsOver = o.Logging && schema.Serving.Of(p.Res, p.Node).Get(s).To != ""
-	o.Unfit = p.checkFit(s, f, o.usable, r.Holder)
+	o.Unfit = p.checkFit(s, f, r.Holder)
 	p.observeTrouble(&o, s, f, st)
 	o.closing = p.observeClosing(s, f, o.at)
 	o.DiskFails = o.trouble.cause == schema.CauseDisk
@@ -115,18 +115,18 @@ func (p *Part) observeTrouble(o *observation, s *symlinktree.Snapshot, f *planni
 	}
 }
 
-func (p *Part) otherMembers(s *symlinktree.Snapshot) (list []member) {
+func (p *Part) otherMembers(s *symlinktree.Snapshot) (list []listedMember) {
 	for _, node := range symlinktree.Members(s, p.Res) {
 		switch {
 		case node == p.Node:
 		case trust.IsBackup(s, node):
-			list = append(list, member{node, "it is a backup node"})
+			list = append(list, listedMember{node, "it is a backup node"})
 		case !schema.FailsOver.Of(node).Exists(s) || buildtag.IsOlder(s, node): // the tags differ briefly during an upgrade
-			list = append(list, member{node, "it runs an older release"})
+			list = append(list, listedMember{node, "it runs an older release"})
 		case !buildtag.Has(s, node, buildtag.Level06) && service.Follows(s, p.Res):
-			list = append(list, member{node, "its release cannot run the service"})
+			list = append(list, listedMember{node, "its release cannot run the service"})
 		default:
-			list = append(list, member{node: node})
+			list = append(list, listedMember{node: node})
 		}
 	}
 	return list
@@ -136,7 +136,8 @@ func (p *Part) readTreeState(s *symlinktree.Snapshot, r schema.RoleRecord) recor
 	settings, primary := schema.AutoFailover.Of(p.Res).Read(s), schema.Primary.Of(p.Res).Read(s)
 	in := recordplan.TreeState{Now: p.Tree.Clock().Now(), Settings: settings.V, SettingsStamp: settings.Stamp, Limits: auto.Limits(s, p.Res),
 		Primary: primary.V, Designation: primary.Stamp, HolderLeft: r.Active() && r.Holder != "" && planning.HasLeft(s, p.Res, r.Holder)}
-	in.Drained = lists.Filter(symlinktree.Members(s, p.Res), func(m string) bool { return failover.Drained(s, m) })
+	in.Drained = failover.Drained(s, p.Node)
+	in.Ranks = standbyRanks(s, p.Res)
 	in.HolderDiskFails = r.Phase == schema.RoleReleased && diskstate.Of(s, p.Res, r.Holder).Lasting && remote.HandedOver(s, p.Res, r.Holder)
 	in.InUse = r.Holder != "" && r.Holder != p.Node && remote.HasUser(s, p.Res, r.Holder)
 	if primary.State == schema.Present {
@@ -153,37 +154,48 @@ func (p *Part) readTreeState(s *symlinktree.Snapshot, r schema.RoleRecord) recor
 const maxReason = 160
 
 // checkFit returns why this member could not replace the holder; "" if it could.
-func (p *Part) checkFit(s *symlinktree.Snapshot, f *planning.Facts, usable bool, holder string) string {
-	switch {
-	case f.Closing:
-		return "its marsd is stopping"
-	case f.Mode == planning.ModeDetached || f.Unconfirmed:
-		return "its disk is closed"
-	case f.Mode == planning.ModeLogging:
+func (p *Part) checkFit(s *symlinktree.Snapshot, f *planning.Facts, holder string) string {
+	if f.Mode == planning.ModeLogging && !f.Closing && !f.Unconfirmed {
 		return "it is still primary"
-	case !usable:
-		return "it is not consistent"
-	case schema.ReplayDelay.Of(p.Res, p.Node).Get(s) > 0:
-		return "its replay is delayed"
-	case f.Damaged != "" || f.Damage != nil || f.Tainted || !f.RefusedLog.IsZero() || !f.Unsynced.IsZero():
-		return "its replay has stopped with an error"
 	}
-	if kind := history.Read(s, p.Res).Relate(p.Node, cmp.Or(holder, p.Node)).Kind; kind == history.Diverged || !f.OtherLog.IsZero() {
-		return "it is on another branch"
-	} else if kind == history.BeforeGap {
-		return "it needs a full resync"
+	why := p.ownState(s, f, holder).Why(member.Standby, member.Forbids)
+	if why == "" { // the resource itself can forbid a promotion, as with a broken size
+		if err := rolerules.CheckPrimary(s, rolerules.PrimaryInput{Res: p.Res, Host: p.Node, IgnoreSync: true}); err != nil {
+			why = err.Error()
+		}
 	}
-	err := rolerules.CheckPrimary(s, rolerules.PrimaryInput{Res: p.Res, Host: p.Node, IgnoreSync: true})
-	if err == nil {
-		err = rolerules.CheckContent(s, p.Res, p.Node)
+	return fmt.Sprintf("%.*s", maxReason, why)
+}
+
+// ownState returns the state of this member with the facts of this round, which its links show only afterwards.
+func (p *Part) ownState(s *symlinktree.Snapshot, f *planning.Facts, holder string) member.State {
+	state := member.In(s, p.Res).Following(cmp.Or(holder, p.Node)).State(p.Node)
+	closed := f.Mode == planning.ModeDetached
+	replayStopped := f.Damaged != "" || f.Tainted || !f.Unsynced.IsZero()
+	state = state.Given(member.Stopping, f.Closing)
+	state = state.Given(member.Unconfirmed, f.Unconfirmed)
+	state = state.Given(member.Closed, closed)
+	state = state.Given(member.CannotOpen, closed && state.Has(member.CannotOpen))
+	state = state.Given(member.LogRefused, !f.RefusedLog.IsZero())
+	state = state.Given(member.LogDamaged, f.Damage != nil)
+	state = state.Given(member.ReplayStopped, replayStopped)
+	if !f.OtherLog.IsZero() {
+		state = state.Given(member.Diverged, true)
 	}
-	if err == nil {
-		err = rolerules.CheckService(s, p.Res, p.Node)
+	return state
+}
+
+// standbyRanks returns the rank of each member; nil if there is no choice between standbys.
+func standbyRanks(s *symlinktree.Snapshot, r symlinktree.Resource) map[string]member.Rank {
+	states := member.In(s, r).Others("")
+	if len(states) < 3 {
+		return nil
 	}
-	if err != nil {
-		return fmt.Sprintf("%.*s", maxReason, err)
+	ranks := make(map[string]member.Rank, len(states))
+	for _, state := range states {
+		ranks[state.Host] = state.Rank(member.Standby)
 	}
-	return ""
+	return ranks
 }
 
 // troubleOf returns the trouble of a designated member, without its time.

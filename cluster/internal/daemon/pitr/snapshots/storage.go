@@ -7,6 +7,7 @@ import (
 
 	"mars/cluster/internal/model/branch"
 	"mars/cluster/internal/model/buildtag"
+	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/setting"
 	"mars/cluster/local"
 	"mars/cluster/plan"
@@ -82,7 +83,7 @@ func (st *Storage) EndForeign(ctx context.Context, s *symlinktree.Snapshot, in p
 	switch {
 	case adopted:
 		return st.EndAll(snapshot.ByOtherDisk, "primary --force has adopted another disk")
-	case schema.SyncStatus.Of(st.r.Res, st.r.Node).Is(s, 0): // a missing or broken link is no request
+	case member.Read(s, st.r.Res, st.r.Node).Invalidated():
 		window := snapshot.RecoveryWindowOf(st.Store)
 		return errors.Join(window.ExpectSync(in.DiskPosition(), changed), window.Discard(ctx, branch.Of(s, st.r.Res, in.DiskPosition().Log)))
 	case faked.V.All && replaced && has && !oldest.After(faked.Stamp.Time()):

@@ -6,6 +6,7 @@ import (
 	"mars/cluster/internal/model/auto"
 	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/failover"
+	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/remote"
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
@@ -71,7 +72,7 @@ func (g *Registry) BecomePrimary(current, next logfile.Name) error {
 	}
 	own, previous := schema.Epoch.Of(res, node).Read(s), epochOf(s, res, current.Host)
 	// An administrator has accepted a damaged log, another disk or a restored machine.
-	replaced := max(schema.GiveUp.Of(res, node).Read(s).Stamp, schema.Unconfirmed.Of(res, node).Read(s).Stamp) > own.Stamp
+	replaced := max(schema.GiveUp.Of(res, node).Read(s).Stamp, member.Read(s, res, node).UnconfirmedSince()) > own.Stamp
 	// Processes have had a deleted resource of this name.
 	recreated := current == next && g.hasProcessBefore(schema.Disk.Of(res, node).Read(s).Stamp)
 	lossless := isLossless(s, res, node) || (keepsAnswered && replacesInSync(s, res, node, end))

@@ -1,0 +1,231 @@
+package member_test
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"mars/cluster/internal/cli/ocf"
+	"mars/cluster/internal/command/rules/noderules"
+	"mars/cluster/internal/model/member"
+	"mars/cluster/internal/planning/recordplan"
+	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
+	"mars/internal/testkit/testutil"
+	"mars/logfile"
+)
+
+// chooser is a part of the product that names the next primary.
+type chooser struct {
+	name string
+	// event is what happens to the primary.
+	event func(c cluster)
+	// choose returns the members that the chooser prefers to all others; none if it refuses.
+	choose func(c cluster) []string
+}
+
+var choosers = []chooser{
+	{"status after the loss of the primary", primaryDies, advised(`fail over on (\w+):|run on (\w+): marsadm failover`)},
+	{"status after the loss of its disk", primaryLosesDisk, advised(`^action on (\w+): marsadm primary r|run on (\w+): marsadm failover`)},
+	{"failover", primaryDies, failoverTarget},
+	{"drain", func(cluster) {}, drainTarget},
+	{"automatic failover", primaryDies, firstToClaim},
+	{"Pacemaker agent", primaryDies, highestScore},
+}
+
+func primaryDies(c cluster) {
+	c.Tree["actual-a/time"] = "990.000000000"
+}
+
+func primaryLosesDisk(c cluster) { causes[member.DiskFails].write(c, "a") }
+
+// advised returns a chooser that reads the name of a member from the advice on all nodes.
+func advised(pattern string) func(cluster) []string {
+	names := regexp.MustCompile(pattern)
+	return func(c cluster) (hosts []string) {
+		for _, node := range []string{"a", "b", "c", "d"} {
+			if c.members().State(node).Has(member.Unreachable) {
+				continue
+			}
+			context := c.seenFrom(node)
+			for _, f := range context.Findings(context.Report(node)) {
+				if strings.HasPrefix(f.Name, "service") { // its advice tries the service again on the member that it is about
+					continue
+				}
+				if found := names.FindStringSubmatch(fmt.Sprintf("action on %s: %s. %s", f.On, f.Action, f.Effect)); found != nil {
+					hosts = append(hosts, found[1]+found[2])
+				}
+			}
+		}
+		return hosts
+	}
+}
+
+func nodeInput(c cluster) noderules.Input {
+	unreachable := lists.Filter(c.members().Others(""), func(s member.State) bool { return s.Has(member.Unreachable) })
+	return noderules.Input{Nodes: []string{"a"}, Silent: lists.Map(unreachable, func(s member.State) string { return s.Host })}
+}
+
+func targetOf(steps []noderules.Step) []string {
+	if steps[0].Err != nil {
+		return nil
+	}
+	return []string{steps[0].Target}
+}
+
+func failoverTarget(c cluster) []string {
+	return targetOf(noderules.PlanFailover(c.seenFrom("e"), nodeInput(c)))
+}
+
+func drainTarget(c cluster) []string {
+	return targetOf(noderules.PlanDrain(c.seenFrom("e"), nodeInput(c), []string{string(res)}))
+}
+
+// firstToClaim enrols all members that may be standbys, and returns those that claim the role record first.
+func firstToClaim(c cluster) (hosts []string) {
+	limits := schema.RoleLimits{Sync: 1, After: 5 * time.Second}
+	record := schema.RoleRecord{Holder: "a", Phase: schema.RoleHeld, Term: 1, Limits: limits}
+	end := logfile.Position{Log: logfile.Name{Seq: lastLog, Host: "a"}, Offset: logLength}
+	ranks := map[string]member.Rank{}
+	for _, s := range c.members().Others("a") {
+		ranks[s.Host] = s.Rank(member.Standby)
+		if s.Allows(member.Standby) {
+			record.Standbys = append(record.Standbys, schema.Standby{Node: s.Host, Instance: 1})
+		}
+	}
+	for unheard := time.Duration(0); hosts == nil && unheard < time.Minute; unheard += time.Second {
+		for _, own := range record.Standbys {
+			f := recordplan.Facts{Node: own.Node, Record: record, Confirmed: end, QuorumAge: time.Hour,
+				TreeState: recordplan.TreeState{Settings: schema.FailoverSettings{Switch: schema.FailoverOn}, Primary: "a", Ranks: ranks},
+				Replica:   recordplan.Replica{Instance: 1, Replayed: end},
+				Members:   []recordplan.Member{{Standby: schema.Standby{Node: "a"}, Unheard: unheard}}}
+			for _, other := range record.Standbys {
+				if other != own {
+					f.Members = append(f.Members, recordplan.Member{Standby: other, Has: end, Reported: true})
+				}
+			}
+			if recordplan.Decide(&f).Next != nil {
+				hosts = append(hosts, own.Node)
+			}
+		}
+	}
+	return hosts
+}
+
+// highestScore returns the member with the highest promotion score. Equal scores express no preference, so then it
+// returns the best of these members.
+func highestScore(c cluster) []string {
+	var top []member.State
+	highest := 1
+	for _, s := range c.members().Others("a") {
+		switch score := ocf.Decide(ocf.Read(c.seenFrom(s.Host)), ocf.Started, "").Score; {
+		case score > highest:
+			highest = score
+			top = []member.State{s}
+		case score == highest:
+			top = append(top, s)
+		}
+	}
+	if len(top) == 0 {
+		return nil
+	}
+	return []string{slices.MinFunc(top, func(a, b member.State) int { return member.Compare(member.Primary, a, b) }).Host}
+}
+
+// passedOver returns a member that the table ranks higher than chosen, and that the chooser would accept if it were the
+// only secondary. It is empty if there is none.
+func (ch chooser) passedOver(build func() cluster, chosen string) string {
+	c := build()
+	ch.event(c)
+	for _, better := range c.members().Others("a") {
+		if member.Compare(member.Primary, better, c.members().State(chosen)) >= 0 {
+			continue
+		}
+		alone := build()
+		ch.event(alone)
+		for _, other := range secondaries {
+			if other != better.Host {
+				alone.put("data-"+other, "", "replay-"+other, "")
+			}
+		}
+		if slices.Contains(ch.choose(alone), better.Host) {
+			return better.Host
+		}
+	}
+	return ""
+}
+
+// drawDefects returns up to two defects for each secondary.
+func drawDefects(random *rand.Rand) map[string][]member.Defect {
+	drawn := map[string][]member.Defect{}
+	possible := lists.Filter(member.Defects(), func(d member.Defect) bool { return causes[d].write != nil })
+	for _, host := range secondaries {
+		for range random.IntN(3) {
+			drawn[host] = append(drawn[host], possible[random.IntN(len(possible))])
+		}
+	}
+	return drawn
+}
+
+// disagreements plays drawn clusters, in which each member that follows the primary has all its writes. It returns the
+// cases in which a chooser has passed over a better member, and how often it has chosen at all.
+func (ch chooser) disagreements(seed uint64, rounds int) (faults []string, choices int) {
+	random := rand.New(rand.NewPCG(seed, 0))
+	for range rounds {
+		drawn := drawDefects(random)
+		build := func() cluster {
+			c := newCluster()
+			for _, host := range secondaries {
+				for _, d := range drawn[host] {
+					causes[d].write(c, host)
+				}
+			}
+			return c
+		}
+		c := build()
+		ch.event(c)
+		for _, chosen := range slices.Compact(ch.choose(c)) {
+			choices++
+			if better := ch.passedOver(build, chosen); better != "" {
+				faults = append(faults, fmt.Sprintf("%s prefers %s to %s with the defects %v", ch.name, chosen, better, drawn))
+			}
+		}
+	}
+	return faults, choices
+}
+
+// No part of the product prefers a member that the table ranks lower for a defect.
+func TestChoosersAgree(t *testing.T) {
+	seed := testutil.Seed(t)
+	rounds := testutil.ByTier(100, 1000, 20000)
+	for _, ch := range choosers {
+		faults, choices := ch.disagreements(seed, rounds)
+		for _, fault := range faults[:min(len(faults), 5)] {
+			t.Error(fault)
+		}
+		if choices < rounds/3 {
+			t.Errorf("%s has chosen only %d times in %d clusters", ch.name, choices, rounds)
+		}
+	}
+}
+
+// Negative control: the test notices each chooser if that overlooks a single defect.
+func TestChoosersAgreeFinds(t *testing.T) {
+	for _, ch := range choosers {
+		sighted := ch.choose
+		ch.choose = func(c cluster) []string {
+			blind := cluster{c.With()}
+			for _, host := range secondaries {
+				delete(blind.Tree, schema.Verified.Of(res, host).Path)
+			}
+			return sighted(blind)
+		}
+		if faults, _ := ch.disagreements(1, 60); len(faults) == 0 {
+			t.Errorf("%s has ignored the scrubs, and the test has not noticed it", ch.name)
+		}
+	}
+}
