@@ -13,8 +13,8 @@ import (
 	"mars/cluster/internal/daemon/peers"
 	"mars/cluster/internal/daemon/serve/syncmode"
 	"mars/cluster/internal/daemon/worker"
+	"mars/cluster/internal/planning/replicaplan"
 	"mars/cluster/local"
-	"mars/cluster/plan"
 	"mars/internal/testkit/testutil"
 	"mars/transport"
 )
@@ -50,7 +50,7 @@ func TestDocumentedBounds(t *testing.T) {
 	retry := c.RetryMax / time.Second
 	for _, text := range []string{fmt.Sprintf("sends nothing for %d x %d s", local.StallRetries, retry), fmt.Sprintf("at least %d x `RetryMax`", peers.ContactRetries),
 		fmt.Sprintf("asked last for %d x %d s", fetch.DistrustTries, retry),
-		fmt.Sprintf("fetched again %d times at once", plan.MaxRefetches), fmt.Sprintf("then every %d x %d s", fetch.SlowRefetch, retry),
+		fmt.Sprintf("fetched again %d times at once", replicaplan.MaxRefetches), fmt.Sprintf("then every %d x %d s", fetch.SlowRefetch, retry),
 		fmt.Sprintf("not answered for %d s", syncmode.WaitScans*c.Scan/time.Second)} {
 		if !strings.Contains(section, text) {
 			t.Errorf("the documentation lacks %q", text)

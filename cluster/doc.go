@@ -13,7 +13,7 @@
 //     internal/daemon/merge merges it.
 //  2. dispatch.go wakes the worker of R. It passes no data.
 //  3. internal/daemon/worker runs a round: it collects the links and the state of the replica.
-//  4. plan.Decide returns the actions. It is pure.
+//  4. replicaplan.Decide returns the actions. It is pure.
 //  5. The worker executes them, and writes the status links.
 //
 // The result of an action is a fact of the next round; no step calls an earlier one.

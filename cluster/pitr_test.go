@@ -431,7 +431,7 @@ func TestPITRMutants(t *testing.T) {
 		overlay.Patch
 		test string
 	}{
-		"the device appears inside a rewind": {overlay.Patch{File: "cluster/plan/primary.go", Old: "!d.Facts.Exported && !d.Facts.Withheld", New: "!d.Facts.Exported && (!d.Facts.Withheld || d.Facts.Node == \"b\")"}, "TestRewindIsInterrupted"},
+		"the device appears inside a rewind": {overlay.Patch{File: "cluster/internal/planning/replicaplan/primary.go", Old: "!d.Facts.Exported && !d.Facts.Withheld", New: "!d.Facts.Exported && (!d.Facts.Withheld || d.Facts.Node == \"b\")"}, "TestRewindIsInterrupted"},
 		"a moment lacks its last write":      {overlay.Patch{File: "internal/storage/snapshot/overlay.go", Old: "refused == nil {", New: "refused == nil && rec.End() < seg.End {"}, "TestPITRIsExact"},
 	} {
 		t.Run(name, func(t *testing.T) { testutil.Detects(t, c.Patch, "-run=^"+c.test+"$") })

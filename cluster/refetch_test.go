@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"mars/cluster/fetch"
-	"mars/cluster/plan"
+	"mars/cluster/internal/planning"
 	"mars/symlinktree"
 )
 
@@ -50,7 +50,7 @@ func testRefetchAfterRepair(t *testing.T) {
 	repair() // the first call damages the log
 	b.put("resource-r0/todo-b/connect", "1")
 	b.await("reports the damage, and stops fetching", func() bool {
-		stop, refetch := b.get("resource-r0/actual-b/msg-"+plan.ReasonReplayStop), b.get("resource-r0/actual-b/msg-"+plan.ReasonRefetch)
+		stop, refetch := b.get("resource-r0/actual-b/msg-"+planning.ReasonReplayStop), b.get("resource-r0/actual-b/msg-"+planning.ReasonRefetch)
 		return strings.Contains(refetch, "the source is damaged, too") && strings.Contains(stop, "marsadm invalidate r0") && !strings.Contains(stop+refetch, "--force")
 	})
 	code := func() symlinktree.Entry { e, _ := b.node.tree.Entry("resource-r0/actual-b/replay-code"); return e }
@@ -61,7 +61,7 @@ func testRefetchAfterRepair(t *testing.T) {
 	}
 	repair()
 	b.await("takes the repaired log in", func() bool { return settled(a, b, "r0") && b.diskSum() == want })
-	for _, m := range []string{plan.ReasonReplayStop, plan.ReasonRefetch} {
+	for _, m := range []string{planning.ReasonReplayStop, planning.ReasonRefetch} {
 		b.awaitLink("resource-r0/actual-b/msg-"+m, "OK")
 	}
 }

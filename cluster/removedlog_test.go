@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"mars/cluster/internal/daemon/logs/switcher"
-	"mars/cluster/plan"
+	"mars/cluster/internal/planning"
 )
 
 // The log that a primary is writing is removed. The primary continues in the next log, and writes the removed one again
@@ -42,7 +42,7 @@ func testRemovedLog(t *testing.T, lost bool) {
 	a.await("continues in the next log", func() bool { return strings.HasPrefix(a.get(d0+"replay-a"), "log-000000002-a") })
 	key := switcher.KeyLogRemoved
 	if lost {
-		key = plan.ReasonLogLost
+		key = planning.ReasonLogLost
 	}
 	msg := d0 + "actual-a/msg-" + key
 	a.await("names the removed log", func() bool { return strings.Contains(a.get(msg), "log-000000001-a") })

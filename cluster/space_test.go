@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/cluster/plan"
+	"mars/cluster/internal/planning"
 	"mars/device"
 	"mars/internal/sys/vfs"
 	"mars/internal/testkit/testutil"
@@ -240,7 +240,7 @@ func TestDeletedLogBeforeGapIsNotMissing(t *testing.T) {
 		b.await("has asked for the deleted log", missing)
 
 		storage.link.Store(nil)
-		b.awaitMessage(plan.ReasonHole, "in no log")
+		b.awaitMessage(planning.ReasonHole, "in no log")
 		b.await("misses no log", func() bool { return !missing() })
 	})
 }

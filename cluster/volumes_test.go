@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"mars/cluster/internal/model/growth"
-	"mars/cluster/plan"
+	"mars/cluster/internal/planning"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
 	"mars/internal/sys/nbdclient"
@@ -145,7 +145,7 @@ func TestVolumeIsAddedInUse(t *testing.T) {
 
 	data.Close()
 	a.put(d0+"primary", "b")
-	a.awaitMessage(plan.ReasonPrimary, "1 open connection") // wal keeps the primary role here
+	a.awaitMessage(planning.ReasonPrimary, "1 open connection") // wal keeps the primary role here
 	write(t, wal, 0, filled('3', 4096))
 	wal.Close()
 	wal = b.openVolume("wal")
@@ -203,7 +203,7 @@ func TestFailoverWithoutVolume(t *testing.T) {
 	data.Close()
 	a.stop()
 	b.put(d0+"primary", "b")
-	b.awaitMessage(plan.ReasonInconsistent, "no copy of wal")
+	b.awaitMessage(planning.ReasonInconsistent, "no copy of wal")
 	b.force()
 	data = b.device("r0")
 	defer data.Close()
@@ -251,7 +251,7 @@ func TestRemovalWaitsForClientsAndReplay(t *testing.T) {
 	b.awaitLink(d0+"actual-b/is-replaying", "0")
 	wal, with, without := a.openVolume("wal"), a.layout(), a.layout().Remove("wal")
 	a.put(schema.WantedLayout.Of("r0", "a").To(without))
-	a.awaitMessage(plan.ReasonResize, "r0.wal")
+	a.awaitMessage(planning.ReasonResize, "r0.wal")
 	write(t, wal, 0, filled('1', 4096))
 	wal.Close()
 	b.await("knows of the removal", func() bool { return b.layout().Same(without) })

@@ -19,8 +19,8 @@ import (
 	"mars/cluster/internal/daemon/serve/inherited"
 	"mars/cluster/internal/model/growth"
 	"mars/cluster/internal/model/service"
+	"mars/cluster/internal/planning"
 	"mars/cluster/local"
-	"mars/cluster/plan"
 	"mars/device"
 	"mars/device/kernel"
 	"mars/device/nbd"
@@ -127,7 +127,7 @@ func (d *frontend) Outlives() bool {
 }
 
 // Facts sets the facts about the device.
-func (d *frontend) Facts(to *plan.Facts) {
+func (d *frontend) Facts(to *planning.Facts) {
 	d.closeWaiting()
 	to.Held = d.hasLeftover() && d.retry.Reason() == ""
 	if to.Held {

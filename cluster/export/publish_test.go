@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"mars/cluster/internal/planning"
 	"mars/cluster/local"
-	"mars/cluster/plan"
 	"mars/device/kernel"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
@@ -37,7 +37,7 @@ func TestReleasedPublish(t *testing.T) {
 		t.Fatal(err)
 	}
 	d := New((&local.Replica{Node: "a", Res: "r0", Tree: tree}).Init(), Config{Block: usedAsSwap{}, Left: 3})
-	d.Facts(&plan.Facts{})
+	d.Facts(&planning.Facts{})
 	links, messages := map[string]string{}, map[string]string{}
 	d.Publish(func(name, value string) { links[name] = value }, messages)
 	if !maps.Equal(links, map[string]string{"device-users": "swap area"}) || messages[MsgPaused] == "" {

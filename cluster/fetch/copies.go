@@ -10,7 +10,7 @@ import (
 	"sync"
 
 	"mars/cluster/internal/model/failover"
-	"mars/cluster/plan"
+	"mars/cluster/internal/planning/replicaplan"
 	"mars/internal/format/position"
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
@@ -125,7 +125,7 @@ func (c *Copies) Vouched(log logfile.Name, size int64) int64 {
 	known := copyState{log: log, size: size, inherited: c.Inherited(log)}
 	if known.inherited > 0 {
 		s := c.r.Links()
-		if v, ok := schema.Version.Of(c.res, log.Seq, c.node).Lookup(s); ok && plan.NameOf(v) == log {
+		if v, ok := schema.Version.Of(c.res, log.Seq, c.node).Lookup(s); ok && replicaplan.NameOf(v) == log {
 			known.published = v.Pos
 		} else if _, ok := schema.Fetched.Of(c.res, c.node).Lookup(s); ok {
 			known.published, _ = failover.Holds(s, c.res, c.r.History(), c.node, log)

@@ -17,8 +17,8 @@ import (
 
 	"mars/cluster/internal/daemon/owned"
 	"mars/cluster/internal/model/trust"
+	"mars/cluster/internal/planning"
 	"mars/cluster/local"
-	"mars/cluster/plan"
 	"mars/cluster/space"
 	"mars/internal/format/schema"
 	"mars/internal/storage/logtail"
@@ -62,8 +62,8 @@ type fetcher struct {
 	job              *job
 	completed        completedLog
 	missingAtPrimary logfile.Position // end of a needed log of which the primary has no more data
-	failure          string           // see plan.Facts.FetchError
-	timedOut         bool             // see plan.Facts.FetchTimedOut
+	failure          string           // see planning.Facts.FetchError
+	timedOut         bool             // see planning.Facts.FetchTimedOut
 	unanswered       int              // subscriptions since the last data that have stalled before their first reply
 	sources          *sources
 	refetches        refetches
@@ -76,7 +76,7 @@ type fetcher struct {
 
 // job is a running log subscription.
 type job struct {
-	fetch    plan.FetchFact
+	fetch    planning.FetchFact
 	cancel   context.CancelCauseFunc
 	done     chan struct{}
 	pos      atomic.Int64 // length of the copy
@@ -106,7 +106,7 @@ var errLimit = errors.New("the branch that this node follows leaves the log here
 const maxDoublings = 3
 
 // Start subscribes to a log.
-func (f *fetcher) Start(what plan.FetchFact) {
+func (f *fetcher) Start(what planning.FetchFact) {
 	client := f.cfg.Peer(what.Peer)
 	chain, _ := f.r.Storage()
 	if client == nil || chain == nil {
@@ -196,7 +196,7 @@ func (f *fetcher) finished(j *job, err error) {
 }
 
 // describeFailure returns the text for the error of a subscription.
-func (f *fetcher) describeFailure(what plan.FetchFact, err error) string {
+func (f *fetcher) describeFailure(what planning.FetchFact, err error) string {
 	text := fmt.Sprintf("fetch of %s from %s fails: %v", what.Log, what.Peer, rootCause(err))
 	remote, isRemote := errors.AsType[*transport.RemoteError](err)
 	if !isRemote || !errors.Is(remote, syscall.EIO) {
@@ -218,7 +218,7 @@ func rootCause(err error) error {
 }
 
 // Facts sets the facts about fetching.
-func (f *fetcher) Facts(to *plan.Facts) {
+func (f *fetcher) Facts(to *planning.Facts) {
 	to.Avoid, to.Distrust = f.sources.state(f.cfg.Back)
 	if f.job != nil {
 		what := f.job.fetch

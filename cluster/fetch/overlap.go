@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 
-	"mars/cluster/plan"
+	"mars/cluster/internal/planning"
 	"mars/internal/format/lineage"
 	"mars/internal/format/schema"
 	"mars/internal/storage/badblocks"
@@ -162,7 +162,7 @@ func (f *fetcher) OtherLog(s *symlinktree.Snapshot) logfile.Name {
 }
 
 // DropOtherLog removes the copy of OtherLog when the replica starts over, or has continued without it.
-func (f *fetcher) DropOtherLog(s *symlinktree.Snapshot, in plan.Intent, chain *logfile.Chain) error {
+func (f *fetcher) DropOtherLog(s *symlinktree.Snapshot, in planning.MemberState, chain *logfile.Chain) error {
 	log := f.OtherLog(s)
 	stillInLog := in.Synced >= in.Size && in.Pos.Seq == log.Seq && in.Pos.Origin == log.Host
 	if log.IsZero() || stillInLog {

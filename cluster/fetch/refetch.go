@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"mars/cluster/history"
-	"mars/cluster/plan"
+	"mars/cluster/internal/planning/replicaplan"
 	"mars/internal/sys/wait"
 	"mars/logfile"
 )
@@ -47,7 +47,7 @@ func newSourceState(h *history.History, log logfile.Name, node string) sourceSta
 	return src
 }
 
-// refetches limits how often a damaged part of a log is fetched again. After plan.MaxRefetches attempts, the source is
+// refetches limits how often a damaged part of a log is fetched again. After replicaplan.MaxRefetches attempts, the source is
 // probably damaged, too. Further attempts are rare, but they continue, because a log can be repaired without a change
 // of its links. A change at the source allows an attempt at once.
 type refetches struct {
@@ -64,12 +64,12 @@ type refetches struct {
 // SlowRefetch is the time between two rare attempts, in units of RetryMax.
 const SlowRefetch = 12
 
-// count returns the number of attempts. A result below plan.MaxRefetches allows another one.
+// count returns the number of attempts. A result below replicaplan.MaxRefetches allows another one.
 func (r *refetches) count(log logfile.Name, at int64, now sourceState, t time.Time) int {
 	if r.log != log || r.at != at {
 		return 0
 	}
-	if r.n < plan.MaxRefetches {
+	if r.n < replicaplan.MaxRefetches {
 		return r.n
 	}
 	pause := r.retry.Max
@@ -80,7 +80,7 @@ func (r *refetches) count(log logfile.Name, at int64, now sourceState, t time.Ti
 		pause = r.retry.Last
 	}
 	if t.Sub(r.last) >= pause {
-		return plan.MaxRefetches - 1
+		return replicaplan.MaxRefetches - 1
 	}
 	return r.n
 }
@@ -89,7 +89,7 @@ func (r *refetches) count(log logfile.Name, at int64, now sourceState, t time.Ti
 func (r *refetches) add(log logfile.Name, at int64, now sourceState, t time.Time) {
 	otherPlace := r.log != log || r.at != at
 	sourceChanged := now.final != r.source.final || now.pos < r.source.pos
-	if otherPlace || (r.n >= plan.MaxRefetches && sourceChanged) {
+	if otherPlace || (r.n >= replicaplan.MaxRefetches && sourceChanged) {
 		r.log = log
 		r.at = at
 		r.n = 0

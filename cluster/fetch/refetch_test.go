@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/cluster/plan"
+	"mars/cluster/internal/planning/replicaplan"
 	"mars/internal/sys/wait"
 	"mars/logfile"
 )
@@ -15,7 +15,7 @@ func TestRefetches(t *testing.T) {
 	state := sourceState{pos: 100, final: -1}
 	giveUp := func() (*refetches, time.Time) {
 		r := &refetches{retry: wait.Backoff{Min: 5 * time.Second, Max: time.Minute}}
-		for n := range plan.MaxRefetches {
+		for n := range replicaplan.MaxRefetches {
 			if got := r.count(l, 40, state, begin); got != n {
 				t.Fatalf("after %d tries %d count", n, got)
 			}
@@ -31,10 +31,10 @@ func TestRefetches(t *testing.T) {
 		after time.Duration
 		want  int
 	}{
-		{"no more tries", 3, 40, state, 59 * time.Second, plan.MaxRefetches},
-		{"slowly again", 3, 40, state, time.Minute, plan.MaxRefetches - 1},
-		{"the source has grown, soon after", 3, 40, sourceState{110, -1}, time.Second, plan.MaxRefetches},
-		{"the source has grown", 3, 40, sourceState{110, -1}, 20 * time.Second, plan.MaxRefetches - 1},
+		{"no more tries", 3, 40, state, 59 * time.Second, replicaplan.MaxRefetches},
+		{"slowly again", 3, 40, state, time.Minute, replicaplan.MaxRefetches - 1},
+		{"the source has grown, soon after", 3, 40, sourceState{110, -1}, time.Second, replicaplan.MaxRefetches},
+		{"the source has grown", 3, 40, sourceState{110, -1}, 20 * time.Second, replicaplan.MaxRefetches - 1},
 		{"the source has shrunk", 3, 40, sourceState{90, -1}, 0, 0},
 		{"the source was left for another log", 3, 40, sourceState{100, 100}, 0, 0},
 		{"another place", 3, 60, state, 0, 0},
@@ -51,11 +51,11 @@ func TestRefetches(t *testing.T) {
 	r, now := giveUp()
 	for i := range 10 {
 		now = now.Add(time.Minute)
-		if got := r.count(l, 40, state, now); got != plan.MaxRefetches-1 {
-			t.Fatalf("%d tries count, want one less than plan.MaxRefetches", got)
+		if got := r.count(l, 40, state, now); got != replicaplan.MaxRefetches-1 {
+			t.Fatalf("%d tries count, want one less than replicaplan.MaxRefetches", got)
 		}
 		r.add(l, 40, state, now)
-		if got := r.count(l, 40, sourceState{pos: state.pos + 1, final: -1}, now.Add(59*time.Second)); got < plan.MaxRefetches && i > 0 {
+		if got := r.count(l, 40, sourceState{pos: state.pos + 1, final: -1}, now.Add(59*time.Second)); got < replicaplan.MaxRefetches && i > 0 {
 			t.Fatal("a source that grows is asked too often")
 		}
 	}

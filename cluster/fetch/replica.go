@@ -6,8 +6,8 @@ import (
 
 	"mars/cluster/history"
 	"mars/cluster/internal/daemon/owned"
+	"mars/cluster/internal/planning"
 	"mars/cluster/local"
-	"mars/cluster/plan"
 	"mars/device"
 	"mars/internal/format/schema"
 	"mars/internal/sys/wait"
@@ -20,7 +20,7 @@ type replica interface {
 	Storage() (*logfile.Chain, *device.Engine)
 	Engine() *device.Engine
 	Links() *symlinktree.Snapshot
-	Intent() plan.Intent
+	Intent() planning.MemberState
 	History() *history.History
 	Wake()
 }

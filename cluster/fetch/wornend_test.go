@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"testing"
 
-	"mars/cluster/plan"
+	"mars/cluster/internal/planning"
 	"mars/internal/storage/badblocks"
 	"mars/internal/storage/extent"
 	"mars/internal/sys/vfs"
@@ -121,7 +121,7 @@ func TestBadSectorAtSourceIsNamed(t *testing.T) {
 		&transport.RemoteError{Code: "failed"}:   false,
 		syscall.EIO:                              false,
 	} {
-		text := f.describeFailure(plan.FetchFact{Peer: "a"}, err)
+		text := f.describeFailure(planning.FetchFact{Peer: "a"}, err)
 		if strings.Contains(text, "the disk of the logs on a") != want {
 			t.Errorf("%#v is reported as %q", err, text)
 		}

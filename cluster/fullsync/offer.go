@@ -11,7 +11,6 @@ import (
 
 	"mars/cluster/internal/model/growth"
 	"mars/cluster/internal/planning"
-	"mars/cluster/plan"
 	"mars/device"
 	"mars/internal/format/position"
 	"mars/internal/format/schema"
@@ -96,13 +95,13 @@ func (s *syncer) prepareMap(ctx context.Context, since string) (answer schema.Re
 
 // lacksOnlyLog reports whether a resync has copied everything from the history of the primary, and replay has not
 // reached the sync end. Such a disk differs only where the primary has written since the position of replay.
-func (s *syncer) lacksOnlyLog(in *plan.Intent) bool {
+func (s *syncer) lacksOnlyLog(in *planning.MemberState) bool {
 	h := s.r.History()
 	return in.PosOK && in.Synced >= in.Size && planning.AwaitingSyncEnd(in) && h.Has(in.Primary, h.Newest(in.Primary), s.copiedEnd(in))
 }
 
 // copiedEnd returns the end of the writes that a complete resync or replay can have brought.
-func (s *syncer) copiedEnd(in *plan.Intent) logfile.Position {
+func (s *syncer) copiedEnd(in *planning.MemberState) logfile.Position {
 	end := planning.SyncEnd(in)
 	if end.Log == in.DiskPosition().Log {
 		end.Offset = max(end.Offset, in.Pos.End())
@@ -111,7 +110,7 @@ func (s *syncer) copiedEnd(in *plan.Intent) logfile.Position {
 }
 
 // addOwnWrites adds the regions that a consistent disk has got since the base, and plans a rejoin if that is possible.
-func (s *syncer) addOwnWrites(ctx context.Context, in *plan.Intent, primary *peer, m *changeMap) error {
+func (s *syncer) addOwnWrites(ctx context.Context, in *planning.MemberState, primary *peer, m *changeMap) error {
 	parts, err := changedSince(s.r.History(), s.node, in.DiskPosition().Log, m.Base)
 	if err != nil {
 		return err

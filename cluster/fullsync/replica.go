@@ -5,8 +5,8 @@ import (
 
 	"mars/cluster/history"
 	"mars/cluster/internal/daemon/owned"
+	"mars/cluster/internal/planning"
 	"mars/cluster/local"
-	"mars/cluster/plan"
 	"mars/device"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
@@ -16,7 +16,7 @@ import (
 type replica interface {
 	Engine() *device.Engine
 	Links() *symlinktree.Snapshot
-	Intent() plan.Intent
+	Intent() planning.MemberState
 	History() *history.History
 	Member() bool
 	Wake()

@@ -15,8 +15,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"mars/cluster/internal/planning"
 	"mars/cluster/local"
-	"mars/cluster/plan"
 	"mars/device"
 	"mars/internal/sys/logkey"
 	"mars/internal/sys/vfs"
@@ -39,8 +39,8 @@ type Config struct {
 	Idle  func() bool                       // no transition is running; for the run goroutine
 	Next  func()                            // starts the next waiting resync of this node
 
-	CheckDisk func(*plan.Intent) error // checks that the closed disk is the one that this node has written
-	GivenUp   func() bool              // a part of a log was discarded: the disk may have writes of it that are in no log
+	CheckDisk func(*planning.MemberState) error // checks that the closed disk is the one that this node has written
+	GivenUp   func() bool                       // a part of a log was discarded: the disk may have writes of it that are in no log
 	// forgets what was discarded or declared about the old content of the disk, because all of it will be compared
 	ForgetDoubts func() error
 }
@@ -85,7 +85,7 @@ type peer struct {
 }
 
 // Start begins a resync if there is a slot for it.
-func (s *syncer) Start(a plan.Sync, limit int) {
+func (s *syncer) Start(a planning.Sync, limit int) {
 	client := s.cfg.Peer(a.Peer)
 	eng := s.r.Engine()
 	if client == nil || eng == nil || s.retry.Reason() != "" || !s.slots.acquire(s.res, limit) {
@@ -123,7 +123,7 @@ func (s *syncer) Running() bool { return s.job != nil }
 func (s *syncer) Held() bool { return s.retryPending.Load() }
 
 // Facts sets the facts about resyncs.
-func (s *syncer) Facts(to *plan.Facts) {
+func (s *syncer) Facts(to *planning.Facts) {
 	if s.job != nil {
 		to.Syncing, to.SyncStalled = s.job.peer, s.job.stalled.Load()
 	}

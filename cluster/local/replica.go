@@ -17,7 +17,7 @@ import (
 	"mars/cluster/history"
 	"mars/cluster/internal/model/membership"
 	"mars/cluster/internal/model/message"
-	"mars/cluster/plan"
+	"mars/cluster/internal/planning"
 	"mars/device"
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
@@ -103,7 +103,9 @@ func (r *Replica) Links() *symlinktree.Snapshot {
 }
 
 // Intent reads the links that tell this node what to do.
-func (r *Replica) Intent() plan.Intent { return plan.ReadIntent(r.Links(), r.Res, r.Node) }
+func (r *Replica) Intent() planning.MemberState {
+	return planning.ReadMemberState(r.Links(), r.Res, r.Node)
+}
 
 // History reads which member has which writes.
 func (r *Replica) History() *history.History { return history.Read(r.Links(), r.Res) }

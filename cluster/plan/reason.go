@@ -1,35 +1,31 @@
 package plan
 
-import "mars/cluster/internal/model/message"
+import "mars/cluster/internal/planning"
 
-// Reasons are the keys of messages (links msg-KEY). Scripts search for them. Where the original has a key, it is the
-// same.
+// Reasons are the keys of messages (links msg-KEY).
 const (
-	ReasonReplayStop   = message.KeyReplayStop
-	ReasonSplitBrain   = "err-splitbrain-detected"
-	ReasonHole         = "err-log-not-contiguous"
-	ReasonNotEqual     = "inf-versionlink-not-equal"
-	ReasonFetch        = message.KeyFetch
-	ReasonFetchStalled = message.KeyFetchStalled
-	ReasonRefetch      = "wrn-log-refetch"
-	ReasonLogNumbers   = "err-log-numbers"
-	ReasonLogLost      = "err-log-removed"
-	ReasonSyncStart    = message.KeySyncStart
-	ReasonSyncStalled  = "wrn-sync-stalled"
-	ReasonAttach       = "err-attach"
-	ReasonReplayLink   = "err-replaylink-not-readable"
-	ReasonOtherDisk    = "err-other-disk"
-	ReasonResize       = message.KeyResize
-	ReasonTransition   = "err-transition"
-	ReasonPrimary      = message.KeyPrimary
-	ReasonInconsistent = message.KeyInconsistent
-	ReasonExpelled     = "err-left-cluster"
-	ReasonUnconfirmed  = "err-unconfirmed-member"
-	ReasonRestored     = "wrn-restored"
-	ReasonSpaceLow     = "wrn-space-low"
-	ReasonSpaceErr     = "err-space-low"
-	ReasonEmergency    = message.KeyEmergency
+	ReasonReplayStop   = planning.ReasonReplayStop
+	ReasonSplitBrain   = planning.ReasonSplitBrain
+	ReasonHole         = planning.ReasonHole
+	ReasonNotEqual     = planning.ReasonNotEqual
+	ReasonFetch        = planning.ReasonFetch
+	ReasonFetchStalled = planning.ReasonFetchStalled
+	ReasonRefetch      = planning.ReasonRefetch
+	ReasonLogNumbers   = planning.ReasonLogNumbers
+	ReasonLogLost      = planning.ReasonLogLost
+	ReasonSyncStart    = planning.ReasonSyncStart
+	ReasonSyncStalled  = planning.ReasonSyncStalled
+	ReasonAttach       = planning.ReasonAttach
+	ReasonReplayLink   = planning.ReasonReplayLink
+	ReasonOtherDisk    = planning.ReasonOtherDisk
+	ReasonResize       = planning.ReasonResize
+	ReasonTransition   = planning.ReasonTransition
+	ReasonPrimary      = planning.ReasonPrimary
+	ReasonInconsistent = planning.ReasonInconsistent
+	ReasonExpelled     = planning.ReasonExpelled
+	ReasonUnconfirmed  = planning.ReasonUnconfirmed
+	ReasonRestored     = planning.ReasonRestored
+	ReasonSpaceLow     = planning.ReasonSpaceLow
+	ReasonSpaceErr     = planning.ReasonSpaceErr
+	ReasonEmergency    = planning.ReasonEmergency
 )
-
-// otherReason is the reason of a message to which none of the codes of its key applies.
-var otherReason = message.Reason{Code: message.Other}

@@ -23,7 +23,7 @@ func TestReleasedLogFields(t *testing.T) {
 		{Facts{Mode: ModeReplaying, LogFailed: true, LogCut: true}, planning.LogTruncated},
 		{Facts{Mode: ModeReplaying, LogCut: true, LogLost: true}, planning.LogLost},
 	} {
-		if got := newDecision(snapshot(t, base), "r0", c.facts).Facts.LogState; got != c.want {
+		if got := logState(&c.facts); got != c.want {
 			t.Errorf("case %d: state %d, want %d", i, got, c.want)
 		}
 	}

@@ -1,6 +1,6 @@
 // Package planning has the types that the planners of a resource share: the facts of the node, the desired state, the
-// actions, and the decision that collects the actions. Package plan calls the planners. It has aliases of the types
-// here, so an exported member of such a type is public.
+// actions, and the decision that collects the actions. Package replicaplan calls the planners. Package plan has
+// aliases of some types here, so an exported member of such a type is public.
 package planning
 
 import (
@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"mars/cluster/history"
+	"mars/cluster/internal/model/growth"
 	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/message"
 	"mars/internal/format/schema"
@@ -15,7 +16,7 @@ import (
 	"mars/symlinktree"
 )
 
-// Decision holds the inputs of plan.Decide, what follows from them, and the actions chosen so far.
+// Decision holds the inputs of replicaplan.Decide, what follows from them, and the actions chosen so far.
 type Decision struct {
 	Tree    *symlinktree.Snapshot
 	Res     symlinktree.Resource
@@ -23,7 +24,17 @@ type Decision struct {
 	Parts   PartFacts
 	Intent  MemberState
 	History *history.History
-	details
+
+	// Further links of this member and its resource.
+	Expelled                  bool // the node was removed from the cluster
+	Sizes                     growth.Sizes
+	HasVolumes                bool  // see growth.HasVolumes
+	ConsistentSize            int64 // see growth.ConsistentSize
+	FetchOn, ReplayOn, SyncOn bool
+	Copied                    schema.Source // progress of the unfinished resync
+	MaxNr                     int           // highest log number used
+	Members                   []string
+	Prefer                    []string // preferred sources of logs, most preferred first
 
 	Device  RoleDevice
 	Peers   Peers
@@ -44,11 +55,36 @@ type Decision struct {
 }
 
 // New reads the inputs of a decision.
-func New(s *symlinktree.Snapshot, r symlinktree.Resource, f Facts) *Decision {
-	in := ReadMemberState(s, r, f.Node)
-	return &Decision{Tree: s, Res: r, Facts: f, Parts: f.parts, Intent: in, details: in.more, History: history.Read(s, r),
-		TornAt: f.TornAt, Damaged: f.Damaged, DamagedAt: f.DamagedAt, Busy: f.Busy != "",
-		Device: RoleDeviceOf(&f), Peers: PeersOf(&f)}
+func New(s *symlinktree.Snapshot, r symlinktree.Resource, in Input) *Decision {
+	node := in.Node
+	own := ReadMemberState(s, r, node)
+	return &Decision{
+		Tree:    s,
+		Res:     r,
+		Facts:   in.Facts,
+		Parts:   in.Parts,
+		Intent:  own,
+		History: history.Read(s, r),
+
+		Expelled:       schema.Address.Of(node).Read(s).Deleted, // a missing link is no proof
+		Sizes:          growth.Read(s, r, node),
+		HasVolumes:     growth.HasVolumes(s, r, node),
+		ConsistentSize: own.consistentSize,
+		FetchOn:        schema.Connect.Of(r, node).Get(s),
+		ReplayOn:       schema.AllowReplay.Of(r, node).Get(s),
+		SyncOn:         schema.AllowSync.Of(r, node).Get(s),
+		Copied:         own.copied,
+		MaxNr:          int(schema.MaxNr.Of(r).Get(s)),
+		Members:        symlinktree.Members(s, r),
+		Prefer:         schema.PreferredSources.Of(r, node).Get(s),
+
+		Device:    RoleDeviceOf(&in),
+		Peers:     PeersOf(&in),
+		TornAt:    in.TornAt,
+		Damaged:   in.Damaged,
+		DamagedAt: in.DamagedAt,
+		Busy:      in.Busy != "",
+	}
 }
 
 // Emit adds an action.

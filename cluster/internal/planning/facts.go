@@ -140,8 +140,6 @@ type Facts struct {
 	Space      space.State
 	SyncQueued bool // the resync waits, because the sync-limit of this node is reached
 
-	parts PartFacts
-
 	// Deprecated: Decide translates these into LogState.
 	LogFailed, LogFull, LogGone, LogCut, LogLost, Direct bool
 }

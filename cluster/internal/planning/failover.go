@@ -37,11 +37,11 @@ func (n RoleNeeds) AddTo(r *recordplan.Replica) {
 
 // takesOver reports whether this node has claimed the primary role automatically, and is not primary yet. Then the role
 // record proves that no other member serves.
-func takesOver(f *Facts) bool {
-	if f.parts.Failover == nil || f.Mode == ModeLogging {
+func takesOver(f *Input) bool {
+	if f.Parts.Failover == nil || f.Mode == ModeLogging {
 		return false
 	}
-	r := f.parts.Failover.Record
+	r := f.Parts.Failover.Record
 	_, automatic := auto.FailoverOf(r)
 	return automatic && r.Holder == f.Node && r.Phase == schema.RoleClaimed
 }
@@ -54,7 +54,7 @@ type Peers struct {
 }
 
 // PeersOf leaves out all members during an automatic failover, which neither waits for them nor fetches from them.
-func PeersOf(f *Facts) Peers {
+func PeersOf(f *Input) Peers {
 	if takesOver(f) {
 		return Peers{Heard: true}
 	}

@@ -23,57 +23,37 @@ type MemberState struct {
 	SyncPosOK bool
 	OtherDisk bool   // the disk is not in use; see DiskDiffers
 	GiveUp    string // position of a damage whose loss the administrator accepts
-	more      details
-}
 
-// details is the part of a MemberState that only a Decision shows. Package plan makes the other fields public.
-type details struct {
-	Expelled                  bool // the node was removed from the cluster
-	Sizes                     growth.Sizes
-	HasVolumes                bool  // see growth.HasVolumes
-	otherVolumes              bool  // the volumes of the replica do not fit those of the resource
-	syncPosBroken             bool  // the sync end cannot be read, so replay is not known to have reached it
-	ConsistentSize            int64 // see growth.ConsistentSize
-	FetchOn, ReplayOn, SyncOn bool
-	Copied                    schema.Source // progress of the unfinished resync
-	MaxNr                     int           // highest log number used
-	Members                   []string
-	Prefer                    []string // preferred sources of logs, most preferred first
+	otherVolumes   bool          // the volumes of the replica do not fit those of the resource
+	syncPosBroken  bool          // the sync end cannot be read, so replay is not known to have reached it
+	consistentSize int64         // see growth.ConsistentSize
+	copied         schema.Source // progress of the unfinished resync
 }
 
 // ReadMemberState reads from the links what node has to do, and what it has.
 func ReadMemberState(s *symlinktree.Snapshot, r symlinktree.Resource, node string) MemberState {
 	state := member.Read(s, r, node)
 	progress := state.Progress()
-	in := MemberState{
-		Disk:      schema.Disk.Of(r, node).Get(s),
+	disk := schema.Disk.Of(r, node).Get(s)
+	return MemberState{
+		Member:    disk != "",
+		Disk:      disk,
+		Size:      progress.Size,
 		Primary:   schema.Primary.Of(r).Get(s),
 		Attach:    schema.Attach.Of(r, node).Get(s),
+		Pos:       progress.Position.V,
+		PosOK:     progress.Position.State == schema.Present,
 		Synced:    progress.Copied,
-		GiveUp:    schema.GiveUp.Of(r, node).Text(s),
+		SyncPos:   progress.SyncPos.V,
+		SyncPosOK: progress.SyncPos.State == schema.Present,
 		OtherDisk: state.Has(member.OtherDisk),
+		GiveUp:    schema.GiveUp.Of(r, node).Text(s),
+
+		otherVolumes:   growth.HasVolumes(s, r, node) && !growth.Layout(s, r, node).Reads(schema.Layout.Of(r).Get(s)),
+		syncPosBroken:  progress.SyncPos.State == schema.Broken,
+		consistentSize: state.ConsistentSize(),
+		copied:         schema.SyncSource.Of(r, node).Get(s),
 	}
-	in.more = details{
-		Sizes:    growth.Read(s, r, node),
-		FetchOn:  schema.Connect.Of(r, node).Get(s),
-		ReplayOn: schema.AllowReplay.Of(r, node).Get(s),
-		SyncOn:   schema.AllowSync.Of(r, node).Get(s),
-		Copied:   schema.SyncSource.Of(r, node).Get(s),
-		Members:  symlinktree.Members(s, r),
-		Prefer:   schema.PreferredSources.Of(r, node).Get(s),
-		MaxNr:    int(schema.MaxNr.Of(r).Get(s)),
-		Expelled: schema.Address.Of(node).Read(s).Deleted, // a missing link is no proof
-	}
-	in.Member, in.Size = in.Disk != "", in.more.Sizes.Replica
-	in.more.HasVolumes = growth.HasVolumes(s, r, node)
-	if in.more.HasVolumes {
-		in.more.ConsistentSize = growth.ConsistentSize(s, r, node)
-		in.more.otherVolumes = !growth.Layout(s, r, node).Reads(schema.Layout.Of(r).Get(s))
-	}
-	in.Pos, in.PosOK = progress.Position.V, progress.Position.State == schema.Present
-	in.SyncPos, in.SyncPosOK = progress.SyncPos.V, progress.SyncPos.State == schema.Present
-	in.more.syncPosBroken = progress.SyncPos.State == schema.Broken
-	return in
 }
 
 // progress returns the fields from which the disk state follows. A caller may have changed them since they were read.
@@ -86,7 +66,7 @@ func (in *MemberState) progress() member.Progress {
 	switch {
 	case in.SyncPosOK:
 		p.SyncPos.State = schema.Present
-	case in.more.syncPosBroken:
+	case in.syncPosBroken:
 		p.SyncPos.State = schema.Broken
 	}
 	return p
@@ -105,7 +85,7 @@ func (in *MemberState) Consistent() bool {
 
 // Usable reports whether the member is a consistent replica of the resource, at least of the volumes that it has.
 func (in *MemberState) Usable() bool {
-	return !in.more.otherVolumes && (in.Consistent() || in.more.ConsistentSize > 0)
+	return !in.otherVolumes && (in.Consistent() || in.consistentSize > 0)
 }
 
 // AwaitingSyncEnd reports whether a resync was completed and replay has not reached the sync end yet. The device may
@@ -120,8 +100,8 @@ func (in *MemberState) CopiedUpTo() (logfile.Position, bool) {
 	switch {
 	case in.Synced > 0 && AwaitingSyncEnd(in):
 		return SyncEnd(in), true // complete, then the device has grown
-	case in.more.Copied.From != "":
-		return in.more.Copied.UpTo, true
+	case in.copied.From != "":
+		return in.copied.UpTo, true
 	}
 	return logfile.Position{}, false // nothing is copied, or the replica was consistent when the device grew
 }
@@ -140,7 +120,7 @@ func HasLeft(s *symlinktree.Snapshot, r symlinktree.Resource, host string) bool 
 // SyncObstacle tells why a resync cannot run; empty if it can.
 func SyncObstacle(s *symlinktree.Snapshot, r symlinktree.Resource, in MemberState, node string, alive map[string]bool) string {
 	switch {
-	case !in.more.SyncOn:
+	case !schema.AllowSync.Of(r, node).Get(s):
 		return "paused"
 	case in.Primary == "" || in.Primary == symlinktree.NoHost || in.Primary == node:
 		return "no other node is designated primary"

@@ -7,8 +7,13 @@ import (
 	"mars/logfile"
 )
 
-// PartFacts are the facts that only marsd can collect. They are no exported members of Facts, because those are public.
-// With the zero value their planners add no action.
+// Input is all that a decision knows besides the tree.
+type Input struct {
+	Facts // package plan has an alias of this type, so its fields are released, and a new fact belongs into Parts
+	Parts PartFacts
+}
+
+// PartFacts are the facts that the parts of a worker collect. With the zero value their planners add no action.
 type PartFacts struct {
 	Step      StepFacts
 	PreResync *PreResyncFacts // nil: there is neither a request nor a restored snapshot, or no step can run
@@ -41,9 +46,6 @@ type PartFacts struct {
 	// FuseUnwanted is set if a device of marsadm attach-fuse is not requested any more, or the kernel can replace it.
 	FuseUnwanted bool
 }
-
-// PartsOf returns the PartFacts inside f.
-func PartsOf(f *Facts) *PartFacts { return &f.parts }
 
 // StepFacts describes the transitions of the worker.
 type StepFacts struct {

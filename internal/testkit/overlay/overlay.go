@@ -140,10 +140,10 @@ func MutantPatches() []Patch {
 		{File: "cluster/status/age.go", Old: "case !measured:", New: "case lagByStamps || !measured:"},
 		{File: "cluster/internal/daemon/worker/ages.go", Old: "least, most, _ := ages.Age(at)", New: "if delayByStamps { return a.cfg.Now().Sub(stamp) }; least, most, _ := ages.Age(at)"},
 		{File: "cluster/status/mutant.go", New: statusMutants},
-		{File: "cluster/internal/daemon/worker/facts.go", Old: "w.logs.StaleFacts(&f, st, w.versions.Lineage)", New: "if !namesIdentifyLogs { w.logs.StaleFacts(&f, st, w.versions.Lineage) }"},
-		{File: "cluster/plan/planners.go", Old: "(*decision).discard,", New: "func(d *decision) bool { return !namesIdentifyLogs && d.discard() },"},
-		{File: "cluster/plan/primary.go", Old: "func (d *decision) unusedLog() logfile.Name {", New: "func (d *decision) unusedLog() logfile.Name { if namesIdentifyLogs { return d.NextOwn() }"},
-		{File: "cluster/plan/mutant.go", New: planMutants},
+		{File: "cluster/internal/daemon/worker/facts.go", Old: "w.logs.StaleFacts(&f.Facts, st, w.versions.Lineage)", New: "if !namesIdentifyLogs { w.logs.StaleFacts(&f.Facts, st, w.versions.Lineage) }"},
+		{File: "cluster/internal/planning/replicaplan/planners.go", Old: "(*decision).discard,", New: "func(d *decision) bool { return !namesIdentifyLogs && d.discard() },"},
+		{File: "cluster/internal/planning/replicaplan/primary.go", Old: "func (d *decision) unusedLog() logfile.Name {", New: "func (d *decision) unusedLog() logfile.Name { if namesIdentifyLogs { return d.NextOwn() }"},
+		{File: "cluster/internal/planning/replicaplan/mutant.go", New: planMutants},
 		{File: "internal/format/lineage/tracker.go", Old: "if has.Position == needs.Position && !has", New: "if admitsAll || has.Position == needs.Position && !has"},
 		{File: "internal/format/lineage/mutant.go", New: lineageMutants},
 		{File: "symlinktree/clock.go", Old: "c.last = max(stampOf(c.real()), c.last+1)", New: "c.last = max(stampOf(c.real()), c.last+1); if wallClockStamps { c.last = stampOf(c.real()) }"},
@@ -213,7 +213,7 @@ import "mars/internal/sys/vfs"
 var cloneStays = vfs.Mutant == "clone-stays"
 `
 
-const planMutants = `package plan
+const planMutants = `package replicaplan
 
 import "mars/internal/sys/vfs"
 

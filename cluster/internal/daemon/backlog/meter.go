@@ -49,7 +49,7 @@ func New(r *replica.Local, cfg Config) *Meter {
 }
 
 // Finish measures and publishes.
-func (m *Meter) Finish(s *symlinktree.Snapshot, f *planning.Facts, _ message.Set) {
+func (m *Meter) Finish(s *symlinktree.Snapshot, f *planning.Input, _ message.Set) {
 	logs := f.Mode == planning.ModeLogging && f.LogState != planning.LogBypassed
 	if !logs || !m.r.Member() {
 		m.Close()

@@ -55,7 +55,7 @@ func New(ctx context.Context, r *replica.Local, firstPause time.Duration) *Repai
 }
 
 // Collect adds the facts for package badblockplan while the open disk has bad blocks, or is going to inherit some.
-func (h *Repairer) Collect(s *symlinktree.Snapshot, f *planning.Facts) {
+func (h *Repairer) Collect(s *symlinktree.Snapshot, f *planning.Input) {
 	eng := h.r.Engine()
 	if eng == nil {
 		return
@@ -72,7 +72,7 @@ func (h *Repairer) Collect(s *symlinktree.Snapshot, f *planning.Facts) {
 		facts.Asked = h.last.suppliers
 	}
 	facts.Inherited = h.inheritedToken()
-	planning.PartsOf(f).BadBlocks = facts
+	f.Parts.BadBlocks = facts
 }
 
 func (h *Repairer) inheritedToken() string {
@@ -139,7 +139,7 @@ func (h *Repairer) forgetAttempt() {
 }
 
 // Finish publishes the bad blocks. The link of a closed disk stays as it is.
-func (h *Repairer) Finish(s *symlinktree.Snapshot, _ *planning.Facts, _ message.Set) {
+func (h *Repairer) Finish(s *symlinktree.Snapshot, _ *planning.Input, _ message.Set) {
 	eng := h.r.Engine()
 	if eng == nil || !h.r.Member() {
 		h.forgetAttempt()

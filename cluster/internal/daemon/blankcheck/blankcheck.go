@@ -37,7 +37,7 @@ type Part struct {
 func New(ctx context.Context, local *replica.Local) *Part { return &Part{ctx: ctx, local: local} }
 
 // Finish extends the published position to the published length of the current log, which is durable.
-func (p *Part) Finish(_ *symlinktree.Snapshot, f *planning.Facts, _ message.Set) {
+func (p *Part) Finish(_ *symlinktree.Snapshot, f *planning.Input, _ message.Set) {
 	if p.written || f.Mode != planning.ModeLogging {
 		return
 	}

@@ -55,7 +55,7 @@ func (c *Part) Prepare(*symlinktree.Snapshot) {
 }
 
 // Collect adds the facts for package absenceplan while the disk is open.
-func (c *Part) Collect(_ *symlinktree.Snapshot, f *planning.Facts) {
+func (c *Part) Collect(_ *symlinktree.Snapshot, f *planning.Input) {
 	eng := c.r.Engine()
 	if eng == nil {
 		return
@@ -70,7 +70,7 @@ func (c *Part) Collect(_ *symlinktree.Snapshot, f *planning.Facts) {
 	}
 	facts.RegionsFrom, facts.GranulesFrom = replica.ControlsOf(eng).Recorded()
 	c.addSpace(facts, f.Space.Free)
-	planning.PartsOf(f).Absence = facts
+	f.Parts.Absence = facts
 }
 
 // Execute carries out the actions of package absenceplan.
@@ -111,7 +111,7 @@ func (c *Part) publishVerdict(s *symlinktree.Snapshot, a absenceplan.Judge) {
 }
 
 // Finish remembers and publishes which members the plan has named.
-func (c *Part) Finish(s *symlinktree.Snapshot, f *planning.Facts, _ message.Set) {
+func (c *Part) Finish(s *symlinktree.Snapshot, f *planning.Input, _ message.Set) {
 	if slices.ContainsFunc(c.planned.Skipping, func(m string) bool { return !slices.Contains(c.watch.Skipping, m) }) {
 		c.skipped = logfile.Position{Log: f.Current, Offset: f.LogSize}
 		c.r.Wake()

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/daemon/worker"
-	"mars/cluster/plan"
+	"mars/cluster/internal/planning/replicaplan"
 	"mars/internal/format/schema"
 	"mars/internal/storage/logtail"
 	"mars/internal/sys/wait"
@@ -73,7 +73,7 @@ func (s *servedLog) limit(size int64) (limit int64, preliminary bool) {
 
 // published returns the length in this node's version link of the log.
 func (s *servedLog) published() int64 {
-	if l, ok := schema.Version.Of(s.w.Res, s.name.Seq, s.w.Node).Lookup(s.w.Links()); ok && plan.NameOf(l) == s.name {
+	if l, ok := schema.Version.Of(s.w.Res, s.name.Seq, s.w.Node).Lookup(s.w.Links()); ok && replicaplan.NameOf(l) == s.name {
 		return l.Pos
 	}
 	return 0

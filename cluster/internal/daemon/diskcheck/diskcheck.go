@@ -16,7 +16,7 @@ import (
 	"mars/cluster/internal/daemon/resizer"
 	"mars/cluster/internal/model/growth"
 	"mars/cluster/internal/model/message"
-	"mars/cluster/plan"
+	"mars/cluster/internal/planning"
 	"mars/device"
 	"mars/internal/format/schema"
 	"mars/internal/storage/badblocks"
@@ -30,8 +30,8 @@ import (
 // Checker checks the disk of a resource before each use, and remembers the result.
 type Checker struct {
 	*replica.Local
-	other   *plan.OtherDisk // see plan.Facts.OtherDisk
-	adopted atomic.Bool     // it differs, the administrator has accepted it, and other members do not know that yet
+	other   *planning.OtherDisk // see planning.Facts.OtherDisk
+	adopted atomic.Bool         // it differs, the administrator has accepted it, and other members do not know that yet
 	fault   diskFault
 
 	setIncomplete func(bool) error // see badblocks.Config
@@ -44,7 +44,7 @@ func New(r *replica.Local, messages message.Board, setIncomplete func(bool) erro
 }
 
 // NoteRefused stores the result of a Check that has failed.
-func (d *Checker) NoteRefused(other *plan.OtherDisk) { d.other = other }
+func (d *Checker) NoteRefused(other *planning.OtherDisk) { d.other = other }
 
 // NoteAttached stores the result of a Check after which the disk was attached.
 func (d *Checker) NoteAttached(adopted bool) {
@@ -53,7 +53,7 @@ func (d *Checker) NoteAttached(adopted bool) {
 }
 
 // Other returns how the refused disk differs; nil if no disk is refused.
-func (d *Checker) Other() *plan.OtherDisk { return d.other }
+func (d *Checker) Other() *planning.OtherDisk { return d.other }
 
 // Adopted reports whether a disk that differs is in use, and the other members do not know that yet.
 func (d *Checker) Adopted() bool { return d.adopted.Load() }
@@ -64,8 +64,8 @@ var ErrOtherDisk = errors.New("not the disk that this node has written")
 // Check compares a disk that is being attached with the fingerprint. adopted: it differs, and the administrator has
 // decided to use it.
 func (d *Checker) Check(
-	s *symlinktree.Snapshot, in plan.Intent, disk *device.Disk,
-) (e *device.Evidence, other *plan.OtherDisk, adopted bool, err error) {
+	s *symlinktree.Snapshot, in planning.MemberState, disk *device.Disk,
+) (e *device.Evidence, other *planning.OtherDisk, adopted bool, err error) {
 	at := in.DiskPosition()
 	e = device.OpenEvidence(d.FS, d.Path(schema.SamplesFile), at, in.Pos.End())
 	if d.ContentReplaced(s, in) {
@@ -75,7 +75,7 @@ func (d *Checker) Check(
 	if c.Differ == 0 {
 		return e, nil, false, nil
 	}
-	other = &plan.OtherDisk{Differ: c.Differ, Places: c.Places, At: at}
+	other = &planning.OtherDisk{Differ: c.Differ, Places: c.Places, At: at}
 	if in.Primary == d.Node && in.GiveUp == at.String() {
 		d.Log.Warn("going on with another disk", logkey.Path, in.Disk, "differ", c.Differ, "compared", c.Places)
 		return nil, other, true, nil // the fingerprint stays until other members can see that they have to copy this disk
@@ -89,7 +89,7 @@ func (d *Checker) JustDecided(s *symlinktree.Snapshot) bool {
 	if o == nil || o.Decided {
 		return false
 	}
-	in := plan.ReadIntent(s, d.Res, d.Node)
+	in := planning.ReadMemberState(s, d.Res, d.Node)
 	lossAccepted := in.Primary == d.Node && in.GiveUp == o.At.String()
 	o.Decided = d.ContentReplaced(s, in) || lossAccepted
 	return o.Decided
@@ -97,7 +97,7 @@ func (d *Checker) JustDecided(s *symlinktree.Snapshot) bool {
 
 // CheckClosed compares a disk before an incremental resync. The resync copies only the regions that have changed
 // according to the logs, so the rest has to be what this node has written.
-func (d *Checker) CheckClosed(in *plan.Intent) error {
+func (d *Checker) CheckClosed(in *planning.MemberState) error {
 	disk, err := d.OpenDisk(in.Disk)
 	if err != nil {
 		return err
@@ -120,7 +120,7 @@ func (d *Checker) CheckClosed(in *plan.Intent) error {
 // ContentReplaced reports whether the fingerprint does not apply to the present content of the disk: the disk will be
 // copied or compared as a whole, the resource is new or was in emergency mode, or fake-sync has declared the disk equal
 // since.
-func (d *Checker) ContentReplaced(s *symlinktree.Snapshot, in plan.Intent) bool {
+func (d *Checker) ContentReplaced(s *symlinktree.Snapshot, in planning.MemberState) bool {
 	if in.Synced == 0 || d.followsGap(s, in) {
 		return true
 	}
@@ -133,13 +133,13 @@ func (d *Checker) ContentReplaced(s *symlinktree.Snapshot, in plan.Intent) bool 
 }
 
 // followsGap reports whether the disk has had no record since the resource was created or was in emergency mode.
-func (d *Checker) followsGap(s *symlinktree.Snapshot, in plan.Intent) bool {
+func (d *Checker) followsGap(s *symlinktree.Snapshot, in planning.MemberState) bool {
 	before, ok := history.Read(s, d.Res).Link(d.Node, in.Pos.Seq-1)
 	return ok && before.IsHole() && in.Pos.End() == 0
 }
 
 // EmptyMapConfig returns what decides whether the stored map of empty ranges applies to the disk that is being attached.
-func (d *Checker) EmptyMapConfig(s *symlinktree.Snapshot, in plan.Intent, adopted bool) emptymap.Config {
+func (d *Checker) EmptyMapConfig(s *symlinktree.Snapshot, in planning.MemberState, adopted bool) emptymap.Config {
 	o := emptymap.Owner{
 		FS: d.FS, Path: d.Path(schema.EmptyFile),
 		Member:   schema.Disk.Of(d.Res, d.Node).Read(s).Stamp.String(),
@@ -178,7 +178,7 @@ func (d *Checker) FinishAdoption() error {
 
 // WrittenInvalidReason returns why the stored change tracking does not apply to the disk that is being attached; nil if
 // it does.
-func (d *Checker) WrittenInvalidReason(s *symlinktree.Snapshot, in plan.Intent) error {
+func (d *Checker) WrittenInvalidReason(s *symlinktree.Snapshot, in planning.MemberState) error {
 	if schema.Faked.Of(d.Res, d.Node).Get(s).All {
 		return errors.New("fake-sync was used on the disk")
 	}
@@ -190,7 +190,7 @@ func (d *Checker) WrittenInvalidReason(s *symlinktree.Snapshot, in plan.Intent) 
 
 // ChangedBeforeSync reports whether a disk that a resync will overwrite is known to differ from what this node has
 // written. marsadm invalidate has replaced the position to which the fingerprint belongs.
-func (d *Checker) ChangedBeforeSync(in plan.Intent, disk *device.Disk, window *snapshot.RecoveryWindow) bool {
+func (d *Checker) ChangedBeforeSync(in planning.MemberState, disk *device.Disk, window *snapshot.RecoveryWindow) bool {
 	if in.Synced > 0 {
 		return false
 	}

@@ -6,7 +6,7 @@ import (
 
 	"mars/cluster/internal/daemon/resizer"
 	"mars/cluster/internal/model/growth"
-	"mars/cluster/plan"
+	"mars/cluster/internal/planning"
 	"mars/device"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
@@ -14,7 +14,7 @@ import (
 )
 
 // OpenWithoutEngine opens the disk for the pre-resync snapshot while no engine runs; see preresync.Config.Open.
-func (d *Checker) OpenWithoutEngine(s *symlinktree.Snapshot, in plan.Intent, l volume.Layout) (disk *device.Disk, replaced bool, err error) {
+func (d *Checker) OpenWithoutEngine(s *symlinktree.Snapshot, in planning.MemberState, l volume.Layout) (disk *device.Disk, replaced bool, err error) {
 	if disk, err = d.OpenDisk(in.Disk); err != nil {
 		return nil, false, err
 	}

@@ -19,10 +19,10 @@ import (
 const returnWindow = 2 * time.Minute
 
 // Collect adds the facts for package remoteplan.
-func (p *Part) Collect(s *symlinktree.Snapshot, f *planning.Facts) {
+func (p *Part) Collect(s *symlinktree.Snapshot, f *planning.Input) {
 	p.logging = f.Mode == planning.ModeLogging
 	list := remote.Attachments(s, p.Res)
-	service := planning.PartsOf(f).Service
+	service := f.Parts.Service
 	formats := service != nil && len(service.Reserved) > 0
 	unused := f.OpenCount == 0 && !f.HeldInUse && !formats && (f.Exported || !p.Clients.AwaitsAny())
 	p.informWriterLock(s, f, list, unused)
@@ -46,8 +46,8 @@ func (p *Part) Collect(s *symlinktree.Snapshot, f *planning.Facts) {
 	if eng := p.Engine(); eng != nil && facts.WriterDue {
 		facts.LogWorks = eng.Status().Mode == device.Logging
 	}
-	planning.PartsOf(f).Remote = facts
-	planning.PartsOf(f).Route = p.routeFacts()
+	f.Parts.Remote = facts
+	f.Parts.Route = p.routeFacts()
 
 	justHanded := time.Since(p.live.since) < returnWindow && remote.HandedBy(s, p.Res, p.Node) != ""
 	roleCanReturn := justHanded && (!p.logging || len(list) > 0)
@@ -78,7 +78,7 @@ func (p *Part) routeFacts() *planning.RouteFacts {
 }
 
 // ownFacts describes the attachment of this node; nil if there is none.
-func (p *Part) ownFacts(s *symlinktree.Snapshot, f *planning.Facts, unused bool) *planning.OwnAttachment {
+func (p *Part) ownFacts(s *symlinktree.Snapshot, f *planning.Input, unused bool) *planning.OwnAttachment {
 	if p.own == nil {
 		return nil
 	}
@@ -150,7 +150,7 @@ func (p *Part) returnDue() bool {
 	return known > remoterules.ReturnAfter && known < returnWindow && began < 2*returnWindow
 }
 
-func (p *Part) stopFacts(f *planning.Facts) planning.StopFacts {
+func (p *Part) stopFacts(f *planning.Input) planning.StopFacts {
 	if !p.stop.wanted.Load() {
 		return planning.StopFacts{}
 	}

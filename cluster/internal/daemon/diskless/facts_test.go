@@ -26,10 +26,10 @@ func TestFormatKeepsRightToWrite(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, reserved := range [][]string{nil, {"v"}, nil} {
-		f := &planning.Facts{Node: "a", Exported: true}
-		planning.PartsOf(f).Service = &planning.ServiceFacts{Reserved: reserved}
+		f := &planning.Input{Facts: planning.Facts{Node: "a", Exported: true}}
+		f.Parts.Service = &planning.ServiceFacts{Reserved: reserved}
 		p.Collect(tree.Snapshot(), f)
-		unused := planning.PartsOf(f).Remote.Unused
+		unused := f.Parts.Remote.Unused
 		if want := len(reserved) == 0; unused != want || p.claims.holds != want {
 			t.Errorf("with %q reserved: unused is %v, and the claim holds: %v", reserved, unused, p.claims.holds)
 		}

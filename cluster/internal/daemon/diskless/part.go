@@ -106,7 +106,7 @@ func (p *Part) Prepare(s *symlinktree.Snapshot) {
 }
 
 // Finish writes the links of the part, after devices.Set.Report has added its messages.
-func (p *Part) Finish(s *symlinktree.Snapshot, _ *planning.Facts, msgs message.Set) {
+func (p *Part) Finish(s *symlinktree.Snapshot, _ *planning.Input, msgs message.Set) {
 	p.expireGuests(s)
 	p.finishCount()
 	p.publishOwn(s, msgs)

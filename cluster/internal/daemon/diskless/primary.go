@@ -60,7 +60,7 @@ func RecordOf(s *symlinktree.Snapshot, r symlinktree.Resource, t *lineage.Tracke
 
 // informWriterLock gives the writer lock the facts from which it derives the right to write: the attachment requests,
 // the users and the log.
-func (p *Part) informWriterLock(s *symlinktree.Snapshot, f *planning.Facts, list []remote.Attachment, unused bool) {
+func (p *Part) informWriterLock(s *symlinktree.Snapshot, f *planning.Input, list []remote.Attachment, unused bool) {
 	orders := make(map[string]schema.Attachment, len(list))
 	for _, o := range list {
 		orders[o.Host] = o.Attachment

@@ -6,7 +6,8 @@ import (
 	"path/filepath"
 	"sync"
 
-	"mars/cluster/plan"
+	"mars/cluster/internal/planning"
+	"mars/cluster/internal/planning/replicaplan"
 	"mars/device"
 	"mars/internal/format/position"
 	"mars/internal/format/schema"
@@ -61,7 +62,7 @@ func (m *Merger) noteRestored(r symlinktree.Resource, remembered string) error {
 	if link.Err != nil || was.Origin == m.cfg.Node {
 		return link.Err // recovery looks for the end of this node's logs anyway
 	}
-	in := plan.ReadIntent(m.tree.Snapshot(), r, m.cfg.Node)
+	in := planning.ReadMemberState(m.tree.Snapshot(), r, m.cfg.Node)
 	end := symlinktree.Replay{Seq: was.Seq, Origin: was.Origin, Min: was.End()}
 	if !in.PosOK || symlinktree.CompareReplay(end, in.Pos) <= 0 {
 		return nil
@@ -97,14 +98,14 @@ func (m *Merger) noticeLostLog(link *incoming) bool {
 		return true
 	}
 	w := m.cfg.Replica(r)
-	in := plan.ReadIntent(m.tree.Snapshot(), r, m.cfg.Node)
+	in := planning.ReadMemberState(m.tree.Snapshot(), r, m.cfg.Node)
 	if !in.PosOK || v.Seq < in.Pos.Seq {
 		return true
 	}
 	if w != nil && w.Mode() == device.Logging {
 		return true
 	}
-	if size, err := m.logSize(r, plan.NameOf(v)); err != nil || size >= v.Pos {
+	if size, err := m.logSize(r, replicaplan.NameOf(v)); err != nil || size >= v.Pos {
 		return true
 	}
 	data := schema.Disk.Of(r, m.cfg.Node).Read(m.tree)
@@ -112,7 +113,7 @@ func (m *Merger) noticeLostLog(link *incoming) bool {
 		return true
 	}
 	m.log.Error("other nodes remember a log of this node that is not here: its disk is of an older state, and is not used",
-		logkey.Resource, string(r), logkey.Log, plan.NameOf(v).String(), logkey.Pos, v.Pos)
+		logkey.Resource, string(r), logkey.Log, replicaplan.NameOf(v).String(), logkey.Pos, v.Pos)
 	if err := m.changeMemberNote(r, func(note memberNote) memberNote { return memberNote{Peers: max(note.Peers, data.Stamp)} }); err != nil {
 		m.log.Error("cannot note the membership", logkey.Path, m.memberFile(r), logkey.Err, err)
 	}
@@ -130,7 +131,7 @@ func (m *Merger) noticeLostLog(link *incoming) bool {
 
 // ownEnd returns the end of the last own log that is here, or the position of the disk if that is beyond.
 func (m *Merger) ownEnd(r symlinktree.Resource) (logfile.Position, error) {
-	in := plan.ReadIntent(m.tree.Snapshot(), r, m.cfg.Node)
+	in := planning.ReadMemberState(m.tree.Snapshot(), r, m.cfg.Node)
 	end := in.DiskPosition()
 	list, err := m.cfg.FS.ReadDir(filepath.Join(m.cfg.Root, r.Dir()))
 	if err != nil {

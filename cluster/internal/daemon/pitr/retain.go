@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/daemon/pitr/snapshots"
-	"mars/cluster/plan"
+	"mars/cluster/internal/planning"
 	"mars/device"
 	"mars/internal/format/schema"
 	"mars/internal/storage/snapshot"
@@ -110,7 +110,7 @@ func (t *retainer) step() time.Duration {
 // removed it, until all of it has expired.
 func (t *retainer) applyPolicy() error {
 	policy, set := t.link().Lookup(t.r.Tree)
-	if plan.HasLeft(t.r.Links(), t.r.Res, t.r.Node) {
+	if planning.HasLeft(t.r.Links(), t.r.Res, t.r.Node) {
 		now, points := t.store.ExpiryTime(), t.store.Timeline().Points
 		if !set || len(points) == 0 || now.AddDate(0, 0, -policy.Daily).After(
 			points[len(points)-1].Taken.Add(policy.Keep+snapshot.Interval(timeline.Policy(policy)))) {

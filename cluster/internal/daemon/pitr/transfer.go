@@ -16,7 +16,7 @@ import (
 	"mars/cluster/internal/model/progress"
 	"mars/cluster/internal/model/setting"
 	"mars/cluster/internal/model/verifystate"
-	"mars/cluster/plan"
+	"mars/cluster/internal/planning"
 	"mars/internal/format/schema"
 	"mars/internal/storage/extent"
 	"mars/internal/storage/snapshot"
@@ -213,7 +213,7 @@ func (m *mover) adoptRetention(ctx context.Context, from string) error {
 // lags reports whether the recovery window of a member still grows, and has not reached a position.
 func (m *mover) lags(from string, at logfile.Position) bool {
 	s := m.r.Links()
-	in := plan.ReadIntent(s, m.r.Res, from)
+	in := planning.ReadMemberState(s, m.r.Res, from)
 	return in.Attach && schema.Retained.Of(m.r.Res, from).Get(s).Growing && extent.After(at, in.DiskPosition())
 }
 
@@ -221,7 +221,7 @@ func (m *mover) lags(from string, at logfile.Position) bool {
 // that.
 func (m *mover) adoptVerdict(from string) error {
 	s, link := m.r.Links(), schema.Differed.Of(m.r.Res, m.r.Node)
-	until, in := schema.Differed.Of(m.r.Res, from).Get(s), plan.ReadIntent(s, m.r.Res, from)
+	until, in := schema.Differed.Of(m.r.Res, from).Get(s), planning.ReadMemberState(s, m.r.Res, from)
 	if at := in.DiskPosition(); verifystate.CheckRecoveryWindow(s, m.r.Res, from, at) != nil && !extent.After(until, at) {
 		until = logfile.Position{Log: at.Log, Offset: at.Offset + 1}
 	}

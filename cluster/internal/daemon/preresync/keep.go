@@ -10,7 +10,8 @@ import (
 	"mars/cluster/internal/daemon/replica"
 	"mars/cluster/internal/model/growth"
 	"mars/cluster/internal/model/member"
-	"mars/cluster/plan"
+	"mars/cluster/internal/planning"
+	"mars/cluster/internal/planning/replicaplan"
 	"mars/device"
 	"mars/internal/format/lineage"
 	"mars/internal/format/schema"
@@ -25,7 +26,7 @@ import (
 // delay the resync.
 func (k *Keeper) keepStep(s *symlinktree.Snapshot, order symlinktree.Entry) replica.Transition {
 	return func(ctx context.Context) (func(), error) {
-		in := plan.ReadIntent(s, k.r.Res, k.r.Node)
+		in := planning.ReadMemberState(s, k.r.Res, k.r.Node)
 		n := k.describe(s, in)
 		n.Token = order.Stamp.String()
 		if err := k.keep(ctx, s, in, n); err != nil {
@@ -72,7 +73,7 @@ func (k *Keeper) stillOrdered() bool {
 }
 
 // keep stores the note, and takes its snapshot.
-func (k *Keeper) keep(ctx context.Context, s *symlinktree.Snapshot, in plan.Intent, n note) error {
+func (k *Keeper) keep(ctx context.Context, s *symlinktree.Snapshot, in planning.MemberState, n note) error {
 	store := k.cfg.Storage
 	if err := errors.Join(k.r.Sync(), store.Delete(snapshot.PreResyncSnapshotName)); err != nil {
 		return err
@@ -100,7 +101,7 @@ func (k *Keeper) keep(ctx context.Context, s *symlinktree.Snapshot, in plan.Inte
 }
 
 // obstacle returns why the position of a consistent replica does not identify its content.
-func (k *Keeper) obstacle(s *symlinktree.Snapshot, in plan.Intent) error {
+func (k *Keeper) obstacle(s *symlinktree.Snapshot, in planning.MemberState) error {
 	switch {
 	case !k.stillOrdered(): // s can have links of the new replica
 		return errors.New("invalidate has not waited for marsd")
@@ -114,18 +115,18 @@ func (k *Keeper) obstacle(s *symlinktree.Snapshot, in plan.Intent) error {
 	return nil
 }
 
-func zoneOf(in plan.Intent) snapshot.Zone {
+func zoneOf(in planning.MemberState) snapshot.Zone {
 	return snapshot.Zone{Log: in.DiskPosition().Log, Min: in.Pos.Min, End: in.Pos.End()}
 }
 
 // describe returns the note for the present state of the replica.
-func (k *Keeper) describe(s *symlinktree.Snapshot, in plan.Intent) note {
+func (k *Keeper) describe(s *symlinktree.Snapshot, in planning.MemberState) note {
 	r := k.r.Res
 	node := k.r.Node
 	h := history.Read(s, k.r.Res)
 	n := note{
 		at: in.DiskPosition(), layout: volume.Plain(in.Size), Size: k.consistentSize(s),
-		FirstLog: plan.FirstSeq(s, r, node), Links: make(map[string]string),
+		FirstLog: replicaplan.FirstSeq(s, r, node), Links: make(map[string]string),
 		Lineage: k.lineageStore(s).Export(), Discarded: snapshot.RecoveryWindowOf(k.cfg.Storage.Store).Discarded(),
 		Wrong: member.Read(s, r, node).Has(member.WrongContent),
 	}

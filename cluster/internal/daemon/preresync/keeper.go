@@ -12,7 +12,6 @@ import (
 	"mars/cluster/internal/model/message"
 	"mars/cluster/internal/planning"
 	"mars/cluster/internal/planning/preresyncplan"
-	"mars/cluster/plan"
 	"mars/device"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
@@ -27,7 +26,7 @@ type Config struct {
 	Storage *snapshots.Storage
 	// Open opens the closed disk with the volumes of a layout, unless it is known not to be the one that this node has
 	// written. replaced: as for snapshots.Storage.EndForeign.
-	Open func(*symlinktree.Snapshot, plan.Intent, volume.Layout) (disk *device.Disk, replaced bool, err error)
+	Open func(*symlinktree.Snapshot, planning.MemberState, volume.Layout) (disk *device.Disk, replaced bool, err error)
 	// ErrOtherDisk is wrapped by the error of Open for another disk.
 	ErrOtherDisk error
 	// Tainted reports whether the disk can have parts of writes that a log has lost.
@@ -85,7 +84,7 @@ func (k *Keeper) content() (snap *snapshot.Snapshot, why string) {
 
 // consistentSize returns the address up to which the replica is consistent.
 func (k *Keeper) consistentSize(s *symlinktree.Snapshot) int64 {
-	if in := plan.ReadIntent(s, k.r.Res, k.r.Node); in.Consistent() {
+	if in := planning.ReadMemberState(s, k.r.Res, k.r.Node); in.Consistent() {
 		return in.Size
 	}
 	return growth.ConsistentSize(s, k.r.Res, k.r.Node)
@@ -101,15 +100,15 @@ func (k *Keeper) superseded(s *symlinktree.Snapshot) bool {
 func (k *Keeper) Prepare(*symlinktree.Snapshot) { k.reviewed = false }
 
 // Collect adds the facts for package preresyncplan.
-func (k *Keeper) Collect(s *symlinktree.Snapshot, f *planning.Facts) {
+func (k *Keeper) Collect(s *symlinktree.Snapshot, f *planning.Input) {
 	k.snap = nil
 	if err := snapshot.PreResyncSnapshotLacksRoom(k.cfg.Storage.Store); err != nil {
-		planning.PartsOf(f).PreResyncLacksRoom = err.Error()
+		f.Parts.PreResyncLacksRoom = err.Error()
 	}
 	if f.Busy != "" {
 		return
 	}
-	planning.PartsOf(f).PreResyncReview = k.reviewFacts(s)
+	f.Parts.PreResyncReview = k.reviewFacts(s)
 	order, ok := s.Entry(schema.KeptStateOrder.Of(k.r.Res, k.r.Node).Path)
 	ordered := ok && !order.IsDeleted() && order.Stamp != k.done.Stamp
 	restored := k.note != nil && k.note.Restored
@@ -125,7 +124,7 @@ func (k *Keeper) Collect(s *symlinktree.Snapshot, f *planning.Facts) {
 	}
 	k.snap, _ = k.content()
 	attach := schema.Attach.Of(k.r.Res, k.r.Node).Read(s)
-	planning.PartsOf(f).PreResync = &planning.PreResyncFacts{
+	f.Parts.PreResync = &planning.PreResyncFacts{
 		Ordered:    ordered,
 		Unfinished: restored && attach.Stamp != k.tried,
 		Exists:     k.snap != nil,
@@ -159,7 +158,7 @@ func (k *Keeper) Execute(s *symlinktree.Snapshot, a planning.Action) (background
 }
 
 // Finish writes the status link, and then deletes a request that is done. It follows the other status links of a round.
-func (k *Keeper) Finish(s *symlinktree.Snapshot, _ *planning.Facts, _ message.Set) {
+func (k *Keeper) Finish(s *symlinktree.Snapshot, _ *planning.Input, _ message.Set) {
 	if link := schema.KeptState.Of(k.r.Res, k.r.Node); k.note != nil && k.r.Member() {
 		k.r.Put(link.To(k.status(s)))
 	} else if link.Exists(s) {

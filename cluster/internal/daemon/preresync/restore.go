@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"mars/cluster/internal/daemon/replica"
-	"mars/cluster/plan"
+	"mars/cluster/internal/planning"
 	"mars/device"
 	"mars/internal/format/schema"
 	"mars/internal/storage/snapshot"
@@ -52,7 +52,7 @@ func (k *Keeper) restoreStep(snap *snapshot.Snapshot, order symlinktree.Entry) r
 }
 
 // Vouch tells the snapshots whether a disk that is being attached matches its fingerprint. A step may call it.
-func (k *Keeper) Vouch(in plan.Intent, disk *device.Disk) {
+func (k *Keeper) Vouch(in planning.MemberState, disk *device.Disk) {
 	if store := k.cfg.Storage.Store; store.Get(snapshot.PreResyncSnapshotName) != nil {
 		c := device.OpenEvidence(k.r.FS, k.r.Path(schema.SamplesFile), in.DiskPosition(), in.Pos.End()).Check(disk)
 		snapshot.RecoveryWindowOf(store).Vouch(c.Places > 0 && c.Differ == 0)
@@ -63,7 +63,7 @@ func (k *Keeper) Vouch(in plan.Intent, disk *device.Disk) {
 // disk.
 func (k *Keeper) withDisk(s *symlinktree.Snapshot, n note, use func(*device.Disk) error) error {
 	store, window := k.cfg.Storage, snapshot.RecoveryWindowOf(k.cfg.Storage.Store)
-	in := plan.ReadIntent(s, k.r.Res, k.r.Node)
+	in := planning.ReadMemberState(s, k.r.Res, k.r.Node)
 	disk, _, err := k.cfg.Open(s, in, n.layout.Cut(n.Size))
 	if err != nil {
 		return err

@@ -11,7 +11,7 @@ import (
 	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/growth"
 	"mars/cluster/internal/model/member"
-	"mars/cluster/plan"
+	"mars/cluster/internal/planning"
 	"mars/device"
 	"mars/internal/format/replicaread"
 	"mars/internal/format/schema"
@@ -52,7 +52,7 @@ func (x *Replicas) checkOwn(eng *device.Engine, r extent.Range) error {
 	s := x.r.Links()
 	res := x.r.Res
 	node := x.r.Node
-	in := plan.ReadIntent(s, res, node)
+	in := planning.ReadMemberState(s, res, node)
 	hasRange := in.Usable() && (in.Consistent() || r.End() <= growth.ConsistentSize(s, res, node))
 	switch {
 	case !hasRange || in.OtherDisk || x.cfg.GivenUp():
@@ -67,7 +67,7 @@ func (x *Replicas) checkOwn(eng *device.Engine, r extent.Range) error {
 
 // Consistent implements replicaread.Source.
 func (x *Replicas) Consistent() bool {
-	in := plan.ReadIntent(x.r.Links(), x.r.Res, x.r.Node)
+	in := planning.ReadMemberState(x.r.Links(), x.r.Res, x.r.Node)
 	return in.Usable() && in.Consistent() && !in.OtherDisk
 }
 

@@ -30,13 +30,13 @@ type Part struct {
 func New(r *replica.Local, scan time.Duration) *Part { return &Part{r: r, scan: scan} }
 
 // Collect adds planning.SiteFacts.
-func (p *Part) Collect(s *symlinktree.Snapshot, f *planning.Facts) {
+func (p *Part) Collect(s *symlinktree.Snapshot, f *planning.Input) {
 	site := &planning.SiteFacts{
 		Now:     p.readEnds(s),
 		InTrial: p.inTrial(),
 		MayTry:  time.Since(p.trial) >= siteplan.TrialPause*p.scan,
 	}
-	planning.PartsOf(f).Site = site
+	f.Parts.Site = site
 	if site.Now == nil {
 		p.ends = nil
 		return

@@ -6,19 +6,19 @@ import (
 	"mars/symlinktree"
 )
 
-// Part takes part in the rounds of a worker: it collects facts, and executes the actions that package plan derives from
+// Part takes part in the rounds of a worker: it collects facts, and executes the actions that the planners derive from
 // them. The goroutine of the worker calls all methods. None of them may wait for a peer.
 type Part interface {
 	// Prepare begins a round, before any fact is read. It passes on the links that need no decision.
 	Prepare(s *symlinktree.Snapshot)
 	// Collect adds the facts of the part. It can read those of the parts before it, but must not change them. A round
 	// calls it again after each planning.PreliminaryAction.
-	Collect(s *symlinktree.Snapshot, f *planning.Facts)
+	Collect(s *symlinktree.Snapshot, f *planning.Input)
 	// Execute carries out an action of this round, or returns the transition that does so in the background. handled is
 	// false for the actions of other parts. A part logs or publishes its failures itself.
 	Execute(s *symlinktree.Snapshot, a planning.Action) (background Transition, handled bool)
 	// Finish ends a round, after the worker has published the status links of the member.
-	Finish(s *symlinktree.Snapshot, f *planning.Facts, msgs message.Set)
+	Finish(s *symlinktree.Snapshot, f *planning.Input, msgs message.Set)
 	// Busy reports whether the part needs rounds although nothing wakes the worker.
 	Busy() bool
 	// Close ends the work of the part when the worker ends.
@@ -32,13 +32,13 @@ type NopPart struct{}
 func (NopPart) Prepare(*symlinktree.Snapshot) {}
 
 // Collect adds no facts.
-func (NopPart) Collect(*symlinktree.Snapshot, *planning.Facts) {}
+func (NopPart) Collect(*symlinktree.Snapshot, *planning.Input) {}
 
 // Execute handles no action.
 func (NopPart) Execute(*symlinktree.Snapshot, planning.Action) (Transition, bool) { return nil, false }
 
 // Finish does nothing.
-func (NopPart) Finish(*symlinktree.Snapshot, *planning.Facts, message.Set) {}
+func (NopPart) Finish(*symlinktree.Snapshot, *planning.Input, message.Set) {}
 
 // Busy returns false.
 func (NopPart) Busy() bool { return false }

@@ -8,7 +8,7 @@ import (
 
 	"mars/cluster/internal/daemon/replica"
 	"mars/cluster/internal/model/growth"
-	"mars/cluster/plan"
+	"mars/cluster/internal/planning"
 	"mars/device"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
@@ -18,7 +18,7 @@ import (
 )
 
 // Reshape returns the transition that gives the engine another layout. A failure delays only the next one.
-func (rs *Resizer) Reshape(a plan.Reshape) replica.Transition {
+func (rs *Resizer) Reshape(a planning.Reshape) replica.Transition {
 	next, err := volume.Parse(a.Layout)
 	closeRemoved := rs.Devices.CloseRemoved(next)
 	return func(ctx context.Context) (func(), error) {
@@ -48,7 +48,7 @@ func (rs *Resizer) Reshape(a plan.Reshape) replica.Transition {
 
 // changeLayout opens the disks that the engine lacks. Then it makes the links of the replica durable, and only then the
 // engine uses the layout.
-func (rs *Resizer) changeLayout(next volume.Layout, a plan.Reshape) (problems map[string]string, err error) {
+func (rs *Resizer) changeLayout(next volume.Layout, a planning.Reshape) (problems map[string]string, err error) {
 	s, eng := rs.Links(), rs.Engine()
 	eng.DiskSize() // reads the sizes again
 	old, have := device.LayoutOf(eng), device.DiskSizes(eng)
@@ -122,9 +122,9 @@ func (rs *Resizer) syncedAfter(s *symlinktree.Snapshot, old, next volume.Layout,
 
 // recordReshape makes the links of the replica durable for the next layout, in an order that a crash can interrupt: the
 // progress of the resync never covers a volume that the recorded layout has and the disks lack.
-func (rs *Resizer) recordReshape(next volume.Layout, synced int64, a plan.Reshape) error {
+func (rs *Resizer) recordReshape(next volume.Layout, synced int64, a planning.Reshape) error {
 	s, cursor := rs.Links(), schema.SyncStatus.Of(rs.Res, rs.Node)
-	if in := plan.ReadIntent(s, rs.Res, rs.Node); !a.Awaited.IsZero() && (!in.SyncPosOK || in.SyncPos.Seq < a.Awaited.Seq) {
+	if in := planning.ReadMemberState(s, rs.Res, rs.Node); !a.Awaited.IsZero() && (!in.SyncPosOK || in.SyncPos.Seq < a.Awaited.Seq) {
 		end := symlinktree.Replay{Seq: a.Awaited.Seq, Origin: a.Awaited.Host}
 		if err := errors.Join(rs.Tree.SetDurable(schema.ConsistentSize.Of(rs.Res, rs.Node).To(0)),
 			rs.Tree.SetDurable(schema.SyncPos.Of(rs.Res, rs.Node).To(end))); err != nil {

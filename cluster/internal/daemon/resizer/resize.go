@@ -13,8 +13,8 @@ import (
 	"mars/cluster/internal/daemon/replica"
 	"mars/cluster/internal/daemon/serve/devices"
 	"mars/cluster/internal/model/growth"
+	"mars/cluster/internal/planning"
 	"mars/cluster/local"
-	"mars/cluster/plan"
 	"mars/device"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
@@ -65,8 +65,8 @@ func (rs *Resizer) Prepare(s *symlinktree.Snapshot) {
 }
 
 // Facts adds the layout of the engine, and how far it has zeroed the disks.
-func (rs *Resizer) Facts(f *plan.Facts, g device.GrowthStatus) {
-	z := plan.ZeroingFact{Ready: g.Ready, Progress: g.Progress, ReplayWaits: g.ReplayWaits}
+func (rs *Resizer) Facts(f *planning.Facts, g device.GrowthStatus) {
+	z := planning.ZeroingFact{Ready: g.Ready, Progress: g.Progress, ReplayWaits: g.ReplayWaits}
 	z.Slow = !g.Since.IsZero() && time.Since(g.Since) > zeroingTimeout*rs.Scan
 	if g.Err != nil {
 		z.Failed = g.Err.Error()
@@ -132,7 +132,7 @@ func (rs *Resizer) Resize(ctx context.Context, size int64) (apply func()) {
 }
 
 // PublishSize raises the link size. The link that declares the new part to be zeroes is durable first.
-func (rs *Resizer) PublishSize(a plan.PublishSize) error {
+func (rs *Resizer) PublishSize(a planning.PublishSize) error {
 	s := rs.Links()
 	size := growth.Read(s, rs.Res, rs.Node).Device
 	next := volume.Plain(a.Size)
@@ -164,7 +164,7 @@ func (rs *Resizer) MarkZeroed(size int64) error {
 }
 
 // MarkTailSynced declares that this node has all of a device that has grown, as marsadm resize --keep-content does on
-// the node where it runs. Members that have declared the same compare the new part: see plan.InvalidateTail.
+// the node where it runs. Members that have declared the same compare the new part: see planning.InvalidateTail.
 func (rs *Resizer) MarkTailSynced(size int64) error {
 	from, note := rs.Intent().Synced, schema.Faked.Of(rs.Res, rs.Node)
 	rs.Log.Info("this node is primary: the new part of the device counts as synced", "from", from, "size", size)

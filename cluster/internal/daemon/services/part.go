@@ -126,7 +126,7 @@ func (p *Part) devicePaths(spec service.Local) map[string]string {
 }
 
 // Collect adds the facts, unless the node has nothing to do with a service.
-func (p *Part) Collect(s *symlinktree.Snapshot, to *planning.Facts) {
+func (p *Part) Collect(s *symlinktree.Snapshot, to *planning.Input) {
 	if p.runner == nil {
 		return
 	}
@@ -159,7 +159,7 @@ func (p *Part) Collect(s *symlinktree.Snapshot, to *planning.Facts) {
 			f.Outgrown = append(f.Outgrown, v.Name)
 		}
 	}
-	planning.PartsOf(to).Service = &f
+	to.Parts.Service = &f
 }
 
 // Execute begins the step of an action.

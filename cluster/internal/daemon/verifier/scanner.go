@@ -12,9 +12,9 @@ import (
 	"mars/cluster/internal/daemon/owned"
 	"mars/cluster/internal/daemon/pitr/snapshots"
 	"mars/cluster/internal/model/verifystate"
+	"mars/cluster/internal/planning"
 	"mars/cluster/internal/storage/verify"
 	"mars/cluster/local"
-	"mars/cluster/plan"
 	"mars/device"
 	"mars/internal/format/position"
 	"mars/internal/format/schema"
@@ -108,7 +108,7 @@ func (c *scanner) leave() {
 func (c *scanner) facts(s *symlinktree.Snapshot, state verifystate.State) scanFacts {
 	f := scanFacts{State: state, limits: c.limits(), own: c.link.Read().V, failure: c.failure}
 	if state.Running() {
-		in := plan.ReadIntent(s, c.r.Res, c.r.Node)
+		in := planning.ReadMemberState(s, c.r.Res, c.r.Node)
 		eng := c.r.Engine()
 		at := state.Run.At
 		syncEnd := position.End(in.SyncPos)

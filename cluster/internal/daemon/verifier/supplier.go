@@ -10,8 +10,8 @@ import (
 	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/verifystate"
+	"mars/cluster/internal/planning"
 	"mars/cluster/local"
-	"mars/cluster/plan"
 	"mars/internal/format/schema"
 	"mars/internal/storage/extent"
 	"mars/internal/storage/scrubsums"
@@ -92,7 +92,7 @@ func (x *supplier) Overrule(chunk extent.Range) bool {
 // MayJudge implements scrubsums.Cluster. A resync replaces the content of a disk that is not consistent.
 func (x *supplier) MayJudge() bool {
 	s := x.r.Links()
-	in := plan.ReadIntent(s, x.r.Res, x.r.Node)
+	in := planning.ReadMemberState(s, x.r.Res, x.r.Node)
 	return schema.VerifyAgreed.Of(x.r.Res).Exists(s) && in.Consistent()
 }
 

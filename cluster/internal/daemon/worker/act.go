@@ -6,7 +6,6 @@ import (
 
 	"mars/cluster/internal/daemon/replica"
 	"mars/cluster/internal/planning"
-	"mars/cluster/plan"
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
 	"mars/symlinktree"
@@ -14,7 +13,7 @@ import (
 
 // act executes one action. Actions that wait for the disk or the log run in the background, one at a time. The others
 // run here; of them only StopFetch can block, until the copy is synced.
-func (w *Worker) act(s *symlinktree.Snapshot, a plan.Action) {
+func (w *Worker) act(s *symlinktree.Snapshot, a planning.Action) {
 	if planning.IsWork(a) {
 		w.Log.Debug("step", logkey.Action, a.String())
 	}
@@ -35,91 +34,91 @@ func (w *Worker) act(s *symlinktree.Snapshot, a plan.Action) {
 }
 
 // transitionFor returns the background step of an action and its name; nil if executeNow executes the action.
-func (w *Worker) transitionFor(a plan.Action) (name string, f replica.Transition) {
+func (w *Worker) transitionFor(a planning.Action) (name string, f replica.Transition) {
 	only := func(f func() error) replica.Transition {
 		return func(context.Context) (func(), error) { return nil, f() }
 	}
 	name = a.String()
 	switch a := a.(type) {
-	case plan.Attach:
+	case planning.Attach:
 		f = w.attach
-	case plan.Detach:
+	case planning.Detach:
 		f = w.detach
-	case plan.Recover:
+	case planning.Recover:
 		name, f = "recover", func(ctx context.Context) (func(), error) { return w.own.RecoverLog(ctx, a) }
-	case plan.Replay:
+	case planning.Replay:
 		f = func(ctx context.Context) (func(), error) {
 			err := w.switcher.SetReplay(ctx, a.On)
 			return func() { w.step.pausing = !a.On && err != nil }, exceptDiskFailure(err)
 		}
-	case plan.NextLog:
+	case planning.NextLog:
 		f = only(func() error { return w.switcher.NextLog(a.Log) })
-	case plan.SkipGap:
+	case planning.SkipGap:
 		f = func(ctx context.Context) (func(), error) { return nil, w.switcher.SkipGap(ctx, a.Log) }
-	case plan.StartLogging:
+	case planning.StartLogging:
 		w.step.becomingPrimary = true
 		f = func(context.Context) (func(), error) { return w.switcher.StartLogging(a.Log) }
-	case plan.Demote:
+	case planning.Demote:
 		f = w.demote
 		if w.Devices.Leaves() {
 			name, f = "leave", w.detachKeepingDevice
 		}
-	case plan.Rotate:
+	case planning.Rotate:
 		f = only(func() error { return w.switcher.Rotate(a.Log) })
-	case plan.ReplaceRemoved:
+	case planning.ReplaceRemoved:
 		f = func(ctx context.Context) (func(), error) { return w.switcher.ReplaceRemoved(ctx, a.Log) }
-	case plan.BypassLog:
+	case planning.BypassLog:
 		w.step.bypassing = true
 		f = func(ctx context.Context) (func(), error) { return nil, w.switcher.BypassLog(ctx, a.Log) }
-	case plan.StartOver:
+	case planning.StartOver:
 		f = func(ctx context.Context) (func(), error) { return w.startOver(ctx, a) }
-	case plan.RefetchTail:
+	case planning.RefetchTail:
 		f = w.logs.RefetchTail(a)
-	case plan.GiveUpTail:
+	case planning.GiveUpTail:
 		f = w.logs.GiveUpTail(a)
-	case plan.Rewrite:
+	case planning.Rewrite:
 		f = func(context.Context) (func(), error) { return w.logs.RewriteCopy(a.Log), nil }
-	case plan.Resize:
+	case planning.Resize:
 		f = func(ctx context.Context) (func(), error) { return w.resizer.Resize(ctx, a.Size), nil }
-	case plan.Reshape:
+	case planning.Reshape:
 		name, f = "reshape", w.resizer.Reshape(a)
-	case plan.LogLayout:
+	case planning.LogLayout:
 		f = w.resizer.LogLayout
-	case plan.PublishLayout:
+	case planning.PublishLayout:
 		f = only(func() error { return w.resizer.PublishLayout(a.Log, w.switcher.Rotate) })
-	case plan.RemoveLeftoverDevice:
+	case planning.RemoveLeftoverDevice:
 		f = w.Devices.RemoveLeftover
 	}
 	return name, f
 }
 
 // executeNow executes an action that needs no background step.
-func (w *Worker) executeNow(a plan.Action) error {
+func (w *Worker) executeNow(a planning.Action) error {
 	switch a := a.(type) {
-	case plan.Purge:
+	case planning.Purge:
 		return w.logs.Purge(a)
-	case plan.Discard:
+	case planning.Discard:
 		return w.logs.Discard(a)
-	case plan.RestartSync:
+	case planning.RestartSync:
 		return w.restartSync()
-	case plan.StartWriteback:
+	case planning.StartWriteback:
 		w.Engine().StartWritebackIfIdle()
-	case plan.Export:
+	case planning.Export:
 		w.openExport()
-	case plan.PublishSize:
+	case planning.PublishSize:
 		return w.resizer.PublishSize(a)
-	case plan.MarkZeroed:
+	case planning.MarkZeroed:
 		return w.resizer.MarkZeroed(a.Size)
-	case plan.MarkTailSynced:
+	case planning.MarkTailSynced:
 		return w.resizer.MarkTailSynced(a.Size)
-	case plan.InvalidateTail:
+	case planning.InvalidateTail:
 		w.Log.Warn("a part of the replica is not known to have the content of the primary: comparing it", "from", a.From)
 		show(w, schema.SyncStatus, a.From)
-	case plan.Relink:
+	case planning.Relink:
 		w.versions.Relink(a)
-	case plan.Redesignate:
+	case planning.Redesignate:
 		return w.redesignate()
-	case plan.EmptyCopy:
+	case planning.EmptyCopy:
 		w.Fetcher.Stop()
 		defer w.Wake()
 		if chain := w.Chain(); chain != nil {

@@ -9,7 +9,7 @@ import (
 	"mars/cluster/history"
 	"mars/cluster/internal/daemon/peers"
 	"mars/cluster/internal/model/elapsed"
-	"mars/cluster/plan"
+	"mars/cluster/internal/planning"
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
 	"mars/logfile"
@@ -25,13 +25,13 @@ type logAges struct {
 }
 
 // noteLogEnd notes how far the logs have come, so that records have an age in real time.
-func (a *logAges) noteLogEnd(s *symlinktree.Snapshot, f plan.Facts) {
+func (a *logAges) noteLogEnd(s *symlinktree.Snapshot, f planning.Input) {
 	if !a.Member() {
 		a.log.Store(nil)
 		return
 	}
 	h := history.Read(s, a.Res)
-	ahead := h.Ahead(a.Node, f.Mode == plan.ModeLogging)
+	ahead := h.Ahead(a.Node, f.Mode == planning.ModeLogging)
 	end, ok := a.knownEnd(h, ahead, f)
 	if !ok {
 		return
@@ -58,7 +58,7 @@ func (a *logAges) noteLogEnd(s *symlinktree.Snapshot, f plan.Facts) {
 }
 
 // knownEnd returns the end of the last record in the history that this node follows, even if it has not arrived.
-func (a *logAges) knownEnd(h *history.History, ahead []history.Part, f plan.Facts) (end logfile.Position, ok bool) {
+func (a *logAges) knownEnd(h *history.History, ahead []history.Part, f planning.Input) (end logfile.Position, ok bool) {
 	for _, part := range slices.Backward(ahead) {
 		size := part.End
 		if size < 0 {

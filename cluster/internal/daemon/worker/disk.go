@@ -13,8 +13,8 @@ import (
 	"mars/cluster/internal/model/branch"
 	"mars/cluster/internal/model/growth"
 	"mars/cluster/internal/model/membership"
+	"mars/cluster/internal/planning"
 	"mars/cluster/local"
-	"mars/cluster/plan"
 	"mars/device"
 	"mars/device/kernel"
 	"mars/internal/format/replicaread"
@@ -37,7 +37,7 @@ func (w *Worker) attach(ctx context.Context) (func(), error) {
 		return nil, err
 	}
 	s := w.Links()
-	in := plan.ReadIntent(s, w.Res, w.Node)
+	in := planning.ReadMemberState(s, w.Res, w.Node)
 	if err := w.finishBeginning(s); err != nil || !in.Member {
 		return nil, err
 	}
@@ -204,7 +204,7 @@ func (w *Worker) detach(ctx context.Context) (func(), error) {
 		ctx, cancel := context.WithTimeout(ctx, w.DiskGracePeriod)
 		err = exceptDiskFailure(eng.SetReplay(ctx, false))
 		cancel()
-	} else if plan.HasLeft(w.Links(), w.Res, w.Node) {
+	} else if planning.HasLeft(w.Links(), w.Res, w.Node) {
 		w.writeBackLast(ctx, eng)
 	}
 	w.Remote.WriterLock.Close()
@@ -287,7 +287,7 @@ func (j checkpointer) Checkpoint(log logfile.Name, min, end int64) error {
 	link := schema.Replay.Of(j.Res, j.Node)
 	switch {
 	case j.Member():
-	case !plan.HasLeft(j.Links(), j.Res, j.Node):
+	case !planning.HasLeft(j.Links(), j.Res, j.Node):
 		return fmt.Errorf("%s is no longer a member of %s: its position is not written any more", j.Node, j.Res)
 	case !link.Exists(j.Tree) || membership.Begun(j.Tree, j.Res, j.Node):
 		return j.Sync() // the last writeback needs no position, if no power cut can bring the membership back

@@ -7,7 +7,7 @@ import (
 
 	"mars/cluster/internal/model/diskstate"
 	"mars/cluster/internal/model/message"
-	"mars/cluster/plan"
+	"mars/cluster/internal/planning"
 	"mars/device"
 	"mars/internal/format/schema"
 )
@@ -28,7 +28,7 @@ type reserveWatch struct {
 // publishDiskState publishes what package diskstate reads.
 func (w *Worker) publishDiskState(msgs message.Set, st device.Status) {
 	failure, code := st.DiskFailure, errno(st.DiskErr)
-	if w.step.failed == (plan.Attach{}).String() && errors.Is(w.step.err, device.ErrDiskFailed) && schema.Attach.Of(w.Res, w.Node).Get(w.Tree) {
+	if w.step.failed == (planning.Attach{}).String() && errors.Is(w.step.err, device.ErrDiskFailed) && schema.Attach.Of(w.Res, w.Node).Get(w.Tree) {
 		failure = &device.DiskFailure{Kind: device.DiskHanging} // a closed disk has no other kind
 	}
 	if failure != nil {
@@ -62,7 +62,7 @@ func (w *Worker) estimateReserve(now time.Time, st device.Status) {
 }
 
 // addDiskFailure keeps the planner from steps that need a failed disk. Their pauses would delay a handover or a detach.
-func addDiskFailure(f *plan.Facts, st device.Status) {
+func addDiskFailure(f *planning.Input, st device.Status) {
 	if st.DiskFailure == nil {
 		return
 	}

@@ -1,7 +1,7 @@
 // Package worker brings each resource of a node to the state that the tree asks for. A Set has one Worker for each
 // membership or remote attachment. See DESIGN.md beside this file.
 //
-// A Worker runs in rounds: facts.go collects the state of the replica, plan.Decide returns the actions, act.go executes
+// A Worker runs in rounds: facts.go collects the state of the replica, replicaplan.Decide returns the actions, act.go executes
 // them, and publish.go writes the status links. The result of an action is a fact of the next round.
 //
 // # Guarantees

@@ -5,7 +5,7 @@ import (
 
 	"mars/cluster/internal/model/failover"
 	"mars/cluster/internal/planning"
-	"mars/cluster/plan"
+	"mars/cluster/internal/planning/replicaplan"
 	"mars/device"
 	"mars/internal/format/lineage"
 	"mars/internal/format/schema"
@@ -13,25 +13,26 @@ import (
 	"mars/symlinktree"
 )
 
-// facts returns what plan.Decide has to know about this node beside the links. The parts add their facts to it.
-func (w *Worker) facts(s *symlinktree.Snapshot) plan.Facts {
+// facts returns what replicaplan.Decide has to know about this node beside the links. The parts add their facts to it.
+func (w *Worker) facts(s *symlinktree.Snapshot) planning.Input {
 	members := symlinktree.Members(s, w.Res)
-	f := plan.Facts{
+	var f planning.Input
+	f.Facts = planning.Facts{
 		Node: w.Node, Busy: w.step.name, Holdoff: w.step.backoff.Reason(), ResizeFailed: w.resizer.Retry.Reason(), Closing: w.Closing.Load(),
 		Recovered: w.own.Recovered(), Damage: w.own.Damage(), GivenUp: w.own.MaxDiscardedSeq(), OtherDisk: w.disk.Other(),
 		Alive: w.shared.Peers.Alive(), Heard: w.shared.Peers.FirstContactDone(members), Unconfirmed: w.shared.Merger.Unconfirmed(s, w.Res),
 		Restored: w.shared.Merger.RestoredTo(w.Res),
 		OtherLog: w.Fetcher.OtherLog(s), RotateSize: w.limits.rotateSize.Load(), Space: w.shared.Space.State(string(w.Res), w.emergencyLimit()),
 	}
-	planning.PartsOf(&f).Step = planning.StepFacts{Promotes: w.step.becomingPrimary, Bypasses: w.step.bypassing, Failed: w.step.failed}
+	f.Parts.Step = planning.StepFacts{Promotes: w.step.becomingPrimary, Bypasses: w.step.bypassing, Failed: w.step.failed}
 	f.SyncQueued = !w.syncTurn(s, f.Alive)
 	f.Protected = w.Snapshots.Protected()
 	if f.Protected {
 		f.PastLacksRoom = w.Snapshots.LacksRoom()
 	}
 	chain, eng := w.Storage()
-	w.logs.AddFacts(&f, chain)
-	w.Devices.Facts(&f)
+	w.logs.AddFacts(&f.Facts, chain)
+	w.Devices.Facts(&f.Facts)
 	if eng == nil {
 		return f
 	}
@@ -41,10 +42,10 @@ func (w *Worker) facts(s *symlinktree.Snapshot) plan.Facts {
 	f.Withheld = rewinds || st.RewindMark || w.PITR.Unfinished()
 	w.engineFacts(&f, chain, st)
 	addDiskFailure(&f, st)
-	w.logs.StaleFacts(&f, st, w.versions.Lineage)
+	w.logs.StaleFacts(&f.Facts, st, w.versions.Lineage)
 	f.Unheard = w.shared.Peers.PendingMember(members, f.Current.Host)
 	f.Refused = w.shared.Peers.RefusedMember(members)
-	if schema.Primary.Of(w.Res).Get(s) == f.Node && f.Mode != plan.ModeLogging {
+	if schema.Primary.Of(w.Res).Get(s) == f.Node && f.Mode != planning.ModeLogging {
 		asked := f.Alive
 		if _, ok := failover.Accepted(s, w.Res, f.Node, f.Current); ok {
 			silence := min(w.cfg.AliveWindow, failoverBeats*w.cfg.Heartbeat)
@@ -54,7 +55,7 @@ func (w *Worker) facts(s *symlinktree.Snapshot) plan.Facts {
 			}
 		}
 		recent, settled := w.designationAge(s)
-		planning.PartsOf(&f).RecentDesignation = recent
+		f.Parts.RecentDesignation = recent
 		f.Awaited = w.shared.Peers.Awaited(asked, settled)
 		f.TailCutAt = w.logs.TailCutAt()
 	}
@@ -62,10 +63,10 @@ func (w *Worker) facts(s *symlinktree.Snapshot) plan.Facts {
 }
 
 // engineFacts adds the state of the engine and its log.
-func (w *Worker) engineFacts(f *plan.Facts, chain *logfile.Chain, st device.Status) {
+func (w *Worker) engineFacts(f *planning.Input, chain *logfile.Chain, st device.Status) {
 	f.Current = st.Current
 	f.Size = st.Size
-	w.resizer.Facts(f, st.Growth)
+	w.resizer.Facts(&f.Facts, st.Growth)
 	f.Tainted = st.Current == w.own.DiskAheadOf() || w.disk.Adopted()
 	if st.IngestEnd.Log == st.Current {
 		f.Ingested = st.IngestEnd.Offset
@@ -75,13 +76,13 @@ func (w *Worker) engineFacts(f *plan.Facts, chain *logfile.Chain, st device.Stat
 	f.LogState = w.logs.State(chain, st)
 	switch st.Mode {
 	case device.Replaying:
-		f.Mode = plan.ModeReplaying
+		f.Mode = planning.ModeReplaying
 	case device.Logging, device.LogFailed, device.Draining, device.Bypassing:
-		f.Mode = plan.ModeLogging
+		f.Mode = planning.ModeLogging
 	case device.Closed:
-		f.Mode = plan.ModeDetached
+		f.Mode = planning.ModeDetached
 	default:
-		f.Mode = plan.ModeIdle
+		f.Mode = planning.ModeIdle
 		f.Pausing = w.step.pausing
 	}
 	if refused := w.refusedLog(st); refused != nil {
@@ -101,7 +102,7 @@ func (w *Worker) engineFacts(f *plan.Facts, chain *logfile.Chain, st device.Stat
 		f.Refetches = w.Fetcher.Tries(st.Current, corrupt.Offset)
 	case st.ReplayErr != nil:
 		f.Damaged, f.DamagedAt = st.ReplayErr.Error(), -1
-		f.Refetches = plan.MaxRefetches // fetching the log again does not help
+		f.Refetches = replicaplan.MaxRefetches // fetching the log again does not help
 	}
 }
 

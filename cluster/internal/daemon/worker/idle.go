@@ -9,7 +9,6 @@ import (
 	"mars/cluster/internal/daemon/replica"
 	"mars/cluster/internal/model/message"
 	"mars/cluster/internal/planning"
-	"mars/cluster/plan"
 	"mars/device"
 	"mars/logfile"
 )
@@ -88,7 +87,7 @@ func (w *Worker) polledInputs() (now polledInputs) {
 
 // noteIdle notes after a round whether the resource is idle: it was not woken for long, there is nothing to do or to
 // report, and nothing runs that only time changes. before are the inputs at the beginning of the round.
-func (w *Worker) noteIdle(before polledInputs, f *plan.Facts, actions []plan.Action, msgs message.Set) {
+func (w *Worker) noteIdle(before polledInputs, f *planning.Input, actions []planning.Action, msgs message.Set) {
 	nothingToDo := w.quiet() && w.logs.Listed() && !slices.ContainsFunc(actions, planning.IsWork) && len(msgs) == 0
 	works := w.step.name != "" || slices.ContainsFunc(w.parts, replica.Part.Busy)
 	waits := planning.RoleDeviceOf(f).Held || planning.PeersOf(f).Awaited != nil || f.SyncQueued

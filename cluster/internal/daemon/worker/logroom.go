@@ -5,7 +5,6 @@ import (
 
 	"mars/cluster/internal/daemon/replica"
 	"mars/cluster/internal/planning"
-	"mars/cluster/plan"
 	"mars/symlinktree"
 )
 
@@ -22,7 +21,7 @@ type roomPart struct {
 	emergencyLimit atomic.Int64
 }
 
-func (p *roomPart) Collect(_ *symlinktree.Snapshot, f *plan.Facts) {
+func (p *roomPart) Collect(_ *symlinktree.Snapshot, f *planning.Input) {
 	var bytes int64
 	for _, l := range f.Logs {
 		bytes += l.Size
@@ -34,11 +33,11 @@ func (p *roomPart) Collect(_ *symlinktree.Snapshot, f *plan.Facts) {
 		p.measure() // a fast writer fills several logs between two periodic measurements
 	}
 	if eng := p.local.Engine(); eng != nil {
-		planning.PartsOf(f).LogLimit = &planning.LimitLog{Size: replica.ControlsOf(eng).LogLimit()}
+		f.Parts.LogLimit = &planning.LimitLog{Size: replica.ControlsOf(eng).LogLimit()}
 	}
 }
 
-func (p *roomPart) Execute(_ *symlinktree.Snapshot, a plan.Action) (replica.Transition, bool) {
+func (p *roomPart) Execute(_ *symlinktree.Snapshot, a planning.Action) (replica.Transition, bool) {
 	limit, ok := a.(planning.LimitLog)
 	if !ok {
 		return nil, false

@@ -6,7 +6,6 @@ import (
 
 	"mars/cluster/internal/model/membership"
 	"mars/cluster/internal/planning"
-	"mars/cluster/plan"
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
 	"mars/symlinktree"
@@ -126,7 +125,7 @@ func (w *Worker) finishBeginning(s *symlinktree.Snapshot) error {
 }
 
 // release publishes how far the end of the membership has come.
-func (w *Worker) release(f *plan.Facts, keepsRecoveryWindow bool) {
+func (w *Worker) release(f *planning.Input, keepsRecoveryWindow bool) {
 	dev := planning.RoleDeviceOf(f)
 	inUse := dev.OpenCount > 0 || dev.HeldInUse
 	switch {

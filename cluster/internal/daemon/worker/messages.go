@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"mars/cluster/internal/model/message"
-	"mars/cluster/plan"
+	"mars/cluster/internal/planning"
 	"mars/device"
 	"mars/internal/format/schema"
 )
@@ -46,13 +46,13 @@ func (w *Worker) publishMessages(msgs message.Set, st device.Status) {
 	}
 	w.PITR.ReportUndo(msgs)
 	m := w.messages()
-	if text, disk := msgs[plan.ReasonTransition].Text, message.OfDisk(w.step.err); text != "" && disk.Arg(message.Path) != "" {
-		msgs[plan.ReasonTransition] = message.Message{Text: text, Reason: disk}
+	if text, disk := msgs[planning.ReasonTransition].Text, message.OfDisk(w.step.err); text != "" && disk.Arg(message.Path) != "" {
+		msgs[planning.ReasonTransition] = message.Message{Text: text, Reason: disk}
 	}
 	if w.step.retrying() { // the cause of the failure stays until the step succeeds
-		msgs[plan.ReasonTransition] = m.Current(plan.ReasonTransition).Message
+		msgs[planning.ReasonTransition] = m.Current(planning.ReasonTransition).Message
 	}
-	if link := schema.Message.Of(w.Res, w.Node, plan.ReasonReplayStop); !link.Exists(w.Links()) {
+	if link := schema.Message.Of(w.Res, w.Node, planning.ReasonReplayStop); !link.Exists(w.Links()) {
 		w.Put(link.ToEmpty()) // marsadm warns when it is missing
 	}
 	m.Publish(msgs)

@@ -20,7 +20,6 @@ import (
 	"mars/cluster/internal/planning"
 	"mars/cluster/internal/planning/serveplan"
 	"mars/cluster/internal/planning/volumeplan"
-	"mars/cluster/plan"
 	"mars/internal/format/schema"
 	"mars/logfile"
 	"mars/symlinktree"
@@ -57,9 +56,9 @@ func (w *Worker) listParts() []replica.Part {
 }
 
 // leads reports whether this node is actual and designated primary, and is going to stay that.
-func leads(s *symlinktree.Snapshot, r symlinktree.Resource, f *plan.Facts) bool {
+func leads(s *symlinktree.Snapshot, r symlinktree.Resource, f *planning.Input) bool {
 	designated := schema.Primary.Of(r).Get(s) == f.Node && !f.Deposed
-	return designated && f.Mode == plan.ModeLogging && !f.Closing
+	return designated && f.Mode == planning.ModeLogging && !f.Closing
 }
 
 // delayPart passes the replay delay on to the engine.
@@ -91,11 +90,11 @@ type requestPart struct {
 	liftFence func(order symlinktree.Stamp)
 }
 
-func (p requestPart) Collect(_ *symlinktree.Snapshot, f *plan.Facts) {
-	planning.PartsOf(f).Requests = &planning.RequestFacts{Fence: p.Fencing.Fence.State(), HasDevice: p.devices.Exists()}
+func (p requestPart) Collect(_ *symlinktree.Snapshot, f *planning.Input) {
+	f.Parts.Requests = &planning.RequestFacts{Fence: p.Fencing.Fence.State(), HasDevice: p.devices.Exists()}
 }
 
-func (p requestPart) Execute(_ *symlinktree.Snapshot, a plan.Action) (replica.Transition, bool) {
+func (p requestPart) Execute(_ *symlinktree.Snapshot, a planning.Action) (replica.Transition, bool) {
 	switch a := a.(type) {
 	case serveplan.WaitForDisk:
 		if eng := p.Engine(); eng != nil {
@@ -119,16 +118,16 @@ type fusePart struct {
 	detach  replica.Transition // of the unwanted device that this round has found
 }
 
-func (p *fusePart) Collect(_ *symlinktree.Snapshot, f *plan.Facts) {
+func (p *fusePart) Collect(_ *symlinktree.Snapshot, f *planning.Input) {
 	p.attach, p.detach = nil, nil
 	if f.Busy == "" {
 		p.attach, p.detach = p.devices.FuseSteps()
 	}
-	planning.PartsOf(f).FuseMissing = len(p.attach) > 0
-	planning.PartsOf(f).FuseUnwanted = p.detach != nil
+	f.Parts.FuseMissing = len(p.attach) > 0
+	f.Parts.FuseUnwanted = p.detach != nil
 }
 
-func (p *fusePart) Execute(_ *symlinktree.Snapshot, a plan.Action) (replica.Transition, bool) {
+func (p *fusePart) Execute(_ *symlinktree.Snapshot, a planning.Action) (replica.Transition, bool) {
 	switch a.(type) {
 	case volumeplan.AttachFuse:
 		for _, attach := range p.attach {
@@ -147,7 +146,7 @@ type snapshotPart struct {
 	keeper *snapshots.Keeper
 }
 
-func (p snapshotPart) Finish(*symlinktree.Snapshot, *plan.Facts, message.Set) { p.keeper.Wake() }
+func (p snapshotPart) Finish(*symlinktree.Snapshot, *planning.Input, message.Set) { p.keeper.Wake() }
 
 // verifyPart runs the scrubs, which compare the copies.
 type verifyPart struct {
@@ -156,7 +155,7 @@ type verifyPart struct {
 	verifier *verifier.Verifier
 }
 
-func (p verifyPart) Finish(s *symlinktree.Snapshot, f *plan.Facts, _ message.Set) {
+func (p verifyPart) Finish(s *symlinktree.Snapshot, f *planning.Input, _ message.Set) {
 	p.verifier.Round(s, leads(s, p.res, f))
 }
 
@@ -169,7 +168,7 @@ type policyPart struct {
 	policyController *policyctl.Controller
 }
 
-func (p policyPart) Finish(s *symlinktree.Snapshot, _ *plan.Facts, _ message.Set) {
+func (p policyPart) Finish(s *symlinktree.Snapshot, _ *planning.Input, _ message.Set) {
 	p.policyController.Round(s)
 }
 
@@ -179,7 +178,7 @@ type archivePart struct {
 	archiver *archiver.Archiver
 }
 
-func (p archivePart) Finish(*symlinktree.Snapshot, *plan.Facts, message.Set) { p.archiver.Round() }
+func (p archivePart) Finish(*symlinktree.Snapshot, *planning.Input, message.Set) { p.archiver.Round() }
 
 // fetchPart copies the logs of other members.
 type fetchPart struct {
@@ -187,13 +186,13 @@ type fetchPart struct {
 	fetcher *fetch.Fetcher
 }
 
-func (p fetchPart) Collect(_ *symlinktree.Snapshot, f *plan.Facts) { p.fetcher.Facts(f) }
+func (p fetchPart) Collect(_ *symlinktree.Snapshot, f *planning.Input) { p.fetcher.Facts(&f.Facts) }
 
-func (p fetchPart) Execute(_ *symlinktree.Snapshot, a plan.Action) (replica.Transition, bool) {
+func (p fetchPart) Execute(_ *symlinktree.Snapshot, a planning.Action) (replica.Transition, bool) {
 	switch a := a.(type) {
-	case plan.Fetch:
-		p.fetcher.Start(plan.FetchFact(a))
-	case plan.StopFetch:
+	case planning.Fetch:
+		p.fetcher.Start(planning.FetchFact(a))
+	case planning.StopFetch:
 		p.fetcher.Stop()
 	default:
 		return nil, false
@@ -201,7 +200,7 @@ func (p fetchPart) Execute(_ *symlinktree.Snapshot, a plan.Action) (replica.Tran
 	return nil, true
 }
 
-func (p fetchPart) Finish(*symlinktree.Snapshot, *plan.Facts, message.Set) { p.fetcher.Looked() }
+func (p fetchPart) Finish(*symlinktree.Snapshot, *planning.Input, message.Set) { p.fetcher.Looked() }
 
 // damagedEndPart tells the next round that a fetch has found a damaged record at the end of a copy.
 type damagedEndPart struct {
@@ -217,11 +216,11 @@ func (p *damagedEndPart) note(log logfile.Name, at int64) {
 	}
 }
 
-func (p *damagedEndPart) Collect(_ *symlinktree.Snapshot, f *plan.Facts) {
-	planning.PartsOf(f).DamagedEnd = p.at
+func (p *damagedEndPart) Collect(_ *symlinktree.Snapshot, f *planning.Input) {
+	f.Parts.DamagedEnd = p.at
 }
 
-func (p *damagedEndPart) Finish(*symlinktree.Snapshot, *plan.Facts, message.Set) {
+func (p *damagedEndPart) Finish(*symlinktree.Snapshot, *planning.Input, message.Set) {
 	p.at = logfile.Position{}
 }
 
@@ -232,14 +231,14 @@ type syncPart struct {
 	limit  func() (limit int, prefer []string)
 }
 
-func (p syncPart) Collect(_ *symlinktree.Snapshot, f *plan.Facts) { p.syncer.Facts(f) }
+func (p syncPart) Collect(_ *symlinktree.Snapshot, f *planning.Input) { p.syncer.Facts(&f.Facts) }
 
-func (p syncPart) Execute(_ *symlinktree.Snapshot, a plan.Action) (replica.Transition, bool) {
+func (p syncPart) Execute(_ *symlinktree.Snapshot, a planning.Action) (replica.Transition, bool) {
 	switch a := a.(type) {
-	case plan.Sync:
+	case planning.Sync:
 		limit, _ := p.limit()
 		p.syncer.Start(a, limit)
-	case plan.StopSync:
+	case planning.StopSync:
 		p.syncer.Stop()
 	default:
 		return nil, false

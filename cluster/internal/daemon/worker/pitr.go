@@ -12,7 +12,6 @@ import (
 	"mars/cluster/internal/model/remote"
 	"mars/cluster/internal/planning"
 	"mars/cluster/internal/planning/pitrplan"
-	"mars/cluster/plan"
 	"mars/internal/storage/snapshot"
 	"mars/symlinktree"
 )
@@ -28,21 +27,21 @@ type pitrPart struct {
 }
 
 // Collect counts the users of a device for whose removal a rollback waits.
-func (p pitrPart) Collect(_ *symlinktree.Snapshot, f *plan.Facts) {
-	facts := &planning.PartsOf(f).Rewind
+func (p pitrPart) Collect(_ *symlinktree.Snapshot, f *planning.Input) {
+	facts := &f.Parts.Rewind
 	facts.Wanted = p.pitr.WantsClosed()
 	awaitsClose := f.Withheld && facts.Wanted
 	if f.Busy != "" || !awaitsClose || !p.devices.Exported() {
 		return
 	}
 	p.devices.Reserve(pitrplan.RewindReason)
-	var now plan.Facts // counted again, because no client can connect any more
+	var now planning.Facts // counted again, because no client can connect any more
 	p.devices.Facts(&now)
 	facts.AwaitsClose = true
 	facts.InUse = now.OpenCount > 0 || len(remote.Attachments(p.Links(), p.Res)) > 0
 }
 
-func (p pitrPart) Execute(_ *symlinktree.Snapshot, a plan.Action) (replica.Transition, bool) {
+func (p pitrPart) Execute(_ *symlinktree.Snapshot, a planning.Action) (replica.Transition, bool) {
 	switch a.(type) {
 	case pitrplan.CloseDevice:
 		return p.closeDevice, true
@@ -63,7 +62,7 @@ func (p pitrPart) closeDevice(context.Context) (apply func(), err error) {
 }
 
 // Finish tells the pitr.Controller whether a rollback may write.
-func (p pitrPart) Finish(s *symlinktree.Snapshot, f *plan.Facts, _ message.Set) {
+func (p pitrPart) Finish(s *symlinktree.Snapshot, f *planning.Input, _ message.Set) {
 	primary := leads(s, p.Res, f)
 	deviceGone := f.Withheld && p.step.name == "" && !p.devices.Exists()
 	p.pitr.Round(pitr.Device{Primary: primary, Log: f.Current, Hidden: primary && deviceGone && p.alone()})

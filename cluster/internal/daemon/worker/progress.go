@@ -3,7 +3,7 @@ package worker
 import (
 	"time"
 
-	"mars/cluster/plan"
+	"mars/cluster/internal/planning"
 	"mars/internal/format/schema"
 	"mars/internal/sys/wait"
 	"mars/symlinktree"
@@ -45,7 +45,7 @@ func IsProgress(at schema.Place, e symlinktree.Entry) bool {
 func (w *Worker) NoteProgress() { wait.TrySend(w.schedule.progressed) }
 
 // noteUnsteady notes after a round whether a transition runs, or the primary role is about to move.
-func (w *Worker) noteUnsteady(s *symlinktree.Snapshot, f *plan.Facts) {
+func (w *Worker) noteUnsteady(s *symlinktree.Snapshot, f *planning.Input) {
 	primary := schema.Primary.Of(w.Res).Get(s)
 	roleMoves := f.Current.Host != primary || schema.Serving.Of(w.Res, primary).Get(s).To != ""
 	if w.step.name != "" || roleMoves || f.Closing {

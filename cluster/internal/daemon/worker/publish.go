@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/model/message"
-	"mars/cluster/plan"
+	"mars/cluster/internal/planning"
 	"mars/device"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
@@ -34,7 +34,7 @@ func (w *Worker) publishUnconfirmed(s *symlinktree.Snapshot, unconfirmed bool) {
 }
 
 // publish writes the status links that have changed. A node that is no member any more deletes them.
-func (w *Worker) publish(s *symlinktree.Snapshot, f plan.Facts, msgs message.Set) {
+func (w *Worker) publish(s *symlinktree.Snapshot, f planning.Input, msgs message.Set) {
 	r, node := w.Res, w.Node
 	if !schema.Disk.Of(r, node).Exists(s) {
 		if w.Remote.IsDisklessClient() {
@@ -64,16 +64,16 @@ func (w *Worker) publish(s *symlinktree.Snapshot, f plan.Facts, msgs message.Set
 	w.publishDamage(s, f, st)
 	w.publishDiskState(msgs, st)
 	w.syncMode.Publish(s, msgs, st)
-	if w.step.name == "" && f.Mode != plan.ModeDetached && !w.shared.Merger.Unconfirmed(w.Links(), r) {
-		w.versions.PublishProgress(f, st, w.own.EndsPublished()) // a transition publishes its links itself, in its own order
+	if w.step.name == "" && f.Mode != planning.ModeDetached && !w.shared.Merger.Unconfirmed(w.Links(), r) {
+		w.versions.PublishProgress(f.Facts, st, w.own.EndsPublished()) // a transition publishes its links itself, in its own order
 	}
-	w.versions.PublishFetched(f)
+	w.versions.PublishFetched(f.Facts)
 	w.publishRates(st)
 	w.disk.ReportFault(s, msgs, st)
 	w.Freezer.Report(msgs)
 	w.switcher.ReportRemovedLog(s, msgs)
-	if w.logs.SourceDamage(f) != nil {
-		for _, key := range []string{plan.ReasonReplayStop, plan.ReasonRefetch} {
+	if w.logs.SourceDamage(f.Facts) != nil {
+		for _, key := range []string{planning.ReasonReplayStop, planning.ReasonRefetch} {
 			msgs[key] = cmp.Or(msgs[key], w.messages().Current(key).Message)
 		}
 	}
@@ -82,20 +82,20 @@ func (w *Worker) publish(s *symlinktree.Snapshot, f plan.Facts, msgs message.Set
 
 // roleHasDevice reports whether the links of the member have to show a device. The device of a remote attachment counts
 // only while this node is primary, restarts as primary, or is being demoted.
-func (w *Worker) roleHasDevice(s *symlinktree.Snapshot, f plan.Facts) bool {
+func (w *Worker) roleHasDevice(s *symlinktree.Snapshot, f planning.Input) bool {
 	if !w.Devices.Exists() {
 		return false
 	}
-	if f.Mode == plan.ModeLogging || !schema.Opened.Of(w.Res, w.Node).Exists(w.Tree) {
+	if f.Mode == planning.ModeLogging || !schema.Opened.Of(w.Res, w.Node).Exists(w.Tree) {
 		return true
 	}
 	shouldServe := schema.Primary.Of(w.Res).Is(s, w.Node) && schema.Attach.Of(w.Res, w.Node).Get(s)
 	restarts := shouldServe && schema.DeviceOn.Of(w.Res, w.Node).Get(s) && f.Holdoff == ""
-	return (restarts && !w.Remote.IsStale()) || w.step.name == plan.Demote{}.String()
+	return (restarts && !w.Remote.IsStale()) || w.step.name == planning.Demote{}.String()
 }
 
 // publishStanding publishes whether the replica is unconfirmed or protected.
-func (w *Worker) publishStanding(s *symlinktree.Snapshot, f plan.Facts) {
+func (w *Worker) publishStanding(s *symlinktree.Snapshot, f planning.Input) {
 	w.publishUnconfirmed(s, f.Unconfirmed)
 	if f.Protected || schema.Protected.Of(w.Res, w.Node).Exists(s) {
 		show(w, schema.Protected, f.Protected)
@@ -106,10 +106,10 @@ func (w *Worker) publishStanding(s *symlinktree.Snapshot, f plan.Facts) {
 }
 
 // publishActivity publishes the role, and which of replay, fetch and sync run.
-func (w *Worker) publishActivity(s *symlinktree.Snapshot, f plan.Facts, st device.Status, exported bool) {
-	show(w, schema.IsPrimary, exported || f.Mode == plan.ModeLogging || w.step.becomingPrimary)
+func (w *Worker) publishActivity(s *symlinktree.Snapshot, f planning.Input, st device.Status, exported bool) {
+	show(w, schema.IsPrimary, exported || f.Mode == planning.ModeLogging || w.step.becomingPrimary)
 	// a pause has begun only when the disk is at a log position
-	show(w, schema.IsReplaying, f.Replaying() || w.step.name == plan.Replay{On: false}.String())
+	show(w, schema.IsReplaying, f.Replaying() || w.step.name == planning.Replay{On: false}.String())
 	show(w, schema.ReplayPaused, w.replayPausedStamp(s, f, st))
 	show(w, schema.IsCopying, w.Fetcher.Works())
 	show(w, schema.IsSyncing, w.Syncer.Running())
@@ -143,7 +143,7 @@ func (w *Worker) publishExport(eng *device.Engine, st device.Status) {
 }
 
 // publishDamage publishes what is wrong with the logs or the content of the disk.
-func (w *Worker) publishDamage(s *symlinktree.Snapshot, f plan.Facts, st device.Status) {
+func (w *Worker) publishDamage(s *symlinktree.Snapshot, f planning.Input, st device.Status) {
 	show(w, schema.ReplayCode, replayCode(w.replayStopErr(st, f), f))
 	show(w, schema.LogDamage, damageLink(f.Damage))
 	if o := f.OtherDisk; o != nil {
@@ -155,7 +155,7 @@ func (w *Worker) publishDamage(s *symlinktree.Snapshot, f plan.Facts, st device.
 
 // publishEmergency keeps has-emergency set until writes are logged again, because the views and most commands read
 // only that link. It is set whenever is-emergency is.
-func (w *Worker) publishEmergency(f plan.Facts, st device.Status) {
+func (w *Worker) publishEmergency(f planning.Input, st device.Status) {
 	unlogged := st.Mode == device.Bypassing || st.Mode == device.Draining
 	if f.Space.Emergency || w.step.bypassing || unlogged {
 		show(w, schema.HasEmergency, true)
@@ -186,10 +186,10 @@ func (w *Worker) publishSlowRequest() {
 
 // replayPausedStamp returns the stamp of the switch that has paused replay, if the disk is exactly at a log position
 // and stays there; else 0.
-func (w *Worker) replayPausedStamp(s *symlinktree.Snapshot, f plan.Facts, st device.Status) symlinktree.Stamp {
+func (w *Worker) replayPausedStamp(s *symlinktree.Snapshot, f planning.Input, st device.Status) symlinktree.Stamp {
 	allowed := schema.AllowReplay.Of(w.Res, w.Node).Read(s)
 	exact := st.DirtyEnd == st.Applied.Offset && st.Applied == st.IngestEnd
-	idle := w.step.name == "" && f.Mode == plan.ModeIdle && !f.Pausing && st.Mode == device.Idle
+	idle := w.step.name == "" && f.Mode == planning.ModeIdle && !f.Pausing && st.Mode == device.Idle
 	if allowed.V || !idle || !exact {
 		return 0
 	}
@@ -197,7 +197,7 @@ func (w *Worker) replayPausedStamp(s *symlinktree.Snapshot, f plan.Facts, st dev
 }
 
 // replayStopErr returns why replay or recovery has stopped; nil if it has not.
-func (w *Worker) replayStopErr(st device.Status, f plan.Facts) error {
+func (w *Worker) replayStopErr(st device.Status, f planning.Input) error {
 	switch {
 	case w.own.Damage() != nil:
 		return errors.Join(w.own.DamageErr(), syscall.EBADMSG)
@@ -208,12 +208,12 @@ func (w *Worker) replayStopErr(st device.Status, f plan.Facts) error {
 	case w.waitsForMissingLog(f):
 		return fs.ErrNotExist
 	}
-	return w.logs.SourceDamage(f)
+	return w.logs.SourceDamage(f.Facts)
 }
 
 // waitsForMissingLog reports whether replay needs the rest of a log that the primary has deleted, and that no other
 // member has sent.
-func (w *Worker) waitsForMissingLog(f plan.Facts) bool {
+func (w *Worker) waitsForMissingLog(f planning.Input) bool {
 	missing := w.Fetcher.Missing()
 	if missing.Log.IsZero() {
 		return false

@@ -5,14 +5,14 @@ import (
 	"io/fs"
 	"syscall"
 
-	"mars/cluster/plan"
+	"mars/cluster/internal/planning"
 	"mars/internal/format/schema"
 	"mars/logfile"
 	"mars/symlinktree"
 )
 
 // damageLink returns the position of the damage in this node's log, and how many bytes would be lost; zero if there is none.
-func damageLink(d *plan.Damage) schema.Damage {
+func damageLink(d *planning.Damage) schema.Damage {
 	if d == nil || d.At.Log.IsZero() {
 		return schema.Damage{}
 	}
@@ -21,7 +21,7 @@ func damageLink(d *plan.Damage) schema.Damage {
 
 // replayCode returns the value of the original's link replay-code: 0 running, 1 finished, 2 incomplete, <0 -errno,
 // followed by the MARS error and a repeated byte if they are known.
-func replayCode(stopped error, f plan.Facts) symlinktree.ReplayCode {
+func replayCode(stopped error, f planning.Input) symlinktree.ReplayCode {
 	code := 1
 	var corrupt *logfile.CorruptError
 	var torn *logfile.TornError
@@ -36,7 +36,7 @@ func replayCode(stopped error, f plan.Facts) symlinktree.ReplayCode {
 		code = -int(syscall.ENOENT)
 	case stopped != nil:
 		code = errno(stopped)
-	case f.Mode == plan.ModeReplaying && f.Ingested < f.SizeOf(f.Current):
+	case f.Mode == planning.ModeReplaying && f.Ingested < f.SizeOf(f.Current):
 		code = 0
 	}
 	return symlinktree.ReplayCode{Code: code, Byte: -1}

@@ -8,7 +8,8 @@ import (
 	"mars/cluster/history"
 	"mars/cluster/internal/command/rules/replicarules"
 	"mars/cluster/internal/model/membership"
-	"mars/cluster/plan"
+	"mars/cluster/internal/planning"
+	"mars/cluster/internal/planning/replicaplan"
 	"mars/internal/format/schema"
 	"mars/internal/storage/snapshot"
 	"mars/internal/storage/timeline"
@@ -19,10 +20,10 @@ import (
 
 // cleanUp deletes what this node has left of an ended membership, and releases that. Status links go at once, files and
 // logs only when the disk is closed. It runs in each round, because peers can bring links back.
-func (w *Worker) cleanUp(f *plan.Facts) {
+func (w *Worker) cleanUp(f *planning.Input) {
 	s := w.Tree.Snapshot()
 	w.held.succeeded = schema.Disk.Of(w.Res, w.Node).Exists(s)
-	if w.held.Phase == schema.HeldActive || (w.held.Phase == "" && !plan.HasLeft(s, w.Res, w.Node)) {
+	if w.held.Phase == schema.HeldActive || (w.held.Phase == "" && !planning.HasLeft(s, w.Res, w.Node)) {
 		return // the next round follows the membership, if it has changed
 	}
 	if w.held.Phase == "" {
@@ -62,7 +63,7 @@ func (w *Worker) deleteOwnLinks(s *symlinktree.Snapshot, resourceDeleted bool) (
 	if membership.Begun(s, w.Res, w.Node) {
 		return true
 	}
-	paths := plan.Leftovers(s, w.Res, w.Node)
+	paths := replicaplan.Leftovers(s, w.Res, w.Node)
 	if resourceDeleted { // the command need not have known this member
 		ended := max(schema.Disk.Of(w.Res, w.Node).Read(s).Stamp, schema.Deleted.Of(w.Res).Read(s).Stamp)
 		for _, o := range replicarules.PlanLeave(s, w.Res, w.Node) {
@@ -120,7 +121,7 @@ func (w *Worker) removeLocalFiles() {
 }
 
 // deleteLogs deletes the logs of a deleted resource. Those of a later resource are in its history, or are still empty.
-func (w *Worker) deleteLogs(s *symlinktree.Snapshot, f *plan.Facts) {
+func (w *Worker) deleteLogs(s *symlinktree.Snapshot, f *planning.Input) {
 	if len(f.Logs) == 0 || !w.rescan() {
 		return
 	}
@@ -131,7 +132,7 @@ func (w *Worker) deleteLogs(s *symlinktree.Snapshot, f *plan.Facts) {
 			logs = append(logs, l.Name)
 		}
 	}
-	if err := w.logs.DeleteLogs(plan.Purge{Logs: logs, Everywhere: true}); err != nil {
+	if err := w.logs.DeleteLogs(planning.Purge{Logs: logs, Everywhere: true}); err != nil {
 		w.Log.Error("cannot delete the logs of the deleted resource", logkey.Err, err)
 	}
 }

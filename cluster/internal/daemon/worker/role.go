@@ -8,7 +8,7 @@ import (
 
 	"mars/cluster/export"
 	"mars/cluster/internal/model/trust"
-	"mars/cluster/plan"
+	"mars/cluster/internal/planning"
 	"mars/device"
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
@@ -111,7 +111,7 @@ func (w *Worker) detachKeepingDevice(ctx context.Context) (apply func(), err err
 func (w *Worker) redesignate() error {
 	s, link := w.Tree.Snapshot(), schema.Primary.Of(w.Res)
 	former := link.Read(s)
-	if former.State != schema.Present || (!plan.HasLeft(s, w.Res, former.V) && !trust.IsBackup(s, former.V)) {
+	if former.State != schema.Present || (!planning.HasLeft(s, w.Res, former.V) && !trust.IsBackup(s, former.V)) {
 		return nil // the link has changed since the decision
 	}
 	w.Log.Warn("the designated primary is no member any more: this node, which is actual primary, is designated again",

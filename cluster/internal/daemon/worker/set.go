@@ -8,7 +8,7 @@ import (
 	"mars/cluster/internal/daemon/archiver"
 	"mars/cluster/internal/model/membership"
 	"mars/cluster/internal/model/remote"
-	"mars/cluster/plan"
+	"mars/cluster/internal/planning/replicaplan"
 	"mars/internal/format/schema"
 	"mars/internal/sys/window"
 	"mars/symlinktree"
@@ -82,7 +82,7 @@ func (set *Set) Refresh(changed []symlinktree.Resource) {
 // Needed reports whether a node needs a worker for a resource: it has a disk or a remote attachment, or has to clean up
 // after a membership.
 func Needed(s *symlinktree.Snapshot, r symlinktree.Resource, node string) bool {
-	return remote.MayHaveDevice(s, r, node) || len(plan.Leftovers(s, r, node)) > 0 || membership.HoldsEnded(s, r, node)
+	return remote.MayHaveDevice(s, r, node) || len(replicaplan.Leftovers(s, r, node)) > 0 || membership.HoldsEnded(s, r, node)
 }
 
 // start starts the worker of a resource that has none. The caller holds mu.

@@ -9,7 +9,7 @@ import (
 	"mars/cluster/internal/daemon/pitr"
 	"mars/cluster/internal/daemon/pitr/snapshots"
 	"mars/cluster/internal/daemon/policyctl"
-	"mars/cluster/plan"
+	"mars/cluster/internal/planning"
 	"mars/device/nbd"
 	"mars/internal/format/schema"
 	"mars/internal/storage/snapshot"
@@ -93,7 +93,7 @@ func (w *Worker) doubtProof(s *symlinktree.Snapshot, adopted bool) error {
 // hasLeftSnapshots reports whether this node has left a resource, and still has snapshots of it. That happens when it
 // leaves while marsd does not run.
 func (c *Config) hasLeftSnapshots(s *symlinktree.Snapshot, r symlinktree.Resource) bool {
-	if !plan.HasLeft(s, r, c.Node) {
+	if !planning.HasLeft(s, r, c.Node) {
 		return false
 	}
 	_, err := c.FS.Lstat(filepath.Join(c.Root, schema.SnapshotCatalog.Of(r, c.Node).Path))

@@ -7,7 +7,7 @@ import (
 	"mars/cluster/fullsync"
 	"mars/cluster/history"
 	"mars/cluster/internal/model/growth"
-	"mars/cluster/plan"
+	"mars/cluster/internal/planning"
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
 	"mars/logfile"
@@ -16,7 +16,7 @@ import (
 
 // startOver closes the disk and moves the position after a gap. The next round opens the disk again. A crash in
 // between leaves a replica with nothing copied, before the gap or after it.
-func (w *Worker) startOver(ctx context.Context, a plan.StartOver) (func(), error) {
+func (w *Worker) startOver(ctx context.Context, a planning.StartOver) (func(), error) {
 	closed, err := w.detach(ctx)
 	if err != nil {
 		return closed, err
@@ -84,7 +84,7 @@ func (w *Worker) wakeQueuedSyncs() {
 func (w *Worker) syncTurn(s *symlinktree.Snapshot, alive map[string]bool) bool {
 	var limit int
 	var prefer []string
-	if in := plan.ReadIntent(s, w.Res, w.Node); in.Synced < in.Size {
+	if in := planning.ReadMemberState(s, w.Res, w.Node); in.Synced < in.Size {
 		limit, prefer = w.syncLimit()
 	}
 	w.schedule.needsTurn.Store(limit > 0)
@@ -94,12 +94,12 @@ func (w *Worker) syncTurn(s *symlinktree.Snapshot, alive map[string]bool) bool {
 	var requests []fullsync.Wish
 	for _, o := range w.siblings.All() {
 		request := fullsync.Wish{Res: o.Res, Running: w.limits.slots.Has(o.Res)}
-		in := plan.ReadIntent(s, o.Res, w.Node)
+		in := planning.ReadMemberState(s, o.Res, w.Node)
 		if in.Synced >= in.Size && !request.Running {
 			continue
 		}
 		shouldSync := in.Member && in.Attach && !o.Syncer.Held()
-		request.Able = shouldSync && plan.SyncObstacle(s, o.Res, in, w.Node, alive) == "" &&
+		request.Able = shouldSync && planning.SyncObstacle(s, o.Res, in, w.Node, alive) == "" &&
 			(o.Engine() != nil || request.Running)
 		requests = append(requests, request)
 	}

@@ -32,8 +32,8 @@ import (
 	"mars/cluster/internal/daemon/verifier"
 	"mars/cluster/internal/model/message"
 	"mars/cluster/internal/planning"
+	"mars/cluster/internal/planning/replicaplan"
 	"mars/cluster/local"
-	"mars/cluster/plan"
 	"mars/device"
 	"mars/internal/format/schema"
 	"mars/internal/storage/scrubsums"
@@ -242,7 +242,7 @@ func (w *Worker) round() {
 		msgs[msgBroken] = m
 	}
 	for _, a := range planned.Actions {
-		if m, ok := a.(plan.Say); ok {
+		if m, ok := a.(planning.Say); ok {
 			msgs[m.Key] = message.Message{Text: m.Text, Reason: m.Reason}
 			continue
 		}
@@ -259,14 +259,14 @@ func (w *Worker) round() {
 }
 
 // decide returns the plan of a round, and its facts. It executes the preliminary actions that come before that plan.
-func (w *Worker) decide(s *symlinktree.Snapshot) (plan.Facts, plan.Plan) {
+func (w *Worker) decide(s *symlinktree.Snapshot) (planning.Input, replicaplan.Plan) {
 	common := w.facts(s)
 	for {
 		f := common
 		for _, p := range w.parts {
 			p.Collect(s, &f)
 		}
-		planned := plan.Decide(s, w.Res, f)
+		planned := replicaplan.Decide(s, w.Res, f)
 		if !planning.IsPreliminary(planned.Actions) {
 			return f, planned
 		}
@@ -275,7 +275,7 @@ func (w *Worker) decide(s *symlinktree.Snapshot) (plan.Facts, plan.Plan) {
 }
 
 // limitReplay tells the engine where replay has to stop. That precedes the actions of the plan.
-func (w *Worker) limitReplay(p plan.Plan) {
+func (w *Worker) limitReplay(p replicaplan.Plan) {
 	if eng := w.Engine(); eng != nil {
 		eng.SetReplayLimit(p.ReplayLimit)
 		w.versions.NoteBranch(p.Left)

@@ -38,17 +38,17 @@ func ChangeRoute(d *planning.Decision) planning.PreliminaryAction {
 }
 
 // MayServe reports whether this node is an actual primary whose content remote attachments may use.
-func MayServe(s *symlinktree.Snapshot, r symlinktree.Resource, f *planning.Facts) bool {
+func MayServe(s *symlinktree.Snapshot, r symlinktree.Resource, f *planning.Input) bool {
 	_, incomplete := schema.CloneOf(s, r)
 	hidden := (f.Withheld || incomplete) && !f.Exported
-	lostRole := f.Deposed || planning.PartsOf(f).Fenced()
+	lostRole := f.Deposed || f.Parts.Fenced()
 	return f.Mode == planning.ModeLogging && !lostRole && !hidden
 }
 
 // changeWriterLock opens the writer lock of a designated primary. During a handover it stays open until the demotion
 // closes it.
 func (r *router) changeWriterLock() planning.PreliminaryAction {
-	mayServe := MayServe(r.Tree, r.Res, &r.Facts)
+	mayServe := MayServe(r.Tree, r.Res, &planning.Input{Facts: r.Facts, Parts: r.Parts})
 	upToDate := r.WriterLockOpen && !r.LayoutChanged
 	switch {
 	case r.Busy:

@@ -61,13 +61,13 @@ func (p *Part) Active() bool { return p.active.Load() }
 func (p *Part) Busy() bool { return p.seen.ClaimStamp != 0 || p.seen.trouble.cause != "" || p.sendsLog }
 
 // Collect adds the facts that follow from the role record.
-func (p *Part) Collect(s *symlinktree.Snapshot, f *planning.Facts) {
+func (p *Part) Collect(s *symlinktree.Snapshot, f *planning.Input) {
 	p.withdrawn = false
 	p.sendsLog = false
 	if p.key == "" && !schema.Voters.Exists(s) && !schema.Role.Of(p.Res, p.Node).Exists(s) {
 		return
 	}
-	step := planning.PartsOf(f).Step
+	step := f.Parts.Step
 	serves := f.Mode == planning.ModeLogging || step.Promotes || p.HasDevice()
 	r := p.follow(s, keyOf(p.Res, p.ID()), serves)
 	if p.key == "" {
@@ -93,7 +93,7 @@ func (p *Part) Collect(s *symlinktree.Snapshot, f *planning.Facts) {
 	}
 	facts := p.failoverFacts()
 	p.collected = facts
-	planning.PartsOf(f).Failover = &facts
+	f.Parts.Failover = &facts
 	f.Deposed = p.deposed
 }
 

@@ -164,7 +164,7 @@ type closing struct {
 }
 
 // observeClosing continues the observation of the last round.
-func (p *Part) observeClosing(s *symlinktree.Snapshot, f *planning.Facts, now time.Time) closing {
+func (p *Part) observeClosing(s *symlinktree.Snapshot, f *planning.Input, now time.Time) closing {
 	c := p.seen.closing
 	if !f.Closing {
 		return c

@@ -4,20 +4,21 @@ import (
 	"context"
 
 	"mars/cluster/internal/daemon/replica"
-	"mars/cluster/plan"
+	"mars/cluster/internal/planning"
+	"mars/cluster/internal/planning/replicaplan"
 	"mars/internal/sys/logkey"
 	"mars/logfile"
 )
 
 // RefetchTail returns the transition that truncates a damaged copy after its last intact record. Fetching continues
 // there.
-func (ls *Files) RefetchTail(a plan.RefetchTail) replica.Transition {
+func (ls *Files) RefetchTail(a planning.RefetchTail) replica.Transition {
 	source := ls.fetch.Source(a.Log)
 	return func(ctx context.Context) (func(), error) {
 		cause := ls.Engine().Status().ReplayErr
 		return func() {
 			ls.fetch.Tried(a.Log, a.At, source)
-			if ls.fetch.Tries(a.Log, a.At) >= plan.MaxRefetches {
+			if ls.fetch.Tries(a.Log, a.At) >= replicaplan.MaxRefetches {
 				ls.damage = damagedSource{logfile.Position{Log: a.Log, Offset: a.At}, cause}
 			}
 		}, ls.truncateCopy(ctx, a.Log, a.At)
@@ -25,7 +26,7 @@ func (ls *Files) RefetchTail(a plan.RefetchTail) replica.Transition {
 }
 
 // GiveUpTail returns the transition that truncates a copy before the part that cannot be read.
-func (ls *Files) GiveUpTail(a plan.GiveUpTail) replica.Transition {
+func (ls *Files) GiveUpTail(a planning.GiveUpTail) replica.Transition {
 	return func(ctx context.Context) (func(), error) {
 		err := ls.truncateCopy(ctx, a.Log, a.At)
 		return func() { ls.tailCutAt = logfile.Position{Log: a.Log, Offset: a.At} }, err
@@ -43,7 +44,7 @@ type damagedSource struct {
 
 // SourceDamage returns the replay error at a damaged position, until replay has passed it. It stays published while the
 // log is fetched again, because most attempts bring the same damage.
-func (ls *Files) SourceDamage(f plan.Facts) error {
+func (ls *Files) SourceDamage(f planning.Facts) error {
 	d := &ls.damage
 	if f.Current != d.at.Log || f.Ingested > d.at.Offset {
 		*d = damagedSource{}

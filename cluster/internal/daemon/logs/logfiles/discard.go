@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"mars/cluster/internal/model/message"
-	"mars/cluster/plan"
+	"mars/cluster/internal/planning"
 	"mars/cluster/space"
 	"mars/device"
 	"mars/internal/format/lineage"
@@ -23,7 +23,7 @@ const KeyStaleCopy = "wrn-log-stale"
 
 // Discard renames logs, so that they are not fetched, served or replayed any more. marsadm cron deletes them later.
 // Empty ones are removed at once.
-func (ls *Files) Discard(logs plan.Discard) error {
+func (ls *Files) Discard(logs planning.Discard) error {
 	chain := ls.Chain()
 	for _, log := range logs {
 		if i, ok := chain.Look(log); ok && i.Size > 0 {
@@ -106,7 +106,7 @@ func (ls *Files) WatchDiscarded(sp space.State, msgs message.Set) {
 
 // StaleFacts compares the logs that replay is in or has ahead with the identities that their writers have recorded. A
 // copy that differs does not count. If the log that replay is in differs, this replica has diverged.
-func (ls *Files) StaleFacts(f *plan.Facts, st device.Status, onDisk *lineage.Tracker) {
+func (ls *Files) StaleFacts(f *planning.Facts, st device.Status, onDisk *lineage.Tracker) {
 	h := ls.History()
 	recorded := func(log logfile.Name) lineage.Link { link, _ := h.Lineage(log); return link }
 	started := st.IngestEnd.Offset > 0 || (st.Applied.Log == st.Current && st.DirtyEnd > 0) // the disk has writes of the current log
@@ -121,6 +121,6 @@ func (ls *Files) StaleFacts(f *plan.Facts, st device.Status, onDisk *lineage.Tra
 		}
 	}
 	if len(f.Stale) > 0 {
-		f.Logs = slices.DeleteFunc(slices.Clone(f.Logs), func(l plan.LogFact) bool { return slices.Contains(f.Stale, l.Name) })
+		f.Logs = slices.DeleteFunc(slices.Clone(f.Logs), func(l planning.LogFact) bool { return slices.Contains(f.Stale, l.Name) })
 	}
 }

@@ -13,7 +13,6 @@ import (
 	"mars/cluster/internal/daemon/replica"
 	"mars/cluster/internal/planning"
 	"mars/cluster/local"
-	"mars/cluster/plan"
 	"mars/device"
 	"mars/internal/format/lineage"
 	"mars/internal/format/schema"
@@ -42,7 +41,7 @@ type Files struct {
 	listing
 	discarded    discardedLogs
 	damage       damagedSource
-	tailCutAt    logfile.Position // see plan.Facts
+	tailCutAt    logfile.Position // see planning.Facts
 	rewriteRetry local.Backoff    // of copies that could not be synced; nothing waits for it
 }
 
@@ -54,11 +53,11 @@ func New(r *replica.Local, cfg Config) *Files {
 // listing has the logfiles as the rounds have found them. A round checks only those in use, and lists the
 // directory once in a Scan, so that replay of a log does not cost more if there are many.
 type listing struct {
-	chain    *logfile.Chain // the one that the logs belong to
-	listedAt time.Time      // when the directory was listed
-	listed   bool           // the present round has listed it
-	facts    []plan.LogFact // sorted
-	recheck  []logfile.Name // the next round checks them, too
+	chain    *logfile.Chain     // the one that the logs belong to
+	listedAt time.Time          // when the directory was listed
+	listed   bool               // the present round has listed it
+	facts    []planning.LogFact // sorted
+	recheck  []logfile.Name     // the next round checks them, too
 
 	copies []logfile.Info               // logs of other nodes in the directory
 	firsts map[logfile.Name]firstRecord // of the copies that replay has not left
@@ -71,7 +70,7 @@ type firstRecord struct {
 }
 
 // AddFacts adds the logfiles to the facts. Copies that another program has changed are read or fetched again.
-func (ls *Files) AddFacts(f *plan.Facts, chain *logfile.Chain) {
+func (ls *Files) AddFacts(f *planning.Facts, chain *logfile.Chain) {
 	l := &ls.listing
 	l.listed = chain != l.chain || time.Since(l.listedAt) >= ls.cfg.Scan
 	if chain == nil {
@@ -131,7 +130,7 @@ func (ls *Files) Copies() []logfile.Info { return ls.copies }
 
 // find returns the index of a log among the facts, or where it has to be inserted.
 func (l *listing) find(name logfile.Name) (at int, known bool) {
-	return slices.BinarySearchFunc(l.facts, name, func(f plan.LogFact, n logfile.Name) int { return f.Name.Compare(n) })
+	return slices.BinarySearchFunc(l.facts, name, func(f planning.LogFact, n logfile.Name) int { return f.Name.Compare(n) })
 }
 
 func (l *listing) forget(name logfile.Name) {
@@ -141,7 +140,7 @@ func (l *listing) forget(name logfile.Name) {
 }
 
 // lookAtLog adds a log to the facts, with the length that is durable.
-func (ls *Files) lookAtLog(f *plan.Facts, i logfile.Info) {
+func (ls *Files) lookAtLog(f *planning.Facts, i logfile.Info) {
 	l := &ls.listing
 	isCopy := i.Name.Host != ls.Node
 	size, err := l.chain.Durable(i.Name)
@@ -158,7 +157,7 @@ func (ls *Files) lookAtLog(f *plan.Facts, i logfile.Info) {
 		size = i.Size
 	}
 	at, _ := l.find(i.Name)
-	l.facts = slices.Insert(l.facts, at, plan.LogFact{Name: i.Name, Size: size})
+	l.facts = slices.Insert(l.facts, at, planning.LogFact{Name: i.Name, Size: size})
 }
 
 // activeLogs returns the log that is fetched and the log that the engine is in. Their files have to exist.
@@ -240,13 +239,13 @@ func (ls *Files) CloseChain() {
 }
 
 // Purge deletes logs that are not needed.
-func (ls *Files) Purge(a plan.Purge) error {
+func (ls *Files) Purge(a planning.Purge) error {
 	ls.Log.Info("removed logfiles that are not needed, because space is low", "count", len(a.Logs), "everywhere", a.Everywhere)
 	return ls.DeleteLogs(a)
 }
 
 // DeleteLogs deletes logs on this node, or in the whole cluster.
-func (ls *Files) DeleteLogs(a plan.Purge) error {
+func (ls *Files) DeleteLogs(a planning.Purge) error {
 	chain := ls.Chain()
 	var errs []error
 	for _, l := range a.Logs {

@@ -16,7 +16,6 @@ import (
 	"mars/cluster/internal/daemon/logs/versions"
 	"mars/cluster/internal/daemon/replica"
 	"mars/cluster/internal/planning"
-	"mars/cluster/plan"
 	"mars/device"
 	"mars/internal/sys/logkey"
 	"mars/logfile"
@@ -30,10 +29,10 @@ type Recovery struct {
 
 	recovered       atomic.Bool // their real end is known; before, peers get only what was published
 	endsPublished   bool        // their lengths are in the tree
-	damage          *plan.Damage
+	damage          *planning.Damage
 	damageErr       error        // after damage
 	maxDiscardedSeq int          // highest number of a log that was set aside, or of which a part was discarded
-	diskAheadOf     logfile.Name // log that has lost writes that the disk can have: see plan.Facts.Tainted
+	diskAheadOf     logfile.Name // log that has lost writes that the disk can have: see planning.Facts.Tainted
 }
 
 // New returns the Recovery of a resource, which has not found any end yet.
@@ -48,7 +47,7 @@ func (o *Recovery) Recovered() bool { return o.recovered.Load() }
 func (o *Recovery) EndsPublished() bool { return o.endsPublished }
 
 // Damage returns why the logs cannot be recovered; nil if nothing is known against it.
-func (o *Recovery) Damage() *plan.Damage { return o.damage }
+func (o *Recovery) Damage() *planning.Damage { return o.damage }
 
 // DamageErr returns the error with which the recovery has met the damage.
 func (o *Recovery) DamageErr() error { return o.damageErr }
@@ -68,7 +67,7 @@ func (o *Recovery) Reset() {
 
 // RecoverLog finds the real end of this node's logs after a restart. PublishEnds
 // publishes it.
-func (o *Recovery) RecoverLog(ctx context.Context, a plan.Recover) (func(), error) {
+func (o *Recovery) RecoverLog(ctx context.Context, a planning.Recover) (func(), error) {
 	eng := o.Engine()
 	end, torn, err := eng.RecoverKnown(ctx, a.Known, a.Force)
 	if err != nil {
@@ -152,9 +151,9 @@ func (o *Recovery) setDamage(err error, forced bool) {
 	var d *device.DamageError
 	o.damage, o.damageErr = nil, nil
 	if errors.As(err, &d) {
-		o.damage, o.damageErr = &plan.Damage{At: d.At, Lost: d.Lost, Reason: d.Err.Error(), Forced: forced}, d.Err
+		o.damage, o.damageErr = &planning.Damage{At: d.At, Lost: d.Lost, Reason: d.Err.Error(), Forced: forced}, d.Err
 	} else if forced {
-		o.damage = &plan.Damage{Reason: err.Error(), Forced: true}
+		o.damage = &planning.Damage{Reason: err.Error(), Forced: true}
 	}
 }
 
@@ -211,20 +210,20 @@ func (o *Recovery) passed() (own []logfile.Name) {
 // EndKnown returns false while this node has not found and published the real end of its own logs since it started:
 // its version links can be too short.
 func (o *Recovery) EndKnown(s *symlinktree.Snapshot) bool {
-	in := plan.ReadIntent(s, o.Res, o.Node)
+	in := planning.ReadMemberState(s, o.Res, o.Node)
 	return (o.recovered.Load() && o.endsPublished) ||
 		(in.Pos.Origin != o.Node && history.Read(s, o.Res).Newest(o.Node).Log.Seq <= in.Pos.Seq)
 }
 
 // AllPublished reports whether this node's logs end where the version links say. That is all that a node without its
 // disk can tell, because it cannot recover them.
-func (o *Recovery) AllPublished(s *symlinktree.Snapshot, f plan.Facts) bool {
+func (o *Recovery) AllPublished(s *symlinktree.Snapshot, f planning.Input) bool {
 	newest := history.Read(s, o.Res).Newest(o.Node)
 	l, exists := f.FindLog(newest.Log)
 	linksTrusted := planning.PeersOf(&f).Heard && !f.Unconfirmed
 	lengthPublished := exists && l.Size == newest.Offset
-	if f.Mode != plan.ModeDetached || !linksTrusted || !lengthPublished {
+	if f.Mode != planning.ModeDetached || !linksTrusted || !lengthPublished {
 		return false
 	}
-	return !slices.ContainsFunc(f.Logs, func(l plan.LogFact) bool { return l.Name.Host == o.Node && l.Name.Seq > newest.Log.Seq })
+	return !slices.ContainsFunc(f.Logs, func(l planning.LogFact) bool { return l.Name.Host == o.Node && l.Name.Seq > newest.Log.Seq })
 }

@@ -8,7 +8,7 @@ import (
 
 	"mars/cluster/history"
 	"mars/cluster/internal/model/message"
-	"mars/cluster/plan"
+	"mars/cluster/internal/planning"
 	"mars/internal/sys/logkey"
 	"mars/logfile"
 	"mars/symlinktree"
@@ -96,7 +96,7 @@ func (sw *Switcher) ReportRemovedLog(s *symlinktree.Snapshot, msgs message.Set) 
 			fmt.Sprintf("another program has removed %s from %s while marsd wrote it; nothing is lost, "+
 				"it was written again; to make room use: marsadm log-delete-all %s", r.name, sw.Dir(), sw.Res))
 	case r.lost != nil && history.Read(s, sw.Res).Needs().Has(r.name.Seq):
-		msgs.Say(plan.ReasonLogLost,
+		msgs.Say(planning.ReasonLogLost,
 			fmt.Sprintf("another program has removed or truncated %s in %s while marsd wrote it, "+
 				"and it could not be written again: %v. The disk here has everything; "+
 				"on members that have not replayed it: marsadm invalidate %s", r.name, sw.Dir(), r.lost, sw.Res))

@@ -2,7 +2,7 @@ package versions
 
 import (
 	"mars/cluster/history"
-	"mars/cluster/plan"
+	"mars/cluster/internal/planning/replicaplan"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
 	"mars/logfile"
@@ -18,7 +18,7 @@ func (vs *Publisher) predecessorSeq(log logfile.Name) int {
 	if r, _ := vs.Lineage.Record(log); !r.Gap && !r.Prev.Log.IsZero() {
 		return r.Prev.Log.Seq
 	}
-	if l, ok := vs.Link(log.Seq).Lookup(vs.Links()); ok && plan.NameOf(l) == log {
+	if l, ok := vs.Link(log.Seq).Lookup(vs.Links()); ok && replicaplan.NameOf(l) == log {
 		if prev, ok := l.Predecessor(); ok && prev.Seq < log.Seq {
 			return prev.Seq
 		}
@@ -38,8 +38,8 @@ func (vs *Publisher) publishDerived(log logfile.Name, pos int64) error {
 			vs.relinkBefore(log)
 			prev = earlier.Text(vs.Links())
 		}
-		if v := earlier.Parse(prev); v.State == schema.Present && v.V.Seq >= plan.FirstSeq(vs.Links(), vs.Res, vs.Node) {
-			name := plan.NameOf(v.V)
+		if v := earlier.Parse(prev); v.State == schema.Present && v.V.Seq >= replicaplan.FirstSeq(vs.Links(), vs.Res, vs.Node) {
+			name := replicaplan.NameOf(v.V)
 			size, err := vs.Chain().Durable(name)
 			size = vs.fetch.Vouched(name, size)
 			// If the links of other members continue the previous log at a lower offset, the rest of its file
@@ -88,5 +88,5 @@ func (vs *Publisher) relinkBefore(log logfile.Name) {
 	}
 	logs := lists.Map(list, func(l logfile.Info) logfile.Position { return logfile.Position{Log: l.Name, Offset: l.Size} })
 	s, node := vs.Links(), vs.Node
-	vs.Relink(history.Read(s, vs.Res).Missing(node, log, logs, plan.FirstSeq(s, vs.Res, node)))
+	vs.Relink(history.Read(s, vs.Res).Missing(node, log, logs, replicaplan.FirstSeq(s, vs.Res, node)))
 }

@@ -11,7 +11,7 @@ import (
 	"mars/cluster/fetch"
 	"mars/cluster/internal/daemon/blankcheck"
 	"mars/cluster/internal/daemon/replica"
-	"mars/cluster/plan"
+	"mars/cluster/internal/planning"
 	"mars/device"
 	"mars/internal/format/lineage"
 	"mars/internal/format/schema"
@@ -95,15 +95,15 @@ func (vs *Publisher) publishableLength(log logfile.Name, size int64) int64 {
 
 // PublishProgress renews the version link of the log that the engine is in. ownEndKnown: the real end of this node's
 // log has been published.
-func (vs *Publisher) PublishProgress(f plan.Facts, st device.Status, ownEndKnown bool) {
+func (vs *Publisher) PublishProgress(f planning.Facts, st device.Status, ownEndKnown bool) {
 	cur := st.Current
 	unlogged := st.Mode == device.Bypassing || st.Mode == device.Draining
-	endUnknown := cur.Host == vs.Node && f.Mode != plan.ModeLogging && !ownEndKnown
+	endUnknown := cur.Host == vs.Node && f.Mode != planning.ModeLogging && !ownEndKnown
 	if cur.IsZero() || unlogged || endUnknown {
 		return
 	}
 	size, ok := f.FindLog(cur)
-	if f.Mode == plan.ModeLogging {
+	if f.Mode == planning.ModeLogging {
 		size.Size, ok = st.LogDurable, true
 	} else {
 		size.Size = vs.publishableLength(cur, size.Size)
@@ -117,21 +117,21 @@ func (vs *Publisher) PublishProgress(f plan.Facts, st device.Status, ownEndKnown
 }
 
 // PublishFetched publishes how far this node has logs that its replay has not reached. A failover needs them.
-func (vs *Publisher) PublishFetched(f plan.Facts) {
+func (vs *Publisher) PublishFetched(f planning.Facts) {
 	link := schema.Fetched.Of(vs.Res, vs.Node)
 	if end := vs.fetchedEnd(f); end.Log.Seq > f.Current.Seq {
 		if vs.fetched.due(end.Log, end.Offset, vs.interval, vs.Wake) {
 			vs.Put(link.To(end))
 		}
-	} else if f.Mode != plan.ModeDetached && link.Exists(vs.Links()) {
+	} else if f.Mode != planning.ModeDetached && link.Exists(vs.Links()) {
 		vs.Put(link.To(logfile.Position{}))
 	}
 }
 
 // fetchedEnd returns the end of the valid logs that continue the current one without a gap; zero if there is no later log.
-func (vs *Publisher) fetchedEnd(f plan.Facts) (end logfile.Position) {
-	later := func(l plan.LogFact) bool { return l.Name.Seq > f.Current.Seq && l.Name.Host != vs.Node }
-	if f.Mode == plan.ModeDetached || f.Mode == plan.ModeLogging || !slices.ContainsFunc(f.Logs, later) {
+func (vs *Publisher) fetchedEnd(f planning.Facts) (end logfile.Position) {
+	later := func(l planning.LogFact) bool { return l.Name.Seq > f.Current.Seq && l.Name.Host != vs.Node }
+	if f.Mode == planning.ModeDetached || f.Mode == planning.ModeLogging || !slices.ContainsFunc(f.Logs, later) {
 		return end
 	}
 	for _, part := range vs.History().Ahead(vs.Node, false) {

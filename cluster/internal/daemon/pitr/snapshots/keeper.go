@@ -12,8 +12,8 @@ import (
 	"mars/cluster/export"
 	"mars/cluster/internal/daemon/serve/inherited"
 	"mars/cluster/internal/model/progress"
+	"mars/cluster/internal/planning"
 	"mars/cluster/local"
-	"mars/cluster/plan"
 	"mars/device"
 	"mars/device/nbd"
 	"mars/internal/format/schema"
@@ -217,7 +217,7 @@ func (k *Keeper) list() []snapshot.Info {
 	return lists.Filter(k.cfg.Store.List(), func(s snapshot.Info) bool { return !snapshot.IsInternal(s.Name) })
 }
 
-func (k *Keeper) facts(list []snapshot.Info, eng *device.Engine, in func() plan.Intent) (f facts) {
+func (k *Keeper) facts(list []snapshot.Info, eng *device.Engine, in func() planning.MemberState) (f facts) {
 	f.Requests, f.Orphans = k.readRequests()
 	if len(f.Requests) > 0 {
 		_, f.Refusal = k.extent(in())
@@ -243,7 +243,7 @@ func (k *Keeper) facts(list []snapshot.Info, eng *device.Engine, in func() plan.
 }
 
 // Refusal returns why this node cannot take a snapshot; "" if it can.
-func Refusal(in plan.Intent) string {
+func Refusal(in planning.MemberState) string {
 	switch {
 	case !in.Member || !in.Attach:
 		return "the disk is detached"

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/daemon/serve/inherited"
-	"mars/cluster/plan"
+	"mars/cluster/internal/planning"
 	"mars/device"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
@@ -46,7 +46,7 @@ type Leftover struct {
 const leftoverTimeout = 2 * time.Minute
 
 // steerExports exports each snapshot that can be read, and ends the other exports.
-func (k *Keeper) steerExports(list []snapshot.Info, eng *device.Engine, in func() plan.Intent) {
+func (k *Keeper) steerExports(list []snapshot.Info, eng *device.Engine, in func() planning.MemberState) {
 	live := make(map[string]snapshot.Info, len(list))
 	for _, s := range list {
 		if s.Ended == "" && (k.taking == nil || k.taking.spec.Token != s.Token) {
@@ -99,7 +99,7 @@ func (k *Keeper) closeExports(live map[string]snapshot.Info, eng *device.Engine)
 }
 
 // checkLeftovers drops the leftovers that this marsd will not serve.
-func (k *Keeper) checkLeftovers(live map[string]snapshot.Info, eng *device.Engine, in func() plan.Intent) {
+func (k *Keeper) checkLeftovers(live map[string]snapshot.Info, eng *device.Engine, in func() planning.MemberState) {
 	if !k.looked {
 		for part := range SavedDevices(k.r.Tree.Snapshot(), k.r.Res, k.r.Node) {
 			if left, ok := k.cfg.Leftovers[part]; !ok || left.Index < 0 {

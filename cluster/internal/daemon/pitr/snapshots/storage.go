@@ -9,8 +9,8 @@ import (
 	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/setting"
+	"mars/cluster/internal/planning"
 	"mars/cluster/local"
-	"mars/cluster/plan"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
 	"mars/internal/storage/snapshot"
@@ -77,7 +77,7 @@ func (st *Storage) Protected() bool {
 // their unchanged blocks from the disk. A different disk that stays closed drops nothing, because the right one can
 // return. changed says that the disk is known not to be as this node has left it. replaced says that the fingerprint
 // does not apply to its content.
-func (st *Storage) EndForeign(ctx context.Context, s *symlinktree.Snapshot, in plan.Intent, adopted, changed, replaced bool) error {
+func (st *Storage) EndForeign(ctx context.Context, s *symlinktree.Snapshot, in planning.MemberState, adopted, changed, replaced bool) error {
 	faked := schema.Faked.Of(st.r.Res, st.r.Node).Read(s)
 	oldest, has := snapshot.Oldest(st.Store)
 	switch {

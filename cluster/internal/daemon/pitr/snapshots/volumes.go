@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"mars/cluster/internal/model/growth"
-	"mars/cluster/plan"
+	"mars/cluster/internal/planning"
 	"mars/device"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
@@ -31,7 +31,7 @@ func (k *Keeper) newExported(snap *snapshot.Snapshot, info snapshot.Info, l volu
 
 // extent returns why this node cannot take a snapshot. For a replica that only lacks its last volumes, it returns the
 // address at which the others end.
-func (k *Keeper) extent(in plan.Intent) (limit int64, refusal string) {
+func (k *Keeper) extent(in planning.MemberState) (limit int64, refusal string) {
 	if err := snapshot.MissingDir(k.cfg.Store); err != nil {
 		return 0, err.Error()
 	}

@@ -14,8 +14,8 @@ import (
 
 	"mars/cluster/export"
 	"mars/cluster/internal/daemon/owned"
+	"mars/cluster/internal/planning"
 	"mars/cluster/local"
-	"mars/cluster/plan"
 	"mars/device/kernel"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
@@ -124,13 +124,13 @@ func (s *Set) unexported() []*member {
 }
 
 // Facts sets the facts about the devices.
-func (s *Set) Facts(to *plan.Facts) {
+func (s *Set) Facts(to *planning.Facts) {
 	to.Held = false
 	to.HeldInUse = false
 	to.Exported = false
 	to.OpenCount = 0
 	s.each(func(m *member) {
-		var f plan.Facts
+		var f planning.Facts
 		m.Facts(&f)
 		to.Held = to.Held || f.Held
 		to.HeldInUse = to.HeldInUse || f.HeldInUse
@@ -302,7 +302,7 @@ func (s *Set) CloseRemoved(next volume.Layout) func() error {
 	}
 	list := slices.DeleteFunc(slices.Clone(s.members()), func(m *member) bool { return next.SizeOf(m.name) > 0 })
 	for _, m := range list {
-		var f plan.Facts
+		var f planning.Facts
 		m.Facts(&f)
 		if f.OpenCount > 0 {
 			return func() error { return fmt.Errorf("remove %s: %w", volume.DeviceName(s.r.Res, m.name), kernel.ErrInUse) }

@@ -49,8 +49,8 @@ func New(cfg Config) *Part {
 }
 
 // Collect adds the facts for serveplan.SteerSyncMode.
-func (p *Part) Collect(_ *symlinktree.Snapshot, f *planning.Facts) {
-	planning.PartsOf(f).SyncMode = &planning.SyncModeFacts{
+func (p *Part) Collect(_ *symlinktree.Snapshot, f *planning.Input) {
+	f.Parts.SyncMode = &planning.SyncModeFacts{
 		Promise:       p.promise,
 		HasOwnDevice:  p.HasOwnDevice(),
 		LeasedMembers: p.LeasedMembers(),

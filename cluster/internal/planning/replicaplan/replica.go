@@ -1,0 +1,219 @@
+package replicaplan
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"mars/cluster/history"
+	"mars/cluster/internal/model/member"
+	"mars/cluster/internal/planning"
+	"mars/cluster/internal/planning/pitrplan"
+	"mars/cluster/internal/planning/preresyncplan"
+	"mars/cluster/internal/planning/volumeplan"
+	"mars/internal/format/schema"
+	"mars/logfile"
+	"mars/symlinktree"
+)
+
+// follow handles an attached node that is not designated: it fetches, syncs and replays.
+func (d *decision) follow() {
+	d.purge()
+	if preresyncplan.PausesSync(d.Decision) {
+		d.replay(d.ReplayOn)
+		return
+	}
+	if d.startOver() || d.refetchTruncated() {
+		return
+	}
+	d.fetch()
+	if (d.Primary != "" && d.Primary != symlinktree.NoHost) || d.Facts.Syncing != "" {
+		d.sync()
+	}
+	d.replay(d.ReplayOn || pitrplan.FinishesRewind(d.Decision))
+	d.reportUnreachableGap()
+}
+
+// replay starts or stops replay of the current log, and continues in the next one.
+func (d *decision) replay(on bool) {
+	cur := d.Facts.Current
+	on = on && !volumeplan.MisreadsLog(d.Decision)
+	if !on && d.Facts.Mode == planning.ModeReplaying { // even if replay has stopped by itself
+		d.Transition(planning.Replay{On: false})
+		return
+	}
+	if d.Damaged != "" {
+		d.repair()
+		return
+	}
+	if !on {
+		if d.Facts.Replaying() {
+			d.Transition(planning.Replay{On: false})
+		}
+		return
+	}
+	if d.Facts.Mode != planning.ModeReplaying {
+		d.Transition(planning.Replay{On: true})
+		return
+	}
+	final := d.finalEnd(cur)
+	tooLong := final >= 0 && d.Facts.SizeOf(cur) > final
+	if d.TornAt > 0 && tooLong && cur.Host != d.Facts.Node {
+		d.StopFetch()
+		d.Transition(planning.RefetchTail{Log: cur, At: final}) // its writer has removed the incomplete record
+		return
+	}
+	if d.Facts.Ingested < d.replayEnd() || d.TornAt > 0 {
+		return // replay is not at the end yet
+	}
+	if !d.stopAtEnd() {
+		d.continueReplay()
+	}
+}
+
+// continueReplay handles a replica that has replayed all of its current log.
+func (d *decision) continueReplay() {
+	cur := d.Facts.Current
+	next, state := d.next(cur, d.Facts.Ingested)
+	switch state {
+	case nextFound:
+		if d.Facts.Tainted {
+			d.Say(planning.ReasonReplayStop,
+				"%s on %s cannot follow %s: its disk can have parts of writes that %s lost when its damaged log was "+
+					"discarded; marsadm invalidate %s copies everything again",
+				d.Res, d.Facts.Node, next, cur, d.Res)
+			return
+		}
+		switch _, here := d.Facts.FindLog(next); {
+		case !here && d.emptyLogLost(next):
+			d.Transition(planning.EmptyCopy{Log: next})
+		case here && !d.wouldMissSyncEnd(next):
+			d.Transition(planning.NextLog{Log: next})
+		}
+	case nextNone:
+		if d.sourceDiverged && d.Intent.Consistent() {
+			d.reportSplitBrain(&d.way)
+		}
+		if d.Facts.Dirty && d.caughtUpWithUnusedPrimary() {
+			d.Emit(planning.StartWriteback{}) // a handover waits for the disk of this node
+		}
+	case nextSplit:
+		d.reportSplitBrain(&d.way)
+	case nextBehind:
+		d.Say(planning.ReasonNotEqual, "%s has %d bytes of %s, and its primary wrote %d", d.Facts.Node, d.Facts.Ingested, cur, d.finalEnd(cur))
+	}
+}
+
+// caughtUpWithUnusedPrimary reports whether no client has the device of the primary open, and replay has reached the
+// end of its log.
+func (d *decision) caughtUpWithUnusedPrimary() bool {
+	if clients, known := schema.OpenCount.Of(d.Res, d.way.Head).Lookup(d.Tree); !known || clients != 0 || d.servesAttachment(d.way.Head) {
+		return false
+	}
+	end, known := d.History.Stands(d.way.Head)
+	return known && end.Log == d.Facts.Current && end.Offset <= d.Facts.Ingested
+}
+
+// servesAttachment reports whether a remote attachment writes to a primary, which does not count its users.
+func (d *decision) servesAttachment(primary string) bool {
+	return schema.Serving.Of(d.Res, primary).Get(d.Tree).Writer != 0
+}
+
+// stopAtEnd reports whether replay must not continue in another log, and publishes the reason.
+func (d *decision) stopAtEnd() (stopped bool) {
+	rel := d.way.Relation
+	end, left := d.replayLimit()
+	switch {
+	case d.way.State == history.NoHead && end >= 0 && !left && d.Facts.Ingested >= end:
+		d.reportSplitBrain(&d.way)
+	case d.way.State == history.Wait:
+		d.Say(planning.ReasonNotEqual, "replay of %s waits after %s on %s: it is not known whether %s, the primary, "+
+			"has the same history, because the version link %s is missing",
+			d.Res, d.Facts.Current, d.Facts.Node, d.way.Head, rel.Missing)
+	case d.way.State == history.Stop && rel.Kind == history.Diverged:
+		d.Say(planning.ReasonSplitBrain, "%s and %s, the primary of %s, have diverged: %s; %s",
+			d.Facts.Node, d.way.Head, d.Res, rel.Reason, d.splitAdvice())
+	default:
+		return d.reportGap()
+	}
+	return true
+}
+
+// repair handles a damaged record in the copy of the current log: the log is fetched again from there.
+func (d *decision) repair() {
+	cur := d.Facts.Current
+	d.Say(planning.ReasonReplayStop, "replay of %s stopped in %s at %d: %s; %s", d.Res, cur, d.Facts.Ingested, d.Damaged, d.damageAdvice())
+	if cur.Host == d.Facts.Node {
+		return
+	}
+	if final := d.finalEnd(cur); final >= 0 && final <= d.DamagedAt && d.Facts.SizeOf(cur) > final {
+		d.StopFetch()
+		d.Transition(planning.RefetchTail{Log: cur, At: final}) // its writer has discarded that part
+		return
+	}
+	if !d.mayFetch() {
+		return
+	}
+	if d.DamagedAt < 0 {
+		return // the log could not be read, which is no proof of damage
+	}
+	if d.Facts.Refetches >= MaxRefetches {
+		d.Say(planning.ReasonRefetch, "%s was fetched again %d times and is still damaged at %d: the source is damaged, too; "+
+			"it is fetched again periodically, and when the source has changed",
+			cur, d.Facts.Refetches, d.DamagedAt)
+		return
+	}
+	if d.source(cur, d.DamagedAt) != "" {
+		d.StopFetch()
+		d.Transition(planning.RefetchTail{Log: cur, At: d.DamagedAt})
+	}
+}
+
+// damageAdvice tells the operator what to do about a damaged copy.
+func (d *decision) damageAdvice() string {
+	cur := d.Facts.Current
+	switch {
+	case d.DamagedAt >= 0 && cur.Host != d.Facts.Node && !d.FetchOn && d.Primary != d.Facts.Node:
+		return fmt.Sprintf("fetch is off: marsadm resume-fetch %s gets an intact copy", d.Res)
+	case d.DamagedAt >= 0 && cur.Host != d.Facts.Node && d.mayFetch() && d.Facts.Refetches < MaxRefetches:
+		return "it is fetched again"
+	case d.Primary == d.Facts.Node:
+		return fmt.Sprintf("marsadm pause-fetch %s; marsadm primary --force %s discards the writes after it", d.Res, d.Res)
+	}
+	return fmt.Sprintf("marsadm invalidate %s copies everything from the disk of the primary", d.Res)
+}
+
+// MaxRefetches is how often one damaged place is fetched again in quick succession. Later attempts are rare.
+const MaxRefetches = 3
+
+// refetchTruncated fetches a log again that another program has truncated here: other members may need the copy.
+func (d *decision) refetchTruncated() (done bool) {
+	if d.Facts.LogState != planning.LogTruncated || !d.FetchOn || d.source(d.Facts.Current, 0) == "" {
+		return false
+	}
+	d.StopFetch()
+	d.Transition(planning.RefetchTail{Log: d.Facts.Current, At: 0})
+	return true
+}
+
+// emptyLogLost reports whether a log was empty at every member, and its writer has lost it together with its
+// membership. A designated primary can then continue with an empty copy.
+func (d *decision) emptyLogLost(log logfile.Name) bool {
+	lost := member.Read(d.Tree, d.Res, log.Host).Has(member.Unconfirmed)
+	return d.Primary == d.Facts.Node && log.Host != d.Facts.Node && lost && d.History.Length(log) == 0
+}
+
+func (d *decision) reportSplitBrain(way *history.Way) {
+	if slices.ContainsFunc(d.Actions, func(a planning.Action) bool {
+		s, ok := a.(planning.Say)
+		return ok && s.Key == planning.ReasonSplitBrain
+	}) {
+		return
+	}
+	cur := d.Facts.Current
+	why := way.Relation.Reason
+	if list := d.History.Continued(cur); len(list) > 0 {
+		why = strings.Join(list, ", ")
+	}
+	d.Say(planning.ReasonSplitBrain, "%s stops after %s: %s; %s", d.Res, cur, why, d.splitAdvice())
+}
