@@ -424,6 +424,7 @@ func (w *world) start(n *node) {
 	}
 	w.work.Go(func() {
 		err := node.Run(ctx)
+		cancel() // a marsd that ends by itself takes its controllers along
 		if err != nil && !inc.isDead() && !n.mayEnd(err) {
 			w.violation("start", "marsd on %s ended: %v", n.name, err)
 		}
