@@ -4,6 +4,7 @@ import (
 	"mars/cluster/internal/finding"
 	"mars/cluster/internal/model/growth"
 	"mars/cluster/internal/model/member"
+	"mars/cluster/internal/model/neededlogs"
 	"mars/internal/format/schema"
 	"mars/logfile"
 	"mars/symlinktree"
@@ -230,10 +231,10 @@ func (c *Context) LogBytes(deletable bool) int64 {
 	if c.Logs == nil {
 		return 0
 	}
-	needs := c.history().Needs()
+	needs := neededlogs.Of(c.history())
 	var n int64
 	for _, f := range c.Logs(c.Res) {
-		if !deletable || !needs.Has(f.Name.Seq) {
+		if !deletable || !needs.Has(f.Name) {
 			n += f.Size
 		}
 	}

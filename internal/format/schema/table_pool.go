@@ -59,12 +59,18 @@ type OverdueCopy struct {
 	Outdated bool   `json:"outdated,omitempty"` // the primary does not have that log any more
 	// ForSpace is set if the copy is not replaced, so changes of the volumes still wait for it; since version 0.6.
 	ForSpace bool `json:"for_space,omitempty"`
+	// Writer completes Log, because a resync can move the copy to the same number on another branch; since version 0.7.
+	Writer string `json:"writer,omitempty"`
 }
 
 // GivenUp reports whether the primary has stopped keeping logs for the copy of a host.
 func GivenUp(t Getter, r value.Resource, host string) bool {
 	verdict := Overdue.Of(r, host).Get(t)
-	return verdict.GivenUp && verdict.Log == Replay.Of(r, host).Get(t).Seq && Primary.Of(r).Get(t) != host
+	if !verdict.GivenUp || Primary.Of(r).Get(t) == host {
+		return false
+	}
+	at := Replay.Of(r, host).Get(t)
+	return verdict.Log == at.Seq && (verdict.Writer == "" || verdict.Writer == at.Origin)
 }
 
 // Abandoned reports whether the primary keeps no logs for the copy of a host, and does not expect it back.

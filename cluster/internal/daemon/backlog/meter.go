@@ -11,6 +11,7 @@ import (
 	"mars/cluster/internal/daemon/replica"
 	"mars/cluster/internal/model/failover"
 	"mars/cluster/internal/model/message"
+	"mars/cluster/internal/model/neededlogs"
 	"mars/cluster/internal/planning"
 	"mars/cluster/space"
 	"mars/internal/format/schema"
@@ -135,9 +136,9 @@ func (m *Meter) distance(h *history.History, from, end logfile.Position) (bytes 
 
 // deletable returns the size of the logs that no member needs.
 func deletable(h *history.History, logs []planning.LogFact) (bytes int64) {
-	needs := h.Needs()
+	needs := neededlogs.Of(h)
 	for _, l := range logs {
-		if !needs.Has(l.Name.Seq) {
+		if !needs.Has(l.Name) {
 			bytes += l.Size
 		}
 	}

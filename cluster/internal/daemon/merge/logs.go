@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"mars/cluster/history"
+	"mars/cluster/internal/model/neededlogs"
 	"mars/cluster/internal/model/pool"
 	"mars/internal/format/position"
 	"mars/internal/format/schema"
@@ -94,8 +95,8 @@ func (m *Merger) keepNeededLog(link *incoming) bool {
 	return false
 }
 
-// stillNeeded reports whether a log is at or after the replay position of this node. history.Needs, by which a node
-// decides to delete, cannot serve here: it goes by numbers alone, and so also keeps the logs of a discarded branch.
+// stillNeeded reports whether a log is at or after the replay position of this node. Package neededlogs, by which a
+// node decides to delete, cannot serve here: ahead of a member it also keeps the logs of a discarded branch.
 func (m *Merger) stillNeeded(r symlinktree.Resource, log logfile.Name) bool {
 	if !schema.Disk.Of(r, m.cfg.Node).Exists(m.tree) {
 		w := m.cfg.Replica(r)
@@ -144,9 +145,9 @@ func (m *Merger) withoutLogsOfOthers(from Sender, logs []symlinktree.Entry) []sy
 
 // neededLogs returns the logs in the histories of the members that one of them still has to replay.
 func neededLogs(h *history.History) map[logfile.Name]bool {
-	list, needs := make(map[logfile.Name]bool), h.Needs()
+	list, needs := make(map[logfile.Name]bool), neededlogs.Of(h)
 	for log := range h.Logs() {
-		list[log] = needs.Has(log.Seq)
+		list[log] = needs.Has(log)
 	}
 	return list
 }

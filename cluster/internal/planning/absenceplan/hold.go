@@ -24,7 +24,7 @@ func Deletable(d *planning.Decision, unneeded []logfile.Name) []logfile.Name {
 	}
 	unread := lists.Filter(p.others, p.hasUnreadLogs)
 	return lists.Filter(unneeded, func(log logfile.Name) bool {
-		return !slices.ContainsFunc(unread, func(m peer) bool { return m.seq <= log.Seq })
+		return !slices.ContainsFunc(unread, func(m peer) bool { return m.reached() <= log.Seq })
 	})
 }
 

@@ -18,11 +18,12 @@ const slowLogs = 2
 
 // peer is another member, compared with this node.
 type peer struct {
-	name  string
-	seq   int // number of the log of its position; 0: it has none
-	kind  history.Kind
-	base  logfile.Name // the first log with writes that its disk can lack; zero: unknown
-	lacks int64        // bytes of log
+	name   string
+	seq    int    // number of the log of its position; 0: it has none
+	writer string // of that log
+	kind   history.Kind
+	base   logfile.Name // the first log with writes that its disk can lack; zero: unknown
+	lacks  int64        // bytes of log
 
 	reachable bool
 	fetches   bool // it is reachable, and its switches let it fetch
@@ -31,6 +32,15 @@ type peer struct {
 	delayed   bool // it stays behind on purpose
 	givenUp   bool
 	needsSync bool // replay alone may not bring it up to date
+}
+
+// reached returns the number of the log up to which a member has the history of this node. The position of a member on
+// another branch says nothing about that, because both branches use the same numbers.
+func (m peer) reached() int {
+	if m.kind == history.Diverged && !m.base.IsZero() {
+		return m.base.Seq
+	}
+	return m.seq
 }
 
 // mayNeedSync includes a detached member: during invalidate its new position can arrive before its other links.
@@ -54,10 +64,10 @@ func describe(d *planning.Decision, name string) peer {
 	m := peer{
 		name:      name,
 		seq:       in.Pos.Seq,
+		writer:    in.Pos.Origin,
 		kind:      relation.Kind,
 		lacks:     relation.ExtraB,
 		reachable: d.Facts.Alive[name],
-		slow:      in.PosOK && d.Intent.Pos.Seq-in.Pos.Seq >= slowLogs,
 		delayed:   schema.ReplayDelay.Of(r, name).Get(t) > 0,
 		givenUp:   schema.GivenUp(t, r, name),
 	}
@@ -70,6 +80,7 @@ func describe(d *planning.Decision, name string) peer {
 			m.base = position.Log(in.Pos)
 		}
 	}
+	m.slow = in.PosOK && d.Intent.Pos.Seq-m.reached() >= slowLogs
 	inLine := m.kind == history.Equal || m.kind == history.Behind || m.kind == history.Ahead
 	m.needsSync = !inLine || !in.Consistent() || schema.Resync.Of(r, name).Get(t) != ""
 	return m

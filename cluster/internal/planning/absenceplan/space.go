@@ -9,6 +9,7 @@ import (
 	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/logroom"
 	"mars/cluster/internal/model/message"
+	"mars/cluster/internal/model/neededlogs"
 	"mars/cluster/space"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
@@ -127,8 +128,8 @@ func (p *planner) share() int64 {
 
 // keptFor returns the bytes of the logs here that a member needs, and otherwise only candidates.
 func (p *planner) keptFor(m peer, candidates []peer) (bytes int64) {
-	own := history.Needs{Known: true}
-	others := history.Needs{Known: true}
+	own := neededlogs.Set{Known: true}
+	others := neededlogs.Set{Known: true}
 	for _, need := range p.needs() {
 		if need.Member == m.name {
 			own.List = append(own.List, need)
@@ -137,8 +138,7 @@ func (p *planner) keptFor(m peer, candidates []peer) (bytes int64) {
 		}
 	}
 	for _, log := range p.Facts.Logs {
-		seq := log.Name.Seq
-		if seq < p.Intent.Pos.Seq && own.Has(seq) && !others.Has(seq) {
+		if log.Name.Seq < p.Intent.Pos.Seq && own.Has(log.Name) && !others.Has(log.Name) {
 			bytes += log.Size
 		}
 	}
@@ -146,11 +146,11 @@ func (p *planner) keptFor(m peer, candidates []peer) (bytes int64) {
 }
 
 // needs returns which logs the members need. One that has become unreachable without a position needs all of them.
-func (p *planner) needs() []history.Need {
-	list := p.History.Needs().List // empty while a member has no position
+func (p *planner) needs() []neededlogs.Need {
+	list := neededlogs.Of(p.History).List // empty while a member has no position
 	for _, m := range p.others {
 		if m.seq == 0 && !m.reachable && !m.givenUp {
-			list = append(list, history.Need{Member: m.name, To: math.MaxInt})
+			list = append(list, neededlogs.Need{Need: history.Need{Member: m.name, To: math.MaxInt}})
 		}
 	}
 	return list
@@ -159,7 +159,7 @@ func (p *planner) needs() []history.Need {
 // crowdsSecondary reports whether this primary knows a running secondary that lacks the space for the logs of a member.
 func (p *planner) crowdsSecondary(m peer) bool {
 	return p.leads && slices.ContainsFunc(p.others, func(keeper peer) bool {
-		if keeper.absent || keeper.givenUp || keeper.seq <= m.seq {
+		if keeper.absent || keeper.givenUp || keeper.reached() <= m.reached() {
 			return false
 		}
 		if buildtag.Has(p.Tree, keeper.name, buildtag.Level06) {
@@ -170,6 +170,6 @@ func (p *planner) crowdsSecondary(m peer) bool {
 		obeys := buildtag.Supports(p.Tree, keeper.name, schema.HoldsMembers)
 		early := m.absent && p.givesWayEarly(m)
 		isShort := level >= space.LevelPurge || (level >= space.LevelWarn && early)
-		return obeys && isShort && keeper.seq-m.seq >= slowLogs
+		return obeys && isShort && keeper.reached()-m.reached() >= slowLogs
 	})
 }

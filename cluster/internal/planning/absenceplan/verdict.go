@@ -32,7 +32,7 @@ func (p *planner) judge(crowding []peer) {
 }
 
 func givenUp(m peer) schema.OverdueCopy {
-	return schema.OverdueCopy{ForSpace: true, GivenUp: true, Log: m.seq}
+	return schema.OverdueCopy{ForSpace: true, GivenUp: true, Log: m.seq, Writer: m.writer}
 }
 
 // review returns the next verdict on a member whose logs no node keeps. A verdict lapses when the member moves to another log,

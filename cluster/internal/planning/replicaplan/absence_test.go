@@ -85,6 +85,13 @@ func TestAbsence(t *testing.T) {
 		return with(returns, "../actual-c/log-room", fmt.Sprintf(`{"bytes":%d,"total":%d,"short":true}`, mib<<20, total<<20))
 	}
 	tooSmall := withoutFetch(room(8, 16))
+	lostLog := version(2, "c", 100, links["version-000000001-b"])
+	onLostBranch := tree("version-000000001-c", links["version-000000001-b"], "version-000000002-c", lostLog)
+	for seq := 3; seq <= 9; seq++ {
+		lostLog = version(seq, "c", 100, lostLog)
+		onLostBranch[fmt.Sprintf("version-%09d-c", seq)] = lostLog
+	}
+	onLostBranch["replay-c"] = "log-000000009-c,100,0"
 	oneAhead := with(tooSmall, "replay-a", "log-000000002-b,0,0", "replay-b", "log-000000002-b,0,0")
 
 	for _, r := range []row{
@@ -116,6 +123,7 @@ func TestAbsence(t *testing.T) {
 		{"paused", tree("todo-c/allow-replay", "0"), all(answers, short), givesUp},
 		{"slow", nil, all(answers, short), watches},
 		{"hopelessly slow", nil, all(answers, usedUp), givesUp},
+		{"it has higher numbers on a lost branch", onLostBranch, all(answers, usedUp), givesUp},
 		{"its log exceeds its own room", tooSmall, answers, givesUp},
 		{"... and is the last finished one", oneAhead, answers, givesUp},
 		{"... but it still fetches", room(8, 16), answers, watches},

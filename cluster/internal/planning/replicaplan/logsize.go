@@ -4,11 +4,12 @@ import (
 	"math"
 	"slices"
 
-	"mars/cluster/history"
 	"mars/cluster/internal/model/logroom"
+	"mars/cluster/internal/model/neededlogs"
 	"mars/cluster/internal/planning"
 	"mars/cluster/internal/planning/absenceplan"
 	"mars/cluster/space"
+	"mars/internal/format/position"
 	"mars/internal/format/schema"
 	"mars/logfile"
 )
@@ -118,8 +119,9 @@ func (d *decision) makeRoom() bool {
 	if !helpsHere && len(crowded) == 0 {
 		return false
 	}
-	needs := d.History.Needs()
-	return needs.Known && !slices.ContainsFunc(needs.List, func(m history.Need) bool { return m.From < d.Facts.Current.Seq })
+	needs := neededlogs.Of(d.History)
+	lags := func(m neededlogs.Need) bool { return m.From < d.Facts.Current.Seq && m.Has(d.Facts.Current) }
+	return needs.Known && !slices.ContainsFunc(needs.List, lags)
 }
 
 // crowdedMembers returns the members in whose short room the current log exceeds the share of this resource.
@@ -134,7 +136,7 @@ func (d *decision) crowdedMembers() (members []string) {
 
 // isInCurrentLog reports whether the disk of a member has all earlier logs.
 func (d *decision) isInCurrentLog(member string) bool {
-	return schema.Replay.Of(d.Res, member).Get(d.Tree).Seq == d.Facts.Current.Seq
+	return position.Log(schema.Replay.Of(d.Res, member).Get(d.Tree)) == d.Facts.Current
 }
 
 // purge deletes logs that no member needs. A primary deletes them on all nodes, a secondary deletes only its copies.
@@ -144,11 +146,11 @@ func (d *decision) purge() {
 		return
 	}
 	primary := d.Facts.Mode == planning.ModeLogging
-	needs := d.History.Needs()
+	needs := neededlogs.Of(d.History)
 	var list []logfile.Name
 	for _, l := range d.Facts.Logs {
 		onDisk := l.Name.Seq < min(d.Facts.Current.Seq, d.Intent.Pos.Seq) // needs omits a copy for which no logs are kept
-		if onDisk && !needs.Has(l.Name.Seq) && (primary || l.Name.Host != d.Facts.Node) {
+		if onDisk && !needs.Has(l.Name) && (primary || l.Name.Host != d.Facts.Node) {
 			list = append(list, l.Name)
 		}
 	}

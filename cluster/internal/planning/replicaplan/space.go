@@ -6,6 +6,7 @@ import (
 
 	"mars/cluster/history"
 	"mars/cluster/internal/model/message"
+	"mars/cluster/internal/model/neededlogs"
 	"mars/cluster/internal/model/pool"
 	"mars/cluster/internal/planning"
 	"mars/cluster/internal/planning/autoplan"
@@ -101,9 +102,9 @@ func (d *decision) logAfterGap() logfile.Name {
 // keptFor names the member for which this node keeps logs that it has replayed itself, with advice; empty if there is
 // none.
 func (d *decision) keptFor() string {
-	for _, m := range d.History.Needs().List {
+	for _, m := range neededlogs.Of(d.History).List {
 		if slices.ContainsFunc(d.Facts.Logs, func(l planning.LogFact) bool {
-			return l.Name.Seq >= m.From && l.Name.Seq <= m.To && l.Name.Seq < d.Intent.Pos.Seq
+			return m.Has(l.Name) && l.Name.Seq < d.Intent.Pos.Seq
 		}) {
 			return fmt.Sprintf("; logs from %d on are kept for %s, which is behind (if it is gone for good: "+
 				"marsadm leave-resource %s --host=%s --force)", m.From, m.Member, d.Res, m.Member)

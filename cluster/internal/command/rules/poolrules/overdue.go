@@ -65,7 +65,9 @@ func PlanOverdue(c *status.Context, heardHalfFor time.Duration, unchanged Unchan
 		next.Outdated = lacksLog(c, x.Host, old.GivenUp)
 		if due || stays || next.Outdated {
 			next.GivenUp = true
-			next.Log = schema.Replay.Of(r, x.Host).Get(t).Seq
+			at := schema.Replay.Of(r, x.Host).Get(t)
+			next.Log = at.Seq
+			next.Writer = at.Origin
 		}
 		if old.ForSpace && !due { // the worker of the resource follows that verdict
 			stalled := next.Stalled

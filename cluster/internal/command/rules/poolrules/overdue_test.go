@@ -36,10 +36,12 @@ func replacedByC(silent, links string, oldest int, free int64) *status.Context {
 
 func TestPlanOverdue(t *testing.T) {
 	const (
-		givenUp, outdated, stalled = `{"given_up":true,"log":1}`, `{"given_up":true,"log":1,"outdated":true}`, `{"stalled":"cccccccc,0"}`
-		syncs, wasGivenUp          = "syncstatus-c 0 ", "defaults/overdue-b " + givenUp + " "
-		forSpace                   = `{"given_up":true,"log":1,"for_space":true}`
-		byHand                     = `defaults/copies {"copies":2} placement {"replicas":[{"host":"c","id":"cccccccc","queued":true,"inherits":"b"}]} `
+		givenUp           = `{"given_up":true,"log":1,"writer":"a"}`
+		outdated          = `{"given_up":true,"log":1,"outdated":true,"writer":"a"}`
+		stalled           = `{"stalled":"cccccccc,0"}`
+		syncs, wasGivenUp = "syncstatus-c 0 ", "defaults/overdue-b " + givenUp + " "
+		forSpace          = `{"given_up":true,"log":1,"for_space":true}`
+		byHand            = `defaults/copies {"copies":2} placement {"replicas":[{"host":"c","id":"cccccccc","queued":true,"inherits":"b"}]} `
 	)
 	for name, tt := range map[string]struct {
 		silent, links string
@@ -72,7 +74,7 @@ func TestPlanOverdue(t *testing.T) {
 		"... because it is paused":    {links: syncs + "todo-c/sync 0", still: time.Hour},
 		"... because of the primary":  {links: syncs + "actual-a/has-emergency 1", still: time.Hour},
 		"... and continues":           {links: "syncstatus-c 4096 defaults/overdue-c " + stalled},
-		"... and is not needed":       {links: syncs + "defaults/overdue-c " + stalled, c: `{"stalled":"cccccccc,0","given_up":true,"log":1}`},
+		"... and is not needed":       {links: syncs + "defaults/overdue-c " + stalled, c: `{"stalled":"cccccccc,0","given_up":true,"log":1,"writer":"a"}`},
 	} {
 		c := replacedByC(tt.silent, tt.links, max(1, tt.oldest), cmp.Or(tt.free, 100))
 		after := change.After(c.Tree, PlanOverdue(c, time.Hour, func(string, string) time.Duration { return tt.still })...)

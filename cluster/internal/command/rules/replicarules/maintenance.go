@@ -8,6 +8,7 @@ import (
 	"mars/cluster/internal/command/change"
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/model/buildtag"
+	"mars/cluster/internal/model/neededlogs"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/logfile"
@@ -79,7 +80,7 @@ type DeleteInput struct {
 // a disk, but no position yet) it deletes nothing.
 func PlanLogDelete(t status.Tree, in DeleteInput) (batch []change.Op, why string) {
 	r := in.Res
-	needs := history.Read(t, r).Needs()
+	needs := neededlogs.Of(history.Read(t, r))
 	if !needs.Known {
 		return nil, "a member has no replay position (it is joining, or starting over)"
 	}
@@ -92,7 +93,7 @@ func PlanLogDelete(t status.Tree, in DeleteInput) (batch []change.Op, why string
 	limit := highest            // lowest number of the logs that stay
 	for _, l := range in.Logs { // ascending
 		neededHere := own.Seq > 0 && l.Name.Seq >= own.Seq
-		if l.Name.Seq >= highest || needs.Has(l.Name.Seq) || neededHere {
+		if l.Name.Seq >= highest || needs.Has(l.Name) || neededHere {
 			limit = min(limit, l.Name.Seq)
 			continue
 		}

@@ -8,6 +8,7 @@ import (
 
 	"mars/cluster/history"
 	"mars/cluster/internal/model/message"
+	"mars/cluster/internal/model/neededlogs"
 	"mars/cluster/internal/planning"
 	"mars/internal/sys/logkey"
 	"mars/logfile"
@@ -95,7 +96,7 @@ func (sw *Switcher) ReportRemovedLog(s *symlinktree.Snapshot, msgs message.Set) 
 		msgs.Say(KeyLogRemoved,
 			fmt.Sprintf("another program has removed %s from %s while marsd wrote it; nothing is lost, "+
 				"it was written again; to make room use: marsadm log-delete-all %s", r.name, sw.Dir(), sw.Res))
-	case r.lost != nil && history.Read(s, sw.Res).Needs().Has(r.name.Seq):
+	case r.lost != nil && neededlogs.Of(history.Read(s, sw.Res)).Has(r.name):
 		msgs.Say(planning.ReasonLogLost,
 			fmt.Sprintf("another program has removed or truncated %s in %s while marsd wrote it, "+
 				"and it could not be written again: %v. The disk here has everything; "+

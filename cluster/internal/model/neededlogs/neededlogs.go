@@ -1,0 +1,65 @@
+// Package neededlogs tells which logs the members still need, by number and writer. After a failover both branches use
+// the same numbers, so the ranges of history.Needs alone would let the lost branch keep the logs of the new primary.
+package neededlogs
+
+import (
+	"slices"
+
+	"mars/cluster/history"
+	"mars/logfile"
+)
+
+// Need has the logs that one member needs.
+type Need struct {
+	history.Need
+	// inBranch is nil if the member has yet to replay logs. A failover can make any branch the one that it follows.
+	inBranch func(logfile.Name) bool
+}
+
+// Has reports whether the member needs a log.
+func (n Need) Has(log logfile.Name) bool {
+	if log.Seq < n.From || log.Seq > n.To {
+		return false
+	}
+	return n.inBranch == nil || n.inBranch(log)
+}
+
+// Set has the needs of all members. Any other log may be deleted.
+type Set struct {
+	List []Need
+	// Known is false while a member has no position yet, because it is joining.
+	Known bool
+}
+
+// Has reports whether a member needs a log. While Known is false, every log counts as needed.
+func (s Set) Has(log logfile.Name) bool {
+	return !s.Known || slices.ContainsFunc(s.List, func(n Need) bool { return n.Has(log) })
+}
+
+// Of returns the needs of the members. A need that ends at the position of its member, such as that for lost writes,
+// covers only the branch of that member.
+func Of(h *history.History) Set {
+	ranges := h.Needs()
+	set := Set{Known: ranges.Known}
+	for _, numbers := range ranges.List {
+		need := Need{Need: numbers}
+		if end, _ := h.Stands(need.Member); need.To == end.Log.Seq {
+			need.inBranch = branchOf(h, need.Member)
+		}
+		set.List = append(set.List, need)
+	}
+	return set
+}
+
+// branchOf returns a test for the logs that a member has replayed or written. Its version links count, too, because the
+// history renames a log if two have the same name.
+func branchOf(h *history.History, member string) func(logfile.Name) bool {
+	branch := make(map[logfile.Name]bool)
+	for _, part := range slices.Concat(h.Past(member), h.Ahead(member, true)) {
+		branch[part.Log] = true
+	}
+	return func(log logfile.Name) bool {
+		_, holds := h.Holds(member, log)
+		return holds || branch[log]
+	}
+}
