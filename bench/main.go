@@ -35,6 +35,7 @@ func main() {
 	flag.Int64Var(&o.distanceMbit, "distance-mbit", 100, "Mbit/s of the rows distance-scattered, -rejoin, -rewind and -move")
 	flag.StringVar(&o.distanceTCP, "distance-tcp", "cubic", "congestion control of the distance rows, which need root")
 	flag.IntVar(&o.distanceWrites, "distance-writes", 100000, "writes that a node has missed in the row distance-rejoin")
+	flag.IntVar(&o.absenceLogs, "absence-logs", 10000, "logs that the row resync-links writes during an absence")
 	flag.Int64Var(&o.absenceRoot, "absence-root", 128<<20, "size of /mars in the absence rows, in bytes; they write ten times as much")
 	flag.Int64Var(&o.hugeSize, "huge-size", 10<<40, "device size of the huge rows, in bytes; they compare it with a tenth")
 	flag.IntVar(&o.hugePeriods, "huge-periods", 720, "hours of the recovery window in the huge rows")
@@ -116,6 +117,7 @@ type options struct {
 	distanceWrites int
 	distanceTCP    string
 
+	absenceLogs int   // logs in the row resync-links
 	absenceRoot int64 // bytes of /mars in the table of absences
 
 	// The table of the huge resource.

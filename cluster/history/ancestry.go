@@ -55,7 +55,11 @@ func (h *History) traceBack(host string, from section) ancestry {
 		if at.afterGap {
 			host = strings.TrimSuffix(at.log.Host, aliasSuffix(host)) // earlier logs were on the disk of this writer
 		}
-		l.sections = append(l.sections, before)
+		if before.lastSeq > 0 {
+			l.sections = append(l.sections, h.splitRun(before)...)
+		} else {
+			l.sections = append(l.sections, before)
+		}
 	}
 }
 
@@ -73,7 +77,9 @@ func (h *History) recordedBefore(host string, link lineage.Link, l *ancestry) (b
 		before.log.Host += aliasSuffix(link.Prev.ID.String()) // a restored writer has given the name to another log
 	}
 	at.afterGap = link.Gap
-	if !link.Gap {
+	if link.Compacted {
+		before.lastSeq = at.log.Seq - 1
+	} else if !link.Gap {
 		before.digest = lineage.VersionDigest(link)
 	}
 	return before, true

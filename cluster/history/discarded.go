@@ -46,6 +46,9 @@ func (h *History) Discarded(logs []logfile.Name) []logfile.Name {
 func (l ancestry) without(logs []logfile.Name) []logfile.Name {
 	return slices.DeleteFunc(logs, func(log logfile.Name) bool {
 		i, found := slices.BinarySearchFunc(l.sections, log.Seq, func(s section, seq int) int { return seq - s.log.Seq })
-		return found && (l.sections[i].log == log || strings.HasPrefix(l.sections[i].log.Host, log.Host+aliasMarker))
+		if !found {
+			return i < len(l.sections) && l.sections[i].hides(log)
+		}
+		return l.sections[i].log == log || strings.HasPrefix(l.sections[i].log.Host, log.Host+aliasMarker)
 	})
 }

@@ -22,6 +22,7 @@
 //	a log continues another log of the same name         diverged
 //	a gap in between                                     behind; only a resync brings the writes of emergency mode
 //	a primary has logs that its disk does not have yet   they are its history if they continue from the position of its disk
+//	the links of a run of logs are compacted             the run counts as one log, with the name of its first one
 //	a link that decides is missing                       unknown, with the name of the link
 //
 //	a member is designated                               its history is the head: replicas replay nothing else

@@ -27,6 +27,7 @@ type History struct {
 	links     links // with the names of uniqueName
 	rawLinks  links // as published
 	lineages  links
+	runs      []run
 	positions map[string]symlinktree.Replay // by host
 
 	ancestries map[string]ancestry // cache, by host
@@ -48,9 +49,10 @@ func newHistory(r symlinktree.Resource, versions links) *History {
 
 // Read parses the links of a resource. A link that cannot be parsed counts as missing.
 func Read(t Tree, r symlinktree.Resource) *History {
-	versions, lineages, replays := readLinks(t, schema.ResourceDir.Of(r).Path)
+	versions, lineages, runs, replays := readLinks(t, schema.ResourceDir.Of(r).Path)
 	h := newHistory(r, versions)
 	h.tree, h.lineages = t, lineages
+	h.runs = runs
 	h.members = symlinktree.Members(t, r)
 	for _, m := range h.members {
 		if log, ok := schema.OtherLog.Of(r, m).Lookup(t); ok {
@@ -164,5 +166,6 @@ type section struct {
 	end      int64  // offset at which the history leaves the log, or the present end
 	digest   string // of the version link for end; empty if unknown
 	atLeast  bool   // end is a lower bound: the newest link may not have arrived
+	lastSeq  int    // number of the last log if the section stands for a run; else 0
 	afterGap bool   // there is a gap between the previous log and this one
 }

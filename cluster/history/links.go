@@ -34,8 +34,9 @@ func (h *History) Holds(host string, log logfile.Name) (size int64, ok bool) {
 }
 
 // Length returns the greatest length of a log that any host has published. That of a backup node counts only if
-// members may copy from it.
+// members may copy from it. The first log of a compacted run has the length of the run.
 func (h *History) Length(log logfile.Name) (size int64) {
+	size = h.runLength(log)
 	for host := range h.rawLinks.numbered(log.Seq) {
 		if n, _ := h.Holds(host, log); !slices.Contains(h.noSources, host) {
 			size = max(size, n)

@@ -27,6 +27,9 @@ func (h *History) Missing(host string, from logfile.Name, logs []logfile.Positio
 		if !known || prev.Seq < max(1, first) || prev.Seq >= l.Seq {
 			break
 		}
+		if link, _ := h.Lineage(nameOf(l)); link.Compacted {
+			break // the links before it were deleted on purpose
+		}
 		if next, here := h.rawLinks.get(prev.Seq, host); here {
 			l = next
 			continue

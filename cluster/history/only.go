@@ -33,6 +33,9 @@ func (h *History) Only(host string, synced func(host string) bool) (list []Stret
 				have = max(have, v.Pos)
 			}
 		}
+		if length := h.runLength(nameOf(mine)); length > 0 && h.ancestry(host).find(nameOf(mine)) > 0 {
+			mine.Pos = length
+		}
 		if mine.Pos > have {
 			published, _ := h.rawLinks.get(mine.Seq, host)
 			list = append(list, Stretch{Log: nameOf(published), From: have, To: mine.Pos})

@@ -40,6 +40,8 @@ func (h *History) Since(host string, current logfile.Name, base logfile.Position
 			return nil, fmt.Errorf("%w: that of %s has left %s at %d, before %d", ErrOther, host, s.log, end, base.Offset)
 		case s.log == base.Log:
 			return append(parts, Stretch{Log: real(s.log), From: base.Offset, To: end}), nil
+		case s.hides(base.Log):
+			return nil, fmt.Errorf("%w: those of %s were compacted", ErrUnknown, base.Log)
 		case s.log.Seq <= base.Log.Seq:
 			return nil, fmt.Errorf("%w: that of %s has %s and not %s", ErrOther, host, s.log, base.Log)
 		}

@@ -40,12 +40,13 @@ type replayLink struct {
 type part struct {
 	links    []link
 	lineages []link
+	runs     []run
 	replays  []replayLink
 }
 
 // readLinks reads the version links, lineage links and replay links in dir. A link that cannot be parsed counts as
 // missing.
-func readLinks(t Tree, dir string) (versions, lineages links, replays []replayLink) {
+func readLinks(t Tree, dir string) (versions, lineages links, runs []run, replays []replayLink) {
 	parts := []part{}
 	if s, ok := t.(*symlinktree.Snapshot); ok {
 		parts = symlinktree.Parsed(s, dir, parseLinks)
@@ -54,6 +55,7 @@ func readLinks(t Tree, dir string) (versions, lineages links, replays []replayLi
 	}
 	for _, p := range parts {
 		replays = append(replays, p.replays...)
+		runs = append(runs, p.runs...)
 		if len(p.links) > 0 {
 			versions = append(versions, p.links)
 		}
@@ -65,7 +67,7 @@ func readLinks(t Tree, dir string) (versions, lineages links, replays []replayLi
 		// numbers with more than 9 digits do not sort by name
 		versions = links{slices.SortedFunc(slices.Values(slices.Concat(versions...)), compare)}
 	}
-	return versions, lineages, replays
+	return versions, lineages, runs, replays
 }
 
 func parseLinks(list []symlinktree.Entry) (p part) {
@@ -80,6 +82,9 @@ func parseLinks(list []symlinktree.Entry) (p part) {
 				l.Stamp = e.Stamp.Time()
 				p.lineages = append(p.lineages,
 					link{host: at.Host, Version: symlinktree.Version{Seq: at.Seq, Origin: at.Host}, lineage: &l})
+				if l.Compacted {
+					p.runs = append(p.runs, run{first: l.Prev.Log, length: l.Prev.Offset})
+				}
 			}
 		} else if at, ok := schema.Replay.Row.Match(e.Path); ok {
 			if v := schema.Replay.Of(at.Res, at.Host).Parse(e.Value); v.State == schema.Present {

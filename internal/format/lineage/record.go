@@ -3,6 +3,7 @@ package lineage
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -143,13 +144,25 @@ type Link struct {
 	// Version is the final version link of the previous log, or that of the gap; empty if the writer has none. The
 	// version links of this log are computed from it.
 	Version string
+	// Compacted tells that Prev stands for all logs of the writer from Prev.Log up to this one, whose links may be
+	// deleted. Its offset is their total length.
+	Compacted bool
 	// Stamp is the Lamport time of the link. It is no part of the value.
 	Stamp time.Time
 }
 
-const versionKey = " version="
+const (
+	versionKey    = " version="
+	compactedWord = "compacted"
+)
 
-func (l Link) String() string { return l.Record.String() + versionKey + l.Version }
+func (l Link) String() string {
+	text := l.Record.String() + versionKey + l.Version
+	if l.Compacted {
+		text += " " + compactedWord
+	}
+	return text
+}
 
 // VersionHead returns the part of l.Version that the version links of this log repeat.
 func VersionHead(l Link) string { head, _, _ := strings.Cut(l.Version, ":"); return head }
@@ -166,6 +179,7 @@ func ParseLink(log logrecord.Name, s string) (l Link, err error) {
 		return Link{}, fmt.Errorf("lineage %.80q: want an identity", s)
 	}
 	_, rest, _ := strings.Cut(s, versionKey)
-	l.Version, _, _ = strings.Cut(rest, " ")
+	l.Version, rest, _ = strings.Cut(rest, " ")
+	l.Compacted = slices.Contains(strings.Fields(rest), compactedWord)
 	return l, nil
 }

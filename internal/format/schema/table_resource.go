@@ -60,8 +60,8 @@ var (
 	Log = ofLog("resource-R/log-N-ORIGIN", file, marsdAnd("create-resource, log-rotate"), KeptWhileNeeded,
 		"a logfile. Members fetch its content; the tree replicates only its tombstone")
 	Lineage = ofLog("resource-R/lineage-N-ORIGIN", logLineage, marsd, Ours|Authored,
-		"the identity of the log, and what it continues. It does not change, and stays until `cron` deletes the version links of that "+
-			"number")
+		"the identity of the log, and what it continues. Only compaction changes it. It stays until `cron` deletes the version "+
+			"links of that number")
 	Version = ofLog("resource-R/version-N-H", version, marsdAnd("create-resource, join-resource, invalidate"),
 		OwnWhileOpen|ProvesLog|Expires|Authored|Orderable,
 		"how much H has of log N. The rest of the value follows from `lineage-N-ORIGIN`, for the original and for older releases")

@@ -75,6 +75,7 @@ func Cron(ctx context.Context, s *control.Session, list []string, autoclean time
 			s.Detail("%s: log deletion stopped: %s", res, why)
 		}
 		note(err, res)
+		note(compactLinks(s), res)
 	}
 	if autoclean > 0 {
 		for _, res := range list {

@@ -32,5 +32,17 @@ func pruneLinks(s *control.Session) error {
 		return err
 	}
 	in := replicarules.DeleteInput{Res: s.Res, Logs: s.Logs().List(string(s.Res)), Settled: s.StampBefore(2 * s.Window)}
-	return s.Apply(replicarules.PlanLeftoverLinks(s.Tree.Snapshot(), in))
+	if err := s.Apply(replicarules.PlanLeftoverLinks(s.Tree.Snapshot(), in)); err != nil {
+		return err
+	}
+	return compactLinks(s)
+}
+
+// compactLinks keeps the number of links constant while a member is absent.
+func compactLinks(s *control.Session) error {
+	in := replicarules.CompactInput{Res: s.Res, Node: s.Node, Logs: s.Logs().List(string(s.Res)), Settled: s.StampBefore(2 * s.Window)}
+	if s.Force {
+		in.Settled = s.Tree.Clock().Now()
+	}
+	return s.Apply(replicarules.PlanCompaction(s.Tree.Snapshot(), in))
 }
