@@ -116,6 +116,16 @@ func (n *testNode) offer(base string) string {
 // resync does an incremental invalidate of n by links, as marsadm does, and returns how many bytes were compared.
 func (n *testNode) resync(base string, pri *testNode) (compared int64) {
 	n.t.Helper()
+	n.prepareResync(base)
+	n.invalidate("r0", pri.name)
+	n.await("is in sync", func() bool { return settled(pri, n, "r0") && n.get(d0+"resync-"+n.name) == "" })
+	same, different, _ := strings.Cut(n.get(d0+"verifystatus-"+n.name), ",")
+	return (symlinktree.LeadingInt(same) + symlinktree.LeadingInt(different)) * fullsync.VerifyUnit
+}
+
+// prepareResync closes the disk, and makes the next resync compare only what can differ since base.
+func (n *testNode) prepareResync(base string) {
+	n.t.Helper()
 	n.put(d0+"todo-"+n.name+"/attach", "0")
 	n.awaitLink(d0+"actual-"+n.name+"/is-attached", "0")
 	said := n.offer(base)
@@ -124,10 +134,6 @@ func (n *testNode) resync(base string, pri *testNode) (compared int64) {
 		n.t.Fatalf("the changes since %s are unknown: %s", base, said)
 	}
 	n.put(d0+"resync-"+n.name, f[1])
-	n.invalidate("r0", pri.name)
-	n.await("is in sync", func() bool { return settled(pri, n, "r0") && n.get(d0+"resync-"+n.name) == "" })
-	same, different, _ := strings.Cut(n.get(d0+"verifystatus-"+n.name), ",")
-	return (symlinktree.LeadingInt(same) + symlinktree.LeadingInt(different)) * fullsync.VerifyUnit
 }
 
 // small divides the disks of the nodes into many regions for syncs.

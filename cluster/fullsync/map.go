@@ -43,6 +43,9 @@ type changeMap struct {
 	Copied logfile.Position `json:"copied,omitzero"`
 	// Sectors is device.EncodeSectors of the map. Version 0.5 drops it when it adds to the map.
 	Sectors []byte `json:"sectors,omitempty"`
+	// Confined is set if the resync writes only to the regions of the map. Early versions also copy short ranges between
+	// them, and drop this field when they add to the map.
+	Confined bool `json:"confined,omitempty"`
 
 	changes *device.DirtyBitmap
 }

@@ -73,7 +73,8 @@ func (s *syncer) prepareMap(ctx context.Context, since string) (answer schema.Re
 		return answer, err
 	}
 	base := limitToDisk(request.V, in.Pos)
-	m := &changeMap{Token: rand.Text(), Base: base, Size: in.Size, Disk: in.Disk, changes: device.NewDirtyBitmap(in.Size, s.cfg.Sizes.Fine)}
+	m := &changeMap{Token: rand.Text(), Base: base, Size: in.Size, Disk: in.Disk, Confined: true}
+	m.changes = device.NewDirtyBitmap(in.Size, s.cfg.Sizes.Fine)
 	p := s.cfg.Peer(in.Primary)
 	if p == nil {
 		return answer, fmt.Errorf("the primary %q is not known", in.Primary)
@@ -97,7 +98,11 @@ func (s *syncer) prepareMap(ctx context.Context, since string) (answer schema.Re
 // reached the sync end. Such a disk differs only where the primary has written since the position of replay.
 func (s *syncer) lacksOnlyLog(in *planning.MemberState) bool {
 	h := s.r.History()
-	return in.PosOK && in.Synced >= in.Size && planning.AwaitingSyncEnd(in) && h.Has(in.Primary, h.Newest(in.Primary), s.copiedEnd(in))
+	isCopied := in.PosOK && in.Synced >= in.Size && planning.AwaitingSyncEnd(in)
+	if !isCopied || h.HasLeft(in.Primary, h.Written(s.node, position.End(in.Pos))) {
+		return false
+	}
+	return h.Has(in.Primary, h.Newest(in.Primary), s.copiedEnd(in))
 }
 
 // copiedEnd returns the end of the writes that a complete resync or replay can have brought.

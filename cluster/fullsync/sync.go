@@ -270,10 +270,12 @@ func (s *syncer) prepare(ctx context.Context, from *peer, now logfile.Position, 
 		return nil, err
 	}
 	if restart {
-		// The map does not describe data that was copied from another history, so everything has to be compared. The
-		// cursor must be durable before the new source is published. Otherwise data of the old source would count as
-		// copied from the new one.
-		if err := errors.Join(s.ForgetMap(), s.own.cursor.Set(usable), s.r.Sync()); err != nil {
+		if err := s.reviseMap(ctx, from.name, now); err != nil {
+			return nil, err
+		}
+		// The cursor must be durable before the new source is published. Otherwise data of the old source would count
+		// as copied from the new one.
+		if err := errors.Join(s.own.cursor.Set(usable), s.r.Sync()); err != nil {
 			return nil, err
 		}
 	}

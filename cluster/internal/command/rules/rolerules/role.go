@@ -10,6 +10,7 @@ import (
 	"mars/cluster/internal/command/change"
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/command/rules/volumerules"
+	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/diskstate"
 	"mars/cluster/internal/model/exclusion"
 	"mars/cluster/internal/model/refusal"
@@ -141,7 +142,7 @@ func checkSwitchesOn(t status.Tree, in PrimaryInput) error {
 }
 
 // checkOthersSynced refuses a handover while another member has an unfinished resync, which would start over. It does
-// not if the disk of the old primary fails: then the handover is more important.
+// not if the disk of the old primary fails: then the handover is more important. See also yieldsToHandover.
 func checkOthersSynced(t status.Tree, in PrimaryInput, old string) error {
 	if in.Force || in.IgnoreSync || rules.DiskFails(t, in.Res, old) {
 		return nil
@@ -157,8 +158,16 @@ func checkOthersSynced(t status.Tree, in PrimaryInput, old string) error {
 		silent := !known || heard < in.LongAgo // a host that has been unreachable for long does not count as syncing
 		waits := volumerules.WaitsForDisk(t, in.Res, op.Host) || schema.CopyStopped.Of(in.Res, op.Host).Get(t)
 		takesPart := op.Host == in.Host || op.Host == old
-		return op.Kind != exclusion.Sync || takesPart || silent || waits
+		return op.Kind != exclusion.Sync || takesPart || silent || waits || yieldsToHandover(t, in.Res, op.Host)
 	})
+}
+
+// yieldsToHandover reports whether the resync of host keeps its dirty bitmap with the next primary, or is one that no
+// administrator has asked for. Before version 0.7 either would become a comparison of the whole disk.
+func yieldsToHandover(t status.Tree, r symlinktree.Resource, host string) bool {
+	incremental := schema.Resync.Of(r, host).Exists(t)
+	automatic := schema.SpareKeptState.Of(r, host).Get(t)
+	return buildtag.Has(t, host, buildtag.Level07) && (incremental || automatic)
 }
 
 // PlanDesignate makes host the designated primary, and stores the one before it in prev-primary.

@@ -8,6 +8,7 @@ import (
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/command/rules/rulestest"
 	"mars/internal/testkit/memtree"
+	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
 
@@ -110,12 +111,20 @@ func TestOthersSynced(t *testing.T) {
 	in := PrimaryInput{Res: "r", Host: "b", LongAgo: 1880e9}
 	tree := rulestest.TwoMembers.With("data-c", "/d", "syncstatus-c", "0", "actual-a/is-primary", "1")
 	tree["actual-c/time"] = symlinktree.Stamp(2000e9).String()
+	current := tree.With()
+	current[schema.Buildtag.Of("c").Path] = "x"
+	path, level := schema.Capability.Of("c").To(schema.Capable{Level: 7, Tag: "x"})
+	current[path] = level
 	for _, c := range []struct {
 		name string
 		tree memtree.Tree
 		ok   bool
 	}{
 		{"from the primary", tree, false},
+		{"a full resync of this version", current, false},
+		{"an incremental one", current.With("resync-c", "token"), true},
+		{"an automatic one", current.With("todo-c/spare-kept-state", "1"), true},
+		{"an older version would lose its bitmap", tree.With("resync-c", "token"), false},
 		{"from a primary whose device grows", tree.With("syncstatus-a", "512"), false},
 		{"without a source", tree.With("syncstatus-a", "512", "actual-a/is-primary", "0"), true},
 	} {
