@@ -111,11 +111,12 @@ func (s *siteSource) readBlocks(ctx context.Context, q syncquery.Query, dst []by
 	return answer, end, nil
 }
 
-// awaitSupplier returns a neighbour that has the ranges. It waits for a neighbour that is about to get them, unless the
-// ranges are small: then this disk probably lacks much less than the disk of that neighbour. It returns none while the
-// measured pace favours the primary.
+// awaitSupplier returns a neighbour that has the ranges. It waits for a neighbour that is about to get them. For small
+// ranges that has to be one with a similar resync: this disk probably lacks much less than the disk of any other. It
+// returns none while the measured pace favours the primary.
 func (s *siteSource) awaitSupplier(ctx context.Context, ranges extent.Ranges) (from siteplan.Supplier, found bool) {
 	end := ranges[len(ranges)-1].End()
+	isLarge := ranges.Bytes() >= s.sizes.Chunk/2
 	var leader siteplan.Supplier
 	var advanced time.Time
 	for !s.prefersPrimary() {
@@ -123,8 +124,8 @@ func (s *siteSource) awaitSupplier(ctx context.Context, ranges extent.Ranges) (f
 		if len(list) > 0 && list[0].Synced >= end {
 			return list[0], true
 		}
-		i := slices.IndexFunc(list, func(m siteplan.Supplier) bool { return m.Leads })
-		if i < 0 || ranges.Bytes() < s.sizes.Chunk/2 {
+		i := slices.IndexFunc(list, func(m siteplan.Supplier) bool { return m.Leads && (m.Alike || isLarge) })
+		if i < 0 {
 			return from, false
 		}
 		if list[i] != leader {

@@ -20,6 +20,8 @@ type Supplier struct {
 	Disk   logfile.Position // of its replay; zero while it is not consistent
 	// Leads is set if it copies the device over the WAN at present, and this node waits for what it has not got yet.
 	Leads bool
+	// Alike is set if both resyncs copy only changed blocks, so that the neighbour probably needs the same ones.
+	Alike bool
 }
 
 // maxLead is how many bytes a node can be ahead of a neighbour and still wait for it.
@@ -35,7 +37,8 @@ func Suppliers(t *symlinktree.Snapshot, r symlinktree.Resource, node, primary st
 		if in.Consistent() {
 			list = append(list, Supplier{Name: m, Synced: in.Synced, Disk: in.DiskPosition()})
 		} else if buildtag.Has(t, m, buildtag.Level06) {
-			list = append(list, Supplier{Name: m, Synced: in.Synced, Leads: leads(t, r, m, node)})
+			alike := isIncremental(t, r, m) && isIncremental(t, r, node)
+			list = append(list, Supplier{Name: m, Synced: in.Synced, Leads: leads(t, r, m, node), Alike: alike})
 		}
 	}
 	slices.SortStableFunc(list, func(a, b Supplier) int { return cmp.Compare(b.Synced, a.Synced) })
@@ -50,14 +53,37 @@ func maySupply(t *symlinktree.Snapshot, r symlinktree.Resource, m, node, primary
 	state := member.In(t, r).Following(primary).State(m)
 	readable := reaches(t, node, m) && !state.Has(member.DiskFails)
 	hasVolumes := growth.Layout(t, r, m).Reads(growth.Layout(t, r, primary))
-	return readable && hasVolumes && isIntact(state)
+	lacksChanges := state.Has(member.Outdated) && isIncremental(t, r, node)
+	return readable && hasVolumes && !lacksChanges && isIntact(state)
 }
 
-// leads is Supplier.Leads. The order of the names rules out that two nodes wait for each other. An incremental resync
-// waits for no neighbour, which may have much more to copy.
+// leads is Supplier.Leads.
 func leads(t *symlinktree.Snapshot, r symlinktree.Resource, m, node string) bool {
-	if m > node || !schema.IsSyncing.Of(r, m).Get(t) || schema.Resync.Of(r, node).Exists(t) {
+	if !schema.IsSyncing.Of(r, m).Get(t) || !goesFirst(t, r, m, node) {
 		return false
 	}
 	return member.Read(t, r, node).Copied() <= member.Read(t, r, m).Copied()+maxLead
+}
+
+// goesFirst orders the resyncs of a site, which rules out that they wait for each other. A full resync follows the
+// earlier name, as in version 0.6. An incremental one follows only another such resync that has begun earlier: a full
+// one has much more to copy, and one that has begun later would request the blocks again that are on their way.
+func goesFirst(t *symlinktree.Snapshot, r symlinktree.Resource, m, node string) bool {
+	if !isIncremental(t, r, node) {
+		return m < node
+	}
+	if !isIncremental(t, r, m) {
+		return false
+	}
+	own := schema.IsSyncing.Of(r, node).Read(t)
+	if !own.V {
+		return true // this node has not even published its start
+	}
+	theirs := schema.IsSyncing.Of(r, m).Read(t)
+	return cmp.Or(cmp.Compare(theirs.Stamp, own.Stamp), cmp.Compare(m, node)) < 0
+}
+
+// isIncremental reports whether the resync of host compares only the changed blocks.
+func isIncremental(t *symlinktree.Snapshot, r symlinktree.Resource, host string) bool {
+	return schema.Resync.Of(r, host).Exists(t)
 }
