@@ -1,8 +1,6 @@
 package cluster
 
 import (
-	"bytes"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -10,43 +8,28 @@ import (
 
 	"mars/cluster/fetch"
 	"mars/cluster/internal/planning"
+	"mars/internal/testkit/testutil"
 	"mars/symlinktree"
 )
 
-// A log is damaged on the primary itself. The secondary stops before the damage with the same advice as marsadm
-// why, and continues without a restart as soon as the log is repaired.
-func TestRefetchAfterRepair(t *testing.T) { fakeTime(t, testRefetchAfterRepair) }
+// A log is damaged on the primary itself, and a third member that may have it intact is unreachable. The secondary stops
+// before the damage with the same advice as marsadm why, and continues without a restart as soon as the log is repaired.
+func TestRefetchAfterRepair(t *testing.T) {
+	testutil.Long(t)
+	fakeTime(t, testRefetchAfterRepair)
+}
 
 func testRefetchAfterRepair(t *testing.T) {
-	a, b := newPair(t, nil)
-	a.create("r0")
-	c := a.device("r0")
-	defer c.Close()
-	write(t, c, 0, bytes.Repeat([]byte("1"), 4096))
-	flush(t, c)
-	b.join("r0", "a")
-	b.await("is settled", func() bool { return settled(a, b, "r0") })
+	s := newReplicatedSites(t)
+	a, b := s.a, s.b
 	b.pauseFetch()
-	at := a.node.workers.Get("r0").Engine().Status().IngestEnd
-	write(t, c, 8192, bytes.Repeat([]byte("2"), 4096))
-	flush(t, c)
-	want := contentSum(t, c)
-	path := filepath.Join(a.cfg.Root, "resource-r0", at.Log.String())
-	repair := func() {
-		f, err := os.OpenFile(path, os.O_RDWR, 0)
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer f.Close()
-		var one [1]byte
-		if _, err := f.ReadAt(one[:], at.Offset+200); err != nil {
-			t.Fatal(err)
-		}
-		one[0] ^= 0x20
-		if _, err := f.WriteAt(one[:], at.Offset+200); err != nil {
-			t.Fatal(err)
-		}
-	}
+	at := a.logEnd()
+	s.write(4096)
+	s.expectEqual(s.c)
+	want := contentSum(t, s.dev)
+	s.c.stop()
+	a.await("misses c", func() bool { return !a.node.peers.Alive()["c"] })
+	repair := func() { flip(t, filepath.Join(a.cfg.Root, "resource-r0", at.Log.String()), at.Offset+200) }
 	repair() // the first call damages the log
 	b.put("resource-r0/todo-b/connect", "1")
 	b.await("reports the damage, and stops fetching", func() bool {

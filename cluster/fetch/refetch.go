@@ -48,8 +48,8 @@ func newSourceState(h *history.History, log logfile.Name, node string) sourceSta
 }
 
 // refetches limits how often a damaged part of a log is fetched again. After replicaplan.MaxRefetches attempts, the source is
-// probably damaged, too. Further attempts are rare, but they continue, because a log can be repaired without a change
-// of its links. A change at the source allows an attempt at once.
+// probably damaged, too. Rare attempts continue until the primary declares that this member needs a resync, because an
+// intact copy can appear without a change of the links. A change at the source allows an attempt at once.
 type refetches struct {
 	log    logfile.Name
 	at     int64

@@ -136,7 +136,7 @@ func (x *finder) copyDamage() {
 	l := connection{command: "marsadm view --watch " + r.Resource, commandHost: r.Host,
 		hint: ". Watch for replay to continue"}
 	switch number := *r.Log.ReplayCode; {
-	case x.Message("wrn-log-refetch").Text != "":
+	case x.Message(message.KeyRefetch).Text != "":
 		where = "The log is damaged at its source, too"
 		if disk, ok := schema.Replay.Of(x.Res, p).Lookup(x.Tree); ok && disk.Log() == at.Log() {
 			name = "replay-damaged-source" // a new copy of that disk would also start before the damage

@@ -171,25 +171,25 @@ func TestAdviceLogs(t *testing.T) {
 			b.WaitFor("hosta counts as dead", func() bool { return strings.Contains(b.Adm("view-is-alive", "r0", "--host=hosta", "--window=6"), "0") })
 			b.Adm("resume-replay", "r0")
 		}, b, []string{"replay-refetch", "primary-silent"}},
-		{"log damaged at the primary, which writes it", func() { damageCopy("789", true); b.Adm("resume-replay", "r0") }, b, []string{"replay-damaged-source"}},
+		{"log damaged at the primary, which writes it", func() { damageCopy("789", true); b.Adm("resume-replay", "r0") }, b, []string{"copy-outdated"}},
 		{"log damaged at the primary", func() {
 			damageCopy("abc", true)
 			a.Adm("log-rotate", "r0")
 			put("def")
 			holds("def")
 			b.Adm("resume-replay", "r0")
-		}, b, []string{"replay-damaged"}},
+		}, b, []string{"copy-outdated"}},
 		{"log damaged at the primary, during a handover", func() {
 			damageCopy("ghi", true)
+			a.SpoilLink("resource-r0/primary", "hostb") // first, or hosta would declare that hostb needs a resync
 			b.Adm("resume-replay", "r0")
-			a.SpoilLink("resource-r0/primary", "hostb")
 		}, b, []string{"replay-damaged-elsewhere"}},
 		{"log damaged at the primary, whose disk is gone", func() {
 			a.Primary()
 			put("123")
 			damageCopy("jkl", true)
-			b.Adm("resume-replay", "r0")
 			a.Stop()
+			b.Adm("resume-replay", "r0")
 			if err := os.Remove(a.Path("disk")); err != nil {
 				t.Fatal(err)
 			}

@@ -27,7 +27,7 @@ var AbsenceConditions = []Row{
 			"again. The action starts the resync anyway",
 		"marsadm invalidate {res}", "{member}"},
 	{"copy-outdated", Critical, "",
-		"the copy on {member} needs a resync, because the logs that it lacks have been deleted",
+		"the copy on {member} needs a resync, because the logs that it lacks are deleted or damaged",
 		"{member} gets no new data until it has copied the changed blocks. " +
 			"With set-auto-resync or --replace-after, marsd runs the action itself, unless the copy is held back or the " +
 			"resync could lose data",
@@ -86,13 +86,18 @@ func findGivenUp(x *Finder, member string) (found bool) {
 	case hasFault(x.Member(member)): // a fault has its own condition
 	case pool.Outdated(t, r, member):
 		if member == x.Host && !schema.Abandoned(t, r, member) { // for a replaced copy, scripts expect both conditions
-			x.Findings = slices.DeleteFunc(x.Findings, func(f Finding) bool { return f.Name == "log-missing" }) // an effect
+			x.Findings = slices.DeleteFunc(x.Findings, isEffectOfOutdated)
 		}
 		x.Add("copy-outdated", schema.Overdue.Of(r, member).Path, "member", member)
 	default:
 		addGivenUp(x, member)
 	}
 	return true
+}
+
+// isEffectOfOutdated reports whether a finding only says that replay lacks a log, which copy-outdated explains.
+func isEffectOfOutdated(f Finding) bool {
+	return f.Name == "log-missing" || f.Name == "replay-damaged" || f.Name == "replay-damaged-source"
 }
 
 // addGivenUp reports that no logs are kept for a copy. A member before version 0.5 does not know that verdict.

@@ -5,6 +5,7 @@ import (
 	"math"
 
 	"mars/cluster/internal/model/buildtag"
+	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/wording"
 	"mars/internal/format/schema"
 )
@@ -41,13 +42,17 @@ const (
 	BottleneckReplay = "replay"
 )
 
-// Forecasts returns a forecast for each member that answers, and does not keep up with the primary.
+// Forecasts returns a forecast for each member that answers, and does not keep up with the primary. It promises no
+// catch-up to a member whose replay has stopped.
 func Forecasts(v *View, members []string) (list []ForecastReport) {
 	primary := v.Designated()
 	for _, m := range members {
 		rates, measured := schema.Backlog.Of(v.Res, primary, m).Lookup(v.Tree)
 		if !measured || v.Silent(m) || v.Silent(primary) || !buildtag.Has(v.Tree, primary, buildtag.Level06) {
 			continue
+		}
+		if rates.Growth() < 0 && v.Member(m).HasAny(member.ReplayStopped, member.LogRefused, member.Outdated, member.Paused) {
+			continue // the rates are those of the past, or of fetching alone
 		}
 		f := ForecastReport{Host: m, Primary: primary, Bottleneck: BottleneckFetch, RestBytes: rates.Rest,
 			WriteRate: rates.Written, LineRate: rates.Fetched, ReplayRate: rates.Replayed, Growth: rates.Growth()}

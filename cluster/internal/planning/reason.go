@@ -11,7 +11,7 @@ const (
 	ReasonNotEqual     = "inf-versionlink-not-equal"
 	ReasonFetch        = message.KeyFetch
 	ReasonFetchStalled = message.KeyFetchStalled
-	ReasonRefetch      = "wrn-log-refetch"
+	ReasonRefetch      = message.KeyRefetch
 	ReasonLogNumbers   = "err-log-numbers"
 	ReasonLogLost      = "err-log-removed"
 	ReasonSyncStart    = message.KeySyncStart

@@ -104,7 +104,11 @@ func (c *Part) publishVerdict(s *symlinktree.Snapshot, a absenceplan.Judge) {
 		return
 	}
 	if a.Verdict.GivenUp && !link.Get(s).GivenUp {
-		c.r.Log.Warn("keeping no more logs for a member, because space is running out; a resync will copy the changed blocks",
+		cause := "space is running out"
+		if a.Verdict.Outdated {
+			cause = "one that it needs is deleted or damaged"
+		}
+		c.r.Log.Warn("keeping no more logs for a member, because "+cause+"; a resync will copy the changed blocks",
 			logkey.Peer, a.Member)
 	}
 	c.r.Wake()

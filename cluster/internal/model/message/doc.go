@@ -22,6 +22,7 @@
 //	err-emergency             EmergencyLimit, Other; each with Cause
 //	inf-fetch                 EmergencyLimit, NoSpace, NoSource
 //	wrn-fetch-stalled         TimedOut, Other
+//	wrn-log-refetch           NoSource with the log as Path; since version 0.7
 //	inf-sync-start            Queued, Other
 //
 // A producer writes, for example:

@@ -30,6 +30,7 @@ const (
 	KeyEmergency         = "err-emergency"
 	KeyFetch             = "inf-fetch"
 	KeyFetchStalled      = "wrn-fetch-stalled"
+	KeyRefetch           = "wrn-log-refetch"
 	KeySyncStart         = "inf-sync-start"
 	KeyInconsistent      = "err-primary-inconsistent"
 	KeyPrimary           = "inf-primary"

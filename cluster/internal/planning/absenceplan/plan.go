@@ -96,7 +96,7 @@ func Plan(d *planning.Decision) {
 // trails reports whether changes are tracked for a member. That begins long before space runs out, because the logs
 // that the member lacks have to be read first.
 func (p *planner) trails(m peer) bool {
-	if m.givenUp {
+	if m.givenUp || p.lacksIntactLog(m) {
 		return true
 	}
 	lacksMuch := m.lacks > 0 && m.lacks >= min(absence.FarBehind, p.Facts.Space.Free/2)
@@ -171,5 +171,6 @@ const minSkipped = 1 << 20
 // log.
 func WantsRotation(d *planning.Decision) bool {
 	record := d.Parts.Absence
-	return record != nil && record.Skipped.Log == d.Facts.Current && record.Skipped.Offset >= minSkipped
+	isLong := record != nil && record.Skipped.Log == d.Facts.Current && record.Skipped.Offset >= minSkipped
+	return isLong || writesDamagedLog(d)
 }

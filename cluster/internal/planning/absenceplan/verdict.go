@@ -9,13 +9,17 @@ import (
 	"mars/internal/format/schema"
 )
 
-// judge stops keeping logs for the crowding members, and reviews earlier such verdicts. The verdicts on replaced copies
-// belong to the agent of the pools.
+// judge stops keeping logs for the crowding members and for those before a damaged record, and reviews earlier such
+// verdicts. The verdicts on replaced copies belong to the agent of the pools.
 func (p *planner) judge(crowding []peer) {
 	for _, m := range p.others {
 		old := schema.Overdue.Of(p.Res, m.name).Get(p.Tree)
 		next := old
 		switch {
+		case !schema.Abandoned(p.Tree, p.Res, m.name) && p.canSkipDamage(m):
+			next = givenUp(m)
+			next.Outdated = true
+			next.Stalled = old.Stalled
 		case slices.Contains(crowding, m):
 			next = givenUp(m)
 			next.Stalled = old.Stalled

@@ -48,6 +48,13 @@ func withoutFetch(links map[string]string) map[string]string {
 	return with(links, "actual-c/msg-"+message.KeyFetch, text, "actual-c/reason-"+message.KeyFetch, reason)
 }
 
+// withDamage adds the message by which c reports that each source has sent the log of that number damaged.
+func withDamage(links map[string]string, seq int) map[string]string {
+	stopped := message.Message{Text: "damaged", Reason: message.NoSource.With(message.Path, log(seq, "b").String())}
+	text, reason := message.Published{Message: stopped, Real: 1e9, Lamport: 1e9}.Values()
+	return with(links, "actual-c/msg-"+message.KeyRefetch, text, "actual-c/reason-"+message.KeyRefetch, reason)
+}
+
 func TestAbsence(t *testing.T) {
 	const (
 		watches = "watch [c] crowding=[]"
@@ -68,6 +75,11 @@ func TestAbsence(t *testing.T) {
 		f.Alive["c"] = true
 		record(f).Changed = map[string]int64{"c": 1 << 20}
 	}
+	const (
+		outdates    = "judge c given-up=true outdated=true; "
+		watchesBoth = "watch [a c] crowding=[]"
+	)
+	withoutA := func(f *planning.Input) { f.Alive["a"] = false }
 	standby := func(f *planning.Input) {
 		f.Parts.Failover = &planning.FailoverFacts{Record: schema.RoleRecord{Standbys: []schema.Standby{{Node: "c"}}}}
 	}
@@ -132,6 +144,12 @@ func TestAbsence(t *testing.T) {
 		{"... because other files fill its space", withoutFetch(room(8, 1024)), answers, watches},
 		{"... as each log would", withoutFetch(room(1, 2)), answers, watches},
 		{"its room has other logs", withoutFetch(room(14, 16)), answers, watches},
+		{"no member has its log intact", withDamage(tree(), 1), answers, outdates + watches},
+		{"... but the bitmap comes first", withDamage(tree(), 1), all(answers, unrecorded), records + watches},
+		{"... but an absent member may have it", withDamage(tree(), 1), all(answers, withoutA), watchesBoth},
+		{"... for which no automatic resync waits", withDamage(returns, 1), all(answers, withoutA), outdates + watchesBoth},
+		{"... but this disk lacks that log", withDamage(tree("replay-b", "log-000000001-b,0,0"), 1), answers, watches},
+		{"the damage was in another log", withDamage(tree(), 2), answers, watches},
 		{"its changes are measured", nil, func(f *planning.Input) { f.Alive["c"] = true }, "measure changes; " + watches},
 		{"a secondary only asks", tree("primary", "a"), short, "watch [c] crowding=[c]"},
 		{"also during its sync", tree("primary", "a", "syncstatus-b", "0"), short, "watch [c] crowding=[c]"},

@@ -7,6 +7,8 @@ import (
 
 	"mars/cluster/history"
 	"mars/cluster/internal/model/member"
+	"mars/cluster/internal/model/message"
+	"mars/cluster/internal/model/pool"
 	"mars/cluster/internal/planning"
 	"mars/cluster/internal/planning/pitrplan"
 	"mars/cluster/internal/planning/preresyncplan"
@@ -158,12 +160,11 @@ func (d *decision) repair() {
 		return // the log could not be read, which is no proof of damage
 	}
 	if d.Facts.Refetches >= MaxRefetches {
-		d.Say(planning.ReasonRefetch, "%s was fetched again %d times and is still damaged at %d: the source is damaged, too; "+
-			"it is fetched again periodically, and when the source has changed",
-			cur, d.Facts.Refetches, d.DamagedAt)
+		d.Explain(planning.ReasonRefetch, message.NoSource.With(message.Path, cur.String()),
+			"%s was fetched again and is still damaged at %d: the source is damaged, too", cur, d.DamagedAt)
 		return
 	}
-	if d.source(cur, d.DamagedAt) != "" {
+	if d.source(cur, d.DamagedAt) != "" && !pool.Outdated(d.Tree, d.Res, d.Facts.Node) {
 		d.StopFetch()
 		d.Transition(planning.RefetchTail{Log: cur, At: d.DamagedAt})
 	}
@@ -173,6 +174,7 @@ func (d *decision) repair() {
 func (d *decision) damageAdvice() string {
 	cur := d.Facts.Current
 	switch {
+	case pool.Outdated(d.Tree, d.Res, d.Facts.Node): // no log can help
 	case d.DamagedAt >= 0 && cur.Host != d.Facts.Node && !d.FetchOn && d.Primary != d.Facts.Node:
 		return fmt.Sprintf("fetch is off: marsadm resume-fetch %s gets an intact copy", d.Res)
 	case d.DamagedAt >= 0 && cur.Host != d.Facts.Node && d.mayFetch() && d.Facts.Refetches < MaxRefetches:
@@ -180,10 +182,11 @@ func (d *decision) damageAdvice() string {
 	case d.Primary == d.Facts.Node:
 		return fmt.Sprintf("marsadm pause-fetch %s; marsadm primary --force %s discards the writes after it", d.Res, d.Res)
 	}
-	return fmt.Sprintf("marsadm invalidate %s copies everything from the disk of the primary", d.Res)
+	return fmt.Sprintf("marsadm invalidate %s copies what differs from the disk of the primary", d.Res)
 }
 
-// MaxRefetches is how often one damaged place is fetched again in quick succession. Later attempts are rare.
+// MaxRefetches is how often one damaged place is fetched again in quick succession. Then the primary declares
+// that the member needs a resync. Until it does, there are rare attempts.
 const MaxRefetches = 3
 
 // refetchTruncated fetches a log again that another program has truncated here: other members may need the copy.
