@@ -5,7 +5,6 @@ import (
 	"strings"
 	"testing"
 
-	"mars/e2e/internal/operator"
 	"mars/e2e/internal/rig"
 	"mars/internal/testkit/testutil"
 )
@@ -16,11 +15,12 @@ func TestReleasedCompactedLinks(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
 	old := rig.ReleasedBin(t, "e04bd93")
-	for name, goBack := range map[string]func(*rig.Absence) []*rig.Node{
-		"none":          func(*rig.Absence) []*rig.Node { return nil },
-		"the primary":   func(x *rig.Absence) []*rig.Node { return []*rig.Node{x.A} },
-		"the secondary": func(x *rig.Absence) []*rig.Node { return []*rig.Node{x.B} },
-		"the absent":    func(x *rig.Absence) []*rig.Node { return []*rig.Node{x.C} },
+	const a, b, c, none = 0, 1, 2, -1
+	for name, tt := range map[string]struct{ goesBack, source int }{
+		"none":          {none, b},
+		"the primary":   {a, a},
+		"the secondary": {b, b},
+		"the absent":    {c, a},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -28,22 +28,23 @@ func TestReleasedCompactedLinks(t *testing.T) {
 			x.A.Adm("set-auto-resync", "r0", "on")
 			x.C.Stop()
 			x.Overwrite(x.A, 2*rig.AbsenceMars, x.B)
-			operator.Tells(x.A, "copy-outdated")
 			awaitCompaction(x)
-			for _, n := range goBack(x) {
-				if n == x.C {
-					n.Bin = old
-					continue
-				}
+			switch tt.goesBack {
+			case a, b:
+				n := x.Nodes[tt.goesBack]
 				n.Stop()
 				n.Bin = old
 				n.Start()
+			case c:
+				x.C.Bin = old
 			}
 			x.A.Primary()
 			x.Overwrite(x.A, rig.AbsenceHot, x.B)
+			source := x.Nodes[tt.source]
+			source.Primary()
 			wantNoSplitBrain(x.A, x.B)
 			x.C.Start()
-			x.AwaitReturn(x.A)
+			x.AwaitReturn(source)
 			x.WantExactSync()
 			wantNoSplitBrain(x.A, x.B, x.C)
 		})
