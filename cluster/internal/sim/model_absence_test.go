@@ -28,6 +28,7 @@ const (
 // absenceMutants has the scenario that detects each mistake in the record of changed blocks, and the rule.
 var absenceMutants = map[string]struct{ scenario, rule string }{
 	"record-forgets-block": {"absence-power-cut", "P28-content"},
+	"needs-by-number":      {"absence-site-lost", "P28-others"},
 	"record-not-durable":   {"absence-power-cut", "P28-content"},
 }
 

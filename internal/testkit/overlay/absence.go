@@ -4,6 +4,7 @@ package overlay
 var absenceMutants = []Mutant{
 	{"record-forgets-block", "the record of changed blocks lacks the last block that it has read from the logs"},
 	{"record-not-durable", "the logs of an absent member are deleted before the record of their blocks is durable"},
+	{"needs-by-number", "the lost writes of a member keep the logs with the same numbers on the other branch"},
 }
 
 const recordMutants = `package disk
@@ -24,9 +25,19 @@ func forgetBlock(m *DirtyBitmap) *DirtyBitmap {
 }
 `
 
+const neededLogsMutants = `package neededlogs
+
+import "mars/internal/sys/vfs"
+
+var needsByNumber = vfs.Mutant == "needs-by-number"
+`
+
 func absencePatches() []Patch {
 	const disk = "device/internal/disk/"
+	const needed = "cluster/internal/model/neededlogs/"
 	return []Patch{
+		{File: needed + "mutants.go", New: neededLogsMutants},
+		{File: needed + "neededlogs.go", Old: "n.inBranch == nil ||", New: "needsByNumber || n.inBranch == nil ||"},
 		{File: disk + "absence_mutants.go", New: recordMutants},
 		{File: disk + "changetracker_extend.go", Old: "all.addAll(earlier)", New: "all.addAll(forgetBlock(earlier))"},
 		{File: disk + "bitmapfile.go", Old: "err = h.Datasync()", New: "if !recordNotDurable || m.Bytes() == 0 { err = h.Datasync() }"},

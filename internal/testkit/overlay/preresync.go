@@ -32,7 +32,7 @@ func preResyncSnapshotPatches() []Patch {
 		{File: keeper + "keptmutant.go", New: "package preresync" + selector},
 		{File: store + "keptmutant.go", New: "package snapshot" + selector},
 		{File: rules + "keptmutant.go", New: "package replicarules" + selector},
-		first(keeper+"keep.go", "in plan.Intent, n note) error {", "state-not-kept", "return nil"),
+		first(keeper+"keep.go", "in planning.MemberState, n note) error {", "state-not-kept", "return nil"),
 		first(store+"syncsave.go", "ranges iter.Seq2[int64, int64]) error {", "sync-saves-nothing", "return nil"),
 		first(keeper+"keeper.go", "superseded(s *symlinktree.Snapshot) bool {", "state-ends-with-copy", "in := k.r.Intent(); return in.Synced >= in.Size"),
 		first(keeper+"review.go", "*planning.PreResyncReviewFacts {", "state-never-released", "return nil"),

@@ -30,6 +30,6 @@ func servicePatches() (list []Patch) {
 		add(plan+"stop.go", "force := p.hasLostRole()", `; if force && serviceMutant == "deposed-keeps-service" { return }`),
 		add(daemon+"address.go", "if !rules.NeedsLease", ` || serviceMutant == "address-never-expires"`),
 		add(daemon+"part.go", "func (p *Part) begin() {", `if serviceMutant == "restart-ends-early" { p.EndRestart() }`),
-		add(plan+"standby.go", `untried := ok && report.Failure == ""`, ` || serviceMutant == "service-circles"`),
+		add(plan+"standby.go", `report.Failure != ""`, ` && serviceMutant != "service-circles"`),
 	)
 }

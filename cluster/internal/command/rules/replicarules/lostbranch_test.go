@@ -5,8 +5,6 @@ import (
 	"testing"
 
 	"mars/internal/format/schema"
-	"mars/internal/testkit/overlay"
-	"mars/internal/testkit/testutil"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -37,12 +35,6 @@ func TestLostBranchKeepsOnlyItsLogs(t *testing.T) {
 	if count["a"] != 20 || count["c"] != 1 {
 		t.Errorf("these logs stay: %v; want the 20 lost ones of a, and the newest of c", count)
 	}
-}
-
-func TestMutantNeedsByNumber(t *testing.T) {
-	testutil.Long(t)
-	mistake := overlay.Patch{File: "cluster/internal/model/neededlogs/neededlogs.go", Old: "n.inBranch == nil ||", New: "true ||"}
-	testutil.Detects(t, mistake, "-run=^TestLostBranchKeepsOnlyItsLogs$")
 }
 
 // TestVerdictLapsesOnOtherBranch: logs are kept again for a member whose resync begins in a log with its old number.
