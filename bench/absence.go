@@ -25,6 +25,8 @@ func absenceTable(ctx context.Context, o options, bin string, rep *report) error
 		{"absence-return", (*smallCluster).leaveAndReturn},
 		{"absence-record", (*smallCluster).recordSize},
 		{"resync-links", (*smallCluster).countLinks},
+		{"resync-failover", (*smallCluster).failOverInResync},
+		{"resync-site", (*smallCluster).resyncSite},
 	} {
 		if !o.rows.MatchString(row.name) {
 			continue

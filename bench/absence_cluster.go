@@ -21,6 +21,7 @@ type smallCluster struct {
 	o         options
 	table     *table
 	size      int64 // of the device
+	bin       string
 	dir       string
 	path      *packetpath.Path
 	a, b, far *marsNode
@@ -30,6 +31,7 @@ type smallCluster struct {
 
 // prepare creates the machines. Call remove also after an error.
 func (c *smallCluster) prepare(bin string) (err error) {
+	c.bin = bin
 	c.size = 8 * c.o.absenceRoot
 	c.path = packetpath.New("cubic")
 	c.dir, err = tempIn(c.o, "absence")
