@@ -30,6 +30,8 @@ func TestAdviceBesideAbsentCopy(t *testing.T) {
 	operator.Tells(a, "replica-silent")
 	damageFile(t, a.Path("mars/resource-r0/"+at.Log()), at.Min+1000)
 	b.Adm("resume-fetch", "r0")
+	operator.Tells(b, "replay-damaged-source")
+	rig.WantSaid(b, 1, "on "+a.Name+": marsadm log-rotate r0", "invalidate", "r0")
 	for _, condition := range []string{"replay-damaged-source", "replay-damaged"} {
 		var advice operator.Advice
 		b.WaitFor("finds "+condition, func() bool {

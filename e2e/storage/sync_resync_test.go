@@ -3,11 +3,11 @@ package storage
 import (
 	"bytes"
 	"os"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
 
+	"mars/e2e/internal/operator"
 	"mars/e2e/internal/rig"
 	"mars/internal/sys/nbdclient"
 	"mars/internal/testkit/testutil"
@@ -233,8 +233,8 @@ func TestLostLog(t *testing.T) {
 	}
 }
 
-// TestDamageAtTheSource: a secondary cannot replay past damage in the log of the primary. invalidate fails while the
-// primary still writes that log, and works after a rotation.
+// TestDamageAtTheSource: a secondary cannot replay past damage in the log of the primary. The primary begins a new log,
+// so that invalidate is the only command that it takes.
 func TestDamageAtTheSource(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
@@ -255,13 +255,10 @@ func TestDamageAtTheSource(t *testing.T) {
 	}
 	f.Close()
 	b.Adm("resume-fetch", "r0")
-	b.WaitFor("has fetched the damaged log several times", func() bool { return strings.Contains(b.Res("actual-"+b.Name+"/msg-wrn-log-refetch"), "still damaged") })
-	if _, said, code := b.Try("invalidate", "r0"); code != 1 || !strings.Contains(said, "on "+a.Name+": marsadm log-rotate r0") {
-		t.Errorf("invalidate while the primary writes the damaged log: exit code %d, want 1 and the advice to rotate it: %s", code, said)
+	operator.Tells(b, "copy-outdated")
+	if said := b.Adm("invalidate", "r0"); !strings.Contains(said, "only these are compared") {
+		t.Errorf("invalidate compares more than the changed blocks:\n%s", said)
 	}
-	a.Adm("log-rotate", "r0")
-	a.WaitFor("has written back the damaged log", func() bool { return !strings.HasPrefix(a.Res("replay-"+a.Name), filepath.Base(damaged)) })
-	b.Adm("invalidate", "r0")
 	b.WaitView("is-consistent", "1")
 	rig.Replicates(a, b, "r0")
 	if !bytes.Equal(rig.ReadFile(t, b.Path("r0"))[:size], image) {
