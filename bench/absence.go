@@ -24,6 +24,7 @@ func absenceTable(ctx context.Context, o options, bin string, rep *report) error
 		{"absence-none", (*smallCluster).keepUp},
 		{"absence-return", (*smallCluster).leaveAndReturn},
 		{"absence-record", (*smallCluster).recordSize},
+		{"resync-queue", (*smallCluster).resyncMany},
 		{"resync-links", (*smallCluster).countLinks},
 		{"resync-failover", (*smallCluster).failOverInResync},
 		{"resync-site", (*smallCluster).resyncSite},

@@ -6,12 +6,21 @@ import (
 
 	"mars/cluster/internal/command/control"
 	"mars/cluster/internal/controller"
+	"mars/cluster/internal/controller/autoresync"
 	"mars/cluster/internal/controller/runner"
+	"mars/symlinktree"
 )
 
 // runControllers runs the commands that every node needs, and that nobody gives. cli.Maintain runs the others.
 func (n *Node) runControllers(ctx context.Context) {
-	controller.RunReplication(ctx, n.commands(n.log), n.logSaver.Save)
+	host := autoresync.Host{SaveLog: n.logSaver.Save, Room: n.snapshotRoom.ResyncRoom, Wake: n.wakeWorker}
+	controller.RunReplication(ctx, n.commands(n.log), host)
+}
+
+func (n *Node) wakeWorker(r symlinktree.Resource) {
+	if w := n.workers.Get(r); w != nil {
+		w.Wake()
+	}
 }
 
 // commands returns what marsd needs to run operations of marsadm on its own tree.

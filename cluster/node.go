@@ -109,7 +109,9 @@ func NewNode(cfg Config) (*Node, error) {
 	if n.pageCache == nil {
 		n.pageCache = pagecache.New(cfg.PageCache)
 	}
-	n.snapshotRoom = &snapshots.Room{FS: cfg.roomFS(), Root: cfg.Root, Reserve: n.space.SnapshotReserve}
+	n.snapshotRoom = &snapshots.Room{
+		FS: cfg.roomFS(), Root: cfg.Root, Dir: cfg.SnapshotDir, Reserve: n.space.SnapshotReserve, Users: n.workers.SpaceUsers,
+	}
 	n.logSaver = &logfiles.Saver{FS: cfg.FS, Root: cfg.Root, Now: cfg.Now, Log: n.log, CheckRoom: n.snapshotRoom.Check}
 	n.workers.SetRotateSize(cfg.LogRotateSize)
 	n.workers.SetVerifyRate(cfg.VerifyRate)

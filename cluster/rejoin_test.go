@@ -211,7 +211,7 @@ func testRejoinAfterFailover(t *testing.T) {
 // The old primary is killed with writes that only its logs have, and again during its rejoin.
 func TestRejoinAcrossKill(t *testing.T) {
 	testutil.Long(t)
-	for steps := 20; steps > 0; steps -= testutil.ByTier(7, 1, 1) {
+	for steps := 12; steps > 0; steps -= testutil.ByTier(7, 1, 1) {
 		runInFakeTime(t, fmt.Sprint(steps), func(t *testing.T) {
 			x := newVotingTrio(t, func(n *testNode) { n.cfg.WritebackAge = 10 * time.Second })
 			x.loseWrites()

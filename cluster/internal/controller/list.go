@@ -19,15 +19,15 @@ import (
 )
 
 // RunReplication runs the controllers that are part of each cluster.Node, until ctx ends.
-func RunReplication(ctx context.Context, node runner.Node, save autoresync.SaveLog) {
-	runner.Run(ctx, node.Tree, replication(node, save))
+func RunReplication(ctx context.Context, node runner.Node, host autoresync.Host) {
+	runner.Run(ctx, node.Tree, replication(node, host))
 }
 
-func replication(node runner.Node, save autoresync.SaveLog) []*runner.Controller {
+func replication(node runner.Node, host autoresync.Host) []*runner.Controller {
 	return []*runner.Controller{
 		finishEnds(node),
 		publishLostTimes(node),
-		autoresync.New(node, save),
+		autoresync.New(node, host),
 	}
 }
 

@@ -14,7 +14,9 @@ import (
 	"time"
 
 	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/controller/autoresync"
 	"mars/cluster/internal/controller/runner"
+	"mars/cluster/internal/model/budget"
 	"mars/internal/format/poolspec"
 	"mars/internal/format/schema"
 	"mars/internal/testkit/crashfs"
@@ -58,7 +60,7 @@ func write(t *testing.T, node runner.Node, links ...link) {
 func all(node runner.Node, cron time.Duration) []*runner.Controller {
 	pool := poolspec.Spec{Name: "p", Kind: poolspec.Dir, Place: poolDir, Limit: 1 << 20}
 	settings := Maintenance{Pools: []poolspec.Spec{pool}, Cron: cron, AliveWindow: time.Minute}
-	return append(replication(node, nil), maintenance(node, settings)...)
+	return append(replication(node, autoresync.Host{Room: func() budget.Room { return budget.Room{} }, Wake: func(symlinktree.Resource) {}}), maintenance(node, settings)...)
 }
 
 func TestArchitectureListsAllControllers(t *testing.T) {

@@ -32,6 +32,11 @@ var AbsenceConditions = []Row{
 			"With set-auto-resync or --replace-after, marsd runs the action itself, unless the copy is held back or the " +
 			"resync could lose data",
 		"marsadm invalidate {res}", "{member}"},
+	{"resync-queued", Info, "",
+		"the automatic resync of {member} waits for other resources there: it needs up to {needs}, and they leave {left}",
+		"{member} stays consistent, but gets no new data until its turn comes. " +
+			"marsadm invalidate {res} there starts the resync now",
+		"", ""},
 	{"kept-state-full", Critical, "",
 		"{member} has paused its automatic resync, because its pre-resync snapshot cannot grow: {cause}",
 		"the resync continues when you free space on {member}. " +
@@ -49,6 +54,7 @@ func FindAbsence(x *Finder) {
 		if !findPausedSync(x, m) && !findGivenUp(x, m) {
 			findShorterWay(x, m)
 		}
+		findQueuedResync(x, m)
 	}
 	stands := absence.SyncPauses(x.Tree, x.Res, x.Host) || pool.Outdated(x.Tree, x.Res, x.Host)
 	if stands && !x.Silent(x.Designated()) {
@@ -64,6 +70,15 @@ func findPausedSync(x *Finder, member string) (found bool) {
 	cause := source.Get(x.Tree, message.KeyPreResyncSnapshot).Reason.Arg(message.Cause)
 	x.Add("kept-state-full", source.Link(message.KeyPreResyncSnapshot), "member", member, "cause", cause)
 	return true
+}
+
+// findQueuedResync reports an outdated copy that waits for its turn. It adds to the condition of that copy.
+func findQueuedResync(x *Finder, member string) {
+	link := schema.ResyncQueued.Of(x.Res, member)
+	queued, waits := link.Lookup(x.Tree)
+	if waits && !x.Silent(member) && buildtag.Has(x.Tree, member, buildtag.Level07) {
+		x.Add("resync-queued", link.Path, "member", member, "needs", wording.Bytes(queued.Needs), "left", wording.Bytes(queued.Left))
+	}
 }
 
 // findGivenUp reports a member for which no more logs are kept, or that marsd refuses to resync.

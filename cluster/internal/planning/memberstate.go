@@ -15,7 +15,7 @@ type MemberState struct {
 	Disk      string
 	Size      int64 // of this replica; less than that of the device while the new part is being zeroed
 	Primary   string
-	Attach    bool
+	Attach    bool // the disk has to be open
 	Pos       symlinktree.Replay
 	PosOK     bool
 	Synced    int64
@@ -23,6 +23,9 @@ type MemberState struct {
 	SyncPosOK bool
 	OtherDisk bool   // the disk is not in use; see DiskDiffers
 	GiveUp    string // position of a damage whose loss the administrator accepts
+	// Invalidating is set while marsd invalidates the replica by itself, which suspends all switches. Only the node
+	// itself knows that.
+	Invalidating bool
 
 	otherVolumes   bool          // the volumes of the replica do not fit those of the resource
 	syncPosBroken  bool          // the sync end cannot be read, so replay is not known to have reached it
@@ -35,12 +38,13 @@ func ReadMemberState(s *symlinktree.Snapshot, r symlinktree.Resource, node strin
 	state := member.Read(s, r, node)
 	progress := state.Progress()
 	disk := schema.Disk.Of(r, node).Get(s)
+	invalidating := schema.Resyncing.Of(r, node).Get(s)
 	return MemberState{
 		Member:    disk != "",
 		Disk:      disk,
 		Size:      progress.Size,
 		Primary:   schema.Primary.Of(r).Get(s),
-		Attach:    schema.Attach.Of(r, node).Get(s),
+		Attach:    schema.Attach.Of(r, node).Get(s) && !invalidating,
 		Pos:       progress.Position.V,
 		PosOK:     progress.Position.State == schema.Present,
 		Synced:    progress.Copied,
@@ -48,6 +52,8 @@ func ReadMemberState(s *symlinktree.Snapshot, r symlinktree.Resource, node strin
 		SyncPosOK: progress.SyncPos.State == schema.Present,
 		OtherDisk: state.Has(member.OtherDisk),
 		GiveUp:    schema.GiveUp.Of(r, node).Text(s),
+
+		Invalidating: invalidating,
 
 		otherVolumes:   growth.HasVolumes(s, r, node) && !growth.Layout(s, r, node).Reads(schema.Layout.Of(r).Get(s)),
 		syncPosBroken:  progress.SyncPos.State == schema.Broken,
@@ -120,7 +126,7 @@ func HasLeft(s *symlinktree.Snapshot, r symlinktree.Resource, host string) bool 
 // SyncObstacle tells why a resync cannot run; empty if it can.
 func SyncObstacle(s *symlinktree.Snapshot, r symlinktree.Resource, in MemberState, node string, alive map[string]bool) string {
 	switch {
-	case !schema.AllowSync.Of(r, node).Get(s):
+	case !schema.AllowSync.Of(r, node).Get(s) || in.Invalidating:
 		return "paused"
 	case in.Primary == "" || in.Primary == symlinktree.NoHost || in.Primary == node:
 		return "no other node is designated primary"

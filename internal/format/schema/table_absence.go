@@ -8,7 +8,15 @@ var (
 		"what H has found about the members that are far behind it; since version 0.6")
 	SpareKeptState = ofMember("resource-R/todo-H/spare-kept-state", onOff, marsdAnd("invalidate, resume-sync"), Ours,
 		"1: marsd has started the last resync of H, which therefore pauses instead of dropping the pre-resync snapshot; since version 0.6")
+	ResyncQueued = ofMember("resource-R/actual-H/resync-queued", jsonType[QueuedResync]("JSON object"), marsd, Ours,
+		"the automatic resync of H waits for those of other resources; since version 0.7")
 )
+
+// QueuedResync tells for how much space an automatic resync waits. The amounts are rounded bytes.
+type QueuedResync struct {
+	Needs int64 `json:"needs"` // the most that its pre-resync snapshot can take
+	Left  int64 `json:"left"`  // what the other resyncs of the node leave of their budget
+}
 
 // TrailingMembers is what a member publishes about those that are far behind it.
 type TrailingMembers struct {

@@ -24,7 +24,7 @@ var (
 	Overdue = ofResourceKey("resource-R/defaults/overdue-KEY", jsonType[OverdueCopy]("JSON object"), marsd, Ours,
 		"the primary does not wait for the copy on the node KEY any more ([POOL-DETAILS](../reference/POOL-DETAILS.md)); since version 0.5")
 	Resyncing = ofMember("resource-R/local-H/resyncing", boolean, marsd, EndsWithMember,
-		"1: marsd invalidates its outdated copy, and has to turn the switches on again; "+
+		"1: marsd invalidates its copy, and keeps the disk closed meanwhile (before 0.7 by the switches); "+
 			"0: it has cancelled the invalidation, because data could be lost; since version 0.5")
 	MoveEnd = ofResource("resource-R/defaults/move-end", jsonType[MoveRemoval]("JSON object"), by("move"), Ours,
 		"which replica an unfinished move removes, and which of its switches were on; since version 0.5")

@@ -127,6 +127,9 @@ func (b *batch) checkRoom() error {
 		s.noteShortage(b.to)
 		return ErrSyncPaused
 	}
+	if s.sparesPreResyncSnapshot() && s.cfg.Budget(bytes) != nil {
+		s.noteShortage(b.to) // replay finishes the logs that it has, but gets no further ones
+	}
 	mapBytes := roundUp(int64(len(b.updates)) * 3 * recordSize) // in the list and in the index
 	if f := b.to.file; f.list == nil {
 		mapBytes = min(int64(len(b.updates)), f.regions()) * blockSize

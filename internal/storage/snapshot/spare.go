@@ -29,7 +29,7 @@ func (s *Store) checkSyncRoom(dir string, bytes int64) error {
 	if !s.leavesLastRoom(dir, bytes) {
 		return errNoRoom
 	}
-	return nil
+	return s.cfg.Budget(bytes)
 }
 
 // PreResyncSnapshotLacksRoom returns why the resync has to pause for its pre-resync snapshot; nil if it can go on. It

@@ -36,8 +36,11 @@ type Config struct {
 	// SparesPreResyncSnapshot reports whether a resync has to pause before the pre-resync snapshot would be dropped;
 	// nil: never.
 	SparesPreResyncSnapshot func() bool
-	Changed                 func() // called when a snapshot was taken, dropped or deleted; must not block; may be nil
-	Now                     func() time.Time
+	// Budget returns why a spared pre-resync snapshot must not take so many more bytes. Unlike Room, it never drops a
+	// snapshot. A nil Budget allows everything.
+	Budget  func(bytes int64) error
+	Changed func() // called when a snapshot was taken, dropped or deleted; must not block; may be nil
+	Now     func() time.Time
 	// Uptime returns a time that setting the clock does not change; nil: Now never jumps.
 	Uptime func() time.Duration
 	Log    *slog.Logger
@@ -114,6 +117,9 @@ func Open(cfg Config) *Store {
 	}
 	if cfg.SparesPreResyncSnapshot == nil {
 		cfg.SparesPreResyncSnapshot = func() bool { return false }
+	}
+	if cfg.Budget == nil {
+		cfg.Budget = func(int64) error { return nil }
 	}
 	if cfg.Changed == nil {
 		cfg.Changed = func() {}

@@ -2,26 +2,27 @@
 // replica that an automatic failover has left on another branch. It also carries out the rejoins of a failback.
 //
 // A pass collects the facts of one resource (observe.go), chooses a step (decide.go), and executes it (resync.go,
-// rejoin.go).
+// rejoin.go, invalidation.go). The resyncs of a node take turns (queue.go).
 //
 // # Guarantees
 //
 //   - It undoes an invalidation that would lose data. The writes that a failover has lost are saved first.
 //   - The next marsd completes what a killed one has begun, or undoes it.
-//   - A switch that an administrator has turned off stays off.
+//   - The switches belong to the administrator: it closes the disk by a link of its own.
+//   - Resyncs that may not fit into the budget together wait, and stay consistent meanwhile.
 //   - The resync of an outdated copy pauses before it would lose its pre-resync snapshot.
 package autoresync
 
 import (
 	"context"
 	"maps"
-	"slices"
 	"sync"
 	"time"
 
 	"mars/cluster/internal/command/control"
 	"mars/cluster/internal/command/rules/poolrules"
 	"mars/cluster/internal/controller/runner"
+	"mars/cluster/internal/model/budget"
 	"mars/cluster/internal/model/rejoin"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
@@ -39,20 +40,26 @@ const (
 	maxSteps      = 32                     // at the same time
 )
 
-// SaveLog copies a log durably from an offset on, and returns the name of the copy. It is idempotent.
-type SaveLog func(ctx context.Context, r symlinktree.Resource, log logfile.Info, from int64) (file string, err error)
+// Host has the parts of marsd that the controller uses beside the tree.
+type Host struct {
+	// SaveLog copies a log durably from an offset on, and returns the name of the copy. It is idempotent.
+	SaveLog func(ctx context.Context, r symlinktree.Resource, log logfile.Info, from int64) (file string, err error)
+	// Room returns the space for a further pre-resync snapshot.
+	Room func() budget.Room
+	// Wake makes the worker of a resource read its links. A local link does not do that by itself.
+	Wake func(symlinktree.Resource)
+}
 
 // controller has what the resources of a node share.
 type controller struct {
 	runner.Node
 	node  string
-	save  SaveLog
+	host  Host
 	steps chan struct{} // has a value for each step that runs
 
 	mu        sync.Mutex
 	resyncers map[symlinktree.Resource]*resyncer
-	busy      map[symlinktree.Resource]bool // a step has been chosen, and has not ended
-	syncing   map[symlinktree.Resource]bool // as of the last poll, and those that were invalidated since
+	queue     *queue
 }
 
 // resyncer is what the passes of one resource remember. Only they use it.
@@ -62,7 +69,7 @@ type resyncer struct {
 
 	refused    string // the poolrules.ResyncBasis of an attempt that would have lost data
 	refusedAt  time.Time
-	resumed    time.Time // when resume has last ended
+	attempted  time.Time // when complete has last ended
 	standstill standstill
 	forked     time.Time // since when a rejoin is due; zero: it is not
 	retry      retry
@@ -71,18 +78,17 @@ type resyncer struct {
 }
 
 // New returns the controller. Its keys are the names of resources.
-func New(node runner.Node, save SaveLog) *runner.Controller {
+func New(node runner.Node, host Host) *runner.Controller {
 	node.Env.Poll = awaitInterval
 	node.Env.DiskPresent = func(string) bool { return true } // replicarules.CheckUnattended demands an open disk
 	node.Env.FS = node.Env.WithDefaults().FS
 	n := &controller{
 		Node:      node,
 		node:      node.Tree.Node(),
-		save:      save,
+		host:      host,
 		steps:     make(chan struct{}, maxSteps),
 		resyncers: make(map[symlinktree.Resource]*resyncer),
-		busy:      make(map[symlinktree.Resource]bool),
-		syncing:   make(map[symlinktree.Resource]bool),
+		queue:     newQueue(),
 	}
 	return &runner.Controller{
 		Name:            "auto-resync",
@@ -103,6 +109,10 @@ func (n *controller) concerns(at schema.Place) []string {
 		return nil
 	}
 	switch at.Row {
+	case schema.Primary.Row, schema.KeptStateOrder.Row:
+		if schema.Resyncing.Of(at.Res, n.node).Exists(n.Tree) {
+			return []string{string(at.Res)}
+		}
 	case schema.Overdue.Row, schema.AutoResync.Row, schema.WantedCopies.Row, schema.HasEmergency.Row,
 		schema.IsAttached.Row, schema.RejoinOrder.Row:
 		return []string{string(at.Res)}
@@ -117,38 +127,30 @@ func (n *controller) concerns(at schema.Place) []string {
 // poll returns the resources that may have work.
 func (n *controller) poll() (due []string) {
 	c := n.session("").Status()
-	all := symlinktree.Resources(c.Tree)
-	n.recount(c.Tree, all)
-	for _, r := range all {
+	active := make(map[symlinktree.Resource]activity)
+	for _, r := range symlinktree.Resources(c.Tree) {
 		one := *c
 		one.Res = string(r)
+		active[r] = activityOf(&one)
 		if mayHaveWork(&one) {
 			due = append(due, string(r))
 		}
 	}
-	return due
-}
-
-// recount notes which resources resync, and forgets those that were deleted. all is sorted.
-func (n *controller) recount(t status.Tree, all []symlinktree.Resource) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	clear(n.syncing)
-	for _, r := range all {
-		if schema.IsSyncing.Of(r, n.node).Get(t) {
-			n.syncing[r] = true
-		}
-	}
+	n.queue.refresh(active)
 	maps.DeleteFunc(n.resyncers, func(r symlinktree.Resource, _ *resyncer) bool {
-		_, exists := slices.BinarySearch(all, r)
+		_, exists := active[r]
 		return !exists
 	})
+	return due
 }
 
 // mayHaveWork is a cheap test that spares healthy resources a pass.
 func mayHaveWork(c *status.Context) bool {
 	r := c.Resource()
 	hasOwnLinks := schema.Resyncing.Of(r, c.Node).Exists(c.Tree) ||
+		schema.ResyncQueued.Of(r, c.Node).Exists(c.Tree) ||
 		schema.Rejoin.Of(r, c.Node).Exists(c.Tree) ||
 		schema.RejoinRefused.Of(r, c.Node).Exists(c.Tree)
 	return hasOwnLinks || poolrules.NeedsResync(c)
@@ -164,15 +166,19 @@ func (n *controller) reconcile(ctx context.Context, res string) (again time.Dura
 		x.clearProblem()
 	}
 
-	next, again := n.beginStep(x.res, f)
+	next, again := n.beginStep(x.res, &f)
+	x.publishTurn(f.queues() && next == doNothing, f.turn)
 	if next == doNothing {
 		return again, nil
 	}
-	err = x.execute(ctx, next, c, fork, f.obstacle)
+	err = x.execute(ctx, next, c, fork, f)
 	invalidated := err == nil && (next == doResync || next == doRejoin)
 	n.endStep(x.res, invalidated)
 	if err != nil && ctx.Err() == nil {
 		x.warn(err)
+	}
+	if next == doRestoreSwitches {
+		return wakeDelay, err
 	}
 	return pollInterval, err
 }
@@ -187,38 +193,45 @@ func (n *controller) resyncerOf(r symlinktree.Resource) *resyncer {
 	return n.resyncers[r]
 }
 
-// beginStep decides under the lock, so that two resources cannot both take the last turn.
-func (n *controller) beginStep(r symlinktree.Resource, f facts) (next step, again time.Duration) {
+// beginStep adds the turn to the facts. It decides under the lock, so that two resources cannot both take the last one.
+func (n *controller) beginStep(r symlinktree.Resource, f *facts) (next step, again time.Duration) {
+	var room budget.Room
+	if f.queues() {
+		room = n.host.Room()
+	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if f.outdated {
-		others := maps.Clone(n.syncing)
-		maps.Copy(others, n.busy)
-		delete(others, r)
-		f.othersResyncing = len(others)
+	if f.queues() {
+		f.turn = n.queue.wait(r, f.needs, room)
+	} else {
+		n.queue.leave(r)
 	}
-	next, again = decide(f)
-	if next != doNothing {
-		n.busy[r] = true
+	next, again = decide(*f)
+	if next != doNothing && next != doReportHindrance {
+		n.queue.beginStep(r)
 	}
 	return next, again
 }
 
-// endStep gives the turn back, unless the step has started a resync.
 func (n *controller) endStep(r symlinktree.Resource, invalidated bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	delete(n.busy, r)
-	if invalidated {
-		n.syncing[r] = true
-	}
+	n.queue.endStep(r, invalidated)
 }
 
-// execute carries out a step, which can take minutes. c, fork and obstacle are what the decision was based on.
-func (x *resyncer) execute(ctx context.Context, next step, c *status.Context, fork rejoin.Fork, obstacle error) error {
-	if next == doPublishObstacle {
-		x.publishProblem(fork, obstacle)
+// execute carries out a step, which can take minutes. c, fork and f are what the decision was based on.
+func (x *resyncer) execute(ctx context.Context, next step, c *status.Context, fork rejoin.Fork, f facts) error {
+	switch next {
+	case doPublishObstacle:
+		x.publishProblem(fork, f.obstacle)
 		return nil
+	case doReportHindrance:
+		return f.hindrance
+	case doRestoreSwitches:
+		return x.apply(x.oldSwitches())
+	case doOpen:
+		x.refused = ""
+		return x.open()
 	}
 	select {
 	case x.steps <- struct{}{}:
@@ -230,11 +243,8 @@ func (x *resyncer) execute(ctx context.Context, next step, c *status.Context, fo
 	}
 
 	switch next {
-	case doResume:
-		return x.resume(ctx)
-	case doForgetRefusal:
-		x.refused = ""
-		return x.finish(nil)
+	case doComplete:
+		return x.complete(ctx)
 	case doResync:
 		x.standstill = standstill{}
 		return x.resync(ctx)

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/command/rules/poolrules"
+	"mars/cluster/internal/model/absence"
 	"mars/cluster/internal/model/pool"
 	"mars/cluster/internal/model/rejoin"
 	"mars/cluster/status"
@@ -24,16 +25,31 @@ func (x *resyncer) observe(c *status.Context) (f facts, fork rejoin.Fork) {
 		isPrimary := schema.IsPrimary.Of(x.res, x.node).Get(c.Tree)
 		f.refusalExpired = isPrimary || poolrules.RetriesResync(c, x.refused, time.Since(x.refusedAt))
 	case schema.Resyncing.Of(x.res, x.node).Exists(c.Tree):
-		f.last = interrupted
-		f.sinceResume = time.Since(x.resumed)
+		x.observeInterrupted(c, &f)
 	default:
 		f.outdated = poolrules.NeedsResync(c)
 	}
 	x.observeStandstill(c, &f)
+	if f.outdated {
+		f.hindrance = poolrules.CheckResync(c)
+		f.needs = absence.MostChanged(c.Tree, x.res, x.node)
+	}
 	if f.last != interrupted {
 		fork = x.observeFork(c, &f)
 	}
 	return f, fork
+}
+
+func (x *resyncer) observeInterrupted(c *status.Context, f *facts) {
+	f.last = interrupted
+	f.sinceAttempt = time.Since(x.attempted)
+	if !schema.Disk.Of(x.res, x.node).Exists(c.Tree) {
+		return
+	}
+	f.oldSwitches = len(x.oldSwitches()) > 0
+	f.discarded = x.isDiscarded()
+	f.promoted = x.isPromoted()
+	f.detached = x.isDetached()
 }
 
 func (x *resyncer) observeStandstill(c *status.Context, f *facts) {

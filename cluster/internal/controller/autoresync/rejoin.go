@@ -47,7 +47,7 @@ func (x *resyncer) due(c *status.Context) (rejoin.Fork, bool) {
 	return fork, due
 }
 
-// tryRejoin rejoins. After a failure it publishes the cause, and opens the replica again.
+// tryRejoin rejoins. After a failure it publishes the cause.
 func (x *resyncer) tryRejoin(ctx context.Context, c *status.Context, fork rejoin.Fork) error {
 	err := x.rejoin(ctx)
 	if err == nil || ctx.Err() != nil {
@@ -57,8 +57,7 @@ func (x *resyncer) tryRejoin(ctx context.Context, c *status.Context, fork rejoin
 	x.retry.failed = time.Now()
 	x.retry.backoff.Next()
 	x.publishProblem(fork, err)
-	resumeErr := x.resume(ctx)
-	return errors.Join(err, resumeErr)
+	return err
 }
 
 // checkRejoin returns why a rejoin that is due cannot begin.
@@ -110,7 +109,7 @@ func (x *resyncer) saveLost(ctx context.Context, s *control.Session) error {
 		if log.Size <= part.From {
 			continue
 		}
-		file, err := x.save(ctx, x.res, log, part.From)
+		file, err := x.host.SaveLog(ctx, x.res, log, part.From)
 		if err != nil {
 			return fmt.Errorf("save the lost writes of %s: %w", part.Log, err)
 		}

@@ -130,7 +130,7 @@ func (w *Worker) attach(ctx context.Context) (func(), error) {
 		return nil, errors.Join(err, chain.Close(), disk.Close())
 	}
 	// Until now the disk counts as closed, so marsadm may have switched it off and changed its position meanwhile.
-	if link := schema.Attach.Of(w.Res, w.Node); link.Read(w.Links()).Stamp != link.Read(s).Stamp {
+	if w.wasClosedSince(s) {
 		eng.Abandon()
 		return func() {}, errors.Join(chain.Close(), disk.Close())
 	}
@@ -299,4 +299,15 @@ func (j checkpointer) Checkpoint(log logfile.Name, min, end int64) error {
 		return err
 	}
 	return j.Sync()
+}
+
+// wasClosedSince reports whether a command, or an invalidation by marsd, may have asked for a closed disk after s.
+func (w *Worker) wasClosedSince(s *symlinktree.Snapshot) bool {
+	now := w.Links()
+	attach := schema.Attach.Of(w.Res, w.Node)
+	if attach.Read(now).Stamp != attach.Read(s).Stamp || schema.Resyncing.Of(w.Res, w.Node).Get(now) {
+		return true
+	}
+	start := schema.SkipCheck.Of(w.Res, w.Node) // an invalidation that has ended meanwhile has written it
+	return start.Read(now).Stamp != start.Read(s).Stamp
 }

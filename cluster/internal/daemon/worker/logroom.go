@@ -3,6 +3,7 @@ package worker
 import (
 	"sync/atomic"
 
+	"mars/cluster/internal/daemon/pitr/snapshots"
 	"mars/cluster/internal/daemon/replica"
 	"mars/cluster/internal/planning"
 	"mars/symlinktree"
@@ -46,4 +47,13 @@ func (p *roomPart) Execute(_ *symlinktree.Snapshot, a planning.Action) (replica.
 		replica.ControlsOf(eng).LimitLog(limit.Size, p.local.Wake)
 	}
 	return nil, true
+}
+
+// SpaceUsers returns what the resources store, for the budget of the node.
+func (s *Set) SpaceUsers() (users []snapshots.User) {
+	for _, w := range s.All() {
+		logs, _ := w.LogUse()
+		users = append(users, snapshots.User{Storage: w.Snapshots, Logs: logs})
+	}
+	return users
 }

@@ -118,3 +118,13 @@ func CanSkipLog(t history.Tree, r symlinktree.Resource, host string) bool {
 	// those that the others have lost meanwhile.
 	return defect.Kind == "" || badblockstate.Explains(badblockstate.Of(t, r, host).First, defect)
 }
+
+// MostChanged returns an upper bound of the bytes that the resync of an outdated member overwrites: what the primary
+// has measured, or else the size of the resource. It is positive.
+func MostChanged(t schema.Getter, r symlinktree.Resource, member string) int64 {
+	changed, measured := Trailing(t, r, schema.Primary.Of(r).Get(t)).Changed[member]
+	if !measured {
+		changed = schema.Size.Of(r).Get(t)
+	}
+	return max(1, changed)
+}

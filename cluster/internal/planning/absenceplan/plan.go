@@ -134,14 +134,15 @@ func (p *planner) awaitsRecord(m peer) bool {
 // regions.
 func (p *planner) isRecorded(m peer) bool { return !p.awaitsRecord(m) || p.record.Failed }
 
-// measure returns the known amounts of change for the members that have the choice between the log and a resync, and
-// renews them.
+// measure returns the known amounts of change for the members that have the choice between the log and a resync, or
+// that queue for an automatic resync, and renews them.
 func (p *planner) measure(trailing []peer) map[string]int64 {
 	wanted := Measure{}
 	known := map[string]int64{}
 	for _, m := range trailing {
 		hasChoice := m.reachable && !m.needsSync && !m.givenUp
-		if !hasChoice || !covers(p.record.GranulesFrom, m) {
+		queues := m.givenUp && !m.absent && schema.ResyncQueued.Of(p.Res, m.name).Exists(p.Tree)
+		if (!hasChoice && !queues) || !covers(p.record.GranulesFrom, m) {
 			continue
 		}
 		wanted[m.name] = m.base.Seq

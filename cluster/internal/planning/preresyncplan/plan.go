@@ -48,6 +48,8 @@ func Plan(d *planning.Decision) {
 		}
 	case restores && d.Intent.Attach:
 		restore(d)
+	case restores && d.Intent.Invalidating:
+		// The invalidation by marsd is about to give way.
 	case (keeps || restores) && !switchedLater:
 		// The command has yet to set the switch attach.
 	default:

@@ -18,6 +18,7 @@ import (
 	"mars/cluster/internal/model/loss"
 	"mars/cluster/internal/model/refusal"
 	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
 	"mars/symlinktree"
 )
 
@@ -44,7 +45,10 @@ func ConfirmHealthy(s *control.Session) bool {
 
 // Unattended has what differs for an invalidation that marsd runs by itself.
 type Unattended struct {
-	Stamp symlinktree.Stamp // of the switches that it turns off, which tells them from those of an administrator
+	// Close makes marsd close the disk, and is nil for marsadm. With it the invalidation writes no switch, and its
+	// caller has to open the disk again.
+	Close func() error
+	Begun symlinktree.Stamp // when the interrupted invalidation has begun that this one completes; 0: there is none
 	// Lossless makes the invalidation fail with ErrLossy where marsadm would only warn of a loss.
 	Lossless bool
 	// NeedsKept reports whether it is a loss if the replica cannot keep a pre-resync snapshot. Lossless requires it.
@@ -69,7 +73,7 @@ func (u Unattended) ask(ctx context.Context, s *control.Session, discards bool) 
 // resync asks marsd what can differ. If an interrupted invalidation has discarded the position, its map counts instead.
 func (u Unattended) resync(ctx context.Context, s *control.Session, full, lacks bool) (resync, error) {
 	token := schema.Resync.Of(s.Res, s.Host).Read(s.Tree)
-	if u.Stamp != 0 && !full && token.State == schema.Present && token.Stamp > u.Stamp {
+	if u.Begun != 0 && !full && token.State == schema.Present && token.Stamp > u.Begun {
 		return resync{ResyncOffer: schema.ResyncOffer{Token: token.Text}}, nil
 	}
 	return askResync(ctx, s, full, lacks)
@@ -110,20 +114,17 @@ func invalidate(ctx context.Context, s *control.Session, asked scope, u Unattend
 		// a running resync would publish how much it has copied, and replay its position
 		until = []schema.Flag{schema.IsSyncing, schema.IsAttached}
 	}
-	before := replicarules.PlanRestoreSwitches(s.Tree, s.Res, s.Host)
 	volumesDiffer := volumerules.VolumesDiffer(s.Tree, s.Res, s.Host, src.Host)
-	if err := closeDiskAt(ctx, s, u.Stamp, until); err != nil {
+	reopen, err := u.closeDisk(ctx, s, until)
+	if err != nil {
 		return err
 	}
 	x, err := u.resync(ctx, s, asked.full || volumesDiffer, skipsLog || replicarules.LacksLog(now))
 	if err == nil {
 		err = u.secureReplica(ctx, s, src.Host)
 	}
-	if errors.Is(err, ErrLossy) {
-		return err // marsd turns on only those switches that no administrator has turned off meanwhile
-	}
 	if err != nil {
-		return errors.Join(err, s.Apply(before)) // the replica is still intact
+		return errors.Join(err, s.Apply(reopen)) // the replica is still intact
 	}
 	if asked.skipLog && !skipsLog && x.base == "" {
 		x.Why = replicarules.WhyNotSkipped(links, s.Res, s.Host, now)
@@ -234,12 +235,7 @@ func (u Unattended) confirmSameSource(ctx context.Context, s *control.Session, s
 // CloseDisk turns off all switches of the resource, and waits until these links are 0. If that fails, it restores the
 // switches. With --force it does not wait for a dead host.
 func CloseDisk(ctx context.Context, s *control.Session, until ...schema.Flag) error {
-	return closeDiskAt(ctx, s, 0, until)
-}
-
-// closeDiskAt closes the disk, and writes the switches with a stamp; 0 stands for a fresh one.
-func closeDiskAt(ctx context.Context, s *control.Session, stamp symlinktree.Stamp, until []schema.Flag) error {
-	if stamp == 0 && s.HostRuns() { // marsd closes only the disk of a secondary, which no device needs
+	if s.HostRuns() {
 		if err := operation.AwaitFree(ctx, s, s.Host, false); err != nil {
 			return err // --force does not apply here: the device has users
 		}
@@ -250,14 +246,7 @@ func closeDiskAt(ctx context.Context, s *control.Session, stamp symlinktree.Stam
 	back := replicarules.PlanRestoreSwitches(s.Tree, s.Res, s.Host)
 	var off []change.Op
 	for _, sw := range replicarules.CloseOrder {
-		link := sw.Of(s.Res, s.Host)
-		switch path, value := link.To(false); {
-		case stamp != 0 && !link.Get(s.Tree): // it keeps its stamp
-		case stamp > link.Read(s.Tree).Stamp:
-			off = append(off, change.SetAt(path, value, stamp))
-		default:
-			off = append(off, change.Set(path, value))
-		}
+		off = append(off, change.Set(sw.Of(s.Res, s.Host).To(false)))
 	}
 	if err := s.Apply(off); err != nil {
 		return err
@@ -269,6 +258,48 @@ func closeDiskAt(ctx context.Context, s *control.Session, stamp symlinktree.Stam
 		return errors.Join(err, s.Apply(back))
 	}
 	return nil
+}
+
+// closeDisk closes the disk until these links are 0. reopen undoes that for marsadm.
+func (u Unattended) closeDisk(ctx context.Context, s *control.Session, until []schema.Flag) (reopen []change.Op, err error) {
+	if u.Close == nil {
+		reopen = replicarules.PlanRestoreSwitches(s.Tree, s.Res, s.Host)
+		return reopen, CloseDisk(ctx, s, until...)
+	}
+	// marsd closes only the disk of a secondary, which no device needs.
+	if err := pitrops.CheckSnapshotsUnused(ctx, s); err != nil {
+		return nil, err
+	}
+	if err := u.Close(); err != nil {
+		return nil, err
+	}
+	return nil, s.AwaitLinks(ctx, "the disk is closed", statesOff(s, until)...)
+}
+
+// openDisk turns all switches on for marsadm, that of the resync last.
+func (u Unattended) openDisk(s *control.Session) error {
+	if u.Close != nil {
+		return nil
+	}
+	var on []change.Op
+	for _, sw := range []schema.Flag{schema.Attach, schema.Connect, schema.AllowReplay} {
+		on = append(on, change.Set(sw.Of(s.Res, s.Host).To(true)))
+	}
+	if err := s.Apply(on); err != nil {
+		return err
+	}
+	return s.Apply([]change.Op{change.Set(schema.AllowSync.Of(s.Res, s.Host).To(true))})
+}
+
+// withoutPositionBetween reorders the batches that discard a replica and start it over, so that it has no position
+// while its other links change. No marsd opens such a disk, not even one before 0.7, which only obeys the switches.
+func withoutPositionBetween(position string, discard, start []change.Op) (newDiscard, newStart []change.Op) {
+	isPosition := func(o change.Op) bool { return o.Path == position }
+	isOther := func(o change.Op) bool { return o.Path != position }
+	cursor, rest := discard[:1], discard[1:]
+	newDiscard = slices.Concat(cursor, lists.Filter(rest, isPosition), lists.Filter(rest, isOther))
+	newStart = slices.Concat(lists.Filter(start, isOther), lists.Filter(start, isPosition))
+	return newDiscard, newStart
 }
 
 // invalidateOnce discards the replica and starts a new copy at the fork, or at the present log of the primary. again is
@@ -284,12 +315,16 @@ func (u Unattended) invalidateOnce(ctx context.Context, s *control.Session, x re
 	if err != nil {
 		return false, err
 	}
-	if u.Stamp == 0 { // a resync that an administrator has requested does not pause
+	if u.Close == nil { // a resync that an administrator has requested does not pause
 		start = append(start, rules.DeleteAll(s.Tree, schema.SpareKeptState.Of(s.Res, s.Host).Path)...)
 	}
 	start = append(start, rules.PlanCopyAsIs(s.Tree, s.Res, s.Host, full)...)
+	discard := replicarules.PlanDiscardReplica(s.Tree.Snapshot(), s.Res, s.Host, src)
+	if u.Close != nil {
+		discard, start = withoutPositionBetween(schema.Replay.Of(s.Res, s.Host).Path, discard, start)
+	}
 	// The resync reads at its start what it has to compare.
-	if err := s.Apply(append(x.ops(s.Tree, s.Res, s.Host), replicarules.PlanDiscardReplica(s.Tree.Snapshot(), s.Res, s.Host, src)...)); err != nil {
+	if err := s.Apply(append(x.ops(s.Tree, s.Res, s.Host), discard...)); err != nil {
 		return false, err
 	}
 	if err := purgeUnrecorded(s); err != nil {
@@ -303,14 +338,7 @@ func (u Unattended) invalidateOnce(ctx context.Context, s *control.Session, x re
 		return true, nil
 	}
 	// The old replica is discarded already, so the new one is started even if the peers have not answered.
-	on := []change.Op{}
-	for _, sw := range []schema.Flag{schema.Attach, schema.Connect, schema.AllowReplay} {
-		on = append(on, change.Set(sw.Of(s.Res, s.Host).To(true)))
-	}
-	if err := s.Apply(on); err != nil {
-		return false, err
-	}
-	if err := s.Apply([]change.Op{change.Set(schema.AllowSync.Of(s.Res, s.Host).To(true))}); err != nil {
+	if err := u.openDisk(s); err != nil {
 		return false, err
 	}
 	if late != nil {

@@ -11,7 +11,7 @@ import (
 )
 
 // ErrLossy ends a lossless invalidation before it discards the replica. The disk can be closed by then, and the caller
-// has to turn its switches on again.
+// has to open it again.
 var ErrLossy = errors.New("it could lose data")
 
 // refuseLossOfContent is asked before the disk is closed.

@@ -57,7 +57,10 @@ func orderKeep(ctx context.Context, s *control.Session) error {
 		published := schema.KeptState.Of(s.Res, s.Host).Exists(t) || status.Unsynced(t, s.Res, s.Host) != nil
 		return !order.Exists(t) && (published || s.Host == s.Node), "marsd has not answered yet"
 	})
-	_, scanErr := s.Tree.Rescan(dirs[1])
+	_, scanErr := s.Tree.Rescan(dirs...)
+	if order.Is(s.Tree, schema.RestoreState) {
+		return errors.Join(errors.New("a failover restores the pre-resync snapshot"), err, scanErr)
+	}
 	return errors.Join(err, scanErr, s.Undoing().Apply(rules.DeleteAll(s.Tree, order.Path)))
 }
 

@@ -46,7 +46,8 @@ func SetSwitch(ctx context.Context, s *control.Session, sw schema.Flag, on, glob
 func awaitPaused(ctx context.Context, s *control.Session, global bool) error {
 	t := s.Tree.Snapshot()
 	primary := schema.IsPrimary.Of(s.Res, s.Host).Get(t)
-	if s.NoWait || !schema.Disk.Of(s.Res, s.Host).Exists(t) || !schema.Attach.Of(s.Res, s.Host).Get(t) {
+	closed := !schema.Attach.Of(s.Res, s.Host).Get(t) || schema.Resyncing.Of(s.Res, s.Host).Get(t)
+	if s.NoWait || !schema.Disk.Of(s.Res, s.Host).Exists(t) || closed {
 		return nil
 	}
 	runs, err := s.FindHost(ctx)
@@ -125,15 +126,10 @@ func switchOn(s *control.Session, sw schema.Flag) error {
 	return operation.ApplySwitch(s, sw, true, false)
 }
 
-// Up turns all switches on, and waits until the disk is open.
+// Up turns all switches on, and waits until the disk is open. It fails if a resync is needed but has to wait.
 func Up(ctx context.Context, s *control.Session) error {
-	var syncErr error
+	syncErr := rules.CheckResumeSync(s.Tree, s.Res, s.Host)
 	for _, sw := range []schema.Flag{schema.Attach, schema.Connect, schema.AllowSync, schema.AllowReplay} {
-		if sw == schema.AllowSync {
-			if syncErr = rules.CheckResumeSync(s.Tree, s.Res, s.Host); syncErr != nil {
-				continue
-			}
-		}
 		if err := switchOn(s, sw); err != nil {
 			return err
 		}
@@ -142,7 +138,7 @@ func Up(ctx context.Context, s *control.Session) error {
 		return err
 	}
 	if syncErr != nil && rules.NeedsSync(s.Tree, s.Res, s.Host) {
-		return syncErr
+		return switchIsSet(syncErr)
 	}
 	return nil
 }
@@ -238,11 +234,14 @@ func awaitDetached(ctx context.Context, s *control.Session) error {
 
 // awaitOff waits until the states that show an open disk are off.
 func awaitOff(ctx context.Context, s *control.Session, states ...schema.Flag) error {
-	links := lists.Map(states, func(state schema.Flag) control.LinkIs { return control.Reads(state.Of(s.Res, s.Host), false) })
-	return s.WhileSwitched(false, schema.Attach).AwaitLinks(ctx, "the disk is closed", links...)
+	return s.WhileSwitched(false, schema.Attach).AwaitLinks(ctx, "the disk is closed", statesOff(s, states)...)
 }
 
-// switchIsSet adds to the error of NeedDaemon that the command has set its switch.
+func statesOff(s *control.Session, states []schema.Flag) []control.LinkIs {
+	return lists.Map(states, func(state schema.Flag) control.LinkIs { return control.Reads(state.Of(s.Res, s.Host), false) })
+}
+
+// switchIsSet adds to a refusal that the command has set its switch.
 func switchIsSet(err error) error {
 	if r, ok := errors.AsType[*refusal.Error](err); ok {
 		r.Hint += "; the switch is set and counts from then on"

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"mars/cluster/internal/command/change"
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/command/rules/volumerules"
 	"mars/cluster/internal/model/growth"
@@ -53,20 +52,4 @@ func CheckUnattended(c *status.Context, copies status.Tree) error {
 func HeldBack(t status.Tree, r symlinktree.Resource, host string) bool {
 	return schema.ReplayDelay.Of(r, host).Get(t) > 0 ||
 		slices.ContainsFunc(CloseOrder, func(sw schema.Flag) bool { return !sw.Of(r, host).Get(t) })
-}
-
-// PlanResume turns on the switches that the invalidation by marsd has turned off, with the stamp of the link resyncing.
-// paused is true if an administrator has turned one off since.
-func PlanResume(t status.Tree, r symlinktree.Resource, host string) (batch []change.Op, paused bool) {
-	begun := schema.Resyncing.Of(r, host).Read(t).Stamp
-	for _, sw := range CloseOrder {
-		switch now := sw.Of(r, host).Read(t); {
-		case now.V:
-		case now.Stamp > begun:
-			paused = true
-		default:
-			batch = append(batch, change.Set(sw.Of(r, host).To(true)))
-		}
-	}
-	return batch, paused
 }

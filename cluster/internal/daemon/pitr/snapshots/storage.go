@@ -34,9 +34,15 @@ func OpenStorage(r *local.Replica, room *Room, cfg snapshot.Config) *Storage {
 	cfg.Era = buildtag.Era(r.Links(), r.Node)
 	cfg.Room = room.Check
 	cfg.Protected = st.Protected
-	cfg.SparesPreResyncSnapshot = func() bool { return schema.SpareKeptState.Of(r.Res, r.Node).Get(r.Tree) }
+	cfg.SparesPreResyncSnapshot = st.sparesPreResyncSnapshot
+	cfg.Budget = st.checkBudget
 	st.Store = snapshot.Open(cfg)
 	return st
+}
+
+// sparesPreResyncSnapshot reports whether marsd has begun the last resync by itself.
+func (st *Storage) sparesPreResyncSnapshot() bool {
+	return schema.SpareKeptState.Of(st.r.Res, st.r.Node).Get(st.r.Tree)
 }
 
 // CheckRoom returns why the snapshots must not grow by so many bytes, and the logs by so many.

@@ -1,0 +1,82 @@
+package autoresync
+
+import (
+	"strconv"
+	"testing"
+
+	"mars/cluster/internal/command/rules/poolrules"
+	"mars/cluster/internal/model/budget"
+	"mars/symlinktree"
+)
+
+// node drives the queue of a controller as the passes of its resources do.
+type node struct {
+	*controller
+	t    *testing.T
+	room budget.Room
+}
+
+func newNode(t *testing.T) *node {
+	n := &node{t: t, room: budget.Room{Limit: 100, Left: 100}}
+	n.controller = &controller{queue: newQueue(), host: Host{Room: func() budget.Room { return n.room }}}
+	return n
+}
+
+func (n *node) expect(r symlinktree.Resource, needs int64, want step, when string) {
+	n.t.Helper()
+	if got, _ := n.beginStep(r, &facts{outdated: true, standstill: settleTime, needs: needs}); got != want {
+		n.t.Errorf("%s: step %d for %s, want %d", when, got, r, want)
+	}
+}
+
+// TestTurns: a turn is held from the decision until the resync has ended, and a failed attempt gives it back.
+func TestTurns(t *testing.T) {
+	n := newNode(t)
+	for i := range poolrules.MaxReplacements {
+		n.expect(symlinktree.Resource("r"+strconv.Itoa(i)), 1, doResync, "with a free turn")
+	}
+	n.expect("s", 1, doNothing, "while the others invalidate")
+
+	n.endStep("r0", false)
+	n.expect("s", 1, doResync, "after a failure")
+
+	n.endStep("s", true)
+	n.expect("t", 1, doNothing, "before the resync of s is published")
+
+	n.queue.refresh(map[symlinktree.Resource]activity{"s": {copies: true}, "t": {}})
+	n.expect("t", 1, doNothing, "during the resync of s")
+
+	n.queue.refresh(map[symlinktree.Resource]activity{"s": {}, "t": {}})
+	n.expect("t", 1, doResync, "after the resync of s")
+}
+
+// TestQueue: the amounts order the resyncs, but keep none from starting.
+func TestQueue(t *testing.T) {
+	n := newNode(t)
+	n.expect("huge", 500, doResync, "the first one, although it may not fit")
+	n.endStep("huge", true)
+	n.expect("large", 90, doNothing, "beside one that may take everything")
+	n.expect("small", 40, doNothing, "likewise")
+
+	n.room.Left = 50
+	n.queue.refresh(map[symlinktree.Resource]activity{"huge": {pauses: true}, "large": {}, "small": {}})
+	n.expect("large", 90, doNothing, "behind a smaller one")
+	n.expect("small", 40, doResync, "beside a paused one")
+	n.endStep("small", true)
+	n.expect("large", 90, doNothing, "beside one that advances")
+
+	n.room.Left = 1
+	n.queue.refresh(map[symlinktree.Resource]activity{"huge": {pauses: true}, "large": {}, "small": {pauses: true}})
+	n.expect("large", 90, doNothing, "when paused ones hold all space")
+
+	n.room.Left = 50
+	n.queue.refresh(map[symlinktree.Resource]activity{"huge": {pauses: true}, "large": {}, "small": {}})
+	n.expect("large", 90, doResync, "as the first one beside a paused one")
+}
+
+func TestHinderedCopyBlocksNobody(t *testing.T) {
+	n := newNode(t)
+	n.queue.wait("paused", 1, n.room)
+	n.beginStep("paused", &facts{outdated: true, standstill: settleTime, needs: 1, hindrance: errOverruled})
+	n.expect("other", 2, doResync, "behind a copy that has been paused")
+}

@@ -1,0 +1,80 @@
+package snapshots
+
+import (
+	"cmp"
+	"math"
+
+	"mars/cluster/internal/model/budget"
+	"mars/internal/storage/snapshot"
+)
+
+// User is a resource that takes space on this node.
+type User struct {
+	Storage *Storage
+	Logs    int64 // bytes
+}
+
+// ResyncRoom returns what the budget of the node offers to a further automatic resync.
+func (r *Room) ResyncRoom() budget.Room {
+	use, known := r.measure()
+	if !known {
+		return budget.Room{Limit: math.MaxInt64, Left: math.MaxInt64}
+	}
+	return use.Room()
+}
+
+// checkBudget returns why the pre-resync snapshot of an automatic resync must not grow by so many bytes.
+func (st *Storage) checkBudget(bytes int64) error {
+	use, known := st.room.measure()
+	if !known {
+		return nil
+	}
+	return use.CheckGrowth(st.preResyncBytes(), bytes)
+}
+
+// measure returns the use of the file system that gets new snapshots. It takes no lock of a store, because each of them
+// calls it while it saves blocks.
+func (r *Room) measure() (use budget.Use, known bool) {
+	dir := cmp.Or(r.Dir, r.Root)
+	free, total, err := r.FS.FreeSpace(dir)
+	if err != nil || r.Users == nil {
+		return use, false
+	}
+	use.Separate = r.Dir != "" && !r.hasLogs(dir, total)
+	use.Free = free - r.Reserve(total, !use.Separate)
+	for _, user := range r.Users() {
+		if !use.Separate {
+			use.Logs += user.Logs
+		}
+		user.Storage.addTo(&use)
+	}
+	return use, true
+}
+
+// addTo adds the snapshots of the resource to use.
+func (st *Storage) addTo(use *budget.Use) {
+	var all int64
+	for _, info := range st.List() {
+		all += info.Bytes
+	}
+	all = max(all, snapshot.RecoveryWindowOf(st.Store).Timeline().Bytes) // a window includes the snapshots in it
+	if all == 0 {
+		return
+	}
+	var held int64
+	if st.sparesPreResyncSnapshot() {
+		held = st.preResyncBytes()
+		use.Resyncs = append(use.Resyncs, held)
+	}
+	if !st.Protected() {
+		use.Yielding += max(0, all-held)
+	}
+}
+
+// preResyncBytes returns the size of the pre-resync snapshot; 0 if there is none.
+func (st *Storage) preResyncBytes() int64 {
+	if snap := st.Get(snapshot.PreResyncSnapshotName); snap != nil {
+		return snap.Info().Bytes
+	}
+	return 0
+}

@@ -1,0 +1,75 @@
+// Package budget divides the file system of the logs between its users on one node.
+//
+// Snapshots and recovery windows can take what is free, because they give it back when logs need it. The pre-resync
+// snapshot of an automatic resync gives nothing back, so it is limited in advance.
+//
+// # Guarantees
+//
+//   - One automatic resync takes at most half of the capacity, and all others together at most a quarter. The rest is
+//     always there for logs.
+//   - The resync that has taken most never waits for another one. So resyncs that fit alone cannot block each other.
+//   - A resync that has paused at its limit leaves a quarter to the others.
+package budget
+
+import (
+	"fmt"
+
+	"mars/cluster/internal/model/wording"
+)
+
+// Use is how a file system is used. The amounts are bytes. Other files and protected snapshots appear in none of them.
+type Use struct {
+	Free     int64   // beyond the reserve that all snapshots have to leave; negative if that is in use
+	Logs     int64   // of all resources
+	Yielding int64   // snapshots and recovery windows that are dropped when space is short
+	Resyncs  []int64 // the pre-resync snapshot of each automatic resync
+	// Separate is set for a file system without logs, on which one resync can take the part of the logs, too.
+	Separate bool
+}
+
+// Room is what the budget offers to a resync that has not begun, in bytes.
+type Room struct {
+	Limit int64 // the most that one resync can take
+	Left  int64 // what it can take beside the present ones
+}
+
+// resyncs returns the size of the largest pre-resync snapshot, and that of all together.
+func (u Use) resyncs() (largest, all int64) {
+	for _, bytes := range u.Resyncs {
+		largest = max(largest, bytes)
+		all += bytes
+	}
+	return largest, all
+}
+
+// limits returns how much the largest pre-resync snapshot can take, and how much all others can.
+func (u Use) limits() (largest, others int64) {
+	_, all := u.resyncs()
+	capacity := max(0, u.Free+u.Logs+u.Yielding+all)
+	if u.Separate {
+		return capacity, capacity / 4
+	}
+	return capacity / 2, capacity / 4
+}
+
+// CheckGrowth returns why a pre-resync snapshot, which is one of u.Resyncs and has the size held, must not grow by so
+// many bytes.
+func (u Use) CheckGrowth(held, bytes int64) error {
+	largest, all := u.resyncs()
+	limit, othersLimit := u.limits()
+	switch {
+	case held+bytes > limit && !u.Separate:
+		return fmt.Errorf("it has reached its budget of %s, because the logs need the rest", wording.SizeText(limit))
+	case held < largest && all-largest+bytes > othersLimit:
+		return fmt.Errorf("the resyncs of other resources have taken %s of the budget", wording.SizeText(all-held))
+	}
+	return nil
+}
+
+// Room returns what a further resync can expect.
+func (u Use) Room() Room {
+	_, all := u.resyncs()
+	limit, othersLimit := u.limits()
+	left := min(u.Free, limit, limit+othersLimit-all)
+	return Room{Limit: limit, Left: max(0, left)}
+}

@@ -1,0 +1,76 @@
+package budget
+
+import (
+	"math/rand/v2"
+	"slices"
+	"testing"
+
+	"mars/internal/testkit/overlay"
+	"mars/internal/testkit/testutil"
+)
+
+func TestCheckGrowth(t *testing.T) {
+	for name, c := range map[string]struct {
+		use  Use // the first resync grows
+		most int64
+	}{
+		"alone":                        {Use{Free: 100, Resyncs: []int64{0}}, 50},
+		"logs and snapshots count":     {Use{Free: 60, Logs: 10, Yielding: 20, Resyncs: []int64{10}}, 40},
+		"other files do not":           {Use{Free: 20, Resyncs: []int64{0}}, 10},
+		"beside a paused one":          {Use{Free: 50, Resyncs: []int64{0, 50}}, 25},
+		"the smaller ones share":       {Use{Free: 30, Resyncs: []int64{5, 50, 15}}, 5},
+		"the largest waits for nobody": {Use{Free: 45, Resyncs: []int64{30, 25}}, 20},
+		"a file system without logs":   {Use{Free: 40, Resyncs: []int64{0, 60}, Separate: true}, 25},
+	} {
+		held := c.use.Resyncs[0]
+		if err := c.use.CheckGrowth(held, c.most); err != nil {
+			t.Errorf("%s: %d bytes are refused: %v", name, c.most, err)
+		}
+		if c.use.CheckGrowth(held, c.most+1) == nil {
+			t.Errorf("%s: more than %d bytes are granted", name, c.most)
+		}
+	}
+}
+
+// Twenty resyncs that each fit alone grow in a random order. All finish, and the logs keep their quarter.
+func TestResyncsNeverBlockEachOther(t *testing.T) {
+	const capacity = 400
+	for seed := range uint64(50) {
+		rng := rand.New(rand.NewPCG(seed, 0))
+		use := Use{Free: capacity, Resyncs: make([]int64, 20)}
+		var needs []int64
+		for range use.Resyncs {
+			needs = append(needs, 1+rng.Int64N(capacity/2))
+		}
+		for len(needs) > 0 {
+			order := rng.Perm(len(needs))
+			at := slices.IndexFunc(order, func(i int) bool { return use.CheckGrowth(use.Resyncs[i], 1) == nil })
+			if at < 0 {
+				t.Fatalf("seed %d: all resyncs pause at %v", seed, use.Resyncs)
+			}
+			i := order[at]
+			use.Resyncs[i]++
+			use.Free--
+			if use.Free < capacity/4 {
+				t.Fatalf("seed %d: %v leave %d bytes to the logs", seed, use.Resyncs, use.Free)
+			}
+			if use.Resyncs[i] == needs[i] {
+				use.Free += needs[i]
+				use.Resyncs = slices.Delete(use.Resyncs, i, i+1)
+				needs = slices.Delete(needs, i, i+1)
+			}
+		}
+	}
+}
+
+// TestBudgetMutants is the negative control of TestResyncsNeverBlockEachOther.
+func TestBudgetMutants(t *testing.T) {
+	testutil.Long(t)
+	const file = "cluster/internal/model/budget/budget.go"
+	for name, mistake := range map[string]overlay.Patch{
+		"no room for logs":      {File: file, Old: "return capacity / 2, capacity / 4", New: "return capacity / 2, capacity / 2"},
+		"the largest one waits": {File: file, Old: "held < largest && all-largest+bytes", New: "all-largest+bytes"},
+	} {
+		t.Run(name, func(t *testing.T) { testutil.Detects(t, mistake, "-run=TestResyncsNeverBlockEachOther") })
+	}
+}
