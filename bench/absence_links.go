@@ -6,6 +6,8 @@ import (
 	"os"
 	"path/filepath"
 	"time"
+
+	"mars/symlinktree"
 )
 
 // logsPerCron is how many logs countLinks writes between two runs of cron.
@@ -15,12 +17,12 @@ const logsPerCron = 100
 // those at the end.
 func (c *smallCluster) countLinks(ctx context.Context) error {
 	logs := c.o.absenceLogs
-	var early, late int
+	var early, late linkCount
 	err := inOrder(ctx, c.shrinkRoots(c.a), c.form, c.a.command("set-auto-resync", "r0", "on"), c.far.command("down", "r0"),
 		c.outdateFar, c.writeLogs(logs/10), c.settledLinks(&early), c.writeLogs(logs-logs/10), c.settledLinks(&late),
 		c.far.command("up", "r0"), c.far.reaches(c.a), c.equal(c.far))
-	c.row(fmt.Sprintf("links after %d logs during an absence", logs), "flat", "**%d** with tombstones; %d after %d logs",
-		late, early, logs/10)
+	c.row(fmt.Sprintf("links after %d logs during an absence", logs), "flat", "**%d**, and %d recent tombstones; after %d logs %d and %d",
+		late.live, late.tombstones, logs/10, early.live, early.tombstones)
 	return err
 }
 
@@ -49,17 +51,31 @@ func (c *smallCluster) cron(ctx context.Context) error {
 	return together(ctx, c.a.command("cron", "--window=1"), c.b.command("cron", "--window=1"), c.far.command("cron", "--window=1"))
 }
 
-// settledLinks counts the links of the primary after cron has had the time to delete logs, links and tombstones.
-func (c *smallCluster) settledLinks(count *int) step {
-	const cleanupTime = 20 * time.Second
+// linkCount has the links of a resource. A tombstone stays until all nodes have reported its arrival, so their number
+// follows the rate of logs.
+type linkCount struct{ live, tombstones int }
+
+// settledLinks counts the links of the primary after cron has had the time to delete logs and compact their links.
+func (c *smallCluster) settledLinks(count *linkCount) step {
+	const cleanupTime = 15 * time.Second
 	return func(ctx context.Context) error {
 		for began := time.Now(); time.Since(began) < cleanupTime; {
 			if err := c.cron(ctx); err != nil {
 				return err
 			}
 		}
-		entries, err := os.ReadDir(filepath.Join(c.a.Root(), "resource-r0"))
-		*count = len(entries)
+		dir := filepath.Join(c.a.Root(), "resource-r0")
+		entries, err := os.ReadDir(dir)
+		for _, e := range entries {
+			target, notLink := os.Readlink(filepath.Join(dir, e.Name()))
+			switch {
+			case notLink != nil:
+			case target == symlinktree.Deleted:
+				count.tombstones++
+			default:
+				count.live++
+			}
+		}
 		return err
 	}
 }

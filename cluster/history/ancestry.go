@@ -77,7 +77,7 @@ func (h *History) recordedBefore(host string, link lineage.Link, l *ancestry) (b
 		before.log.Host += aliasSuffix(link.Prev.ID.String()) // a restored writer has given the name to another log
 	}
 	at.afterGap = link.Gap
-	if link.Compacted {
+	if lineage.IsCompacted(link) {
 		before.lastSeq = at.log.Seq - 1
 	} else if !link.Gap {
 		before.digest = lineage.VersionDigest(link)

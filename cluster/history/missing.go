@@ -3,6 +3,7 @@ package history
 import (
 	"slices"
 
+	"mars/internal/format/lineage"
 	"mars/internal/format/schema"
 	"mars/logfile"
 	"mars/symlinktree"
@@ -27,7 +28,7 @@ func (h *History) Missing(host string, from logfile.Name, logs []logfile.Positio
 		if !known || prev.Seq < max(1, first) || prev.Seq >= l.Seq {
 			break
 		}
-		if link, _ := h.Lineage(nameOf(l)); link.Compacted {
+		if link, _ := h.Lineage(nameOf(l)); lineage.IsCompacted(link) {
 			break // the links before it were deleted on purpose
 		}
 		if next, here := h.rawLinks.get(prev.Seq, host); here {

@@ -82,7 +82,7 @@ func parseLinks(list []symlinktree.Entry) (p part) {
 				l.Stamp = e.Stamp.Time()
 				p.lineages = append(p.lineages,
 					link{host: at.Host, Version: symlinktree.Version{Seq: at.Seq, Origin: at.Host}, lineage: &l})
-				if l.Compacted {
+				if lineage.IsCompacted(l) {
 					p.runs = append(p.runs, run{first: l.Prev.Log, length: l.Prev.Offset})
 				}
 			}

@@ -144,11 +144,24 @@ type Link struct {
 	// Version is the final version link of the previous log, or that of the gap; empty if the writer has none. The
 	// version links of this log are computed from it.
 	Version string
-	// Compacted tells that Prev stands for all logs of the writer from Prev.Log up to this one, whose links may be
-	// deleted. Its offset is their total length.
-	Compacted bool
 	// Stamp is the Lamport time of the link. It is no part of the value.
 	Stamp time.Time
+
+	compacted bool
+}
+
+// IsCompacted reports whether l.Prev stands for all logs of the writer from l.Prev.Log up to the log of l, whose links may
+// be deleted. Its offset is then their total length.
+func IsCompacted(l Link) bool { return l.compacted }
+
+// Compact returns the link that replaces l and the links of the logs before it, back to the log of first. length is the
+// total length of these logs.
+func Compact(l Link, first LogPoint, length int64) Link {
+	l.Prev = first
+	l.Prev.Offset = length
+	l.Data = LogPoint{}
+	l.compacted = true
+	return l
 }
 
 const (
@@ -158,7 +171,7 @@ const (
 
 func (l Link) String() string {
 	text := l.Record.String() + versionKey + l.Version
-	if l.Compacted {
+	if l.compacted {
 		text += " " + compactedWord
 	}
 	return text
@@ -180,6 +193,6 @@ func ParseLink(log logrecord.Name, s string) (l Link, err error) {
 	}
 	_, rest, _ := strings.Cut(s, versionKey)
 	l.Version, rest, _ = strings.Cut(rest, " ")
-	l.Compacted = slices.Contains(strings.Fields(rest), compactedWord)
+	l.compacted = slices.Contains(strings.Fields(rest), compactedWord)
 	return l, nil
 }

@@ -128,19 +128,18 @@ func (c *compaction) chain() (chain []chainLink) {
 // log of a run needs a lineage.
 func (c *compaction) planRuns(chain []chainLink) (batch []change.Op) {
 	for i := 0; i < len(chain); i++ {
-		span := chain[i]
+		last := chain[i]
+		var first lineage.LogPoint
 		var length int64
 		steps := 0
 		for ; i+1 < len(chain) && c.canSpan(chain[i]); i++ {
-			span.Prev = chain[i].Prev
+			first = chain[i].Prev
 			length += chain[i].Prev.Offset
 			steps++
 		}
 		if steps > 1 {
-			span.Prev.Offset = length
-			span.Data = lineage.LogPoint{}
-			span.Compacted = true
-			batch = append(batch, change.Set(schema.Lineage.For(c.Res, span.log).To(span.Link)))
+			span := lineage.Compact(last.Link, first, length)
+			batch = append(batch, change.Set(schema.Lineage.For(c.Res, last.log).To(span)))
 		}
 	}
 	return batch
@@ -151,11 +150,11 @@ func (c *compaction) planRuns(chain []chainLink) (batch []change.Op) {
 func (c *compaction) canSpan(l chainLink) bool {
 	prev := l.Prev.Log
 	isOwn := l.log.Host == c.Node && prev.Host == c.Node
-	isConsecutive := !l.Gap && (l.Compacted || prev.Seq+1 == l.log.Seq)
+	isConsecutive := !l.Gap && (lineage.IsCompacted(l.Link) || prev.Seq+1 == l.log.Seq)
 	if !isOwn || !isConsecutive || c.isPinned(prev.Seq, l.log.Seq) {
 		return false
 	}
-	if l.Compacted && !c.isSettled(l) {
+	if lineage.IsCompacted(l.Link) && !c.isSettled(l) {
 		return false // a run that grew at each call would never be old enough for its deletions
 	}
 	isWhole := l.Prev.Offset >= c.history.Length(prev)
@@ -166,7 +165,7 @@ func (c *compaction) canSpan(l chainLink) bool {
 // planDeletions deletes the links that settled runs have replaced. That includes old ones which a member has brought
 // back.
 func (c *compaction) planDeletions(chain []chainLink) (batch []change.Op) {
-	runs := slices.DeleteFunc(slices.Clone(chain), func(l chainLink) bool { return !l.Compacted })
+	runs := slices.DeleteFunc(slices.Clone(chain), func(l chainLink) bool { return !lineage.IsCompacted(l.Link) })
 	for _, e := range c.tree.List(c.Res.Dir()) {
 		log, isOfLog := c.describedLog(schema.Find(e.Path))
 		if !isOfLog || c.isPinned(log.Seq, log.Seq) {
