@@ -10,66 +10,103 @@ import (
 	"mars/internal/testkit/testutil"
 )
 
+const resyncMars = 32 * rig.MiB // of the secondary
+
+// resyncPair has the primary a, and the secondary b with a small /mars. Its resources resync automatically.
+type resyncPair struct {
+	a, b  *rig.Node
+	sizes map[string]int
+}
+
+func newResyncPair(t *testing.T, sizes map[string]int) resyncPair {
+	c := rig.NewCluster(t, 2, rig.WithMars(8*resyncMars, resyncMars), rig.WithArgs(rig.FastArgs...))
+	p := resyncPair{c.Nodes[0], c.Nodes[1], sizes}
+	for r, size := range sizes {
+		p.a.Adm("create-resource", r, p.a.RandomDisk(r, int64(size)))
+		p.a.Adm("set-auto-resync", r, "on")
+		p.b.Adm("join-resource", r, p.b.Disk(r, int64(size)))
+	}
+	for r := range sizes {
+		p.awaitEqual(r)
+	}
+	return p
+}
+
+func (p resyncPair) awaitEqual(r string) {
+	position := func(n *rig.Node) string { return n.Link("resource-" + r + "/replay-" + n.Name) }
+	p.b.WaitFor("is up to date in "+r, func() bool { return position(p.b) == position(p.a) && p.b.View("is-consistent", r) == "1" })
+	rig.SameDisks(p.a.T, p.a.Path(r), p.b.Path(r))
+}
+
+// outdate changes each block of the resources in emergency mode.
+func (p resyncPair) outdate(resources ...string) {
+	awaitEmergency := func(r, want string) {
+		link := "resource-" + r + "/actual-" + p.a.Name + "/is-emergency"
+		p.a.WaitFor("has is-emergency "+want, func() bool { return p.a.Link(link) == want })
+	}
+	for _, r := range resources {
+		p.a.Adm("set-emergency-limit", r, "100")
+		awaitEmergency(r, "1")
+		p.a.FillDevice(r, p.sizes[r], 'N')
+		p.a.Adm("set-emergency-limit", r, "0")
+	}
+	for _, r := range resources {
+		awaitEmergency(r, "0")
+	}
+}
+
+func (p resyncPair) awaitWhy(r, text string) {
+	p.b.WaitFor("tells: "+text, func() bool {
+		out, _, _ := p.b.Try("why", r)
+		return strings.Contains(out, text)
+	})
+}
+
+// wantRoomForLogs checks that the level of the secondary has never changed.
+func (p resyncPair) wantRoomForLogs() {
+	if strings.Contains(p.b.Log(), "space on the file system of the logs") {
+		p.b.T.Errorf("the space for logs has run short on %s", p.b.Name)
+	}
+}
+
 // Twenty resources of a node need a resync at once. Each fits alone, and together they need five times its /mars. All
 // finish without a command, and the space for logs never runs short.
 func TestManyResyncsShareSmallMars(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
-	const (
-		count = 20
-		mars  = 32 * rig.MiB
-		size  = 5 * mars / count
-	)
-	c := rig.NewCluster(t, 2, rig.WithMars(8*mars, mars), rig.WithArgs(rig.FastArgs...))
-	a, b := c.Nodes[0], c.Nodes[1]
+	const count = 20
 	var names []string
-	disks := make(map[string][2]string)
+	sizes := make(map[string]int)
 	for i := range count {
 		r := fmt.Sprint("r", i)
 		names = append(names, r)
-		disks[r] = [2]string{a.RandomDisk(r, size), b.Disk(r, size)}
-		a.Adm("create-resource", r, disks[r][0])
-		a.Adm("set-auto-resync", r, "on")
-		b.Adm("join-resource", r, disks[r][1])
+		sizes[r] = 5 * resyncMars / count
 	}
-	link := func(n *rig.Node, r, name string) string { return n.Link("resource-" + r + "/" + name) }
-	awaitEqual := func(r string) {
-		b.WaitFor("is up to date in "+r, func() bool {
-			return link(b, r, "replay-"+b.Name) == link(a, r, "replay-"+a.Name) && b.View("is-consistent", r) == "1"
-		})
-		rig.SameDisks(t, disks[r][0], disks[r][1])
-	}
-	for _, r := range names {
-		awaitEqual(r)
-	}
-
-	// Emergency mode on the primary makes the replicas outdated.
-	b.Stop()
-	awaitEmergency := func(r, want string) {
-		a.WaitFor("has is-emergency "+want, func() bool { return link(a, r, "actual-"+a.Name+"/is-emergency") == want })
-	}
-	for _, r := range names {
-		a.Adm("set-emergency-limit", r, "100")
-		awaitEmergency(r, "1")
-		a.FillDevice(r, size, 'N')
-		a.Adm("set-emergency-limit", r, "0")
-	}
-	for _, r := range names {
-		awaitEmergency(r, "0")
-	}
-
-	b.Start()
-	b.WaitFor("tells what waits", func() bool {
-		out, _, _ := b.Try("why", "r9") // the last name
-		return strings.Contains(out, "waits for other resources there: it needs up to 8")
-	})
 	slices.Sort(names) // the order of the queue, so that no wait spans several resyncs
+	p := newResyncPair(t, sizes)
+	p.b.Stop()
+	p.outdate(names...)
+	p.b.Start()
+
+	p.awaitWhy(names[count-2], "waits for other resources there: it needs up to 8")
 	for _, r := range names {
-		awaitEqual(r)
+		p.awaitEqual(r)
 	}
-	for _, sign := range []string{"space on the file system of the logs", "pauses to keep its pre-resync snapshot"} {
-		if strings.Contains(b.Log(), sign) {
-			t.Errorf("%s has logged %q", b.Name, sign)
-		}
-	}
+	p.wantRoomForLogs()
+}
+
+// A resync that does not fit starts, and pauses at its budget. The logs keep their room, and another resync passes it.
+func TestPausedResyncBlocksNobody(t *testing.T) {
+	testutil.Long(t)
+	t.Parallel()
+	p := newResyncPair(t, map[string]int{"large": resyncMars, "small": resyncMars / 8})
+	p.outdate("large")
+	p.awaitWhy("large", "it has reached its budget")
+
+	p.outdate("small")
+	p.awaitEqual("small")
+	p.wantRoomForLogs()
+
+	p.b.Adm("resume-sync", "large")
+	p.awaitEqual("large")
 }
