@@ -107,7 +107,11 @@ func (w *watcher) collect(done <-chan struct{}) {
 			if !ok {
 				return
 			}
-			if w.noteBarrier(ev.Name) || w.markDirty(ev) {
+			due := w.noteBarrier(ev.Name)
+			if !due {
+				due = w.markDirty(ev)
+			}
+			if due {
 				w.wake()
 			}
 		case err, ok := <-errs:

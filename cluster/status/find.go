@@ -47,8 +47,14 @@ func (x *finder) find() {
 		finding.Sort(x.Findings)
 		return
 	}
-	if x.membership() || x.daemon() {
-		if unserved := x.unserved(); x.attachments() || unserved {
+	explained := x.membership()
+	if !explained {
+		explained = x.daemon()
+	}
+	if explained {
+		unserved := x.unserved()
+		attached := x.attachments()
+		if unserved || attached {
 			finding.Sort(x.Findings)
 		}
 		return

@@ -26,8 +26,12 @@ func (x *finder) disk() bool {
 	attach := schema.Attach.Of(x.Res, x.Host).Path
 	missing, link := x.missingDisk()
 	logIsIntact := r.Log.Damage == "" && (r.Log.ReplayCode == nil || *r.Log.ReplayCode >= 0)
+	if x.Designated() == r.Host {
+		if reported := x.withoutDisk(r.Host); reported {
+			return true
+		}
+	}
 	switch failure := diskstate.Kind(r.Disk.Failure); {
-	case x.Designated() == r.Host && x.withoutDisk(r.Host):
 	case missing != "" && slices.Contains(r.ActualPrimaries, r.Host) && x.HealthyCopy(r.Host) != "":
 		x.Add("disk-lost-primary", link, "disk", missing, "replica", x.HealthyCopy(r.Host), "live", x.liveOption(r.Host))
 	case missing != "":

@@ -36,9 +36,14 @@ func (x *finder) beforeGap() bool {
 }
 
 func (x *finder) emergency() bool {
-	reported := slices.ContainsFunc(x.Findings, func(f finding.Finding) bool { return f.Name == "emergency" })
+	if slices.ContainsFunc(x.Findings, func(f finding.Finding) bool { return f.Name == "emergency" }) {
+		return true
+	}
 	p := cmp.Or(x.Designated(), x.Host)
-	return reported || (x.Is(schema.HasEmergency, p) && x.emergencyOn(p))
+	if !x.Is(schema.HasEmergency, p) {
+		return false
+	}
+	return x.emergencyOn(p)
 }
 
 // LogStopLevel is the level of actual-H/emergency at which primaries go into emergency mode.

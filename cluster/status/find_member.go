@@ -50,7 +50,7 @@ func (x *finder) replicaStanding(m ReplicaReport) bool {
 	if x.r.Role == "Primary" && !x.r.Emergency && BehindHole(x.Tree, x.r.Resource, m.Host) != "" {
 		x.Add("replica-before-gap", schema.Replay.Of(x.Res, m.Host).Path, "member", m.Host)
 	}
-	return x.secretDiffers(m.Host) || x.reported[m.Host]
+	return x.explainSilence(m.Host)
 }
 
 // replicaContact reports problems of the contact with a member. It returns true unless that is a secondary that
@@ -86,7 +86,8 @@ func (x *finder) replicaStorage(m ReplicaReport) bool {
 	x.unusable(m.Host)
 	finding.FindVolumeDisks(x.Finder, m.Host, x.c.severalVolumes(m.Host))
 	x.spaceLow(m)
-	return x.syncing(m.Host) && x.Lacking(m.Host) == nil // otherwise it can be promoted
+	syncs := x.syncing(m.Host)
+	return syncs && x.Lacking(m.Host) == nil // otherwise it can be promoted
 }
 
 // replicaLag reports a secondary that is held back or behind.
@@ -121,8 +122,10 @@ func (x *finder) syncing(member string) bool {
 	if absence.SyncPauses(x.Tree, x.Res, member) {
 		return true // finding.FindAbsence reports it
 	}
-	if p := x.Designated(); p != "" && p != x.Host && x.secretDiffers(p) {
-		return true
+	if p := x.Designated(); p != "" && p != x.Host {
+		if reported := x.secretDiffers(p); reported {
+			return true
+		}
 	}
 	y := x.finderFor(member)
 	y.sync()

@@ -39,7 +39,10 @@ func (x *finder) primaryDisk() bool {
 	if p == x.Host || !slices.Contains(x.Members, p) || x.Unconfirmed(p) {
 		return false
 	}
-	if !x.c.Contact(p).Within(x.c.silenceLimit()) || x.withoutDisk(p) {
+	if x.Silent(p) {
+		return false
+	}
+	if reported := x.withoutDisk(p); reported {
 		return false
 	}
 	switch disk := x.Member(p).HasAny(member.DiskFails, member.DiskError); {
@@ -49,7 +52,8 @@ func (x *finder) primaryDisk() bool {
 		x.adopt(y.Findings, Critical)
 	case x.servesNothing(p), x.c.refusedLog(p) != "":
 		y := x.finderFor(p)
-		if !y.logDamage() && y.r.Role == "NotYetPrimary" && y.r.Active.Attach {
+		damaged := y.logDamage()
+		if !damaged && y.r.Role == "NotYetPrimary" && y.r.Active.Attach {
 			y.role().NotYetPrimary()
 		}
 		x.adopt(y.Findings, Warning)

@@ -40,7 +40,10 @@ func (x *finder) replication() {
 
 func (x *finder) sync() {
 	r := x.r
-	if r.Sync.Rest == 0 || r.Role == "Primary" || x.awaitsVolumeDisk() || x.sourceDiskFaulty() {
+	if r.Sync.Rest == 0 || r.Role == "Primary" || x.awaitsVolumeDisk() {
+		return
+	}
+	if stopped := x.sourceDiskFaulty(); stopped {
 		return
 	}
 	left := wording.Bytes(r.Sync.Rest)
@@ -174,7 +177,11 @@ func (x *finder) awaitsRelay() bool {
 func (x *finder) fetchPaused(host, left string) *finding.Finding {
 	p, link := x.Designated(), schema.Connect.Of(x.Res, host).Path
 	k := x.c.Contact(p)
-	if p == "" || !k.Heard || k.Within(x.c.silenceLimit()) || x.secretDiffers(p) || x.successor(p, member.Paused) != host {
+	primaryIsLost := p != "" && k.Heard && x.Silent(p)
+	if primaryIsLost {
+		primaryIsLost = !x.secretDiffers(p)
+	}
+	if !primaryIsLost || x.successor(p, member.Paused) != host {
 		return x.Add("fetch-paused", link, "host", host, "member", host, "left", left)
 	}
 	l := x.c.checkConnection(x.Node, p)

@@ -26,7 +26,7 @@ func (x *finder) primarySilent() bool {
 	if p == "" || p == x.Host {
 		return false
 	}
-	if x.secretDiffers(p) || x.reported[p] {
+	if x.explainSilence(p) {
 		return true
 	}
 	taker := x.successor(p)
@@ -137,7 +137,7 @@ func (c *Context) excuseDrained(list []Finding) []Finding {
 
 // oldPrimarySilent reports, to the designated primary, that another actual primary is unreachable.
 func (x *finder) oldPrimarySilent(other string) bool {
-	if x.secretDiffers(other) || x.reported[other] {
+	if x.explainSilence(other) {
 		return true
 	}
 	if k := x.c.Contact(other); !k.Within(FreshAge+time.Second) || x.c.checkConnection(x.Node, other).reason != "" {
@@ -191,6 +191,13 @@ func (x *finder) addNotConnected(from, to string, l connection) *finding.Finding
 	}
 	return x.Add("not-connected", l.source, "member", member, "from", from, "to", to, "addr", l.addr,
 		"reason", l.reason, "hint", l.hint, "command", l.command, "at", l.commandHost)
+}
+
+// explainSilence reports a wrong secret. It returns true if that, or an earlier finding, tells why a member does not
+// answer.
+func (x *finder) explainSilence(host string) (explained bool) {
+	differs := x.secretDiffers(host)
+	return differs || x.reported[host]
 }
 
 // secretDiffers reports that this node and a member have different cluster secrets, so that they refuse each other.

@@ -20,13 +20,21 @@ func FindProtection(x *Finder, member string) *Finding {
 
 // FindLastCopy reports that the host keeps a deleted resource. The links of the other members are out of date then.
 func FindLastCopy(x *Finder) bool {
-	return trust.KeepsDeleted(x.Tree, x.Res, x.Host) && x.Add("last-copy", schema.LastCopy.Of(x.Res, x.Host).Path) != nil
+	if !trust.KeepsDeleted(x.Tree, x.Res, x.Host) {
+		return false
+	}
+	x.Add("last-copy", schema.LastCopy.Of(x.Res, x.Host).Path)
+	return true
 }
 
 // FindRemovedMember reports that the host keeps a replica although it is no member for the other nodes. No advice for a
 // member applies then.
 func FindRemovedMember(x *Finder) bool {
-	return trust.KeepsRemoved(x.Tree, x.Res, x.Host) && x.Add("protected-removed", schema.Removed.Of(x.Res, x.Host).Path) != nil
+	if !trust.KeepsRemoved(x.Tree, x.Res, x.Host) {
+		return false
+	}
+	x.Add("protected-removed", schema.Removed.Of(x.Res, x.Host).Path)
+	return true
 }
 
 // FindProtectionNotes explains that another node keeps deleted resources.

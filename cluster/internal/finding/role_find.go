@@ -49,7 +49,10 @@ func (x *RoleFinder) Find() {
 			x.NotYetPrimary()
 		}
 	default:
-		if x.Designated() == "" && !x.Explained && !x.lastPrimaryInUse() {
+		if x.Designated() != "" || x.Explained {
+			return
+		}
+		if reported := x.lastPrimaryInUse(); !reported {
 			x.noPrimary()
 		}
 	}

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"mars/cluster/internal/model/diskstate"
 	growlinks "mars/cluster/internal/model/growth"
+	"mars/cluster/internal/model/member"
 	"mars/device"
 	"mars/internal/format/schema"
 	"mars/internal/sys/vfs"
@@ -204,7 +204,7 @@ func (m *model) outvoted() bool {
 
 // anyDiskFailure reports whether a disk counts as failed. That outlasts its fault until writeback tries again.
 func (m *model) anyDiskFailure() bool {
-	return slices.ContainsFunc(m.members(), func(n *node) bool { return diskstate.Fails(n.snapshot(), res, n.name) })
+	return slices.ContainsFunc(m.members(), func(n *node) bool { return member.Read(n.snapshot(), res, n.name).Has(member.DiskFails) })
 }
 
 func (m *model) anyOtherFault(p *node) bool {

@@ -108,11 +108,15 @@ func (q *Queue) Submit() {
 	answered := 0
 	for i, tag := range q.tags {
 		op := &q.ops[i]
+		isHeld := false
+		if err == nil && d.paced != nil {
+			isHeld = held.add(q, tag, op.FUA, d.paced.HoldBack(op))
+		}
 		switch {
 		case err != nil:
 			q.client.Answer(tag, err)
 			answered++
-		case d.paced != nil && held.add(q, tag, op.FUA, d.paced.HoldBack(op)):
+		case isHeld:
 		case op.FUA:
 			if durable == nil {
 				durable = q.newWait()

@@ -61,7 +61,7 @@ func (d *Driver) Has(id int, name string) (bool, error) {
 // Markers returns the markers of the block devices of all nodes on this machine, by ID.
 func (d *Driver) Markers() (map[int]string, error) {
 	markers := make(map[int]string)
-	return markers, eachDevice(func(info deviceInfo) error {
+	err := eachDevice(func(info deviceInfo) error {
 		marker, err := os.ReadFile(markerPath(int(info.id)))
 		node, name, _ := strings.Cut(string(marker), "/")
 		if owner := (Driver{node: node}); err == nil && info.state != stateDead && info.label == owner.label(name) {
@@ -69,6 +69,7 @@ func (d *Driver) Markers() (map[int]string, error) {
 		}
 		return nil
 	})
+	return markers, err
 }
 
 // Sweep removes the devices of this node that a killed process has half created or half removed. It must not run

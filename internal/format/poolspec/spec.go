@@ -113,14 +113,17 @@ func (s *Spec) set(key, value string) (err error) {
 	default:
 		return s.setLabel(key, value)
 	}
-	switch {
-	case err == nil:
+	if err == nil {
 		*s = next
-	case key != known && s.setLabel(key, value) == nil:
-		s.warn("%s=%s is read as a label, not as %s=%s: %v", key, value, known, value, err)
-	default:
+		return nil
+	}
+	if key == known {
 		return err
 	}
+	if noLabel := s.setLabel(key, value); noLabel != nil {
+		return err
+	}
+	s.warn("%s=%s is read as a label, not as %s=%s: %v", key, value, known, value, err)
 	return nil
 }
 

@@ -228,7 +228,11 @@ func (x *Index) Add(e Extent, barrier string, end int64) (wake bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	wake = x.add(e, end)
-	return x.endAtBarrier(barrier) || x.endIfLong() || wake
+	ended := x.endAtBarrier(barrier)
+	if !ended {
+		ended = x.endIfLong()
+	}
+	return wake || ended
 }
 
 // LimitMemtables makes a memtable end when it has so many bytes of log; 0: it does not. The disk is at a log position

@@ -47,12 +47,18 @@ func (s *Store) readStart(id uint64, read func(*Snapshot) error) error {
 // blocksAt returns ranges of the content at the start of a delta.
 func (s *Store) blocksAt(id uint64, ranges []byteRange) ([]byte, error) {
 	all := make([]byte, totalLength(ranges))
-	return all, s.readStart(id, func(start *Snapshot) (err error) {
-		for rest := all; len(ranges) > 0 && err == nil; rest, ranges = rest[ranges[0][1]:], ranges[1:] {
-			err = start.ReadAt(rest[:ranges[0][1]], ranges[0][0])
+	err := s.readStart(id, func(start *Snapshot) error {
+		rest := all
+		for _, r := range ranges {
+			offset, length := r[0], r[1]
+			if err := start.ReadAt(rest[:length], offset); err != nil {
+				return err
+			}
+			rest = rest[length:]
 		}
-		return err
+		return nil
 	})
+	return all, err
 }
 
 // regionsAt returns the numbers of the first maxRegions regions of a range in which the content at the start of a delta

@@ -31,7 +31,7 @@ func main() {
 	cmd := lintcmd.NewCommand("lint")
 	cmd.ParseFlags(os.Args[1:])
 	cmd.AddBareAnalyzers(slices.DeleteFunc(vet.Suite, func(a *analysis.Analyzer) bool { return a == httpresponse.Analyzer })...)
-	cmd.AddBareAnalyzers(hiddenStatement, mixedCondition)
+	cmd.AddBareAnalyzers(hiddenStatement, hiddenWork, mixedCondition)
 	cmd.AddAnalyzers(simple.Analyzers...)
 	cmd.AddAnalyzers(staticcheck.Analyzers...)
 	cmd.AddAnalyzers(stylecheck.Analyzers...)

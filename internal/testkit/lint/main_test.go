@@ -38,6 +38,7 @@ func TestMistakesAreFound(t *testing.T) {
 		"U1000":  "func unused() {}",
 
 		"hiddenstatement": "func E(n *int, ok bool) {\n\tif *n = 1; ok {\n\t\t*n++\n\t}\n}",
+		"hiddenwork":      "func G(run func(func()) error) (n int, err error) {\n\treturn n, run(func() {\n\t\tn++\n\t})\n}",
 		"mixedcondition":  "func F(a, b, c bool) bool { return a || b && c }",
 	}
 	dir, source := t.TempDir(), "package sample\n\nimport \"sample/log\"\n"

@@ -14,6 +14,8 @@ import (
 var (
 	hiddenStatement = newSyntaxCheck("hiddenstatement",
 		"report a statement in the header of an if or switch that does not test its result", checkHeader)
+	hiddenWork = newSyntaxCheck("hiddenwork",
+		"report a return statement with several results, one of which runs a function literal of several lines", checkReturn)
 	mixedCondition = newSyntaxCheck("mixedcondition",
 		"report a condition that mixes && and || without parentheses", checkOperators)
 )
@@ -29,6 +31,26 @@ func newSyntaxCheck(name, doc string, check func(*analysis.Pass, ast.Node)) *ana
 		return nil, nil
 	}
 	return &analysis.Analyzer{Name: name, Doc: doc, Run: run}
+}
+
+// checkReturn reports a return statement that does the work of its function while it lists the results.
+func checkReturn(pass *analysis.Pass, node ast.Node) {
+	statement, ok := node.(*ast.ReturnStmt)
+	if !ok || len(statement.Results) < 2 {
+		return
+	}
+	line := func(pos token.Pos) int { return pass.Fset.Position(pos).Line }
+	for _, result := range statement.Results {
+		call, ok := result.(*ast.CallExpr)
+		if !ok {
+			continue
+		}
+		for _, argument := range call.Args {
+			if literal, ok := argument.(*ast.FuncLit); ok && line(literal.Pos()) < line(literal.End()) {
+				pass.Reportf(call.Pos(), "the return statement hides this call; give it a statement of its own")
+			}
+		}
+	}
 }
 
 // checkHeader reports an if or switch whose header hides a statement.

@@ -34,6 +34,20 @@ var mechanisms = []mechanism{
 		others: []string{"transport/", "cluster/internal/daemon/readrepair/rules.go"},
 		sample: `_, err := client.ReadReplica(ctx, string(s.res), off, p, since)`,
 	},
+	{
+		job: "judges a member by its links", owner: "cluster/internal/model/member",
+		// Other code may name these links and write them, with Path and To, but neither read them nor keep them for later.
+		byHand: regexp.MustCompile(`(?m)schema\.(SyncStatus|SyncPos|Unconfirmed|DiskDiffers|Verified)\.Of\(([^()]|\(\))*\)` +
+			`($|[^.]|\.(Get|Read|Lookup|Is|Exists|Text)\()`),
+		others: []string{
+			// Package member is built on these.
+			"cluster/internal/model/growth/", "cluster/internal/model/verifystate/", "cluster/internal/model/pool/overdue.go",
+			// These write the links, and compare with what they have written.
+			"cluster/fullsync/replica.go", "cluster/internal/daemon/resizer/", "cluster/internal/daemon/verifier/verifier.go",
+			"cluster/internal/daemon/verifier/steps.go", "cluster/internal/daemon/worker/publish.go",
+		},
+		sample: `healthy := schema.Verified.Of(c.Resource(), m).Get(t).Defect.Kind == ""`,
+	},
 }
 
 // equipment has the directories that are no part of the product.

@@ -76,10 +76,11 @@ func (v *verb) optionsFor(words []string) (string, optionList) {
 	if i < 0 {
 		return v.name, v.ownOptions()
 	}
-	return v.name + " " + words[0], lists.Filter(v.ownOptions(), func(o *option) bool {
+	ofForm := lists.Filter(v.ownOptions(), func(o *option) bool {
 		takes := func(f form) bool { return f.options.find(o.name) != nil }
 		return takes(v.forms[i]) || !slices.ContainsFunc(v.forms, takes)
 	})
+	return v.name + " " + words[0], ofForm
 }
 
 // keepDeclared deletes the values of options that the command has not declared, and returns a warning for each.

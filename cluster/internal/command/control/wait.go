@@ -1,6 +1,7 @@
 package control
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,6 +21,17 @@ const NoTimeout = 10000 * time.Hour
 
 // refusalDelay is how long an error of a condition must last to end a wait.
 const refusalDelay = 500 * time.Millisecond
+
+// AwaitRenewing waits for the answer to a request that can expire or be cancelled. It calls renew before each test of
+// the condition, so that cond only reads. An error of either ends the wait if it lasts.
+func (s *Session) AwaitRenewing(ctx context.Context, what string, renew func(t *symlinktree.Snapshot) error,
+	cond func(t *symlinktree.Snapshot) (bool, string, error)) error {
+	return s.AwaitChecked(ctx, what, func(t *symlinktree.Snapshot) (bool, string, error) {
+		failed := renew(t)
+		done, missing, err := cond(t)
+		return done, missing, cmp.Or(err, failed)
+	})
+}
 
 // AwaitChecked waits for a condition that can also fail for good: an error that lasts ends the wait.
 func (s *Session) AwaitChecked(ctx context.Context, what string, cond func(t *symlinktree.Snapshot) (bool, string, error)) error {

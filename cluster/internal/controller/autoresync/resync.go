@@ -8,7 +8,7 @@ import (
 	"mars/cluster/internal/command/control"
 	"mars/cluster/internal/command/ops/replicaops"
 	"mars/cluster/internal/command/rules/poolrules"
-	"mars/cluster/internal/command/rules/rolerules"
+	"mars/cluster/internal/model/member"
 	"mars/internal/sys/logkey"
 )
 
@@ -38,6 +38,6 @@ func (x *resyncer) resync(ctx context.Context) error {
 // needsKept reports whether the pre-resync snapshot is needed: the replica is consistent, and no other secondary is.
 // With always the other secondaries do not count.
 func (x *resyncer) needsKept(s *control.Session, always bool) func() bool {
-	consistent := rolerules.Usable(s.Tree, x.res, x.node)
+	consistent := member.Read(s.Tree, x.res, x.node).HasContent()
 	return func() bool { return consistent && (always || !poolrules.HasOtherSecondary(x.session(x.res).Status())) }
 }

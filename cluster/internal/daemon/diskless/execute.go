@@ -40,7 +40,11 @@ func (p *Part) Execute(s *symlinktree.Snapshot, a planning.Action) (background r
 		p.claims.due = a.Successor
 		p.claims.counted = min(p.claims.counted, a.Successor)
 	default:
-		return nil, p.executeRoute(s, a) || p.executeHandover(s, a)
+		handled = p.executeRoute(s, a)
+		if !handled {
+			handled = p.executeHandover(s, a)
+		}
+		return nil, handled
 	}
 	return background, true
 }

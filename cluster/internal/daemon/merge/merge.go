@@ -119,7 +119,10 @@ func (m *Merger) Merge(ctx context.Context, b Batch) (result Result, err error) 
 		if !m.keepLastCopy(link) {
 			continue
 		}
-		if !limit.allows(link) || !auth.accepts(link, b.Entries[i]) { // in this order, so that no signature is kept in vain
+		if !limit.allows(link) { // before the next step, which keeps the signature of the link
+			continue
+		}
+		if !auth.accepts(link, b.Entries[i]) {
 			continue
 		}
 		if link.Stamp > latest && link.designates() {

@@ -12,6 +12,7 @@ import (
 	"mars/cluster/internal/daemon/resizer"
 	"mars/cluster/internal/model/branch"
 	"mars/cluster/internal/model/growth"
+	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/membership"
 	"mars/cluster/internal/planning"
 	"mars/cluster/local"
@@ -66,7 +67,7 @@ func (w *Worker) attach(ctx context.Context) (func(), error) {
 	if err := errors.Join(chain.CutFill(w.Node), w.Fetcher.DropOtherLog(s, in, chain)); err != nil {
 		return nil, errors.Join(err, chain.Close(), disk.Close())
 	}
-	if schema.SyncStatus.Of(w.Res, w.Node).Is(s, 0) {
+	if member.Read(s, w.Res, w.Node).Invalidated() {
 		w.logs.KeepDiscardedEnds(ctx, chain, branch.Of(s, w.Res, in.DiskPosition().Log))
 	}
 	w.preResync.Vouch(in, disk)

@@ -6,6 +6,8 @@ import (
 	"fmt"
 
 	"mars/cluster/internal/model/buildtag"
+	"mars/cluster/internal/model/member"
+	"mars/cluster/internal/model/readonly"
 	"mars/internal/format/schema"
 	"mars/internal/storage/badblocks"
 	"mars/internal/storage/extent"
@@ -46,10 +48,10 @@ func Explains(ranges extent.Ranges, defect schema.Defect) bool {
 
 // BeyondRepair reports whether a scrub has found only sectors on host that the primary has lost, too. A repair has no
 // source for them.
-func BeyondRepair(t schema.Getter, r symlinktree.Resource, host string) bool {
+func BeyondRepair(t readonly.Tree, r symlinktree.Resource, host string) bool {
 	primary := schema.DesignatedOrLast(t, r)
 	common := Of(t, r, host).First.Intersect(Of(t, r, primary).First)
-	return Explains(common, schema.Verified.Of(r, host).Get(t).Defect)
+	return Explains(common, member.Read(t, r, host).OwnVerdict().Defect)
 }
 
 // Inherited returns the ranges that the members of an incomplete clone have to record as lost, if there are any.

@@ -49,11 +49,6 @@ func Of(t readonly.Links, r symlinktree.Resource, host string) State {
 	}
 }
 
-// Fails reports whether the disk of host has any of the kinds.
-func Fails(t readonly.Links, r symlinktree.Resource, host string) bool {
-	return Of(t, r, host).Kind != ""
-}
-
 // Message returns the message for message.KeyDiskState.
 func (k Kind) Message(r symlinktree.Resource, host string) message.Message {
 	return message.Message{Text: fmt.Sprintf("the disk of %s on %s is %s, and new writes are only in the log", r, host, k),

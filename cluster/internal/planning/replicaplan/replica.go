@@ -25,7 +25,10 @@ func (d *decision) follow() {
 		d.replay(d.ReplayOn)
 		return
 	}
-	if d.startOver() || d.refetchTruncated() {
+	if done := d.startOver(); done {
+		return
+	}
+	if done := d.refetchTruncated(); done {
 		return
 	}
 	d.fetch()
@@ -89,8 +92,10 @@ func (d *decision) continueReplay() {
 		switch _, here := d.Facts.FindLog(next); {
 		case !here && d.emptyLogLost(next):
 			d.Transition(planning.EmptyCopy{Log: next})
-		case here && !d.wouldMissSyncEnd(next):
-			d.Transition(planning.NextLog{Log: next})
+		case here:
+			if missed := d.wouldMissSyncEnd(next); !missed {
+				d.Transition(planning.NextLog{Log: next})
+			}
 		}
 	case nextNone:
 		if d.sourceDiverged && d.Intent.Consistent() {

@@ -76,13 +76,14 @@ func (c *Chain) Levels(id string) ([]Level, error) {
 		return nil, c.missing(id)
 	}
 	images, err := c.path(id)
-	return lists.Map(images, func(image *entry) Level {
+	levels := lists.Map(images, func(image *entry) Level {
 		l := Level{image.State, image.stored.Size}
 		for _, e := range c.states[image.State].parts {
 			l.Bytes += e.stored.Size + e.group.Bytes
 		}
 		return l
-	}), err
+	})
+	return levels, err
 }
 
 // A sample has so many headers of images, and so many groups.

@@ -196,12 +196,13 @@ func (o *object) readVersion(ctx context.Context, from, to int) (list [][]byte, 
 	for _, b := range o.Blobs[from:to] {
 		list, p = append(list, p[:b.Size]), p[b.Size:]
 	}
-	return list, eachBlob(list, func(i int) error {
+	err = eachBlob(list, func(i int) error {
 		if hashOf(list[i]) != o.Blobs[from+i].Hash {
 			return o.fault(errDamaged)
 		}
 		return nil
 	})
+	return list, err
 }
 
 // eachBlob calls work for each index of a list, on several processors.
@@ -265,10 +266,13 @@ func (e *entry) openMapWith(ctx context.Context, first int64) (*object, error) {
 		return nil, err
 	}
 	p, err := o.unseal(nil, blobs[0])
-	if err == nil && !o.parseMap(p) {
-		err = o.fault(errMalformed)
+	if err != nil {
+		return o, err
 	}
-	return o, err
+	if valid := o.parseMap(p); !valid {
+		return o, o.fault(errMalformed)
+	}
+	return o, nil
 }
 
 // parseMap is the inverse of Builder.encodeMap. It reports whether the records fit the layout and the frames.

@@ -41,7 +41,7 @@ func (p *Place) View(ctx context.Context) (*View, error) {
 	v.runs.entries, _ = simplelru.NewLRU(cachedRuns, nil)
 	v.writes.BeginLog(&extent.Log{Name: p.At.Log})
 	count := int64(0)
-	return v, inOrder(ctx, p.logs, headersAhead, (*entry).openMap, func(o *object) error {
+	addWrites := func(o *object) error {
 		for _, r := range p.recordsOf(o) {
 			x := extent.Extent{Off: r.Off, Len: r.Len, Pos: int64(len(v.logs))<<objectShift + r.data}
 			count++
@@ -53,7 +53,9 @@ func (p *Place) View(ctx context.Context) (*View, error) {
 		o.records = nil
 		v.logs = append(v.logs, o)
 		return nil
-	})
+	}
+	err := inOrder(ctx, p.logs, headersAhead, (*entry).openMap, addWrites)
+	return v, err
 }
 
 // ReadAt fills p from an address of the resource.

@@ -89,10 +89,11 @@ func WithData(ctx context.Context, s *control.Session, target string, resources 
 	}
 	reading, cancel := context.WithTimeout(ctx, lookTimeout)
 	defer cancel()
-	return lists.Filter(resources, func(resource string) bool {
+	withData := lists.Filter(resources, func(resource string) bool {
 		return slices.ContainsFunc(archive.DirsOf(dirs, resource), func(dir string) bool {
 			a, err := archive.Open(reading, st, dir, key, time.Time{})
 			return err != nil || a.HasData(reading)
 		})
-	}), nil
+	})
+	return withData, nil
 }

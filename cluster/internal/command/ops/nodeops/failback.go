@@ -130,15 +130,20 @@ func (r *Run) rejoin(ctx context.Context, s *control.Session, primary string) er
 	}
 	renewed := s.Env.Clock()
 	waiting := s.Unless(schema.Primary.Of(s.Res).Path, func(p string) bool { return p != primary })
-	err := waiting.AwaitChecked(ctx, s.Host+" has left its branch", func(t *symlinktree.Snapshot) (done bool, _ string, err error) {
+	renew := func(*symlinktree.Snapshot) error {
+		now := s.Env.Clock()
+		if now.Sub(renewed) <= rejoin.OrderLife/5 {
+			return nil
+		}
+		renewed = now
+		return s.Tree.Touch(link.To(order))
+	}
+	err := waiting.AwaitRenewing(ctx, s.Host+" has left its branch", renew, func(t *symlinktree.Snapshot) (bool, string, error) {
 		if answer := schema.RejoinRefused.Of(s.Res, s.Host).Get(t); answer.ID == order.ID {
 			return false, "", refusal.New(noderules.InvalidateHint(s.Res, s.Host), "%s does not rejoin: %s", s.Host, answer.Problem)
 		}
-		if now := s.Env.Clock(); now.Sub(renewed) > rejoin.OrderLife/5 {
-			renewed, err = now, s.Tree.Touch(link.To(order))
-		}
 		_, needed := rejoin.Needed(t, s.Res, s.Host)
-		return !needed, "marsd has not invalidated the replica yet", err
+		return !needed, "marsd has not invalidated the replica yet", nil
 	})
 	return errors.Join(err, s.Undoing().Apply([]change.Op{change.Delete(link.Path)}))
 }

@@ -8,6 +8,7 @@ import (
 	"mars/cluster/internal/command/control"
 	"mars/cluster/internal/command/ops/operation"
 	"mars/cluster/internal/command/rules/rolerules"
+	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
@@ -40,7 +41,7 @@ func (f *failoverRun) awaitRestore(ctx context.Context, x *Outcome) error {
 			return false, status.SizeText(v.Bytes) + " are written"
 		case order.Exists(t):
 			return false, "marsd has not begun yet"
-		case !rolerules.Usable(t, s.Res, s.Host):
+		case !member.Read(t, s.Res, s.Host).HasContent():
 			return v.Phase != schema.StateRestored, "the replica is not consistent yet"
 		}
 		return schema.IsAttached.Of(s.Res, s.Host).Get(t), "the disk is not attached yet"
@@ -48,7 +49,7 @@ func (f *failoverRun) awaitRestore(ctx context.Context, x *Outcome) error {
 	if err != nil {
 		return operation.WithHint(err, fmt.Sprintf("no role has changed, and marsd continues the restore; repeat marsadm failover --force %s", s.Res))
 	}
-	if !rolerules.Usable(s.Tree, s.Res, s.Host) {
+	if !member.Read(s.Tree, s.Res, s.Host).HasContent() {
 		return refusal.New(fmt.Sprintf("marsadm why %s", s.Res), "%s cannot restore its pre-resync snapshot: %s",
 			s.Host, cmp.Or(state.Get(s.Tree).Why, "another command has cancelled the restore"))
 	}

@@ -169,6 +169,20 @@ func deliver(ctx context.Context, s *control.Session, batch []change.Op, silent 
 	return nil
 }
 
+// answerToLayout reports whether the resource has the layout that was requested at a stamp, or why it will not get it.
+func answerToLayout(t *symlinktree.Snapshot, s *control.Session, next volume.Layout, ordered symlinktree.Stamp) (done bool, refused error) {
+	now := schema.Layout.Of(s.Res).Get(t)
+	switch said := schema.Message.Of(s.Res, s.Host, message.KeyResize).Read(t); {
+	case next.LeadsTo(now):
+		return true, nil
+	case said.V.Text != "" && said.Stamp > ordered:
+		return false, errors.New(said.V.Text)
+	case !now.LeadsTo(next):
+		return false, refusal.New("repeat the command", "another command has changed the volumes or their sizes meanwhile")
+	}
+	return false, nil
+}
+
 // OrderLayout asks marsd for a layout, and waits until the resource has it. It then deletes the request, also after a
 // failure.
 func OrderLayout(ctx context.Context, s *control.Session, next volume.Layout) error {
@@ -177,18 +191,19 @@ func OrderLayout(ctx context.Context, s *control.Session, next volume.Layout) er
 		return err
 	}
 	ordered := link.Read(s.Tree).Stamp
-	err := s.AwaitChecked(ctx, "the volumes have changed", func(t *symlinktree.Snapshot) (bool, string, error) {
-		now := schema.Layout.Of(s.Res).Read(t)
-		switch said := schema.Message.Of(s.Res, s.Host, message.KeyResize).Read(t); {
-		case next.LeadsTo(now.V):
-			return true, "", nil
-		case said.V.Text != "" && said.Stamp > ordered:
-			return false, "", errors.New(said.V.Text)
-		case !now.V.LeadsTo(next):
-			return false, "", refusal.New("repeat the command", "another command has changed the volumes or their sizes meanwhile")
-		case now.Stamp > ordered: // marsd has published the old volumes again, which cancels a request
-			ordered = now.Stamp
-			return false, "marsd has not carried out the request", s.Undoing().Apply([]change.Op{change.Set(link.To(next))})
+	// marsd cancels a request by publishing the old volumes again.
+	renew := func(t *symlinktree.Snapshot) error {
+		published := schema.Layout.Of(s.Res).Read(t).Stamp
+		done, refused := answerToLayout(t, s, next, ordered)
+		if done || refused != nil || published <= ordered {
+			return nil
+		}
+		ordered = published
+		return s.Undoing().Apply([]change.Op{change.Set(link.To(next))})
+	}
+	err := s.AwaitRenewing(ctx, "the volumes have changed", renew, func(t *symlinktree.Snapshot) (bool, string, error) {
+		if done, refused := answerToLayout(t, s, next, ordered); done || refused != nil {
+			return done, "", refused
 		}
 		return false, "marsd has not carried out the request", rolerules.CheckDesignated(t, s.Res, s.Host)
 	})

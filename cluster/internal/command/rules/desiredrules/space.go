@@ -128,7 +128,16 @@ func (p *planner) extend(g *Goal, sizes map[string]int64, now, want desired.Spec
 		g.Request = new(RequestFor(now, sizes[volume.First]))
 	}
 	for _, name := range slices.Sorted(maps.Keys(g.Sizes)) {
-		if size := g.Sizes[name]; size > sizes[name] && (g.Request != nil || p.checkNow(r, desired.SizeKey(name), p.checkGrowth(name, size))) {
+		size := g.Sizes[name]
+		if size <= sizes[name] {
+			continue
+		}
+		var refused error
+		if g.Request == nil { // an unconfigured resource gets its size with the request
+			refused = p.checkGrowth(name, size)
+		}
+		p.checkNow(r, desired.SizeKey(name), refused)
+		if refused == nil {
 			p.reserve(replicas, size-sizes[name])
 		}
 	}

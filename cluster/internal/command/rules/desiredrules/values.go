@@ -34,7 +34,10 @@ func (p *planner) checkValues(now, want desired.Spec, members []string) {
 		keys = append(keys, desired.AutoFailover)
 	}
 	for _, k := range keys {
-		if !p.check(r, k.Name, p.checkValue(k, want, len(members))) || k != desired.AutoFailover || !want.Failover.Enabled() {
+		mistake := p.checkValue(k, want, len(members))
+		p.check(r, k.Name, mistake)
+		enablesFailover := k == desired.AutoFailover && want.Failover.Enabled()
+		if mistake != nil || !enablesFailover {
 			continue
 		}
 		if i := slices.IndexFunc(want.Failover.To, func(host string) bool { return !slices.Contains(members, host) }); i >= 0 {

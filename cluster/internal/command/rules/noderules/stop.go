@@ -11,6 +11,7 @@ import (
 	"mars/cluster/internal/command/rules/rolerules"
 	"mars/cluster/internal/model/auto"
 	"mars/cluster/internal/model/failover"
+	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/pool"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/internal/model/service"
@@ -81,7 +82,7 @@ func CheckStop(c *status.Context, in Input) error {
 		if _, users := rules.LiveSnapshots(t, r, node); users != "" {
 			return refusal.InUse.New("stop its users; then repeat the command", "a snapshot is in use on %s: %s", node, users)
 		}
-		if schema.Disk.Of(r, node).Exists(t) && rolerules.Usable(t, r, node) && !hasOtherCopy(c, in, node) {
+		if schema.Disk.Of(r, node).Exists(t) && member.Read(t, r, node).HasContent() && !hasOtherCopy(c, in, node) {
 			return refusal.New("marsadm why "+c.Res, "no remaining node has a healthy copy with all writes of %s", node)
 		}
 	}

@@ -10,7 +10,6 @@ import (
 	"mars/cluster/internal/command/change"
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/command/rules/replicarules"
-	"mars/cluster/internal/command/rules/rolerules"
 	"mars/cluster/internal/model/absence"
 	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/pool"
@@ -32,7 +31,7 @@ func NeedsResync(c *status.Context) bool {
 		return false
 	}
 	// An inconsistent replica before a gap starts over without an invalidation.
-	usable := rolerules.Usable(t, r, c.Node)
+	usable := member.Read(t, r, c.Node).HasContent()
 	return pool.Outdated(t, r, c.Node) || (usable && c.BehindHole(c.Node) != "")
 }
 

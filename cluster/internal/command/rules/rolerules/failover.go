@@ -319,7 +319,7 @@ func replayGoal(t status.Tree, r symlinktree.Resource, host, writer string, end 
 	switch {
 	case beforeFork(t, r, host, writer, end):
 		return "the fork of a split brain"
-	case !Usable(t, r, host):
+	case !member.Read(t, r, host).HasContent():
 		return "the end of its resync"
 	}
 	return ""
@@ -327,7 +327,7 @@ func replayGoal(t status.Tree, r symlinktree.Resource, host, writer string, end 
 
 // afterSyncEnd returns the tree with host as a consistent member, if only replay is missing for that.
 func afterSyncEnd(t status.Tree, r symlinktree.Resource, host string, silent []string) status.Tree {
-	if Usable(t, r, host) || !reachesSyncEnd(t, r, host, silent) {
+	if member.Read(t, r, host).HasContent() || !reachesSyncEnd(t, r, host, silent) {
 		return t
 	}
 	return change.After(t, change.Delete(schema.SyncPos.Of(r, host).Path))

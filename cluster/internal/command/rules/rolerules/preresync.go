@@ -50,7 +50,7 @@ func preResyncSnapshotOf(c *status.Context, host string) (k *PreResyncSnapshot, 
 	link := schema.KeptState.Of(c.Resource(), host)
 	v := buildtag.PreResyncSnapshot(c.Tree, c.Resource(), host)
 	at, err := logfile.ParsePosition(v.At)
-	restore = !Usable(c.Tree, c.Resource(), host)
+	restore = !member.Read(c.Tree, c.Resource(), host).HasContent()
 	available := v.Phase == schema.StateRestored
 	if restore {
 		available = v.Restorable()
@@ -60,11 +60,6 @@ func preResyncSnapshotOf(c *status.Context, host string) (k *PreResyncSnapshot, 
 	}
 	discarded := !finding.OnBranch(history.Read(c.Tree, c.Resource()), rules.OldPrimary(c.Tree, c.Resource()), at)
 	return &PreResyncSnapshot{at, max(time.Millisecond, c.Since(v.Time, link.Path)), v.Wrong, discarded}, restore
-}
-
-// Usable reports whether a member is consistent, at least with its first volumes.
-func Usable(t status.Tree, r symlinktree.Resource, host string) bool {
-	return member.Read(t, r, host).HasContent()
 }
 
 // planPreResyncSnapshot plans a forced failover with the pre-resync snapshot. applies is false if the ordinary rules
@@ -131,7 +126,7 @@ func checkMayServePreResync(t status.Tree, r symlinktree.Resource, host string, 
 // not help it.
 func checkStateLost(t status.Tree, r symlinktree.Resource, host string, silent []string) error {
 	v, old := buildtag.PreResyncSnapshot(t, r, host), rules.OldPrimary(t, r)
-	if v.Phase != schema.StateLost || !slices.Contains(silent, old) || Usable(t, r, host) || reachesSyncEnd(t, r, host, silent) {
+	if v.Phase != schema.StateLost || !slices.Contains(silent, old) || member.Read(t, r, host).HasContent() || reachesSyncEnd(t, r, host, silent) {
 		return nil
 	}
 	return refusal.WouldLoseData.New(fmt.Sprintf("bring %s back, or run it on a consistent member", old),
@@ -185,7 +180,7 @@ func betterSyncing(t status.Tree, r symlinktree.Resource, host string, kept PreR
 	keepers := []string{host}
 	for _, m := range otherCandidates(t, r, host, silent) {
 		switch {
-		case Usable(t, r, m):
+		case member.Read(t, r, m).HasContent():
 		case reachesSyncEnd(t, r, m, silent):
 			if beatsPreResync(t, r, m, kept, silent) {
 				return m, "becomes consistent by replay"
