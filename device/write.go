@@ -39,6 +39,12 @@ func (b backend) LimitLog(size int64, reached func()) { b.logging.SetLimit(size,
 // LogLimit returns the size of LimitLog.
 func (b backend) LogLimit() int64 { return b.logging.Limit() }
 
+// LimitBacklog slows writers down to the speed of the disk while that lacks more than so many bytes of log; 0: never.
+func (b backend) LimitBacklog(bytes int64) { b.idx.LimitBacklog(bytes) }
+
+// WaitsForWriteback reports whether LimitBacklog slows writers down.
+func (b backend) WaitsForWriteback() bool { return b.idx.BacklogExceeded() && b.rep.Failure() == nil }
+
 // Submit logs ops in this order. When it returns nil, all are written to the log, with DurabilityAlways also synced,
 // and reads see them. After an error none is acknowledged, and each may or may not have happened.
 //

@@ -1,6 +1,11 @@
 package logging
 
-import "mars/device/internal/admit"
+import (
+	"context"
+	"time"
+
+	"mars/device/internal/admit"
+)
 
 // admit delays a batch while writers are faster than the syncs of the log. mu is not held, so that the log can be
 // rotated or closed meanwhile.
@@ -8,13 +13,37 @@ func (l *Log) admit(b *batch) {
 	if l.unsynced() <= admit.Free {
 		return
 	}
-	var bytes int64
+	l.sync.clientSyncs.Add(1) // writeback yields to the log
+	defer l.sync.clientSyncDone()
+	l.throttle.Wait(l.ctx, b.payload())
+}
+
+// maxBacklogWait is the longest delay of one batch by keepPaceWithDisk. A disk that makes no progress at all is not
+// slow: it hangs or fails, and then the log has to take the writes.
+const maxBacklogWait = 2 * time.Second
+
+// keepPaceWithDisk delays a batch while the log that the disk lacks threatens to fill its file system. Emergency mode
+// would be no faster, because it writes to the same disk, and it would cost each replica a resync.
+func (l *Log) keepPaceWithDisk(b *batch) {
+	if !l.idx.BacklogExceeded() || l.rep.Failure() != nil || l.wb.DiskFull() {
+		return
+	}
+	start := time.Now()
+	ctx, cancel := context.WithTimeout(l.ctx, maxBacklogWait)
+	defer cancel()
+	bytes := b.payload()
+	cost := func() int64 { return l.idx.BacklogCost(bytes) }
+	_ = l.idx.Throttle(ctx, cost, l.wb.HurryOrFail) // the batch goes on, however the wait has ended
+	l.rep.Counters.WriterWaits.Add(1)
+	l.rep.Counters.WriterWaited.Add(int64(time.Since(start)))
+}
+
+// payload returns the bytes of data in the batch.
+func (b *batch) payload() (bytes int64) {
 	for i := range b.entries {
 		bytes += int64(len(b.entries[i].Data))
 	}
-	l.sync.clientSyncs.Add(1) // writeback yields to the log
-	defer l.sync.clientSyncDone()
-	l.throttle.Wait(l.ctx, bytes)
+	return bytes
 }
 
 // unsynced returns how many bytes of the open log are not durable; 0 if there is none, or it has failed.

@@ -113,6 +113,7 @@ func (l *Log) append(b *batch) error {
 	if f := l.failed.Load(); f != nil {
 		return f.err // before waiting for room, which may never come
 	}
+	l.keepPaceWithDisk(b)
 	if err := l.reserveExtents(n, b); err != nil {
 		return err
 	}
@@ -170,7 +171,8 @@ func (l *Log) reserveExtents(n int, b *batch) error {
 	l.rep.Counters.WriterWaits.Add(1)
 	defer func() { l.rep.Counters.WriterWaited.Add(int64(time.Since(start))) }()
 	if throttled {
-		if err := l.idx.Throttle(l.ctx, n, l.wb.HurryOrFail); err != nil && !errors.Is(err, report.ErrDiskFailed) {
+		cost := func() int64 { return l.idx.ThrottleCost(n) }
+		if err := l.idx.Throttle(l.ctx, cost, l.wb.HurryOrFail); err != nil && !errors.Is(err, report.ErrDiskFailed) {
 			return err
 		}
 	}

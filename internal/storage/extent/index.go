@@ -58,6 +58,9 @@ type Index struct {
 	waiters       atomic.Int64 // callers that wait for room
 	room          wait.Signal  // fires when writeback has made progress
 
+	backlog      atomic.Int64 // bytes of log in all memtables
+	backlogLimit atomic.Int64 // see LimitBacklog
+
 	// See Throttle.
 	oldestWritten atomic.Int64 // extents of the oldest memtable that are on the disk
 	writtenBack   atomic.Int64 // extents written back since the start, times oneExtent
@@ -123,6 +126,7 @@ func (x *Index) add(e Extent, end int64) (wake bool) {
 	}
 	wasLarge := x.Large(l)
 	x.outline.add(Section{l.Log.Name, l.End, end}, e.Range())
+	x.backlog.Add(end - l.End)
 	l.End = end
 	if e.Len > 0 {
 		before := l.Extents.Count
@@ -145,6 +149,7 @@ func (x *Index) FreeOldest(l *Memtable) {
 	x.count.Add(-int64(l.Extents.Count))
 	x.writtenBack.Add(oneExtent * max(0, int64(l.Extents.Count)-x.oldestWritten.Swap(0)))
 	l.Extents.reset()
+	x.backlog.Add(l.Start - l.End)
 	l.Start = l.End
 	x.mu.Unlock()
 	x.room.Fire()
@@ -163,14 +168,17 @@ func (x *Index) Replace(other *Index) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	n := 0
+	var backlog int64
 	for _, l := range fresh {
 		n += l.Extents.Count
+		backlog += l.End - l.Start
 	}
 	for _, l := range x.list {
 		l.Extents.reset()
 	}
 	x.list = fresh
 	x.count.Store(int64(n))
+	x.backlog.Store(backlog)
 	x.oldestWritten.Store(0)
 	x.room.Fire()
 }

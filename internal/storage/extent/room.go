@@ -75,20 +75,50 @@ func (x *Index) ThrottleCost(n int) int64 {
 	return int64(n) * oneExtent * over / (x.limit*(throttleFullPercent-ThrottleStartPercent)/100 + 1)
 }
 
-// Throttle delays a writer of n extents, the longer the fuller the index is, until writers are as fast as the disk.
-// Otherwise the index would fill up to its limit, where all writers wait until a whole memtable is written. See
-// awaitRoom for full.
-func (x *Index) Throttle(ctx context.Context, n int, full func() error) error {
-	cost := x.ThrottleCost(n)
+// LimitBacklog slows writers down while the disk lacks more than so many bytes of log, because that log cannot be
+// deleted; 0: it does not.
+func (x *Index) LimitBacklog(bytes int64) {
+	x.backlogLimit.Store(bytes)
+	if x.waiters.Load() > 0 {
+		x.room.Fire()
+	}
+}
+
+// BacklogExceeded reports whether the disk lacks more log than LimitBacklog allows.
+func (x *Index) BacklogExceeded() bool {
+	limit := x.backlogLimit.Load()
+	return limit > 0 && x.backlog.Load() > limit
+}
+
+// BacklogCost is ThrottleCost for a writer of so many bytes of log. At one and a half times the limit of LimitBacklog
+// writers are as fast as the disk, and from twice the limit on half as fast.
+func (x *Index) BacklogCost(bytes int64) int64 {
+	limit := float64(x.backlogLimit.Load())
+	backlog := float64(x.backlog.Load())
+	extents := x.count.Load()
+	if limit == 0 || backlog <= limit {
+		return 0
+	}
+	// Overwrites make the log longer, but give the disk no more work. So the backlog itself tells what a byte costs.
+	extentsPerByte := float64(extents) / backlog
+	slowdown := min(2, 2*(backlog-limit)/limit)
+	return 1 + int64(float64(bytes)*extentsPerByte*slowdown*oneExtent)
+}
+
+// Throttle delays a writer until writeback has made as much progress as cost returns, or cost has fallen to 0. So
+// writers become as fast as the disk. Otherwise the index would fill up to its limit, where all writers wait until a
+// whole memtable is written. See awaitRoom for full.
+func (x *Index) Throttle(ctx context.Context, cost func() int64, full func() error) error {
+	price := cost()
 	target := int64(0)
 	for {
 		last := x.writerTarget.Load()
-		target = max(last, x.writtenBack.Load()) + cost
+		target = max(last, x.writtenBack.Load()) + price
 		if x.writerTarget.CompareAndSwap(last, target) {
 			break
 		}
 	}
-	return x.awaitRoom(ctx, func() bool { return x.writtenBack.Load() >= target || x.ThrottleCost(n) == 0 }, full)
+	return x.awaitRoom(ctx, func() bool { return x.writtenBack.Load() >= target || cost() == 0 }, full)
 }
 
 // AddWrittenBack counts n more extents of the oldest memtable as written back.

@@ -11,6 +11,7 @@ import (
 
 	"mars/cluster/fetch"
 	"mars/cluster/internal/daemon/pitr/snapshots"
+	"mars/cluster/internal/daemon/replica"
 	"mars/cluster/internal/daemon/worker"
 	"mars/cluster/internal/model/logroom"
 	"mars/cluster/local"
@@ -101,11 +102,23 @@ func (m *Monitor) Measure() {
 			w.Wake()
 		}
 	}
-	if !m.cfg.Throttles || total == 0 {
-		return // no engine throttles
+	m.throttle(workers, free, total)
+}
+
+// throttle tells each engine from when on it has to slow its writers down.
+func (m *Monitor) throttle(workers []*worker.Worker, free, total int64) {
+	if total == 0 {
+		return
 	}
+	measured := logroom.Measurement{Free: free, Total: total, Reserves: m.cfg.Reserves}
 	for _, w := range workers {
-		if eng := w.Engine(); eng != nil {
+		eng := w.Engine()
+		if eng == nil {
+			continue
+		}
+		_, emergencyLimit := w.LogUse()
+		replica.ControlsOf(eng).LimitBacklog(measured.BacklogLimit(emergencyLimit))
+		if m.cfg.Throttles {
 			eng.SetUsed(100 * float64(total-free) / float64(total))
 		}
 	}

@@ -18,6 +18,8 @@ type Controls interface {
 
 	LimitLog(size int64, reached func())
 	LogLimit() int64
+	LimitBacklog(bytes int64)
+	WaitsForWriteback() bool
 
 	RecordFrom(ctx context.Context, first int, logsUpTo func(last logfile.Name) ([]device.LogPart, error)) error
 	Recorded() (regions, granules int)

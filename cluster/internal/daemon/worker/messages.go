@@ -3,6 +3,7 @@ package worker
 import (
 	"fmt"
 
+	"mars/cluster/internal/daemon/replica"
 	"mars/cluster/internal/model/message"
 	"mars/cluster/internal/planning"
 	"mars/device"
@@ -34,6 +35,10 @@ func (w *Worker) publishMessages(msgs message.Set, st device.Status) {
 			fmt.Sprintf("large writes to %s on %s are slowed down: "+
 				"more than %d%% of the file system of the logs are in use (--write-throttle-start-percent)",
 				w.Res, w.Node, w.cfg.Throttle.StartPercent))
+	}
+	if eng := w.Engine(); eng != nil && st.Mode == device.Logging && replica.ControlsOf(eng).WaitsForWriteback() {
+		msgs.Say(msgThrottled, fmt.Sprintf("writes to %s on %s are slowed down to the speed of its disk, "+
+			"because the log that the disk lacks would fill the file system of the logs", w.Res, w.Node))
 	}
 	if refused := w.refusedLog(st); refused != nil {
 		msgs.Say(msgRefused, refused.Error())

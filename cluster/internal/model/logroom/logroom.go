@@ -30,6 +30,14 @@ func (m Measurement) usable() int64 {
 	return rest
 }
 
+// BacklogLimit returns how much log the disk of a primary may lack before its writers are slowed down: as much as the
+// logs can still grow. A single resource so gets half of the room for its bursts, and the limit shrinks by itself when
+// several share it. emergencyLimit is that of the resource.
+func (m Measurement) BacklogLimit(emergencyLimit int64) int64 {
+	m.EmergencyLimit = emergencyLimit
+	return max(m.usable(), min(leastRoom, m.Total/16))
+}
+
 // Room returns what the node publishes after the measurement. Small changes keep the published value, because each new
 // one wakes the resources of all members.
 func (m Measurement) Room(published schema.Room) schema.Room {
