@@ -46,8 +46,11 @@ type screen struct {
 }
 
 // why runs marsadm why on n. The screen is empty if the command fails.
-func (n *node) why() (s screen) {
-	code, text := n.marsadm(2*time.Second, "why", "--json", string(res))
+func (n *node) why() screen { return n.whyOf(res) }
+
+// whyOf runs it for any resource.
+func (n *node) whyOf(name symlinktree.Resource) (s screen) {
+	code, text := n.marsadm(2*time.Second, "why", "--json", string(name))
 	if code != 0 || json.Unmarshal([]byte(text), &s) != nil {
 		return screen{}
 	}

@@ -8,15 +8,15 @@ import (
 	"mars/internal/testkit/testutil"
 )
 
-// absenceSeeds is the first seed with a small /mars and long absences. The range ends at strainSeeds.
+// absenceSeeds is the first seed with a small /mars and long absences. The range ends at crowdSeeds.
 const absenceSeeds = 260_000_000
 
-func (s *scenario) drawsAbsence() bool { return s.seed >= absenceSeeds && s.seed < strainSeeds }
+func (s *scenario) drawsAbsence() bool { return s.seed >= absenceSeeds && s.seed < crowdSeeds }
 
 // TestScenariosOfAbsence plays scenarios in which a member misses more log than /mars can hold. The short tier plays only
 // the file absence-power-cut.
 func TestScenariosOfAbsence(t *testing.T) {
-	nth := func(n uint64) uint64 { return absenceSeeds + n%(strainSeeds-absenceSeeds) }
+	nth := func(n uint64) uint64 { return absenceSeeds + n%(crowdSeeds-absenceSeeds) }
 	family{seed: nth, fixed: 4, faulty: []uint64{265509540}, onlyFixed: true}.test(t)
 }
 

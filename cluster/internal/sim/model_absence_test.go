@@ -32,12 +32,17 @@ var absenceMutants = map[string]struct{ scenario, rule string }{
 	"record-not-durable":   {"absence-power-cut", "P28-content"},
 }
 
-// FreeSpace gives the scenarios of absences a small /mars. Only the logs count, so that the past need not end.
+// FreeSpace gives the scenarios of absences a small /mars. Only the logs count, so that the past need not end. In
+// the step "crowd", all files count.
 func (f modelFS) FreeSpace(name string) (free, total int64, err error) {
 	free, total, err = f.FS.FreeSpace(name)
 	m := f.n.w.model
 	crowding := m.crowding.Load()
+	base := m.crowdBase.Load()
 	switch {
+	case err == nil && base != nil && strings.HasPrefix(name+"/", root+"/"):
+		used := (*base)[f.n] - free
+		return min(max(0, crowdRoot-used), crowdRoot), crowdRoot, nil
 	case err != nil || name != root:
 	case crowding != nil:
 		return max(0, crowdedRoot-f.logBytes(*crowding)), crowdedRoot, nil

@@ -254,7 +254,7 @@ func (m *model) wrap(n *node, fs *crashfs.FS) vfs.FS {
 	if err := fs.MkdirAll(poolDir); err != nil {
 		panic(err)
 	}
-	if strings.Contains(m.scenario.String(), "emergency-limit") {
+	if strings.Contains(m.scenario.String(), "emergency-limit") || m.scenario.drawsCrowd() {
 		fs.SetCapacity(1 << 30) // without a capacity all space is free
 	}
 	m.mu.Lock()

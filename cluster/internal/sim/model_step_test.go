@@ -164,6 +164,8 @@ func (m *model) perform(line string) {
 		m.playNamesakes(f[1:])
 	case "sectors":
 		m.playSectors(f[1:])
+	case "crowd":
+		m.playCrowd(number(1), f[2:])
 	case "restore-all":
 		m.restoreAll(on(1), int(number(2)))
 	case "boot":

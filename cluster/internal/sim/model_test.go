@@ -56,6 +56,7 @@ type model struct {
 	looking      atomic.Bool                          // the model reads a device, so its disks have no fault
 	worn         sync.Map                             // has each wornBlock
 	crowding     atomic.Pointer[symlinktree.Resource] // its logs have only crowdedRoot; nil: none
+	crowdBase    atomic.Pointer[map[*node]int64]      // the free space of each node at which all of crowdRoot is free; nil: no crowd
 	devices      map[*node]*modelDevice
 	otherDevices []*modelDevice // of further volumes and resources, also the closed ones
 	stores       map[*node]*snapshot.Store

@@ -18,6 +18,9 @@ type drawer struct{ *model }
 // draw returns the next steps.
 func (m *model) draw() []string {
 	d := drawer{m}
+	if m.scenario.drawsCrowd() {
+		return []string{d.crowdStep()}
+	}
 	if len(m.scenario.steps) == 0 {
 		return strings.Split(d.attachment(), "\n")
 	}

@@ -60,6 +60,9 @@ func newScenario(seed uint64) *scenario {
 	if s.drawsAbsence() {
 		s.members = max(3, s.members)
 	}
+	if s.drawsCrowd() {
+		s.nodes, s.members, s.length = 3, 2, 1
+	}
 	return s
 }
 

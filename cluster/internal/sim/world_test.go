@@ -473,12 +473,18 @@ func (w *world) config(n *node, inc *incarnation, fs vfs.FS) cluster.Config {
 	}
 	c.SpaceInterval, c.EmergencyHold = 250*time.Millisecond, 2*time.Second
 	c.SyncSizes = device.SyncSizes{Fine: granule, Chunk: 2 * granule, Window: 2 * granule, Step: granule, Region: granule}
-	if w.model != nil && w.model.scenario.drawsAbsence() {
+	switch {
+	case w.model != nil && w.model.scenario.drawsAbsence():
 		c.SyncSizes.Region = 64 * granule // so the record has one bit for each block, and regions cannot stand in for it
-	} else {
+	case w.model != nil && w.model.scenario.drawsCrowd(): // its devices are a hundred times as large
+		c.SyncSizes = device.SyncSizes{Fine: granule, Chunk: 32 * granule, Window: 64 * granule, Step: 64 * granule, Region: 256 * granule}
+	default:
 		c.LogRotateSize = w.s.rotate
 	}
 	c.Transport.RequestTimeout, c.Transport.WriteTimeout, c.Transport.HandshakeTimeout, c.Transport.DialTimeout = 6*time.Second, 6*time.Second, 4*time.Second, 3*time.Second
+	if w.model != nil && w.model.scenario.drawsCrowd() {
+		return c // with the default reserves
+	}
 	for i := range c.Reserves {
 		c.Reserves[i] = cluster.Amount{Bytes: reserve}
 	}

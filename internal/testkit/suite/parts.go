@@ -61,7 +61,7 @@ var (
 	seeds = []string{sim + ":TestSim", sim + ":TestRounds", sim + ":TestVolumes", sim + ":TestScenarios", sim + ":TestScenariosOfLife",
 		sim + ":TestScenariosOfDisks", sim + ":TestScenariosOfAutoFailover", sim + ":TestScenariosOfCluster",
 		sim + ":TestScenariosOfStrain", sim + ":TestScenariosOfAbsence", sim + ":TestScenariosOfServices",
-		sim + ":TestScenariosOfSectors", sim + ":TestSmallCacheSeeds"}
+		sim + ":TestScenariosOfSectors", sim + ":TestScenariosOfCrowds", sim + ":TestSmallCacheSeeds"}
 	stories = []string{sim + ":TestStories", sim + ":TestRoundStories"}
 
 	// longScripts and verifyAndPITR each take half of the time of a part that would run for more than 10 minutes.
