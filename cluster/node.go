@@ -54,6 +54,7 @@ type Node struct {
 	nbdTLS     atomic.Pointer[tls.Config] // of the NBD port
 
 	ready        chan struct{} // closed when the node serves
+	stopping     chan struct{}
 	workersRun   chan struct{} // closed when each resource of the start has a worker
 	workersEnded chan struct{} // closed when shutdown has stopped them
 	waiting      chan struct{} // closed when the node waits for a cluster
@@ -94,7 +95,7 @@ func NewNode(cfg Config) (*Node, error) {
 	}
 	n := &Node{
 		cfg: cfg, log: cfg.Log.With(logkey.Node, cfg.Node),
-		ready:        make(chan struct{}),
+		ready: make(chan struct{}), stopping: make(chan struct{}),
 		workersRun:   make(chan struct{}),
 		workersEnded: make(chan struct{}),
 		waiting:      make(chan struct{}),
@@ -120,6 +121,9 @@ func NewNode(cfg Config) (*Node, error) {
 
 // Ready is closed as soon as the node listens and its workers run.
 func (n *Node) Ready() <-chan struct{} { return n.ready }
+
+// Stopping returns a channel that is closed when a node that was ready begins to stop, also if it does so by itself.
+func (n *Node) Stopping() <-chan struct{} { return n.stopping }
 
 // Waiting is closed when there is no cluster in the root yet. The node runs, and marsadm can create or join a cluster.
 func (n *Node) Waiting() <-chan struct{} { return n.waiting }
@@ -210,6 +214,7 @@ func (n *Node) Run(ctx context.Context) error {
 	n.log.Info("node runs", logkey.Root, n.cfg.Root, logkey.Addr, listener.Addr().String())
 
 	<-ctx.Done()
+	close(n.stopping)
 	limit := 2 * (worker.StopTimeout + 5*worker.StopGrace)
 	if n.root.Hangs() {
 		limit = rootwatch.WriteLimit

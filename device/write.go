@@ -43,7 +43,10 @@ func (b backend) LogLimit() int64 { return b.logging.Limit() }
 func (b backend) LimitBacklog(bytes int64) { b.idx.LimitBacklog(bytes) }
 
 // WaitsForWriteback reports whether LimitBacklog slows writers down.
-func (b backend) WaitsForWriteback() bool { return b.idx.BacklogExceeded() && b.rep.Failure() == nil }
+func (b backend) WaitsForWriteback() bool { return b.logging.WaitsForDisk() }
+
+// Backlog returns how many bytes of log the disk lacks.
+func (b backend) Backlog() int64 { return b.idx.Backlog() }
 
 // Submit logs ops in this order. When it returns nil, all are written to the log, with DurabilityAlways also synced,
 // and reads see them. After an error none is acknowledged, and each may or may not have happened.

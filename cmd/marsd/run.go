@@ -58,11 +58,7 @@ func run(ctx context.Context, s *settings.Settings) error {
 	go up.watch(ctx, usr2, node, end, log)
 	go recordTrend(ctx, s, node)
 	go trimHeap(ctx, trimInterval)
-	go func() {
-		if awaitReady(ctx, node) {
-			cli.Maintain(ctx, node.Tree(), s.Pools.String(), s.Cron, s.Node.AliveWindow, log)
-		}
-	}()
+	go maintain(ctx, s, node, log)
 	web := startWeb(ctx, s, node, up, lostMessages)
 	err = node.Run(ctx)
 	web.Close() // its shutdown has begun with the end of ctx, so users of devices do not wait for it
@@ -74,6 +70,21 @@ func run(ctx context.Context, s *settings.Settings) error {
 		return nil
 	}
 	return up.exec(node.Handed())
+}
+
+// maintain runs the controllers for pools and cleanup while the node serves. A node that has found another machine of
+// its name must change nothing while it waits for its exit.
+func maintain(ctx context.Context, s *settings.Settings, node *cluster.Node, log *slog.Logger) {
+	if !awaitReady(ctx, node) {
+		return
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	go func() {
+		_ = wait.For(ctx, node.Stopping()) // either way the controllers end
+		cancel()
+	}()
+	cli.Maintain(ctx, node.Tree(), s.Pools.String(), s.Cron, s.Node.AliveWindow, log)
 }
 
 func warnOfSettings(log *slog.Logger, s *settings.Settings) {

@@ -31,7 +31,12 @@ const (
 )
 
 // crowdMutants has the scenario that detects each mistake, and the rule.
-var crowdMutants = map[string]struct{ scenario, rule string }{}
+var crowdMutants = map[string]struct{ scenario, rule string }{
+	"resync-without-budget": {"crowd-failover", "P28-others"},
+	"failover-drops-bitmap": {"crowd-failover", "P25"},
+	"backlog-unlimited":     {"crowd-slow-disk", "P28-others"},
+	"resync-writes-switch":  {"crowd-failover", "P28-switches"},
+}
 
 // crowd is what the model knows about the resources of a step "crowd".
 type crowd struct {

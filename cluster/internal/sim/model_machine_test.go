@@ -195,7 +195,7 @@ func (n *node) readReplicaOf(res symlinktree.Resource) (state, error) {
 }
 
 // maintain runs the controllers that marsd starts by cli.Maintain. Only the nodes of a scenario have a pool. As in
-// marsd, cron is off by default.
+// marsd, cron is off by default; only the scenarios of crowds turn it on.
 func (inc *incarnation) maintain(ctx context.Context, aliveWindow time.Duration) {
 	select {
 	case <-inc.node.Ready():
@@ -205,6 +205,9 @@ func (inc *incarnation) maintain(ctx context.Context, aliveWindow time.Duration)
 	settings := controller.Maintenance{AliveWindow: aliveWindow}
 	if inc.n.w.model != nil {
 		settings.Pools = []poolspec.Spec{inc.pool()}
+	}
+	if m := inc.n.w.model; m != nil && m.scenario.drawsCrowd() {
+		settings.Cron = 40 * time.Second
 	}
 	env := inc.n.environment(poolFS{inc.fs, &inc.n.events})
 	controller.RunMaintenance(ctx, runner.Node{Tree: inc.node.Tree(), Env: env, Log: inc.n.w.logger(inc.n)}, settings)

@@ -25,7 +25,7 @@ const maxBacklogWait = 2 * time.Second
 // keepPaceWithDisk delays a batch while the log that the disk lacks threatens to fill its file system. Emergency mode
 // would be no faster, because it writes to the same disk, and it would cost each replica a resync.
 func (l *Log) keepPaceWithDisk(b *batch) {
-	if !l.idx.BacklogExceeded() || l.rep.Failure() != nil || l.wb.DiskFull() {
+	if !l.idx.BacklogExceeded() || !l.wb.Advances() {
 		return
 	}
 	start := time.Now()
@@ -34,8 +34,19 @@ func (l *Log) keepPaceWithDisk(b *batch) {
 	bytes := b.payload()
 	cost := func() int64 { return l.idx.BacklogCost(bytes) }
 	_ = l.idx.Throttle(ctx, cost, l.wb.HurryOrFail) // the batch goes on, however the wait has ended
+	l.pacedAt.Store(new(time.Now()))
 	l.rep.Counters.WriterWaits.Add(1)
 	l.rep.Counters.WriterWaited.Add(int64(time.Since(start)))
+}
+
+// pacedFor is how long WaitsForDisk holds after the last delay. The backlog falls by a memtable at a time, so a steady
+// load has moments without one.
+const pacedFor = 10 * time.Second
+
+// WaitsForDisk reports whether writers have recently been slowed down to the speed of the disk.
+func (l *Log) WaitsForDisk() bool {
+	last := l.pacedAt.Load()
+	return last != nil && time.Since(*last) < pacedFor
 }
 
 // payload returns the bytes of data in the batch.

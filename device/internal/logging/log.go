@@ -83,7 +83,8 @@ type Log struct {
 	limit    atomic.Pointer[sizeLimit]
 	sync     syncer
 	throttle *admit.Throttle
-	watches  watches // of rewrites
+	pacedAt  atomic.Pointer[time.Time] // when keepPaceWithDisk has last delayed a batch; nil: never
+	watches  watches                   // of rewrites
 }
 
 type logFailure struct{ err report.LogError }

@@ -49,14 +49,21 @@ func (w *Writeback) Freeze(ctx context.Context, ended func(error), allowed func(
 			return w.rep.StateErr("freeze the disk", err.Error())
 		}
 		w.waitingSince = time.Time{}
+		w.frozen.Store(true)
 		return nil
 	})
 	return h, err
 }
 
+// Advances reports whether writeback is limited only by the speed of the disk: that is not frozen, and has no error.
+func (w *Writeback) Advances() bool {
+	return !w.frozen.Load() && w.rep.Failure() == nil && w.Err() == nil
+}
+
 // checkFreeze reports whether writeback has to wait because the disk is frozen, and when to check again. It ends a
 // freeze for which clients or a control operation have waited too long. The caller holds Writer.Turn.
 func (w *Writeback) checkFreeze() (held bool, due time.Duration) {
+	defer func() { w.frozen.Store(held) }()
 	if !w.cfg.Writer.Held() {
 		return false, 0
 	}

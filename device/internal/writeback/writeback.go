@@ -87,6 +87,8 @@ type Writeback struct {
 	waitingSince time.Time     // since when clients or a control operation have been waiting for a freeze; zero: none is
 	jobsEnded    chan struct{} // closed when the latest jobs have ended; nil: there were none
 
+	frozen atomic.Bool // the result of the last checkFreeze
+
 	mu              sync.Mutex
 	applied         logfile.Position
 	dirtyEnd        int64

@@ -84,10 +84,13 @@ func (x *Index) LimitBacklog(bytes int64) {
 	}
 }
 
+// Backlog returns how many bytes of log the disk lacks.
+func (x *Index) Backlog() int64 { return x.backlog.Load() }
+
 // BacklogExceeded reports whether the disk lacks more log than LimitBacklog allows.
 func (x *Index) BacklogExceeded() bool {
 	limit := x.backlogLimit.Load()
-	return limit > 0 && x.backlog.Load() > limit
+	return limit > 0 && x.Backlog() > limit
 }
 
 // BacklogCost is ThrottleCost for a writer of so many bytes of log. At one and a half times the limit of LimitBacklog
@@ -118,7 +121,11 @@ func (x *Index) Throttle(ctx context.Context, cost func() int64, full func() err
 			break
 		}
 	}
-	return x.awaitRoom(ctx, func() bool { return x.writtenBack.Load() >= target || cost() == 0 }, full)
+	err := x.awaitRoom(ctx, func() bool { return x.writtenBack.Load() >= target || cost() == 0 }, full)
+	if err != nil {
+		x.writerTarget.Add(-price) // later writers must not pay for one that has not waited
+	}
+	return err
 }
 
 // AddWrittenBack counts n more extents of the oldest memtable as written back.

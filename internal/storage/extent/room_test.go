@@ -1,6 +1,7 @@
 package extent
 
 import (
+	"context"
 	"testing"
 
 	"mars/internal/format/logrecord"
@@ -44,7 +45,7 @@ func TestBacklogFollowsMemtables(t *testing.T) {
 	x := backlogged(100)
 	check := func(after string, want int64) {
 		t.Helper()
-		if got := x.backlog.Load(); got != want || x.Stats().LogBytes != want {
+		if got := x.Backlog(); got != want || x.Stats().LogBytes != want {
 			t.Errorf("after %s the backlog is %d, and the memtables have %d; want %d", after, got, x.Stats().LogBytes, want)
 		}
 	}
@@ -58,4 +59,21 @@ func TestBacklogFollowsMemtables(t *testing.T) {
 	check("writeback", 700)
 	x.Replace(backlogged(10))
 	check("a recovery", 100_000)
+}
+
+func TestThrottleLeavesNoDebt(t *testing.T) {
+	x := backlogged(100)
+	expired, cancel := context.WithCancel(t.Context())
+	cancel()
+	noFault := func() error { return nil }
+	if err := x.Throttle(expired, func() int64 { return 50 * oneExtent }, noFault); err == nil {
+		t.Fatal("a writer has passed, although nothing was written back")
+	}
+	writesOneBack := func() error {
+		x.AddWrittenBack(1)
+		return nil
+	}
+	if err := x.Throttle(t.Context(), func() int64 { return oneExtent }, writesOneBack); err != nil || x.WrittenBack() != oneExtent {
+		t.Errorf("the next writer has waited for %d extents instead of one: %v", x.WrittenBack()/oneExtent, err)
+	}
 }

@@ -31,10 +31,11 @@ type Facts struct {
 	Waiting     time.Duration // since the designation, the device or the volumes have changed
 	Absent      string        // a volume without its device; empty if all have one, or there is only one
 
-	Unusable string // why the disk cannot serve; empty if it can
-	Impaired string // why the replica is only the last choice; empty if it is not
-	DiskDown bool   // marsd continues without the disk
-	LogsDown bool   // the file system of the logs has failed
+	Unusable string   // why the disk cannot serve; empty if it can
+	Impaired string   // why the replica is only the last choice; empty if it is not
+	Minor    Demotion // a defect that ranks the replica only below those without one; zero: it has none
+	DiskDown bool     // marsd continues without the disk
+	LogsDown bool     // the file system of the logs has failed
 
 	SplitBrain   bool // between any two members
 	AutoFailover bool // marsd fails over automatically
@@ -49,6 +50,29 @@ type Facts struct {
 	Opened     bool     // open-device or a live handover keeps the device open on a node
 	OwnUsers   bool     // the device of the primary has users without a remote attachment, like a file system that Pacemaker has mounted
 	Successors []string // with Opened, on the designated node: the members that a live handover accepts, the best first
+}
+
+// Demotion is a promotion score between that of the last choice and that of a replica that is far behind.
+type Demotion struct {
+	Score  int
+	Reason string
+}
+
+// minorDefects returns the defects that a Demotion stands for, the gravest first. They cost no data and no time.
+func minorDefects() []member.Defect {
+	return lists.Filter(member.Defects(), func(d member.Defect) bool {
+		return d >= member.Drained && d.On(member.Primary) == member.Demotes
+	})
+}
+
+// demotionOf returns the score for the gravest minor defect of a member; zero if it has none.
+func demotionOf(s member.State) Demotion {
+	for i, d := range minorDefects() {
+		if s.Has(d) {
+			return Demotion{Score: min(scoreLastChoice+1+i, scoreFarBehind-1), Reason: d.Text()}
+		}
+	}
+	return Demotion{}
 }
 
 // Primary describes the designated primary, or the last one while none is designated.
@@ -81,7 +105,8 @@ func Read(c *status.Context) Facts {
 		InUse:       schema.OpenCount.Of(r, node).Get(c.Tree) != 0,
 		Waiting:     min(age(c, schema.Primary.Of(r).Path), age(c, schema.DeviceOn.Of(c.Resource(), node).Path)),
 		Unusable:    reason(c, own, member.NeedsDecision),
-		Impaired:    impaired(c, own, p.Host),
+		Impaired:    impaired(c, own.Ignoring(minorDefects()...), p.Host),
+		Minor:       demotionOf(own),
 		DiskDown:    own.Has(member.DiskDown),
 		LogsDown:    c.Daemon != nil && treefault.IsBroken(c.Daemon.TreeFault.Reason),
 		SplitBrain:  c.Split().Found,

@@ -227,6 +227,8 @@ func replicaScore(f Facts, maxLoss string) (int, string) {
 		return scoreLastChoice, f.Impaired
 	case f.Alone:
 		return scoreLastChoice, "no contact with other members"
+	case f.Minor.Score > 0:
+		return f.Minor.Score, f.Minor.Reason
 	case f.Loss < 0:
 		return scoreFarBehind, lacks
 	}

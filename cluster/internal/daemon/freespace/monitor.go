@@ -13,6 +13,7 @@ import (
 	"mars/cluster/internal/daemon/pitr/snapshots"
 	"mars/cluster/internal/daemon/replica"
 	"mars/cluster/internal/daemon/worker"
+	"mars/cluster/internal/model/budget"
 	"mars/cluster/internal/model/logroom"
 	"mars/cluster/local"
 	"mars/cluster/space"
@@ -110,6 +111,7 @@ func (m *Monitor) throttle(workers []*worker.Worker, free, total int64) {
 	if total == 0 {
 		return
 	}
+	backlogs := m.measureBacklogs(workers, total)
 	measured := logroom.Measurement{Free: free, Total: total, Reserves: m.cfg.Reserves}
 	for _, w := range workers {
 		eng := w.Engine()
@@ -117,11 +119,28 @@ func (m *Monitor) throttle(workers []*worker.Worker, free, total int64) {
 			continue
 		}
 		_, emergencyLimit := w.LogUse()
-		replica.ControlsOf(eng).LimitBacklog(measured.BacklogLimit(emergencyLimit))
+		backlogs.Spare = measured.Spare(emergencyLimit)
+		replica.ControlsOf(eng).LimitBacklog(backlogs.Limit())
 		if m.cfg.Throttles {
 			eng.SetUsed(100 * float64(total-free) / float64(total))
 		}
 	}
+}
+
+// measureBacklogs adds up the logs of all resources, and what their disks lack of them.
+func (m *Monitor) measureBacklogs(workers []*worker.Worker, total int64) budget.Backlogs {
+	backlogs := budget.Backlogs{Total: total}
+	for _, w := range workers {
+		logs, _ := w.LogUse()
+		backlogs.Logs += logs
+		if eng := w.Engine(); eng != nil {
+			backlogs.Backlog += replica.ControlsOf(eng).Backlog()
+		}
+	}
+	if backlogs.Backlog > 0 { // an idle node need not look at its snapshots
+		backlogs.Yielding = m.cfg.SnapshotRoom.Yielding()
+	}
+	return backlogs
 }
 
 // AllocatedAhead returns how many bytes logs have allocated after their ends. Emergency mode frees them. If they

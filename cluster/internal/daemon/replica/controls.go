@@ -18,6 +18,7 @@ type Controls interface {
 
 	LimitLog(size int64, reached func())
 	LogLimit() int64
+	Backlog() int64
 	LimitBacklog(bytes int64)
 	WaitsForWriteback() bool
 

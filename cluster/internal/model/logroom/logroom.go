@@ -19,23 +19,23 @@ type Measurement struct {
 }
 
 // usable returns how much the logs can grow until fetch stops, or an emergency limit is reached.
-func (m Measurement) usable() int64 {
-	if m.EmergencyLimit > 0 {
+func (m Measurement) usable() int64 { return m.freeUntil(space.LevelFetch, m.EmergencyLimit) }
+
+// freeUntil returns the space that is free until a level is reached, or an emergency limit if that is not 0.
+func (m Measurement) freeUntil(level int, emergencyLimit int64) int64 {
+	if emergencyLimit > 0 {
 		rest, all := m.Reserves.Rest(m.Free, m.Total)
-		return max(0, rest-all/100*m.EmergencyLimit)
+		return max(0, rest-all/100*emergencyLimit)
 	}
 	stopping := m.Reserves
-	clear(stopping[:space.LevelFetch-1])
+	clear(stopping[:level-1])
 	rest, _ := stopping.Rest(m.Free, m.Total)
 	return rest
 }
 
-// BacklogLimit returns how much log the disk of a primary may lack before its writers are slowed down: as much as the
-// logs can still grow. A single resource so gets half of the room for its bursts, and the limit shrinks by itself when
-// several share it. emergencyLimit is that of the resource.
-func (m Measurement) BacklogLimit(emergencyLimit int64) int64 {
-	m.EmergencyLimit = emergencyLimit
-	return max(m.usable(), min(leastRoom, m.Total/16))
+// Spare returns how much the logs can grow until a resource with that emergency limit enters emergency mode.
+func (m Measurement) Spare(emergencyLimit int64) int64 {
+	return m.freeUntil(space.LevelEmergency, emergencyLimit)
 }
 
 // Room returns what the node publishes after the measurement. Small changes keep the published value, because each new

@@ -116,8 +116,9 @@ func firstToClaim(c cluster) (hosts []string) {
 	return hosts
 }
 
-// highestScore returns the member with the highest promotion score. Equal scores express no preference, so then it
-// returns the best of these members.
+// highestScore returns the members with the highest promotion score. Pacemaker can take any of them. Two ties are
+// intended, and then it returns only the best member: the released score 1 stands for all grave defects, and a score
+// follows only the gravest defect that lasts.
 func highestScore(c cluster) []string {
 	var top []member.State
 	highest := 1
@@ -130,10 +131,21 @@ func highestScore(c cluster) []string {
 			top = append(top, s)
 		}
 	}
-	if len(top) == 0 {
-		return nil
-	}
-	return []string{slices.MinFunc(top, func(a, b member.State) int { return member.Compare(member.Primary, a, b) }).Host}
+	slices.SortFunc(top, func(a, b member.State) int { return member.Compare(member.Primary, a, b) })
+	top = slices.CompactFunc(top, func(a, b member.State) bool {
+		bothGrave := isGrave(a) && isGrave(b)
+		return bothGrave || lastingDefect(a) == lastingDefect(b)
+	})
+	return lists.Map(top, func(s member.State) string { return s.Host })
+}
+
+func isGrave(s member.State) bool {
+	d, found := s.Gravest(member.Primary, member.Demotes)
+	return found && d < member.Drained
+}
+
+func lastingDefect(s member.State) string {
+	return s.Ignoring(member.Closed).Why(member.Primary, member.Demotes)
 }
 
 // passedOver returns a member that the table ranks higher than chosen, and that the chooser would accept if it were the

@@ -85,12 +85,6 @@ var (
 		holds:   func(s State) bool { return treeFault(s) != "" },
 		explain: func(s State) string { return "it cannot write its cluster metadata: " + treeFault(s) },
 	})
-	OtherVolumes = define(row{
-		name:    "other volumes",
-		text:    "its volumes differ from those of the resource",
-		effects: effects{Primary: Forbids, Standby: Forbids, Supply: Forbids, Copy: Forbids, Vote: Forbids},
-		holds:   func(s State) bool { return s.message(message.KeyVolumes).Text != "" },
-	})
 	// Inconsistent: a resync has not finished. One that only adds later volumes counts as LacksVolumes.
 	Inconsistent = define(row{
 		name:    "inconsistent",
@@ -122,6 +116,13 @@ var (
 		text:    "it is on another branch",
 		effects: effects{Primary: NeedsDecision, Standby: Forbids, Supply: Forbids, Copy: Forbids, Vote: Forbids},
 		holds:   State.diverged,
+	})
+	// OtherVolumes: the sides of a split brain have changed the volumes. A forced promotion keeps those of this member.
+	OtherVolumes = define(row{
+		name:    "other volumes",
+		text:    "its volumes differ from those of the resource",
+		effects: effects{Primary: NeedsDecision, Standby: Forbids, Supply: Forbids, Copy: Forbids, Vote: Forbids},
+		holds:   func(s State) bool { return s.message(message.KeyVolumes).Text != "" },
 	})
 	// LacksVolumes: a promotion would remove that volume from the resource.
 	LacksVolumes = define(row{
@@ -218,6 +219,25 @@ var (
 		effects: effects{Primary: Demotes, Standby: Demotes},
 		holds:   func(s State) bool { return serviceFailure(s) != "" },
 	})
+	NoLogSpace = define(row{
+		name:    "no space for logs",
+		text:    "its space for logs is used up",
+		effects: effects{Primary: Demotes, Standby: Demotes},
+		holds:   func(s State) bool { return s.is(schema.HasEmergency) },
+	})
+	Paused = define(row{
+		name:    "paused",
+		text:    "its fetching or replay is paused",
+		effects: effects{Primary: Demotes, Standby: Forbids, Vote: Forbids},
+		holds:   func(s State) bool { return !s.is(schema.Connect) || !s.is(schema.AllowReplay) },
+		explain: whatIsPaused,
+	})
+	Delayed = define(row{
+		name:    "replay delayed",
+		text:    "its replay is delayed",
+		effects: effects{Primary: Demotes, Standby: Forbids},
+		holds:   func(s State) bool { return schema.ReplayDelay.Of(s.res.name, s.Host).Get(s.res.tree) > 0 },
+	})
 	// Drained: the node may be switched off at any time.
 	Drained = define(row{
 		name:    "drained",
@@ -237,25 +257,6 @@ var (
 		text:    "a scrub has found unreadable sectors on it",
 		effects: effects{Primary: Demotes, Standby: Demotes, Copy: Demotes},
 		holds:   func(s State) bool { return s.Verdict().Defect.Kind != "" },
-	})
-	NoLogSpace = define(row{
-		name:    "no space for logs",
-		text:    "its space for logs is used up",
-		effects: effects{Primary: Demotes, Standby: Demotes},
-		holds:   func(s State) bool { return s.is(schema.HasEmergency) },
-	})
-	Paused = define(row{
-		name:    "paused",
-		text:    "its fetching or replay is paused",
-		effects: effects{Primary: Demotes, Standby: Forbids, Vote: Forbids},
-		holds:   func(s State) bool { return !s.is(schema.Connect) || !s.is(schema.AllowReplay) },
-		explain: whatIsPaused,
-	})
-	Delayed = define(row{
-		name:    "replay delayed",
-		text:    "its replay is delayed",
-		effects: effects{Primary: Demotes, Standby: Forbids},
-		holds:   func(s State) bool { return schema.ReplayDelay.Of(s.res.name, s.Host).Get(s.res.tree) > 0 },
 	})
 	Evacuated = define(row{
 		name:    "evacuated",

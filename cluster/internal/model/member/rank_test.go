@@ -1,6 +1,7 @@
 package member_test
 
 import (
+	"slices"
 	"testing"
 
 	"mars/cluster/internal/model/member"
@@ -50,7 +51,8 @@ func TestSuccessors(t *testing.T) {
 		{"and than one without a volume", steps{has("b", member.LacksVolumes), has("c", member.WrongContent)}, "c"},
 		{"a detached copy is better than a wrong one", steps{has("b", member.WrongContent), has("c", member.Detached, member.Closed)}, "c"},
 		{"the side of the primary comes first", steps{has("b", member.Diverged), has("c", member.LacksVolumes)}, "c"},
-		{"one grave defect outweighs lesser ones", steps{has("b", member.Drained), has("c", member.Delayed, member.Evacuated)}, "c"},
+		{"one grave defect outweighs lesser ones", steps{has("b", member.Drained), has("c", member.DiskError, member.Evacuated)}, "c"},
+		{"other volumes are better than no copy", steps{has("b", member.OtherVolumes), has("c", member.OtherDisk)}, "b"},
 		{"the next defect decides a tie", steps{has("b", member.Drained, member.Evacuated), has("c", member.Drained)}, "c"},
 		{"a fenced failover comes before the defects", steps{standby("c"), has("c", member.Drained)}, "c"},
 		{"the home comes before a small backlog", steps{home("c"), behind("c")}, "c"},
@@ -67,5 +69,27 @@ func TestSuccessors(t *testing.T) {
 		if best, _ := member.Best(c.members().Successors("a")); best.Host != test.want {
 			t.Errorf("%s: the successor is %q, want %q", test.name, best.Host, test.want)
 		}
+	}
+}
+
+// In a split brain the advice keeps the side of the designated primary, even if its only member has other volumes.
+func TestAdviceKeepsSideWithOtherVolumes(t *testing.T) {
+	advice := func(defects ...member.Defect) (actions []string) {
+		c := newCluster()
+		c.put("data-c", "", "replay-c", "", "data-d", "", "replay-d", "", "primary", "b", "userspace/last-primary", "b")
+		for _, d := range defects {
+			causes[d].write(c, "b")
+		}
+		context := c.seenFrom("a")
+		for _, f := range context.Findings(context.Report("a")) {
+			if f.Name == "split-brain" {
+				actions = append(actions, f.On+": "+f.Action)
+			}
+		}
+		return actions
+	}
+	want := advice(member.Diverged)
+	if got := advice(member.Diverged, member.OtherVolumes); len(want) == 0 || !slices.Equal(got, want) {
+		t.Errorf("with other volumes the advice is %q, and without them %q", got, want)
 	}
 }

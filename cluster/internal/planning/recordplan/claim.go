@@ -161,9 +161,12 @@ func (f *Facts) canClaim(m Member) bool {
 	return slices.Contains(f.Record.Standbys, m.Standby) && m.Unfit == "" && m.Unheard < f.Record.Limits.After
 }
 
-// yieldsTo reports whether m is a standby with lesser defects than this one. No write is given up for that, unless this
-// node is drained: it may be switched off at any time, and its writes with it.
+// yieldsTo reports whether m is a standby with lesser defects than this one. No write is given up for that, unless only
+// this node is drained: it may be switched off at any time, and its writes with it.
 func (f *Facts) yieldsTo(m Member) bool {
-	losesMore := position.Passed(f.Confirmed, m.Has)
-	return f.canClaim(m) && f.Ranks[m.Node] < f.Ranks[f.Node] && (f.Drained || !losesMore)
+	if !f.canClaim(m) || f.Ranks[m.Node] >= f.Ranks[f.Node] {
+		return false
+	}
+	onlyThisIsDrained := slices.Contains(f.Drained, f.Node) && !slices.Contains(f.Drained, m.Node)
+	return onlyThisIsDrained || !position.Passed(f.Confirmed, m.Has)
 }

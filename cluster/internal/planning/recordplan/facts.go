@@ -48,7 +48,7 @@ type TreeState struct {
 	Claim         schema.Claim
 	ClaimStamp    symlinktree.Stamp      // 0: there is no request
 	HolderLeft    bool                   // the holder is no member any more
-	Drained       bool                   // this node may be switched off
+	Drained       []string               // the members that may be switched off
 	Ranks         map[string]member.Rank // of each member as a standby
 
 	HolderDiskFails bool // the holder has released the primary role in a live handover, and its disk has failed

@@ -21,6 +21,7 @@ import (
 	"mars/device"
 	"mars/internal/format/position"
 	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -136,7 +137,7 @@ func (p *Part) readTreeState(s *symlinktree.Snapshot, r schema.RoleRecord) recor
 	settings, primary := schema.AutoFailover.Of(p.Res).Read(s), schema.Primary.Of(p.Res).Read(s)
 	in := recordplan.TreeState{Now: p.Tree.Clock().Now(), Settings: settings.V, SettingsStamp: settings.Stamp, Limits: auto.Limits(s, p.Res),
 		Primary: primary.V, Designation: primary.Stamp, HolderLeft: r.Active() && r.Holder != "" && planning.HasLeft(s, p.Res, r.Holder)}
-	in.Drained = failover.Drained(s, p.Node)
+	in.Drained = lists.Filter(symlinktree.Members(s, p.Res), func(m string) bool { return failover.Drained(s, m) })
 	in.Ranks = standbyRanks(s, p.Res)
 	in.HolderDiskFails = r.Phase == schema.RoleReleased && diskstate.Of(s, p.Res, r.Holder).Lasting && remote.HandedOver(s, p.Res, r.Holder)
 	in.InUse = r.Holder != "" && r.Holder != p.Node && remote.HasUser(s, p.Res, r.Holder)

@@ -23,6 +23,15 @@ func (r *Room) ResyncRoom() budget.Room {
 	return use.Room()
 }
 
+// Yielding returns how many bytes snapshots and recovery windows give back when the logs need them.
+func (r *Room) Yielding() int64 {
+	use, _ := r.measure()
+	if use.Separate {
+		return 0
+	}
+	return use.Yielding
+}
+
 // checkBudget returns why the pre-resync snapshot of an automatic resync must not grow by so many bytes.
 func (st *Storage) checkBudget(bytes int64) error {
 	use, known := st.room.measure()
