@@ -92,6 +92,7 @@ var troubles = map[string]func(x *crowd, c cast, syncing *tenant) (splits bool){
 		x.write(syncing, crowdChanged)
 		syncing.content = kept
 		x.failOverAll(c.primary, c.stays)
+		x.write(syncing, crowdWrite) // otherwise the advice would go back to the old primary, which loses nothing
 		x.must(c.leaves, syncing, "resume-fetch")
 		return true
 	},
@@ -111,7 +112,9 @@ func (x *crowd) absence(fault string, trouble func(*crowd, cast, *tenant) bool) 
 	away := x.tenants[1:]
 	neighbour := x.tenants[0] // it misses no write
 	for _, t := range away {
-		x.must(c.leaves, t, "set-resource-traffic-limit", "sync", "1M") // so that a trouble meets the resync
+		for _, source := range []*node{c.primary, c.stays} {
+			x.must(source, t, "set-resource-traffic-limit", "sync", "1M") // so that a trouble meets the resync
+		}
 	}
 	x.breakMachine(fault, c.leaves)
 	x.outdate(away, c.leaves)

@@ -13,7 +13,7 @@ const crowdSeeds = 269_000_000
 func (s *scenario) drawsCrowd() bool { return s.seed >= crowdSeeds && s.seed < strainSeeds }
 
 // TestScenariosOfCrowds plays scenarios in which several resources resync at once. The short tier plays only the file
-// crowd-failover.
+// crowd-lossy-failover.
 func TestScenariosOfCrowds(t *testing.T) {
 	nth := func(n uint64) uint64 { return crowdSeeds + n%(strainSeeds-crowdSeeds) }
 	family{seed: nth, fixed: 3, onlyFixed: true}.test(t)

@@ -68,6 +68,7 @@ func (m *model) playCrowd(count int64, acts []string) {
 		}
 	}
 	m.crowdBase.Store(nil)
+	x.switches = nil
 	for _, t := range x.tenants {
 		x.must(t.leader, t, "delete-resource", "--force")
 	}

@@ -39,7 +39,9 @@ func (f modelFS) Notify(changed func(name string)) (stop func()) {
 // Rename reports the links of an invalidation that marsd runs itself, because it writes them as marsadm does.
 func (f modelFS) Rename(from, to string) error {
 	resyncing := root + "/" + schema.Resyncing.Of(res, f.n.name).Path
-	if text, _ := f.FS.Readlink(resyncing); to == resyncing || (text == "1" && strings.HasPrefix(to, root+"/")) {
+	text, _ := f.FS.Readlink(resyncing)
+	mayInvalidate := text == "1" || f.n.w.model.scenario.drawsCrowd() // a crowd has further resources
+	if to == resyncing || (mayInvalidate && strings.HasPrefix(to, root+"/")) {
 		defer f.n.events.report(to)
 	}
 	if link := schema.Role.Of(res, f.n.name); to == root+"/"+link.Path {

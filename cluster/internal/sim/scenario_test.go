@@ -166,6 +166,7 @@ var shortScenarios = []string{
 	"clone",
 	"cluster-life",
 	"copy-before-gap-syncs",
+	"crowd-lossy-failover",
 	"disk-fails-across-restart",
 	"disk-of-primary-outvoted",
 	"leave-with-only-mark",
