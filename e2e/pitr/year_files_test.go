@@ -63,7 +63,7 @@ func (l *fileLoad) digests() digests {
 // readDigests reads all files of a file system.
 func readDigests(root fs.FS) (digests, error) {
 	all := make(digests)
-	return all, fs.WalkDir(root, ".", func(name string, e fs.DirEntry, err error) error {
+	err := fs.WalkDir(root, ".", func(name string, e fs.DirEntry, err error) error {
 		if err != nil || e.IsDir() {
 			return err
 		}
@@ -71,4 +71,5 @@ func readDigests(root fs.FS) (digests, error) {
 		all[name] = sha256.Sum256(data)
 		return err
 	})
+	return all, err
 }

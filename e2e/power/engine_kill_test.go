@@ -39,7 +39,7 @@ func TestEngineKilled(t *testing.T) {
 // runOnTmpfs runs an engine, and kills it with a delay after a number of reports; 0: at its end.
 func (l *engineLoad) runOnTmpfs(t *testing.T, host string, steps int, delay time.Duration) (engineFiles, []progress) {
 	files := filesIn(t, host, testutil.Tmpfs(t))
-	return files, engineOrder{files, l}.run(t, func(_ progress, release func()) bool {
+	reports := engineOrder{files, l}.run(t, func(_ progress, release func()) bool {
 		release()
 		steps--
 		if steps != 0 {
@@ -48,6 +48,7 @@ func (l *engineLoad) runOnTmpfs(t *testing.T, host string, steps int, delay time
 		time.Sleep(delay) // chooses the moment within the next step
 		return false
 	})
+	return files, reports
 }
 
 func (l *engineLoad) checkKill(t *testing.T, host string, steps int, delay time.Duration) {

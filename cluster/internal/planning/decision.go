@@ -31,6 +31,7 @@ type Decision struct {
 	HasVolumes                bool  // see growth.HasVolumes
 	ConsistentSize            int64 // see growth.ConsistentSize
 	FetchOn, ReplayOn, SyncOn bool
+	Invalidating              bool          // marsd invalidates the replica by itself, which suspends all switches
 	Copied                    schema.Source // progress of the unfinished resync
 	MaxNr                     int           // highest log number used
 	Members                   []string
@@ -70,9 +71,10 @@ func New(s *symlinktree.Snapshot, r symlinktree.Resource, in Input) *Decision {
 		Sizes:          growth.Read(s, r, node),
 		HasVolumes:     growth.HasVolumes(s, r, node),
 		ConsistentSize: own.consistentSize,
-		FetchOn:        schema.Connect.Of(r, node).Get(s) && !own.Invalidating,
-		ReplayOn:       schema.AllowReplay.Of(r, node).Get(s) && !own.Invalidating,
-		SyncOn:         schema.AllowSync.Of(r, node).Get(s) && !own.Invalidating,
+		FetchOn:        schema.Connect.Of(r, node).Get(s) && !own.invalidating,
+		ReplayOn:       schema.AllowReplay.Of(r, node).Get(s) && !own.invalidating,
+		SyncOn:         schema.AllowSync.Of(r, node).Get(s) && !own.invalidating,
+		Invalidating:   own.invalidating,
 		Copied:         own.copied,
 		MaxNr:          int(schema.MaxNr.Of(r).Get(s)),
 		Members:        symlinktree.Members(s, r),

@@ -23,10 +23,8 @@ type MemberState struct {
 	SyncPosOK bool
 	OtherDisk bool   // the disk is not in use; see DiskDiffers
 	GiveUp    string // position of a damage whose loss the administrator accepts
-	// Invalidating is set while marsd invalidates the replica by itself, which suspends all switches. Only the node
-	// itself knows that.
-	Invalidating bool
 
+	invalidating   bool          // see Decision.Invalidating
 	otherVolumes   bool          // the volumes of the replica do not fit those of the resource
 	syncPosBroken  bool          // the sync end cannot be read, so replay is not known to have reached it
 	consistentSize int64         // see growth.ConsistentSize
@@ -53,8 +51,7 @@ func ReadMemberState(s *symlinktree.Snapshot, r symlinktree.Resource, node strin
 		OtherDisk: state.Has(member.OtherDisk),
 		GiveUp:    schema.GiveUp.Of(r, node).Text(s),
 
-		Invalidating: invalidating,
-
+		invalidating:   invalidating,
 		otherVolumes:   growth.HasVolumes(s, r, node) && !growth.Layout(s, r, node).Reads(schema.Layout.Of(r).Get(s)),
 		syncPosBroken:  progress.SyncPos.State == schema.Broken,
 		consistentSize: state.ConsistentSize(),
@@ -126,7 +123,7 @@ func HasLeft(s *symlinktree.Snapshot, r symlinktree.Resource, host string) bool 
 // SyncObstacle tells why a resync cannot run; empty if it can.
 func SyncObstacle(s *symlinktree.Snapshot, r symlinktree.Resource, in MemberState, node string, alive map[string]bool) string {
 	switch {
-	case !schema.AllowSync.Of(r, node).Get(s) || in.Invalidating:
+	case !schema.AllowSync.Of(r, node).Get(s) || in.invalidating:
 		return "paused"
 	case in.Primary == "" || in.Primary == symlinktree.NoHost || in.Primary == node:
 		return "no other node is designated primary"

@@ -81,9 +81,10 @@ func choose(table []part, tier testutil.Tier, names string) ([]part, error) {
 			return nil, fmt.Errorf("the tier %s has no part %q; its parts are %s", tier, pattern, strings.Join(known, ", "))
 		}
 	}
-	return slices.DeleteFunc(chosen, func(p part) bool {
+	chosen = slices.DeleteFunc(chosen, func(p part) bool {
 		return !slices.ContainsFunc(patterns, func(pattern string) bool { return matches(pattern, p.name) })
-	}), nil
+	})
+	return chosen, nil
 }
 
 // matches is path.Match. A malformed pattern matches nothing.

@@ -246,7 +246,7 @@ func TestExclusion(t *testing.T) {
 			if err := r.ReadFrom(t.Context(), "b", request(purpose)); err != errFailed || reports != 1 || r.Failure("c") != nil {
 				t.Errorf("purpose %d: %v after %d reports, want the first failure, once, and only for b", purpose, err, reports)
 			}
-			time.Sleep(1)
+			time.Sleep(time.Nanosecond)
 			if err := r.Failure("b"); (err == nil) != ends {
 				t.Errorf("purpose %d after six timeouts: %v", purpose, err)
 			}

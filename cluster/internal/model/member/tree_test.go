@@ -21,13 +21,14 @@ import (
 
 // This file builds the trees of the tests: the primary a, whose last log has logLength bytes, and three secondaries.
 
+const res symlinktree.Resource = "r"
+
 const (
-	res       symlinktree.Resource = "r"
-	logLength                      = 900
-	lastLog                        = 3 // emergency mode has skipped log 2
-	volumes                        = "volumes=:4096+wal:4096"
-	buildTag                       = "marsd-userspace[v1]"
-	heartbeat                      = "1000.000000000"
+	logLength = 900
+	lastLog   = 3 // emergency mode has skipped log 2
+	volumes   = "volumes=:4096+wal:4096"
+	buildTag  = "marsd-userspace[v1]"
+	heartbeat = "1000.000000000"
 )
 
 var secondaries = []string{"b", "c", "d"}

@@ -48,7 +48,7 @@ func Plan(d *planning.Decision) {
 		}
 	case restores && d.Intent.Attach:
 		restore(d)
-	case restores && d.Intent.Invalidating:
+	case restores && d.Invalidating:
 		// The invalidation by marsd is about to give way.
 	case (keeps || restores) && !switchedLater:
 		// The command has yet to set the switch attach.

@@ -91,7 +91,7 @@ func digestFor(name string, data []byte) (flags uint16, word uint32, field []byt
 		a, b := md5.Sum(data[:len(data)/2]), md5.Sum(data[len(data)/2:])
 		return 2, 0, fold(append(a[:], b[:]...))
 	case "crc32":
-		return 8, 0, eight(func(p []byte) uint32 { // bit by bit, seed 0, no final inversion
+		bitByBit := func(p []byte) uint32 { // seed 0, no final inversion
 			c := uint32(0)
 			for _, b := range p {
 				c ^= uint32(b)
@@ -100,7 +100,8 @@ func digestFor(name string, data []byte) (flags uint16, word uint32, field []byt
 				}
 			}
 			return c
-		})
+		}
+		return 8, 0, eight(bitByBit)
 	case "sha1":
 		s := sha1.Sum(data)
 		return 16, 0, fold(s[:])

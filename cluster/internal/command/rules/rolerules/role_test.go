@@ -7,8 +7,8 @@ import (
 	"mars/cluster/history/historytest"
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/command/rules/rulestest"
-	"mars/internal/testkit/memtree"
 	"mars/internal/format/schema"
+	"mars/internal/testkit/memtree"
 	"mars/symlinktree"
 )
 
