@@ -450,7 +450,7 @@ var coveredBy = map[string][]string{
 	message.KeyReplayStop:        {"log-", "replay-damaged", "replay-refetch", "before-gap", "split-brain", "copy-outdated"},
 	message.KeyRefetch:           {"replay-damaged", "replay-refetch", "copy-outdated"},
 	message.KeyInconsistent:      {"primary-syncing", "primary-lacks-volume", "not-consistent", "sync-"},
-	"wrn-sync-stalled":           {"sync-", "source-", "volume-copy"},
+	message.KeySyncStalled:       {"sync-", "source-", "volume-copy"},
 	message.KeyFetchStalled: {"fetch-", "primary-silent", "secret-differs", "not-connected", "log-missing",
 		"replay-damaged", "copy-outdated", "copy-sync-refused"},
 	"wrn-device-slow":   {"device-hangs", "flush-waits", "fenced"},

@@ -7,12 +7,14 @@ import (
 	"strings"
 
 	"mars/cluster/internal/finding"
+	"mars/cluster/internal/model/absence"
 	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/diskstate"
 	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/message"
 	"mars/cluster/internal/model/remote"
 	"mars/cluster/internal/model/service"
+	"mars/cluster/internal/model/wording"
 	"mars/internal/format/input"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
@@ -48,6 +50,9 @@ func (x *finder) disk() bool {
 		x.Add("detaching", attach)
 	case !r.Wanted.Attach:
 		x.Add("detached", attach)
+	case !r.Active.Attach && x.Is(schema.Resyncing, r.Host): // marsd keeps the disk closed while it prepares a resync
+		left := "up to " + wording.Bytes(absence.MostChanged(x.Tree, x.Res, r.Host))
+		x.Add("sync-starting", schema.Resyncing.Of(x.Res, r.Host).Path, "left", left)
 	case finding.KnowsNoVolumes(x.View, r.Host): // FindReleaseWithoutVolumes reports it
 	case !r.Active.Attach && logIsIntact && !OtherDisk(x.Tree, r.Resource, r.Host):
 		x.Add("not-attached", schema.IsAttached.Of(x.Res, x.Host).Path, "disk", x.c.failedDisk(r.Host),

@@ -120,7 +120,7 @@ func (x *finder) syncWaiting(left string) {
 		finding.AddSync(x.Finder, "sync-starting", schema.SyncStatus.Of(x.Res, x.Host).Path, "left", left, "progress", ", "+left+" left")
 		return
 	} else {
-		m := x.Message(message.KeySyncStart, "wrn-sync-stalled")
+		m := x.Message(message.KeySyncStart, message.KeySyncStalled)
 		l.command = "journalctl -u marsd -n 20"
 		l.commandHost = x.Host
 		l.hint = ". Look in the journal for an error about the resync"

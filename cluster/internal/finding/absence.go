@@ -39,7 +39,7 @@ var AbsenceConditions = []Row{
 		"", ""},
 	{"kept-state-full", Critical, "",
 		"{member} has paused its automatic resync, because its pre-resync snapshot cannot grow: {cause}",
-		"the resync continues when you free space on {member}. " +
+		"the resync continues when you free space on {member}; at its budget, enlarge the file system instead. " +
 			"The action continues it now, which can destroy the snapshots there, including the pre-resync snapshot",
 		"marsadm resume-sync {res}", "{member}"},
 	{"shorter-by-sync", Info, "", "{member} has {log} of log to fetch, but a resync would copy only about {changed}",

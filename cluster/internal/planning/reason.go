@@ -15,7 +15,7 @@ const (
 	ReasonLogNumbers   = "err-log-numbers"
 	ReasonLogLost      = "err-log-removed"
 	ReasonSyncStart    = message.KeySyncStart
-	ReasonSyncStalled  = "wrn-sync-stalled"
+	ReasonSyncStalled  = message.KeySyncStalled
 	ReasonAttach       = "err-attach"
 	ReasonReplayLink   = "err-replaylink-not-readable"
 	ReasonOtherDisk    = "err-other-disk"

@@ -11,6 +11,7 @@ import (
 	"mars/cluster/internal/model/absence"
 	"mars/cluster/internal/model/budget"
 	"mars/cluster/internal/model/member"
+	"mars/cluster/internal/model/message"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
@@ -24,7 +25,7 @@ type activity struct {
 }
 
 // activityOf reads the activity of the replica on this node. A resync that waits for an administrator or for its
-// primary has none, so it delays no other one.
+// primary, or has stalled, does not grow, so no other one waits for its space.
 func activityOf(c *status.Context) activity {
 	t, r := c.Tree, c.Resource()
 	a := activity{copies: schema.IsSyncing.Of(r, c.Node).Get(t)}
@@ -34,7 +35,8 @@ func activityOf(c *status.Context) activity {
 	}
 	a.pauses = absence.SyncPauses(t, r, c.Node)
 	replays := state.Disk() == member.Replaying && schema.IsReplaying.Of(r, c.Node).Get(t)
-	stands := a.pauses || replicarules.HeldBack(t, r, c.Node) || c.Silent(c.Designated())
+	stalled := message.Of(r, c.Node).Get(t, message.KeySyncStalled).Text != ""
+	stands := a.pauses || stalled || replicarules.HeldBack(t, r, c.Node) || c.Silent(c.Designated())
 	a.grows = (a.copies || replays) && !stands
 	return a
 }
@@ -46,6 +48,7 @@ type turn struct {
 	copying int   // the other resources that resync, or are about to
 	growing int   // the automatic resyncs that advance
 	claimed int64 // what those need
+	largest int64 // the highest of these claims
 	paused  int   // the automatic resyncs that wait for space
 	room    budget.Room
 }
@@ -65,8 +68,11 @@ func (t turn) hasCome() bool {
 	return t.paused == 0 || t.room.Left > t.room.Limit/4
 }
 
-// left returns the space that remains when the advancing resyncs have taken all that they need.
-func (t turn) left() int64 { return max(0, t.room.Left-t.claimed) }
+// left returns the space that remains when the advancing resyncs have taken all that they need. The largest of them
+// cannot take the part that the budget keeps for the others, however much it claims.
+func (t turn) left() int64 {
+	return max(0, t.room.Left-t.claimed, t.room.Beside-(t.claimed-t.largest))
+}
 
 // queue orders the automatic resyncs of a node, the smallest first. It is rebuilt from the links after a restart.
 type queue struct {
@@ -107,7 +113,9 @@ func (q *queue) wait(r symlinktree.Resource, needs int64, room budget.Room) turn
 		}
 		if a.grows {
 			t.growing++
-			t.claimed += cmp.Or(q.started[other], room.Limit) // an earlier marsd has known the amount
+			claim := cmp.Or(q.started[other], room.Limit) // an earlier marsd has known the amount
+			t.claimed += claim
+			t.largest = max(t.largest, claim)
 		}
 	}
 	return t

@@ -80,3 +80,12 @@ func TestHinderedCopyBlocksNobody(t *testing.T) {
 	n.beginStep("paused", &facts{outdated: true, standstill: settleTime, needs: 1, hindrance: errOverruled})
 	n.expect("other", 2, doResync, "behind a copy that has been paused")
 }
+
+func TestSmallResyncPassesHugeOne(t *testing.T) {
+	n := newNode(t)
+	n.room.Beside = 50
+	n.expect("huge", 500, doResync, "the first one")
+	n.endStep("huge", true)
+	n.expect("large", 90, doNothing, "beyond the part that the huge one cannot take")
+	n.expect("small", 40, doResync, "within that part")
+}

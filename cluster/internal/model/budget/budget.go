@@ -6,7 +6,7 @@
 // # Guarantees
 //
 //   - One automatic resync takes at most half of the capacity, and all others together at most a quarter. The rest is
-//     always there for logs.
+//     always there for logs. A node with a single resource needs no such limit.
 //   - The resync that has taken most never waits for another one. So resyncs that fit alone cannot block each other.
 //   - A resync that has paused at its limit leaves a quarter to the others.
 package budget
@@ -25,12 +25,19 @@ type Use struct {
 	Resyncs  []int64 // the pre-resync snapshot of each automatic resync
 	// Separate is set for a file system without logs, on which one resync can take the part of the logs, too.
 	Separate bool
+	// Alone is set on a node with a single resource. Its resync can harm no other one, so it can take all, too.
+	Alone bool
 }
+
+// sparesLogs reports whether the logs of other resources need a part of the file system.
+func (u Use) sparesLogs() bool { return !u.Separate && !u.Alone }
 
 // Room is what the budget offers to a resync that has not begun, in bytes.
 type Room struct {
 	Limit int64 // the most that one resync can take
 	Left  int64 // what it can take beside the present ones
+	// Beside is what it can take even if another resync grows to Limit.
+	Beside int64
 }
 
 // resyncs returns the size of the largest pre-resync snapshot, and that of all together.
@@ -46,7 +53,7 @@ func (u Use) resyncs() (largest, all int64) {
 func (u Use) limits() (largest, others int64) {
 	_, all := u.resyncs()
 	capacity := max(0, u.Free+u.Logs+u.Yielding+all)
-	if u.Separate {
+	if !u.sparesLogs() {
 		return capacity, capacity / 4
 	}
 	return capacity / 2, capacity / 4
@@ -58,8 +65,8 @@ func (u Use) CheckGrowth(held, bytes int64) error {
 	largest, all := u.resyncs()
 	limit, othersLimit := u.limits()
 	switch {
-	case held+bytes > limit && !u.Separate:
-		return fmt.Errorf("it has reached its budget of %s, because the logs need the rest", wording.SizeText(limit))
+	case held+bytes > limit && u.sparesLogs():
+		return fmt.Errorf("it has reached its budget of %s, because the logs of other resources need the rest", wording.SizeText(limit))
 	case held < largest && all-largest+bytes > othersLimit:
 		return fmt.Errorf("the resyncs of other resources have taken %s of the budget", wording.SizeText(all-held))
 	}
@@ -68,8 +75,9 @@ func (u Use) CheckGrowth(held, bytes int64) error {
 
 // Room returns what a further resync can expect.
 func (u Use) Room() Room {
-	_, all := u.resyncs()
+	largest, all := u.resyncs()
 	limit, othersLimit := u.limits()
 	left := min(u.Free, limit, limit+othersLimit-all)
-	return Room{Limit: limit, Left: max(0, left)}
+	beside := min(u.Free, othersLimit-(all-largest))
+	return Room{Limit: limit, Left: max(0, left), Beside: max(0, beside)}
 }

@@ -74,3 +74,17 @@ func TestBudgetMutants(t *testing.T) {
 		t.Run(name, func(t *testing.T) { testutil.Detects(t, mistake, "-run=TestResyncsNeverBlockEachOther") })
 	}
 }
+
+func TestOnlyResourceHasNoLimit(t *testing.T) {
+	use := Use{Free: 10, Resyncs: []int64{90}, Alone: true}
+	if err := use.CheckGrowth(90, 10); err != nil {
+		t.Errorf("the resync of the only resource pauses: %v", err)
+	}
+}
+
+func TestRoom(t *testing.T) {
+	use := Use{Free: 60, Resyncs: []int64{30, 10}}
+	if got, want := use.Room(), (Room{Limit: 50, Left: 35, Beside: 15}); got != want {
+		t.Errorf("the room is %+v, want %+v", got, want)
+	}
+}

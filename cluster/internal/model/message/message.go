@@ -32,6 +32,7 @@ const (
 	KeyFetchStalled      = "wrn-fetch-stalled"
 	KeyRefetch           = "wrn-log-refetch"
 	KeySyncStart         = "inf-sync-start"
+	KeySyncStalled       = "wrn-sync-stalled"
 	KeyInconsistent      = "err-primary-inconsistent"
 	KeyPrimary           = "inf-primary"
 	KeyReplayStop        = "err-replay-stop"

@@ -282,6 +282,9 @@ func (u Unattended) openDisk(s *control.Session) error {
 		return nil
 	}
 	var on []change.Op
+	if own := schema.Resyncing.Of(s.Res, s.Host); own.Get(s.Tree) { // this command has replaced an invalidation by marsd
+		on = append(on, change.Delete(own.Path))
+	}
 	for _, sw := range []schema.Flag{schema.Attach, schema.Connect, schema.AllowReplay} {
 		on = append(on, change.Set(sw.Of(s.Res, s.Host).To(true)))
 	}

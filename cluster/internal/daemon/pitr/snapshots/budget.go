@@ -18,7 +18,7 @@ type User struct {
 func (r *Room) ResyncRoom() budget.Room {
 	use, known := r.measure()
 	if !known {
-		return budget.Room{Limit: math.MaxInt64, Left: math.MaxInt64}
+		return budget.Room{Limit: math.MaxInt64, Left: math.MaxInt64, Beside: math.MaxInt64}
 	}
 	return use.Room()
 }
@@ -51,7 +51,9 @@ func (r *Room) measure() (use budget.Use, known bool) {
 	}
 	use.Separate = r.Dir != "" && !r.hasLogs(dir, total)
 	use.Free = free - r.Reserve(total, !use.Separate)
-	for _, user := range r.Users() {
+	users := r.Users()
+	use.Alone = len(users) == 1
+	for _, user := range users {
 		if !use.Separate {
 			use.Logs += user.Logs
 		}
