@@ -83,6 +83,8 @@ func hasServiceKey(w service.Spec, k *desired.Key) bool {
 		return slices.ContainsFunc(w.Volumes, func(v service.Volume) bool { return v.Path != "" })
 	case desired.Units:
 		return len(w.Units) > 0
+	case desired.HealthCheck:
+		return w.CheckInForce().Name != ""
 	}
 	return len(w.Addresses) > 0
 }

@@ -36,6 +36,8 @@ type ServiceState struct {
 	Prepared  bool // the generated units match the spec, as far as the node allows it
 	Obstacles []service.Obstacle
 
+	CheckObstacle string // why the node cannot run the health check; the service runs without it
+
 	StartRecorded bool   // a start has begun since the last boot, and no stop has completed
 	AnyUp         bool   // a mount, a unit or the virtual IP is up
 	Mounted       bool   // a mount of that start is up

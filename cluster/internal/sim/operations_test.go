@@ -58,7 +58,7 @@ func init() { // the functions refer to the table
 		"set-retention-wish": {}, "set-archive-wish": {inSteps: true},
 
 		// drawer.serviceOpening and serviceSteps draw these.
-		"set-mount": {inSteps: true}, "set-units": {inSteps: true}, "set-address": {inSteps: true},
+		"set-mount": {inSteps: true}, "set-units": {inSteps: true}, "set-address": {inSteps: true}, "set-health-check": {inSteps: true},
 
 		// drawer.departure draws this.
 		"set-auto-resync": {},

@@ -17,6 +17,8 @@ var (
 		"the units that the primary starts, in their order, with blanks between; since version 0.6")
 	ServiceAddress = ofResource("resource-R/defaults/service-address", text, by("set-address"), Ours,
 		"the virtual IP that the primary takes: ADDRESS/BITS, or SITE=ADDRESS/BITS for each site, with blanks between; since version 0.6")
+	ServiceCheck = ofResource("resource-R/defaults/service-health-check", jsonType[HealthCheck]("JSON object"),
+		by("set-health-check"), Ours, "the program that tests the application on the primary; since version 0.7")
 	ServiceHeld = ofResource("resource-R/defaults/service-hold", jsonType[ServiceHold]("JSON object"),
 		by("apply, restore --all, start-service"), Ours, "why the service waits for `start-service`; since version 0.6")
 	Unformatted = ofResource("resource-R/defaults/service-format", formatOrder, marsdAnd("apply"), Ours,
@@ -39,6 +41,13 @@ type Mount struct {
 	Path    string `json:"path"`
 	Options string `json:"options,omitempty"` // with commas between
 	Owner   string `json:"owner,omitempty"`   // USER or USER:GROUP, for the root of the file system
+}
+
+// HealthCheck names a program that tests whether the application answers. The zero value means that none does.
+type HealthCheck struct {
+	Name    string `json:"name"`
+	Every   int64  `json:"every,omitempty"`   // seconds between two runs; 0: the default
+	Timeout int64  `json:"timeout,omitempty"` // seconds that a run may take; 0: the default
 }
 
 // ServiceHold keeps a service from starting until a person has decided. The zero value holds nothing back.
@@ -77,6 +86,10 @@ type ServiceReport struct {
 	AllowsNone  bool         `json:"allows_none,omitempty"` // the member allows no part of it, and runs none
 	Failure     string       `json:"failure,omitempty"`     // why it has failed here for good, until it runs here or the keys change
 	Designation value.Stamp  `json:"designation,omitempty"` // of the link primary that the report answers
+
+	// Wish does not cover the health check, because version 0.6 computes that digest, too.
+	Check         string `json:"check,omitempty"`          // name of the health check that the member has looked for
+	CheckObstacle string `json:"check_obstacle,omitempty"` // why it cannot run that
 }
 
 // ServiceState tells how far a service runs on a member.

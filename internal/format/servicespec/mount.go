@@ -15,6 +15,12 @@ const (
 	XFS  = "xfs"
 )
 
+// Btrfs is a file system that marsd only mounts.
+const Btrfs = "btrfs"
+
+// NoUUID is the option with which XFS mounts a volume beside a snapshot of it.
+const NoUUID = "nouuid"
+
 // ParseFilesystem returns Ext4 or XFS.
 func ParseFilesystem(text string) (string, error) {
 	name := input.Key(text)
@@ -61,6 +67,27 @@ var privilegedOptions = []string{"suid", "dev"}
 var knownOptions = append(strings.Fields(`defaults ro rw noatime nodiratime relatime strictatime lazytime sync dirsync
 	discard nodiscard exec noexec nosuid nodev nosymfollow acl user_xattr usrquota grpquota prjquota
 	data=ordered data=journal errors=remount-ro inode64 largeio nouuid`), privilegedOptions...)
+
+// optionsOnlyFor has the options that some of the supported file systems refuse, with those that accept them.
+var optionsOnlyFor = map[string][]string{
+	"acl": {Ext4, Btrfs}, "user_xattr": {Ext4}, "data=ordered": {Ext4}, "data=journal": {Ext4}, "errors=remount-ro": {Ext4},
+	"usrquota": {Ext4, XFS}, "grpquota": {Ext4, XFS}, "prjquota": {Ext4, XFS},
+	"inode64": {XFS}, "largeio": {XFS}, NoUUID: {XFS},
+}
+
+// CheckOptions refuses a result of ParseOptions with which the kernel would not mount a type of file system. It accepts
+// all options for a type that it does not know.
+func CheckOptions(options, filesystem string) error {
+	if !slices.Contains([]string{Ext4, XFS, Btrfs}, filesystem) {
+		return nil
+	}
+	for _, option := range input.Words(options) {
+		if types, isSpecial := optionsOnlyFor[option]; isSpecial && !slices.Contains(types, filesystem) {
+			return fmt.Errorf("%s has no mount option %s", filesystem, option)
+		}
+	}
+	return nil
+}
 
 // ParseOptions returns mount options with commas between.
 func ParseOptions(text string) (string, error) {

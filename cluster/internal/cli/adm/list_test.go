@@ -16,6 +16,7 @@ var settingCases = map[string]struct{ args, link, want string }{
 	"set-filesystem":                      {args: "r0 xfs", want: "xfs"},
 	"set-mount":                           {args: "r0 /srv/db --owner=db", want: "/srv/db --owner db"},
 	"set-units":                           {args: "r0 b,a", want: "b.service a.service"},
+	"set-health-check":                    {args: "r0 http --every 1m", want: "http --every 1m"},
 	"set-address":                         {args: "r0 192.0.2.10/24", want: "192.0.2.10/24"},
 	"set-activation":                      {args: "r0 off", want: "off"},
 	"set-auto-failover":                   {args: "r0 off --max-loss=2.5 --to=hostb", want: "off --max-loss 2.5s --to hostb"},

@@ -112,6 +112,7 @@ set-auto-resync r0 on                                              | R D D D D D
 set-filesystem r0 xfs                                              | R D D D D D D D D D D D R R
 set-mount r0 /srv/db                                               | R D D D D D D D D D D D R R
 set-units r0 db                                                    | R D D D D D D D D D D D R R
+set-health-check r0 http                                           | R D D D D D D D D D D D R R
 set-address r0 192.0.2.10/24                                       | R D D D D D D D D D D D R R
 start-service r0                                                   | R n n n n n n n n n n n n n
 set-activation r0 off                                              | R D D D D D D D D D D D D D

@@ -1,6 +1,7 @@
 package adm
 
 import (
+	"cmp"
 	"context"
 
 	"mars/cluster/internal/command/ops/desiredops"
@@ -9,6 +10,7 @@ import (
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/internal/model/service"
 	"mars/cluster/internal/model/setting"
+	"mars/internal/format/input"
 	"mars/internal/format/schema"
 	"mars/internal/format/servicespec"
 )
@@ -16,6 +18,10 @@ import (
 var (
 	optMountOptions = textOption(option{name: "options", value: "OPTION,...", repeated: addsUp, nonEmpty: true, strict: true,
 		help: "mount options, such as noatime; marsd adds nosuid and nodev"})
+	optCheckEvery = textOption(option{name: "every", value: "SPAN", nonEmpty: true, strict: true,
+		help: "time between two runs of the check; default " + input.FormatSpan(service.DefaultCheckEvery)})
+	optCheckTimeout = textOption(option{name: "check-timeout", value: "SPAN", nonEmpty: true, strict: true,
+		help: "time after which a run is killed, and counts as failed; default " + input.FormatSpan(service.DefaultCheckTimeout)})
 	optStartServices = switchOption(option{name: "start-services", strict: true,
 		help: "with --all: also start the units, and bring up the virtual IPs"})
 )
@@ -50,6 +56,15 @@ func serviceVerbs() []verb {
 			"its pools. The setting allow-services of each member has to include the address.",
 		example:  "marsadm set-address r0 192.0.2.10/24",
 		complete: offer(desired.Off),
+		single:   true,
+	}), setVerb(setting.HealthCheck, setHealthCheck, verb{
+		help: "let the primary test whether the application answers",
+		about: "NAME is a program in " + servicespec.CheckDir + " on each member, or one of the shipped checks postgresql " +
+			"and http. If the check keeps failing after its first success, marsd restarts the service, and with " +
+			"automatic failover then moves it. Options that are left out are reset.",
+		example:  "marsadm set-health-check r0 postgresql --every 10s",
+		options:  uses(optCheckEvery, optCheckTimeout),
+		complete: offer("postgresql", "http", desired.Off),
 		single:   true,
 	}), {
 		name: "start-service", args: "RES",
@@ -93,6 +108,31 @@ func setUnits(_ context.Context, j *job, units string) error {
 
 func setAddress(_ context.Context, j *job, address string) error {
 	return desiredops.SetService(j.Session, desired.Address, desired.Service{Address: address})
+}
+
+func setHealthCheck(_ context.Context, j *job, name string) error {
+	every, everyErr := checkSpan("--every", optCheckEvery.of(j))
+	timeout, timeoutErr := checkSpan("--check-timeout", optCheckTimeout.of(j))
+	if err := cmp.Or(everyErr, timeoutErr); err != nil {
+		return err
+	}
+	check := schema.HealthCheck{Name: name, Every: every, Timeout: timeout}
+	if name == "" && check != (schema.HealthCheck{}) {
+		return refusal.Usage("set-health-check: off takes no options")
+	}
+	return desiredops.SetService(j.Session, desired.HealthCheck, desired.Service{Check: check})
+}
+
+// checkSpan returns the seconds of an option of set-health-check; 0 if it is not given.
+func checkSpan(option, text string) (int64, error) {
+	if text == "" {
+		return 0, nil
+	}
+	seconds, err := desired.ParseCheckSpan(text)
+	if err != nil {
+		return 0, refusal.Usage("%s: %v", option, err)
+	}
+	return seconds, nil
 }
 
 func startService(_ context.Context, j *job) error { return desiredops.StartService(j.Session) }

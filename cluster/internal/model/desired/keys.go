@@ -75,6 +75,11 @@ var (
 	Mount      = register(MountOf(volume.First))
 	Units      = keyOf(setting.ServiceUnits.Row, checkedWord(func(s *Spec) *string { return &s.Service.Units }, byRow(setting.ServiceUnits)))
 	Address    = keyOf(setting.ServiceAddress.Row, checkedWord(func(s *Spec) *string { return &s.Service.Address }, byRow(setting.ServiceAddress)))
+
+	HealthCheck = keyOf(setting.HealthCheck.Row,
+		optional("name", Off, func(s *Spec) *string { return &s.Service.Check.Name }, byRow(setting.HealthCheck), strings.Clone),
+		checkSpan("every", func(s *Spec) *int64 { return &s.Service.Check.Every }),
+		checkSpan("timeout", func(s *Spec) *int64 { return &s.Service.Check.Timeout }))
 )
 
 // Off is the value that turns off a setting.

@@ -1,11 +1,15 @@
 package desired
 
 import (
+	"errors"
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"mars/cluster/internal/model/service"
+	"mars/internal/format/input"
+	"mars/internal/format/schema"
 	"mars/internal/format/volume"
 )
 
@@ -14,10 +18,11 @@ type Service struct {
 	Volumes map[string]service.Volume // by name; copies of a Spec share the map, so only SetVolume changes it
 	Units   string                    // as in the link
 	Address string                    // as in the link
+	Check   schema.HealthCheck
 }
 
 func serviceOf(w service.Spec) Service {
-	s := Service{Units: strings.Join(w.Units, " "), Address: w.Addresses.String()}
+	s := Service{Units: strings.Join(w.Units, " "), Address: w.Addresses.String(), Check: w.Check}
 	for _, v := range w.Volumes {
 		s.SetVolume(v)
 	}
@@ -32,9 +37,39 @@ func (s *Service) SetVolume(v service.Volume) {
 	s.Volumes = volumes
 }
 
-// IsOfService reports whether the key describes a service. No two resources share its value, so it has no default.
+// checkSpan returns a field for a duration of the health check.
+func checkSpan(name string, at func(*Spec) *int64) Field {
+	const unset = "default"
+	parse := func(text string) (int64, error) {
+		if input.Key(text) == unset {
+			return 0, nil
+		}
+		return ParseCheckSpan(text)
+	}
+	format := func(seconds int64) string {
+		if seconds == 0 {
+			return unset
+		}
+		return input.FormatSpan(time.Duration(seconds) * time.Second)
+	}
+	return field(name, at, parse, format)
+}
+
+// ParseCheckSpan returns the seconds of a duration of the health check. It needs a unit, like each span of cluster.yaml.
+func ParseCheckSpan(text string) (int64, error) {
+	span, err := input.Span(text)
+	if err != nil {
+		return 0, err
+	}
+	if span < time.Second {
+		return 0, errors.New("the least duration is 1s")
+	}
+	return input.WholeSpan(text, time.Second, service.MaxCheckSpan)
+}
+
+// IsOfService reports whether the key describes a service. Its value belongs to one application, so it has no default.
 func (k *Key) IsOfService() bool {
-	return k.Link == Filesystem.Link || k.Link == Mount.Link || k == Units || k == Address
+	return k.Link == Filesystem.Link || k.Link == Mount.Link || k == Units || k == Address || k == HealthCheck
 }
 
 // ServiceKeys returns the keys of the service that are not off.

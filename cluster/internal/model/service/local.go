@@ -19,6 +19,7 @@ type Local struct {
 	Volumes []Volume     `json:"volumes,omitempty"`
 	Units   []string     `json:"units,omitempty"`
 	Address netip.Prefix `json:"address,omitzero"`
+	Check   Check        `json:"check,omitzero"`
 	// Held has the units that wait for marsadm start-service. They must not run, not even at boot.
 	Held []string `json:"held,omitempty"`
 	// Problem tells why the other fields are incomplete. The service must not start then.
@@ -36,7 +37,7 @@ func (w Spec) On(t readonly.Tree, host string) Local {
 	case schema.HoldRestored:
 		return Local{Volumes: w.Volumes, Held: w.Units, Problem: w.Broken}
 	}
-	l := Local{Volumes: w.Volumes, Units: w.Units, Problem: w.Broken}
+	l := Local{Volumes: w.Volumes, Units: w.Units, Check: w.CheckInForce(), Problem: w.Broken}
 	if len(w.Addresses) == 0 {
 		return l
 	}
@@ -59,7 +60,8 @@ func (l Local) IsZero() bool { return l.Equal(Local{}) }
 // Equal reports whether all fields are equal.
 func (l Local) Equal(other Local) bool {
 	sameUnits := slices.Equal(l.Units, other.Units) && slices.Equal(l.Held, other.Held)
-	return sameUnits && slices.Equal(l.Volumes, other.Volumes) && l.Address == other.Address && l.Problem == other.Problem
+	sameValues := l.Address == other.Address && l.Check == other.Check && l.Problem == other.Problem
+	return sameUnits && sameValues && slices.Equal(l.Volumes, other.Volumes)
 }
 
 // Obstacle is a reason why a node cannot run a service.

@@ -20,6 +20,7 @@ type Spec struct {
 	Volumes   []Volume // those with a key; a mount point comes before those below it
 	Units     []string // in the order of their start
 	Addresses servicespec.Addresses
+	Check     schema.HealthCheck // as declared; see CheckInForce
 	Hold      schema.ServiceHold
 	Broken    string // what is wrong with a link; the Spec lacks its value
 }
@@ -70,6 +71,7 @@ func Declared(t schema.Getter, r symlinktree.Resource) Spec {
 	slices.SortStableFunc(w.Volumes, func(a, b Volume) int { return strings.Compare(a.Path, b.Path) })
 	w.Units = read(t, schema.ServiceUnits.Of(r), servicespec.ParseUnits, &w.Broken)
 	w.Addresses = read(t, schema.ServiceAddress.Of(r), servicespec.ParseAddresses, &w.Broken)
+	w.Check = checkOf(t, r)
 	w.Hold = holdOf(t, r)
 	return w
 }
@@ -153,7 +155,8 @@ func (w Spec) Volume(name string) Volume {
 	return Volume{Name: name}
 }
 
-// Digest changes with each key and with the hold. It is equal on all nodes, and empty without keys.
+// Digest changes with the hold, and with each key but the health check. It is equal on all nodes, also on those of
+// version 0.6, and empty without keys.
 func (w Spec) Digest() string {
 	if !w.Exists() {
 		return ""

@@ -2,8 +2,10 @@ package setting
 
 import (
 	"strings"
+	"time"
 
 	"mars/cluster/internal/model/refusal"
+	"mars/internal/format/input"
 	"mars/internal/format/schema"
 	"mars/internal/format/servicespec"
 )
@@ -48,4 +50,12 @@ func asMount(_ Value, decoded any) string {
 
 func asVolumeMount(v Value, decoded any) string {
 	return asMount(v, decoded) + " (volume " + v.At.Key + ")"
+}
+
+func asHealthCheck(_ Value, decoded any) string {
+	check := decoded.(schema.HealthCheck)
+	span := func(name string, seconds int64) string {
+		return option(name, seconds, input.FormatSpan(time.Duration(seconds)*time.Second))
+	}
+	return check.Name + span("every", check.Every) + span("timeout", check.Timeout)
 }

@@ -166,6 +166,11 @@ var (
 		Scope: OfResourceByAnyNode, Default: "off", Fates: withResource, Evidence: ByService,
 		Links: []Link{{schema.ServiceAddress.Row, asStored}},
 	})
+	HealthCheck = add(parseServiceKey(servicespec.ParseCheckName), Row{
+		Key: "health-check", Command: "set-health-check", Syntax: oneWord("NAME|off"),
+		Scope: OfResourceByAnyNode, Default: "off", Fates: withResource, Evidence: ByService,
+		Links: []Link{{schema.ServiceCheck.Row, asHealthCheck}},
+	})
 )
 
 // Settings of a node or of the cluster, and links of other programs.

@@ -34,6 +34,8 @@ func (p *planner) beginReport() {
 		Designation: schema.Primary.Of(p.Res).Read(p.Tree).Stamp,
 		Unfit:       shortened(p.whyUnfit()),
 	}
+	p.report.Check = p.Spec.Check.Name
+	p.report.CheckObstacle = shortened(p.CheckObstacle)
 	p.report.AllowsNone = p.allowsNone()
 	if p.last.Wish == p.report.Wish {
 		p.report.Failure = p.last.Failure

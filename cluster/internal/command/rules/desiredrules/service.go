@@ -33,7 +33,7 @@ func (c ServiceChange) Check(t status.Tree, k *desired.Key, others *ServiceIndex
 		return nil
 	case c.Sizes[k.Volume] == 0:
 		return refusal.NotFound.New(fmt.Sprintf("marsadm list volumes %s", c.Res), "it has no volume %s", k.Volume)
-	case k == desired.Units, k == desired.Address: // cluster.yaml may keep the other keys beside templates, see service.Wanted
+	case isOfApplication(k): // cluster.yaml may keep the other keys beside templates, see service.Wanted
 		if err := CheckNoTemplates(t, c.Res); err != nil {
 			return err
 		}
@@ -46,6 +46,11 @@ func (c ServiceChange) Check(t status.Tree, k *desired.Key, others *ServiceIndex
 			"%s has %s, and both can be primary on one node", other.res, other.text)
 	}
 	return nil
+}
+
+// isOfApplication tells the keys of the application from those of its volumes.
+func isOfApplication(k *desired.Key) bool {
+	return k == desired.Units || k == desired.Address || k == desired.HealthCheck
 }
 
 // checkOwn has the checks that concern no other resource.
@@ -111,7 +116,7 @@ func (c ServiceChange) Plan(t status.Tree, keys []*desired.Key) []change.Op {
 	var ending, ofVolumes, beginning []change.Op
 	for _, k := range keys {
 		switch {
-		case k != desired.Units && k != desired.Address:
+		case !isOfApplication(k):
 			ofVolumes = append(ofVolumes, c.planKey(t, k)...)
 		case c.Want.Text(k) == desired.Off:
 			ending = append(c.planKey(t, k), ending...)
@@ -129,6 +134,8 @@ func (c ServiceChange) planKey(t status.Tree, k *desired.Key) []change.Op {
 		return planLink(t, schema.ServiceUnits.Of(c.Res), c.Want.Service.Units)
 	case desired.Address.Link:
 		return planLink(t, schema.ServiceAddress.Of(c.Res), c.Want.Service.Address)
+	case desired.HealthCheck.Link:
+		return planLink(t, schema.ServiceCheck.Of(c.Res), c.Want.Service.Check)
 	case desired.Mount.Link:
 		return planLink(t, service.MountLink(c.Res, k.Volume), v.Mount)
 	}

@@ -71,6 +71,7 @@ func (h *host) For(r symlinktree.Resource) services.Machine {
 		host: h, res: r, dir: dir, grown: map[string]string{}, proven: map[string]bool{}, owners: map[string]bool{},
 		network: &network{allowed: h.Allowed, record: record[ipaddr.Address](filepath.Join(dir, "address"))},
 		started: record[start](filepath.Join(dir, "started")),
+		checker: &checker{dirs: checkDirs()},
 	}
 }
 
@@ -81,6 +82,7 @@ type machine struct {
 	res     symlinktree.Resource
 	dir     string // in bootDir
 	started record[start]
+	checker *checker
 
 	unloaded bool              // systemd may not have read the installed files
 	grown    map[string]string // by volume: the size of the device at the last growth since the start

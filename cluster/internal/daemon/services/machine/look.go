@@ -32,6 +32,7 @@ func (m *machine) view(ctx context.Context, spec service.Local) (v view, err err
 func (m *machine) Look(ctx context.Context, t services.Target) (planning.ServiceState, error) {
 	s, err := m.lookAtService(ctx, t)
 	s.Formatting = m.Formatting()
+	s.CheckObstacle = m.checker.obstacle(t.Wish.Check.Name, s.AllUp)
 	return s, err
 }
 
