@@ -73,6 +73,17 @@ const (
 // UsesDevice reports whether the step can open, mount or unmount a block device.
 func (s ServiceStep) UsesDevice() bool { return s != "" && s != StepPrepare }
 
+// StopMode tells how much a stop may force. Each mode includes the ones before it.
+type StopMode int
+
+// The modes.
+const (
+	StopOrderly  StopMode = iota // waits for the units as long as systemd does
+	StopBounded                  // kills the units at a deadline
+	StopEvicting                 // also kills the other users of the mounts
+	StopFencing                  // drops the virtual IP first, and kills the units at once
+)
+
 // ServiceFailure describes the last step that has failed. A service that dies counts as a failed start.
 type ServiceFailure struct {
 	Step  ServiceStep // "": there is no failure

@@ -122,9 +122,7 @@ func (h *serviceHost) Look(_ context.Context, t services.Target) (s planning.Ser
 	if h.died {
 		s.Died = "the unit has failed"
 	}
-	if h.fault == "grow" {
-		s.GrowDue = []string{""}
-	}
+	s.GrowDue = h.growDue()
 	return s, nil
 }
 
@@ -148,17 +146,32 @@ func (h *serviceHost) Probe(context.Context, services.Target) error { return err
 // Grow is due only with the fault "grow".
 func (h *serviceHost) Grow(context.Context, services.Target, string) error { return errSabotaged }
 
-func (h *serviceHost) Start(ctx context.Context, t services.Target) error {
-	if err := wait.Sleep(ctx, unitStartTime); err != nil {
-		return err
-	}
+func (h *serviceHost) Mount(_ context.Context, t services.Target) (growDue []string, _ error) {
 	device := h.n.w.model.anyExport(h.n)
-	return h.change(func() error {
+	err := h.change(func() error {
 		h.starts++
 		h.started = &t.Wish
 		if len(t.Wish.Volumes) > 0 {
 			h.mounted = device
 		}
+		growDue = h.growDue()
+		return nil
+	})
+	return growDue, err
+}
+
+func (s *system) growDue() []string {
+	if s.fault == "grow" {
+		return []string{""}
+	}
+	return nil
+}
+
+func (h *serviceHost) StartUnits(ctx context.Context, _ services.Target) error {
+	if err := wait.Sleep(ctx, unitStartTime); err != nil {
+		return err
+	}
+	return h.change(func() error {
 		if h.fault == "start" {
 			return errSabotaged
 		}
@@ -169,7 +182,7 @@ func (h *serviceHost) Start(ctx context.Context, t services.Target) error {
 	})
 }
 
-func (h *serviceHost) Stop(ctx context.Context, _ bool) error {
+func (h *serviceHost) StopUnits(ctx context.Context, _ planning.StopMode) error {
 	if err := wait.Sleep(ctx, unitStopTime); err != nil {
 		return err
 	}
@@ -177,7 +190,16 @@ func (h *serviceHost) Stop(ctx context.Context, _ bool) error {
 		if h.fault == "stop" && h.unitsUp {
 			return errSabotaged
 		}
-		h.sinceBoot = sinceBoot{prepared: h.prepared, address: h.address, expiresAt: h.expiresAt, restartEnd: h.restartEnd}
+		h.unitsUp = false
+		h.died = false
+		return nil
+	})
+}
+
+func (h *serviceHost) Unmount(context.Context, planning.StopMode) error {
+	return h.change(func() error {
+		h.started = nil
+		h.mounted = nil
 		return nil
 	})
 }

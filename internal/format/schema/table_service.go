@@ -83,6 +83,9 @@ type ServiceReport struct {
 	Active      bool         `json:"active,omitempty"`      // a mount, a unit or the virtual IP can be up; never set for templates
 	Problem     string       `json:"problem,omitempty"`     // why it has this state
 	Unfit       string       `json:"unfit,omitempty"`       // why the member could not run it; a secondary tells that, too
+	Fault       string       `json:"fault,omitempty"`       // the health test that it fails at present; since version 0.7
+	Full        string       `json:"full,omitempty"`        // the mount point of a full file system; since version 0.7
+	Paused      bool         `json:"paused,omitempty"`      // it waits, because a stop job has ended a unit; since version 0.7
 	AllowsNone  bool         `json:"allows_none,omitempty"` // the member allows no part of it, and runs none
 	Failure     string       `json:"failure,omitempty"`     // why it has failed here for good, until it runs here or the keys change
 	Designation value.Stamp  `json:"designation,omitempty"` // of the link primary that the report answers

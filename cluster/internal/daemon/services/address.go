@@ -2,6 +2,7 @@ package services
 
 import (
 	"context"
+	"errors"
 	"net/netip"
 	"sync"
 	"time"
@@ -26,6 +27,7 @@ type addressKeeper struct {
 
 	mu        sync.Mutex
 	address   netip.Prefix // invalid: none is held
+	isSet     bool         // it has got a lifetime since hold
 	permanent bool         // its last lifetime was Forever
 	fault     string
 }
@@ -40,10 +42,30 @@ func newAddressKeeper(n Network, g *fencing.Enforcer, restartLease func() time.T
 func (k *addressKeeper) hold(address netip.Prefix) {
 	k.mu.Lock()
 	k.address = address
+	k.isSet = false
 	k.mu.Unlock()
 	k.renew()
 	wait.TrySend(k.due)
 	k.changed()
+}
+
+// take is like hold, but waits until the node has the virtual IP, which can need a lease.
+func (k *addressKeeper) take(ctx context.Context, address netip.Prefix) error {
+	k.hold(address)
+	for {
+		k.mu.Lock()
+		isSet, fault := k.isSet, k.fault
+		k.mu.Unlock()
+		switch {
+		case isSet:
+			return nil
+		case fault != "":
+			return errors.New(fault)
+		}
+		if err := wait.Sleep(ctx, renewInterval/5); err != nil {
+			return err
+		}
+	}
 }
 
 func (k *addressKeeper) release() error {
@@ -124,6 +146,7 @@ func (k *addressKeeper) set(lifetime time.Duration) error {
 	if err := k.network.SetAddress(k.address, lifetime); err != nil {
 		return err
 	}
+	k.isSet = true
 	k.permanent = lifetime == Forever
 	k.endRestart()
 	return nil

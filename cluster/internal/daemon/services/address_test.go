@@ -119,3 +119,19 @@ func TestRestartEndsWithFirstLifetime(t *testing.T) {
 		t.Error("the restart lasts under a lease")
 	}
 }
+
+// A unit that binds to the virtual IP must not start before the node has that.
+func TestTakeWaitsForLease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := new(fakeNetwork)
+		g := &fencing.Enforcer{Now: time.Now}
+		g.Set(fencing.Rules{NeedsLease: true})
+		k := newAddressKeeper(n, g, func() time.Time { return time.Time{} }, func() {}, func() {})
+		go k.run(t.Context())
+		time.AfterFunc(time.Minute, func() { g.Set(leaseOf(time.Hour)) })
+		began := time.Now()
+		if err := k.take(t.Context(), testAddress); err != nil || time.Since(began) < time.Minute {
+			t.Errorf("take has ended after %v with %v", time.Since(began), err)
+		}
+	})
+}

@@ -57,8 +57,14 @@ type Machine interface {
 type Steps interface {
 	Look(context.Context, Target) (planning.ServiceState, error)
 	Prepare(context.Context, Target) error
-	Start(context.Context, Target) error
-	Stop(ctx context.Context, force bool) error
+	// Mount begins a start. It returns the volumes whose file system can be smaller than their device.
+	Mount(context.Context, Target) (growDue []string, _ error)
+	// StartUnits completes the start.
+	StartUnits(context.Context, Target) error
+	// StopUnits begins a stop.
+	StopUnits(context.Context, planning.StopMode) error
+	// Unmount completes the stop.
+	Unmount(context.Context, planning.StopMode) error
 }
 
 // Filesystems has the further steps for the key filesystem. Each but Format can be repeated.
@@ -104,10 +110,13 @@ func (t Target) isZero() bool { return t.Template == "" && t.Wish.IsZero() }
 
 // Remove stops a service, and removes all that the machine has of it.
 func Remove(ctx context.Context, m Machine) error {
-	if err := m.DropAddress(); err != nil {
+	if err := m.DropAddress(); err != nil { // no lease limits it any more
 		return err
 	}
-	if err := m.Stop(ctx, false); err != nil {
+	if err := m.StopUnits(ctx, planning.StopOrderly); err != nil {
+		return err
+	}
+	if err := m.Unmount(ctx, planning.StopOrderly); err != nil {
 		return err
 	}
 	return m.Prepare(ctx, Target{})

@@ -174,7 +174,7 @@ func (p *Part) Execute(_ *symlinktree.Snapshot, a planning.Action) (replica.Tran
 		p.noteSizes()
 		p.runner.begin(step{name: planning.StepStart, do: func(ctx context.Context) error { return p.start(ctx, t) }})
 	case serviceplan.Stop:
-		p.runner.begin(step{name: planning.StepStop, force: a.Force, do: func(ctx context.Context) error { return p.stop(ctx, a.Force) }})
+		p.runner.begin(step{name: planning.StepStop, mode: a.Mode, do: func(ctx context.Context) error { return p.stop(ctx, a.Mode) }})
 	case serviceplan.Grow:
 		p.runner.begin(step{name: planning.StepGrow, do: func(ctx context.Context) error { return p.machine.Grow(ctx, t, a.Volume) }})
 	case serviceplan.Probe:
@@ -184,6 +184,8 @@ func (p *Part) Execute(_ *symlinktree.Snapshot, a planning.Action) (replica.Tran
 		p.Wake()
 	case serviceplan.HoldAddress:
 		p.address.hold(a.Address)
+	case serviceplan.DropAddress:
+		_ = p.address.release() // the stop repeats it, and reports a failure
 	case serviceplan.Forget:
 		p.runner.forget()
 	case serviceplan.Report:

@@ -29,9 +29,9 @@ const (
 
 // step is one change to the service on this machine, such as its start or its stop.
 type step struct {
-	name  planning.ServiceStep
-	force bool
-	do    func(context.Context) error
+	name planning.ServiceStep
+	mode planning.StopMode
+	do   func(context.Context) error
 }
 
 // replaces reports whether the step cancels another one.
@@ -39,7 +39,7 @@ func (s *step) replaces(other *step) bool {
 	if s.name != planning.StepStop {
 		return false
 	}
-	return other.name != planning.StepStop || (s.force && !other.force)
+	return other.name != planning.StepStop || s.mode > other.mode
 }
 
 // runner carries out one step at a time. In between it polls the state of the service on the machine; each poll is

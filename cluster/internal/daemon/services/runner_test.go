@@ -50,7 +50,7 @@ func TestOnlyStopCancelsAStep(t *testing.T) {
 		var begun []int
 		for i, s := range []step{
 			{name: planning.StepStart}, {name: planning.StepGrow}, {name: planning.StepStop}, {name: planning.StepStop},
-			{name: planning.StepStop, force: true}, {name: planning.StepStop, force: true}, {name: planning.StepStart},
+			{name: planning.StepStop, mode: planning.StopFencing}, {name: planning.StepStop, mode: planning.StopFencing}, {name: planning.StepStart},
 		} {
 			s.do = func(ctx context.Context) error {
 				begun = append(begun, i)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"mars/cluster/internal/model/service"
+	"mars/cluster/internal/planning"
 	"mars/internal/format/volume"
 )
 
@@ -20,8 +21,29 @@ func (p *Part) prepare(ctx context.Context, t Target) error {
 	return p.machine.Prepare(ctx, t)
 }
 
-// start consumes each request to format, because a volume that has been mounted has data.
+// start brings up each part before those that need it: the units may need free space, and may bind to the virtual IP.
 func (p *Part) start(ctx context.Context, t Target) error {
+	if err := p.spendFormats(t); err != nil {
+		return err
+	}
+	defer p.Devices.Look()
+	growDue, err := p.machine.Mount(ctx, t)
+	if err != nil {
+		return err
+	}
+	for _, name := range growDue {
+		_ = p.machine.Grow(ctx, t, name) // it stays due, so the planner repeats it and reports the failure
+	}
+	if t.Wish.Address.IsValid() {
+		if err := p.address.take(ctx, t.Wish.Address); err != nil {
+			return err
+		}
+	}
+	return p.machine.StartUnits(ctx, t)
+}
+
+// spendFormats consumes each request to format, because a volume that has been mounted has data.
+func (p *Part) spendFormats(t Target) error {
 	for _, v := range t.Wish.Volumes {
 		if !service.FormatLink(p.Res, v.Name).Exists(p.Tree) {
 			continue
@@ -33,14 +55,20 @@ func (p *Part) start(ctx context.Context, t Target) error {
 			return err
 		}
 	}
-	defer p.Devices.Look()
-	return p.machine.Start(ctx, t)
+	return nil
 }
 
-func (p *Part) stop(ctx context.Context, force bool) error {
+// stop reverses start. The units need the virtual IP to close their connections, so only fencing drops that first.
+func (p *Part) stop(ctx context.Context, mode planning.StopMode) error {
 	defer p.Devices.Look()
+	if mode == planning.StopFencing {
+		_ = p.address.release() // the second call reports a failure
+	}
+	if err := p.machine.StopUnits(ctx, mode); err != nil {
+		return err
+	}
 	addressErr := p.address.release()
-	return errors.Join(addressErr, p.machine.Stop(ctx, force))
+	return errors.Join(addressErr, p.machine.Unmount(ctx, mode))
 }
 
 func (p *Part) probe(ctx context.Context, t Target) error {

@@ -154,7 +154,7 @@ func TestServiceStarts(t *testing.T) {
 		{"prepare", given(unprepared), "prepare-service", "starting"},
 		{"format", given(unformatted, reserved), "format", "starting"},
 		{"start", nil, "start-service", "starting"},
-		{"the address comes last", given(unitsUp), "hold-address", "starting"},
+		{"a new address", given(unitsUp), "hold-address", "starting"},
 		{"it can still die", given(unitsUp, func(c *serviceCase) { c.HeldAddress = c.Spec.Address }), "", "starting"},
 		{"runs", given(allUp), "", "running"},
 		{"grow", given(allUp, func(c *serviceCase) { c.GrowDue = []string{""} }), "grow-filesystem", "running"},
@@ -211,6 +211,8 @@ func TestServiceStops(t *testing.T) {
 	stuck := failedStep(planning.StepStop, 1, 0)
 	runServiceRows(t, []serviceRow{
 		{"handover", given(allUp, released), "stop-service", "stopping"},
+		{"forced failover", given(allUp, linked("primary", "a")), "drop-address; stop-service", "stopping"},
+		{"it has failed", given(partlyUp, released, reportedBy("b", schema.ServiceReport{Failure: "exit 1"})), "stop-failed-service", "stopping"},
 		{"the role waits", given(released, duringStep(planning.StepStop)), "", ""},
 		{"the role follows", given(released), "demote", "stopped"},
 		{"a start is cancelled", given(released, duringStep(planning.StepStart)), "stop-service", ""},
@@ -278,7 +280,7 @@ func TestFailedServiceMoves(t *testing.T) {
 	runServiceRows(t, []serviceRow{
 		{"the report comes first", failed(reportedBy("b", schema.ServiceReport{})), "", "failed"},
 		{"a command comes first", failed(failedStep(planning.StepStart, 3, 0)), "", "failed"},
-		{"the rest stops", failed(partlyUp), "stop-service", "failed"},
+		{"the rest stops", failed(partlyUp), "evict-service", "failed"},
 		{"to a standby", failed(), "pass role to a", "failed"},
 		{"one was tried", failed(reportedBy("a", tried)), "pass role to c", "failed"},
 		{"one is unfit", failed(reportedBy("a", schema.ServiceReport{Unfit: "no unit"})), "pass role to c", "failed"},

@@ -3,6 +3,7 @@ package serviceplan
 import (
 	"net/netip"
 
+	"mars/cluster/internal/planning"
 	"mars/internal/format/schema"
 )
 
@@ -31,7 +32,7 @@ type Format struct{ Volume string }
 
 func (Format) String() string { return "format" }
 
-// Start mounts the volumes and starts the units that are not up yet.
+// Start mounts the volumes, grows their file systems, takes the virtual IP, and starts the units that are not up yet.
 type Start struct{}
 
 func (Start) String() string { return "start-service" }
@@ -41,16 +42,21 @@ type HoldAddress struct{ Address netip.Prefix }
 
 func (HoldAddress) String() string { return "hold-address" }
 
-// Stop drops the virtual IP, stops the units and unmounts the volumes. It cancels any other step.
-type Stop struct {
-	Force bool // kills the units, and the other users of the mounts
-}
+// DropAddress removes the virtual IP ahead of the stop of the units.
+type DropAddress struct{}
+
+func (DropAddress) String() string { return "drop-address" }
+
+// Stop stops the units, drops the virtual IP and unmounts the volumes. It cancels any other step.
+type Stop struct{ Mode planning.StopMode }
 
 func (s Stop) String() string {
-	if s.Force {
-		return "kill-service"
-	}
-	return "stop-service"
+	return [...]string{
+		planning.StopOrderly:  "stop-service",
+		planning.StopBounded:  "stop-failed-service",
+		planning.StopEvicting: "evict-service",
+		planning.StopFencing:  "kill-service",
+	}[s.Mode]
 }
 
 // Grow enlarges the file system of a volume to the size of its device.

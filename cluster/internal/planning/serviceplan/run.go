@@ -125,7 +125,7 @@ func (p *planner) predecessor() string {
 	return ""
 }
 
-// keepRunning adds the virtual IP to the mounts and units, and lets the file systems follow their volumes.
+// keepRunning takes a new virtual IP, and lets the file systems follow their volumes.
 func (p *planner) keepRunning() {
 	lacksAddress := p.lacksAddress()
 	if p.serves() && p.Fresh && p.isPrepared() {

@@ -78,7 +78,7 @@ func (p *planner) mayPassRole() bool {
 
 // leaveFor stops the rest of the service, and designates a standby once the device is unused.
 func (p *planner) leaveFor(standby string) {
-	p.stop()
+	p.stopIn(planning.StopEvicting)
 	stopped := p.Fresh && p.report.State == schema.ServiceStopped
 	unused := p.Facts.OpenCount == 0 && len(remote.Attachments(p.Tree, p.Res)) == 0
 	if stopped && unused && !p.Busy {

@@ -1,6 +1,8 @@
 package serviceplan
 
 import (
+	"slices"
+
 	"mars/cluster/internal/planning"
 	"mars/internal/format/schema"
 )
@@ -32,24 +34,47 @@ func (p *planner) hasLostRole() bool {
 	return hasSuccessor || schema.FailoverState.Of(p.Res, p.Facts.Node).Get(p.Tree).Fenced
 }
 
-// stop takes the next step in stopping the service.
+// stop takes the next step in stopping the service. A failed one may never finish its stop, so that has a deadline.
 func (p *planner) stop() {
+	if p.report.Failure != "" {
+		p.stopIn(planning.StopBounded)
+	} else {
+		p.stopIn(planning.StopOrderly)
+	}
+}
+
+func (p *planner) stopIn(mode planning.StopMode) {
 	if !p.isUp() && !p.StartRecorded {
 		p.setState(schema.ServiceStopped, "")
 		return
 	}
 	force := p.hasLostRole()
+	if force {
+		mode = planning.StopFencing
+	} else {
+		p.yieldAddress()
+	}
 	interrupts := p.Step == planning.StepStart || (force && p.Step != "") // a format is never repeated, so it may end first
 	if interrupts {
-		p.Emit(Stop{Force: force})
+		p.Emit(Stop{Mode: mode})
 		p.Step = planning.StepStop
 	} else {
-		p.begin(planning.StepStop, Stop{Force: force})
+		p.begin(planning.StepStop, Stop{Mode: mode})
 	}
 	if p.Failure.Step == planning.StepStop {
 		p.setState(schema.ServiceStuck, p.Failure.Text)
 	} else {
 		p.setState(schema.ServiceStopping, "")
+	}
+}
+
+// yieldAddress drops the virtual IP as soon as another member is designated. After a forced failover, that member does
+// not wait for the units of this node.
+func (p *planner) yieldAddress() {
+	isReplaced := p.Primary != p.Facts.Node && slices.Contains(p.Members, p.Primary)
+	hasAddress := p.HeldAddress.IsValid() || (p.Fresh && p.TakenAddress.IsValid())
+	if isReplaced && hasAddress {
+		p.Emit(DropAddress{})
 	}
 }
 

@@ -17,6 +17,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"time"
 
 	"mars/cluster/internal/daemon/services"
 	"mars/internal/sys/ipaddr"
@@ -37,6 +38,8 @@ type host struct {
 	bySystemd bool // systemd has started marsd
 	left      []symlinktree.Resource
 
+	stopDeadline time.Duration
+
 	mu        sync.Mutex
 	installed map[string][]systemd.File // by resource
 }
@@ -46,7 +49,7 @@ func newHost(cfg services.Config, units systemd.Config) *host {
 	h := &host{
 		Config: cfg, engine: engine, units: &unitStates{engine: engine}, procDir: mounttable.Self, devDir: "/dev",
 		bySystemd: os.Getppid() == 1 && os.Getenv("INVOCATION_ID") != "" && engine.Available(),
-		installed: engine.Installed(cfg.Root),
+		installed: engine.Installed(cfg.Root), stopDeadline: stopDeadline,
 	}
 	for res := range h.installed {
 		h.left = append(h.left, symlinktree.Resource(res))

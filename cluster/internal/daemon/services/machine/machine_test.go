@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"context"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -31,7 +32,8 @@ show:*)
 start:*.mount) echo mount >>calls; echo "9 1 1:3 / $PWD/srv/db rw - ext4 /dev/null rw" >mountinfo ;;
 stop:*.mount) echo unmount >>calls; : >mountinfo ;;
 start:*) echo start ${3%.*} >>calls; echo active >$3 ;;
-stop:*) echo stop ${3%.*} >>calls; echo inactive >$3 ;;
+kill:*) echo kill ${4%.*} >>calls; rm -f $4.hangs ;;
+stop:*) [ ! -e $3.hangs ] || exec sleep 1000; echo stop ${3%.*} >>calls; echo inactive >$3 ;;
 esac
 `
 
@@ -93,6 +95,25 @@ func (b *bench) look() planning.ServiceState {
 	s, err := b.Look(b.t.Context(), b.target)
 	b.must(err)
 	return s
+}
+
+// Start and Stop are the steps of a service without a virtual IP.
+func (b *bench) Start(ctx context.Context, t services.Target) error {
+	if _, err := b.Mount(ctx, t); err != nil {
+		return err
+	}
+	return b.StartUnits(ctx, t)
+}
+
+func (b *bench) Stop(ctx context.Context, force bool) error {
+	mode := planning.StopOrderly
+	if force {
+		mode = planning.StopFencing
+	}
+	if err := b.StopUnits(ctx, mode); err != nil {
+		return err
+	}
+	return b.Unmount(ctx, mode)
 }
 
 func (b *bench) start() {

@@ -8,12 +8,10 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"mars/cluster/internal/daemon/services"
 	"mars/cluster/internal/model/service"
 	"mars/internal/format/servicespec"
-	"mars/internal/sys/wait"
 )
 
 // start is the record of a started service. It is written before the first mount, so a stop finds all that can be up.
@@ -34,40 +32,51 @@ func (s start) meets(spec service.Local) bool {
 	return slices.Equal(s.Mounts, mounted(spec.Volumes)) && slices.Equal(s.Units, spec.Units)
 }
 
-// Start mounts the volumes, and then starts the units in their order.
-func (m *machine) Start(ctx context.Context, t services.Target) error {
+// Mount records a start, and mounts the volumes.
+func (m *machine) Mount(ctx context.Context, t services.Target) (growDue []string, _ error) {
 	m.units.expire()
 	defer m.units.expire()
 	v, err := m.view(ctx, t.Wish)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if err := asError(m.obstacles(ctx, t, v)); err != nil {
-		return err
+		return nil, err
 	}
-	if err := m.stopUnits(ctx, m.strayUnits(v), false); err != nil {
-		return err
+	if err := m.stopEach(ctx, m.strayUnits(v)); err != nil {
+		return nil, err
 	}
 
 	next := start{Mounts: mounted(t.Wish.Volumes), Units: t.Wish.Units}
 	if err := m.started.write(next); err != nil {
-		return err
+		return nil, err
 	}
 	for i, vol := range next.Mounts {
 		if err := checkNestedPoint(ctx, vol.Path, next.Mounts[:i]); err != nil {
-			return err
+			return nil, err
 		}
 		if err := m.mount(ctx, vol, t.Devices[vol.Name]); err != nil {
-			return err
+			return nil, err
 		}
 	}
-	for _, unit := range next.Units {
+	mounts, err := m.readMounts()
+	return m.growDue(t, mounts), err
+}
+
+// StartUnits starts the units that Mount has recorded, in their order.
+func (m *machine) StartUnits(ctx context.Context, _ services.Target) error {
+	defer m.units.expire()
+	begun, exists := m.started.read()
+	if !exists {
+		return errors.New("the record of the start is gone")
+	}
+	for _, unit := range begun.Units {
 		if err := m.engine.StartNow(ctx, unit); err != nil {
 			return err
 		}
 	}
-	next.Complete = true
-	return m.started.write(next)
+	begun.Complete = true
+	return m.started.write(begun)
 }
 
 // strayUnits returns the live units that marsd has not started. They can be using the directory below a mount point.
@@ -116,75 +125,4 @@ func (m *machine) mount(ctx context.Context, v service.Volume, device string) er
 		return nil
 	}
 	return setOwner(ctx, v.Path, v.Owner)
-}
-
-// Stop stops the units in the reverse order, and then unmounts the volumes.
-func (m *machine) Stop(ctx context.Context, force bool) error {
-	m.units.expire()
-	defer m.units.expire()
-	v, err := m.view(ctx, service.Local{})
-	if err != nil {
-		return err
-	}
-	if v.start.Complete {
-		v.start.Complete = false
-		_ = m.started.write(v.start) // a full /run must not prevent a stop
-	}
-	if err := m.stopUnits(ctx, m.liveUnits(v), force); err != nil {
-		return err
-	}
-	for _, vol := range slices.Backward(v.start.Mounts) {
-		if err := m.unmount(ctx, vol, force); err != nil {
-			return err
-		}
-	}
-	clear(m.grown)
-	clear(m.proven)
-	return m.started.remove()
-}
-
-func (m *machine) stopUnits(ctx context.Context, units []string, force bool) error {
-	for _, unit := range slices.Backward(units) {
-		if force {
-			m.engine.Kill(ctx, unit)
-		}
-		if err := m.engine.StopNow(ctx, unit); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// An unmount is repeated, because the last processes can still be ending.
-const (
-	unmountTries = 5
-	unmountPause = 200 * time.Millisecond
-)
-
-func (m *machine) unmount(ctx context.Context, v service.Volume, force bool) error {
-	if err := removeFile(m.deviceLink(v)); err != nil {
-		return err
-	}
-	for try := 1; ; try++ {
-		stopErr := m.engine.StopNow(ctx, mountUnit(v)) // it also ends a mount that is still under way
-		table, err := m.readMounts()
-		mount := table.at(v.Path)
-		if err := errors.Join(err, ctx.Err()); err != nil || !mount.exists() {
-			return err
-		}
-		users := mount.users()
-		switch {
-		case try == unmountTries && len(users) > 0:
-			return fmt.Errorf("unmount %s: %s uses it", v.Path, users[0])
-		case try == unmountTries:
-			return errors.Join(fmt.Errorf("%s is still mounted", v.Path), stopErr)
-		case force:
-			for _, user := range users {
-				user.kill()
-			}
-		}
-		if err := wait.Sleep(ctx, unmountPause); err != nil {
-			return err
-		}
-	}
 }

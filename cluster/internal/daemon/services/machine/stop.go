@@ -1,0 +1,110 @@
+package machine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"mars/cluster/internal/model/service"
+	"mars/cluster/internal/planning"
+	"mars/internal/sys/wait"
+)
+
+// stopDeadline is how long the units of a failed service may need for their stop. Their own limit can be an hour.
+const stopDeadline = 30 * time.Second
+
+// StopUnits stops the units in the reverse order of their start.
+func (m *machine) StopUnits(ctx context.Context, mode planning.StopMode) error {
+	m.units.expire()
+	defer m.units.expire()
+	v, err := m.view(ctx, service.Local{})
+	if err != nil {
+		return err
+	}
+	if v.start.Complete {
+		v.start.Complete = false
+		_ = m.started.write(v.start) // a full /run must not prevent a stop
+	}
+	units := m.liveUnits(v)
+	switch mode {
+	case planning.StopOrderly:
+		return m.stopEach(ctx, units)
+	case planning.StopFencing:
+		return m.killEach(ctx, units)
+	}
+	limited, cancel := context.WithTimeout(ctx, m.stopDeadline)
+	defer cancel()
+	if err := m.stopEach(limited, units); err == nil || ctx.Err() != nil {
+		return err
+	}
+	return m.killEach(ctx, units)
+}
+
+func (m *machine) stopEach(ctx context.Context, units []string) error {
+	for _, unit := range slices.Backward(units) {
+		if err := m.engine.StopNow(ctx, unit); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (m *machine) killEach(ctx context.Context, units []string) error {
+	for _, unit := range slices.Backward(units) {
+		m.engine.Kill(ctx, unit)
+		if err := m.engine.StopNow(ctx, unit); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Unmount unmounts the volumes, and removes the record of the start.
+func (m *machine) Unmount(ctx context.Context, mode planning.StopMode) error {
+	defer m.units.expire()
+	begun, _ := m.started.read()
+	for _, vol := range slices.Backward(begun.Mounts) {
+		if err := m.unmount(ctx, vol, mode >= planning.StopEvicting); err != nil {
+			return err
+		}
+	}
+	clear(m.grown)
+	clear(m.proven)
+	return m.started.remove()
+}
+
+// An unmount is repeated, because the last processes can still be ending.
+const (
+	unmountTries = 5
+	unmountPause = 200 * time.Millisecond
+)
+
+func (m *machine) unmount(ctx context.Context, v service.Volume, evict bool) error {
+	if err := removeFile(m.deviceLink(v)); err != nil {
+		return err
+	}
+	for try := 1; ; try++ {
+		stopErr := m.engine.StopNow(ctx, mountUnit(v)) // it also ends a mount that is still under way
+		table, err := m.readMounts()
+		mount := table.at(v.Path)
+		if err := errors.Join(err, ctx.Err()); err != nil || !mount.exists() {
+			return err
+		}
+		users := mount.users()
+		switch {
+		case try == unmountTries && len(users) > 0:
+			return fmt.Errorf("unmount %s: %s uses it", v.Path, users[0])
+		case try == unmountTries:
+			return errors.Join(fmt.Errorf("%s is still mounted", v.Path), stopErr)
+		case evict:
+			for _, user := range users {
+				user.kill()
+			}
+		}
+		if err := wait.Sleep(ctx, unmountPause); err != nil {
+			return err
+		}
+	}
+}

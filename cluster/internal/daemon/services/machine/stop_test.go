@@ -1,0 +1,23 @@
+package machine
+
+import (
+	"testing"
+	"time"
+
+	"mars/cluster/internal/planning"
+)
+
+func TestStopOfFailedServiceHasDeadline(t *testing.T) {
+	b := newBench(t)
+	b.start()
+	b.expectCalls("mount, start a, start b")
+	b.must(b.StopUnits(t.Context(), planning.StopBounded))
+	b.expectCalls("stop b, stop a")
+
+	b.start()
+	b.expectCalls("mount, start a, start b")
+	b.host.stopDeadline = 50 * time.Millisecond
+	b.write("b.service.hangs", "")
+	b.must(b.StopUnits(t.Context(), planning.StopBounded))
+	b.expectCalls("kill b, stop b, kill a, stop a")
+}
