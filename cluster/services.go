@@ -7,8 +7,13 @@ import (
 	"mars/cluster/internal/daemon/services"
 	"mars/cluster/internal/daemon/services/machine"
 	"mars/cluster/internal/daemon/worker"
+	"mars/cluster/internal/model/growth"
+	"mars/cluster/internal/model/pool"
+	"mars/internal/format/schema"
 	"mars/internal/format/servicespec"
+	"mars/internal/sys/lists"
 	"mars/internal/sys/logkey"
+	"mars/symlinktree"
 )
 
 // openServices finds what an earlier marsd has left of services. It removes those of resources that get no worker.
@@ -17,6 +22,7 @@ func (n *Node) openServices(ctx context.Context) {
 	runDir, _ := filepath.Abs(filepath.Join(n.cfg.NBDDir, ".services-"+n.cfg.Node))
 	n.services = machine.NewHost(services.Config{
 		Node: n.cfg.Node, Root: n.cfg.Root, FS: n.cfg.FS, RunDir: runDir, Allowed: allowed, HasDriver: n.cfg.BlockDevices != nil,
+		Storage: n.storagePaths,
 	})
 	ctx, cancel := context.WithTimeout(ctx, worker.ServiceRemovalLimit)
 	defer cancel()
@@ -29,4 +35,21 @@ func (n *Node) openServices(ctx context.Context) {
 			n.log.Error("cannot remove the service of a former resource", logkey.Resource, string(r), logkey.Err, err)
 		}
 	}
+}
+
+// storagePaths returns the directories and files in which this node keeps data.
+func (n *Node) storagePaths() []string {
+	root, _ := filepath.Abs(n.cfg.Root) // it fails only without a working directory
+	paths := []string{root, n.cfg.NBDDir, n.cfg.SnapshotDir}
+	t := n.tree.Snapshot()
+	for _, offer := range pool.OffersOf(t, n.cfg.Node) {
+		paths = append(paths, schema.KnownPool.Of(n.cfg.Node, offer.Name).Get(t).Place)
+	}
+	for _, r := range symlinktree.Resources(t) {
+		paths = append(paths, schema.Disk.Of(r, n.cfg.Node).Get(t)) // a resource that is being created has no layout yet
+		for _, v := range schema.Layout.Of(r).Get(t).Volumes() {
+			paths = append(paths, growth.Disk(t, r, n.cfg.Node, v).Path)
+		}
+	}
+	return lists.Filter(paths, filepath.IsAbs)
 }

@@ -22,6 +22,7 @@ contents:
   - {src: "${STAGE}/etc/grafana/dashboards/mars/mars.json", dst: /etc/grafana/dashboards/mars/mars.json, type: "config|noreplace", expand: true}
   - {src: "${STAGE}/etc/libvirt/hooks/qemu.d/mars", dst: /etc/libvirt/hooks/qemu.d/mars, expand: true}
   - {dst: /etc/mars, type: dir, file_info: {mode: 0700}}
+  - {dst: /etc/mars/checks, type: dir, file_info: {mode: 0755}}
   - {dst: /mars, type: dir, file_info: {mode: 0700}}
 scripts:
   preinstall: packaging/scripts/preinstall.sh

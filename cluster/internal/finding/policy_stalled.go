@@ -99,6 +99,7 @@ func serviceLinks(x *Finder) []string {
 	links := []string{
 		schema.ServiceUnits.Of(x.Res).Path,
 		schema.ServiceAddress.Of(x.Res).Path,
+		schema.ServiceCheck.Of(x.Res).Path,
 		schema.ServiceHeld.Of(x.Res).Path,
 		schema.StartUnit.Of(x.Res).Path,
 	}

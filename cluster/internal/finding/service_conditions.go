@@ -46,6 +46,10 @@ var ServiceConditions = []Row{
 		"the service runs without that space. Remove the cause; marsd checks again each minute. " +
 			"The action shows only the replication; marsadm why {res} shows when the cause is gone",
 		"marsadm view --watch {res}", "{member}"},
+	{"service-check-missing", Warning, "", "{member} cannot run the health check {name}: {cause}",
+		"the service can run there, but marsd would not notice if the application hangs. Remove the cause, or correct " +
+			"the name of the check. The action shows only the replication; marsadm why {res} shows when the cause is gone",
+		"marsadm view --watch {res}", "{member}"},
 	{"service-dormant", Info, "", "no member allows the service",
 		"marsd formats, mounts and starts nothing. " +
 			"To change that, run marsadm setup --allow-services {words} on each member, the primary first", "", ""},
@@ -93,6 +97,7 @@ func FindService(x *Finder, r *ServiceReport) {
 	case r.Runs() && r.Cause != "":
 		add("service-filesystem", r.Host, r.Cause)
 	}
+	findMissingChecks(x, r)
 	// Templates are installed node by node, so a replica that only keeps the data can lack them on purpose.
 	movesOnlyByHand := !spec.Exists() && !auto.Enabled(x.Tree, x.Res)
 	for _, m := range x.Members {

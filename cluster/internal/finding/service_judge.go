@@ -44,6 +44,9 @@ func (j Judge) service(k *desired.Key) setting.Judgment {
 	if unchecked := uncheckedMembers(j.Finder); len(unchecked) > 0 {
 		return setting.Pending(unchecked[0] + " has not checked whether it could run the service")
 	}
+	if k == desired.HealthCheck {
+		return j.unless("service-check-missing")
+	}
 	if k == desired.Filesystem {
 		return j.unless("service-filesystem")
 	}
@@ -71,6 +74,7 @@ func uncheckedMembers(x *Finder) []string {
 	}
 	return lists.Filter(x.Members, func(m string) bool {
 		_, answered := service.Answer(x.Tree, x.Res, m)
+		answered = answered && service.HasLookedForCheck(x.Tree, x.Res, m)
 		return !answered && !x.Silent(m) && !trust.IsBackup(x.Tree, m)
 	})
 }

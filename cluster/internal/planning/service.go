@@ -37,6 +37,7 @@ type ServiceState struct {
 	Obstacles []service.Obstacle
 
 	CheckObstacle string // why the node cannot run the health check; the service runs without it
+	StopObstacle  string // the other user of a mount, if that delays the stop after a demotion
 
 	StartRecorded bool   // a start has begun since the last boot, and no stop has completed
 	AnyUp         bool   // a mount, a unit or the virtual IP is up

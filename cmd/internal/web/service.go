@@ -10,8 +10,9 @@ import (
 
 // The metrics of a resource with a service.
 var (
-	serviceRunning = gauge("service_running", "Whether the application runs on the designated primary.", "resource")
-	serviceUnfit   = gauge("service_unfit_members", "Members that could not start the application.", "resource")
+	serviceRunning   = gauge("service_running", "Whether the application runs on the designated primary.", "resource")
+	serviceUnfit     = gauge("service_unfit_members", "Members that could not start the application.", "resource")
+	serviceUnchecked = gauge("service_unchecked_members", "Members that cannot run the health check of the application.", "resource")
 )
 
 func (o out) service(res string, r *status.ServiceReport) {
@@ -20,6 +21,9 @@ func (o out) service(res string, r *status.ServiceReport) {
 	}
 	o.putBool(serviceRunning, r.Runs(), res)
 	o.put(serviceUnfit, float64(len(r.Unfit)), res)
+	if r.HealthCheck != "" {
+		o.put(serviceUnchecked, float64(len(r.Unchecked)), res)
+	}
 }
 
 // serviceTable tells where each application runs.
@@ -45,7 +49,7 @@ func serviceBadge(s *status.ServiceReport) badge {
 	switch {
 	case s.State == "failed", s.State == "stuck":
 		return critical
-	case !s.Runs(), len(s.Unfit) > 0:
+	case !s.Runs(), len(s.Unfit) > 0, len(s.Unchecked) > 0:
 		return warning
 	}
 	return fine

@@ -10,7 +10,8 @@ import (
 )
 
 var database = &status.ServiceReport{Host: "a", State: "running", Mounts: []string{"/srv/db"}, Units: []string{"db.service"},
-	Address: "192.0.2.10", Unfit: map[string]string{"b": "it lacks db.service"}}
+	Address: "192.0.2.10", Unfit: map[string]string{"b": "it lacks db.service"},
+	HealthCheck: "http", Unchecked: map[string]string{"b": "it lacks http"}}
 
 func TestServiceOnPage(t *testing.T) {
 	r := resource("r0", member("a", isPrimary), member("b"))
@@ -32,12 +33,16 @@ func TestServiceMetrics(t *testing.T) {
 # TYPE mars_service_running gauge
 mars_service_running{resource="r0"} 1
 mars_service_running{resource="r1"} 0
+# HELP mars_service_unchecked_members Members that cannot run the health check of the application.
+# TYPE mars_service_unchecked_members gauge
+mars_service_unchecked_members{resource="r0"} 1
 # HELP mars_service_unfit_members Members that could not start the application.
 # TYPE mars_service_unfit_members gauge
 mars_service_unfit_members{resource="r0"} 1
 mars_service_unfit_members{resource="r1"} 0
 `
-	err := testutil.GatherAndCompare(Metrics(o, counted{}), strings.NewReader(want), "mars_service_running", "mars_service_unfit_members")
+	err := testutil.GatherAndCompare(Metrics(o, counted{}), strings.NewReader(want), "mars_service_running",
+		"mars_service_unchecked_members", "mars_service_unfit_members")
 	if err != nil {
 		t.Error(err)
 	}

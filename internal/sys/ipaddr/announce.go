@@ -29,7 +29,7 @@ func announceByARP(link *net.Interface, ip netip.Addr) error {
 	if err != nil {
 		return err
 	}
-	defer unix.Close(fd)
+	defer func() { go unix.Close(fd) }() // closing a packet socket blocks for an RCU grace period
 	const opRequest = 1
 	head := []byte{0, unix.ARPHRD_ETHER, unix.ETH_P_IP >> 8, unix.ETH_P_IP & 0xff, ethernetLength, net.IPv4len, 0, opRequest}
 	packet := slices.Concat(head, []byte(link.HardwareAddr), ip.AsSlice(), make([]byte, ethernetLength), ip.AsSlice())

@@ -34,6 +34,8 @@ type Config struct {
 	RunDir     string // for the state that outlives marsd, but not a boot
 	Allowed    servicespec.Allowance
 	HasDriver  bool // block devices need no FUSE
+	// Storage lists the paths that no mount may hide: the tree, and the pools and disks of the node. It can be nil.
+	Storage func() []string
 }
 
 // Host is the operating system of a node.
@@ -78,7 +80,7 @@ type Filesystems interface {
 
 // Network has the virtual IP of a service. Its methods do not block, and can be repeated. They run beside the Steps.
 type Network interface {
-	// SetAddress adds and announces the virtual IP, or renews it. The lifetime is Forever, or has whole seconds.
+	// SetAddress adds or renews the virtual IP, and announces it. The lifetime is Forever, or has whole seconds.
 	SetAddress(address netip.Prefix, lifetime time.Duration) error
 	// DropAddress removes it, also if an earlier marsd has added it.
 	DropAddress() error
@@ -96,6 +98,10 @@ type Target struct {
 	Wish    service.Local
 	Devices map[string]string // paths of the block devices that exist, by volume
 
+	// Each of these announces a stop, so that a look checks whether it would succeed.
+	Demoted  bool // the resource has no designated primary, as at the begin of a handover
+	Outgrown bool // a device below a mount has to be replaced by a larger one
+
 	Template      string            // see planning.ServiceFacts
 	TemplateNamed bool              // the node allows that unit without a template
 	TemplateStart symlinktree.Stamp // of its last start by marsadm, which outdates each earlier look
@@ -103,7 +109,8 @@ type Target struct {
 
 func (t Target) equal(other Target) bool {
 	sameTemplate := t.Template == other.Template && t.TemplateNamed == other.TemplateNamed && t.TemplateStart == other.TemplateStart
-	return sameTemplate && t.Wish.Equal(other.Wish) && maps.Equal(t.Devices, other.Devices)
+	sameStop := t.Demoted == other.Demoted && t.Outgrown == other.Outgrown
+	return sameTemplate && sameStop && t.Wish.Equal(other.Wish) && maps.Equal(t.Devices, other.Devices)
 }
 
 func (t Target) isZero() bool { return t.Template == "" && t.Wish.IsZero() }

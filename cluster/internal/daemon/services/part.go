@@ -105,6 +105,8 @@ func (p *Part) readTarget(s *symlinktree.Snapshot) (t Target) {
 	if spec := service.Wanted(s, p.Res); spec.Exists() {
 		t.Wish = spec.On(s, p.Node)
 		t.Devices = p.devicePaths(t.Wish)
+		t.Outgrown = p.hasOutgrownMount(t.Wish)
+		t.Demoted = schema.Primary.Of(p.Res).Is(s, symlinktree.NoHost)
 	} else if p.Host.RunsTemplates() {
 		t.Template = schema.StartUnit.Of(p.Res).Get(s)
 		t.TemplateStart = schema.UnitStatus.Of(p.Res, "start", p.Node).Read(s).Stamp
@@ -125,12 +127,21 @@ func (p *Part) devicePaths(spec service.Local) map[string]string {
 	return paths
 }
 
+// hasOutgrownMount reports whether a mounted volume has become larger than its device since the last start.
+func (p *Part) hasOutgrownMount(spec service.Local) bool {
+	return slices.ContainsFunc(spec.Volumes, func(v service.Volume) bool {
+		b := p.Devices.Block(v.Name)
+		return v.Path != "" && b.Outgrown && b.VolumeSize != p.startedWith[v.Name]
+	})
+}
+
 // Collect adds the facts, unless the node has nothing to do with a service.
 func (p *Part) Collect(s *symlinktree.Snapshot, to *planning.Input) {
 	if p.runner == nil {
 		return
 	}
 	p.target.Devices = p.devicePaths(p.target.Wish)
+	p.target.Outgrown = p.hasOutgrownMount(p.target.Wish)
 	p.runner.aimAt(p.target)
 	f := p.runner.facts()
 	p.hasFailure = f.Failure.Step != ""

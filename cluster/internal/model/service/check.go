@@ -54,9 +54,9 @@ func checkOf(t schema.Getter, r symlinktree.Resource) schema.HealthCheck {
 	return check
 }
 
-// CheckInForce returns the health check, unless the service has no units that it could test.
+// CheckInForce returns the health check, unless the service runs no units that it could test.
 func (w Spec) CheckInForce() Check {
-	if w.Check.Name == "" || len(w.Units) == 0 {
+	if w.Check.Name == "" || len(w.Units) == 0 || w.Hold.Reason != "" {
 		return Check{}
 	}
 	return Check{
@@ -80,4 +80,10 @@ func WhyUnchecked(t readonly.Tree, r symlinktree.Resource, host string) string {
 		return report.CheckObstacle
 	}
 	return ""
+}
+
+// HasLookedForCheck reports whether WhyUnchecked has the final answer for a member.
+func HasLookedForCheck(t readonly.Tree, r symlinktree.Resource, host string) bool {
+	report, _ := ReportOf(t, r, host)
+	return report.Check == Wanted(t, r).CheckInForce().Name || !buildtag.Has(t, host, buildtag.Level07)
 }

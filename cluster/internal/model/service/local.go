@@ -81,6 +81,9 @@ const (
 	Missing     ObstacleKind = "missing"      // on the machine, which lacks a unit, a network, a user or a program
 )
 
+// OptionsRefused begins the text of an obstacle that each member has, although only the one with the mount may see it.
+const OptionsRefused = "the mount would fail: "
+
 // allowanceLacks begins the text of an obstacle in the allowance.
 const allowanceLacks = "the setting " + servicespec.AllowanceSetting + " lacks "
 

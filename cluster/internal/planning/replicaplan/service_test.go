@@ -208,11 +208,15 @@ func TestServiceStops(t *testing.T) {
 		c.Spec = service.Local{}
 		delete(c.links, "defaults/service-units")
 	}
+	hasOtherUser := func(c *serviceCase) { c.StopObstacle = "the process 9 (bash) uses /srv/db" }
 	stuck := failedStep(planning.StepStop, 1, 0)
 	runServiceRows(t, []serviceRow{
 		{"handover", given(allUp, released), "stop-service", "stopping"},
 		{"forced failover", given(allUp, linked("primary", "a")), "drop-address; stop-service", "stopping"},
 		{"it has failed", given(partlyUp, released, reportedBy("b", schema.ServiceReport{Failure: "exit 1"})), "stop-failed-service", "stopping"},
+		{"another user keeps it running", given(allUp, released, hasOtherUser), "", "stuck"},
+		{"but not without the role", given(allUp, released, hasOtherUser, deposed), "kill-service; demote", "stopping"},
+		{"nor in a shutdown", given(allUp, released, hasOtherUser, func(c *serviceCase) { c.ShutsDown = true }), "stop-service", "stopping"},
 		{"the role waits", given(released, duringStep(planning.StepStop)), "", ""},
 		{"the role follows", given(released), "demote", "stopped"},
 		{"a start is cancelled", given(released, duringStep(planning.StepStart)), "stop-service", ""},

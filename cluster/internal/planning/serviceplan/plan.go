@@ -65,6 +65,8 @@ func Plan(d *planning.Decision) {
 func (p *planner) followKeys() {
 	p.forgetOldFailures()
 	switch {
+	case p.defersStop():
+		p.setState(schema.ServiceStuck, p.StopObstacle)
 	case p.mustStop(), p.isDormant():
 		p.stop()
 	case p.Facts.Closing:

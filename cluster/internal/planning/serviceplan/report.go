@@ -9,23 +9,6 @@ import (
 	"mars/internal/sys/lists"
 )
 
-// maxText is the length at which each text of a report is cut, in characters, so that the report fits into a link.
-const maxText = 200
-
-// shortened leaves out the middle of a long text. Its beginning names the program, and its end has the cause.
-func shortened(text string) string {
-	const (
-		gap  = " ... "
-		head = maxText / 4
-		tail = maxText - head - len(gap)
-	)
-	chars := []rune(text)
-	if len(chars) <= maxText {
-		return text
-	}
-	return string(chars[:head]) + gap + string(chars[len(chars)-tail:])
-}
-
 // beginReport reads the last report, and fills the fields of the next one that do not depend on the role of this node.
 func (p *planner) beginReport() {
 	p.last = schema.Service.Of(p.Res, p.Facts.Node).Get(p.Tree)
@@ -67,6 +50,7 @@ func (p *planner) publish() {
 	if !hasService || !p.Intent.Member {
 		p.report = schema.ServiceReport{}
 	}
+	p.report = fitted(p.report)
 	if p.report != p.last {
 		p.Emit(Report{V: p.report})
 	}

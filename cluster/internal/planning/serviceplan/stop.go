@@ -5,6 +5,7 @@ import (
 
 	"mars/cluster/internal/planning"
 	"mars/internal/format/schema"
+	"mars/symlinktree"
 )
 
 // mustStop reports whether the service must not run on this node. A designated primary that does not serve yet keeps
@@ -14,6 +15,13 @@ func (p *planner) mustStop() bool {
 	keepsRole := isMember && p.Intent.Attach && p.Primary == p.Facts.Node && !p.hasLostRole()
 	deviceEnds := p.DeviceEnds || p.Facts.Withheld || p.Facts.LogState == planning.LogLost
 	return !keepsRole || deviceEnds || p.machineStops() || isEmpty(p.Spec)
+}
+
+// defersStop reports whether the application keeps running after a demotion, because its mount could not be removed.
+// The command then takes the demotion back, and no client notices.
+func (p *planner) defersStop() bool {
+	isPlanned := p.Primary == symlinktree.NoHost && !p.hasLostRole() && !p.machineStops() && !p.Facts.Closing
+	return p.StopObstacle != "" && isPlanned && p.Step == "" && p.serves()
 }
 
 func (p *planner) machineStops() bool {

@@ -45,6 +45,9 @@ func SetService(s *control.Session, k *desired.Key, to desired.Service) error {
 		s.Inform("marsd does not format %s, because it can have data. If it has no file system yet, make one on the primary",
 			volume.DeviceName(s.Res, k.Volume))
 	}
+	if to.Check.Name != "" && len(service.Declared(s.Tree, s.Res).Units) == 0 {
+		s.Inform("the health check has no effect until %s has units", s.Res)
+	}
 	warnUnknownSites(s, s.Res, settings)
 	tellHold(s)
 	return nil
@@ -102,6 +105,7 @@ func (w worker) awaitServiceAnswers(ctx context.Context) {
 	err := w.AwaitChecked(ctx, "the members have checked the service", func(t *symlinktree.Snapshot) (bool, string, error) {
 		awaited := lists.Filter(symlinktree.Members(t, w.Res), func(m string) bool {
 			_, answered := service.Answer(t, w.Res, m)
+			answered = answered && service.HasLookedForCheck(t, w.Res, m)
 			return !answered && buildtag.Has(t, m, buildtag.Level06) && !slices.Contains(w.silent, m)
 		})
 		return len(awaited) == 0, "no answer from " + rules.Words(awaited), nil

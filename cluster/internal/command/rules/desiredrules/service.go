@@ -1,6 +1,7 @@
 package desiredrules
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"net/netip"
@@ -58,19 +59,27 @@ func (c ServiceChange) checkOwn(t status.Tree, k *desired.Key) error {
 	v := c.Want.Service.Volumes[k.Volume]
 	switch k.Link {
 	case desired.Filesystem.Link:
-		return c.checkFilesystem(t, v)
+		return cmp.Or(c.checkFilesystem(t, v), checkOptions(v))
 	case desired.Mount.Link:
 		for _, other := range c.Want.Service.Volumes {
 			if other.Name != v.Name && other.Path == v.Path {
 				return refusal.InUse.New("give each volume its own", "two volumes have the mount point %s", v.Path)
 			}
 		}
+		return checkOptions(v)
 	case desired.Address.Link:
 		for _, host := range symlinktree.Hosts(t) {
 			if own := nodeAddress(t, host); slices.Contains(addressesOf(c.Want.Service), own) {
 				return refusal.InUse.New("choose a free address of that network", "%s is the address of the node %s", own, host)
 			}
 		}
+	}
+	return nil
+}
+
+func checkOptions(v service.Volume) error {
+	if err := servicespec.CheckOptions(v.Options, v.Filesystem); err != nil {
+		return refusal.Usage("%v", err)
 	}
 	return nil
 }

@@ -3,6 +3,7 @@ package rolerules
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/refusal"
@@ -37,6 +38,9 @@ func CheckServiceCanFollow(t status.Tree, r symlinktree.Resource, old, host stri
 	report, _ := service.Answer(t, r, old)
 	if report.State != schema.ServiceRunning && CheckService(t, r, old) != nil {
 		return nil
+	}
+	if strings.Contains(report.Unfit, service.OptionsRefused) {
+		return refusal.New("correct the options of the mount first", "no member could start the service: %s", report.Unfit)
 	}
 	return CheckService(t, r, host)
 }

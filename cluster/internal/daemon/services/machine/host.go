@@ -36,6 +36,7 @@ type host struct {
 	procDir   string // of this process, for its mount table
 	devDir    string
 	bySystemd bool // systemd has started marsd
+	storage   *storage
 	left      []symlinktree.Resource
 
 	stopDeadline time.Duration
@@ -49,7 +50,7 @@ func newHost(cfg services.Config, units systemd.Config) *host {
 	h := &host{
 		Config: cfg, engine: engine, units: &unitStates{engine: engine}, procDir: mounttable.Self, devDir: "/dev",
 		bySystemd: os.Getppid() == 1 && os.Getenv("INVOCATION_ID") != "" && engine.Available(),
-		installed: engine.Installed(cfg.Root), stopDeadline: stopDeadline,
+		installed: engine.Installed(cfg.Root), storage: &storage{list: cfg.Storage}, stopDeadline: stopDeadline,
 	}
 	for res := range h.installed {
 		h.left = append(h.left, symlinktree.Resource(res))
@@ -74,7 +75,7 @@ func (h *host) For(r symlinktree.Resource) services.Machine {
 		host: h, res: r, dir: dir, grown: map[string]string{}, proven: map[string]bool{}, owners: map[string]bool{},
 		network: &network{allowed: h.Allowed, record: record[ipaddr.Address](filepath.Join(dir, "address"))},
 		started: record[start](filepath.Join(dir, "started")),
-		checker: &checker{dirs: checkDirs()},
+		checker: &checker{dirs: checkDirs()}, types: map[string]string{},
 	}
 }
 
@@ -91,6 +92,10 @@ type machine struct {
 	grown    map[string]string // by volume: the size of the device at the last growth since the start
 	proven   map[string]bool   // the volumes on which Probe has found a signature since the start
 	owners   map[string]bool   // those that are known to exist
+	types    map[string]string // by volume: the file system that it had when it was last mounted
+
+	causes    causes
+	demotedAt time.Time // when a look has first seen Target.Demoted
 
 	templatesPrepared string            // the start unit for which the templates were expanded
 	templateStart     symlinktree.Stamp // see services.Target; as of the last look

@@ -47,6 +47,7 @@ func (m *machine) lookAtService(ctx context.Context, t services.Target) (plannin
 	if err != nil {
 		return planning.ServiceState{}, err
 	}
+	m.noteMountedTypes(v)
 	s := planning.ServiceState{
 		Obstacles: m.obstacles(ctx, t, v), StartRecorded: v.isStarted, AnyUp: m.isAnyUp(v), TakenAddress: m.takenAddress(),
 		DevicesReady: len(t.Devices) == len(t.Wish.Volumes), ShutsDown: v.shutsDown,
@@ -63,6 +64,7 @@ func (m *machine) lookAtService(ctx context.Context, t services.Target) (plannin
 		s.Died = v.firstEnded()
 		s.AllUp = s.Died == ""
 	}
+	m.lookBeforeStop(ctx, t, v, &s)
 	s.Unproven = m.unproven(t)
 	s.GrowDue = m.growDue(t, v.mounts)
 	return s, nil

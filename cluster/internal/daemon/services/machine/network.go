@@ -13,24 +13,20 @@ import (
 	"mars/internal/sys/uptime"
 )
 
-// announceFor is how long the renewals of a new virtual IP announce it. A packet can get lost, and the kernel of the
-// former primary can remove the address a second late.
-const announceFor = 5 * time.Second
-
 // network is the services.Network of one resource.
 type network struct {
 	allowed servicespec.Allowance
 	record  record[ipaddr.Address] // written before the virtual IP is added
 
-	mu    sync.Mutex
-	added time.Time
+	mu sync.Mutex
 }
 
-// SetAddress adds or renews a virtual IP on the interface that has its network.
+// SetAddress adds or renews a virtual IP on the interface that has its network. Each call announces it, because
+// a former primary whose marsd has stopped still answers for the address until that expires.
 func (n *network) SetAddress(prefix netip.Prefix, lifetime time.Duration) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	address, isPresent, err := n.place(prefix)
+	address, err := n.place(prefix)
 	if err != nil {
 		return err
 	}
@@ -45,53 +41,48 @@ func (n *network) SetAddress(prefix netip.Prefix, lifetime time.Duration) error 
 	if err := address.Set(lifetime); err != nil {
 		return err
 	}
-	if !isPresent {
-		n.added = time.Now()
-	}
-	if time.Since(n.added) < announceFor {
-		_ = address.Announce() // without it, the neighbours find the virtual IP when their entries expire
-	}
+	_ = address.Announce() // the next renewal tries again
 	return nil
 }
 
-// place chooses the interface for a virtual IP, and reports whether the service already has the address there.
-func (n *network) place(prefix netip.Prefix) (address ipaddr.Address, isPresent bool, err error) {
+// place chooses the interface for a virtual IP.
+func (n *network) place(prefix netip.Prefix) (address ipaddr.Address, err error) {
 	ip := prefix.Addr()
 	if !n.allowed.AllowsAddress(ip) {
-		return address, false, fmt.Errorf("the setting %s lacks %s", servicespec.AllowanceSetting, ip)
+		return address, fmt.Errorf("the setting %s lacks %s", servicespec.AllowanceSetting, ip)
 	}
 	all, err := ipaddr.List()
 	if err != nil {
-		return address, false, err
+		return address, err
 	}
 	taken, _ := n.record.read()
 	if taken.Prefix == prefix && slices.Contains(all, taken) {
-		return taken, true, nil
+		return taken, nil
 	}
 	var best ipaddr.Address
 	for _, a := range all {
 		switch {
 		case a == taken:
 		case a.Prefix.Addr() == ip:
-			return address, false, fmt.Errorf("the node has the virtual IP %s already, for another purpose", ip)
+			return address, fmt.Errorf("the node has the virtual IP %s already, for another purpose", ip)
 		case a.Prefix.Contains(ip) && a.Prefix.Bits() > best.Prefix.Bits():
 			best = a
 		}
 	}
 	if !best.Prefix.IsValid() {
-		return address, false, fmt.Errorf("no interface is in the network of the virtual IP %s", prefix)
+		return address, fmt.Errorf("no interface is in the network of the virtual IP %s", prefix)
 	}
 	// Another prefix length would add a route, or turn the address of a neighbour into a broadcast address.
 	if prefix.Bits() != best.Prefix.Bits() && !prefix.IsSingleIP() {
-		return address, false, fmt.Errorf("the virtual IP %s needs the prefix length of its network %s", prefix, best.Prefix.Masked())
+		return address, fmt.Errorf("the virtual IP %s needs the prefix length of its network %s", prefix, best.Prefix.Masked())
 	}
-	return ipaddr.Address{Interface: best.Interface, Prefix: prefix}, false, nil
+	return ipaddr.Address{Interface: best.Interface, Prefix: prefix}, nil
 }
 
 func (n *network) checkAddress(prefix netip.Prefix) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	_, _, err := n.place(prefix)
+	_, err := n.place(prefix)
 	return err
 }
 

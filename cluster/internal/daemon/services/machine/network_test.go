@@ -73,8 +73,8 @@ func TestAddressInKernel(t *testing.T) {
 			}
 			if address.Addr().Is6() { // for IPv4 the kernel ignores announcements of its own virtual IPs
 				ip("neighbour add dev far lladdr 02:00:00:00:00:99 nud stale " + address.Addr().String())
+				n = &network{allowed: allowed, record: n.record} // the next marsd only renews the address
 				testutil.WaitFor(t, time.Minute, "the neighbour learns the address", func() bool {
-					n.added = time.Now()
 					set(services.Forever)
 					return !strings.Contains(ip("neighbour show dev far"), ":00:99")
 				})

@@ -73,6 +73,8 @@ func (m *machine) obstacles(ctx context.Context, t services.Target, v view) []se
 	}
 	for _, vol := range mounted(t.Wish.Volumes) {
 		list = append(list, v.pointObstacles(vol.Path, t.Devices[vol.Name])...)
+		list = append(list, m.storage.obstacles(ctx, vol.Path)...)
+		list = append(list, v.optionObstacles(ctx, vol, t.Devices[vol.Name])...)
 		if !m.hasOwner(ctx, vol.Owner) {
 			list = append(list, missing("the owner %s does not exist", vol.Owner)...)
 		}

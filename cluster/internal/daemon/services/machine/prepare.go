@@ -12,7 +12,6 @@ import (
 
 	"mars/cluster/internal/daemon/services"
 	"mars/cluster/internal/model/service"
-	"mars/internal/format/servicespec"
 	"mars/internal/format/volume"
 	"mars/internal/sys/lists"
 	"mars/internal/sys/systemd"
@@ -169,7 +168,7 @@ const usualTypes = "ext4,xfs,btrfs"
 func (m *machine) mountFile(v service.Volume) systemd.File {
 	name := systemd.Literal(volume.DeviceName(m.res, v.Name))
 	types := cmp.Or(v.Filesystem, usualTypes)
-	text := fmt.Sprintf(mountText, name, systemd.Literal(m.deviceLink(v)), v.Path, types, servicespec.MountOptions(v.Options))
+	text := fmt.Sprintf(mountText, name, systemd.Literal(m.deviceLink(v)), v.Path, types, m.mountOptions(v))
 	return systemd.File{Unit: mountUnit(v), Text: text}
 }
 

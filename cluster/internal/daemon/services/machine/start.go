@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"mars/cluster/internal/daemon/services"
 	"mars/cluster/internal/model/service"
@@ -51,6 +52,10 @@ func (m *machine) Mount(ctx context.Context, t services.Target) (growDue []strin
 	if err := m.started.write(next); err != nil {
 		return nil, err
 	}
+	m.causes = causes{since: time.Now()}
+	if err := m.learnTypes(ctx, t); err != nil {
+		return nil, err
+	}
 	for i, vol := range next.Mounts {
 		if err := checkNestedPoint(ctx, vol.Path, next.Mounts[:i]); err != nil {
 			return nil, err
@@ -72,7 +77,7 @@ func (m *machine) StartUnits(ctx context.Context, _ services.Target) error {
 	}
 	for _, unit := range begun.Units {
 		if err := m.engine.StartNow(ctx, unit); err != nil {
-			return err
+			return m.explainStart(ctx, unit, err)
 		}
 	}
 	begun.Complete = true
@@ -119,7 +124,7 @@ func (m *machine) mount(ctx context.Context, v service.Volume, device string) er
 		if found, probeErr := signatures(ctx, device); probeErr == nil && found == "" {
 			return fmt.Errorf("mount %s: %w", v.Path, m.noFilesystem(v.Name, device))
 		}
-		return startErr
+		return m.explainStart(ctx, mountUnit(v), startErr)
 	}
 	if v.Owner == "" || slices.Contains(strings.Split(v.Options, ","), "ro") {
 		return nil

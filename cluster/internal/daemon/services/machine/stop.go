@@ -86,25 +86,27 @@ func (m *machine) unmount(ctx context.Context, v service.Volume, evict bool) err
 		return err
 	}
 	for try := 1; ; try++ {
+		if evict {
+			m.evict(ctx, v)
+		}
 		stopErr := m.engine.StopNow(ctx, mountUnit(v)) // it also ends a mount that is still under way
 		table, err := m.readMounts()
 		mount := table.at(v.Path)
 		if err := errors.Join(err, ctx.Err()); err != nil || !mount.exists() {
 			return err
 		}
-		users := mount.users()
-		switch {
-		case try == unmountTries && len(users) > 0:
-			return fmt.Errorf("unmount %s: %s uses it", v.Path, users[0])
-		case try == unmountTries:
-			return errors.Join(fmt.Errorf("%s is still mounted", v.Path), stopErr)
-		case evict:
-			for _, user := range users {
-				user.kill()
-			}
+		if try == unmountTries {
+			return whyStillMounted(ctx, table, mount, stopErr)
 		}
 		if err := wait.Sleep(ctx, unmountPause); err != nil {
 			return err
 		}
 	}
+}
+
+func whyStillMounted(ctx context.Context, table mountTable, mount mount, stopErr error) error {
+	if users := table.users(ctx, mount); len(users) > 0 {
+		return fmt.Errorf("unmount %s: %s uses it", mount.Point, users[0])
+	}
+	return errors.Join(fmt.Errorf("%s is still mounted", mount.Point), stopErr)
 }
