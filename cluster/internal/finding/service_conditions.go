@@ -26,6 +26,19 @@ var ServiceConditions = []Row{
 		"clients cannot use the application. Watch for the device to be opened; marsadm why {res} shows when the " +
 			"service runs",
 		"marsadm view --watch {res}", "{member}"},
+	{"service-paused", Warning, "", "the service waits on {member}: {cause}",
+		"clients cannot use the application. If a package is being upgraded, let that finish, because it starts the " +
+			"unit again. The action ends the wait",
+		"marsadm primary {res}", "{member}"},
+	{"service-unhealthy", Warning, "", "the service fails a health test on {member}: {cause}",
+		"clients may be unable to use the application. If the fault lasts, marsd restarts or moves the service. " +
+			"The action shows only the replication; marsadm why {res} shows when the cause is gone",
+		"marsadm view --watch {res}", "{member}"},
+	{"service-full", Warning, "", "the file system {cause} on {member} is full",
+		"writes of the application can fail, and a failover would not help. Delete files, or raise the size of the " +
+			"volume; marsd then starts a failed service again. " +
+			"The action shows only the replication; marsadm why {res} shows when the cause is gone",
+		"marsadm view --watch {res}", "{member}"},
 	{"service-unfit", Warning, "", "{member} would not be able to start the service: {cause}",
 		"the application cannot fail over to {member}. Remove the cause, and reload marsd if you change one of its " +
 			"settings. The action shows only the replication; marsadm why {res} shows when the cause is gone",
@@ -89,9 +102,17 @@ func FindService(x *Finder, r *ServiceReport) {
 		f := x.Add(name, schema.Service.Of(x.Res, member).Path, "member", member, "cause", cause)
 		f.Effect += allowanceAdvice(x, member, r.Unfit[member])
 	}
+	onPrimary, _ := service.Answer(x.Tree, x.Res, r.Host)
+	if onPrimary.Full != "" && !x.Silent(r.Host) {
+		add("service-full", r.Host, onPrimary.Full)
+	}
 	switch {
 	case r.is(schema.ServiceFailed):
 		add("service-failed", r.Host, r.Cause)
+	case r.is(schema.ServiceStarting) && onPrimary.Paused && r.Cause != "":
+		add("service-paused", r.Host, r.Cause)
+	case r.is(serviceUnhealthy):
+		add("service-unhealthy", r.Host, r.Cause)
 	case r.is(schema.ServiceStarting) && spec.Exists() && x.Is(schema.DeviceOn, r.Host):
 		add("service-starting", r.Host, cmp.Or(r.Cause, "it is starting"))
 	case r.Runs() && r.Cause != "":

@@ -11,7 +11,7 @@ import (
 // ServiceReport tells where the application of a resource runs, and which members could not run it.
 type ServiceReport struct {
 	Host    string            `json:"host"`    // the designated primary; empty if there is none
-	State   string            `json:"state"`   // running, starting, stopping, stopped, failed, stuck, held, dormant or unknown
+	State   string            `json:"state"`   // running, unhealthy, starting, stopping, stopped, failed, stuck, held, dormant or unknown
 	Cause   string            `json:"cause"`   // of the state; can be empty
 	Mounts  []string          `json:"mounts"`  // the mount points
 	Units   []string          `json:"units"`   // in the order of their start
@@ -24,9 +24,10 @@ type ServiceReport struct {
 
 // The states that a ServiceReport has beside those of schema.ServiceState.
 const (
-	serviceHeld    schema.ServiceState = "held"
-	serviceDormant schema.ServiceState = "dormant"
-	serviceUnknown schema.ServiceState = "unknown"
+	serviceUnhealthy schema.ServiceState = "unhealthy" // all parts are up, but one fails its health test
+	serviceHeld      schema.ServiceState = "held"
+	serviceDormant   schema.ServiceState = "dormant"
+	serviceUnknown   schema.ServiceState = "unknown"
 )
 
 // Service returns nil for a resource that has neither keys nor templates.
@@ -50,6 +51,9 @@ func Service(v *View, members []string) *ServiceReport {
 	}
 	for _, m := range members {
 		why := service.WhyUnfit(v.Tree, v.Res, m)
+		if m != r.Host {
+			why = cmp.Or(why, service.FaultOf(v.Tree, v.Res, m))
+		}
 		if why != "" && !trust.IsBackup(v.Tree, m) && !v.Silent(m) {
 			r.Unfit[m] = why
 		}
@@ -76,6 +80,9 @@ func serviceState(v *View, spec service.Spec) (state schema.ServiceState, cause 
 		return serviceUnknown, "marsd does not report on it"
 	}
 	state, cause = service.StateOn(v.Tree, v.Res, primary)
+	if fault := service.FaultOf(v.Tree, v.Res, primary); fault != "" && state == schema.ServiceRunning {
+		return serviceUnhealthy, fault
+	}
 	if spec.IsHeld() && state != schema.ServiceFailed {
 		if spec.Hold.Reason == schema.HoldArchive {
 			return serviceHeld, "it waits for the restore of its data"
@@ -85,7 +92,7 @@ func serviceState(v *View, spec service.Spec) (state schema.ServiceState, cause 
 	return state, cause
 }
 
-// Runs reports whether all parts of the service are up on Host.
+// Runs reports whether all parts of the service are up on Host, and pass their health tests.
 func (r *ServiceReport) Runs() bool { return r.is(schema.ServiceRunning) }
 
 func (r *ServiceReport) is(state schema.ServiceState) bool { return r.State == string(state) }

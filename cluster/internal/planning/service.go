@@ -1,6 +1,7 @@
 package planning
 
 import (
+	"cmp"
 	"net/netip"
 	"time"
 
@@ -19,9 +20,10 @@ type ServiceFacts struct {
 
 	Step    ServiceStep // the one that runs; "": none
 	Failure ServiceFailure
+	Paused  bool // StoppedUnit is in its grace period
+	Health  ServiceHealth
 
-	HeldAddress  netip.Prefix // this marsd keeps it for as long as the lease permits
-	AddressFault string       // why it cannot do that
+	HeldAddress netip.Prefix // this marsd keeps it for as long as the lease permits
 
 	FormatDue      []string // volumes
 	Reserved       []string // volumes that admit no client
@@ -44,18 +46,57 @@ type ServiceState struct {
 	Mounted       bool   // a mount of that start is up
 	AllUp         bool   // all mounts and units of that start are up
 	Died          string // tells which of them has ended
+	StoppedUnit   string // a stop job of systemd has ended this unit, and nothing has ended by itself
+
+	Invocations string         // changes whenever a unit of that start is started again
+	Restarts    map[string]int // how often systemd has restarted each unit by itself
 
 	SpecDiffers   bool // from that start
 	SpecNeedsStop bool // it has other mounts than that start, or lacks one of its units
 	DeviceLost    bool // a mount is on a former device of its volume
 
 	TakenAddress netip.Prefix // by any marsd, and not dropped since; it may have expired
+	NetworkFault string       // why clients could not reach the virtual IP on this node; a secondary tests that, too
+	LacksNetwork bool         // that fault also keeps the node from adding the virtual IP
 
 	DevicesReady bool     // each volume of the spec has its block device
 	Formatting   []string // volumes on which mkfs runs; it may have outlasted an earlier marsd
 	Unproven     []string // volumes without a mount that have not shown a file system since the start
 	GrowDue      []string // volumes whose file system can be smaller than their device
 	ShutsDown    bool     // the machine stops
+}
+
+// ServiceHealth has the results of the health tests.
+type ServiceHealth struct {
+	Network    ServiceFault // see ServiceState.NetworkFault
+	Address    ServiceFault // the virtual IP cannot be renewed, although its network is there
+	Filesystem ServiceFault
+	Check      ServiceFault
+
+	NetworkSettles bool   // a lasting fault of the network has only just ended
+	CheckPending   bool   // the health check has not succeeded since the units were started
+	Full           string // the mount point of a full file system
+}
+
+// ServiceFault is the result of a health test. The zero value stands for a passed one.
+type ServiceFault struct {
+	Text  string
+	Lasts bool // the test has failed for the time of the setting after
+}
+
+// Defect returns a lasting fault that a restart of the service may repair; "" if there is none.
+func (h ServiceHealth) Defect() string {
+	for _, fault := range []ServiceFault{h.Filesystem, h.Address, h.Check} {
+		if fault.Lasts {
+			return fault.Text
+		}
+	}
+	return ""
+}
+
+// Fault returns the most basic fault, however brief; "" if all tests pass.
+func (h ServiceHealth) Fault() string {
+	return cmp.Or(h.Network.Text, h.Filesystem.Text, h.Address.Text, h.Check.Text)
 }
 
 // ServiceStep is work on a service. It runs beside the transitions of the worker, one step at a time.
@@ -85,10 +126,11 @@ const (
 	StopFencing                  // drops the virtual IP first, and kills the units at once
 )
 
-// ServiceFailure describes the last step that has failed. A service that dies counts as a failed start.
+// ServiceFailure describes the last step that has failed. A service that dies, or has a defect, counts as a failed start.
 type ServiceFailure struct {
 	Step  ServiceStep // "": there is no failure
 	Text  string
 	Count int // of the failures of this step in a row
 	Age   time.Duration
+	Loops bool // systemd has restarted the unit, so it can be up
 }

@@ -31,6 +31,9 @@ func TestServiceAdvice(t *testing.T) {
 		"service-failed":         "service fault dies a",
 		"service-stuck":          "service fault stop a;a: secondary r --no-wait",
 		"service-starting":       "start b: primary r",
+		"service-paused":         "service fault stopped a",
+		"service-unhealthy":      "service fault filesystem a",
+		"service-full":           "service fault full a",
 		"service-unfit":          "service fault lacks b",
 		"service-cannot-restart": "service fault lacks a",
 		"service-failed-before":  "service fault start b;refuse b: primary r",
@@ -49,11 +52,16 @@ func TestServiceAdvice(t *testing.T) {
 	}
 }
 
+const setHealthCheck = "must a: set-health-check r app --every 1s --check-timeout 1s"
+
 // serviceOpening declares the service. A mount keeps the device open, so it is left out where other nodes open that.
 func (d drawer) serviceOpening() string {
 	steps := []string{"must a: set-units r app", "must a: set-address r 192.0.2.10/24"}
 	if !d.scenario.drawsAttachments() && d.rng.IntN(3) > 0 {
 		steps = append(steps, "must a: set-mount r /srv/r")
+	}
+	if d.rng.IntN(2) > 0 {
+		steps = append(steps, setHealthCheck)
 	}
 	steps = append(steps, "service on a")
 	d.scenario.length += len(steps)
@@ -65,7 +73,7 @@ func (d drawer) serviceSteps() string {
 	primary := d.primary().name
 	all := strings.Join(names[:len(d.w.nodes)], ",")
 	d.scenario.length += 2
-	switch d.rng.IntN(8) {
+	switch d.rng.IntN(13) {
 	case 0:
 		return d.member() + ": " + d.pick("set-units r "+d.unique("app"), fmt.Sprintf("set-address r 192.0.2.%d/24", 10+d.rng.IntN(3)))
 	case 1:
@@ -75,6 +83,13 @@ func (d drawer) serviceSteps() string {
 	case 5, 6:
 		fault := "service fault " + d.pick("start", "dies", "lacks") + " " + d.pick(d.secondary(), all)
 		return joinSteps(fault, d.pick("", "sleep 4s"), d.roleChange(), "heal")
+	case 7:
+		return joinSteps("heal", "service brief "+d.pick(healthFaults...))
+	case 8, 9, 10:
+		return joinSteps("heal", "service fault "+d.pick(healthFaults...)+" "+d.pick(primary, primary, d.secondary(), all), "service rests", "heal")
+	case 11:
+		fault := "service fault " + d.pick(healthFaults...) + " " + d.pick(primary, d.secondary(), all)
+		return joinSteps(fault, d.pick("", "sleep 4s", "sleep 9s"), d.roleChange(), "heal")
 	}
 	return d.roleChange()
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/netip"
 	"slices"
+	"strconv"
 	"sync"
 	"time"
 
@@ -22,6 +23,8 @@ const (
 	unitStartTime = 200 * time.Millisecond
 	unitStopTime  = 700 * time.Millisecond // longer than a handover, so that one that does not wait shows
 	unitDeathTime = 500 * time.Millisecond // after its start, with the fault "dies"
+	unitLoopTime  = 3 * time.Second        // likewise with "loops"
+	wearOutTime   = 4 * time.Second        // likewise until "hangs" or "filesystem" shows
 )
 
 func init() {
@@ -36,7 +39,7 @@ func init() {
 // system is the part of a node that outlives marsd.
 type system struct {
 	mu     sync.Mutex
-	fault  string // lacks, look, start, dies, stop or grow; "": none
+	fault  string // lacks, look, start, dies, stop, grow, or one of healthFaults; "": none
 	starts int
 	sinceBoot
 }
@@ -49,6 +52,10 @@ type sinceBoot struct {
 	unitsUp    bool
 	upSince    time.Duration
 	died       bool
+	stopped    bool // a stop job has ended the units
+	invocation int
+	restarts   int  // by systemd
+	hadAddress bool // since the last mount
 	address    netip.Prefix
 	expiresAt  time.Time // by the clock of the leases; zero: never
 	restartEnd time.Time // by the same clock
@@ -103,6 +110,15 @@ func (h *serviceHost) Look(_ context.Context, t services.Target) (s planning.Ser
 		h.unitsUp = false
 		h.died = true
 	}
+	if h.fault == "loops" && h.unitsUp && h.n.w.now() >= h.upSince+unitLoopTime {
+		h.upSince = h.n.w.now()
+		h.invocation++
+		h.restarts++
+	}
+	if t.Wish.Address.IsValid() && h.lacksCarrier() {
+		s.NetworkFault = "the interface has no carrier"
+		s.LacksNetwork = h.fault == "network"
+	}
 	s.Prepared = h.prepared.Equal(t.Wish)
 	s.AnyUp = h.unitsUp || h.mounted != nil || h.hasAddress(h.n)
 	s.DevicesReady = true
@@ -122,6 +138,12 @@ func (h *serviceHost) Look(_ context.Context, t services.Target) (s planning.Ser
 	if h.died {
 		s.Died = "the unit has failed"
 	}
+	if h.stopped {
+		s.Died = "the unit was stopped"
+		s.StoppedUnit = "app.service"
+	}
+	s.Invocations = strconv.Itoa(h.invocation)
+	s.Restarts = map[string]int{"app.service": h.restarts}
 	s.GrowDue = h.growDue()
 	return s, nil
 }
@@ -150,6 +172,7 @@ func (h *serviceHost) Mount(_ context.Context, t services.Target) (growDue []str
 	device := h.n.w.model.anyExport(h.n)
 	err := h.change(func() error {
 		h.starts++
+		h.hadAddress = false
 		h.started = &t.Wish
 		if len(t.Wish.Volumes) > 0 {
 			h.mounted = device
@@ -167,15 +190,20 @@ func (s *system) growDue() []string {
 	return nil
 }
 
-func (h *serviceHost) StartUnits(ctx context.Context, _ services.Target) error {
+func (h *serviceHost) StartUnits(ctx context.Context, t services.Target) error {
 	if err := wait.Sleep(ctx, unitStartTime); err != nil {
 		return err
 	}
 	return h.change(func() error {
+		if t.Wish.Address.IsValid() && !h.hadAddress {
+			h.n.w.violation("P30-order", "%s starts the units before it has the address", h.n.name)
+		}
 		if h.fault == "start" {
 			return errSabotaged
 		}
 		h.unitsUp = true
+		h.stopped = false
+		h.invocation++
 		h.upSince = h.n.w.now()
 		h.died = false
 		return nil
@@ -191,6 +219,7 @@ func (h *serviceHost) StopUnits(ctx context.Context, _ planning.StopMode) error 
 			return errSabotaged
 		}
 		h.unitsUp = false
+		h.stopped = false
 		h.died = false
 		return nil
 	})
@@ -204,8 +233,40 @@ func (h *serviceHost) Unmount(context.Context, planning.StopMode) error {
 	})
 }
 
+func (s *system) lacksCarrier() bool { return s.fault == "carrier" || s.fault == "network" }
+
+// shows reports whether the node has a fault that needs some time after each start, and that time is over.
+func (h *serviceHost) shows(fault string) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.fault == fault && h.n.w.now() >= h.upSince+wearOutTime
+}
+
+func (h *serviceHost) TestMounts(context.Context) (health services.MountHealth) {
+	if h.shows("filesystem") {
+		health.Fault = "the file system has shut down"
+	}
+	if h.shows("full") {
+		health.Full = "/srv/r"
+	}
+	return health
+}
+
+func (h *serviceHost) Check(ctx context.Context, t services.Target) error {
+	if !h.shows("hangs") {
+		return nil
+	}
+	return errors.Join(errSabotaged, wait.Sleep(ctx, t.Wish.Check.Timeout))
+}
+
+func (h *serviceHost) IsFrozen(context.Context) bool { return false }
+
 func (h *serviceHost) SetAddress(address netip.Prefix, lifetime time.Duration) error {
 	return h.change(func() error {
+		if address.IsValid() && h.fault == "network" {
+			return errSabotaged
+		}
+		h.hadAddress = h.hadAddress || address.IsValid()
 		h.address = address
 		h.expiresAt = time.Time{}
 		if lifetime != services.Forever {
@@ -252,6 +313,15 @@ func (s *system) setFault(fault string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.fault = fault
+	switch {
+	case fault == "stopped" && s.unitsUp:
+		s.unitsUp = false
+		s.stopped = true
+	case fault == "" && s.stopped: // the upgrade of the package has ended
+		s.unitsUp = true
+		s.stopped = false
+		s.invocation++
+	}
 }
 
 func (s *system) switchOff() {

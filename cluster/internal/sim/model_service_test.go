@@ -22,6 +22,10 @@ var serviceMutants = map[string]struct{ scenario, rule string }{
 	"address-never-expires": {"service-takeover", "P30-address"},
 	"restart-ends-early":    {"service-dies-in-restart", "P30-address"},
 	"service-circles":       {"service-fails", "P30-circle"},
+	"units-before-address":  {"service-handover", "P30-order"},
+	"brief-fault-counts":    {"service-network", "P30-brief"},
+	"health-ignored":        {"service-network", "P30-silent"},
+	"faulty-member-chosen":  {"service-network", "P30-circle"},
 }
 
 const (
@@ -119,7 +123,11 @@ func (m *model) performService(f []string) {
 	case "on":
 		m.expectService(func() *node { return m.w.named(f[1]) })
 	case "rests":
+		m.checkFaultIsReported()
 		m.checkNoCircle()
+		m.checkFaultIsReported()
+	case "brief":
+		m.checkBriefFault(f[1])
 	case "advice":
 		m.followServiceAdvice(m.w.named(f[1]), f[2])
 	case "shutdown":
@@ -201,7 +209,7 @@ func (m *model) countStarts() (sum int) {
 func (m *model) checkNoCircle() {
 	before := lists.Map(m.w.nodes, func(n *node) int { return n.system.countStarts() })
 	undisturbed := !m.anyFault() && m.running() == 0
-	m.pass(time.Duration(len(m.members())+1) * trialTime)
+	m.pass(time.Duration(len(m.members())+1) * m.trialTime())
 	for i, n := range m.w.nodes {
 		if starts := n.system.countStarts() - before[i]; starts > startsPerTrial && undisturbed {
 			m.w.violation("P30-circle", "%s has started the service %d times", n.name, starts)
@@ -227,7 +235,9 @@ func (m *model) followServiceAdvice(n *node, condition string) {
 		return
 	}
 	advice := n.adviceFor(condition)
-	m.mendService()
+	if condition != "service-paused" { // only its action may end that
+		m.mendService()
+	}
 	if !strings.Contains(advice, "view --watch") {
 		for _, s := range n.parseSteps(advice) {
 			if c := m.run(s.on, 0, s.args...); c.code != adm.ExitDone {

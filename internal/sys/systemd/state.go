@@ -3,7 +3,9 @@ package systemd
 import (
 	"context"
 	"fmt"
+	"strconv"
 	"strings"
+	"time"
 
 	"mars/internal/format/input"
 )
@@ -12,6 +14,10 @@ import (
 type State struct {
 	Load   string // loaded, not-found, masked and others
 	Result string // of its last run
+
+	ID         string // the name of the unit, which can differ from an alias
+	Invocation string // changes with each start
+	Restarts   int    // how often systemd has restarted it by itself since it was started
 
 	active, sub string
 	oneshot     bool
@@ -26,6 +32,9 @@ func (s State) Up() bool { return s.active == "active" || s.active == "reloading
 func (s State) Down() bool {
 	return !s.hasJob && (s.active == "" || s.active == "inactive" || s.active == "failed")
 }
+
+// Stopping reports whether a job is stopping the unit, for good or for a restart.
+func (s State) Stopping() bool { return s.active == "deactivating" && s.hasJob }
 
 // Failed reports whether the unit has ended with an error, even if systemd is going to restart it.
 func (s State) Failed() bool {
@@ -55,7 +64,8 @@ func (e *Engine) States(ctx context.Context, units []string) (map[string]State, 
 	if len(units) == 0 {
 		return states, nil
 	}
-	args := append([]string{"show", "--property=LoadState,ActiveState,SubState,Result,Type,Job,ExecMainStatus", "--"}, units...)
+	const properties = "Id,LoadState,ActiveState,SubState,Result,Type,Job,ExecMainStatus,InvocationID,NRestarts"
+	args := append([]string{"show", "--property=" + properties, "--"}, units...)
 	out, err := Output(ctx, e.cfg.Systemctl, args...)
 	if err != nil {
 		return nil, err
@@ -76,10 +86,20 @@ func parseState(block string) State {
 		key, value, _ := strings.Cut(line, "=")
 		values[key] = value
 	}
+	restarts, _ := strconv.Atoi(values["NRestarts"]) // only a service has that
 	return State{
+		ID: values["Id"], Invocation: values["InvocationID"], Restarts: restarts,
 		Load: values["LoadState"], Result: values["Result"], active: values["ActiveState"], sub: values["SubState"],
 		oneshot: values["Type"] == "oneshot", hasJob: values["Job"] != "", exitStatus: values["ExecMainStatus"],
 	}
+}
+
+// WasStopped reports whether the last job of a unit since some time was a stop. Only the journal tells that: the state of
+// a stopped unit is the same as that of one whose program has exited.
+func (e *Engine) WasStopped(ctx context.Context, id string, since time.Time) bool {
+	out, err := Output(ctx, e.cfg.Journalctl, "--boot", "--quiet", "--reverse", "--lines=1", "--since=@"+strconv.FormatInt(since.Unix(), 10),
+		"--output=export", "--output-fields=JOB_TYPE", "_PID=1", "UNIT="+id, "JOB_TYPE=start", "JOB_TYPE=stop")
+	return err == nil && strings.Contains(out, "\nJOB_TYPE=stop\n")
 }
 
 // ShutsDown reports whether systemd stops the machine.

@@ -10,6 +10,10 @@ var serviceMutants = []Mutant{
 	{"address-never-expires", "the address of a service outlasts the lease"},
 	{"restart-ends-early", "the beacons stop announcing a restart while the address has its lifetime"},
 	{"service-circles", "a failed service moves to a standby on which it has failed before"},
+	{"units-before-address", "the units start before the node has the address"},
+	{"brief-fault-counts", "a health test counts at its first failure"},
+	{"health-ignored", "a service counts as healthy while its parts are up"},
+	{"faulty-member-chosen", "a service moves to a standby that fails a health test"},
 }
 
 func servicePatches() (list []Patch) {
@@ -31,5 +35,9 @@ func servicePatches() (list []Patch) {
 		add(daemon+"address.go", "if !rules.NeedsLease", ` || serviceMutant == "address-never-expires"`),
 		add(daemon+"part.go", "func (p *Part) begin() {", `if serviceMutant == "restart-ends-early" { p.EndRestart() }`),
 		add(plan+"standby.go", `report.Failure != ""`, ` && serviceMutant != "service-circles"`),
+		add(daemon+"steps.go", "if t.Wish.Address.IsValid()", ` && serviceMutant != "units-before-address"`),
+		add(daemon+"monitor.go", "!f.since.IsZero() && f.lasted >= after", ` || (f.text != "" && serviceMutant == "brief-fault-counts")`),
+		add(daemon+"health.go", "(result planning.ServiceHealth) {", `if serviceMutant == "health-ignored" { return result }`),
+		add(plan+"standby.go", `report.Fault != ""`, ` && serviceMutant != "faulty-member-chosen"`),
 	)
 }

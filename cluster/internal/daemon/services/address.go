@@ -82,6 +82,12 @@ func (k *addressKeeper) state() (held netip.Prefix, fault string) {
 	return k.address, k.fault
 }
 
+// lastFault returns why the last renewal has failed; "" if it has not.
+func (k *addressKeeper) lastFault() string {
+	_, fault := k.state()
+	return fault
+}
+
 // run ends with a renewal, which has to last until the next marsd holds the virtual IP.
 func (k *addressKeeper) run(ctx context.Context) {
 	defer k.renew()
@@ -107,13 +113,9 @@ func (k *addressKeeper) renew() (held bool) {
 	if !k.address.IsValid() {
 		return false
 	}
-	fault := ""
+	k.fault = ""
 	if err := k.follow(k.guard.Rules(), restartEnd); err != nil {
-		fault = err.Error()
-	}
-	if fault != k.fault {
-		k.fault = fault
-		k.changed()
+		k.fault = err.Error()
 	}
 	return true
 }

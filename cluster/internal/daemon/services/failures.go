@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/planning"
+	"mars/cluster/internal/planning/serviceplan"
 )
 
 // failures counts for each step how often it has failed in a row.
@@ -52,15 +53,34 @@ func (f *failures) noteDeath(died string) {
 	f.deathCounted = died != ""
 }
 
+// noteRestart counts a restart of a unit by systemd as a failed start, unless the death before it has been counted.
+func (f *failures) noteRestart(unit string) {
+	if !f.deathCounted || f.last().Step != planning.StepStart {
+		f.add(planning.StepStart, "")
+	}
+	latest := &f.list[len(f.list)-1]
+	latest.Text = "the unit " + unit + " has ended, and systemd has restarted it"
+	if latest.Count > 1 {
+		latest.Text = "the unit " + unit + " is in a restart loop"
+	}
+	latest.Loops = true
+}
+
+// add keeps the time at which a start has failed for good. Otherwise a restart loop would never look settled enough to
+// move.
 func (f *failures) add(name planning.ServiceStep, text string) {
-	next := planning.ServiceFailure{Step: name, Text: text, Count: 1}
+	next := failure{planning.ServiceFailure{Step: name, Text: text, Count: 1}, time.Now()}
 	for _, earlier := range f.list {
-		if earlier.Step == name {
-			next.Count += earlier.Count
+		if earlier.Step != name {
+			continue
+		}
+		next.Count += earlier.Count
+		if name == planning.StepStart && earlier.Count >= serviceplan.MaxAttempts {
+			next.at = earlier.at
 		}
 	}
 	f.clear(name)
-	f.list = append(f.list, failure{next, time.Now()})
+	f.list = append(f.list, next)
 }
 
 func (f *failures) clear(name planning.ServiceStep) {

@@ -3,7 +3,7 @@
 //
 // # Guarantees
 //
-//   - A round of the worker never waits for the machine.
+//   - A round of the worker never waits for the machine, and no step waits for a health test.
 //   - The request to format is consumed durably before mkfs begins, and before the first mount.
 //   - Under a lease, the virtual IP never gets a lifetime beyond that lease, except for the kernel's minimum of a
 //     second. An announced restart counts as a lease.
@@ -53,6 +53,7 @@ type Machine interface {
 	Steps
 	Filesystems
 	Network
+	Tests
 }
 
 // Steps are called one at a time. Each can block until its context ends, and can be repeated.
@@ -78,6 +79,23 @@ type Filesystems interface {
 	Grow(ctx context.Context, t Target, volume string) error
 }
 
+// Tests are the health tests that can hang. They run beside the Steps, and return when their context ends.
+type Tests interface {
+	// TestMounts tests the file systems of the start, without a write.
+	TestMounts(context.Context) MountHealth
+	// Check runs the health check once. An error that wraps service.ErrCheckUnusable tells nothing about the application.
+	Check(context.Context, Target) error
+	// IsFrozen reports whether a file system of the start holds back all writes, as after fsfreeze.
+	IsFrozen(context.Context) bool
+}
+
+// MountHealth is the result of Tests.TestMounts.
+type MountHealth struct {
+	Fault string // "": all file systems work
+	Hangs bool   // the fault is only a missing answer
+	Full  string // the mount point of a full file system
+}
+
 // Network has the virtual IP of a service. Its methods do not block, and can be repeated. They run beside the Steps.
 type Network interface {
 	// SetAddress adds or renews the virtual IP, and announces it. The lifetime is Forever, or has whole seconds.
@@ -97,6 +115,7 @@ const Forever time.Duration = 0
 type Target struct {
 	Wish    service.Local
 	Devices map[string]string // paths of the block devices that exist, by volume
+	After   time.Duration     // for so long a fault has to last before it counts
 
 	// Each of these announces a stop, so that a look checks whether it would succeed.
 	Demoted  bool // the resource has no designated primary, as at the begin of a handover
@@ -110,7 +129,7 @@ type Target struct {
 func (t Target) equal(other Target) bool {
 	sameTemplate := t.Template == other.Template && t.TemplateNamed == other.TemplateNamed && t.TemplateStart == other.TemplateStart
 	sameStop := t.Demoted == other.Demoted && t.Outgrown == other.Outgrown
-	return sameTemplate && sameStop && t.Wish.Equal(other.Wish) && maps.Equal(t.Devices, other.Devices)
+	return sameTemplate && sameStop && t.After == other.After && t.Wish.Equal(other.Wish) && maps.Equal(t.Devices, other.Devices)
 }
 
 func (t Target) isZero() bool { return t.Template == "" && t.Wish.IsZero() }

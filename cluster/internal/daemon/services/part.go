@@ -8,6 +8,7 @@ import (
 
 	"mars/cluster/internal/daemon/owned"
 	"mars/cluster/internal/daemon/replica"
+	"mars/cluster/internal/model/auto"
 	"mars/cluster/internal/model/service"
 	"mars/cluster/internal/planning"
 	"mars/cluster/internal/planning/serviceplan"
@@ -56,13 +57,14 @@ type Part struct {
 
 	target      Target
 	startedWith map[string]int64 // the sizes of the volumes at the last start
+	sizes       map[string]int64 // the largest size that each volume has had
 	reserved    []string         // volumes
 	hasFailure  bool
 }
 
 // NewPart returns the part of a resource.
 func NewPart(cfg PartConfig) *Part {
-	p := &Part{PartConfig: cfg}
+	p := &Part{PartConfig: cfg, sizes: map[string]int64{}}
 	if slices.Contains(cfg.Host.Left(), cfg.Res) {
 		p.machine = cfg.Host.For(cfg.Res)
 		p.reserve(p.machine.Formatting()) // the devices can appear before the first look
@@ -88,10 +90,21 @@ func (p *Part) Prepare(s *symlinktree.Snapshot) {
 func (p *Part) begin() {
 	ctx, cancel := context.WithCancel(context.Background())
 	p.cancel = cancel
-	p.runner = newRunner(p.machine, p.target, p.Log, p.Wake)
 	p.address = newAddressKeeper(p.machine, &p.Fencing, p.RestartLease, p.EndRestart, p.Wake)
+	tests := newHealth(p.machine, p.sampleRequests, p.address.lastFault)
+	if p.checkHasPassed() {
+		tests.inheritPass()
+	}
+	p.runner = newRunner(p.machine, tests, p.target, p.Log, p.Wake)
 	p.wg.Go(func() { p.runner.run(ctx) })
 	p.wg.Go(func() { p.address.run(ctx) })
+}
+
+// checkHasPassed reports whether the previous marsd has last seen the present health check succeed.
+func (p *Part) checkHasPassed() bool {
+	last := p.reportLink().Get(p.Tree)
+	ranCheck := last.Check == p.target.Wish.Check.Name && last.CheckObstacle == ""
+	return ranCheck && last.State == schema.ServiceRunning && last.Fault == ""
 }
 
 func (p *Part) reportLink() *schema.Link[schema.ServiceReport] {
@@ -107,6 +120,7 @@ func (p *Part) readTarget(s *symlinktree.Snapshot) (t Target) {
 		t.Devices = p.devicePaths(t.Wish)
 		t.Outgrown = p.hasOutgrownMount(t.Wish)
 		t.Demoted = schema.Primary.Of(p.Res).Is(s, symlinktree.NoHost)
+		t.After = auto.Limits(s, p.Res).After
 	} else if p.Host.RunsTemplates() {
 		t.Template = schema.StartUnit.Of(p.Res).Get(s)
 		t.TemplateStart = schema.UnitStatus.Of(p.Res, "start", p.Node).Read(s).Stamp
@@ -143,6 +157,9 @@ func (p *Part) Collect(s *symlinktree.Snapshot, to *planning.Input) {
 	p.target.Devices = p.devicePaths(p.target.Wish)
 	p.target.Outgrown = p.hasOutgrownMount(p.target.Wish)
 	p.runner.aimAt(p.target)
+	if p.noteGrowth() { // the application may have failed for lack of space
+		p.runner.retryStart()
+	}
 	f := p.runner.facts()
 	p.hasFailure = f.Failure.Step != ""
 	hasRemains := p.reportLink().Exists(s) || len(p.reserved) > 0
@@ -150,7 +167,7 @@ func (p *Part) Collect(s *symlinktree.Snapshot, to *planning.Input) {
 		return
 	}
 
-	f.HeldAddress, f.AddressFault = p.address.state()
+	f.HeldAddress, _ = p.address.state()
 	f.Reserved = p.reserved
 	f.DeviceEnds = to.Closing && len(p.target.Devices) > 0 && !p.Devices.Outlives()
 	for _, v := range f.Spec.Volumes {
@@ -184,6 +201,9 @@ func (p *Part) Execute(_ *symlinktree.Snapshot, a planning.Action) (replica.Tran
 	case serviceplan.Start:
 		p.noteSizes()
 		p.runner.begin(step{name: planning.StepStart, do: func(ctx context.Context) error { return p.start(ctx, t) }})
+	case serviceplan.Restart:
+		p.noteSizes()
+		p.runner.begin(step{name: planning.StepStart, do: func(ctx context.Context) error { return p.restart(ctx, t, a.Mode) }})
 	case serviceplan.Stop:
 		p.runner.begin(step{name: planning.StepStop, mode: a.Mode, do: func(ctx context.Context) error { return p.stop(ctx, a.Mode) }})
 	case serviceplan.Grow:
@@ -213,6 +233,16 @@ const formatReason = "marsd makes its file system"
 func (p *Part) reserve(volumes []string) {
 	p.reserved = volumes
 	p.Devices.ReserveVolumes(volumes, formatReason)
+}
+
+// noteGrowth reports whether a volume has become larger since the last call.
+func (p *Part) noteGrowth() (hasGrown bool) {
+	for _, v := range p.target.Wish.Volumes {
+		before := p.sizes[v.Name]
+		p.sizes[v.Name] = max(before, p.Devices.Block(v.Name).VolumeSize)
+		hasGrown = hasGrown || (before > 0 && p.sizes[v.Name] > before)
+	}
+	return hasGrown
 }
 
 func (p *Part) noteSizes() {

@@ -1,10 +1,13 @@
 package services
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
+	"maps"
 	"reflect"
+	"slices"
 	"sync"
 	"time"
 
@@ -16,7 +19,7 @@ import (
 
 const (
 	settleTime  = 2 * time.Second // see planning.ServiceFacts.StaysUp
-	provenAfter = time.Minute     // a service that runs for so long has overcome its failed starts
+	provenAfter = time.Minute     // a service that is healthy for so long has overcome its failed starts
 
 	lookInterval     = 3 * time.Second
 	settlingInterval = time.Second
@@ -46,6 +49,7 @@ func (s *step) replaces(other *step) bool {
 // called a look.
 type runner struct {
 	machine Steps
+	health  *health
 	log     *slog.Logger
 	changed func() // wakes the worker
 	due     chan struct{}
@@ -58,12 +62,18 @@ type runner struct {
 	fresh        bool // state was polled after the last step and the last change of target
 	failedLooks  int  // in a row
 	runningSince time.Time
+	healthySince time.Time
 	staysUp      bool
+	results      planning.ServiceHealth // as of the last look
+	paused       bool                   // likewise
+	pause        pause
 	failures     failures
 }
 
-func newRunner(m Steps, t Target, log *slog.Logger, changed func()) *runner {
-	return &runner{machine: m, target: t, log: log, changed: changed, due: make(chan struct{}, 1), interrupt: func() {}}
+func newRunner(m Steps, h *health, t Target, log *slog.Logger, changed func()) *runner {
+	r := &runner{machine: m, health: h, target: t, log: log, changed: changed, due: make(chan struct{}, 1), interrupt: func() {}}
+	h.notify(func() { wait.TrySend(r.due) })
+	return r
 }
 
 // aimAt sets the desired state of the service, against which the next polls check the machine.
@@ -75,6 +85,7 @@ func (r *runner) aimAt(t Target) {
 	}
 	if !t.Wish.Equal(r.target.Wish) {
 		r.failures.clearAll()
+		r.endPause()
 	}
 	r.target = t
 	r.fresh = false
@@ -89,18 +100,36 @@ func (r *runner) begin(s step) {
 		return
 	}
 	r.interrupt()
+	if s.name == planning.StepStart || s.name == planning.StepStop {
+		r.health.reset()
+		r.endPause()
+	}
 	r.step = &s
 	r.fresh = false
 	wait.TrySend(r.due)
 	r.changed()
 }
 
-// forget clears the failures of all steps.
+// forget clears the failures of all steps, and ends a pause.
 func (r *runner) forget() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.failures.clearAll()
+	r.endPause()
 	r.changed()
+}
+
+// retryStart grants new attempts to start the service.
+func (r *runner) retryStart() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.failures.clear(planning.StepStart)
+}
+
+// endPause needs mu.
+func (r *runner) endPause() {
+	r.pause.end()
+	r.paused = false
 }
 
 func (r *runner) facts() planning.ServiceFacts {
@@ -109,6 +138,7 @@ func (r *runner) facts() planning.ServiceFacts {
 	f := planning.ServiceFacts{
 		Spec: r.target.Wish, Template: r.target.Template,
 		Fresh: r.fresh, ServiceState: r.state, StaysUp: r.staysUp, Failure: r.failures.last(),
+		Health: r.results, Paused: r.paused,
 	}
 	if r.step != nil {
 		f.Step = r.step.name
@@ -117,6 +147,7 @@ func (r *runner) facts() planning.ServiceFacts {
 }
 
 func (r *runner) run(ctx context.Context) {
+	defer r.health.wait()
 	for ctx.Err() == nil {
 		if stepped := r.work(ctx); stepped {
 			continue
@@ -130,8 +161,8 @@ func (r *runner) run(ctx context.Context) {
 }
 
 // work carries out the due step, or else looks at the machine.
-func (r *runner) work(ctx context.Context) (stepped bool) {
-	ctx, cancel := context.WithCancel(ctx)
+func (r *runner) work(lifetime context.Context) (stepped bool) {
+	ctx, cancel := context.WithCancel(lifetime)
 	defer cancel()
 	r.mu.Lock()
 	wait.TryReceive(r.due)
@@ -141,7 +172,7 @@ func (r *runner) work(ctx context.Context) (stepped bool) {
 	r.mu.Unlock()
 
 	if s == nil {
-		r.look(ctx, t)
+		r.look(ctx, lifetime, t)
 		return false
 	}
 	r.carryOut(ctx, s)
@@ -155,7 +186,8 @@ func (r *runner) nextLook() <-chan time.Time {
 	if r.fresh && isGone(r.target, r.state) {
 		return nil
 	}
-	if r.state.AllUp && !r.staysUp {
+	timesFault := r.results.Network.Text != "" && (r.state.AnyUp || !r.results.Network.Lasts)
+	if timesFault || (r.state.AllUp && !r.staysUp) {
 		return time.After(settlingInterval)
 	}
 	return time.After(lookInterval - time.Duration(time.Now().UnixNano())%lookInterval)
@@ -181,6 +213,8 @@ func (r *runner) carryOut(ctx context.Context, s *step) {
 	r.step = nil
 	if s.name == planning.StepStart {
 		r.runningSince = time.Now()
+		r.healthySince = time.Now()
+		r.pause = pause{}
 	}
 	r.failures.noteResult(s.name, err)
 	if err != nil {
@@ -190,7 +224,8 @@ func (r *runner) carryOut(ctx context.Context, s *step) {
 	}
 }
 
-func (r *runner) look(ctx context.Context, t Target) {
+// look polls the machine. The health tests that it begins last for the lifetime of the runner.
+func (r *runner) look(ctx, lifetime context.Context, t Target) {
 	limited, cancel := context.WithTimeout(ctx, lookLimit)
 	defer cancel()
 	state, err := r.machine.Look(limited, t)
@@ -202,34 +237,63 @@ func (r *runner) look(ctx context.Context, t Target) {
 	}
 	if err == nil {
 		r.failedLooks = 0
-		r.note(state)
+		r.note(state, r.health.assess(lifetime, t, state))
 		return
 	}
 	r.failedLooks++
 	if r.failedLooks > toleratedLooks { // the last state stays, so that a machine without answers starts and stops nothing
 		state = r.state
 		state.Obstacles = []service.Obstacle{{Kind: service.Missing, Text: err.Error()}}
-		r.note(state)
+		r.note(state, r.results)
 	}
 }
 
 // note stores the result of a look. The caller holds mu.
-func (r *runner) note(state planning.ServiceState) {
-	if !state.AllUp || !r.state.AllUp {
+func (r *runner) note(state planning.ServiceState, results planning.ServiceHealth) {
+	restarted := restartedUnit(r.state, state)
+	if !state.AllUp || !r.state.AllUp || restarted != "" {
 		r.runningSince = time.Now()
+		r.healthySince = time.Now()
 	}
-	ranFor := time.Since(r.runningSince)
-	staysUp := state.AllUp && ranFor >= settleTime
-	if ranFor >= provenAfter {
+	if results.Fault() != "" {
+		r.healthySince = time.Now()
+	}
+	staysUp := state.AllUp && time.Since(r.runningSince) >= settleTime
+	r.pause.note(state.StoppedUnit != "")
+	paused := r.pause.lasts()
+
+	failuresBefore := r.failures.last().Count
+	if time.Since(r.healthySince) >= provenAfter {
 		r.failures.clear(planning.StepStart)
 	}
 	if !state.ShutsDown && r.target.Template == "" {
-		r.failures.noteDeath(state.Died)
+		if restarted != "" {
+			r.failures.noteRestart(restarted)
+		}
+		died := state.Died
+		if paused {
+			died = ""
+		}
+		r.failures.noteDeath(cmp.Or(results.Defect(), died))
 	}
-	if !r.fresh || staysUp != r.staysUp || !reflect.DeepEqual(state, r.state) {
+
+	sameVerdicts := staysUp == r.staysUp && paused == r.paused && results == r.results && r.failures.last().Count == failuresBefore
+	if !r.fresh || !sameVerdicts || !reflect.DeepEqual(state, r.state) {
 		r.changed()
 	}
 	r.state = state
+	r.results = results
 	r.staysUp = staysUp
+	r.paused = paused
 	r.fresh = true
+}
+
+// restartedUnit returns a unit that systemd has restarted between two looks; "" if there is none.
+func restartedUnit(before, after planning.ServiceState) string {
+	for _, unit := range slices.Sorted(maps.Keys(before.Restarts)) {
+		if after.Restarts[unit] > before.Restarts[unit] {
+			return unit
+		}
+	}
+	return ""
 }

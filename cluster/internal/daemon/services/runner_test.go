@@ -10,13 +10,14 @@ import (
 	"testing/synctest"
 	"time"
 
-	"mars/cluster/internal/model/service"
 	"mars/cluster/internal/planning"
+	"mars/cluster/internal/planning/serviceplan"
 )
 
 // shownState is a machine that shows what a test has stored; nil is an error.
 type shownState struct {
 	Steps
+	fakeTests
 	atomic.Pointer[planning.ServiceState]
 }
 
@@ -38,7 +39,7 @@ func withRunner(t *testing.T, test func(*testing.T, *runner, *shownState)) {
 	synctest.Test(t, func(t *testing.T) {
 		m := new(shownState)
 		m.Store(&planning.ServiceState{})
-		r := newRunner(m, Target{Wish: service.Local{Units: []string{"app.service"}}}, slog.New(slog.DiscardHandler), func() {})
+		r := newRunner(m, newHealth(m, m.sampleRequests, func() string { return "" }), testTarget, slog.New(slog.DiscardHandler), func() {})
 		go r.run(t.Context())
 		synctest.Wait()
 		test(t, r, m)
@@ -102,5 +103,59 @@ func TestSilentMachineKeepsItsState(t *testing.T) {
 		if f := r.facts(); !f.AllUp || len(f.Obstacles) != 1 {
 			t.Errorf("without an answer: %+v", f)
 		}
+	})
+}
+
+func TestRestartsBySystemdCount(t *testing.T) {
+	withRunner(t, func(t *testing.T, r *runner, m *shownState) {
+		restarted := func(times int) *planning.ServiceState {
+			return &planning.ServiceState{AllUp: true, Restarts: map[string]int{"app.service": times}}
+		}
+		expect := func(when string, count int) {
+			t.Helper()
+			if got := r.facts().Failure; got.Count != count || got.Loops != (count > 0) {
+				t.Errorf("%s: %+v, want %d restarts", when, got, count)
+			}
+		}
+		m.showFor(lookInterval, restarted(7))
+		expect("at the first look", 0)
+		m.showFor(lookInterval, restarted(11))
+		expect("after a burst", 1)
+		m.showFor(lookInterval, &planning.ServiceState{Died: "failed", Restarts: restarted(11).Restarts})
+		m.showFor(lookInterval, restarted(12))
+		expect("after a death that a look has seen", 2)
+		for times := 13; times < 16; times++ {
+			m.showFor(lookInterval, restarted(times))
+		}
+		if age := r.facts().Failure.Age; age < 2*lookInterval {
+			t.Errorf("the loop keeps the failure as young as %v", age)
+		}
+		m.showFor(provenAfter+lookInterval, restarted(15))
+		expect("after a long run", 0)
+	})
+}
+
+func TestStoppedUnitHasGracePeriod(t *testing.T) {
+	withRunner(t, func(t *testing.T, r *runner, m *shownState) {
+		expect := func(when string, paused bool, failures int) {
+			t.Helper()
+			if f := r.facts(); f.Paused != paused || f.Failure.Count != failures {
+				t.Errorf("%s: paused is %t with %+v", when, f.Paused, f.Failure)
+			}
+		}
+		stopped := &planning.ServiceState{Died: "stopped", StoppedUnit: "app.service"}
+		m.showFor(serviceplan.StopGracePeriod-time.Second, stopped)
+		expect("during an upgrade", true, 0)
+		m.showFor(lookInterval, &planning.ServiceState{AllUp: true})
+		expect("after it", false, 0)
+		m.showFor(serviceplan.StopGracePeriod+2*lookInterval, stopped)
+		expect("after the grace period", false, 1)
+
+		m.showFor(2*provenAfter, &planning.ServiceState{AllUp: true})
+		m.showFor(time.Minute, stopped)
+		expect("after the next stop", true, 0)
+		r.forget()
+		m.showFor(lookInterval, stopped)
+		expect("after marsadm primary", false, 1)
 	})
 }

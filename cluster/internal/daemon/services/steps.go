@@ -8,6 +8,7 @@ import (
 	"mars/cluster/internal/model/service"
 	"mars/cluster/internal/planning"
 	"mars/internal/format/volume"
+	"mars/internal/sys/logkey"
 )
 
 // The functions of this file run in the goroutine of the runner.
@@ -40,6 +41,17 @@ func (p *Part) start(ctx context.Context, t Target) error {
 		}
 	}
 	return p.machine.StartUnits(ctx, t)
+}
+
+// restart goes on after a failed stop, because a shell in a healthy mount must not keep the application down.
+func (p *Part) restart(ctx context.Context, t Target, mode planning.StopMode) error {
+	if err := p.stop(ctx, mode); err != nil {
+		if ctx.Err() != nil {
+			return err
+		}
+		p.Log.Warn("the service starts again without a complete stop", logkey.Err, err)
+	}
+	return p.start(ctx, t)
 }
 
 // spendFormats consumes each request to format, because a volume that has been mounted has data.

@@ -213,6 +213,13 @@ var (
 		holds:   func(s State) bool { return whyServiceUnfit(s) != "" },
 		explain: func(s State) string { return "it cannot run the service: " + whyServiceUnfit(s) },
 	})
+	// ServiceFault: the member stays a standby, because it can still confirm writes, and the fault can end at any time.
+	ServiceFault = define(row{
+		name:    "fails a health test",
+		text:    "it fails a health test of the service",
+		effects: effects{Primary: Demotes, Standby: Demotes},
+		holds:   func(s State) bool { return service.FaultOf(s.res.tree, s.res.name, s.Host) != "" },
+	})
 	ServiceFailed = define(row{
 		name:    "service has failed",
 		text:    "the service has failed on it",

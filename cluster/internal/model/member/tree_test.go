@@ -199,6 +199,9 @@ var causes = map[member.Defect]cause{
 	member.ServiceUnfit: {write: func(c cluster, host string) {
 		c.report(host, func(r *schema.ServiceReport) { r.Unfit = "there is no unit db.service" })
 	}},
+	member.ServiceFault: {write: func(c cluster, host string) {
+		c.report(host, func(r *schema.ServiceReport) { r.Fault = "the interface eth1 of the virtual IP has no carrier" })
+	}},
 	member.ServiceFailed: {write: func(c cluster, host string) {
 		c.report(host, func(r *schema.ServiceReport) { r.Failure = "the unit db.service has failed" })
 	}},

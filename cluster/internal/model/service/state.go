@@ -51,6 +51,12 @@ func WhyUnfit(t readonly.Tree, r symlinktree.Resource, host string) string {
 	return report.Unfit
 }
 
+// FaultOf returns the health test that a member fails at present; "" if it passes all.
+func FaultOf(t readonly.Tree, r symlinktree.Resource, host string) string {
+	report, _ := Answer(t, r, host)
+	return report.Fault
+}
+
 // Answer returns the report of a member if that is about the present keys.
 func Answer(t schema.Getter, r symlinktree.Resource, host string) (schema.ServiceReport, bool) {
 	report, ok := ReportOf(t, r, host)

@@ -175,7 +175,55 @@ func TestServiceStarts(t *testing.T) {
 		{"started by hand", given(unitsUp, gaveUp), "hold-address", "starting"},
 		{"designated again", given(gaveUp, reportedBy("b", schema.ServiceReport{Designation: 1 << 62})),
 			"forget-service-failures; start-service", "starting"},
-		{"no address", given(allUp, func(c *serviceCase) { c.AddressFault = "no such device" }), "", "failed"},
+	})
+}
+
+func health(h planning.ServiceHealth) serviceChange { return func(c *serviceCase) { c.Health = h } }
+
+var (
+	briefFault   = planning.ServiceFault{Text: "it fails"}
+	lastingFault = planning.ServiceFault{Text: "it fails", Lasts: true}
+	noCarrier    = health(planning.ServiceHealth{Network: lastingFault})
+)
+
+func inRestartLoop(count int) serviceChange {
+	return func(c *serviceCase) {
+		c.Failure = planning.ServiceFailure{Step: planning.StepStart, Text: "it loops", Count: count, Age: time.Minute, Loops: true}
+	}
+}
+
+func TestServiceHealth(t *testing.T) {
+	failedOnce := failedStep(planning.StepStart, 1, time.Second)
+	gaveUp := failedStep(planning.StepStart, 3, time.Hour)
+	hangs := health(planning.ServiceHealth{Check: lastingFault})
+	died := func(c *serviceCase) { c.Died = "it has ended" }
+	paused := func(c *serviceCase) { c.Paused = true }
+	lacksNetwork := func(c *serviceCase) {
+		c.NetworkFault = "no network"
+		c.LacksNetwork = true
+	}
+	wasFull := reportedBy("b", schema.ServiceReport{State: schema.ServiceFailed, Failure: "exit 1", Full: "/srv"})
+	runServiceRows(t, []serviceRow{
+		{"brief faults", given(allUp, health(planning.ServiceHealth{Network: briefFault, Filesystem: briefFault, Check: briefFault})), "", "running"},
+		{"a death", given(partlyUp, died, failedOnce), "restart-service", "starting"},
+		{"the start of an earlier marsd", given(partlyUp), "start-service", "starting"},
+		{"a hang", given(allUp, hangs, failedOnce), "restart-service", "starting"},
+		{"the third hang", given(allUp, hangs, gaveUp), "", "failed"},
+		{"a drain of a hanging service", given(allUp, hangs, linked("primary", "(none)")), "stop-failed-service", "stopping"},
+		{"before the first success", given(allUp, reportedBy("b", schema.ServiceReport{}), health(planning.ServiceHealth{CheckPending: true})), "", "starting"},
+		{"a dead file system", given(allUp, health(planning.ServiceHealth{Filesystem: lastingFault}), failedOnce), "evict-and-restart-service", "starting"},
+		{"no address", given(allUp, health(planning.ServiceHealth{Address: lastingFault}), failedOnce), "restart-service", "starting"},
+		{"systemd restarts it", given(allUp, inRestartLoop(2)), "", "running"},
+		{"a restart loop", given(allUp, inRestartLoop(3)), "", "failed"},
+		{"no carrier and no standby", given(allUp, noCarrier), "", "failed"},
+		{"no carrier at the start", given(noCarrier), "start-service", "failed"},
+		{"no network at the start", given(lacksNetwork), "", "starting"},
+		{"an upgrade", given(partlyUp, died, paused), "", "starting"},
+		{"it removes the unit meanwhile", given(partlyUp, died, paused, lacksUnit), "", "starting"},
+		{"a command ends the wait", given(partlyUp, died, paused, reportedBy("b", schema.ServiceReport{Designation: 1 << 62})),
+			"forget-service-failures; restart-service", "starting"},
+		{"still full", given(partlyUp, died, gaveUp, wasFull, health(planning.ServiceHealth{Full: "/srv"})), "", "failed"},
+		{"space again", given(partlyUp, died, gaveUp, wasFull), "forget-service-failures; restart-service", "starting"},
 	})
 }
 
@@ -265,7 +313,7 @@ func TestFailedServiceMoves(t *testing.T) {
 		hasStandbys := func(c *serviceCase) {
 			record := schema.RoleRecord{Holder: "b", Phase: schema.RoleHeld, Standbys: []schema.Standby{{Node: "a"}, {Node: "c"}}}
 			c.facts.Parts.Failover = &planning.FailoverFacts{Record: record}
-			c.reports = map[string]schema.ServiceReport{"a": {}, "b": {State: schema.ServiceFailed}, "c": {}}
+			c.reports = map[string]schema.ServiceReport{"a": {}, "b": {State: schema.ServiceFailed, Failure: "exit 1"}, "c": {}}
 		}
 		switchedOn := linked("defaults/auto-failover", `{"switch":"on"}`)
 		return slices.Concat(given(hasStandbys, switchedOn, failedStep(planning.StepStart, 3, time.Minute)), changes)
@@ -281,7 +329,23 @@ func TestFailedServiceMoves(t *testing.T) {
 	}
 	drained := linked("../"+schema.Drained.Of("a").Path, "1")
 	tried := schema.ServiceReport{Failure: "exit 1"}
+	lostNetwork := func(c *serviceCase) {
+		c.Failure = planning.ServiceFailure{}
+		c.reports["b"] = schema.ServiceReport{State: schema.ServiceFailed, Fault: "no carrier"}
+	}
+	faulty := schema.ServiceReport{Fault: "no carrier"}
+	full := func(c *serviceCase) {
+		c.Health.Full = "/srv"
+		c.reports["b"] = schema.ServiceReport{State: schema.ServiceFailed, Failure: "exit 1", Full: "/srv"}
+	}
 	runServiceRows(t, []serviceRow{
+		{"a restart loop", failed(unitsUp, inRestartLoop(3)), "evict-service", "failed"},
+		{"a full file system", failed(partlyUp, full), "", "failed"},
+		{"no carrier", failed(allUp, lostNetwork, noCarrier), "evict-service", "failed"},
+		{"no carrier anywhere", failed(allUp, lostNetwork, noCarrier, reportedBy("a", faulty), reportedBy("c", faulty)), "", "failed"},
+		{"the carrier is back", failed(allUp, lostNetwork), "", "running"},
+		{"it is back after the stop", failed(lostNetwork), "start-service", "starting"},
+		{"one fails a test", failed(reportedBy("a", faulty)), "pass role to c", "failed"},
 		{"the report comes first", failed(reportedBy("b", schema.ServiceReport{})), "", "failed"},
 		{"a command comes first", failed(failedStep(planning.StepStart, 3, 0)), "", "failed"},
 		{"the rest stops", failed(partlyUp), "evict-service", "failed"},
@@ -311,6 +375,7 @@ func TestServiceFailureIsRemembered(t *testing.T) {
 		want    string
 	}{
 		"at the failure":       {given(failedStep(planning.StepStart, 3, 0)), "exit 1"},
+		"not for the network":  {given(allUp, noCarrier), ""},
 		"without the role":     {given(failedHere, linked("primary", "a")), "exit 1"},
 		"during a new attempt": {given(failedHere, unitsUp), "exit 1"},
 		"until it runs":        {given(allUp, failedHere), ""},

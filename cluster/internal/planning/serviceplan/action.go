@@ -37,6 +37,16 @@ type Start struct{}
 
 func (Start) String() string { return "start-service" }
 
+// Restart is Start after a stop of all parts. A mount that the mode cannot free stays.
+type Restart struct{ Mode planning.StopMode }
+
+func (r Restart) String() string {
+	if r.Mode >= planning.StopEvicting {
+		return "evict-and-restart-service"
+	}
+	return "restart-service"
+}
+
 // HoldAddress takes a virtual IP, and keeps it for as long as the lease permits.
 type HoldAddress struct{ Address netip.Prefix }
 
@@ -64,7 +74,7 @@ type Grow struct{ Volume string }
 
 func (Grow) String() string { return "grow-filesystem" }
 
-// Forget clears the failures of all steps.
+// Forget clears the failures of all steps, and ends the grace period of a stopped unit.
 type Forget struct{}
 
 func (Forget) String() string { return "forget-service-failures" }

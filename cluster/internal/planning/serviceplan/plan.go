@@ -7,7 +7,8 @@
 //   - A volume is formatted only while it is reserved, and is not mounted while mkfs runs.
 //   - In a handover the service stops before the primary role moves.
 //   - When marsd exits, the service stops only if the machine or the device goes down, too.
-//   - A failed service never moves by itself to a member on which its last start has failed.
+//   - A failed service never moves by itself to a member on which its last start has failed, or that fails a health test.
+//   - A brief fault stops nothing, and a fault of the network stops a service only if another member can take it.
 //
 // # Non-guarantees
 //
@@ -23,8 +24,12 @@ import (
 	"mars/internal/format/schema"
 )
 
-// maxAttempts is the number of failures in a row after which a step has failed for good.
-const maxAttempts = 3
+// MaxAttempts is the number of failures in a row after which a step has failed for good.
+const MaxAttempts = 3
+
+// StopGracePeriod is how long a unit stays down after a stop job of systemd. A package can stop its unit at the
+// beginning of a large upgrade, and start it only at the end.
+const StopGracePeriod = 15 * time.Minute
 
 // retryPauses has the time between a failure of a step and its next attempt.
 var retryPauses = map[planning.ServiceStep]time.Duration{
@@ -79,12 +84,14 @@ func (p *planner) followKeys() {
 	p.ServiceHoldsRole = p.holdsRole()
 }
 
-// forgetOldFailures grants new attempts after each designation, and after a rollback has changed the content.
+// forgetOldFailures grants new attempts after each designation, after a rollback has changed the content, and when a
+// full file system has space again.
 func (p *planner) forgetOldFailures() {
 	canReport := p.Fresh && p.Intent.Member && !p.Parts.Fenced()
 	redesignated := canReport && p.last.Designation != p.report.Designation
 	rewound := p.Facts.Withheld && p.Failure.Step == planning.StepStart
-	if p.Failure.Step != "" && (redesignated || rewound) {
+	hasSpaceAgain := p.last.State == schema.ServiceFailed && p.last.Full != "" && p.Health.Full == ""
+	if (p.Failure.Step != "" || p.Paused) && (redesignated || rewound || hasSpaceAgain) {
 		p.forget()
 	}
 }
@@ -92,6 +99,7 @@ func (p *planner) forgetOldFailures() {
 func (p *planner) forget() {
 	p.Emit(Forget{})
 	p.Failure = planning.ServiceFailure{}
+	p.Paused = false
 }
 
 // prepare lets each member generate its units.

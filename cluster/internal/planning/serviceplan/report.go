@@ -19,6 +19,8 @@ func (p *planner) beginReport() {
 	}
 	p.report.Check = p.Spec.Check.Name
 	p.report.CheckObstacle = shortened(p.CheckObstacle)
+	p.report.Fault = shortened(p.fault())
+	p.report.Full = shortened(p.Health.Full)
 	p.report.AllowsNone = p.allowsNone()
 	if p.last.Wish == p.report.Wish {
 		p.report.Failure = p.last.Failure

@@ -1,6 +1,7 @@
 package serviceplan
 
 import (
+	"cmp"
 	"slices"
 
 	"mars/cluster/internal/model/failover"
@@ -28,15 +29,18 @@ func (p *planner) run() {
 	switch failure := p.finalFailure(); {
 	case p.Step == planning.StepStop:
 		p.setState(schema.ServiceStarting, "it has to stop first")
-	case p.runs():
+	case p.works():
 		p.keepRunning()
 	case !p.serves():
 		p.setState(schema.ServiceStarting, "the device is not there yet")
+	case p.Paused && p.Health.Defect() == "":
+		p.pause()
 	case failure != "":
 		p.fail(failure)
 	default:
 		p.start()
 	}
+	p.failOnLostNetwork()
 }
 
 // adoptAddress lets the virtual IP of an earlier marsd follow the lease again, also if the service has failed, or if
@@ -57,7 +61,7 @@ func (p *planner) serves() bool {
 // finalFailure returns why no further start is tried; "" if one is.
 func (p *planner) finalFailure() string {
 	followsStart := p.Failure.Step == planning.StepGrow || p.Failure.Step == planning.StepProbe
-	if p.Failure.Count >= maxAttempts && !followsStart {
+	if p.Failure.Count >= MaxAttempts && !followsStart {
 		return p.Failure.Text
 	}
 	return p.report.Unfit
@@ -80,7 +84,7 @@ func (p *planner) start() {
 	case len(p.FormatDue) > 0:
 		p.format()
 	case len(p.Reserved) == 0:
-		p.begin(planning.StepStart, Start{})
+		p.begin(planning.StepStart, p.startAction())
 	}
 }
 
@@ -94,6 +98,9 @@ func (p *planner) whyWaiting() string {
 	}
 	if p.Parts.Remote != nil && p.Parts.Remote.Live.Running != nil {
 		return "a live handover runs"
+	}
+	if p.LacksNetwork {
+		return p.NetworkFault
 	}
 	if !p.DevicesReady {
 		return "a block device is missing"
@@ -135,12 +142,9 @@ func (p *planner) keepRunning() {
 		p.followVolumes()
 	}
 	ranBefore := p.last.State == schema.ServiceRunning && p.last.Wish == p.report.Wish // as after a restart of marsd
-	switch {
-	case p.AddressFault != "":
-		p.fail(p.AddressFault)
-	case !ranBefore && (lacksAddress || !p.StaysUp):
-		p.setState(schema.ServiceStarting, p.Failure.Text)
-	default:
+	if !ranBefore && (lacksAddress || !p.StaysUp || p.Health.CheckPending) {
+		p.setState(schema.ServiceStarting, cmp.Or(p.Health.Fault(), p.Failure.Text))
+	} else {
 		p.setState(schema.ServiceRunning, p.filesystemProblem())
 	}
 }

@@ -22,16 +22,17 @@ const commandGrace = 3 * time.Second
 
 // successor returns the member on which the service is tried next; "" if it stays.
 func (p *planner) successor() string {
-	if !p.hasGivenUp() || !p.mayPassRole() {
+	if !p.hasGivenUp() || !p.mayPassRole() || !p.moveCanHelp() {
 		return ""
 	}
 	return p.MemberStates().BestStandby(lists.Filter(p.candidates(), p.mayTry))
 }
 
-// mayTry reports whether a member has accepted the keys of the service, and has not failed with them.
+// mayTry reports whether a member has accepted the keys of the service, has not failed with them, and passes its health
+// test.
 func (p *planner) mayTry(host string) bool {
 	report, ok := service.Answer(p.Tree, p.Res, host)
-	if !ok || report.Failure != "" || report.Unfit != "" || report.Active {
+	if !ok || report.Failure != "" || report.Unfit != "" || report.Fault != "" || report.Active {
 		return false
 	}
 	return !failover.Drained(p.Tree, host) || p.isAlive(host) // it may have been switched off a moment ago
@@ -62,9 +63,23 @@ func (p *planner) candidates() []string {
 // hasGivenUp reports whether this node has published a failure that still holds. So each successor knows of it.
 func (p *planner) hasGivenUp() bool {
 	isCurrent := p.last.Wish == p.report.Wish && p.last.Designation == p.report.Designation
-	recovered := p.Fresh && p.runs() && p.AddressFault == ""
 	isRecent := p.Failure.Step == planning.StepStart && p.Failure.Age < commandGrace
-	return p.last.State == schema.ServiceFailed && isCurrent && !recovered && !isRecent
+	return p.last.State == schema.ServiceFailed && isCurrent && !p.hasRecovered() && !isRecent
+}
+
+// hasRecovered reports whether the cause of a published failure is gone.
+func (p *planner) hasRecovered() bool {
+	onlyNetworkFailed := p.last.Failure == ""
+	return !p.Health.Network.Lasts && (onlyNetworkFailed || (p.Fresh && p.works()))
+}
+
+// moveCanHelp is false for a full file system, which is as full on each member. A service that works is not stopped
+// while a diskless client would keep the primary role here.
+func (p *planner) moveCanHelp() bool {
+	if p.works() {
+		return len(remote.Attachments(p.Tree, p.Res)) == 0
+	}
+	return p.last.Full == "" || p.Health.Network.Lasts
 }
 
 // mayPassRole demands automatic failover. Only this replica may format a new volume, so that keeps the primary role
@@ -84,5 +99,12 @@ func (p *planner) leaveFor(standby string) {
 	if stopped && unused && !p.Busy {
 		p.Preempt(autoplan.PassRole{To: standby})
 	}
-	p.fail(p.last.Problem)
+	cause := p.last.Failure
+	if p.Health.Network.Lasts {
+		cause = p.Health.Network.Text
+	}
+	if p.report.State == schema.ServiceStuck {
+		cause += "; it cannot move: " + p.report.Problem
+	}
+	p.setState(schema.ServiceFailed, cause)
 }

@@ -44,7 +44,7 @@ func (p *planner) hasLostRole() bool {
 
 // stop takes the next step in stopping the service. A failed one may never finish its stop, so that has a deadline.
 func (p *planner) stop() {
-	if p.report.Failure != "" {
+	if p.mayHang() {
 		p.stopIn(planning.StopBounded)
 	} else {
 		p.stopIn(planning.StopOrderly)

@@ -42,7 +42,15 @@ func CheckServiceCanFollow(t status.Tree, r symlinktree.Resource, old, host stri
 	if strings.Contains(report.Unfit, service.OptionsRefused) {
 		return refusal.New("correct the options of the mount first", "no member could start the service: %s", report.Unfit)
 	}
-	return CheckService(t, r, host)
+	if err := CheckService(t, r, host); err != nil {
+		return err
+	}
+	fault := service.FaultOf(t, r, host)
+	sharesFault := report.State == schema.ServiceFailed && report.Fault != ""
+	if fault == "" || sharesFault {
+		return nil
+	}
+	return refusal.New("remove the cause, or choose another member", "%s cannot run the service: %s", host, fault)
 }
 
 // CheckServiceReachable refuses a handover from a node whose service has outlasted its marsd.

@@ -124,6 +124,12 @@ func (g *Enforcer) Fenced() bool {
 	return r != nil && (r.Deposed || !r.Leased(g.Now()))
 }
 
+// HoldsWrites reports whether the rules let no write begin now.
+func (g *Enforcer) HoldsWrites() bool {
+	r := g.rules.Load()
+	return r != nil && (g.Fenced() || !g.withinBound(r, g.Now()))
+}
+
 // AwaitsStandbys reports whether the rules make a FLUSH wait for other members.
 func (g *Enforcer) AwaitsStandbys() bool {
 	r := g.rules.Load()

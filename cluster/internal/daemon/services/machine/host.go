@@ -9,7 +9,9 @@
 //
 // # Non-guarantees
 //
-//   - A unit counts as running if systemd says so. Whether the application answers is not checked.
+//   - Without a health check, a unit counts as running if systemd says so.
+//   - The test of a file system writes nothing, so it can be answered from the cache.
+//   - Without a journal, a unit that a stop job has ended looks like one that has exited.
 package machine
 
 import (
@@ -73,8 +75,9 @@ func (h *host) For(r symlinktree.Resource) services.Machine {
 	dir := filepath.Join(h.bootDir(), string(r))
 	return &machine{
 		host: h, res: r, dir: dir, grown: map[string]string{}, proven: map[string]bool{}, owners: map[string]bool{},
-		network: &network{allowed: h.Allowed, record: record[ipaddr.Address](filepath.Join(dir, "address"))},
-		started: record[start](filepath.Join(dir, "started")),
+		network:   &network{allowed: h.Allowed, record: record[ipaddr.Address](filepath.Join(dir, "address"))},
+		started:   record[start](filepath.Join(dir, "started")),
+		mountTest: make(slot, 1), freezeTest: make(slot, 1),
 		checker: &checker{dirs: checkDirs()}, types: map[string]string{},
 	}
 }
@@ -88,6 +91,9 @@ type machine struct {
 	started record[start]
 	checker *checker
 
+	mountTest, freezeTest slot
+
+	stopped  map[string]bool   // the units that are known to be down because of a stop job
 	unloaded bool              // systemd may not have read the installed files
 	grown    map[string]string // by volume: the size of the device at the last growth since the start
 	proven   map[string]bool   // the volumes on which Probe has found a signature since the start

@@ -2,13 +2,11 @@ package machine
 
 import (
 	"context"
-	"fmt"
 	"slices"
 
 	"mars/cluster/internal/daemon/services"
 	"mars/cluster/internal/model/service"
 	"mars/cluster/internal/planning"
-	"mars/internal/sys/systemd"
 )
 
 // view is the state of the machine at one point in time.
@@ -53,6 +51,7 @@ func (m *machine) lookAtService(ctx context.Context, t services.Target) (plannin
 		DevicesReady: len(t.Devices) == len(t.Wish.Volumes), ShutsDown: v.shutsDown,
 	}
 	s.Prepared = m.isPrepared(t.Wish)
+	s.NetworkFault, s.LacksNetwork = m.testNetwork(t.Wish.Address)
 	if !v.isStarted {
 		return s, nil
 	}
@@ -61,8 +60,9 @@ func (m *machine) lookAtService(ctx context.Context, t services.Target) (plannin
 	s.SpecDiffers = !v.start.meets(t.Wish)
 	s.SpecNeedsStop = !v.start.leadsTo(t.Wish)
 	if v.start.Complete {
-		s.Died = v.firstEnded()
+		s.Died, s.StoppedUnit = m.firstEnded(ctx, v)
 		s.AllUp = s.Died == ""
+		s.Invocations, s.Restarts = v.unitRuns()
 	}
 	m.lookBeforeStop(ctx, t, v, &s)
 	s.Unproven = m.unproven(t)
@@ -95,26 +95,4 @@ func (v view) hasLostDevice(t services.Target) bool {
 		mount := v.mounts.at(vol.Path)
 		return present != 0 && mount.exists() && !mount.isOn(present)
 	})
-}
-
-// firstEnded describes the first mount or unit of the start that is gone; "" if all are there.
-func (v view) firstEnded() string {
-	for _, vol := range v.start.Mounts {
-		if !v.mounts.at(vol.Path).exists() {
-			return vol.Path + " is not mounted any more"
-		}
-	}
-	for _, unit := range v.start.Units {
-		if state := v.units[unit]; state.Ended() {
-			return describeEnd(unit, state)
-		}
-	}
-	return ""
-}
-
-func describeEnd(unit string, state systemd.State) string {
-	if state.Failed() {
-		return fmt.Sprintf("the unit %s has failed (%s)", unit, state.Result)
-	}
-	return fmt.Sprintf("the unit %s has stopped", unit)
 }

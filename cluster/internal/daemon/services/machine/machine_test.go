@@ -71,7 +71,7 @@ func (b *bench) restart() {
 	allowed, err := servicespec.ParseAllowance([]string{b.path("srv"), "a", "b", "c", "*.timer"})
 	b.must(err)
 	b.host = newHost(services.Config{Root: "/mars", RunDir: b.path("run"), Allowed: allowed, HasDriver: true},
-		systemd.Config{UnitDir: b.path("units"), AdminDir: b.path("etc"), Systemctl: b.path("systemctl")})
+		systemd.Config{UnitDir: b.path("units"), AdminDir: b.path("etc"), Systemctl: b.path("systemctl"), Journalctl: b.path("journalctl")})
 	b.host.procDir = b.path("")
 	b.Machine = b.host.For("db")
 }

@@ -18,7 +18,8 @@ type network struct {
 	allowed servicespec.Allowance
 	record  record[ipaddr.Address] // written before the virtual IP is added
 
-	mu sync.Mutex
+	mu     sync.Mutex
+	placed netip.Prefix // the last virtual IP for which an interface was found
 }
 
 // SetAddress adds or renews a virtual IP on the interface that has its network. Each call announces it, because
@@ -70,20 +71,13 @@ func (n *network) place(prefix netip.Prefix) (address ipaddr.Address, err error)
 		}
 	}
 	if !best.Prefix.IsValid() {
-		return address, fmt.Errorf("no interface is in the network of the virtual IP %s", prefix)
+		return address, fmt.Errorf("%w %s", errNoNetwork, prefix)
 	}
 	// Another prefix length would add a route, or turn the address of a neighbour into a broadcast address.
 	if prefix.Bits() != best.Prefix.Bits() && !prefix.IsSingleIP() {
 		return address, fmt.Errorf("the virtual IP %s needs the prefix length of its network %s", prefix, best.Prefix.Masked())
 	}
 	return ipaddr.Address{Interface: best.Interface, Prefix: prefix}, nil
-}
-
-func (n *network) checkAddress(prefix netip.Prefix) error {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	_, err := n.place(prefix)
-	return err
 }
 
 // DropAddress removes the virtual IP that marsd has added.

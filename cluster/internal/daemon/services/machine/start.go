@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"mars/cluster/internal/daemon/services"
@@ -80,6 +79,7 @@ func (m *machine) StartUnits(ctx context.Context, _ services.Target) error {
 			return m.explainStart(ctx, unit, err)
 		}
 	}
+	m.stopped = nil
 	begun.Complete = true
 	return m.started.write(begun)
 }
@@ -126,7 +126,7 @@ func (m *machine) mount(ctx context.Context, v service.Volume, device string) er
 		}
 		return m.explainStart(ctx, mountUnit(v), startErr)
 	}
-	if v.Owner == "" || slices.Contains(strings.Split(v.Options, ","), "ro") {
+	if v.Owner == "" || isReadOnly(v) {
 		return nil
 	}
 	return setOwner(ctx, v.Path, v.Owner)

@@ -1,0 +1,64 @@
+package serviceplan
+
+import (
+	"cmp"
+	"fmt"
+
+	"mars/cluster/internal/planning"
+	"mars/internal/format/schema"
+)
+
+// This file tells what the results of the health tests mean.
+
+// works reports whether the service runs, and needs no restart.
+func (p *planner) works() bool {
+	loops := p.Failure.Loops && p.Failure.Count >= MaxAttempts
+	return p.runs() && p.Health.Defect() == "" && !loops
+}
+
+// mayHang reports whether the units have failed or lack something, so that their stop may never finish.
+func (p *planner) mayHang() bool {
+	failsCheck := p.Health.Check.Text != "" && !p.Health.CheckPending
+	return p.report.Failure != "" || failsCheck || p.Health.Filesystem.Text != "" || p.Health.Network.Lasts
+}
+
+// startAction restarts all parts after a failure. It only completes a start that an earlier marsd has left, because a
+// database can be in its crash recovery.
+func (p *planner) startAction() planning.Action {
+	hasFailed := p.Died != "" || p.Health.Defect() != "" || p.Failure.Step == planning.StepStart
+	switch {
+	case !p.StartRecorded || !hasFailed:
+		return Start{}
+	case p.Health.Filesystem.Text != "": // only a new mount helps
+		return Restart{Mode: planning.StopEvicting}
+	}
+	return Restart{Mode: planning.StopBounded}
+}
+
+// pause leaves a stopped unit to the administrator or the package that has stopped it.
+func (p *planner) pause() {
+	cause := fmt.Sprintf("the unit %s was stopped; marsd starts it after %.0f minutes", p.StoppedUnit, StopGracePeriod.Minutes())
+	p.setState(schema.ServiceStarting, cause)
+	p.report.Paused = true
+}
+
+// failOnLostNetwork lets the service move. Unlike fail, it records no failure, because the test of the network also
+// shows on a secondary when the fault has ended.
+func (p *planner) failOnLostNetwork() {
+	if p.Health.Network.Lasts && p.report.State != schema.ServiceFailed {
+		p.setState(schema.ServiceFailed, p.Health.Network.Text)
+		p.report.Paused = false
+	}
+}
+
+// fault returns the health test that this member fails at present; "" if it passes all.
+func (p *planner) fault() string {
+	var other string
+	switch {
+	case p.Failure.Loops && p.Failure.Count > 1:
+		other = p.Failure.Text
+	case p.Health.NetworkSettles && p.Primary != p.Facts.Node: // after the failure of a switch, the primary recovers, too
+		other = "the network of the virtual IP has only just returned"
+	}
+	return cmp.Or(p.Health.Fault(), other)
+}
