@@ -28,9 +28,11 @@ type chooser struct {
 	choose func(c cluster) []string
 }
 
+const afterDiskLoss = "status after the loss of its disk"
+
 var choosers = []chooser{
 	{"status after the loss of the primary", primaryDies, advised(`fail over on (\w+):|run on (\w+): marsadm failover`)},
-	{"status after the loss of its disk", primaryLosesDisk, advised(`^action on (\w+): marsadm primary r|run on (\w+): marsadm failover`)},
+	{afterDiskLoss, primaryLosesDisk, advised(`^action on (\w+): marsadm primary r|run on (\w+): marsadm failover`)},
 	{"failover", primaryDies, failoverTarget},
 	{"drain", func(cluster) {}, drainTarget},
 	{"automatic failover", primaryDies, firstToClaim},
@@ -157,6 +159,9 @@ func (ch chooser) passedOver(build func() cluster, chosen string) string {
 		if member.Compare(member.Primary, better, c.members().State(chosen)) >= 0 {
 			continue
 		}
+		if ch.name == afterDiskLoss && isLastResort(better, c.members().State(chosen)) {
+			continue
+		}
 		alone := build()
 		ch.event(alone)
 		for _, other := range secondaries {
@@ -169,6 +174,13 @@ func (ch chooser) passedOver(build func() cluster, chosen string) string {
 		}
 	}
 	return ""
+}
+
+// isLastResort reports whether a member is a degraded copy that only a graver need for a decision puts before a healthy
+// one. Status rightly advises the handover to the healthy copy, and offers the failover to the other only without it.
+func isLastResort(degraded, healthy member.State) bool {
+	_, needsDecision := healthy.Gravest(member.Primary, member.NeedsDecision)
+	return needsDecision && healthy.Flawless(member.Copy) && !degraded.Allows(member.Copy)
 }
 
 // drawDefects returns up to two defects for each secondary.
