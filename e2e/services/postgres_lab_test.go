@@ -42,9 +42,7 @@ func bootPostgresLab(t *testing.T, share string) postgresLab {
 // follow types a recipe, which makes hosta the primary, and prepares the database for a ledger.
 func (l postgresLab) follow(r recipe) {
 	l.t.Helper()
-	// The machines share a kernel, which would refuse the file system while a frozen node has it mounted.
-	file := strings.Replace(r.files["yaml"], "owner:", "options: nouuid, owner:", 1)
-	rig.WriteFile(l.t, l.machines["hosta"].Path("/cluster.yaml"), 0o600, file)
+	rig.WriteFile(l.t, l.machines["hosta"].Path("/cluster.yaml"), 0o600, r.files["yaml"])
 	l.typeAll(r.commands)
 	l.run("hosta", `su - postgres -c "psql -c \"alter user postgres password 'secret'; create table ledger (n int)\""`)
 }

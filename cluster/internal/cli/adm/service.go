@@ -17,7 +17,7 @@ import (
 
 var (
 	optMountOptions = textOption(option{name: "options", value: "OPTION,...", repeated: addsUp, nonEmpty: true, strict: true,
-		help: "mount options, such as noatime; marsd adds nosuid and nodev"})
+		help: "mount options, such as noatime; marsd adds nosuid and nodev, and for XFS nouuid"})
 	optCheckEvery = textOption(option{name: "every", value: "SPAN", nonEmpty: true, strict: true,
 		help: "time between two runs of the check; default " + input.FormatSpan(service.DefaultCheckEvery)})
 	optCheckTimeout = textOption(option{name: "check-timeout", value: "SPAN", nonEmpty: true, strict: true,
@@ -52,7 +52,7 @@ func serviceVerbs() []verb {
 		single:   true,
 	}), setVerb(setting.ServiceAddress, setAddress, verb{
 		help: "let the primary bring up the virtual IP of a service",
-		about: "The primary adds and announces the virtual IP once the units are running. SITE is the site label of " +
+		about: "The primary adds and announces the virtual IP before it starts the units. SITE is the site label of " +
 			"its pools. The setting allow-services of each member has to include the address.",
 		example:  "marsadm set-address r0 192.0.2.10/24",
 		complete: offer(desired.Off),
@@ -61,7 +61,8 @@ func serviceVerbs() []verb {
 		help: "let the primary test whether the application answers",
 		about: "NAME is a program in " + servicespec.CheckDir + " on each member, or one of the shipped checks postgresql " +
 			"and http. If the check keeps failing after its first success, marsd restarts the service, and with " +
-			"automatic failover then moves it. Options that are left out are reset.",
+			"automatic failover then moves it. Options that are left out are reset. As for each command, --timeout limits " +
+			"only the command itself.",
 		example:  "marsadm set-health-check r0 postgresql --every 10s",
 		options:  uses(optCheckEvery, optCheckTimeout),
 		complete: offer("postgresql", "http", desired.Off),
