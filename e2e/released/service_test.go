@@ -37,21 +37,10 @@ END
 // downgrade neither restart it nor change its desired state, and each version moves it to the other node.
 func TestReleasedService(t *testing.T) {
 	forReleasesSince06(t, func(t *testing.T, release string) {
-		network := rig.NewNetwork(t, 2)
-		a := bootServiceHost(t, "hosta", network.Nodes[0], release)
-		b := bootServiceHost(t, "hostb", network.Nodes[1], release)
-		a.run("marsadm create-cluster --ip=10.0.0.1 && systemctl start marsd")
-		rig.WriteFile(t, b.Path("/etc/mars/secret"), 0o600, string(rig.ReadFile(t, a.Path("/etc/mars/secret"))))
-		b.run("systemctl start marsd && marsadm join-cluster hosta 10.0.0.1 --ip=10.0.0.2")
-		a.await("test -L /mars/actual-hostb/pool-fast")
-		a.run("marsadm apply /root/cluster.yaml --wait")
-		primary, secondary := a, b
-		if a.run("readlink /mars/resource-app/primary") == b.Name {
-			primary, secondary = b, a
-		}
+		primary, secondary := bootServicePair(t, release)
 		starts := primary.Name
 		primary.wantService(starts)
-		exported := a.run("marsadm export")
+		exported := primary.run("marsadm export")
 
 		for _, programs := range []string{"today", "release"} {
 			for _, h := range []serviceHost{secondary, primary} {
@@ -59,7 +48,7 @@ func TestReleasedService(t *testing.T) {
 			}
 			primary.run("marsadm apply /root/cluster.yaml --wait")
 			primary.wantService(starts)
-			if got := a.run("marsadm export"); got != exported {
+			if got := primary.run("marsadm export"); got != exported {
 				t.Errorf("with the programs of %s, export prints %q, want %q", programs, got, exported)
 			}
 
@@ -72,12 +61,44 @@ func TestReleasedService(t *testing.T) {
 	})
 }
 
+// TestHealthCheckBesideRelease: a member of version 0.6 keeps the key, and runs the service without the check.
+func TestHealthCheckBesideRelease(t *testing.T) {
+	testutil.Long(t)
+	t.Parallel()
+	current, former := bootServicePair(t, "e04bd93")
+	current.run("install /opt/today/* /usr/sbin && systemctl reload marsd")
+	current.run("mkdir -p /etc/mars/checks && ln -s /bin/true /etc/mars/checks/app && marsadm set-health-check app app")
+	current.await("marsadm status | grep -F '" + former.Name + " cannot run the health check app'")
+	current.wantService(current.Name)
+
+	former.run("marsadm primary app")
+	former.wantService(current.Name + " " + former.Name)
+	former.run("marsadm apply /root/cluster.yaml --wait")
+	current.run("marsadm primary app && marsadm export | grep -F 'health-check: app'")
+}
+
 const hasVirtualIP = "ip address show eth0 | grep -F 10.0.0.100/24"
 
 // serviceHost is a container of serviceMachine with a shell.
 type serviceHost struct {
 	*container.Machine
 	shell *container.Terminal
+}
+
+// bootServicePair lets two hosts of a release run the service.
+func bootServicePair(t *testing.T, release string) (primary, secondary serviceHost) {
+	network := rig.NewNetwork(t, 2)
+	a := bootServiceHost(t, "hosta", network.Nodes[0], release)
+	b := bootServiceHost(t, "hostb", network.Nodes[1], release)
+	a.run("marsadm create-cluster --ip=10.0.0.1 && systemctl start marsd")
+	rig.WriteFile(t, b.Path("/etc/mars/secret"), 0o600, string(rig.ReadFile(t, a.Path("/etc/mars/secret"))))
+	b.run("systemctl start marsd && marsadm join-cluster hosta 10.0.0.1 --ip=10.0.0.2")
+	a.await("test -L /mars/actual-hostb/pool-fast")
+	a.run("marsadm apply /root/cluster.yaml --wait")
+	if a.run("readlink /mars/resource-app/primary") == b.Name {
+		return b, a
+	}
+	return a, b
 }
 
 func bootServiceHost(t *testing.T, name, netns, release string) serviceHost {

@@ -34,6 +34,7 @@ func TestServiceAdvice(t *testing.T) {
 		"service-paused":         "service fault stopped a",
 		"service-unhealthy":      "service fault filesystem a",
 		"service-full":           "service fault full a",
+		"service-check-missing":  setHealthCheck + ";service fault no-check b",
 		"service-unfit":          "service fault lacks b",
 		"service-cannot-restart": "service fault lacks a",
 		"service-failed-before":  "service fault start b;refuse b: primary r",

@@ -39,7 +39,7 @@ func init() {
 // system is the part of a node that outlives marsd.
 type system struct {
 	mu     sync.Mutex
-	fault  string // lacks, look, start, dies, stop, grow, or one of healthFaults; "": none
+	fault  string // lacks, no-check, look, start, dies, stop, grow, or one of healthFaults; "": none
 	starts int
 	sinceBoot
 }
@@ -123,6 +123,9 @@ func (h *serviceHost) Look(_ context.Context, t services.Target) (s planning.Ser
 	s.AnyUp = h.unitsUp || h.mounted != nil || h.hasAddress(h.n)
 	s.DevicesReady = true
 	s.ShutsDown = h.n.shutsDown.Load()
+	if h.fault == "no-check" && t.Wish.Check.Name != "" {
+		s.CheckObstacle = "the program is not installed"
+	}
 	if h.fault == "lacks" && !t.Wish.IsZero() {
 		s.Obstacles = []keys.Obstacle{{Kind: keys.Missing, Text: "the unit does not exist"}}
 	}

@@ -261,6 +261,8 @@ func TestServiceStops(t *testing.T) {
 	runServiceRows(t, []serviceRow{
 		{"handover", given(allUp, released), "stop-service", "stopping"},
 		{"forced failover", given(allUp, linked("primary", "a")), "drop-address; stop-service", "stopping"},
+		{"its start has failed, and the role returns", given(partlyUp, linked("primary", "a"), reportedBy("b", schema.ServiceReport{Failure: "exit 1"})),
+			"evict-service", "stopping"},
 		{"it has failed", given(partlyUp, released, reportedBy("b", schema.ServiceReport{Failure: "exit 1"})), "stop-failed-service", "stopping"},
 		{"another user keeps it running", given(allUp, released, hasOtherUser), "", "stuck"},
 		{"but not without the role", given(allUp, released, hasOtherUser, deposed), "kill-service; demote", "stopping"},

@@ -43,10 +43,14 @@ func (p *planner) hasLostRole() bool {
 }
 
 // stop takes the next step in stopping the service. A failed one may never finish its stop, so that has a deadline.
+// Once another member waits to start it, no user of a mount may keep it down.
 func (p *planner) stop() {
-	if p.mayHang() {
+	switch {
+	case p.report.Failure != "" && p.isReplaced():
+		p.stopIn(planning.StopEvicting)
+	case p.mayHang():
 		p.stopIn(planning.StopBounded)
-	} else {
+	default:
 		p.stopIn(planning.StopOrderly)
 	}
 }
@@ -76,12 +80,16 @@ func (p *planner) stopIn(mode planning.StopMode) {
 	}
 }
 
+// isReplaced reports whether another member is the designated primary.
+func (p *planner) isReplaced() bool {
+	return p.Primary != p.Facts.Node && slices.Contains(p.Members, p.Primary)
+}
+
 // yieldAddress drops the virtual IP as soon as another member is designated. After a forced failover, that member does
 // not wait for the units of this node.
 func (p *planner) yieldAddress() {
-	isReplaced := p.Primary != p.Facts.Node && slices.Contains(p.Members, p.Primary)
 	hasAddress := p.HeldAddress.IsValid() || (p.Fresh && p.TakenAddress.IsValid())
-	if isReplaced && hasAddress {
+	if p.isReplaced() && hasAddress {
 		p.Emit(DropAddress{})
 	}
 }

@@ -21,13 +21,9 @@ const (
 	logDir       = "/var/log"
 	logLimit     = 3 * time.Second // for reading the logs
 	journalLines = "40"
+	// lastWords is how old a message can be that explains an exit. It exceeds the time between two looks.
+	lastWords = 10 * time.Second
 )
-
-// causes has the explanations of the failures since the last start.
-type causes struct {
-	since  time.Time
-	byUnit map[string]string
-}
 
 // explainStart replaces the error of systemctl for a unit that has not started.
 func (m *machine) explainStart(ctx context.Context, unit string, err error) error {
@@ -38,37 +34,46 @@ func (m *machine) explainStart(ctx context.Context, unit string, err error) erro
 	verdict, _, _ := strings.Cut(exit.Output, ` See "`)
 	verdict = strings.TrimPrefix(verdict, "Job for "+unit+" failed because ")
 	verdict = cmp.Or(strings.TrimSuffix(verdict, "."), exit.Err.Error())
-	return errors.New(m.causes.explain(ctx, unit, unit+" did not start", verdict))
+	return errors.New(unit + " did not start" + findCause(ctx, unit, m.startedAt, verdict))
 }
 
-// explain adds to the description of a failure the decisive message of the unit, and its log. verdict replaces a
-// missing message, and can be empty.
-func (c *causes) explain(ctx context.Context, unit, failure, verdict string) string {
-	if c.since.IsZero() { // an earlier marsd has started the unit
-		return failure
+// exitCause is the explanation for the end of one run of a unit. Each look would otherwise read the logs again.
+type exitCause struct{ run, text string }
+
+// explainExit continues the description of a unit that has ended by itself. The messages of one that was killed would
+// only mislead.
+func (m *machine) explainExit(ctx context.Context, unit string, state systemd.State) string {
+	if state.Result != "exit-code" && state.Result != "success" {
+		return ""
 	}
-	if _, isKnown := c.byUnit[unit]; !isKnown {
-		ctx, cancel := context.WithTimeout(ctx, logLimit)
-		defer cancel()
-		message := cmp.Or(decisiveLine(journalOf(ctx, unit, c.since)), verdict)
-		if c.byUnit == nil {
-			c.byUnit = map[string]string{}
+	if run := fmt.Sprint(unit, state.Invocation, m.startedAt); m.exitCause.run != run {
+		since := time.Now().Add(-lastWords)
+		if m.startedAt.After(since) {
+			since = m.startedAt
 		}
-		c.byUnit[unit] = describeCause(message, logOf(ctx, unit, c.since))
+		m.exitCause = exitCause{run, findCause(ctx, cmp.Or(state.ID, unit), since, "")}
 	}
-	return failure + c.byUnit[unit]
+	return m.exitCause.text
 }
 
-func describeCause(message, log string) string {
+// findCause returns the end of a sentence with the decisive message of a unit, and its log. verdict replaces a missing
+// message, and can be empty.
+func findCause(ctx context.Context, unit string, since time.Time, verdict string) string {
+	ctx, cancel := context.WithTimeout(ctx, logLimit)
+	defer cancel()
+	message := cmp.Or(decisiveLine(journalOf(ctx, unit, since)), verdict)
+	log := " (see " + logOf(ctx, unit, since) + ")"
 	if message == "" {
-		return " (see " + log + ")"
+		return log
 	}
-	return ": " + message + " (see " + log + ")"
+	return ": " + message + log
 }
 
 // journalOf returns the last lines that the processes of a unit have printed since a point in time.
 func journalOf(ctx context.Context, unit string, since time.Time) []string {
-	_, _ = runOnVolume(ctx, "journalctl", "--sync") // without it, the last lines can be missing
+	limited, cancel := context.WithTimeout(ctx, logLimit/2)
+	defer cancel()
+	_, _ = runOnVolume(limited, "journalctl", "--sync") // without it, the last lines can be missing
 	text, _ := runOnVolume(ctx, "journalctl", "--quiet", "--no-pager", "--output=cat", "--lines="+journalLines,
 		"--since="+asTimestamp(since), "_SYSTEMD_UNIT="+unit) // a node can run without a journal
 	return printableLines(text)

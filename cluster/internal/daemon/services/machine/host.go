@@ -100,7 +100,8 @@ type machine struct {
 	owners   map[string]bool   // those that are known to exist
 	types    map[string]string // by volume: the file system that it had when it was last mounted
 
-	causes    causes
+	exitCause exitCause
+	startedAt time.Time // when this marsd has last begun a start
 	demotedAt time.Time // when a look has first seen Target.Demoted
 
 	templatesPrepared string            // the start unit for which the templates were expanded

@@ -51,7 +51,7 @@ func (m *machine) Mount(ctx context.Context, t services.Target) (growDue []strin
 	if err := m.started.write(next); err != nil {
 		return nil, err
 	}
-	m.causes = causes{since: time.Now()}
+	m.startedAt = time.Now()
 	if err := m.learnTypes(ctx, t); err != nil {
 		return nil, err
 	}

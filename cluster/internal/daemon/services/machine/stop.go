@@ -9,6 +9,7 @@ import (
 
 	"mars/cluster/internal/model/service"
 	"mars/cluster/internal/planning"
+	"mars/internal/sys/lists"
 	"mars/internal/sys/wait"
 )
 
@@ -27,7 +28,7 @@ func (m *machine) StopUnits(ctx context.Context, mode planning.StopMode) error {
 		v.start.Complete = false
 		_ = m.started.write(v.start) // a full /run must not prevent a stop
 	}
-	units := m.liveUnits(v)
+	units := m.unitsToStop(v)
 	switch mode {
 	case planning.StopOrderly:
 		return m.stopEach(ctx, units)
@@ -40,6 +41,13 @@ func (m *machine) StopUnits(ctx context.Context, mode planning.StopMode) error {
 		return err
 	}
 	return m.killEach(ctx, units)
+}
+
+// unitsToStop includes the failed units of the start, because only a stop job ends the units that are a part of them.
+func (m *machine) unitsToStop(v view) []string {
+	isDue := func(unit string) bool { return !v.units[unit].Down() || v.units[unit].Failed() }
+	started := lists.Filter(m.withActivated(v.start.Units), isDue)
+	return append(started, m.strayUnits(v)...)
 }
 
 func (m *machine) stopEach(ctx context.Context, units []string) error {

@@ -21,3 +21,11 @@ func TestStopOfFailedServiceHasDeadline(t *testing.T) {
 	b.must(b.StopUnits(t.Context(), planning.StopBounded))
 	b.expectCalls("kill b, stop b, kill a, stop a")
 }
+
+func TestFailedUnitGetsStopJob(t *testing.T) {
+	b := newBench(t)
+	b.start()
+	b.write("a.service", "failed\n")
+	b.must(b.Stop(t.Context(), false))
+	b.expectCalls("mount, start a, start b, stop b, stop a, unmount")
+}

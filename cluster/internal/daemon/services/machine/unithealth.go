@@ -28,7 +28,7 @@ func (m *machine) firstEnded(ctx context.Context, v view) (cause, stoppedUnit st
 			continue
 		}
 		if !state.Stopping() && !known[unit] && !m.wasStopped(ctx, cmp.Or(state.ID, unit)) {
-			return describeEnd(unit, state), ""
+			return describeEnd(unit, state) + m.explainExit(ctx, unit, state), ""
 		}
 		m.stopped[unit] = state.Ended() // a later question to a busy journal must not end the grace period
 		stoppedUnit = cmp.Or(stoppedUnit, unit)
