@@ -107,7 +107,7 @@ var shortParts = []part{
 
 // e2eGroups divides the tests with real programs by feature. The budgets are those of the tier all.
 var e2eGroups = []part{
-	{name: "services", budget: 6 * minute, tests: []string{"e2e/services"}},
+	{name: "services", budget: 8 * minute, tests: []string{"e2e/services"}},
 	{name: "advice", budget: 5 * minute, tests: []string{"e2e/advice"}},
 	{name: "cluster", budget: 5 * minute, tests: []string{"e2e/cli", "e2e/membership", "e2e/internal/rig"}},
 	{name: "roles", budget: 5 * minute, tests: []string{"e2e/role", "e2e/replication"}, except: slices.Concat(distance, auto, sites)},
@@ -205,6 +205,8 @@ var soakParts = slices.Concat([]part{
 		tests: sites, alone: true},
 	{name: "no-takeover", about: "automatic failover: 20 minutes of full load beside four busy processes", budget: 22 * minute,
 		tests: []string{"e2e/role:TestAutoStaysUnderLoad"}, env: []string{"MARS_SOAK=20m"}, alone: true},
+	{name: "service-overload", about: "a health check moves and restarts nothing in ten minutes of overload", budget: 22 * minute,
+		tests: []string{"e2e/services:TestPostgresFaults"}, env: []string{"MARS_SOAK=10m"}, alone: true, reads: manual},
 	{name: "year", about: "a year of XFS with marks, backups and fstrim, on a shifted clock", budget: 20 * minute,
 		tests: []string{"e2e/pitr:TestYear"}, waits: true},
 	{name: "year-mutants", about: "mistakes that the year must find", budget: 10 * minute,
