@@ -271,14 +271,14 @@ func TestCommandFailsInPart(t *testing.T) {
 	}
 	busy.Close()
 
-	// Without a primary a disk cannot be synced. `up` sets all other switches.
+	// Without a primary a disk cannot be synced. `up` says so, and sets the switches for later.
 	b.Adm("down", "r0")
 	b.Adm("set-link", "0", b.Root()+"/resource-r0/syncstatus-hostb", "--force")
 	a.Adm("wait-umount", "r0")
 	a.Adm("secondary", "r0")
 	out, errs, code = b.Try("up", "r0", "--timeout=20")
-	if got := macros(b, "is-attach", "todo-attach", "todo-fetch", "todo-replay", "todo-sync")["r0"]; code == 0 || !strings.Contains(errs, "no designated primary") || got != "1 1 1 1 0" {
-		t.Errorf("up without a primary: exit code %d, is-attach and switches %s, want an error and 1 1 1 1 0: %s%s", code, got, out, errs)
+	if got := macros(b, "is-attach", "todo-attach", "todo-fetch", "todo-replay", "todo-sync")["r0"]; code == 0 || !strings.Contains(errs, "no designated primary") || got != "1 1 1 1 1" {
+		t.Errorf("up without a primary: exit code %d, is-attach and switches %s, want an error and 1 1 1 1 1: %s%s", code, got, out, errs)
 	}
 	a.Primary()
 	b.Adm("up", "r0")
