@@ -28,9 +28,7 @@ func (p *distantPair) liveLog(ctx context.Context) (ours, line transfer, err err
 // catchUp measures a replica that resumes its fetch with a backlog.
 func (p *distantPair) catchUp(ctx context.Context) (ours, line transfer, err error) {
 	b := p.b
-	err = inOrder(ctx, p.replicate("r0"), b.command("pause-fetch", "r0"), b.shows("is-fetch", "0"),
-		p.a.writeAtRate("r0", p.amount(), unlimited),
-		p.profiled(p.timed(&ours, b.command("resume-fetch", "r0"), b.fetches(p.a))))
+	err = inOrder(ctx, p.prepareBacklog(p.amount()), p.profiled(p.timed(&ours, b.command("resume-fetch", "r0"), b.fetches(p.a))))
 	return ours, p.atFullRate(p.amount()), err
 }
 

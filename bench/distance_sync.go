@@ -11,7 +11,7 @@ import (
 
 // syncDifferent measures join-resource with a disk on which all data differs.
 func (p *distantPair) syncDifferent(ctx context.Context) (ours, line transfer, err error) {
-	err = inOrder(ctx, p.a.noisyDisk(p.amount(), 1), p.b.noisyDisk(p.amount(), 2), p.create, p.profiled(p.timed(&ours, p.join)), p.compare)
+	err = inOrder(ctx, p.prepareSync(p.amount()), p.profiled(p.timed(&ours, p.join)), p.compare)
 	return ours, p.atFullRate(p.amount()), err
 }
 

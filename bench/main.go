@@ -168,6 +168,7 @@ func run(ctx context.Context, o options) error {
 		func() error { return replicationTable(ctx, o, bin, rep) },
 		func() error { return syncTable(ctx, o, bin, rep) },
 		func() error { return distanceTable(ctx, o, bin, rep) },
+		func() error { return shapedTable(ctx, o, bin, rep) },
 		func() error { return distantFlushTable(ctx, o, bin, rep) },
 		func() error { return absenceTable(ctx, o, bin, rep) },
 		func() error { return failoverTable(ctx, o, bin, rep) },

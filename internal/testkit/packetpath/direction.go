@@ -23,7 +23,7 @@ type direction struct {
 	shape       Shape
 	stalled     bool
 	blocksCalls bool
-	busyUntil   time.Time // when the queue will be empty
+	busyUntil   time.Time // when the queue will be empty, or the bucket of the policer full
 	counts      Counts
 }
 
@@ -67,7 +67,7 @@ func (d *direction) send(p packet, to *Host) {
 			next++
 		}
 		if next > first {
-			d.launch(p.cut(first, next), to)
+			d.launch(p.cut(first, next), to, now)
 		}
 		if dropped {
 			next++
@@ -82,7 +82,7 @@ func (d *direction) enqueue(size int, now time.Time) bool {
 	case rand.Float64() < d.shape.Loss:
 		d.counts.Lost++
 		return false
-	case wait > cmp.Or(d.shape.Queue, defaultQueue):
+	case wait > cmp.Or(d.shape.Burst, d.shape.Queue, defaultQueue):
 		d.counts.Overflows++
 		return false
 	}
@@ -90,14 +90,21 @@ func (d *direction) enqueue(size int, now time.Time) bool {
 		d.busyUntil = d.busyUntil.Add(time.Duration(size) * time.Second / time.Duration(d.shape.Rate))
 	}
 	d.counts.Bytes += int64(size)
-	d.counts.LongestWait = max(d.counts.LongestWait, wait)
+	d.counts.Packets++
+	if d.shape.Burst == 0 {
+		d.counts.LongestWait = max(d.counts.LongestWait, wait)
+	}
 	return true
 }
 
-// launch lets a packet arrive half a round trip after it has left the queue.
-func (d *direction) launch(packet []byte, to *Host) {
+// launch lets a packet arrive half a round trip after it has left the queue, or passed the policer.
+func (d *direction) launch(packet []byte, to *Host, now time.Time) {
+	leaves := d.busyUntil
+	if d.shape.Burst > 0 {
+		leaves = now
+	}
 	select {
-	case d.underWay <- delivery{d.busyUntil.Add(d.shape.RoundTrip / 2), to, packet}:
+	case d.underWay <- delivery{leaves.Add(d.shape.RoundTrip / 2), to, packet}:
 	default:
 		d.counts.Overflows++
 	}

@@ -26,13 +26,15 @@ type Host struct {
 }
 
 // Add creates a host at a site.
-func (l *Path) Add(site Site) (*Host, error) {
+func (l *Path) Add(site Site) (*Host, error) { return l.add(site, l.congestion) }
+
+func (l *Path) add(site Site, congestion string) (*Host, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	addr := netip.AddrFrom4([4]byte{198, 51, 100, byte(len(l.hosts) + 1)})
 	h := &Host{Site: site, Addr: addr.String()}
 	unshare := func() error { return unix.Unshare(unix.CLONE_NEWNET) }
-	if err := inNamespace(unshare, func() error { return h.setUp(l.congestion) }); err != nil {
+	if err := inNamespace(unshare, func() error { return h.setUp(congestion) }); err != nil {
 		h.close()
 		return nil, fmt.Errorf("create a host on a line of packets: %w", err)
 	}

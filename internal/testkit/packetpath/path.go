@@ -1,8 +1,8 @@
 // Package packetpath joins network namespaces like the lines between distant sites. It moves packets, so the TCP of the
 // kernel meets slow start, the limits of its buffers, loss and a shared queue. It needs root, /dev/net/tun and ip(8).
 //
-// Packets within a site pass at once. Each direction between two sites has one queue. The namespaces have no names, and
-// end with this process and the programs in them.
+// Packets within a site pass at once. Each direction between two sites has one queue or one policer. The namespaces
+// have no names, and end with this process and the programs in them.
 package packetpath
 
 import (
@@ -35,15 +35,24 @@ type Shape struct {
 	Rate      int64         // bytes a second in each direction, with the headers of IP and TCP; 0 = unlimited
 	Queue     time.Duration // how long a packet may wait for the line before it is dropped; 0 = 100 ms
 	Loss      float64       // share of the packets that is lost: 0.001 is 0.1 %
+	// Burst replaces the queue with a policer, which never delays a packet. Its token bucket holds the bytes that Rate
+	// allows in this time.
+	Burst time.Duration
 }
 
 // Counts is the traffic of one direction.
 type Counts struct {
 	Bytes       int64         // carried, with the headers of IP and TCP
+	Packets     int64         // carried
 	Lost        int64         // packets, by Shape.Loss
-	Overflows   int64         // packets for which the queue was full
+	Overflows   int64         // packets for which the queue was full, or the policer had no tokens
 	Connections int64         // attempts to begin one
 	LongestWait time.Duration // of a packet in the queue
+}
+
+// Dropped returns the share of all packets that the queue or the policer has dropped.
+func (c Counts) Dropped() float64 {
+	return float64(c.Overflows) / float64(max(c.Packets+c.Lost+c.Overflows, 1))
 }
 
 // Path connects hosts. It is safe for concurrent use.

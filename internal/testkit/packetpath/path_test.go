@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"mars/internal/testkit/testutil"
 )
 
 // serve sends data to each client of a host, and returns the address.
@@ -91,5 +93,24 @@ func TestProgramEntersHost(t *testing.T) {
 	out, err := exec.Command(line[0], line[1:]...).CombinedOutput()
 	if err != nil || !strings.Contains(string(out), "congctl lock cubic") {
 		t.Errorf("routes of the host: %v\n%s", err, out)
+	}
+}
+
+// A policer drops what a competitor sends beyond the rate, and delays nothing.
+func TestPolicerLimitsCompetitor(t *testing.T) {
+	const amount, rate = 1 << 20, 40 * Mbit
+	l, _ := ForTest(t, East)
+	l.Set(Shape{RoundTrip: 2 * time.Millisecond, Rate: rate, Burst: 10 * time.Millisecond})
+	begin := time.Now()
+	c, err := l.Compete(t.Context(), East, West)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Stop()
+	testutil.WaitFor(t, time.Minute, "the policer drops packets", func() bool { return c.Received() >= amount && l.Carried(East, West).Dropped() > 0 })
+	got := l.Carried(East, West)
+	allowed := int64((time.Since(begin) + 11*time.Millisecond).Seconds() * rate)
+	if got.Bytes > allowed || got.LongestWait != 0 {
+		t.Errorf("want at most %d bytes, and no wait: %+v", allowed, got)
 	}
 }
