@@ -105,13 +105,17 @@ func stateOf(info *unix.TCPInfo) netpath.State {
 	// Bytes_sent counts a packet twice if this machine has dropped it, as a full queue of a traffic shaper does.
 	sent := min(info.Bytes_sent-info.Bytes_retrans, info.Bytes_acked+uint64(info.Unacked)*uint64(info.Snd_mss))
 	receiverIsFull := info.Unacked == 0 && info.Notsent_bytes > 0
+	notRepeatedYet := info.Lost - min(info.Retrans, info.Lost)
 	return netpath.State{
 		Sent:         int64(sent),
 		Acked:        int64(info.Bytes_acked),
 		Sacked:       int64(info.Sacked) * int64(info.Snd_mss),
 		Unsent:       int64(info.Notsent_bytes),
+		Repeated:     int64(info.Bytes_retrans),
 		Window:       int64(packets) * int64(info.Snd_mss),
 		Stuck:        receiverIsFull || info.Retransmits > 0 || info.State == unix.BPF_TCP_CLOSE,
+		Packets:      info.Data_segs_out,
+		Lost:         info.Total_retrans + notRepeatedYet - info.Dsack_dups,
 		RoundTrip:    time.Duration(info.Rtt) * time.Microsecond,
 		Deviation:    time.Duration(info.Rttvar) * time.Microsecond,
 		MinRoundTrip: time.Duration(info.Min_rtt) * time.Microsecond,

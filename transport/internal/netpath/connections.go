@@ -50,7 +50,7 @@ func (f *Flow) Needs(backlog int64) int {
 	if !f.first.state.far() || l.holdsBack(f.rank, now) {
 		return 0
 	}
-	lacking := min(backlog, l.control.window)
+	lacking := min(backlog, l.control.useful())
 	for _, s := range f.sockets {
 		if s.state.Stuck {
 			return 0
@@ -78,7 +78,7 @@ func (l *Path) holdsBack(rank Rank, now time.Time) bool {
 // fairShare returns how many connections each flow may have.
 func (l *Path) fairShare(now time.Time) int {
 	maps.DeleteFunc(l.needy, func(_ *Flow, at time.Time) bool { return now.Sub(at) > recent })
-	useful := int(l.control.window/firstFlight) / max(len(l.needy), 1)
+	useful := int(l.control.useful()/firstFlight) / max(len(l.needy), 1)
 	available := maxFurther / (len(l.needy) + 1) // one share remains for the next flow
 	return 1 + min(useful, available)
 }

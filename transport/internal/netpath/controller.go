@@ -25,24 +25,37 @@ type sample struct {
 	roundTrip time.Duration // the shortest one that has ended; 0 = none
 	alone     bool          // that round trip began on an empty path
 	limited   bool          // a sender has waited for the window
+	packets   tally
+	repeated  int64 // bytes that TCP has sent again
 }
 
 // round sums up the samples of about one round trip.
 type round struct {
-	elapsed          time.Duration
-	delivered        int64
-	underWay, unsent float64 // byte-seconds
-	roundTrip        time.Duration
-	limited          bool
+	elapsed             time.Duration
+	delivered, repeated int64
+	underWay, unsent    float64 // byte-seconds
+	roundTrip           time.Duration
+	limited             bool
+	packets             tally
 }
 
 func (r *round) add(s sample) {
 	r.elapsed += s.elapsed
 	r.delivered += s.delivered
+	r.repeated += s.repeated
 	r.underWay += float64(s.underWay) * s.elapsed.Seconds()
 	r.unsent += float64(s.unsent) * s.elapsed.Seconds()
 	r.roundTrip = shorter(r.roundTrip, s.roundTrip)
 	r.limited = r.limited || s.limited
+	r.packets = r.packets.plus(s.packets)
+}
+
+// rate returns the delivered bytes a second; 0 for an empty round.
+func (r *round) rate() float64 {
+	if r.elapsed == 0 {
+		return 0
+	}
+	return float64(r.delivered) / r.elapsed.Seconds()
 }
 
 func (r *round) meanUnderWay() int64 { return int64(r.underWay / r.elapsed.Seconds()) }
@@ -60,7 +73,8 @@ func shorter(a, b time.Duration) time.Duration {
 	return min(a, b)
 }
 
-// retreat is a series of rounds in which the queue was too long.
+// retreat is a series of rounds in which the queue was too long. It lasts until the window is back, or the queue
+// is gone, because the queue of other senders can grow slowly.
 type retreat struct {
 	rounds  int
 	window  int64         // before the first one
@@ -68,12 +82,13 @@ type retreat struct {
 	longest time.Duration // round trip
 }
 
-// controller decides how many bytes may be in flight to a peer: enough to fill the path, and a short queue. It has no
-// clock and does no I/O.
+// controller decides how many bytes may be in flight to a peer: enough to fill the path, and a short queue. If the
+// path drops packets before it has that queue, the controller also limits the rate. It has no clock and does no I/O.
 type controller struct {
 	window   int64
 	base     time.Duration // round trip without a queue of our own; 0 = not known
 	doubling bool          // the window doubles in each round trip, because the rate of the path is not known
+	ceiling  ceiling
 
 	current, previous round
 	retreat           retreat
@@ -82,7 +97,9 @@ type controller struct {
 	fullRounds        int // since the queue was last emptied
 }
 
-func newController() controller { return controller{window: firstWindow, doubling: true} }
+func newController() controller {
+	return controller{window: firstWindow, doubling: true, ceiling: ceiling{judge: newLossJudge()}}
+}
 
 // queue returns how long packets should wait in the queue of a saturated path.
 func (c *controller) queue() time.Duration { return max(c.base/4, minQueue) }
@@ -104,7 +121,16 @@ func (c *controller) allowed() int64 {
 // full reports whether the path limits the traffic, so that more connections would not carry more.
 func (c *controller) full() bool {
 	limited := c.current.limited || c.previous.limited
-	return limited && !c.doubling
+	atCeiling := c.ceiling.rate > 0 && c.previous.rate() >= backOff*c.ceiling.rate
+	return (limited && !c.doubling) || atCeiling || c.ceiling.trial.running
+}
+
+// useful returns how many bytes the connections together should be able to have in flight.
+func (c *controller) useful() int64 {
+	if c.ceiling.rate == 0 {
+		return c.window
+	}
+	return min(c.window, int64(c.ceiling.rate*c.goal().Seconds()))
 }
 
 // observe adapts the window to a sample.
@@ -118,9 +144,20 @@ func (c *controller) observe(s sample) {
 	}
 	c.current.add(s)
 	if c.current.roundTrip > 0 && c.current.elapsed >= max(c.current.roundTrip, minQueue) {
+		c.ceiling.endRound(c.traffic())
 		c.endRound(c.current)
 		c.previous = c.current
 		c.current = round{}
+	}
+}
+
+// traffic describes the current round for the ceiling.
+func (c *controller) traffic() traffic {
+	return traffic{
+		round:  c.current,
+		base:   c.base,
+		best:   max(c.current.rate(), c.previous.rate()),
+		queued: max(c.current.roundTrip, c.previous.roundTrip) > c.goal(),
 	}
 }
 
@@ -158,7 +195,9 @@ func (c *controller) endRound(r round) {
 		c.shrink(r)
 		return
 	}
-	c.retreat = retreat{}
+	if c.window >= c.retreat.window || r.roundTrip <= c.base+c.queue()/4 {
+		c.retreat = retreat{}
+	}
 	if r.limited {
 		c.grow(r)
 	}
@@ -179,7 +218,8 @@ func (c *controller) grow(r round) {
 }
 
 // shrink follows a round in which the queue was too long. If half of the traffic does not shorten it, it is the queue
-// of other senders. To yield further would leave the path to them, so their queue then counts as a part of the path.
+// of other senders. To yield further would leave the path to them, so their queue then counts as a part of the path,
+// and the window makes up for what it has yielded.
 func (c *controller) shrink(r round) {
 	c.calmRounds = 0
 	if c.retreat.rounds == 0 {
@@ -190,7 +230,7 @@ func (c *controller) shrink(r round) {
 	hasYielded := c.retreat.rounds >= timeout && c.previous.meanUnderWay() <= max(c.retreat.from/2, 2*minWindow)
 	if hasYielded && r.roundTrip > c.retreat.longest*3/4 {
 		c.base = r.roundTrip
-		c.window = c.retreat.window
+		c.window = c.retreat.window + c.retreat.window/2
 		c.retreat = retreat{}
 		return
 	}

@@ -124,11 +124,18 @@ func (f *Flow) Written(g Grant) {
 
 // freeSocket returns the first socket with room, or nil. So the last ones become idle if the flow has too many.
 func (f *Flow) freeSocket() (*Socket, int64) {
-	tick := f.path.interval()
 	for _, s := range f.sockets {
-		if room := s.room(tick); room > 0 {
+		if room := f.path.roomIn(s); room > 0 {
 			return s, room
 		}
 	}
 	return nil, 0
+}
+
+// roomIn returns how many bytes a socket should get now.
+func (l *Path) roomIn(s *Socket) int64 {
+	if l.pacer.rate > 0 {
+		return s.pacedRoom(int64(l.pacer.burst()))
+	}
+	return s.room(l.interval())
 }

@@ -1,16 +1,17 @@
 // Package netpath shares the bandwidth to one peer among all logs and bulk copies, such as resyncs, that a node sends
-// there. It measures what all connections together deliver, and how their round trip rises. From that it decides how
-// many bytes may be in flight, whose turn it is, and whether more connections would carry more.
+// there. It measures what all connections together deliver, how their round trip rises, and how many packets they
+// lose. From that it decides how many bytes may be in flight, at which rate they leave, whose turn it is, and whether
+// more connections would carry more.
 //
 // # Guarantees
 //
-// The queue of a saturated path stays near a quarter of its round trip, so other messages pass quickly. On a saturated
+// The queue of a saturated path stays near a quarter of its round trip, so other messages pass quickly. A path that
+// drops packets instead, behind a policer or a short queue, gets a rate at which it drops few. On a saturated
 // path each Rank gets a ninth of the bytes of those before it. No flow waits for another one while the path has room.
 //
 // # Non-guarantees
 //
-// The queue that other senders cause is not shortened. A high-latency path that drops packets without queuing them
-// never counts as saturated, so TCP shares it by connections. A connection without a State is not controlled. Jitter of
+// The queue that other senders cause is not shortened. A connection without a State is not controlled. Jitter of
 // more than about twice the intended queue counts as a queue, so such a path is not filled.
 package netpath
 
@@ -27,6 +28,8 @@ const minTick = 4 * time.Millisecond
 type Path struct {
 	mu       sync.Mutex
 	control  controller
+	pacer    pacer
+	pacedAt  time.Time // when the pacer was last refilled
 	ranks    [numRanks]rankState
 	watched  []*Socket // have bytes in flight, or a flow that waits
 	underWay int64     // of those
@@ -35,6 +38,7 @@ type Path struct {
 	ticking   bool
 	sampledAt time.Time
 	sample    sample // since then
+	usage     Usage
 
 	further int                 // connections of all flows beyond their first
 	needy   map[*Flow]time.Time // when a flow last had too few connections
@@ -47,15 +51,19 @@ func New() *Path { return &Path{control: newController(), needy: map[*Flow]time.
 func (l *Path) Rate() float64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	latest := l.control.previous
-	if !l.ticking || latest.elapsed == 0 {
+	if !l.ticking {
 		return 0
 	}
-	return float64(latest.delivered) / latest.elapsed.Seconds()
+	return l.control.previous.rate()
 }
 
 // interval returns the time between two ticks.
-func (l *Path) interval() time.Duration { return min(max(l.control.base/20, minTick), minQueue) }
+func (l *Path) interval() time.Duration {
+	if l.control.ceiling.rate > 0 {
+		return pacedTick
+	}
+	return min(max(l.control.base/20, minTick), minQueue)
+}
 
 // watch includes a socket in the measurements.
 func (l *Path) watch(s *Socket, now time.Time) {
@@ -69,6 +77,7 @@ func (l *Path) watch(s *Socket, now time.Time) {
 	l.underWay += s.underWay()
 	if !l.ticking {
 		l.ticking = true
+		l.control.ceiling.pass(min(now.Sub(l.sampledAt), expiry))
 		l.sampledAt = now
 		time.AfterFunc(l.interval(), l.tick)
 	}
@@ -101,6 +110,8 @@ func (l *Path) tick() {
 		}
 	}
 	l.control.observe(l.sample)
+	l.usage.add(l.sample, l.control.full())
+	l.pacer.spend(l.sample.repeated)
 	l.sample = sample{}
 	l.sampledAt = now
 	l.dispatch(now)

@@ -161,3 +161,29 @@ func TestConnectionsOnlyWhilePathHasRoom(t *testing.T) {
 		})
 	}
 }
+
+// Connections that ignore loss, as those of bbr do, get only what a policer lets pass. The flow needs no further ones,
+// may keep only a few, and the path reports itself as saturated.
+func TestConnectionsBehindPolicer(t *testing.T) {
+	inWorld(t, distant, wide, func(w *world) {
+		w.route.Change(func() { w.route.Burst = 25 * time.Millisecond })
+		w.endless(netpath.Copy, 20)
+		log := w.newSender()
+		log.send(w.ctx, netpath.Log, 10*rate)
+		before := w.path.Usage()
+		begin := time.Now()
+		log.send(w.ctx, netpath.Log, 20*rate)
+		after := w.path.Usage()
+		seconds := time.Since(begin).Seconds()
+
+		used := float64(after.Delivered-before.Delivered) / seconds / rate
+		lost := float64(after.Lost-before.Lost) / float64(after.Packets-before.Packets)
+		saturated := (after.Saturated - before.Saturated).Seconds() / seconds
+		if used < 0.85 || lost > 0.03 || saturated < 0.9 {
+			t.Errorf("%.2f of the bandwidth with a loss of %.3f, saturated for %.2f of the time", used, lost, saturated)
+		}
+		if needs, mayKeep := log.Needs(1<<30), log.Share(); needs > 0 || mayKeep > 16 {
+			t.Errorf("the log needs %d connections, and may keep %d", needs, mayKeep)
+		}
+	})
+}

@@ -11,13 +11,18 @@ const (
 	minUnsent = 8 << 10
 )
 
-// State is what TCP knows about the sending side of a connection. All amounts are bytes.
+// State is what TCP knows about the sending side of a connection. Amounts are bytes.
 type State struct {
 	Sent, Acked int64 // positions in the stream
 	Sacked      int64 // acknowledged behind a lost packet
 	Unsent      int64 // written, and not sent yet
+	Repeated    int64 // sent again
 	Window      int64 // the bytes that TCP sends in a round trip
 	Stuck       bool  // the receiver does not read, or does not answer
+
+	// Packets counts all packets with data, and Lost those that did not arrive. Both wrap around. Lost falls again if a
+	// packet turns out to have been only late.
+	Packets, Lost uint32
 
 	RoundTrip, Deviation time.Duration // smoothed
 	MinRoundTrip         time.Duration // of the last minutes
@@ -73,6 +78,18 @@ func (s *Socket) room(tick time.Duration) int64 {
 	return reserve + max(st.Window-(st.Sent-st.Acked), 0)
 }
 
+// pacedRoom is room under a ceiling, which allows bursts of so many bytes. Bytes that wait in a socket escape the pacer,
+// and leave together when TCP is ready. So the socket gets only what TCP sends at once, and enough to see that its
+// window is too small.
+func (s *Socket) pacedRoom(burst int64) int64 {
+	free := s.state.Window - s.underWay()
+	waiting := s.state.Unsent + s.granted
+	if free <= 0 || waiting >= max(burst, minUnsent) {
+		return 0
+	}
+	return min(max(free, minGrant), s.room(minTick))
+}
+
 // update reads the state, and adds what has happened since the last update to a sample.
 func (s *Socket) update(now time.Time, alone bool, to *sample) {
 	before := s.state
@@ -83,6 +100,9 @@ func (s *Socket) update(now time.Time, alone bool, to *sample) {
 	}
 	if s.watched {
 		to.delivered += state.Acked + state.Sacked - before.Acked - before.Sacked
+		to.repeated += state.Repeated - before.Repeated
+		to.packets.sent += float64(int32(state.Packets - before.Packets))
+		to.packets.lost += float64(int32(state.Lost - before.Lost))
 		if state.Sent > before.Sent {
 			s.probes = append(s.probes, probe{before.Sent, s.readAt, alone})
 		}

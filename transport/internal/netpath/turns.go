@@ -53,6 +53,8 @@ func (l *Path) dequeue(f *Flow) bool {
 
 // dispatch serves waiting flows: first the ranks with credit, and then all in their order.
 func (l *Path) dispatch(now time.Time) {
+	l.pacer.refill(l.control.ceiling.rate, now.Sub(l.pacedAt))
+	l.pacedAt = now
 	for rank := range numRanks {
 		for l.ranks[rank].credit > 0 && l.serveNext(rank, now) {
 		}
@@ -79,19 +81,20 @@ func (l *Path) serveNext(rank Rank, now time.Time) bool {
 		}
 		isSmallFlush := rank == Awaited && f.small
 		outOfTurn := isSmallFlush || l.ranks[rank].credit > 0
-		if l.underWay < allowed || (outOfTurn && l.underWay < allowedOutOfTurn) {
+		fitsWindow := l.underWay < allowed || (outOfTurn && l.underWay < allowedOutOfTurn)
+		if fitsWindow && (isSmallFlush || l.pacer.ready()) {
 			l.dequeue(f)
 			if rank != Copy { // logs take turns, but a copy is useful only once it is complete
 				l.places++
 				f.place = l.places
 			}
 			if !isSmallFlush {
-				room = min(room, max(allowed/32, minGrant), maxGrant)
+				room = min(room, max(allowed/32, minGrant), l.pacer.portion(), maxGrant)
 			}
 			f.grants <- l.grant(f, s, room)
 			return true
 		}
-		l.sample.limited = true
+		l.sample.limited = l.sample.limited || !fitsWindow
 		l.ranks[rank].heldAt = now
 		if rank != Awaited {
 			break
@@ -106,6 +109,7 @@ func (l *Path) grant(f *Flow, s *Socket, bytes int64) Grant {
 		bytes = f.wanted
 	}
 	l.underWay -= s.underWay()
+	l.pacer.spend(bytes)
 	s.granted += bytes
 	s.rank = f.rank
 	l.underWay += s.underWay()

@@ -11,11 +11,14 @@ import (
 
 const packet = 4 << 10
 
-// Path models a bottleneck with an endless queue. Change its fields only through Change.
+// Path models a bottleneck with an endless queue, or with a policer. Change its fields only through Change.
 type Path struct {
 	RoundTrip time.Duration
 	Rate      int64 // bytes a second
 	Window    int64 // the bytes that each connection sends in a round trip
+	// Burst replaces the queue with a policer, whose bucket holds the bytes of this time. A connection repeats a dropped
+	// packet after a round trip.
+	Burst time.Duration
 
 	mu        sync.Mutex
 	busyUntil time.Time
@@ -47,6 +50,7 @@ type Conn struct {
 type sentPacket struct {
 	bytes           int64
 	sentAt, ackedAt time.Time
+	dropped         bool
 }
 
 // Add writes so many bytes.
@@ -60,16 +64,22 @@ func (c *Conn) State() (netpath.State, bool) {
 	s := &c.state
 	now := time.Now()
 	for len(c.flight) > 0 && !c.flight[0].ackedAt.After(now) {
-		s.Acked += c.flight[0].bytes
-		s.RoundTrip = c.flight[0].ackedAt.Sub(c.flight[0].sentAt)
+		oldest := c.flight[0]
 		c.flight = c.flight[1:]
+		if oldest.dropped {
+			s.Lost++
+			s.Repeated += oldest.bytes
+			c.send(oldest.bytes, now)
+			continue
+		}
+		s.Acked += oldest.bytes
+		s.RoundTrip = oldest.ackedAt.Sub(oldest.sentAt)
 	}
 	for !c.Stuck && s.Unsent > 0 && s.Sent-s.Acked < p.Window {
 		bytes := min(s.Unsent, packet)
 		s.Unsent -= bytes
 		s.Sent += bytes
-		p.busyUntil = now.Add(max(p.busyUntil.Sub(now), 0) + time.Duration(bytes)*time.Second/time.Duration(p.Rate))
-		c.flight = append(c.flight, sentPacket{bytes, now, p.busyUntil.Add(p.RoundTrip)})
+		c.send(bytes, now)
 	}
 	s.Window = p.Window
 	s.Stuck = c.Stuck && s.Unsent > 0
@@ -77,4 +87,19 @@ func (c *Conn) State() (netpath.State, bool) {
 	s.Deviation = s.RoundTrip / 8
 	s.MinRoundTrip = p.RoundTrip
 	return *s, true
+}
+
+// send passes a packet through the bottleneck.
+func (c *Conn) send(bytes int64, now time.Time) {
+	p := c.Path
+	wait := max(p.busyUntil.Sub(now), 0)
+	sent := sentPacket{bytes: bytes, sentAt: now, ackedAt: now.Add(p.RoundTrip), dropped: p.Burst > 0 && wait > p.Burst}
+	if !sent.dropped {
+		p.busyUntil = now.Add(wait + time.Duration(bytes)*time.Second/time.Duration(p.Rate))
+	}
+	if p.Burst == 0 {
+		sent.ackedAt = p.busyUntil.Add(p.RoundTrip)
+	}
+	c.state.Packets++
+	c.flight = append(c.flight, sent)
 }
