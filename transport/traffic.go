@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"mars/transport/internal/netpath"
 )
@@ -152,3 +153,22 @@ func (s *Server) Sent(c Class) Sent {
 
 // Compressed returns the number of compressed frames that a server has sent.
 func (s *Server) Compressed() int64 { return s.sending.compression.used.Load() }
+
+// PathUsage sums up the logs and bulk copies that a server has sent to one peer since it was made. Traffic that a
+// low-latency network carries without a queue is missing.
+type PathUsage struct {
+	Saturated     time.Duration // for which the network has limited the traffic
+	Delivered     int64         // bytes that the peer has acknowledged, after compression
+	Packets, Lost int64
+}
+
+// PathUsage returns the counters of the network path to each peer that has made a request.
+func (s *Server) PathUsage() map[string]PathUsage {
+	s.sending.mu.Lock()
+	defer s.sending.mu.Unlock()
+	all := make(map[string]PathUsage, len(s.sending.peers))
+	for name, peer := range s.sending.peers {
+		all[name] = PathUsage(peer.line.Usage())
+	}
+	return all
+}

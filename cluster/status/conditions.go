@@ -11,6 +11,7 @@ import (
 var Conditions, byName = joinTables(
 	replicationConditions,
 	finding.ForecastConditions,
+	finding.SaturationConditions,
 	finding.RoleConditions,
 	finding.VolumeConditions,
 	finding.PITRConditions,

@@ -24,6 +24,7 @@ type (
 	VotersReport         = finding.VotersReport
 	PoolReport           = finding.PoolReport
 	CopiesReport         = finding.CopiesReport
+	SaturationReport     = finding.SaturationReport
 	ForecastReport       = finding.ForecastReport
 	LostReport           = finding.LostReport
 	LostRange            = finding.LostRange

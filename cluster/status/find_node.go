@@ -24,6 +24,7 @@ func (c *Context) NodeFindings(n *NodeReport) []Finding {
 		finding.FindVoters(x.Finder, n.Voters)
 		finding.FindOverdueDrains(x.Finder, n.Hosts)
 		finding.FindUnfinishedCommands(x.Finder)
+		finding.FindSaturations(x.Finder, n.Saturated)
 	}
 	for _, h := range n.Hosts { // a wrong clock and an old secret concern all nodes
 		finding.FindOldSecret(x.Finder, h)
@@ -42,13 +43,14 @@ func (c *Context) NodeFindings(n *NodeReport) []Finding {
 	return node.excuseDrained(publicFindings("", x.Findings...))
 }
 
-// notes explains the rights and duties of the host. They are no problems.
-func (c *Context) notes() (list []string) {
+// notes explains the rights and duties of the host, and what limits its traffic. They are no problems.
+func (c *Context) notes(n *NodeReport) (list []string) {
 	x := &finding.Finder{View: c.view(), Host: c.Host}
 	finding.FindRightsNotes(x)
 	finding.FindEvacuationNotes(x)
 	finding.FindProtectionNotes(x)
 	finding.FindTargetNotes(x)
+	finding.FindSaturations(x, n.Saturated)
 	for _, f := range x.Findings {
 		list = append(list, f.Problem+"; "+f.Effect)
 	}

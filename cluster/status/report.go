@@ -399,6 +399,8 @@ type NodeReport struct {
 	SentBytes   int64           `json:"sent_bytes,omitempty"` // of logs and syncs since marsd started
 	LineBytes   int64           `json:"line_bytes,omitempty"` // the same after compression
 
+	Saturated []SaturationReport `json:"saturated_networks,omitempty"` // the peers to which the network is the limit
+
 	exactSpace bool // RestSpace was measured and is not rounded to GiB
 }
 
@@ -421,6 +423,7 @@ func (c *Context) NodeReport() *NodeReport {
 	}
 	sent := schema.Sent.Of(c.Host).Get(c.Tree)
 	r.SentBytes, r.LineBytes = sent.Content, sent.Line
+	r.Saturated = finding.Saturations(c.view(), c.Host, r.Hosts)
 	r.NewsAge = c.Contact(c.Host).seconds()
 	r.UsedInodes = c.usedInodes()
 	r.Pools = finding.Pools(c.view(), c.Host)

@@ -24,7 +24,7 @@ type Summary struct {
 	Pools     []PoolReport      `json:"pools,omitempty"`
 	Voters    *VotersReport     `json:"voters,omitempty"`
 	Resources []ResourceSummary `json:"resources"`
-	Notes     []string          `json:"notes,omitempty"` // about the rights of nodes, and missing users; they are no problems
+	Notes     []string          `json:"notes,omitempty"` // about the rights of nodes, missing users and saturated networks; they are no problems
 
 	UnmetWishes []WishReport `json:"unmet_wishes,omitempty"` // all other keys of cluster.yaml are satisfied
 
@@ -330,7 +330,7 @@ func (s *Summary) addNodes(c *Context, found []Finding) []Finding {
 			}
 		}
 		s.Nodes = append(s.Nodes, n)
-		s.Notes = append(s.Notes, node.notes()...)
+		s.Notes = append(s.Notes, node.notes(r)...)
 		told := h != c.Node && slices.ContainsFunc(found, func(f Finding) bool { return f.About == h })
 		if n.State == "alive" || h == c.Node { // the last messages of marsd on this machine tell why it has stopped
 			out = append(out, Problems(node.NodeFindings(r))...)

@@ -204,6 +204,7 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 	o.conditions("", c.Findings)
 	o.pools(n.Pools)
 	o.voters(n.Voters)
+	o.saturations(n.Saturated)
 	for _, f := range c.Unserved {
 		o.put(condition, float64(f.Severity), f.Resource, f.Name)
 	}

@@ -7,8 +7,17 @@ var (
 	Backlog = ofMemberKey("resource-R/actual-H/backlog-KEY", jsonType[BacklogRates]("JSON object"), marsd, Ours,
 		"how the backlog of the member KEY changes, as the primary H measures it; missing while KEY keeps up. "+
 			"It counts while `capability` does")
+	Saturated = ofHostKey("actual-H/saturated-KEY", jsonType[Saturation]("JSON object"), marsd, Ours,
+		"the bandwidth and the packet loss of the network from H to the node KEY; missing unless that network limits "+
+			"the traffic. It counts while `capability` does")
 	Called = ofHost("local-H/called", onOff, marsd, Ours, "another node has connected to H, so `join-cluster` need not warn")
 )
+
+// Saturation describes a network path that has limited the traffic in the last seconds.
+type Saturation struct {
+	Bandwidth int64   `json:"bandwidth"` // bytes per second that have arrived, after compression
+	Loss      float64 `json:"loss"`      // share of the packets
+}
 
 // BacklogRates has the bytes of log per second that a primary writes, and that one member fetches and replays.
 type BacklogRates struct {

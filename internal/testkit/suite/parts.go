@@ -198,7 +198,10 @@ var soakParts = slices.Concat([]part{
 		tests: []string{"e2e/power:TestPrimaryKilled", "e2e/power:TestSecondaryKilled", "e2e/replication:TestCutAndHeal"}},
 
 	{name: "takeovers", about: "automatic failover: PostgreSQL in 28 outages, 12 losses over a long line, restarts", budget: 10 * minute,
-		tests: auto, except: []string{"e2e/role:TestAutoStaysUnderLoad", "e2e/role:TestAutoPostgreSQLOnWAN"}, waits: true},
+		tests: auto, except: []string{"e2e/role:TestAutoStaysUnderLoad", "e2e/role:TestAutoPostgreSQLOnWAN", "e2e/role:TestAutoBesideCatchUp"},
+		waits: true},
+	{name: "policer", about: "automatic failover: 10 minutes beside a catch-up behind a policer", budget: 12 * minute,
+		tests: []string{"e2e/role:TestAutoBesideCatchUp"}, env: []string{"MARS_SOAK=10m"}, waits: true},
 	{name: "standby-stays", about: "automatic failover: 20 minutes of pgbench in mode sync on a long line that stalls", budget: 25 * minute,
 		tests: []string{"e2e/role:TestAutoPostgreSQLOnWAN"}, env: []string{"MARS_SOAK=20m"}, waits: true},
 	{name: "sites", about: "two sites with 20 busy resources are patched, fail over and back, and are restored", budget: 6 * minute,

@@ -51,8 +51,9 @@ type Config struct {
 
 // Publisher writes the status links of a node. Its methods can be called from any goroutine.
 type Publisher struct {
-	cfg       Config
-	diskSizes stuck.CallTimeout // a disk that hangs must not stop the heartbeat
+	cfg        Config
+	diskSizes  stuck.CallTimeout // a disk that hangs must not stop the heartbeat
+	saturation saturationMeter
 
 	answerMu sync.Mutex    // held by AnswerNudge, so that the link has the time of the last question
 	answers  atomic.Uint64 // how many AnswerNudge has begun

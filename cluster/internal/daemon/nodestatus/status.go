@@ -38,6 +38,7 @@ func (p *Publisher) publishNodeStatus() {
 	p.PublishFormerResources()
 	p.publishTargets()
 	p.publishAllowance()
+	p.publishSaturation()
 	p.put(schema.Alive.Of(node).To(true))
 	p.put(schema.TreeVersion.Of(node).To("0.1"))
 	p.put(schema.Features.Of(node).To(features))

@@ -75,3 +75,6 @@ func (s *Set) Sent() schema.SentBytes {
 	log, sync := s.server.Sent(transport.ClassLog), s.server.Sent(transport.ClassSync)
 	return schema.SentBytes{Content: log.Content + sync.Content, Line: log.Wire + sync.Wire}
 }
+
+// PathUsage returns the counters of the network path to each peer.
+func (s *Set) PathUsage() map[string]transport.PathUsage { return s.server.PathUsage() }

@@ -1,0 +1,43 @@
+package finding
+
+import (
+	"fmt"
+
+	"mars/cluster/internal/model/buildtag"
+	"mars/cluster/internal/model/wording"
+	"mars/internal/format/schema"
+)
+
+// SaturationConditions is the part of status.Conditions about a network that limits replication.
+var SaturationConditions = []Row{
+	{"network-saturated", Info, "", "the network from {host} to {member} is the limit: it carries {bandwidth}, and loses {loss} of the packets",
+		"logs and resyncs to {member} cannot go faster, and other traffic competes with them", "", ""},
+}
+
+// SaturationReport describes the network to a peer while it limits what a node sends.
+type SaturationReport struct {
+	Peer      string  `json:"peer"`
+	Bandwidth int64   `json:"bandwidth_bytes_per_second"` // that marsd gets, after compression
+	Loss      float64 `json:"loss_ratio"`                 // of its packets
+}
+
+// Saturations returns the peers to which the network limits the traffic of a host.
+func Saturations(v *View, host string, peers []string) (list []SaturationReport) {
+	if v.Silent(host) || !buildtag.Has(v.Tree, host, buildtag.Level07) {
+		return nil
+	}
+	for _, peer := range peers {
+		if measured, ok := schema.Saturated.Of(host, peer).Lookup(v.Tree); ok {
+			list = append(list, SaturationReport{Peer: peer, Bandwidth: measured.Bandwidth, Loss: measured.Loss})
+		}
+	}
+	return list
+}
+
+// FindSaturations notes each network that limits the traffic of the host.
+func FindSaturations(x *Finder, list []SaturationReport) {
+	for _, s := range list {
+		x.Add("network-saturated", schema.Saturated.Of(x.Host, s.Peer).Path, "member", s.Peer,
+			"bandwidth", wording.SizeText(s.Bandwidth)+"/s", "loss", fmt.Sprintf("%.1f %%", 100*s.Loss))
+	}
+}
