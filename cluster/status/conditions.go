@@ -11,7 +11,7 @@ import (
 var Conditions, byName = joinTables(
 	replicationConditions,
 	finding.ForecastConditions,
-	finding.SaturationConditions,
+	saturationConditions,
 	finding.RoleConditions,
 	finding.VolumeConditions,
 	finding.PITRConditions,

@@ -24,7 +24,6 @@ type (
 	VotersReport         = finding.VotersReport
 	PoolReport           = finding.PoolReport
 	CopiesReport         = finding.CopiesReport
-	SaturationReport     = finding.SaturationReport
 	ForecastReport       = finding.ForecastReport
 	LostReport           = finding.LostReport
 	LostRange            = finding.LostRange

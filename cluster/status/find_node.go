@@ -24,7 +24,6 @@ func (c *Context) NodeFindings(n *NodeReport) []Finding {
 		finding.FindVoters(x.Finder, n.Voters)
 		finding.FindOverdueDrains(x.Finder, n.Hosts)
 		finding.FindUnfinishedCommands(x.Finder)
-		finding.FindSaturations(x.Finder, n.Saturated)
 	}
 	for _, h := range n.Hosts { // a wrong clock and an old secret concern all nodes
 		finding.FindOldSecret(x.Finder, h)
@@ -50,7 +49,7 @@ func (c *Context) notes(n *NodeReport) (list []string) {
 	finding.FindEvacuationNotes(x)
 	finding.FindProtectionNotes(x)
 	finding.FindTargetNotes(x)
-	finding.FindSaturations(x, n.Saturated)
+	findSaturations(x, n.Saturated)
 	for _, f := range x.Findings {
 		list = append(list, f.Problem+"; "+f.Effect)
 	}

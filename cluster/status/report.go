@@ -76,6 +76,7 @@ type Report struct {
 	Forecasts    []ForecastReport    `json:"forecasts,omitempty"`     // of the members that do not keep up
 	Lost         []LostReport        `json:"lost,omitempty"`          // of the copies with lost ranges
 	Service      *ServiceReport      `json:"service,omitempty"`       // missing without keys or templates
+	HealthCheck  *HealthCheckReport  `json:"health_check,omitempty"`  // missing without that key
 }
 
 // DiskReport describes the backing disk.
@@ -228,6 +229,7 @@ func (c *Context) Report(host string) *Report {
 	r.Lost = finding.BadBlocks(c.view(), r.Members)
 	r.AutoFailover = finding.AutoFailover(c.view(), r.Members)
 	r.Service = finding.Service(c.view(), r.Members)
+	r.HealthCheck = c.healthCheck(r.Members)
 	r.KeptStates = finding.PreResyncSnapshots(c.view(), r.Members)
 	r.Snapshots, r.Rehearsals = c.Snapshots(r.Members...), finding.Drills(c.view(), r.Members)
 	r.Timelines, r.Archives = c.Timelines(r.Members...), c.Archives(r.Members...)
@@ -423,7 +425,7 @@ func (c *Context) NodeReport() *NodeReport {
 	}
 	sent := schema.Sent.Of(c.Host).Get(c.Tree)
 	r.SentBytes, r.LineBytes = sent.Content, sent.Line
-	r.Saturated = finding.Saturations(c.view(), c.Host, r.Hosts)
+	r.Saturated = c.saturations(r.Hosts)
 	r.NewsAge = c.Contact(c.Host).seconds()
 	r.UsedInodes = c.usedInodes()
 	r.Pools = finding.Pools(c.view(), c.Host)

@@ -6,8 +6,8 @@ import (
 	"mars/internal/format/schema"
 )
 
-// whyUnchecked returns the members that cannot run the health check, with their reasons; nil if there is none.
-func whyUnchecked(v *View, members []string) (reasons map[string]string) {
+// WhyUnchecked returns the members that cannot run the health check, with their reasons; nil if there is none.
+func WhyUnchecked(v *View, members []string) (reasons map[string]string) {
 	for _, m := range members {
 		why := service.WhyUnchecked(v.Tree, v.Res, m)
 		if why == "" || trust.IsBackup(v.Tree, m) || v.Silent(m) {
@@ -22,10 +22,11 @@ func whyUnchecked(v *View, members []string) (reasons map[string]string) {
 }
 
 // findMissingChecks leaves out a member that cannot run the service at all.
-func findMissingChecks(x *Finder, r *ServiceReport) {
+func findMissingChecks(x *Finder, r *ServiceReport, check string) {
+	unchecked := WhyUnchecked(x.View, x.Members)
 	for _, m := range x.Members {
-		if why := r.Unchecked[m]; why != "" && r.Unfit[m] == "" {
-			x.Add("service-check-missing", schema.Service.Of(x.Res, m).Path, "member", m, "name", r.HealthCheck, "cause", why)
+		if why := unchecked[m]; why != "" && r.Unfit[m] == "" {
+			x.Add("service-check-missing", schema.Service.Of(x.Res, m).Path, "member", m, "name", check, "cause", why)
 		}
 	}
 }

@@ -118,7 +118,7 @@ func FindService(x *Finder, r *ServiceReport) {
 	case r.Runs() && r.Cause != "":
 		add("service-filesystem", r.Host, r.Cause)
 	}
-	findMissingChecks(x, r)
+	findMissingChecks(x, r, spec.CheckInForce().Name)
 	// Templates are installed node by node, so a replica that only keeps the data can lack them on purpose.
 	movesOnlyByHand := !spec.Exists() && !auto.Enabled(x.Tree, x.Res)
 	for _, m := range x.Members {

@@ -17,9 +17,6 @@ type ServiceReport struct {
 	Units   []string          `json:"units"`   // in the order of their start
 	Address string            `json:"address"` // on Host; empty if it has none
 	Unfit   map[string]string `json:"unfit"`   // why each of these members could not run it
-
-	HealthCheck string            `json:"health_check,omitempty"` // its name
-	Unchecked   map[string]string `json:"unchecked,omitempty"`    // why each of these members would run the service without it
 }
 
 // The states that a ServiceReport has beside those of schema.ServiceState.
@@ -58,8 +55,6 @@ func Service(v *View, members []string) *ServiceReport {
 			r.Unfit[m] = why
 		}
 	}
-	r.HealthCheck = spec.CheckInForce().Name
-	r.Unchecked = whyUnchecked(v, members)
 	state, cause := serviceState(v, spec)
 	r.State = string(state)
 	r.Cause = cause

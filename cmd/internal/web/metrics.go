@@ -237,6 +237,7 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 			o.forecasts(r.Report)
 			o.badBlocks(r.Report)
 			o.service(r.Resource, r.Service)
+			o.healthCheck(r.Resource, r.HealthCheck)
 			o.copies(r.Report)
 			o.autoFailover(r.Resource, r.AutoFailover)
 			o.volumes(r.Report)

@@ -21,7 +21,10 @@ func (o out) service(res string, r *status.ServiceReport) {
 	}
 	o.putBool(serviceRunning, r.Runs(), res)
 	o.put(serviceUnfit, float64(len(r.Unfit)), res)
-	if r.HealthCheck != "" {
+}
+
+func (o out) healthCheck(res string, r *status.HealthCheckReport) {
+	if r != nil {
 		o.put(serviceUnchecked, float64(len(r.Unchecked)), res)
 	}
 }
@@ -49,7 +52,7 @@ func serviceBadge(s *status.ServiceReport) badge {
 	switch {
 	case s.State == "failed", s.State == "stuck":
 		return critical
-	case !s.Runs(), len(s.Unfit) > 0, len(s.Unchecked) > 0:
+	case !s.Runs(), len(s.Unfit) > 0:
 		return warning
 	}
 	return fine

@@ -10,8 +10,7 @@ import (
 )
 
 var database = &status.ServiceReport{Host: "a", State: "running", Mounts: []string{"/srv/db"}, Units: []string{"db.service"},
-	Address: "192.0.2.10", Unfit: map[string]string{"b": "it lacks db.service"},
-	HealthCheck: "http", Unchecked: map[string]string{"b": "it lacks http"}}
+	Address: "192.0.2.10", Unfit: map[string]string{"b": "it lacks db.service"}}
 
 func TestServiceOnPage(t *testing.T) {
 	r := resource("r0", member("a", isPrimary), member("b"))
@@ -24,8 +23,9 @@ func TestServiceOnPage(t *testing.T) {
 }
 
 func TestServiceMetrics(t *testing.T) {
+	check := &status.HealthCheckReport{Name: "http", Unchecked: map[string]string{"b": "it lacks http"}}
 	o := &status.Overview{Node: &status.NodeReport{Host: "a"}, Resources: []status.ResourceOverview{
-		{Report: &status.Report{Resource: "r0", Host: "a", Kind: "member", Service: database}},
+		{Report: &status.Report{Resource: "r0", Host: "a", Kind: "member", Service: database, HealthCheck: check}},
 		{Report: &status.Report{Resource: "r1", Host: "a", Kind: "member", Service: &status.ServiceReport{State: "failed"}}},
 		{Report: &status.Report{Resource: "r2", Host: "a", Kind: "member"}},
 	}}

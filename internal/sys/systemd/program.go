@@ -1,6 +1,7 @@
 package systemd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"os/exec"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 )
 
@@ -28,6 +30,18 @@ func (e *ExitError) Error() string {
 }
 
 func (e *ExitError) Unwrap() error { return e.Err }
+
+// Reports tells whether the program has printed the message of a system error. It must have run in the C locale.
+func (e *ExitError) Reports(errno syscall.Errno) bool {
+	return strings.Contains(strings.ToLower(e.Output), errno.Error())
+}
+
+// JobVerdict returns why systemctl says that the job of a unit has failed, without its pointer to the journal.
+func (e *ExitError) JobVerdict(unit string) string {
+	verdict, _, _ := strings.Cut(e.Output, ` See "`)
+	verdict = strings.TrimPrefix(verdict, "Job for "+unit+" failed because ")
+	return cmp.Or(strings.TrimSuffix(verdict, "."), e.Err.Error())
+}
 
 // maxOutput limits how much output of a failed program is kept, in bytes. The end stays, because it has the cause.
 const maxOutput = 2000

@@ -31,10 +31,7 @@ func (m *machine) explainStart(ctx context.Context, unit string, err error) erro
 	if !hasRun || ctx.Err() != nil {
 		return err
 	}
-	verdict, _, _ := strings.Cut(exit.Output, ` See "`)
-	verdict = strings.TrimPrefix(verdict, "Job for "+unit+" failed because ")
-	verdict = cmp.Or(strings.TrimSuffix(verdict, "."), exit.Err.Error())
-	return errors.New(unit + " did not start" + findCause(ctx, unit, m.startedAt, verdict))
+	return errors.New(unit + " did not start" + findCause(ctx, unit, m.startedAt, exit.JobVerdict(unit)))
 }
 
 // exitCause is the explanation for the end of one run of a unit. Each look would otherwise read the logs again.

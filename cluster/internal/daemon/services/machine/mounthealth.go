@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"mars/cluster/internal/daemon/services"
@@ -77,7 +78,7 @@ func (m mount) refusal(v service.Volume) string {
 // isFilesystemError tells a verdict of the file system from a failure of the program, which must restart nothing.
 func isFilesystemError(err error) bool {
 	exit, failed := errors.AsType[*systemd.ExitError](err)
-	return failed && (strings.Contains(exit.Output, "Input/output error") || strings.Contains(exit.Output, "Structure needs cleaning"))
+	return failed && (exit.Reports(syscall.EIO) || exit.Reports(syscall.EUCLEAN))
 }
 
 // isFull reads the output of df.

@@ -67,7 +67,8 @@ func (v view) optionObstacles(ctx context.Context, vol service.Volume, device st
 func lacksFeature(ctx context.Context, device, feature string) bool {
 	header, _ := runOnVolume(ctx, "dumpe2fs", "-h", device) // the superblock of a mounted one can fail its checksum
 	for line := range strings.Lines(header) {
-		if features, found := strings.CutPrefix(line, "Filesystem features:"); found {
+		field, features, _ := strings.Cut(line, ":")
+		if field == "Filesystem features" {
 			return !slices.Contains(strings.Fields(features), feature)
 		}
 	}

@@ -1,15 +1,16 @@
-package finding
+package status
 
 import (
 	"fmt"
 
+	"mars/cluster/internal/finding"
 	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/wording"
 	"mars/internal/format/schema"
 )
 
-// SaturationConditions is the part of status.Conditions about a network that limits replication.
-var SaturationConditions = []Row{
+// saturationConditions is the part of Conditions about a network that limits replication.
+var saturationConditions = []finding.Row{
 	{"network-saturated", Info, "", "the network from {host} to {member} is the limit: it carries {bandwidth}, and loses {loss} of the packets",
 		"logs and resyncs to {member} cannot go faster, and other traffic competes with them", "", ""},
 }
@@ -21,21 +22,21 @@ type SaturationReport struct {
 	Loss      float64 `json:"loss_ratio"`                 // of its packets
 }
 
-// Saturations returns the peers to which the network limits the traffic of a host.
-func Saturations(v *View, host string, peers []string) (list []SaturationReport) {
-	if v.Silent(host) || !buildtag.Has(v.Tree, host, buildtag.Level07) {
+// saturations returns the peers to which the network limits the traffic of the host.
+func (c *Context) saturations(peers []string) (list []SaturationReport) {
+	if c.view().Silent(c.Host) || !buildtag.Has(c.Tree, c.Host, buildtag.Level07) {
 		return nil
 	}
 	for _, peer := range peers {
-		if measured, ok := schema.Saturated.Of(host, peer).Lookup(v.Tree); ok {
+		if measured, ok := schema.Saturated.Of(c.Host, peer).Lookup(c.Tree); ok {
 			list = append(list, SaturationReport{Peer: peer, Bandwidth: measured.Bandwidth, Loss: measured.Loss})
 		}
 	}
 	return list
 }
 
-// FindSaturations notes each network that limits the traffic of the host.
-func FindSaturations(x *Finder, list []SaturationReport) {
+// findSaturations notes each network that limits the traffic of the host.
+func findSaturations(x *finding.Finder, list []SaturationReport) {
 	for _, s := range list {
 		x.Add("network-saturated", schema.Saturated.Of(x.Host, s.Peer).Path, "member", s.Peer,
 			"bandwidth", wording.SizeText(s.Bandwidth)+"/s", "loss", fmt.Sprintf("%.1f %%", 100*s.Loss))
