@@ -7,6 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"mars/logfile"
 )
 
 // flushCondition stands for the standbys and the lease of automatic failover.
@@ -15,7 +17,7 @@ type flushCondition struct {
 	holds, deposed atomic.Bool
 }
 
-func (c *flushCondition) allowed() (bool, error) {
+func (c *flushCondition) allowed(logfile.Position) (bool, error) {
 	if c.deposed.Load() {
 		return false, syscall.ESHUTDOWN
 	}

@@ -23,7 +23,7 @@ func (b backend) SyncNow() (done bool, err error) { return b.Engine.FlushNow() }
 
 // SyncWhen syncs like Sync, and also delays the answer until a condition holds; see confirm.Request. The fencing in
 // marsd uses it and the next two methods.
-func (b backend) SyncWhen(allowed func() (bool, error), done func(error)) {
+func (b backend) SyncWhen(allowed func(end logfile.Position) (bool, error), done func(error)) {
 	b.writes.Flush(confirm.Request{Allowed: allowed, Done: done})
 }
 

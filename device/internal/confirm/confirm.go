@@ -70,10 +70,22 @@ type Waiter struct {
 
 // Request is a FLUSH or FUA.
 type Request struct {
-	// Allowed is a further condition for the answer; nil: there is none. An error fails the request. Allowed must neither
-	// block nor call the Waiter. After it has returned false, its owner calls Recheck when that may have changed.
-	Allowed func() (bool, error)
+	// Allowed is a further condition for the answer; nil: there is none. It gets the position up to which the log has the
+	// data of the request. An error fails the request. Allowed must neither block nor call the Waiter. After it has
+	// returned false, its owner calls Recheck when that may have changed.
+	Allowed func(end logfile.Position) (bool, error)
 	Done    func(error)
+	// End is the end of the log when the request arrived.
+	End logfile.Position
+}
+
+// awaited returns the position up to which members need the log for a request. end is the present end of the log.
+// Writes after the request do not count: they are shipped only after the next sync.
+func (r Request) awaited(end logfile.Position) logfile.Position {
+	if r.End.Log != end.Log {
+		return end // after a failed sync, the records of the request were logged again in the next log
+	}
+	return r.End
 }
 
 // unconfirmed is a request whose data is durable in this node's log.
@@ -208,10 +220,14 @@ func (f *Waiter) Answer(requests []Request, syncErr error) {
 		}
 		return
 	}
-	pos := f.idx.End() // maybe after the data of the requests, never before it
+	end := f.idx.End()
 	now := time.Now()
 	f.mu.Lock()
 	for _, r := range requests {
+		pos := r.awaited(end)
+		if last := len(f.queue) - 1; last >= 0 && extent.After(f.queue[last].pos, pos) {
+			pos = f.queue[last].pos // the queue stays in log order
+		}
 		f.queue = append(f.queue, unconfirmed{r, pos, now})
 	}
 	ready := f.takeReady()
@@ -252,10 +268,11 @@ func (f *Waiter) updateReplicated() {
 func (f *Waiter) takeReady() (ready []answer) {
 	f.queue = slices.DeleteFunc(f.queue, func(q unconfirmed) bool {
 		confirmed, err := f.judge(q)
-		if confirmed {
-			f.answered = q.pos
-		} else if err == nil {
+		if !confirmed && err == nil {
 			return false
+		}
+		if confirmed && extent.After(q.pos, f.answered) {
+			f.answered = q.pos
 		}
 		ready = append(ready, answer{q.Done, err})
 		return true
@@ -269,7 +286,7 @@ func (f *Waiter) judge(q unconfirmed) (confirmed bool, err error) {
 		return false, refusal
 	}
 	if q.Allowed != nil {
-		allowed, err := q.Allowed()
+		allowed, err := q.Allowed(q.pos)
 		if err != nil {
 			return false, err
 		}

@@ -71,6 +71,7 @@ func (r *Router) flushIsNoop() bool {
 // Flush answers a request when everything is durable whose Submit has returned. It does not block.
 func (r *Router) Flush(flush confirm.Request) {
 	r.rep.Counters.FlushOps.Add(1)
+	flush.End = r.idx.End()
 	if r.flushIsNoop() && !r.cfg.Confirm.On() {
 		r.cfg.Confirm.Answer([]confirm.Request{flush}, nil)
 		return

@@ -34,12 +34,17 @@ func (*engine) SyncNow() (bool, error)                { return true, nil }
 
 func (*engine) Locate(int64, int64) (inplace.Place, bool) { return inplace.Place{}, true }
 
-func (e *engine) SyncWhen(allowed func() (bool, error), done func(error)) {
-	if ok, err := allowed(); ok || err != nil {
-		done(err)
-		return
+func (e *engine) SyncWhen(allowed func(logfile.Position) (bool, error), done func(error)) {
+	end := e.LogEnd()
+	var judge func()
+	judge = func() {
+		if ok, err := allowed(end); ok || err != nil {
+			done(err)
+			return
+		}
+		e.waiting = append(e.waiting, judge)
 	}
-	e.waiting = append(e.waiting, func() { e.SyncWhen(allowed, done) })
+	judge()
 }
 
 func (e *engine) RecheckFlushes() {

@@ -8,6 +8,7 @@ import (
 	"mars/device"
 	"mars/device/nbd"
 	"mars/internal/sys/inplace"
+	"mars/logfile"
 )
 
 // hookedEngine succeeds in each request, after it has called during.
@@ -20,7 +21,7 @@ func (e *hookedEngine) Submit([]nbd.Op) error      { e.during(); return nil }
 func (e *hookedEngine) ReadAt([]byte, int64) error { e.during(); return nil }
 func (e *hookedEngine) SyncNow() (bool, error)     { e.during(); return true, nil }
 
-func (e *hookedEngine) SyncWhen(_ func() (bool, error), done func(error)) {
+func (e *hookedEngine) SyncWhen(_ func(logfile.Position) (bool, error), done func(error)) {
 	e.during()
 	done(nil)
 }

@@ -12,8 +12,9 @@ type Engine interface {
 	device.Space
 	// LogEnd returns a position that is not before any write whose Submit has returned.
 	LogEnd() logfile.Position
-	// SyncWhen flushes the log, and delays the answer until allowed returns true or an error.
-	SyncWhen(allowed func() (bool, error), done func(error))
+	// SyncWhen flushes the log, and delays the answer until allowed returns true or an error. allowed gets the position
+	// up to which the log has the earlier writes.
+	SyncWhen(allowed func(end logfile.Position) (bool, error), done func(error))
 	// RecheckFlushes calls allowed again for each FLUSH that waits.
 	RecheckFlushes()
 }
@@ -80,8 +81,7 @@ func (s space) Sync(done func(error)) {
 		done(errFenced)
 		return
 	}
-	end := s.LogEnd()
-	allowed := func() (bool, error) { return s.enforcer.judgeFlush(s.Engine, end) }
+	allowed := func(end logfile.Position) (bool, error) { return s.enforcer.judgeFlush(s.Engine, end) }
 	s.SyncWhen(allowed, func(err error) { done(s.enforcer.result(err)) })
 }
 
