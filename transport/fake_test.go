@@ -147,6 +147,7 @@ type fakeHandler struct {
 	nudges   []string
 	left     []string
 	received []string
+	refusal  error         // of reports
 	slow     time.Duration // duration of a range read
 	touched  func(size int64, since Position) ([]byte, error)
 	sectors  []byte // of ChangedSectors
@@ -225,6 +226,9 @@ func (h *fakeHandler) TreeDirs(_ context.Context, _ string, dirs []string) (out 
 func (h *fakeHandler) Received(_ context.Context, peer, resource, log string, length int64) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	if h.refusal != nil {
+		return h.refusal
+	}
 	h.received = append(h.received, fmt.Sprintf("%s %s %s %d", peer, resource, log, length))
 	return nil
 }

@@ -22,7 +22,7 @@ import (
 	"mars/internal/sys/quietlog"
 )
 
-// Peer is the client for one other node. It opens connections only for requests. All methods may be called
+// Peer is the client for one other node. It opens connections only for requests and frequent reports. All methods may be called
 // concurrently. None of them retries: the caller decides when to repeat a call, and resumes where the error says.
 type Peer struct {
 	id     *Identity
@@ -43,10 +43,11 @@ type Peer struct {
 
 	bundleEnded atomic.Pointer[time.Time] // when a bundle has last completed its log; see claimSubstream
 
-	mu     sync.Mutex
-	closed bool
-	calls  sync.WaitGroup
-	idle   map[*timeoutConn]bool // idle log subscriptions, see expireIdleLogs
+	mu        sync.Mutex
+	closed    bool
+	calls     sync.WaitGroup
+	idle      map[*timeoutConn]bool // idle log subscriptions, see expireIdleLogs
+	reporters map[string]*reporter  // by resource
 
 	// Each class has its own pool, so that classes never share a TCP connection. A stream uses a connection of its own,
 	// which is closed with it. That is a new one, except after claimSubstream.
@@ -58,7 +59,7 @@ type Peer struct {
 // NewPeer returns a client for the node name at addr (host:port of its data port). The first call checks cfg.
 func NewPeer(id *Identity, name, addr string, cfg Config) *Peer {
 	p := &Peer{id: id, name: name, addr: addr, cfgErr: cfg.Validate(), cfg: cfg.withDefaults(),
-		minStripeBacklog: stripeBacklog, idle: make(map[*timeoutConn]bool)}
+		minStripeBacklog: stripeBacklog, idle: make(map[*timeoutConn]bool), reporters: make(map[string]*reporter)}
 	if err := checkName("node name", name); err != nil && p.cfgErr == nil {
 		p.cfgErr = err
 	}
@@ -181,6 +182,7 @@ func (p *Peer) closeIdleConns() {
 		t.CloseIdleConnections()
 	}
 	p.streams.CloseIdleConnections()
+	p.closeReportConns()
 }
 
 // exchange is a request whose reply is being read.

@@ -228,6 +228,7 @@ func (s *Server) routes() http.Handler {
 	handle("GET /v1/log/{resource}/{log}", ClassLog, false, (*call).log)
 	handle("GET /v1/lane/{bundle}", ClassLog, false, (*call).substream)
 	handle("POST /v1/received/{resource}/{log}", ClassTree, true, (*call).received)
+	handle("POST /v1/reports/{resource}", ClassTree, false, (*call).reports)
 	handle("POST /v1/query/{resource}", ClassSync, true, (*call).query)
 	handle("GET /v1/range/{resource}", ClassSync, true, (*call).readRange)
 	handle("GET /v1/replica/{resource}", ClassSync, true, (*call).readReplica)

@@ -31,6 +31,7 @@ type upgrade string
 const (
 	toDevice  upgrade = "device"
 	toChannel upgrade = "channel"
+	toReports upgrade = "reports"
 )
 
 func (u upgrade) protocol() string { return "mars-" + string(u) + "/1" }

@@ -70,27 +70,29 @@ type fetcher struct {
 	replayed         replayedCopies
 
 	reportsOn atomic.Bool // the primary waits for reports (sync-mode)
+	durably   atomic.Bool // reports cover only what is durable here (sync-durable)
 	bytes     atomic.Int64
 	peer      atomic.Pointer[string]
 }
 
 // job is a running log subscription.
 type job struct {
-	fetch    planning.FetchFact
-	cancel   context.CancelCauseFunc
-	done     chan struct{}
-	pos      atomic.Int64 // length of the copy
-	received atomic.Int64 // end of the received data; beyond pos while that is written in the background
-	lastData atomic.Int64 // time of the last data, in nanoseconds since started
-	storing  atomic.Bool  // received data is being written
-	delivers atomic.Bool  // the source has sent data, or has no more; initially true unless its last subscription failed
-	stalled  atomic.Bool
-	answered atomic.Bool   // the source has replied to the request
-	progress chan struct{} // signals new data, or that the writer of the log wants a report now
-	recheck  chan struct{} // signals that the worker has read the links
-	started  time.Time
-	start    int64 // offset at which the subscription started; written by copyLog, later read by the method finished
-	validEnd int64 // after errOtherLog: end of the valid records of the copy; accessed like the previous field
+	fetch          planning.FetchFact
+	cancel         context.CancelCauseFunc
+	done           chan struct{}
+	pos            atomic.Int64 // length of the copy
+	received       atomic.Int64 // end of the received data; beyond pos while that is written in the background
+	lastData       atomic.Int64 // time of the last data, in nanoseconds since started
+	storing        atomic.Bool  // received data is being written
+	delivers       atomic.Bool  // the source has sent data, or has no more; initially true unless its last subscription failed
+	stalled        atomic.Bool
+	answered       atomic.Bool   // the source has replied to the request
+	followsDurable atomic.Bool   // the copies of the earlier logs are known to be durable
+	progress       chan struct{} // signals new data, or that the writer of the log wants a report now
+	recheck        chan struct{} // signals that the worker has read the links
+	started        time.Time
+	start          int64 // offset at which the subscription started; written by copyLog, later read by the method finished
+	validEnd       int64 // after errOtherLog: end of the valid records of the copy; accessed like the previous field
 }
 
 // ErrSpace stops a fetch because space is low.
@@ -370,7 +372,7 @@ func (f *fetcher) copyLog(ctx context.Context, client *transport.Peer, chain *lo
 	j.start = off
 	j.pos.Store(off)
 	existing := &overlap{chain: chain, log: log, have: off}
-	syncer := newSyncer(chain, log, j.cancel)
+	syncer := newSyncer(syncerConfig{chain: chain, log: log, awaited: f.durably.Load, synced: func() { f.noteSynced(j) }, fail: j.cancel})
 	defer func() { err = errors.Join(err, syncer.close()) }()
 	intake := f.newIntake(chain, j, syncer)
 	ctx = arrival.WithPlacer(ctx, intake.Place)

@@ -17,11 +17,14 @@ func (f *fetcher) newIntake(chain *logfile.Chain, j *job, syncer *syncer) *logta
 		Urgent: f.isUrgent,
 		Failed: j.cancel,
 		Stored: func(end int64) {
-			if syncer.requestSync() != nil {
+			if syncer.lastErr() != nil {
 				return // the syncer ends the subscription
 			}
 			f.bytes.Add(end - j.pos.Swap(end))
-			wait.TrySend(j.progress)
+			syncer.requestSync() // after the length has changed, because a report can follow the sync
+			if !f.durably.Load() {
+				wait.TrySend(j.progress)
+			}
 		},
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"mars/internal/sys/logkey"
 	"mars/internal/sys/wait"
 	"mars/logfile"
+	"mars/transport"
 )
 
 // Report switches reports on or off. They are on while the primary waits for what this node receives (sync-mode).
@@ -22,7 +23,7 @@ func (f *fetcher) Report(on bool) {
 // reportProgress reports the length of the copy to the writer of the log while reports are on. In any case it
 // verifies the copies from before the start of marsd.
 func (f *fetcher) reportProgress(ctx context.Context, j *job) {
-	reported := int64(-1)
+	last := nothingReported
 	var reader sync.WaitGroup
 	var reading atomic.Bool
 	var next time.Time // next search for unverified copies
@@ -50,56 +51,97 @@ func (f *fetcher) reportProgress(ctx context.Context, j *job) {
 			return
 		case <-again:
 		case <-j.progress:
+		case <-last.lost:
+			last = nothingReported
 		}
-		reported = f.report(ctx, j, reported)
+		last = f.report(ctx, j, last)
 	}
 }
 
-// report sends the verified length of the copy to the writer of the log, if reports are on and the length has changed
-// since reported. It returns the length that the writer knows afterwards.
-func (f *fetcher) report(ctx context.Context, j *job, reported int64) int64 {
-	if w := f.cfg.Watcher; w != nil && w.Active() && j.answered.Load() && f.earlierVerified(j.fetch.Log) {
-		w.Stored(logfile.Position{Log: j.fetch.Log, Offset: f.verifiedBytes(j)})
+// sentReport is what the writer of a log has been told.
+type sentReport struct {
+	length int64
+	lost   <-chan struct{} // is closed if the report may not have arrived
+}
+
+var nothingReported = sentReport{length: -1}
+
+// report sends the length of the copy to the writer of the log if that is due. It returns what the writer has been
+// told afterwards.
+func (f *fetcher) report(ctx context.Context, j *job, last sentReport) sentReport {
+	f.tellWatcher(j)
+	writer, length := f.dueReport(j, last)
+	if writer == nil {
+		return last
 	}
+	lost, err := writer.Acknowledge(ctx, string(f.res), j.fetch.Log.String(), length)
+	if err != nil {
+		f.log.Debug("report of what was received", logkey.Log, j.fetch.Log.String(), logkey.Err, err)
+		return last // retried with the next data, or after Scan
+	}
+	return sentReport{length, lost}
+}
+
+// tellWatcher passes the length of the copy on to an active watcher.
+func (f *fetcher) tellWatcher(j *job) {
+	w := f.cfg.Watcher
+	if w == nil || !w.Active() || !j.answered.Load() {
+		return
+	}
+	if length, ok := f.confirmable(j); ok {
+		w.Stored(logfile.Position{Log: j.fetch.Log, Offset: length})
+	}
+}
+
+// dueReport returns the writer of the log and the length for it, if reports are on and the length has changed since the
+// last one. Otherwise writer is nil.
+func (f *fetcher) dueReport(j *job, last sentReport) (writer *transport.Peer, length int64) {
 	if !f.reportsOn.Load() {
-		return reported
+		return nil, 0
 	}
-	pos := f.verifiedBytes(j)
-	if pos == reported || !f.earlierVerified(j.fetch.Log) {
-		return reported
+	length, ok := f.confirmable(j)
+	if !ok || length == last.length {
+		return nil, 0
 	}
 	// An inconsistent replica could not become primary, so it does not count as a copy.
 	if in := f.r.Intent(); !in.Usable() {
-		return reported
+		return nil, 0
 	}
 	if failover.Successor(f.r.Links(), f.res, j.fetch.Log.Host) != "" { // the writer may not know that yet
-		return reported
+		return nil, 0
 	}
-	p := f.cfg.Peer(j.fetch.Log.Host)
-	if p == nil {
-		return reported
-	}
-	if err := p.Received(ctx, string(f.res), j.fetch.Log.String(), pos); err != nil {
-		f.log.Debug("report of what was received", logkey.Log, j.fetch.Log.String(), logkey.Err, err)
-		return reported // retried with the next data, or after Scan
-	}
-	return pos
+	return f.cfg.Peer(j.fetch.Log.Host), length
 }
 
 // LastReportTimeout limits how long the last report about a log delays the fetch of the next one.
 const LastReportTimeout = time.Second
 
-// reportEnd reports a completed log before the next one is requested.
+// reportEnd reports a completed log before the next one is requested. It waits for the reply, because nothing would
+// repeat a lost report.
 func (f *fetcher) reportEnd(ctx context.Context, j *job) {
+	f.tellWatcher(j)
+	writer, length := f.dueReport(j, nothingReported)
+	if writer == nil {
+		return
+	}
 	ctx, cancel := context.WithTimeout(ctx, LastReportTimeout)
 	defer cancel()
-	f.report(ctx, j, -1)
+	if err := writer.Received(ctx, string(f.res), j.fetch.Log.String(), length); err != nil {
+		f.log.Debug("report of a completed log", logkey.Log, j.fetch.Log.String(), logkey.Err, err)
+	}
 }
 
-// verifiedBytes returns how much of the subscribed log is valid here.
-func (f *fetcher) verifiedBytes(j *job) int64 {
-	if _, eng := f.r.Storage(); eng == nil {
-		return 0
+// confirmable returns how much of the subscribed log this node can confirm. That also confirms all earlier logs, so ok
+// is false while one of them is in doubt.
+func (f *fetcher) confirmable(j *job) (length int64, ok bool) {
+	chain, eng := f.r.Storage()
+	if eng == nil || !f.earlierVerified(j.fetch.Log) {
+		return 0, false
 	}
-	return f.Vouched(j.fetch.Log, j.pos.Load())
+	length = f.Vouched(j.fetch.Log, j.pos.Load())
+	if !f.durably.Load() { // after the length, so that no later write is confirmed from the page cache
+		return length, true
+	}
+	durable, ok := durableLength(chain, eng, j)
+	return min(length, durable), ok
 }

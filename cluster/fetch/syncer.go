@@ -3,35 +3,68 @@ package fetch
 import (
 	"context"
 	"sync"
+	"time"
 
 	"mars/internal/sys/wait"
 	"mars/logfile"
 )
 
-// syncer makes appended data durable as fast as the disk allows. If that fails, it ends the subscription.
-type syncer struct {
-	chain *logfile.Chain
-	log   logfile.Name
-	wake  chan struct{}
-	done  chan struct{}
-	mu    sync.Mutex
-	err   error
+// syncInterval is the shortest time between the starts of two syncs of a copy, unless the primary waits for them. In
+// synchronous mode each commit arrives as a piece of its own.
+const syncInterval = 10 * time.Millisecond
+
+// syncerConfig connects a syncer with its subscription.
+type syncerConfig struct {
+	chain   *logfile.Chain
+	log     logfile.Name
+	awaited func() bool             // the primary waits until the data is durable
+	synced  func()                  // is called after each sync
+	fail    context.CancelCauseFunc // ends the subscription
 }
 
-func newSyncer(c *logfile.Chain, log logfile.Name, fail context.CancelCauseFunc) *syncer {
-	s := &syncer{chain: c, log: log, wake: make(chan struct{}, 1), done: make(chan struct{})}
-	go func() {
-		defer close(s.done)
-		for range s.wake {
-			if _, err := s.chain.SyncRaw(s.log); err != nil {
-				s.mu.Lock()
-				s.err = err
-				s.mu.Unlock()
-				fail(err)
-			}
-		}
-	}()
+// syncer makes appended data durable. If that fails, it ends the subscription.
+type syncer struct {
+	syncerConfig
+	wake    chan struct{}
+	closing chan struct{}
+	done    chan struct{}
+	mu      sync.Mutex
+	err     error
+}
+
+func newSyncer(cfg syncerConfig) *syncer {
+	s := &syncer{syncerConfig: cfg, wake: make(chan struct{}, 1), closing: make(chan struct{}), done: make(chan struct{})}
+	go s.run()
 	return s
+}
+
+func (s *syncer) run() {
+	defer close(s.done)
+	var next time.Time
+	for range s.wake {
+		s.pauseUntil(next)
+		next = time.Now().Add(syncInterval)
+		if _, err := s.chain.SyncRaw(s.log); err != nil {
+			s.mu.Lock()
+			s.err = err
+			s.mu.Unlock()
+			s.fail(err)
+			continue
+		}
+		s.synced()
+	}
+}
+
+// pauseUntil lets further pieces arrive, so that they share a sync.
+func (s *syncer) pauseUntil(next time.Time) {
+	pause := time.Until(next)
+	if pause <= 0 || s.awaited() {
+		return
+	}
+	select {
+	case <-time.After(pause):
+	case <-s.closing:
+	}
 }
 
 func (s *syncer) lastErr() error {
@@ -40,13 +73,12 @@ func (s *syncer) lastErr() error {
 	return s.err
 }
 
-// requestSync starts an fdatasync soon. It returns the error of an earlier one.
-func (s *syncer) requestSync() error {
-	wait.TrySend(s.wake)
-	return s.lastErr()
-}
+// requestSync starts an fdatasync soon.
+func (s *syncer) requestSync() { wait.TrySend(s.wake) }
 
+// close returns when all appended data is durable, or with the error of a sync.
 func (s *syncer) close() error {
+	close(s.closing)
 	close(s.wake)
 	<-s.done
 	return s.lastErr()

@@ -13,6 +13,7 @@ var Conditions, byName = joinTables(
 	finding.ForecastConditions,
 	saturationConditions,
 	finding.RoleConditions,
+	finding.SyncDurableConditions,
 	finding.VolumeConditions,
 	finding.PITRConditions,
 	finding.ArchiveConditions,

@@ -75,6 +75,7 @@ func (x *finder) find() {
 	x.lostPrimary()
 	x.replicas()
 	x.syncMode()
+	finding.FindSyncDurable(x.Finder)
 	finding.FindAutoFailover(x.Finder, r.AutoFailover)
 	finding.OfferDegradedCopy(x.Finder, x.c.designatedOrLast(), x.successor)
 	x.historyUnknown() // after the silence of a member that could explain it

@@ -26,6 +26,7 @@ var judges = map[setting.Evidence]func(Judge, *desired.Key) setting.Judgment{
 	setting.ByPools:          Judge.pools,
 	setting.ByLabels:         Judge.labels,
 	setting.ByFlush:          Judge.flush,
+	setting.ByDurability:     Judge.durability,
 	setting.ByStandbys:       Judge.standbys,
 	setting.ByProofs:         Judge.proofs,
 	setting.ByRecoveryWindow: Judge.pitr,

@@ -53,6 +53,7 @@ var contracts = []contract{
 		return byMember(m, c) && len(m.members()) > 1 && len(m.rotten) == 0 && !slices.Contains(m.spoiled, backupTarget)
 	}, converging},
 	{"set-sync-mode", func(m *model, c *command) bool { return byPrimary(m, c) && len(m.members()) > 1 }, converging},
+	{"set-sync-durable", byPrimary, converging},
 	{"set-voters", canSetVoters, converging},
 	{"set-auto-failover", canSetAutoFailover, converging},
 	{"open-device", func(m *model, c *command) bool { return !c.has("--migrate") }, converging},

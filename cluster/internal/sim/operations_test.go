@@ -96,6 +96,9 @@ func init() { // the functions refer to the table
 		"set-sync-mode": {weight: 2, draw: func(d drawer) string {
 			return d.primary().name + ": set-sync-mode r " + d.pick("sync 1", "sync 1", "near 1 200", "async")
 		}},
+		"set-sync-durable": {weight: 1, draw: func(d drawer) string {
+			return d.primary().name + ": set-sync-durable r " + d.pick("on", "on", "off")
+		}},
 		"set-replay-delay": {weight: 3, draw: func(d drawer) string {
 			return d.secondary() + ": set-replay-delay r " + d.pick("3", "3600", "3600", "0")
 		}},

@@ -35,6 +35,8 @@ var (
 		"H does not use its disk, because so many of the sampled places are not what H has written up to POSITION")
 	SyncModeInForce = ofMember("resource-R/actual-H/sync-mode", syncMode, marsd, Ours,
 		"the mode in force on H; only if R has a `sync-mode`")
+	ConfirmsDurably = ofMember("resource-R/actual-H/sync-durable", onOff, marsd, Ours,
+		"1: H confirms only writes that are durable on it; missing if it has never done so; since version 0.7")
 	SyncDegraded = ofMember("resource-R/actual-H/sync-degraded", since, marsd, Ours,
 		"since when a FLUSH has confirmed what fewer members have than the mode asks for: they were too slow (near), or have not caught "+
 			"up since H became primary or the mode changed")

@@ -12,6 +12,7 @@ import (
 // settingCases has a value for each set-* command. The test runs the command with args. If that needs marsd or another
 // node, it writes the link instead.
 var settingCases = map[string]struct{ args, link, want string }{
+	"set-sync-durable":                    {args: "r0 off", want: "off"},
 	"set-auto-resync":                     {args: "r0 on", want: "on"},
 	"set-filesystem":                      {args: "r0 xfs", want: "xfs"},
 	"set-mount":                           {args: "r0 /srv/db --owner=db", want: "/srv/db --owner db"},

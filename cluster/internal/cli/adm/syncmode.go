@@ -5,6 +5,7 @@ import (
 
 	"mars/cluster/admin"
 	"mars/cluster/internal/command/change"
+	"mars/cluster/internal/command/ops/roleops"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
@@ -12,6 +13,10 @@ import (
 func setSyncMode(ctx context.Context, j *job, m symlinktree.SyncMode) error {
 	return errorOf(j.client().SetSyncMode(ctx, string(j.Res),
 		admin.SyncModeOptions{Options: j.options(), Members: m.Members, Patience: m.Patience}))
+}
+
+func setSyncDurable(_ context.Context, j *job, on bool) error {
+	return roleops.SetSyncDurable(j.Session, on)
 }
 
 func setReplayDelay(_ context.Context, j *job, n int64) error {

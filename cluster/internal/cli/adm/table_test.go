@@ -44,7 +44,7 @@ var own = []string{"rotate-secret", "set-disk", "set-global-nbd-default-export",
 	"open-device", "close-device", "set-follow", "set-read-only-devices",
 	"backup", "set-archive", "set-target", "set-archive-wish", "set-retention-wish", "restore", "archive",
 	"list", "clone", "move", "evacuate", "drain", "failback", "set-copies", "set-auto-resync", "set-activation", "reset-pool",
-	"set-auto-failover", "get-auto-failover",
+	"set-auto-failover", "get-auto-failover", "set-sync-durable",
 	"snapshot", "snapshot-list", "snapshot-delete", "rehearse", "set-retention", "timeline", "mark", "bisect", "rewind",
 	"add-volume", "remove-volume", "verify-stop", "set-verify-interval", "get-verify-interval",
 	"failover", "admit-clients", "consistent", "clear-disk-error", "why", "history", "top", "check", "tree", "dump-macros", "dump-all-macros", "prettyprint-NAME", "completion"}

@@ -121,8 +121,9 @@ func (w *Worker) buildDisk() {
 func (w *Worker) newSyncMode() *syncmode.Part {
 	return syncmode.New(syncmode.Config{
 		Local: w.Local, Scan: w.cfg.Scan, Messages: w.messages(), SendReports: w.Fetcher.Report, EndKnown: w.own.EndKnown,
-		HasOwnDevice:  func() bool { return w.Devices.Exists() && !w.Remote.IsDisklessClient() },
-		LeasedMembers: w.clients.LeasedMembers,
+		ConfirmDurably: w.Fetcher.ConfirmDurably,
+		HasOwnDevice:   func() bool { return w.Devices.Exists() && !w.Remote.IsDisklessClient() },
+		LeasedMembers:  w.clients.LeasedMembers,
 	})
 }
 

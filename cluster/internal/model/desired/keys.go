@@ -44,6 +44,7 @@ var (
 	ReplaceAfter = key("replace-after", Copies.Link, seconds("", func(s *Spec) *int64 { return &s.Copies.ReplaceAfter }))
 	SyncMode     = keyOf(setting.SyncMode.Row, field("", func(s *Spec) *symlinktree.SyncMode { return &s.SyncMode },
 		byRow(setting.SyncMode), func(m symlinktree.SyncMode) string { return strings.ReplaceAll(m.String(), ",", " ") }))
+	SyncDurable  = switchOf(setting.SyncDurable, func(s *Spec) *bool { return &s.SyncDurable })
 	AutoFailover = keyOf(setting.AutoFailover.Row,
 		field("switch", func(s *Spec) *schema.FailoverSwitch { return &s.Failover.Switch }, byRow(setting.AutoFailover),
 			func(sw schema.FailoverSwitch) string { return cmp.Or(string(sw), Off) }),

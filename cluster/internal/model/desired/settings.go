@@ -19,6 +19,7 @@ type Spec struct {
 	BlockSize          int64
 	Copies             schema.CopyPolicy
 	SyncMode           symlinktree.SyncMode
+	SyncDurable        bool
 	Failover           schema.FailoverSettings
 	AutoResync         bool
 	Follow, Activation bool
@@ -38,7 +39,7 @@ func SpecOf(t schema.Getter, r symlinktree.Resource) Spec {
 		BlockSize: schema.BlockSize.Of(r).Get(t), Copies: pool.PolicyOf(t, r), SyncMode: schema.SyncMode.Of(r).Get(t),
 		Failover: schema.AutoFailover.Of(r).Get(t), Follow: schema.Follow.Of(r).Get(t), Activation: !schema.Activation.Of(r).Is(t, false),
 		VerifyInterval: schema.VerifyInterval.Of(r).Get(t), Retention: schema.WantedRetention.Of(r).Get(t), Archive: schema.WantedArchive.Of(r).Get(t),
-		AutoResync: schema.AutoResync.Of(r).Get(t), Service: serviceOf(service.Declared(t, r)),
+		SyncDurable: schema.SyncDurable.Of(r).Get(t), AutoResync: schema.AutoResync.Of(r).Get(t), Service: serviceOf(service.Declared(t, r)),
 	}
 	s.CheckLimits, _ = parseLimits(schema.CheckLimits.Of(r).Get(t)) // broken limits do not count
 	if s.BlockSize == 0 {

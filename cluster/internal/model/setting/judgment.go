@@ -12,6 +12,7 @@ const (
 	ByPools                              // the pools that have the copies
 	ByLabels                             // the labels of the healthy copies
 	ByFlush                              // the members that can confirm a FLUSH
+	ByDurability                         // whether the members confirm only durable writes
 	ByStandbys                           // whether a member would be promoted
 	ByProofs                             // the results of scrubs
 	ByRecoveryWindow                     // the recovery window that the members keep

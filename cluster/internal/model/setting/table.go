@@ -82,6 +82,11 @@ var (
 		Scope: OfResourceByGuest, Default: "async", Fates: withResource, Evidence: ByFlush,
 		Links: []Link{{schema.SyncMode.Row, asFields}},
 	})
+	SyncDurable = add(parseSwitch("set-sync-durable"), Row{
+		Key: "sync-durable", Command: "set-sync-durable", Syntax: oneWord("on|off"),
+		Scope: OfResourceByAnyNode, Default: "off", Fates: withResource, Evidence: ByDurability,
+		Links: []Link{{schema.SyncDurable.Row, asSwitch}},
+	})
 	AutoFailover = add(parseFailoverSwitch, Row{
 		Key: "auto-failover", Command: "set-auto-failover", Syntax: oneWord("on|pause|off"),
 		Scope: OfResourceByAnyNode, Default: "off", Fates: withResource, Evidence: ByStandbys,

@@ -24,6 +24,7 @@ type (
 		// would keep the device open for ever. A diskless client repeats it at the successor.
 		Successor string
 		Reports   bool // this node tells the primary how much of the log it has
+		Durable   bool // this node confirms only what is durable here
 	}
 	// LiftRules ends the rules of a role record that no longer applies.
 	LiftRules struct{}
@@ -49,6 +50,9 @@ func (a SetSyncMode) String() string {
 	if a.Reports {
 		text += ", report"
 	}
+	if a.Durable {
+		text += ", confirm durably"
+	}
 	return text
 }
 
@@ -66,6 +70,7 @@ func SteerSyncMode(d *planning.Decision) {
 	set := keepPromise(d)
 	set.Standbys = standbys(d)
 	set.Reports = set.Standbys.Wanted == 0 && failover.AwaitsReports(d.Tree, d.Res)
+	set.Durable = schema.SyncDurable.Of(d.Res).Get(d.Tree)
 	d.EmitFirst(set)
 }
 

@@ -91,7 +91,7 @@ func order(now, want desired.Spec) []*desired.Key {
 		slices.Reverse(modes)
 	}
 	first := []*desired.Key{desired.Copies, desired.AutoResync, desired.Follow, desired.Activation, desired.VerifyInterval, desired.CheckLimits}
-	return slices.Concat(first, policies, modes)
+	return slices.Concat(first, policies, modes, []*desired.Key{desired.SyncDurable})
 }
 
 // set calls the operation of a key.
@@ -109,6 +109,8 @@ func (w worker) set(ctx context.Context, k *desired.Key, want desired.Spec) erro
 		return poolops.SetCopies(ctx, s, func(policy *schema.CopyPolicy) { *policy = want.Copies })
 	case desired.SyncMode:
 		return roleops.SetSyncMode(s, want.SyncMode)
+	case desired.SyncDurable:
+		return roleops.SetSyncDurable(s, want.SyncDurable)
 	case desired.AutoFailover:
 		return autoops.Replace(ctx, s, want.Failover, w.silent)
 	case desired.AutoResync:

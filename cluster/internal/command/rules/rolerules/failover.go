@@ -69,6 +69,7 @@ type Failover struct {
 	// write is lost that a FLUSH has confirmed.
 	SyncMode, KeepsConfirmed bool
 	// unwitnessed is set if marsd of this node was not running at the last contact with the old primary, which may have
+	cacheInDoubt bool // this node has confirmed writes from its page cache, and marsd has started here since
 	// written for a long time since.
 	unwitnessed bool
 	// neverHeard is set if the tree has no heartbeat of the old primary, so that the age of its links is unknown.

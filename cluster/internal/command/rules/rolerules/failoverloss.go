@@ -41,13 +41,13 @@ func (f *Failover) describeUnknown(c *status.Context, silent []string) {
 	f.res = r
 	f.idleClients = schema.FlushedAt.Of(r, f.Old).Exists(t)
 	f.idleLease = failover.LeaseExpiry(t, r, f.Old, c.Host).Sub(c.Real)
+	restarted := c.Daemon != nil && c.Daemon.Measured != nil && c.Daemon.Measured.Silent[f.Old].AtLeast
+	f.cacheInDoubt = restarted && !schema.ConfirmsDurably.Of(r, c.Host).Get(t)
 	if f.KeepsConfirmed || SteppedDown(t, r, f.Old) {
 		return
 	}
 	f.neverHeard = !c.Contact(f.Old).Heard
-	if d := c.Daemon; d != nil && d.Measured != nil {
-		f.unwitnessed = d.Measured.Silent[f.Old].AtLeast
-	}
+	f.unwitnessed = restarted
 }
 
 // describeAttachments notes what the forced failover does to each attachment. The loss has to be filled in.
@@ -252,6 +252,9 @@ func (f Failover) Statement() []string {
 		lines = append(lines, fmt.Sprintf("this node is a standby: all lost writes, also unknown ones, span at most %s", bound))
 	} else if f.SyncMode {
 		lines = append(lines, "synchronous mode: writes that a FLUSH has confirmed can be lost, because a member that confirms is missing")
+	}
+	if f.KeepsConfirmed && f.cacheInDoubt {
+		lines = append(lines, "that does not hold if this node has lost power together with "+f.Old+", because sync-durable is off")
 	}
 	if f.KeepsConfirmed && f.idleClients && !f.standbyOf.Active() {
 		lines = append(lines, f.idleClientsText())

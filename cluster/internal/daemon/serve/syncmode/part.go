@@ -23,12 +23,13 @@ import (
 // Config connects a Part with the worker of its resource.
 type Config struct {
 	*replica.Local
-	Scan          time.Duration // see cluster.Config
-	Messages      message.Board
-	SendReports   func(on bool)                    // to the primary
-	HasOwnDevice  func() bool                      // there is a device that belongs to no attachment
-	EndKnown      func(*symlinktree.Snapshot) bool // this node knows where its own logs end
-	LeasedMembers func() int                       // see planning.SyncModeFacts
+	Scan           time.Duration // see cluster.Config
+	Messages       message.Board
+	SendReports    func(on bool)                    // to the primary
+	ConfirmDurably func(on bool)                    // applies to the reports, and to the confirmations of a standby
+	HasOwnDevice   func() bool                      // there is a device that belongs to no attachment
+	EndKnown       func(*symlinktree.Snapshot) bool // this node knows where its own logs end
+	LeasedMembers  func() int                       // see planning.SyncModeFacts
 }
 
 // Part applies the sync mode of one resource to its engine, and publishes it. Only the goroutine of the worker uses it.
@@ -38,6 +39,7 @@ type Part struct {
 
 	promise   schema.Promise // to the clients of this node
 	successor string         // the member because of which FLUSH fails; "": none
+	durable   bool           // this node confirms only what is durable here
 
 	standbys    int       // see serveplan.Standbys.Wanted
 	tooFewSince time.Time // zero: there are enough standbys
@@ -64,6 +66,8 @@ func (p *Part) Execute(s *symlinktree.Snapshot, a planning.Action) (_ replica.Tr
 		return nil, false
 	}
 	p.noteStandbys(set.Standbys)
+	p.ConfirmDurably(set.Durable)
+	p.durable = set.Durable
 	if p.Engine() != nil {
 		p.refuseFlushes(set.Successor)
 		p.storePromise(s, set)

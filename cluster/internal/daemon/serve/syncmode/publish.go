@@ -26,6 +26,9 @@ const WaitScans = 5
 // Publish publishes the sync mode in force, and since when members lack confirmed writes. A resource whose sync
 // mode was never set gets no such links.
 func (p *Part) Publish(s *symlinktree.Snapshot, msgs message.Set, st device.Status) {
+	if link := schema.ConfirmsDurably.Of(p.Res, p.Node); p.durable || link.Exists(s) {
+		p.Put(link.To(p.durable))
+	}
 	if !schema.SyncMode.Of(p.Res).Exists(s) && !schema.SyncModeInForce.Of(p.Res, p.Node).Exists(s) {
 		return
 	}
