@@ -49,16 +49,9 @@ func costTables(ctx context.Context, o options, bin string, rep *report) error {
 	if len(rows) == 0 {
 		return nil
 	}
-	base := o.costBase
-	if info, err := os.Stat(base); err != nil || !info.IsDir() {
-		commit, ok := realnode.FindCommit(".", base)
-		if !ok {
-			fmt.Printf("\nNo cost rows: -cost-base %s is neither a directory nor a commit of this clone\n", base)
-			return nil
-		}
-		if base, err = realnode.BuildCommit(".", commit, o.dir); err != nil {
-			return err
-		}
+	base, err := otherPrograms(o, "cost", o.costBase)
+	if err != nil || base == "" {
+		return err
 	}
 	o.size = o.costSize
 	o.runtime = o.costTime
@@ -78,6 +71,20 @@ func costTables(ctx context.Context, o options, bin string, rep *report) error {
 		rep.add(row.table(o, rounds))
 	}
 	return nil
+}
+
+// otherPrograms returns the directory with the programs of the version that a kind of rows compares with. If version is
+// neither a directory nor a commit, it says so and returns "".
+func otherPrograms(o options, rows, version string) (string, error) {
+	if info, err := os.Stat(version); err == nil && info.IsDir() {
+		return version, nil
+	}
+	commit, ok := realnode.FindCommit(".", version)
+	if !ok {
+		fmt.Printf("\nNo %s rows: -%[1]s-base %s is neither a directory nor a commit of this clone\n", rows, version)
+		return "", nil
+	}
+	return realnode.BuildCommit(".", commit, o.dir)
 }
 
 // measureRounds measures all rounds of the row. Cold reads get new nodes in each round, because marsd remembers the

@@ -21,7 +21,7 @@ func databaseTable(ctx context.Context, o options, bin string, rep *report) (err
 		return nil
 	}
 	o.size = databaseSize
-	var databases []*database
+	var sources []rateSource
 	for _, st := range []starter{starters(bin)[0], withReplica(bin, true), starters(bin)[1]} {
 		own := o
 		if own.dir, err = os.MkdirTemp(o.dir, "pgbench-"); err != nil {
@@ -38,16 +38,11 @@ func databaseTable(ctx context.Context, o options, bin string, rep *report) (err
 			return err
 		}
 		defer db.stop()
-		databases = append(databases, db)
+		sources = append(sources, db.transactions(o))
 	}
-	var rates [3][]float64
-	for turn := range o.rounds * len(rates) {
-		i := (turn + turn/len(rates)) % len(rates)
-		rate, err := databases[i].pgbench(ctx, o.transactions)
-		if err = errors.Join(err, databases[i].settle(ctx)); err != nil {
-			return err
-		}
-		rates[i] = append(rates[i], rate)
+	rates, err := inTurns(ctx, o.rounds, sources...)
+	if err != nil {
+		return err
 	}
 	rep.add(&table{Title: "pgbench on ext4, a loop device and nbdfuse", Head: []string{"transactions/s", "marsd", "nbdkit", "ratio", "goal"},
 		Rows: [][]string{comparedRow("alone", rates[0], rates[2], "1.0"), comparedRow("with a replica on tmpfs", rates[1], rates[2], "0.9")}})
@@ -131,6 +126,13 @@ func (db *database) pgbench(ctx context.Context, transactions int) (rate float64
 		_, err = fmt.Sscan(figure, &rate)
 	}
 	return rate, err
+}
+
+func (db *database) transactions(o options) rateSource {
+	return func(ctx context.Context) (float64, error) {
+		rate, err := db.pgbench(ctx, o.transactions)
+		return rate, errors.Join(err, db.settle(ctx))
+	}
 }
 
 // checkpoint writes all changes to the device, and returns the bytes of WAL since the creation of the database.

@@ -28,6 +28,7 @@ func main() {
 	flag.Int64Var(&o.sustainedSize, "sustained-size", 2<<30, "device size of the sustained rows, in bytes; a multiple of 1 MiB")
 	flag.DurationVar(&o.sustainedTime, "sustained-time", 6*time.Second, "time of one sustained load; half of it on tmpfs")
 	flag.StringVar(&o.costBase, "cost-base", costRelease, "commit, or directory with marsd and marsadm, that the cost rows compare with")
+	flag.StringVar(&o.commitsBase, "commits-base", commitsRelease, "commit, or directory with marsd and marsadm, that the commits rows compare with")
 	flag.Int64Var(&o.costSize, "cost-size", 512<<20, "device size of the cost rows, in bytes; a multiple of 1 MiB")
 	flag.DurationVar(&o.costTime, "cost-time", 3*time.Second, "time of one load of the cost rows")
 	flag.IntVar(&o.costRounds, "cost-rounds", 6, "rounds of the cost rows")
@@ -105,6 +106,8 @@ type options struct {
 	programs      string
 	marsdArgs     []string // of the primary
 
+	commitsBase string // the version beside which synchronous commits are measured
+
 	// The tables of costs beside another version.
 	costBase   string
 	costSize   int64
@@ -162,6 +165,7 @@ func run(ctx context.Context, o options) error {
 		func() error { return costTables(ctx, o, bin, rep) },
 		func() error { return flushTable(ctx, o, bin, rep) },
 		func() error { return databaseTable(ctx, o, bin, rep) },
+		func() error { return commitsTable(ctx, o, bin, rep) },
 		func() error { return pathTable(ctx, o, bin, rep) },
 		func() error { return restartTable(ctx, o, rep) },
 		func() error { return spindleTable(ctx, o, rep) },
