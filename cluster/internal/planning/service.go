@@ -25,12 +25,12 @@ type ServiceFacts struct {
 
 	HeldAddress netip.Prefix // this marsd keeps it for as long as the lease permits
 
-	FormatDue      []string // volumes
-	Reserved       []string // volumes that admit no client
-	InUse          []string // volumes that a client has open
-	Outgrown       []string // volumes that have become larger than their device of FUSE since the last start
-	PreResyncSmall []string // volumes that were larger than their device of FUSE already at the last start
-	DeviceEnds     bool     // marsd stops, and the devices below the mounts cannot wait for the next one
+	FormatDue  []string // volumes
+	Reserved   []string // volumes that admit no client
+	InUse      []string // volumes that a client has open
+	Outgrown   []string // volumes that have become larger than their device of FUSE since the last start
+	StillSmall []string // volumes that were larger than their device of FUSE already at the last start
+	DeviceEnds bool     // marsd stops, and the devices below the mounts cannot wait for the next one
 }
 
 // ServiceState is what the machine shows of a service.

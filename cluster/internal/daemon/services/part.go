@@ -182,7 +182,7 @@ func (p *Part) Collect(s *symlinktree.Snapshot, to *planning.Input) {
 			continue
 		}
 		if b.VolumeSize == p.startedWith[v.Name] {
-			f.PreResyncSmall = append(f.PreResyncSmall, v.Name)
+			f.StillSmall = append(f.StillSmall, v.Name)
 		} else {
 			f.Outgrown = append(f.Outgrown, v.Name)
 		}

@@ -72,7 +72,7 @@ func TestStartedServiceFollowsChanges(t *testing.T) {
 }
 
 func TestServiceShowsDeviceThatCouldNotGrow(t *testing.T) {
-	steps, report := planService(t, allUp, func(c *serviceCase) { c.PreResyncSmall = []string{""} })
+	steps, report := planService(t, allUp, func(c *serviceCase) { c.StillSmall = []string{""} })
 	if steps != "" || !strings.HasPrefix(report.Problem, "r0 has kept its size") {
 		t.Errorf("got %q and %+v, want no step and a problem", steps, report)
 	}

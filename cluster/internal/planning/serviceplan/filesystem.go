@@ -48,8 +48,8 @@ func (p *planner) filesystemProblem() string {
 		p.Failure.Step == planning.StepProbe && len(p.Unproven) > 0,
 		p.Failure.Step == planning.StepFormat:
 		return p.Failure.Text
-	case len(p.PreResyncSmall) > 0:
-		return volume.DeviceName(p.Res, p.PreResyncSmall[0]) +
+	case len(p.StillSmall) > 0:
+		return volume.DeviceName(p.Res, p.StillSmall[0]) +
 			" has kept its size, because a program had it open. Stop that program, and hand the resource over or restart marsd"
 	case len(unformatted) == 0:
 		return ""
