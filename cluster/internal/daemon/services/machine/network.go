@@ -31,6 +31,9 @@ func (n *network) SetAddress(prefix netip.Prefix, lifetime time.Duration) error 
 	if err != nil {
 		return err
 	}
+	if err := address.Demote(); err != nil {
+		return err
+	}
 	if taken, _ := n.record.read(); taken != address {
 		if err := n.drop(); err != nil {
 			return err
@@ -57,7 +60,7 @@ func (n *network) place(prefix netip.Prefix) (address ipaddr.Address, err error)
 		return address, err
 	}
 	taken, _ := n.record.read()
-	if taken.Prefix == prefix && slices.Contains(all, taken) {
+	if taken.Prefix == prefix && slices.Contains(all, taken) && !taken.IsStranded(all) {
 		return taken, nil
 	}
 	var best ipaddr.Address

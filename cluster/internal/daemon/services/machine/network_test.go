@@ -2,6 +2,7 @@ package machine
 
 import (
 	"net/netip"
+	"os"
 	"os/exec"
 	"runtime"
 	"strings"
@@ -87,5 +88,37 @@ func TestAddressInKernel(t *testing.T) {
 				t.Errorf("after the drop: %v\n%s", err, ip("address show"))
 			}
 		})
+	}
+}
+
+// With promote_secondaries, the virtual IP outlasts the address of the node, and takes its place without a route.
+func TestRouteReturnsWithOwnAddress(t *testing.T) {
+	const own = "192.0.2.1/24"
+	ip := inOwnNetwork(t)
+	if err := os.WriteFile("/proc/sys/net/ipv4/conf/near/promote_secondaries", []byte("1"), 0); err != nil {
+		testutil.Skip(t, "the settings of the network are read-only")
+	}
+	address := netip.MustParsePrefix("192.0.2.10/24")
+	allowed, _ := servicespec.ParseAllowance([]string{address.String()})
+	n := &network{allowed: allowed, record: record[ipaddr.Address](t.TempDir() + "/address")}
+	renew := func() {
+		t.Helper()
+		if err := n.SetAddress(address, services.Forever); err != nil {
+			t.Fatal(err)
+		}
+	}
+	ip("address add dev near " + own)
+	renew()
+
+	ip("address delete dev near " + own)
+	if fault, lacksNetwork := n.testNetwork(address); !lacksNetwork {
+		t.Errorf("without a route, the fault is %q", fault)
+	}
+
+	ip("address add dev near " + own)
+	renew()
+	routes, addresses := ip("route show"), ip("address show dev near")
+	if !strings.Contains(routes, "src 192.0.2.1 ") || !strings.Contains(addresses, address.String()) {
+		t.Errorf("after the renewal:\n%s%s", routes, addresses)
 	}
 }
