@@ -41,7 +41,7 @@ type host struct {
 	storage   *storage
 	left      []symlinktree.Resource
 
-	stopDeadline time.Duration
+	stopDeadline, killInterval time.Duration
 
 	mu        sync.Mutex
 	installed map[string][]systemd.File // by resource
@@ -52,7 +52,8 @@ func newHost(cfg services.Config, units systemd.Config) *host {
 	h := &host{
 		Config: cfg, engine: engine, units: &unitStates{engine: engine}, procDir: mounttable.Self, devDir: "/dev",
 		bySystemd: os.Getppid() == 1 && os.Getenv("INVOCATION_ID") != "" && engine.Available(),
-		installed: engine.Installed(cfg.Root), storage: &storage{list: cfg.Storage}, stopDeadline: stopDeadline,
+		installed: engine.Installed(cfg.Root), storage: &storage{list: cfg.Storage},
+		stopDeadline: stopDeadline, killInterval: killInterval,
 	}
 	for res := range h.installed {
 		h.left = append(h.left, symlinktree.Resource(res))

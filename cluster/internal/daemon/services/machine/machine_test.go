@@ -24,6 +24,7 @@ cd "${0%/*}"
 case $1:$3 in
 show:*)
 	shift 3
+	[ ! -e properties ] || cat properties
 	for unit; do
 		state=inactive load=not-found
 		[ ! -e $unit ] || { read state status <$unit; load=loaded; }
@@ -32,7 +33,7 @@ show:*)
 start:*.mount) echo mount >>calls; echo "9 1 1:3 / $PWD/srv/db rw - ext4 /dev/null rw" >mountinfo ;;
 stop:*.mount) echo unmount >>calls; : >mountinfo ;;
 start:*) echo start ${3%.*} >>calls; echo active >$3 ;;
-kill:*) echo kill ${4%.*} >>calls; rm -f $4.hangs ;;
+kill:*) echo kill ${4%.*} >>calls; rm -f $4.hangs; [ ! -e $4.hangs-again ] || mv $4.hangs-again $4.hangs ;;
 stop:*) [ ! -e $3.hangs ] || exec sleep 1000; echo stop ${3%.*} >>calls; echo inactive >$3 ;;
 esac
 `

@@ -13,8 +13,12 @@ import (
 	"mars/internal/sys/wait"
 )
 
-// stopDeadline is how long the units of a failed service may need for their stop. Their own limit can be an hour.
-const stopDeadline = 30 * time.Second
+const (
+	// stopDeadline is how long the units of a failed service may need for their stop. Their own limit can be an hour.
+	stopDeadline = 30 * time.Second
+	// killInterval is how long a stop command may run after a kill.
+	killInterval = 30 * time.Second
+)
 
 // StopUnits stops the units in the reverse order of their start.
 func (m *machine) StopUnits(ctx context.Context, mode planning.StopMode) error {
@@ -61,12 +65,25 @@ func (m *machine) stopEach(ctx context.Context, units []string) error {
 
 func (m *machine) killEach(ctx context.Context, units []string) error {
 	for _, unit := range slices.Backward(units) {
-		m.engine.Kill(ctx, unit)
-		if err := m.engine.StopNow(ctx, unit); err != nil {
+		if err := m.kill(ctx, unit); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// kill is repeated until the unit is down, because systemd then runs its stop commands, which can hang, too.
+func (m *machine) kill(ctx context.Context, unit string) error {
+	for {
+		m.engine.Kill(ctx, unit)
+		limited, cancel := context.WithTimeout(ctx, m.killInterval)
+		err := m.engine.StopNow(limited, unit)
+		hangs := err != nil && limited.Err() != nil
+		cancel()
+		if !hangs || ctx.Err() != nil {
+			return err
+		}
+	}
 }
 
 // Unmount unmounts the volumes, and removes the record of the start.

@@ -1,10 +1,12 @@
 package machine
 
 import (
+	"context"
 	"testing"
 	"time"
 
 	"mars/cluster/internal/planning"
+	"mars/internal/testkit/testutil"
 )
 
 func TestStopOfFailedServiceHasDeadline(t *testing.T) {
@@ -20,6 +22,16 @@ func TestStopOfFailedServiceHasDeadline(t *testing.T) {
 	b.write("b.service.hangs", "")
 	b.must(b.StopUnits(t.Context(), planning.StopBounded))
 	b.expectCalls("kill b, stop b, kill a, stop a")
+}
+
+func TestStopCommandAfterKillIsKilled(t *testing.T) {
+	b := newBench(t)
+	b.start()
+	b.host.killInterval = 500 * time.Millisecond
+	b.write("b.service.hangs-again", "")
+	ctx, cancel := context.WithTimeout(t.Context(), testutil.Extended(30*time.Second))
+	defer cancel()
+	b.must(b.StopUnits(ctx, planning.StopFencing))
 }
 
 func TestFailedUnitGetsStopJob(t *testing.T) {
