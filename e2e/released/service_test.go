@@ -61,6 +61,39 @@ func TestReleasedService(t *testing.T) {
 	})
 }
 
+// lateUsers are drop-ins of app.service. Each makes a user of the mount after the start of the unit, and then the file
+// /run/used. The stop of the unit ends that user.
+var lateUsers = map[string]string{
+	"a bind mount": `ExecStart=
+ExecStart=/bin/sh -c 'sleep 1; mount --bind /srv/app /mnt; trap "umount /mnt; exit 0" TERM; touch /run/used; sleep infinity & wait'`,
+	"another unit": `ExecStart=
+ExecStart=/bin/sh -c 'sleep 1; systemd-run --unit=helper --same-dir sleep infinity; touch /run/used; exec sleep infinity'
+ExecStop=-/bin/systemctl stop helper`,
+}
+
+// TestReleasedHandoverWithUsers: the users of a mount that end with the units prevent a handover in no version.
+func TestReleasedHandoverWithUsers(t *testing.T) {
+	forReleasesSince06(t, func(t *testing.T, release string) {
+		primary, secondary := bootServicePair(t, release)
+		for _, programs := range []string{"release", "today"} {
+			for _, h := range []serviceHost{secondary, primary} {
+				h.run(fmt.Sprintf("install /opt/%s/* /usr/sbin && systemctl reload marsd", programs))
+			}
+			for name, lines := range lateUsers {
+				t.Logf("%s, with the programs of %s", name, programs)
+				rig.WriteFile(t, primary.Path(userDropIn), 0o644, "[Service]\n"+lines+"\n")
+				primary.run("rm -f /run/used && systemctl daemon-reload && systemctl restart app")
+				primary.await("test -e /run/used")
+				secondary.run("marsadm primary app")
+				primary.run("rm " + userDropIn + " && systemctl daemon-reload")
+				primary, secondary = secondary, primary
+			}
+		}
+	})
+}
+
+const userDropIn = "/etc/systemd/system/app.service.d/user.conf"
+
 // TestHealthCheckBesideRelease: a member of version 0.6 keeps the key, and runs the service without the check.
 func TestHealthCheckBesideRelease(t *testing.T) {
 	testutil.Long(t)

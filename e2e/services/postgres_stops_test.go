@@ -9,9 +9,10 @@ import (
 )
 
 // ownUsers are users of the mount that end with the database: a unit that is a part of it, and a process that its start
-// has launched outside of the unit, as su does.
-const ownUsers = `mkdir -p /run/systemd/system/` + postgresUnit + `.service.d
-cat >/run/systemd/system/` + postgresUnit + `.service.d/helpers.conf <<END
+// has launched outside of the unit, as su does. The drop-in is where a package has it, because a stop command of the
+// administrator would turn the checks off.
+const ownUsers = `mkdir -p /lib/systemd/system/` + postgresUnit + `.service.d
+cat >/lib/systemd/system/` + postgresUnit + `.service.d/helpers.conf <<END
 [Unit]
 Wants=part.service
 [Service]

@@ -2,10 +2,13 @@ package systemd
 
 import (
 	"context"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
+
+	"mars/internal/format/input"
 )
 
 // Activation is the time from the begin of the last start of a unit to its end, as uptimes.
@@ -41,6 +44,41 @@ func (e *Engine) StoppedWith(ctx context.Context, units []string) ([]string, err
 		}
 	}
 	return all, nil
+}
+
+// StopsWhenUnneeded reports whether systemd stops one of some units as soon as no other unit needs it. It returns true
+// if systemd does not answer.
+func (e *Engine) StopsWhenUnneeded(ctx context.Context, units []string) bool {
+	if len(units) == 0 {
+		return false
+	}
+	const name = "StopWhenUnneeded"
+	values, err := e.properties(ctx, units, name)
+	return err != nil || slices.Contains(values[name], "yes")
+}
+
+var stopCommand = input.Pattern(`(?m)^\s*ExecStop(Post)?\s*=[ \t]*\S`)
+
+// HasLocalStopCommand reports whether one of some units has a stop command in a file that is not from a package.
+func (e *Engine) HasLocalStopCommand(ctx context.Context, units []string) (bool, error) {
+	const fragment, dropIns = "FragmentPath", "DropInPaths"
+	values, err := e.properties(ctx, units, fragment, dropIns)
+	if err != nil {
+		return false, err
+	}
+	for _, path := range slices.Concat(values[fragment], values[dropIns]) {
+		if strings.HasPrefix(strings.TrimPrefix(path, "/usr"), "/lib/") {
+			continue
+		}
+		text, err := os.ReadFile(path)
+		if err != nil {
+			return false, err
+		}
+		if stopCommand().Match(text) {
+			return true, nil
+		}
+	}
+	return false, nil
 }
 
 // properties returns the words of some properties, for all units together.

@@ -66,6 +66,40 @@ func (p process) units() []string {
 	return strings.FieldsFunc(p.read("cgroup"), func(r rune) bool { return r == '/' || r == '\n' })
 }
 
+// isInContainer reports whether the process has another PID namespace than marsd.
+func (p process) isInContainer() bool {
+	own, _ := os.Readlink(process(os.Getpid()).path("ns/pid"))
+	namespace, err := os.Readlink(p.path("ns/pid"))
+	return err == nil && namespace != own
+}
+
+// hasSocket ignores the standard streams, which lead to the journal or to sshd.
+func (p process) hasSocket() bool {
+	links, _ := filepath.Glob(p.path("fd/*"))
+	return slices.ContainsFunc(links, func(link string) bool {
+		fd, _ := strconv.Atoi(filepath.Base(link))
+		target, _ := os.Readlink(link)
+		return fd > unix.Stderr && strings.HasPrefix(target, "socket:")
+	})
+}
+
+// mayMount reports whether the process has the capability to mount and unmount.
+func (p process) mayMount() bool {
+	_, rest, _ := strings.Cut(p.read("status"), "\nCapPrm:")
+	var permitted uint64
+	_, _ = fmt.Sscanf(rest, "%x", &permitted) // the process may have ended
+	return permitted&(1<<unix.CAP_SYS_ADMIN) != 0
+}
+
+func allProcesses() (list []process) {
+	dirs, _ := filepath.Glob("/proc/[0-9]*")
+	for _, dir := range dirs {
+		pid, _ := strconv.Atoi(filepath.Base(dir))
+		list = append(list, process(pid))
+	}
+	return list
+}
+
 // searchLimit bounds a search of /proc, which can block at a process that waits for a hanging device.
 const searchLimit = 3 * time.Second
 
@@ -75,9 +109,9 @@ const searchLimit = 3 * time.Second
 func (t mountTable) users(ctx context.Context, of mount) (list []process) {
 	ctx, cancel := context.WithTimeout(ctx, searchLimit)
 	defer cancel()
-	dirs, _ := filepath.Glob("/proc/[0-9]*")
-	found := make(chan process, len(dirs))
-	go t.search(dirs, of, found)
+	all := allProcesses()
+	found := make(chan process, len(all))
+	go t.search(all, of, found)
 	for {
 		select {
 		case p, isOpen := <-found:
@@ -92,20 +126,18 @@ func (t mountTable) users(ctx context.Context, of mount) (list []process) {
 }
 
 // search reads the memory maps last, because only they can block.
-func (t mountTable) search(dirs []string, of mount, found chan<- process) {
+func (t mountTable) search(all []process, of mount, found chan<- process) {
 	defer close(found)
 	var others []process
 	ownNamespace, _ := os.Readlink(filepath.Join(mounttable.Self, "ns/mnt"))
 	mountsIn := map[string][]mount{ownNamespace: t.sharing(of)}
-	for _, dir := range dirs {
-		pid, _ := strconv.Atoi(filepath.Base(dir))
-		p := process(pid)
+	for _, p := range all {
 		namespace, err := os.Readlink(p.path("ns/mnt"))
-		if err != nil || pid <= 1 || pid == os.Getpid() {
+		if err != nil || p <= 1 || int(p) == os.Getpid() {
 			continue
 		}
 		if _, isKnown := mountsIn[namespace]; !isKnown {
-			table, _ := mounttable.Read(dir) // the process may have ended
+			table, _ := mounttable.Read(p.path("")) // the process may have ended
 			mountsIn[namespace] = mountTable{table}.sharing(of)
 		}
 		if p.holdsOneOf(mountsIn[namespace]) {

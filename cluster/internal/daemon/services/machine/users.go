@@ -3,15 +3,12 @@ package machine
 import (
 	"context"
 	"fmt"
-	"os"
 	"slices"
 	"time"
 
 	"mars/cluster/internal/daemon/services"
 	"mars/cluster/internal/model/service"
 	"mars/cluster/internal/planning"
-	"mars/internal/sys/lists"
-	"mars/internal/sys/systemd"
 	"mars/internal/sys/wait"
 )
 
@@ -41,11 +38,11 @@ func (m *machine) lookBeforeStop(ctx context.Context, t services.Target, v view,
 	}
 }
 
-// lastingUser is like foreignUser, but gives a short command as much time to end as an unmount would. If the search
-// fails, the stop has to show the users.
+// lastingUser is like foreignUser, but gives a short command as much time to end as an unmount would. If it cannot tell
+// which users end with the service, the stop has to show them.
 func (m *machine) lastingUser(ctx context.Context, v view) string {
 	own, err := m.ownUsers(ctx, v)
-	if err != nil {
+	if err != nil || own.hasLocalStop {
 		return ""
 	}
 	for try := 1; ; try++ {
@@ -62,7 +59,7 @@ func (m *machine) foreignUser(ctx context.Context, v view, own ownUsers) string 
 	for _, vol := range v.start.Mounts {
 		top := v.mounts.at(vol.Path)
 		for _, p := range v.mounts.users(ctx, top) {
-			if !own.hasProcess(p) {
+			if !m.isOwnProcess(ctx, p, own) {
 				return fmt.Sprintf("%s uses %s", p, vol.Path)
 			}
 		}
@@ -73,51 +70,6 @@ func (m *machine) foreignUser(ctx context.Context, v view, own ownUsers) string 
 		}
 	}
 	return ""
-}
-
-// ownUsers tells the users that end with the service. In doubt a user counts among them, so that no stop is refused
-// that would succeed.
-type ownUsers struct {
-	units []string // systemd stops them with the service
-	// starts are those of the units of the service. What a start script launches through su leaves its unit, but the stop
-	// script ends it.
-	starts []systemd.Activation
-}
-
-func (m *machine) ownUsers(ctx context.Context, v view) (own ownUsers, err error) {
-	for _, unit := range v.start.Units {
-		activation, err := m.engine.Activation(ctx, unit)
-		if err != nil {
-			return own, err
-		}
-		own.starts = append(own.starts, activation)
-	}
-	mounts := lists.Map(v.start.Mounts, mountUnit)
-	own.units, err = m.engine.StoppedWith(ctx, slices.Concat(m.liveUnits(v), mounts))
-	return own, err
-}
-
-func (o ownUsers) hasProcess(p process) bool {
-	lineage := p.lineage()
-	return slices.ContainsFunc(lineage, func(p process) bool {
-		isInUnit := slices.ContainsFunc(p.units(), func(unit string) bool { return slices.Contains(o.units, unit) })
-		return isInUnit || int(p) == os.Getpid() || o.isDuringStart(p.startTime())
-	})
-}
-
-func (o ownUsers) isDuringStart(uptime time.Duration) bool {
-	return slices.ContainsFunc(o.starts, func(a systemd.Activation) bool {
-		return a.End > 0 && a.Begin.Truncate(clockTick) <= uptime && uptime <= a.End
-	})
-}
-
-func (m *machine) isOwnMount(ctx context.Context, other mount, own ownUsers) bool {
-	unit := systemd.EscapePath(other.Point) + ".mount"
-	if slices.Contains(own.units, unit) {
-		return true
-	}
-	activation, err := m.engine.Activation(ctx, unit)
-	return err != nil || own.isDuringStart(activation.End)
 }
 
 // evict kills the users of a volume, and removes its further mounts, so that nothing keeps its device open.

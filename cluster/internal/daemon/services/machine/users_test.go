@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"errors"
 	"os"
 	"os/exec"
 	"strconv"
@@ -84,6 +85,57 @@ func TestBindMountIsFoundAndRemoved(t *testing.T) {
 	b.Machine.(*machine).evict(t.Context(), b.target.Wish.Volumes[0])
 	if err := unix.Unmount(b.path("bound"), 0); err == nil {
 		t.Error("the bind mount has stayed")
+	}
+}
+
+// A stop that would succeed is not refused, so a user counts only if nothing suggests that it ends with the service.
+func TestUserThatCanEndWithServiceIsNoObstacle(t *testing.T) {
+	testutil.Program(t, "unshare")
+	const shell = "cd srv/db; exec sleep 1000"
+	bind := func(b *bench) {
+		b.must(os.Mkdir(b.path("bound"), 0o700))
+		b.must(unix.Mount(b.path("srv/db"), b.path("bound"), "", unix.MS_BIND, ""))
+		b.t.Cleanup(func() { b.must(unix.Unmount(b.path("bound"), 0)) })
+	}
+	for name, arrange := range map[string]func(*bench){
+		"a stop command of the administrator": func(b *bench) {
+			b.launch(shell)
+			b.write("local.conf", "[Service]\nExecStopPost=fuser -km /srv/db\n")
+			b.write("properties", "DropInPaths="+b.path("local.conf")+"\n")
+		},
+		"a client": func(b *bench) {
+			ends, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM, 0) // the client inherits them
+			b.must(err)
+			b.launch(shell)
+			b.must(errors.Join(unix.Close(ends[0]), unix.Close(ends[1])))
+		},
+		"a container": func(b *bench) {
+			b.launch("unshare --pid --fork --kill-child sh -c '" + shell + "' & echo $! >container; exec sleep 1000")
+			b.t.Cleanup(func() { b.must(exec.Command("sh", "-c", "kill -9 $(cat "+b.path("container")+")").Run()) })
+			table, err := b.host.readMounts()
+			b.must(err)
+			testutil.WaitFor(b.t, time.Minute, "the container uses the mount", func() bool {
+				return len(table.users(b.t.Context(), table.at(b.path("srv/db")))) > 0
+			})
+		},
+		"a bind mount beside a unit that may mount": func(b *bench) {
+			bind(b)
+			b.write("properties", "BoundBy="+process(os.Getpid()).units()[0]+"\n")
+		},
+		"a bind mount that stops when it is unneeded": func(b *bench) {
+			bind(b)
+			b.write("properties", "StopWhenUnneeded=yes\n")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := newBench(t)
+			b.startOnTmpfs()
+			arrange(b)
+			b.target.Demoted = true
+			if s := b.look(); s.StopObstacle != "" || !s.AllUp {
+				t.Errorf("%+v", s)
+			}
+		})
 	}
 }
 
