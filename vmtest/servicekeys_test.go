@@ -95,15 +95,21 @@ func (n *Node) wantService(fs string, starts ...string) {
 	n.WaitFor(waitTimeout, "the service runs", func() bool {
 		return strings.Contains(n.Link("resource-db/actual-"+n.name+"/service"), `"state":"running"`)
 	})
-	mount := n.Sh(`grep ' /mnt ' /proc/mounts | while read -r source _ type _; do echo "$type $(readlink -f "$source")"; done`)
-	if !strings.HasPrefix(mount, fs+" /dev/"+driver()) {
-		n.t.Errorf("%s has mounted %q", n.name, mount)
-	}
+	n.wantMount(fs)
 	if got := string(n.Read("/mnt/starts")); got != strings.Join(starts, "\n")+"\n" {
 		n.t.Errorf("the application has started on %q, want %q", got, starts)
 	}
 	if !n.unitActive("app.service") {
 		n.t.Errorf("%s does not run the application", n.name)
+	}
+}
+
+// wantMount demands that /mnt has a file system of that type on a device of the driver.
+func (n *Node) wantMount(fs string) {
+	n.t.Helper()
+	mount := n.Sh(`grep ' /mnt ' /proc/mounts | while read -r source _ type _; do echo "$type $(readlink -f "$source")"; done`)
+	if !strings.HasPrefix(mount, fs+" /dev/"+driver()) {
+		n.t.Errorf("%s has mounted %q", n.name, mount)
 	}
 }
 
