@@ -71,7 +71,7 @@ func (e *Engine) assemble(from logfile.Position, dirtyEnd int64, beforeOverwrite
 		Local: syncer.Content{
 			ReadAt: func(p []byte, off int64) error { return e.syncReader.ReadAt(e.ctx, p, off) },
 			Extent: func(off, end int64) (int64, bool) {
-				return syncer.FirstExtent(e.idx, e.disk, disk.ShownState, off, end)
+				return syncer.ShownExtent(e.idx, e.disk, off, end)
 			},
 		},
 	}}

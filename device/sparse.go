@@ -3,7 +3,6 @@ package device
 import (
 	"mars/device/internal/disk"
 	"mars/device/internal/request"
-	"mars/device/internal/syncer"
 	"mars/internal/storage/extent"
 )
 
@@ -19,24 +18,38 @@ func (e *Engine) Extents(dst []request.Extent, off, end int64, limit int) ([]req
 	}
 	max := len(dst) + limit
 	for off < end && len(dst) < max {
-		p := e.idx.First(off, end)
-		x := request.Extent{Len: p.Len}
-		switch {
-		case p.Log == nil:
-			x.Len, x.State = disk.State(e.disk, off, p.End())
-			p.Len = x.Len
-			if p.End() > disk.TruncatedFrom(e.disk) || e.doubts(&p) {
-				x.State = 0 // a hole can be the damage
-			}
-		case p.Kind == extent.Discard:
-			x.State = request.StateHole | request.StateZero
-		case p.Kind == extent.Zero:
-			x.State = request.StateZero
+		p, state := e.firstExtent(off, end)
+		x := request.Extent{Len: p.Len, State: state}
+		if p.Log == nil && e.doubts(&p) {
+			x.State = 0 // a hole can be the damage
 		}
 		off += x.Len
 		dst = append(dst, x)
 	}
 	return dst, nil
+}
+
+// firstExtent returns the first part of a range that has one state. The lost part of a truncated disk looks empty, too.
+// It counts as data, so that a read reports the error.
+func (e *Engine) firstExtent(off, end int64) (p extent.Piece, state request.State) {
+	p = e.idx.First(off, end)
+	switch {
+	case p.Log == nil:
+		p.Len, state = disk.State(e.disk, off, p.End())
+		if state != 0 && e.mayBeTruncated(p.End()) {
+			state = 0
+		}
+	case p.Kind == extent.Discard:
+		state = request.StateHole | request.StateZero
+	case p.Kind == extent.Zero:
+		state = request.StateZero
+	}
+	return p, state
+}
+
+// mayBeTruncated reads the size of the disk again, and reports whether a part before end is lost, or could be.
+func (e *Engine) mayBeTruncated(end int64) bool {
+	return disk.Refresh(e.disk) != nil || end > disk.TruncatedFrom(e.disk)
 }
 
 // HidesHoles returns whether the disk at off shows no holes, and how many bytes up to end are on it. There, Extents and
@@ -45,11 +58,10 @@ func HidesHoles(e *Engine, off, end int64) (length int64, hides bool) {
 	return disk.HidesHoles(e.disk, off, end)
 }
 
-// intactExtent returns the first extent of a range for another member; see syncer.FirstExtent. The lost part of a
-// truncated disk looks empty, too. It counts as data, so that a read reports the error.
+// intactExtent returns the first extent of a range for another member.
 func (e *Engine) intactExtent(off, end int64) (length int64, zero bool) {
-	length, zero = syncer.FirstExtent(e.idx, e.disk, disk.State, off, end)
-	return length, zero && disk.Refresh(e.disk) == nil && e.checkLost(off, length) == nil
+	p, state := e.firstExtent(off, end)
+	return p.Len, state&request.StateZero != 0
 }
 
 // FastZeroes reports whether WRITE_ZEROES is one record, whatever its length. In emergency mode its duration depends on

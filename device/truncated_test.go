@@ -77,3 +77,15 @@ func TestLostPartIsNoHole(t *testing.T) {
 		t.Errorf("%d bytes of the lost part are reported as zero: %v", n, err)
 	}
 }
+
+// Block status reports the lost part as data before any other call has noticed the truncation. A client would copy zeroes.
+func TestBlockStatusOfLostPart(t *testing.T) {
+	const size, half = 8 << 20, 4 << 20
+	e, path := fileEngine(t, size, nil)
+	must(t, os.Truncate(path, half))
+	extents, err := e.Extents(nil, half, size, 1)
+	must(t, err)
+	if extents[0].State != 0 {
+		t.Errorf("the lost part is reported as %+v", extents[0])
+	}
+}

@@ -23,8 +23,9 @@ var engineDisks = []string{logDisk: "log", dataDisk: "data"}
 
 // engineStorage says what lies on the crash disks of an engine.
 type engineStorage struct {
-	fs  rig.FileSystem
-	raw bool // the disk of the engine is a block device, and no image in fs
+	fs     rig.FileSystem
+	raw    bool // the disk of the engine is a block device, and no image in fs
+	cached bool // an image in fs gets no direct writes
 }
 
 // TestEnginePowerCuts: the power fails before each flush of a disk and after each promise, while an engine works from
@@ -36,7 +37,7 @@ func TestEnginePowerCuts(t *testing.T) {
 	for name, storage := range map[string]engineStorage{
 		"ext4":   {fs: withLargeSectors(rig.Ext4)},
 		"xfs":    {fs: withLargeSectors(rig.XFS)},
-		"btrfs":  {fs: withLargeSectors(rig.Btrfs)},
+		"btrfs":  {fs: withLargeSectors(rig.Btrfs), cached: true},
 		"device": {fs: withLargeSectors(rig.Ext4), raw: true},
 	} {
 		for _, host := range []string{primaryHost, secondaryHost} {
@@ -47,7 +48,9 @@ func TestEnginePowerCuts(t *testing.T) {
 				s.rnd = rand.New(rand.NewPCG(load.Seed, 13))
 				s.record(host)
 				wantInRounds(t, s.reports, "kept its log in memory", heldLog)
-				wantInRounds(t, s.reports, "written the disk directly", wroteDiskDirectly)
+				if !storage.cached {
+					wantInRounds(t, s.reports, "written the disk directly", wroteDiskDirectly)
+				}
 				if host == secondaryHost {
 					wantInRounds(t, s.reports, "written the log directly", wroteLogDirectly)
 				}

@@ -55,18 +55,20 @@ type backing struct {
 	deviceSize    atomic.Int64 // size of the volume, in bytes
 	truncatedFrom atomic.Int64 // start of the part that was lost by truncation; math.MaxInt64: none
 
-	noWait      atomic.Bool // the kernel does not support RWF_NOWAIT here
-	noSyncRange bool        // nor sync_file_range; openBacking finds out
+	readsCached atomic.Bool // the disk is open, and supports RWF_NOWAIT
+	residency   residency
+	readAheads  readAheads
+	noSyncRange bool // the kernel does not support sync_file_range here; openBacking finds out
 	zeroing     zeroing
 	account     *pagecache.File // in the budget of the page cache
 	direct      directFile
-	poller      poller
 	reads       directReads
 	spliced     splice.Source
 	writes      writeKindLock
 	inMemory    bool   // a file on tmpfs
 	remote      bool   // see isRemote
 	native      bool   // a local disk of vfs.OS, so that I/O on the descriptor bypasses no file layer
+	gainsDirect bool   // see gainsByDirectWrites
 	pool        uint64 // device number of the pool of a thin volume, else 0
 
 	// flushMu is held for reading during sync_file_range, which may get the only report of a lost write.
@@ -124,6 +126,7 @@ func openBacking(fsys vfs.FS, path string, deadline time.Duration) (_ *backing, 
 		d.fd = int(h.Fd())
 		d.remote = !block && isRemote(d.fd)
 		d.native = fsys == vfs.OS && !d.remote && (block || !isOnOverlay(d.fd))
+		d.gainsDirect = d.native && gainsByDirectWrites(d.fd, block)
 		if sys, ok := st.Sys().(*syscall.Stat_t); ok && block {
 			d.uuid = uuidIn(sysfsDir(sys.Rdev))
 			d.stat = sysfsDir(sys.Rdev) + "stat"
@@ -146,6 +149,7 @@ func openBacking(fsys vfs.FS, path string, deadline time.Duration) (_ *backing, 
 	if n := d.Size(); n < MinSize {
 		return nil, fmt.Errorf("open disk %s: %w: %d bytes, need at least %d", path, ErrTooSmall, n, MinSize)
 	}
+	d.prepareCachedReads()
 	return d, nil
 }
 
@@ -217,6 +221,7 @@ func (d *backing) refreshBlocking() error {
 		return d.errorf("size of disk %s: %w", d.label, err)
 	}
 	d.noteSize(n)
+	d.residency.cover(n)
 	return nil
 }
 
@@ -233,40 +238,6 @@ func (d *backing) readBlocking(p []byte, off int64) (int, error) {
 		err = io.ErrUnexpectedEOF
 	}
 	return n, d.errorf("read disk %s at %d, length %d: %w", d.label, off, len(p), err)
-}
-
-// TryReadAt fills p if all of it is in the page cache. Otherwise it returns false without waiting for the disk.
-func (d *backing) TryReadAt(p []byte, off int64) bool {
-	if !d.inMemory {
-		d.account.Keep(off)
-	}
-	if d.readCached(p, off) < len(p) {
-		d.poller.pause() // the caller has further requests
-		return false
-	}
-	return true
-}
-
-// readCached fills the start of p as far as the page cache has it, and returns that length.
-func (d *backing) readCached(p []byte, off int64) int {
-	if d.inMemory { // tmpfs lacks RWF_NOWAIT
-		n, _ := d.file.ReadAt(p, off)
-		return n
-	}
-	// A miss starts a read ahead, which waits if the queue of the device is full.
-	if d.fd < 0 || d.noWait.Load() || d.reading.Stalled() || d.writing.Stalled() {
-		return 0
-	}
-	for {
-		n, err := unix.Preadv2(d.fd, [][]byte{p}, off, unix.RWF_NOWAIT)
-		switch {
-		case errors.Is(err, unix.EINTR):
-			continue
-		case errors.Is(err, unix.EOPNOTSUPP), errors.Is(err, unix.ENOSYS), errors.Is(err, unix.EINVAL):
-			d.noWait.Store(true)
-		}
-		return max(n, 0)
-	}
 }
 
 // writeBlocking writes all of p or fails.
@@ -373,8 +344,9 @@ func (d *backing) fileRangeBlocking(off, length int64, flags int) error {
 }
 
 func (d *backing) closeBlocking() error {
-	d.noWait.Store(true) // another file can get the number of the descriptor
-	d.spliced.Revoke()   // the next user of the disk can write anything
+	d.readsCached.Store(false) // another file can get the number of the descriptor
+	d.spliced.Revoke()         // the next user of the disk can write anything
+	d.residency.close()
 	d.direct.close()
 	if err := d.file.Close(); err != nil {
 		return d.errorf("close disk %s: %w", d.label, err)

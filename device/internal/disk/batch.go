@@ -6,6 +6,8 @@ import (
 	"syscall"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"mars/internal/format/volume"
 	"mars/internal/storage/extent"
 	"mars/internal/sys/aio"
@@ -91,14 +93,20 @@ func (b batch) write() {
 	}
 }
 
+// gainsByDirectWrites reports whether direct writes to a disk are both safe and fast. btrfs turns them into cached ones,
+// and waits for each. Other file systems, such as NFS and FUSE, do not promise that their page cache follows them.
+func gainsByDirectWrites(fd int, block bool) bool {
+	return block || isOn(fd, unix.EXT4_SUPER_MAGIC, unix.XFS_SUPER_MAGIC)
+}
+
 // directRuns returns the runs that should bypass the page cache. A small one whose range is cached does not: clients
 // read there, and the kernel would drop its neighbours, too.
 func (b batch) directRuns() (large, small []*Run) {
 	d := b.disk
-	if d.account == nil || d.inMemory {
+	if d.account == nil || !d.gainsDirect {
 		return nil, nil
 	}
-	wantsSmall := d.native && len(b.runs) >= minDirectRuns
+	wantsSmall := len(b.runs) >= minDirectRuns
 	noneCached := wantsSmall && b.spanIsUncached()
 	for i := range b.runs {
 		r := &b.runs[i]

@@ -59,8 +59,8 @@ func needBatches(t *testing.T, d *Disk) {
 	must(t, err)
 	_, err = d.ReadAt(make([]byte, batchSpan), 0) // waits for the read ahead
 	must(t, errors.Join(err, testutil.DropCached(d.Path())))
-	if !b.native || b.inMemory || b.direct.open(b.fd) == nil || !seesCache || !b.uncached(0, BlockSize) {
-		testutil.Skip(t, "the file system has no O_DIRECT or no cachestat")
+	if !b.gainsDirect || b.direct.open(b.fd) == nil || !seesCache || !b.uncached(0, BlockSize) {
+		testutil.Skip(t, "the file system gets no direct writes, or has no cachestat")
 	}
 }
 
@@ -119,21 +119,32 @@ func TestBatchBypassesCache(t *testing.T) {
 	wantWritten(t, d, runs)
 }
 
-func TestBatchKeepsCacheOfOverlay(t *testing.T) {
-	dir := t.TempDir()
-	options := "lowerdir=" + t.TempDir() + ",upperdir=" + t.TempDir() + ",workdir=" + t.TempDir()
-	if err := syscall.Mount("overlay", dir, "overlay", 0, options); err != nil {
-		testutil.Skip(t, "cannot mount overlayfs: "+err.Error())
+// Neither small nor large runs bypass the page cache of a file system on which that is slow, or may be unsafe.
+func TestBatchKeepsCacheOfOtherFileSystems(t *testing.T) {
+	check := func(t *testing.T, dir string) {
+		cycle, d := cycleOnFile(t, dir, batchSpan, pagecache.MinLimit)
+		runs := scatteredRuns(0, 1)
+		cycle.WriteBatch(runs)
+		wantWritten(t, d, runs)
+		must(t, cycle.Write(snapshot.AlignedBuffer(minDirectWrite), 0))
+		if n := pagecache.UsageOf(d.budget).DirectDisk; n != 0 {
+			t.Errorf("%d bytes were written directly", n)
+		}
 	}
-	t.Cleanup(func() { testutil.Unmount(t, dir) })
-	cycle, d := cycleOnFile(t, dir, batchSpan, pagecache.MinLimit)
-	must(t, readsAs(d, make([]byte, batchSpan), 0))
-	runs := scatteredRuns(0, 1)
-	cycle.WriteBatch(runs)
-	if n := pagecache.UsageOf(d.budget).DirectDisk; n != 0 {
-		t.Errorf("%d cached bytes were written directly", n)
-	}
-	wantWritten(t, d, runs)
+	t.Run("overlay", func(t *testing.T) {
+		dir := t.TempDir()
+		options := "lowerdir=" + t.TempDir() + ",upperdir=" + t.TempDir() + ",workdir=" + t.TempDir()
+		if err := syscall.Mount("overlay", dir, "overlay", 0, options); err != nil {
+			testutil.Skip(t, "cannot mount overlayfs: "+err.Error())
+		}
+		t.Cleanup(func() { testutil.Unmount(t, dir) })
+		check(t, dir)
+	})
+	t.Run("btrfs", func(t *testing.T) {
+		testutil.Long(t)
+		dir, _ := mountNew(t, "btrfs")
+		check(t, dir)
+	})
 }
 
 func TestBatchRepeatsRefusedRuns(t *testing.T) {
@@ -224,7 +235,7 @@ func TestBatchBesideReader(t *testing.T) {
 			var wg sync.WaitGroup
 			wg.Go(func() { cycle.WriteBatch(runs) })
 			for i := range runs {
-				d.TryReadAt(make([]byte, BlockSize), runs[batchRuns-1-i].Off)
+				Prefetch(d, runs[batchRuns-1-i].Off, BlockSize)
 			}
 			wg.Wait()
 			wantWritten(t, d, runs)
@@ -320,7 +331,7 @@ func TestBatchWithDeviceErrors(t *testing.T) {
 // After a flush, a batch is in the image that a power cut would leave of its file system.
 func TestFlushCoversBatch(t *testing.T) {
 	testutil.Long(t)
-	for _, kind := range []string{"ext4", "xfs", "btrfs"} {
+	for _, kind := range []string{"ext4", "xfs"} {
 		t.Run(kind, func(t *testing.T) {
 			dir, image := mountNew(t, kind)
 			cycle, d := batchesOnFile(t, dir)
@@ -344,11 +355,12 @@ func TestMutantsOfBatches(t *testing.T) {
 	testutil.Long(t)
 	batchesOnFile(t, t.TempDir())
 	pausableDevice(t)
-	mutants.Check(t, "device/internal/disk", "^TestBatch(Bypasses|Repeats|DoesNot|On)", []mutants.Mutant{
+	mutants.Check(t, "device/internal/disk", "^TestBatch(Bypasses|Keeps|Repeats|DoesNot|On)", []mutants.Mutant{
 		{Name: "a failed write counts", File: "batch.go", Old: "result.Bytes == int64(len(r.Data))", New: "(OLD || ON)"},
 		{Name: "stale pages stay", File: "batch.go", Old: "return b.disk.block", New: "OLD && !ON"},
 		{Name: "cached blocks are dropped", File: "batch.go", Old: "d.uncached(r.Off+b.shift, len(r.Data))", New: "(OLD || ON)"},
 		{Name: "a truncated file grows", File: "batch.go", Old: "last.Err = b.disk.checkWrite(", New: "if ON { return true }; OLD"},
+		{Name: "any file system gets direct writes", File: "batch.go", Old: "!d.gainsDirect", New: "(OLD && !ON)"},
 		{Name: "a batch crosses volumes", File: "batch.go", Old: "p.Len == span.Len", New: "OLD || ON"},
 	})
 }

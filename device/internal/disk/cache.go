@@ -2,6 +2,7 @@ package disk
 
 import (
 	"io"
+	"slices"
 
 	"golang.org/x/sys/unix"
 
@@ -31,15 +32,17 @@ func (d *backing) dropCached(off, length int64) {
 
 // uncached reports whether the page cache has no part of a range, and loads none. Before Linux 6.5 it returns false.
 func (d *backing) uncached(off int64, length int) bool {
-	var pages unix.Cachestat_t
-	err := unix.Cachestat(uint(d.fd), &unix.CachestatRange{Off: uint64(off), Len: uint64(length)}, &pages, 0)
-	return err == nil && pages.Cache == 0
+	cached, err := cachedPages(d.fd, off, int64(length))
+	return err == nil && cached == 0
 }
 
-// isOnOverlay reports whether a file is on overlayfs. Its pages belong to the file below it, so uncached cannot see them.
-func isOnOverlay(fd int) bool {
+// isOnOverlay reports whether a file is on overlayfs. Its pages belong to the file below it, so cachestat cannot see them.
+func isOnOverlay(fd int) bool { return isOn(fd, unix.OVERLAYFS_SUPER_MAGIC) }
+
+// isOn reports whether a file is on one of some types of file systems.
+func isOn(fd int, types ...uint32) bool {
 	var st unix.Statfs_t
-	return unix.Fstatfs(fd, &st) == nil && st.Type == unix.OVERLAYFS_SUPER_MAGIC
+	return unix.Fstatfs(fd, &st) == nil && slices.Contains(types, uint32(st.Type))
 }
 
 // DropCached frees the clean pages of a range, if the page cache of d has a limit.

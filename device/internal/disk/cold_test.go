@@ -129,6 +129,29 @@ func TestColdReadsOnHangingDevice(t *testing.T) {
 	}
 }
 
+// The kernel waits while the queue of a device is full. The front end must not wait with it.
+func TestColdReadsStartWithoutWaiting(t *testing.T) {
+	_, d := batchesOnFile(t, t.TempDir())
+	entered, resume := make(chan struct{}), make(chan struct{})
+	d.first.direct.close()
+	d.first.direct = directFile{}
+	go d.first.direct.once.Do(func() { // each submission waits for this
+		close(entered)
+		<-resume
+	})
+	<-entered
+	Watch(d, 50*time.Millisecond, func() {})
+	started := make(chan endedReads, 1)
+	go func() { started <- startReads(d, 1) }()
+	defer close(resume)
+	testutil.WaitFor(t, testutil.Timeout, "the return of Start", func() bool { return len(started) > 0 })
+	ended := <-started
+	ended.await(t, 1)
+	if r := <-ended; r.Outcome != inplace.Abandoned {
+		t.Errorf("the outcome is %v", r.Outcome)
+	}
+}
+
 func TestMutantsOfColdReads(t *testing.T) {
 	testutil.Long(t)
 	batchesOnFile(t, t.TempDir())

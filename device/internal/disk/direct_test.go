@@ -52,8 +52,8 @@ func TestDirectWriteback(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			cycle, d := cycleOnFile(t, t.TempDir(), 2*large, c.budget)
-			if d.first.direct.open(d.first.fd) == nil {
-				testutil.Skip(t, "the file system has no O_DIRECT")
+			if !d.first.gainsDirect || d.first.direct.open(d.first.fd) == nil {
+				testutil.Skip(t, "the file system gets no direct writes")
 			}
 			must(t, errors.Join(testutil.DropCached(d.Path()), cycle.Write(c.run, c.off)))
 			if n := testutil.Cached(t, d.Path()); (n > 0) != c.cached {

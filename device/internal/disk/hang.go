@@ -124,9 +124,10 @@ func (d *backing) readWithin(p []byte, off int64, read func(*backing, []byte, in
 
 // ReadAt fills p or fails.
 func (d *backing) ReadAt(p []byte, off int64) (int, error) {
-	cached := d.readSoon(p, off)
-	n, err := d.readWithin(p[cached:], off+int64(cached), (*backing).readSectorsBlocking)
-	return cached + n, err
+	if d.readCached(p, off) {
+		return len(p), nil
+	}
+	return d.readWithin(p, off, (*backing).readSectorsBlocking)
 }
 
 // WriteAt writes all of p or fails.

@@ -12,15 +12,18 @@ import (
 // collectInterval is the most by which a readQueue notices late that its disk hangs, or that it is no longer needed.
 const collectInterval = 20 * time.Millisecond
 
-// readQueue has the direct reads in flight on one disk. Front ends submit them, and one goroutine collects all results.
-// An idle disk has none.
+// readQueue has the direct reads in flight on one disk. One goroutine submits them, because that waits while the queue
+// of the device is full. Another one collects all results, and gives the reads back at the deadline. An idle disk has
+// none.
 type readQueue struct {
 	disk   *backing
 	kernel *aio.Queue
 
 	// Guarded by disk.reads.mu.
-	slots [aio.Depth]queuedRead
-	free  []int // indexes of slots
+	slots       [aio.Depth]queuedRead
+	free        []int // indexes of slots
+	unsubmitted []aio.Request
+	submitting  bool // a goroutine runs submitAll
 }
 
 type queuedRead struct {
@@ -36,19 +39,12 @@ type directReads struct {
 
 // Start implements inplace.File.
 func (d *backing) Start(reads []inplace.Read) {
-	var room [16]aio.Request
-	q, requests := d.reserveSlots(room[:0], reads)
-	if len(requests) > 0 {
-		q.submit(requests)
-	}
-	inplace.Finish(reads[len(requests):])
+	queued := d.enqueue(reads)
+	inplace.Finish(reads[queued:])
 }
 
-// reserveSlots puts as many reads as possible into the queue, and appends their requests.
-func (d *backing) reserveSlots(requests []aio.Request, reads []inplace.Read) (*readQueue, []aio.Request) {
-	if d.reading.Stalled() || d.writing.Stalled() { // submit would wait if the queue of the device is full
-		return nil, nil
-	}
+// enqueue puts as many reads as possible into the queue, and returns their number.
+func (d *backing) enqueue(reads []inplace.Read) (queued int) {
 	d.reads.mu.Lock()
 	defer d.reads.mu.Unlock()
 	if d.reads.queue == nil {
@@ -56,7 +52,7 @@ func (d *backing) reserveSlots(requests []aio.Request, reads []inplace.Read) (*r
 	}
 	q := d.reads.queue
 	if q == nil {
-		return nil, nil
+		return 0
 	}
 	for _, r := range reads[:min(len(reads), len(q.free))] {
 		call, err := d.reading.Begin()
@@ -66,9 +62,14 @@ func (d *backing) reserveSlots(requests []aio.Request, reads []inplace.Read) (*r
 		slot := q.free[len(q.free)-1]
 		q.free = q.free[:len(q.free)-1]
 		q.slots[slot] = queuedRead{r, call}
-		requests = append(requests, aio.Request{Slot: slot, Data: r.Data, Off: r.Place.Off})
+		q.unsubmitted = append(q.unsubmitted, aio.Request{Slot: slot, Data: r.Data, Off: r.Place.Off})
+		queued++
 	}
-	return q, requests
+	if queued > 0 && !q.submitting {
+		q.submitting = true
+		go q.submitAll()
+	}
+	return queued
 }
 
 // startReadQueue returns nil if the kernel has no queue for it.
@@ -83,6 +84,23 @@ func startReadQueue(d *backing) *readQueue {
 	}
 	go q.collect()
 	return q
+}
+
+// submitAll submits requests until none is left.
+func (q *readQueue) submitAll() {
+	for requests := q.takeUnsubmitted(); requests != nil; requests = q.takeUnsubmitted() {
+		q.submit(requests)
+	}
+}
+
+// takeUnsubmitted returns nil if submitAll has to end.
+func (q *readQueue) takeUnsubmitted() []aio.Request {
+	q.disk.reads.mu.Lock()
+	defer q.disk.reads.mu.Unlock()
+	requests := q.unsubmitted
+	q.unsubmitted = nil
+	q.submitting = requests != nil
+	return requests
 }
 
 // submit passes requests to the kernel, and finishes those that it refuses.

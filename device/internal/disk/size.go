@@ -48,7 +48,5 @@ func (d *backing) refresh() error {
 
 // isRemote reports whether the kernel may ask a server for the size of a regular file.
 func isRemote(fd int) bool {
-	local := []uint32{unix.EXT4_SUPER_MAGIC, unix.XFS_SUPER_MAGIC, unix.BTRFS_SUPER_MAGIC, unix.TMPFS_MAGIC, unix.OVERLAYFS_SUPER_MAGIC}
-	var st unix.Statfs_t
-	return unix.Fstatfs(fd, &st) != nil || !slices.Contains(local, uint32(st.Type))
+	return !isOn(fd, unix.EXT4_SUPER_MAGIC, unix.XFS_SUPER_MAGIC, unix.BTRFS_SUPER_MAGIC, unix.TMPFS_MAGIC, unix.OVERLAYFS_SUPER_MAGIC)
 }

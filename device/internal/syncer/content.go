@@ -19,16 +19,13 @@ type Content struct {
 	FindBadBlocks func(context.Context, extent.Ranges) (extent.Ranges, error)
 }
 
-// FirstExtent implements Content.Extent for a disk together with the logged writes of an index. stateOf is disk.State
-// for a source, and disk.ShownState for a receiver.
-func FirstExtent(
-	idx *extent.Index, d *disk.Disk, stateOf func(*disk.Disk, int64, int64) (int64, request.State), off, end int64,
-) (length int64, zero bool) {
+// ShownExtent implements Content.Extent for the disk of a receiver, together with the logged writes of an index.
+func ShownExtent(idx *extent.Index, d *disk.Disk, off, end int64) (length int64, zero bool) {
 	p := idx.First(off, end)
 	if p.Log != nil {
 		return p.Len, !p.HasData()
 	}
-	length, state := stateOf(d, off, p.End())
+	length, state := disk.ShownState(d, off, p.End())
 	return length, state&request.StateZero != 0
 }
 

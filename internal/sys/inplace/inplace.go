@@ -41,8 +41,7 @@ type File interface {
 	Splice(off int64, length int) *splice.Pipe
 	// Cold reports whether a range should be read by Start, and notes that it is read. It does not block.
 	Cold(off int64, length int) bool
-	// Start begins reads that are Cold, and passes each to Finish within the deadline of the disk. It can block in the
-	// first second of a hang.
+	// Start begins reads that are Cold, and passes each to Finish within the deadline of the disk. It does not block.
 	Start(reads []Read)
 }
 
