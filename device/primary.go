@@ -2,6 +2,7 @@ package device
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"syscall"
 
@@ -30,6 +31,23 @@ func (e *Engine) Recover(ctx context.Context, force bool) (end logfile.Position,
 // DamageError. After that length, everything unreadable in the last log is a torn tail of unsynced blocks. Logs that
 // are not in known follow each other by number.
 func (e *Engine) RecoverKnown(ctx context.Context, known []logfile.Position, force bool) (end logfile.Position, torn int64, err error) {
+	if force {
+		return e.recoverLogs(ctx, known, replay.CutDamage)
+	}
+	return e.recoverLogs(ctx, known, replay.CutTornTail)
+}
+
+// ScanLogs is RecoverKnown for a caller that can still learn of longer lengths, with which a torn tail would be damage.
+// It leaves such a tail in the file, and returns isTorn. Then RecoverKnown has to follow, and continues at that tail.
+func ScanLogs(ctx context.Context, e *Engine, known []logfile.Position) (isTorn bool, err error) {
+	_, _, err = e.recoverLogs(ctx, known, replay.CutNothing)
+	if errors.Is(err, replay.ErrTornTail) {
+		return true, nil
+	}
+	return false, err
+}
+
+func (e *Engine) recoverLogs(ctx context.Context, known []logfile.Position, cut replay.Cut) (end logfile.Position, torn int64, err error) {
 	e.ctl.Lock()
 	defer e.ctl.Unlock()
 	if mode := e.getMode(); mode != Idle && mode != Replaying {
@@ -38,7 +56,7 @@ func (e *Engine) RecoverKnown(ctx context.Context, known []logfile.Position, for
 	e.replay.SetOn(false)
 	e.setMode(Recovering)
 	defer e.setMode(Idle)
-	torn, err = e.replay.Recover(ctx, known, force)
+	torn, err = e.replay.Recover(ctx, known, cut)
 	e.damaged = err
 	e.confirm.Begin(e.idx.End())
 	if err != nil {

@@ -131,12 +131,14 @@ type checker struct {
 	*run
 	oracle *oracle.Checker
 	// recover calls RecoverKnown; a mutant replaces it.
-	recover                 func(e *device.Engine, known []logfile.Position) (logfile.Position, int64, error)
+	recover func(e *device.Engine, known []logfile.Position) (logfile.Position, int64, error)
+	// scan calls ScanLogs; a mutant replaces it.
+	scan                    func(context.Context, *device.Engine, []logfile.Position) (isTorn bool, err error)
 	cutsOfRecovery, damaged int
 }
 
 func newChecker(r *run) *checker {
-	return &checker{run: r, oracle: oracle.NewChecker(r.j), recover: func(e *device.Engine, known []logfile.Position) (logfile.Position, int64, error) {
+	return &checker{run: r, oracle: oracle.NewChecker(r.j), scan: device.ScanLogs, recover: func(e *device.Engine, known []logfile.Position) (logfile.Position, int64, error) {
 		return e.RecoverKnown(context.Background(), known, false)
 	}}
 }
@@ -337,7 +339,7 @@ func (c *checker) checkPrimary(s *state) (image []byte, err error) {
 		return nil, err
 	}
 	defer n.kill(fsys)
-	end, _, err := c.recover(n.e, n.known())
+	end, err := c.recoverUnheard(s, n)
 	if err != nil {
 		return nil, fmt.Errorf("recovery (known %v): %w", n.known(), err)
 	}
@@ -374,6 +376,23 @@ func (c *checker) checkPrimary(s *state) (image []byte, err error) {
 		return nil, errors.New("after writeback the disk differs from the device")
 	}
 	return image, nil
+}
+
+// recoverUnheard recovers as marsd does. In every other state it has not heard the members yet, and begins with a scan,
+// which has to leave exactly the tail that the recovery then cuts off.
+func (c *checker) recoverUnheard(s *state, n *node) (end logfile.Position, err error) {
+	scans := c.chosen(s, 3).IntN(2) == 0
+	isTorn := false
+	if scans {
+		if isTorn, err = c.scan(context.Background(), n.e, n.known()); err != nil {
+			return end, fmt.Errorf("scan: %w", err)
+		}
+	}
+	end, torn, err := c.recover(n.e, n.known())
+	if err == nil && scans && isTorn != (torn > 0) {
+		err = fmt.Errorf("the scan has reported a torn tail: %v, and %d bytes were cut off after it", isTorn, torn)
+	}
+	return end, err
 }
 
 // following returns the log in which a primary continues.

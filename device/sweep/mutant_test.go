@@ -33,6 +33,7 @@ type mutant struct {
 	late     bool // writes to the log return before they are carried out
 	dirty    func(log logfile.Name, min, end int64) bool
 	recover  func(e *device.Engine, known []logfile.Position) (logfile.Position, int64, error)
+	scan     func(context.Context, *device.Engine, []logfile.Position) (isTorn bool, err error)
 
 	run  *run
 	mu   sync.Mutex
@@ -203,6 +204,11 @@ func mutants() []*mutant {
 		{name: "a torn tail is accepted before a position known to be durable", workload: "mixed",
 			recover: func(e *device.Engine, _ []logfile.Position) (logfile.Position, int64, error) {
 				return e.RecoverKnown(context.Background(), nil, false)
+			}},
+		{name: "a scan cuts a torn tail off", workload: "mixed",
+			scan: func(ctx context.Context, e *device.Engine, known []logfile.Position) (bool, error) {
+				_, torn, err := e.RecoverKnown(ctx, known, false)
+				return torn > 0, err
 			}},
 		{name: "old data of snapshots is not durable", workload: "mixed", snapshots: true, rare: true, datasync: skipOldData},
 		{name: "the map of empty ranges is not durable", workload: "zeroes", datasync: skipEmptyMap},

@@ -89,6 +89,9 @@ func sweepRun(t *testing.T, r *run, c *tally, points *int) (found string) {
 	if r.mutant != nil && r.mutant.recover != nil {
 		k.recover = r.mutant.recover
 	}
+	if r.mutant != nil && r.mutant.scan != nil {
+		k.scan = r.mutant.scan
+	}
 	for _, s := range kept {
 		*points++
 		err := k.check(s)

@@ -23,6 +23,7 @@ type PartFacts struct {
 	BadBlocks *BadBlockFacts  // nil: the disk is closed, or has no bad blocks
 	Site      *SiteFacts      // nil: unknown
 	Service   *ServiceFacts   // nil: the resource has no service, and this node has nothing of a former one
+	OwnLog    *OwnLogFacts    // nil: the caller cannot execute ScanLogs
 	Rewind    RewindFacts
 	LogLimit  *LimitLog // the one in force; nil: there is no engine
 

@@ -31,6 +31,8 @@ var sectorMutants = map[string]struct{ scenario, rule string }{
 	"return-drops-last-copy":  {"sector-returns-by-sync", "P31-heals"},
 	"return-keeps-old-sector": {"sector-returns-by-sync", "P31-silent"},
 	"record-not-checked":      {"sector-beside-write-and-flipped-log", "P31-silent"},
+	"cut-before-hearing":      {"restart-loses-unpublished-end", "P31-blocks"},
+	"short-scan-counts":       {"restart-loses-unpublished-end", "P23"},
 	"digests-do-not-decide":   {"digest-of-two-copies", "P31-vote"},
 	"source-not-checked":      {"digest-checks-join", "P31-copied"},
 	"repair-without-undo":     {"undo-of-majority", "P31-undo"},

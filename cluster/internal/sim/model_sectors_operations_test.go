@@ -42,6 +42,9 @@ var wornOperations = map[string]wornOperation{
 	"flip-own-log":    {run: (*wornResource).flipInOwnLog},
 	"flip-and-crash":  {run: (*wornResource).flipAndCrash},
 	"flip-copied-log": {run: (*wornResource).flipInCopiedLog},
+
+	"flip-unpublished": {run: (*wornResource).flipUnpublished},
+	"lose-unpublished": {run: (*wornResource).loseUnpublished},
 }
 
 // freeNode lets a secondary leave if all nodes are members.

@@ -175,6 +175,7 @@ var shortScenarios = []string{
 	"rejoin-by-log",
 	"renewal-under-client",
 	"replace-silent-member",
+	"restart-loses-unpublished-end",
 	"rewind-to-snapshot",
 	"sector-of-absent-member",
 	"service-handover",

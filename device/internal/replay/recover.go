@@ -38,22 +38,36 @@ func (e *DamageError) Unwrap() error { return e.Err }
 // errLogMissing: a log that was durable is missing, or a part of it is.
 var errLogMissing = fmt.Errorf("log bytes are missing: %w", fs.ErrNotExist)
 
+// ErrTornTail is the result of a recovery with CutNothing that has found a torn tail.
+var ErrTornTail = errors.New("the log ends with an incomplete record")
+
+// Cut says what a recovery may cut off the logs.
+type Cut int
+
+// The values of Cut.
+const (
+	CutNothing  Cut = iota
+	CutTornTail     // what is unreadable after the known lengths
+	CutDamage       // everything from the first defect on
+)
+
 // Recover indexes this node's logs from the end of the index on, and returns the length of the torn tail that it has
 // cut off; see device.Engine.RecoverKnown. Config.Allowed is false meanwhile.
-func (r *Replayer) Recover(ctx context.Context, known []logfile.Position, force bool) (torn int64, err error) {
+func (r *Replayer) Recover(ctx context.Context, known []logfile.Position, cut Cut) (torn int64, err error) {
 	r.Turn.Lock()
 	defer r.Turn.Unlock()
 	r.closeReader()
 	defer r.closeReader()
 	logtail.Of(r.chain).Clear() // recovery judges the files
-	return (&recovery{Replayer: r, known: known, force: force}).run(ctx)
+	return (&recovery{Replayer: r, known: known, force: cut == CutDamage, keepsTail: cut == CutNothing}).run(ctx)
 }
 
 // recovery is one run of Recover.
 type recovery struct {
 	*Replayer
-	known []logfile.Position
-	force bool
+	known     []logfile.Position
+	force     bool
+	keepsTail bool
 
 	repaired logfile.Position // of the last record that another member has supplied
 }
@@ -287,6 +301,9 @@ func (r *recovery) readLog(ctx context.Context) (cut int64, ended bool, err erro
 func (r *recovery) cutLog(pos logfile.Position, size int64, cause error, damaged bool) (cut int64, ended bool, err error) {
 	if damaged && !r.force {
 		return 0, false, r.damageError(pos, cause)
+	}
+	if r.keepsTail {
+		return 0, false, fmt.Errorf("%w: %w", ErrTornTail, cause)
 	}
 	if !r.wb.Repaired() {
 		if merr := r.cutDirtyZone(pos, r.force); merr != nil {

@@ -46,6 +46,8 @@ func (w *Worker) transitionFor(a planning.Action) (name string, f replica.Transi
 		f = w.detach
 	case planning.Recover:
 		name, f = "recover", func(ctx context.Context) (func(), error) { return w.own.RecoverLog(ctx, a) }
+	case planning.ScanLogs:
+		name, f = "recover", func(ctx context.Context) (func(), error) { return w.own.ScanLogs(ctx, a) }
 	case planning.Replay:
 		f = func(ctx context.Context) (func(), error) {
 			err := w.switcher.SetReplay(ctx, a.On)

@@ -20,11 +20,12 @@ func (w *Worker) facts(s *symlinktree.Snapshot) planning.Input {
 	f.Facts = planning.Facts{
 		Node: w.Node, Busy: w.step.name, Holdoff: w.step.backoff.Reason(), ResizeFailed: w.resizer.Retry.Reason(), Closing: w.Closing.Load(),
 		Recovered: w.own.Recovered(), Damage: w.own.Damage(), GivenUp: w.own.MaxDiscardedSeq(), OtherDisk: w.disk.Other(),
-		Alive: w.shared.Peers.Alive(), Heard: w.shared.Peers.FirstContactDone(members), Unconfirmed: w.shared.Merger.Unconfirmed(s, w.Res),
+		Alive: w.shared.Peers.Alive(), Heard: w.heard && w.shared.Peers.FirstContactDone(members), Unconfirmed: w.shared.Merger.Unconfirmed(s, w.Res),
 		Restored: w.shared.Merger.RestoredTo(w.Res),
 		OtherLog: w.Fetcher.OtherLog(s), RotateSize: w.limits.rotateSize.Load(), Space: w.shared.Space.State(string(w.Res), w.emergencyLimit()),
 	}
 	f.Parts.Step = planning.StepFacts{Promotes: w.step.becomingPrimary, Bypasses: w.step.bypassing, Failed: w.step.failed}
+	f.Parts.OwnLog = w.own.Facts()
 	f.SyncQueued = !w.syncTurn(s, f.Alive)
 	f.Protected = w.Snapshots.Protected()
 	if f.Protected {

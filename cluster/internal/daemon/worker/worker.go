@@ -64,6 +64,7 @@ type Worker struct {
 	rates       rates
 	reserve     reserveWatch
 	openDisk    *device.Disk // nil: closed
+	heard       bool         // all members were heard before this round read its links, so these include theirs
 	lostFrom    int64        // the published value of Engine.LostFrom
 
 	// The parts. Each is given parts before it, and single functions of the worker, but never the worker. The exported
@@ -223,6 +224,7 @@ func (w *Worker) round() {
 	if w.step.name == "" {
 		w.own.PublishEnds()
 	}
+	w.heard = w.shared.Peers.FirstContactDone(symlinktree.Members(w.Links(), w.Res))
 	s := w.ownLinks()
 	if w.step.name == "" {
 		w.Devices.Update()

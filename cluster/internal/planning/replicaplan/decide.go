@@ -1,8 +1,6 @@
 package replicaplan
 
 import (
-	"fmt"
-
 	"mars/cluster/history"
 	"mars/cluster/internal/model/message"
 	"mars/cluster/internal/planning"
@@ -83,49 +81,6 @@ func (d *decision) attach() {
 		}
 		d.Transition(planning.Attach{}) // Attach checks the disk again
 	}
-}
-
-func (d *decision) recover() {
-	if d.discardOwn(d.way.Path) {
-		return
-	}
-	cur := d.Facts.Current
-	known := d.History.Own(d.Facts.Node)
-	_, begun := d.OwnLogAfter(cur) // even if no member has a link of it
-	last := !begun && (len(known) == 0 || known[len(known)-1].Log.Seq <= cur.Seq)
-	empty := d.Intent.Pos.Min == 0 && d.Facts.SizeOf(cur) == 0 && d.History.Length(cur) == 0
-	if empty && last {
-		// The log is empty: there is nothing to recover.
-		_, served := d.History.Lineage(cur)
-		switch {
-		case d.Device.HeldInUse:
-			roleplan.RemainPrimary(d.Decision, d)
-		case d.Primary == d.Facts.Node:
-			roleplan.BecomePrimary(d.Decision, d)
-		case served && d.Facts.Damage == nil:
-			d.Transition(planning.Recover{Known: known, Force: false}) // a handover waits until this node has confirmed the end of its log
-		default:
-			d.follow()
-		}
-		return
-	}
-	dm := d.Facts.Damage
-	if dm == nil {
-		d.Transition(planning.Recover{Known: known, Force: false})
-		return
-	}
-	accepted := d.Intent.GiveUp == dm.At.String()
-	if accepted && !dm.Forced && !d.Busy {
-		d.Emit(planning.Recover{Known: known, Force: true}) // the administrator waits for it: ignore Holdoff
-		return
-	}
-	next := fmt.Sprintf("marsadm primary --force %s discards them", d.Res)
-	if d.Primary != d.Facts.Node {
-		next = fmt.Sprintf("marsadm invalidate %s copies everything from the primary", d.Res)
-	}
-	d.Say(planning.ReasonReplayStop, "own log of %s is damaged at %s: %s; %d bytes of log after it may have been acknowledged; "+
-		"make a member primary that has them, or: %s", d.Res, dm.At, dm.Reason, dm.Lost, next)
-	d.Transition(planning.Recover{Known: known, Force: accepted}) // try again: the file may have been repaired
 }
 
 // detachAfterLostLog detaches a disk that lacks writes of its own log, because another program has truncated that log.

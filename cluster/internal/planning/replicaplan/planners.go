@@ -223,7 +223,7 @@ func (d *decision) steerRole() {
 		d.attach()
 	case d.Facts.Mode == planning.ModeLogging:
 		d.Serve()
-	case d.Facts.Current.Host == d.Facts.Node && !d.Facts.Recovered:
+	case d.needsRecovery():
 		// After a crash the end of the node's own log has to be found first.
 		d.recover()
 	case leftoverInUse:

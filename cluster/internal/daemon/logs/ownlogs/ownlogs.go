@@ -11,6 +11,7 @@ import (
 	"io/fs"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"mars/cluster/history"
 	"mars/cluster/internal/daemon/logs/versions"
@@ -28,6 +29,8 @@ type Recovery struct {
 	versions *versions.Publisher
 
 	recovered       atomic.Bool // their real end is known; before, peers get only what was published
+	provisional     bool        // a scan has found that end, so a member can still prove to have more
+	tornSince       time.Time   // when a scan has left a torn tail; zero: it has not
 	endsPublished   bool        // their lengths are in the tree
 	damage          *planning.Damage
 	damageErr       error        // after damage
@@ -58,11 +61,45 @@ func (o *Recovery) MaxDiscardedSeq() int { return o.maxDiscardedSeq }
 // DiskAheadOf returns the log that has lost writes which the disk can still have; zero if there is none.
 func (o *Recovery) DiskAheadOf() logfile.Name { return o.diskAheadOf }
 
-// Reset forgets the last recovery, after the disk was opened.
+// Reset forgets the last recovery.
 func (o *Recovery) Reset() {
 	o.endsPublished = false
 	o.recovered.Store(false)
+	o.provisional = false
+	o.tornSince = time.Time{}
 	o.damage, o.damageErr = nil, nil // after a resync the damaged logs are not needed
+}
+
+// maxTornWait is how long a torn tail lets the users of a block device wait for unreachable members.
+const maxTornWait = 3 * time.Second
+
+// Facts returns what the last scan has found.
+func (o *Recovery) Facts() *planning.OwnLogFacts {
+	torn := !o.tornSince.IsZero()
+	return &planning.OwnLogFacts{Provisional: o.provisional, Torn: torn, TornForLong: torn && time.Since(o.tornSince) >= maxTornWait}
+}
+
+// ScanLogs is RecoverLog, except that it leaves a torn tail in the log. Then the end stays unknown.
+func (o *Recovery) ScanLogs(ctx context.Context, a planning.ScanLogs) (func(), error) {
+	torn, err := device.ScanLogs(ctx, o.Engine(), a.Known)
+	switch {
+	case err != nil:
+		return func() { o.setDamage(err, false) }, err
+	case torn:
+		return o.setTorn, nil
+	}
+	return o.setProvisional, o.completeLogs()
+}
+
+func (o *Recovery) setTorn() {
+	o.Reset()
+	o.tornSince = time.Now()
+	time.AfterFunc(maxTornWait, o.Wake)
+}
+
+func (o *Recovery) setProvisional() {
+	o.SetRecovered()
+	o.provisional = true
 }
 
 // RecoverLog finds the real end of this node's logs after a restart. PublishEnds
@@ -79,13 +116,18 @@ func (o *Recovery) RecoverLog(ctx context.Context, a planning.Recover) (func(), 
 		}
 	}
 	if torn > 0 && !a.Force {
-		o.Log.Warn("cut the unfinished end off the log of this node; no FLUSH or FUA had confirmed it", logkey.Pos, end.String(), "bytes", torn)
+		o.Log.Warn("cut the unfinished end off the log of this node; no member is known to have it", logkey.Pos, end.String(), "bytes", torn)
 	}
+	return o.SetRecovered, o.completeLogs()
+}
+
+// completeLogs notes that the recovered logs do not grow any more.
+func (o *Recovery) completeLogs() error {
 	chain := o.Chain()
 	for _, l := range o.passed() {
 		chain.MarkComplete(l)
 	}
-	return o.SetRecovered, o.Sync()
+	return o.Sync()
 }
 
 // PublishEnds publishes the lengths of this node's logs after a recovery, once all members have sent their links.
@@ -148,8 +190,8 @@ func (o *Recovery) PublishClosedEnd(ctx context.Context) error {
 
 // setDamage stores why this node's logs cannot be recovered.
 func (o *Recovery) setDamage(err error, forced bool) {
+	o.Reset()
 	var d *device.DamageError
-	o.damage, o.damageErr = nil, nil
 	if errors.As(err, &d) {
 		o.damage, o.damageErr = &planning.Damage{At: d.At, Lost: d.Lost, Reason: d.Err.Error(), Forced: forced}, d.Err
 	} else if forced {
@@ -189,6 +231,8 @@ func (o *Recovery) SetRecovered() {
 		o.diskAheadOf = cur
 	}
 	o.endsPublished = false
+	o.provisional = false
+	o.tornSince = time.Time{}
 	o.recovered.Store(true)
 }
 
