@@ -160,6 +160,9 @@ func (t NBDTLS) validate() error {
 	return nil
 }
 
+// defaultPublish is the default of Config.Publish. With another value, progress links are never batched.
+const defaultPublish = 100 * time.Millisecond
+
 // DefaultConfig returns the settings of a node with name and root.
 func DefaultConfig(root, node string) Config {
 	return Config{
@@ -178,7 +181,7 @@ func DefaultConfig(root, node string) Config {
 		EmergencyHold: 10 * time.Second,
 		Heartbeat:     time.Second,
 		AliveWindow:   30 * time.Second, // the original's alive_window
-		Publish:       100 * time.Millisecond,
+		Publish:       defaultPublish,
 		Scan:          time.Second,
 		AntiEntropy:   time.Minute,
 		RetryMin:      200 * time.Millisecond,

@@ -80,3 +80,24 @@ func testIdle(t *testing.T) {
 	change("an empty log asks for a rotation", os.WriteFile(filepath.Join(a.cfg.Root, d+"log-000000002-a"), nil, 0o600),
 		func() bool { return a.get(d+"version-000000002-a") != "" })
 }
+
+// A wake-up without work costs one round.
+func TestWorkerRestsAtOnce(t *testing.T) { fakeTime(t, testWorkerRestsAtOnce) }
+
+func testWorkerRestsAtOnce(t *testing.T) {
+	a, b := newPair(t, nil)
+	a.create("r0")
+	b.join("r0", "a")
+	b.await("has r0", func() bool { return settled(a, b, "r0") })
+	for _, n := range []*testNode{a, b} {
+		w := n.node.workers.Get("r0")
+		time.Sleep(50 * n.cfg.Scan) // of fake time
+		n.await("is idle", w.Idle)
+		before := w.Rounds()
+		w.Wake()
+		time.Sleep(20 * n.cfg.Scan)
+		if got := w.Rounds() - before; got != 1 {
+			t.Errorf("%s has had %d rounds", n.name, got)
+		}
+	}
+}

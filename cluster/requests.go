@@ -64,7 +64,7 @@ func (n *Node) handleRequests(ctx context.Context) {
 	}
 	for _, r := range woken {
 		if w := n.workers.Get(r); w != nil {
-			w.Wake()
+			w.WakeForCommand()
 		}
 	}
 }

@@ -2,12 +2,9 @@ package cluster
 
 import (
 	"os"
-	"strings"
 	"testing"
 	"time"
 
-	"mars/cluster/internal/cli/adm"
-	"mars/cluster/internal/command/control"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
@@ -20,10 +17,8 @@ func testCommandWakesOneResource(t *testing.T) {
 	rounds := func(n *testNode, r symlinktree.Resource) uint64 { return n.node.workers.Get(r).Rounds() }
 	run := func(n *testNode, command string) {
 		t.Helper()
-		var out strings.Builder
-		env := adm.Env{Env: control.Env{FS: n.files, Getenv: func(string) string { return "" }, SyncAll: func() {}}}
-		if adm.Run(t.Context(), append(strings.Fields(command), "--root", n.cfg.Root, "--node", n.name), &out, &out, env) != 0 {
-			t.Fatalf("%s on %s: %s", command, n.name, &out)
+		if out, code := n.adm(command); code != 0 {
+			t.Fatalf("%s on %s: %s", command, n.name, out)
 		}
 		time.Sleep(time.Second) // of fake time, for the rounds that follow
 	}

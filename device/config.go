@@ -122,7 +122,7 @@ type EngineConfig struct {
 	// the limit. Default 2<<20
 	IndexLimit int
 	// age of the oldest dirty data at which writeback starts; a primary under load waits up to ten times as long.
-	// Default 2 s
+	// Default 2 s. A pause of a tenth of it starts writeback earlier; with the default, not during a steady trickle
 	WritebackAge   time.Duration
 	WritebackBytes int64         // logged bytes that start writeback at once. Default 256 MiB
 	WritebackJobs  int           // batches of disk writes in flight. Default 4

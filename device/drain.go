@@ -25,6 +25,12 @@ func (e *Engine) DiskSize() int64 {
 // while records are being added.
 func (e *Engine) StartWritebackIfIdle() { e.wb.HurryIfIdle() }
 
+// Batching reports whether a steady trickle of writes is written back in batches, and not after each short pause.
+func (b backend) Batching() bool { return b.wb.Batching() }
+
+// SuspendBatching stops that for some seconds, and returns at once.
+func (b backend) SuspendBatching() { b.wb.SuspendBatching() }
+
 // Hold is a freeze of writeback. It keeps the disk at one log position, so that the disk can be copied or snapshotted.
 // Clients, replay and the log go on.
 type Hold = disk.Freeze

@@ -47,6 +47,7 @@ func (e *Engine) assemble(from logfile.Position, dirtyEnd int64, beforeOverwrite
 	e.wb = writeback.New(e.ctx, writeback.Config{
 		Report: e.rep, Index: e.idx, Logs: repairedLogs, Disk: cfg.Disk, Writer: e.diskWriter, Checkpointer: cfg.Journal, Lineage: cfg.Lineage,
 		Age: cfg.WritebackAge, Jobs: cfg.WritebackJobs, Window: pagecache.Window(cfg.PageCache), RetryMin: cfg.RetryMin,
+		Batch:         cfg.WritebackAge == DefaultEngineConfig().WritebackAge,
 		RetryMax:      cfg.RetryMax,
 		FreezeTimeout: cfg.HoldPatience, FullTimeout: cfg.FullPatience, FailureTimeout: cfg.failureTimeout(),
 		LogFailed: func(w *logfile.Writer, err error) error { return e.logging.Fail(w, err) },

@@ -94,7 +94,7 @@ func (x *finder) replicaStorage(m ReplicaReport) bool {
 func (x *finder) replicaLag(m ReplicaReport, limits *Limits) {
 	late := Info
 	if m.Lag != nil {
-		late = limits.Lag.Rising(*m.Lag - x.c.replayDelay(m.Host))
+		late = limits.Lag.Rising(*m.Lag - x.c.intendedDelay(m.Host))
 	}
 	if f := finding.FindProtection(x.Finder, m.Host); f != nil {
 		f.Worse(late)

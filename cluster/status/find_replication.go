@@ -250,7 +250,7 @@ func (x *finder) amounts() {
 		return
 	}
 	limits, link := x.c.ResourceLimits(), schema.Replay.Of(x.Res, x.Host).Path
-	if s := limits.Lag.Rising(x.r.BehindSeconds() - x.c.replayDelay(x.Host)); s > Info {
+	if s := limits.Lag.Rising(x.r.BehindSeconds() - x.c.intendedDelay(x.Host)); s > Info {
 		if lacks, log := x.missingLogAge(x.Host, x.r.Fetch.Rest); lacks {
 			x.Add("behind", link, "age", AgeText(x.r.BehindSeconds())).Worse(s)
 		} else {
@@ -283,6 +283,20 @@ func (x *finder) missingLogAge(host string, rest int64) (lacks bool, text string
 func (c *Context) replayDelay(host string) float64 {
 	return float64(schema.ReplayDelay.Of(c.Resource(), host).Get(c.Tree))
 }
+
+// maxBatchDelay is how many seconds a batch of writes takes to fill and to be written back, until its link has arrived.
+const maxBatchDelay = 4
+
+// batchDelay returns by how many seconds the position of host can trail because it batches; 0 if it does not.
+func (c *Context) batchDelay(host string) float64 {
+	if c.is(schema.Batching, host) && c.Alive(host) {
+		return maxBatchDelay
+	}
+	return 0
+}
+
+// intendedDelay returns by how many seconds the disk of host can be behind without a lag.
+func (c *Context) intendedDelay(host string) float64 { return c.replayDelay(host) + c.batchDelay(host) }
 
 // BehindSeconds returns how many seconds the disk is behind the primary; 0 if it lacks no known writes.
 func (r *Report) BehindSeconds() float64 {

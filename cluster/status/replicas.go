@@ -36,6 +36,8 @@ type ReplicaState struct {
 	FetchRate        int64          `json:"fetch_rate_bytes_per_second"`
 	ReplayRate       int64          `json:"replay_rate_bytes_per_second"`
 	ReplayDelay      float64        `json:"replay_delay_seconds"` // by which it stays behind on purpose while it is a secondary
+	// BatchDelay is by how much its position can trail without a lag, while it batches a steady trickle of writes.
+	BatchDelay float64 `json:"batch_delay_seconds,omitempty"`
 	// Lacks names the volumes without which it would be promoted, as "wal,tmp"; empty if it has all, or is not
 	// consistent at all.
 	Lacks string `json:"lacks_volumes,omitempty"`
@@ -52,7 +54,7 @@ func (c *Context) replicaState(host string) *ReplicaState {
 		Consistent: c.Consistent(host, true),
 		Emergency:  c.is(schema.HasEmergency, host), Sync: c.progressReport(host, "sync", "sync", pos, size, c.SyncRest(host)),
 		WriteRate: c.WriteRate(host), FetchRate: c.Rate(host, "file"), ReplayRate: c.Rate(host, "replay"), ReplayDelay: c.replayDelay(host),
-		Lacks: strings.Join(c.Lacking(host), ",")}
+		BatchDelay: c.batchDelay(host), Lacks: strings.Join(c.Lacking(host), ",")}
 }
 
 // Silent reports whether the member is stopped, or had no heartbeat within the window.

@@ -15,7 +15,7 @@ import (
 	"mars/logfile"
 )
 
-// nextMemtable returns the oldest memtable, frozen, if it is time to write it. Otherwise due says when it will be, 0 if
+// nextMemtable returns the oldest memtable, frozen, if it is time to write it. Otherwise due says when to check again, 0 if
 // nothing is dirty.
 func (w *Writeback) nextMemtable() (l *extent.Memtable, due time.Duration) {
 	l = w.idx.Oldest(func(l *extent.Memtable) bool {
@@ -23,14 +23,18 @@ func (w *Writeback) nextMemtable() (l *extent.Memtable, due time.Duration) {
 		if l.Empty() {
 			return false
 		}
-		due = min(w.dirtyAge(l)-time.Since(l.DirtySince), w.idleAge()-w.idx.Idle())
-		return hurried || w.forced.Load() > 0 || due <= 0 || w.idx.Large(l)
+		due = min(w.dirtyAge(l)-time.Since(l.DirtySince), w.untilPause(l))
+		begins := hurried || w.forced.Load() > 0 || due <= 0 || w.idx.Large(l)
+		if begins {
+			w.trickle.charge(l)
+		}
+		return begins
 	})
 	return l, due
 }
 
-// RunCycle writes the oldest memtable to the disk if it is time, and reports success. If it is not, due says when it
-// will be.
+// RunCycle writes the oldest memtable to the disk if it is time, and reports success. If it is not, due says when to
+// check again.
 func (w *Writeback) RunCycle() (did, ok bool, due time.Duration) {
 	w.cfg.Writer.Turn.Lock()
 	defer w.cfg.Writer.Turn.Unlock()

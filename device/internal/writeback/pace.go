@@ -23,10 +23,16 @@ type pacer struct {
 // paceFraction is the part of the time in which a memtable filled that its writeback may take. The rest is a reserve.
 const paceFraction = 3.0 / 4
 
+// fewExtents is the size of a batch whose writes are not worth the wake-ups of spreading them.
+const fewExtents = 32
+
 func (w *Writeback) newPacer(l *extent.Memtable) *pacer {
 	p := &pacer{w: w, start: time.Now(), total: l.Extents.Count}
 	if l.Barrier != "" {
 		return p // a scrub waits for this memtable
+	}
+	if p.total <= fewExtents && w.Batching() {
+		return p
 	}
 	filled := l.FrozenAt.Sub(l.DirtySince)
 	p.duration = time.Duration(float64(min(filled, maxAgeFactor*w.cfg.Age)) * paceFraction)
@@ -82,6 +88,17 @@ func (w *Writeback) dirtyAge(l *extent.Memtable) time.Duration {
 
 // idleAge is how long no records must have been added until dirty data is written back before dirtyAge.
 func (w *Writeback) idleAge() time.Duration { return w.cfg.Age / 10 }
+
+// untilPause returns how long it takes at least until a pause of the clients starts the cycle of the newest memtable.
+func (w *Writeback) untilPause(l *extent.Memtable) time.Duration {
+	idle := w.idx.Idle()
+	paused := idle >= w.idleAge()
+	batches := w.cfg.Batch && w.trickle.judge(l, paused)
+	if batches && paused {
+		return min(BatchPause-idle, w.idleAge()) // the next pause has to be seen, too
+	}
+	return w.idleAge() - idle
+}
 
 // MinIdle is how long no records must have been added for HurryIfIdle.
 const MinIdle = 200 * time.Millisecond

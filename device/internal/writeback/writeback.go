@@ -34,6 +34,7 @@ type Config struct {
 	Lineage      *lineage.Tracker
 
 	Age                time.Duration // of the oldest dirty data at which a cycle starts
+	Batch              bool          // a steady trickle of writes is batched; see trickle
 	Jobs               int           // batches of disk writes in flight
 	Window             int64         // bytes of log that a cycle needs in the page cache at a time; 0: no limit
 	RetryMin, RetryMax time.Duration
@@ -81,6 +82,7 @@ type Writeback struct {
 	hurried     atomic.Bool  // the next cycle is wanted at once
 	blockRepair wait.Mutex   // held while a job repairs blocks
 	sizer       unitSizer
+	trickle     trickle
 
 	// used only by the holder of Writer.Turn.
 	announced    int64         // end of the dirty zone that was published, in the log of applied

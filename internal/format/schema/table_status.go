@@ -45,8 +45,10 @@ var (
 	SyncPromise = ofMember("resource-R/local-H/sync-promise", jsonType[Promise]("JSON object"), marsd, EndsWithMember,
 		"the last mode `sync` of H as primary, which it keeps when another member is designated; since version 0.5")
 	SyncWaiting = ofMember("resource-R/actual-H/sync-waiting", count, marsd, Ours, "requests that wait for members")
-	OpsRate     = ofMemberKey("resource-R/actual-H/ops-CLASS_rate", count, marsd, 0, "operations per second of replay, file, sync or if")
-	AmountRate  = ofMemberKey("resource-R/actual-H/amount-CLASS_rate", throughput, marsd, 0,
+	Batching    = ofMember("resource-R/actual-H/batching", boolean, marsd, Ours,
+		"H batches the writeback and the progress links of a steady trickle of writes; since version 0.7")
+	OpsRate    = ofMemberKey("resource-R/actual-H/ops-CLASS_rate", count, marsd, 0, "operations per second of replay, file, sync or if")
+	AmountRate = ofMemberKey("resource-R/actual-H/amount-CLASS_rate", throughput, marsd, 0,
 		"throughput of replay, file, sync or if; ours: write, which is if without reads")
 	Message = ofMemberKey("resource-R/actual-H/msg-KEY", message, marsd, 0,
 		"a message of H about R; KEY begins with inf-, wrn- or err-")

@@ -321,8 +321,15 @@ func (p *page) replicaState(r status.ResourceSummary, m status.MemberSummary) ce
 
 const (
 	upToDate           = "up to date"
+	keepsUp            = "keeps up"
 	primaryUnreachable = "PrimaryUnreachable"
 )
+
+// isBatched reports whether the disk of a member lacks only the present batch of a trickle of writes.
+func isBatched(m status.MemberSummary) bool {
+	lacksWrites := m.Rest != nil && *m.Rest > 0
+	return lacksWrites && normal(m) && m.Lag != nil && *m.Lag < m.State.BatchDelay
+}
 
 // memberState describes the state of a replica in a few words.
 func memberState(m status.MemberSummary, worst status.Severity) (text, colour string) {
@@ -361,7 +368,9 @@ func memberState(m status.MemberSummary, worst status.Severity) (text, colour st
 	if st.Lacks != "" {
 		words = append(words, "lacks "+st.Lacks)
 	}
-	if m.Rest != nil && *m.Rest > 0 {
+	if isBatched(m) {
+		words = append(words, keepsUp)
+	} else if m.Rest != nil && *m.Rest > 0 {
 		if m.Lag != nil {
 			words = append(words, ageText(*m.Lag))
 		}

@@ -124,6 +124,7 @@ func (s *Session) Await(ctx context.Context, where, what string, dirs []string, 
 	update, end := s.Observer.Wait(s, what)
 	defer end()
 	futile := s.whileUseful().Watch
+	var asked symlinktree.Stamp
 	for {
 		s.rescan(dirs...)
 		snap := s.Tree.Snapshot()
@@ -132,6 +133,7 @@ func (s *Session) Await(ctx context.Context, where, what string, dirs []string, 
 			return nil
 		}
 		update(missing)
+		asked = s.askForPositions(snap, asked)
 		if err := futile(); err != nil {
 			return err
 		}

@@ -29,6 +29,7 @@ func (p *Publisher) AnswerNudge() {
 		return
 	}
 	asked := p.cfg.Tree.Clock().Now()
+	p.cfg.Workers.SuspendBatching()
 	p.CatchUp()
 	if p.cfg.BlockDevices != nil {
 		p.cfg.BlockDevices.Look()

@@ -66,16 +66,51 @@ func (p *Publisher) Run(ctx context.Context) {
 			p.cfg.Peers.ClearOldProblems()
 		}
 	}
+	flow := p.markFlow()
 	for i, written := 1, start; wait.For(ctx, tick.C) == nil; i++ {
 		switch {
 		case p.cfg.RootWatch.WriteLinks(func() { beat(i) }):
 			written = time.Now()
+			flow = p.markFlow()
+		case p.takesLinks(&flow):
+			written = time.Now()
+			p.writeBareHeartbeat()
 		case time.Since(written) < p.cfg.RootWatch.Deadline() && !p.cfg.RootWatch.ProbeHangs():
 			p.cfg.Peers.NoteTreeFault(treefault.ErrSlow)
 		default:
 			p.cfg.Peers.NoteTreeFault(treefault.ErrHangs)
 		}
 	}
+}
+
+// linkFlow is a sample of the number of changes in the tree.
+type linkFlow struct {
+	at  time.Time
+	seq uint64
+}
+
+// busyLinks is the number of links per second that a file system takes only if it is healthy. The heartbeats of peers
+// alone are fewer.
+const busyLinks = 50
+
+func (p *Publisher) markFlow() linkFlow { return linkFlow{time.Now(), p.cfg.Tree.Seq()} }
+
+// takesLinks reports whether other links were written since a sample, which it renews. A late heartbeat then waits for
+// the processors or for its turn, and not for the file system.
+func (p *Publisher) takesLinks(since *linkFlow) bool {
+	before := *since
+	*since = p.markFlow()
+	flows := float64(since.seq-before.seq) > busyLinks*since.at.Sub(before.at).Seconds()
+	return flows && !p.cfg.RootWatch.ProbeHangs()
+}
+
+// writeBareHeartbeat keeps a busy node alive for its peers while the links that precede its heartbeat are late.
+func (p *Publisher) writeBareHeartbeat() {
+	p.bareBeats.Do(p.cfg.Heartbeat, func() {
+		if err := p.cfg.Tree.WriteHeartbeat(true); treefault.Is(err) {
+			p.cfg.Peers.NoteTreeFault(err)
+		}
+	})
 }
 
 // noteLamportTime notes how far the Lamport clock has come, so that links have an age in real time.

@@ -53,6 +53,7 @@ type Config struct {
 type Publisher struct {
 	cfg        Config
 	diskSizes  stuck.CallTimeout // a disk that hangs must not stop the heartbeat
+	bareBeats  stuck.CallTimeout
 	saturation saturationMeter
 
 	answerMu sync.Mutex    // held by AnswerNudge, so that the link has the time of the last question

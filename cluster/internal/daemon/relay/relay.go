@@ -23,7 +23,8 @@ type Part struct {
 	scan time.Duration // the unit of the durations of siteplan
 
 	ends  samples.List[planning.LogEnds]
-	trial time.Time // when the last one began
+	now   planning.LogEnds // of the last round, which may have added no sample
+	trial time.Time        // when the last one began
 }
 
 // New returns the Part of a resource.
@@ -37,6 +38,7 @@ func (p *Part) Collect(s *symlinktree.Snapshot, f *planning.Input) {
 		MayTry:  time.Since(p.trial) >= siteplan.TrialPause*p.scan,
 	}
 	f.Parts.Site = site
+	p.now = site.Now
 	if site.Now == nil {
 		p.ends = nil
 		return
@@ -94,5 +96,5 @@ func (p *Part) Execute(_ *symlinktree.Snapshot, a planning.Action) (replica.Tran
 
 // Busy reports whether time alone can change the choice of the relay.
 func (p *Part) Busy() bool {
-	return p.inTrial() || !maps.Equal(p.before(siteplan.Standstill), p.ends.Last().Value)
+	return p.inTrial() || !maps.Equal(p.before(siteplan.Standstill), p.now)
 }

@@ -21,6 +21,8 @@ type Controls interface {
 	Backlog() int64
 	LimitBacklog(bytes int64)
 	WaitsForWriteback() bool
+	Batching() bool
+	SuspendBatching()
 
 	RecordFrom(ctx context.Context, first int, logsUpTo func(last logfile.Name) ([]device.LogPart, error)) error
 	Recorded() (regions, granules int)

@@ -43,6 +43,7 @@ import (
 // buildParts creates the parts of a resource, each after those that it uses.
 func (w *Worker) buildParts() {
 	leftVolumes, leftSnapshots := w.shared.Leftovers.Claim(w.Res)
+	w.start.adopted = len(leftVolumes)+len(leftSnapshots) > 0
 	w.buildDevices(leftVolumes)
 	w.auto = w.newAutoPart()
 	w.service = w.newServicePart()

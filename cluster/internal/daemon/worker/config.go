@@ -50,6 +50,7 @@ type Config struct {
 	DiskDeadline   time.Duration
 	NBDDeadTimeout time.Duration
 
+	BatchProgress bool // Publish is the default, so the progress of a trickle may be published less often
 	Durability    device.Durability
 	KernelLogs    bool // logs are written so that a kernel MARS can replay them
 	Reserves      space.Reserves
@@ -113,6 +114,7 @@ type limits struct {
 	backlogs     backlog.Space
 	archiveTurns archiver.Turns
 	firstImages  archiver.Turns
+	starts       startQueue
 	rotateSize   atomic.Int64
 }
 

@@ -15,8 +15,8 @@ import (
 
 // An idle resource must cost nothing: a node may have hundreds. Most inputs of a round wake the worker when they
 // change: links, the engine, steps and the pauses after them, the space for logs, peers that become unreachable or come
-// back. The inputs without such a notification are polledInputs. A worker compares them, and skips the round if they
-// are the same.
+// back. The inputs without such a notification are polledInputs. From its first round without work on, a worker only
+// compares them, and skips the round if they are the same.
 
 // Polling of a resource that nothing wakes, in multiples of Config.Scan.
 const (
@@ -32,20 +32,21 @@ type schedule struct {
 	idle      atomic.Pointer[idle] // nil: there is something to do
 	rounds    atomic.Uint64        // how many have begun
 	needsTurn atomic.Bool          // it needs a resync, and their number is limited
+	batching  atomic.Bool          // see publishBatching
 
 	progressed   chan struct{} // see NoteProgress
 	lastUnsteady time.Time     // see noteUnsteady
 }
 
-// quiet reports whether nothing has woken the worker for quietAfter.
-func (w *Worker) quiet() bool { return time.Since(w.schedule.lastWoken) >= quietAfter*w.cfg.Scan }
-
-// pollInterval returns how long a worker sleeps if nothing wakes it. All quiet resources are polled at the same time.
+// pollInterval returns how long a worker sleeps if nothing wakes it. All idle resources are polled at the same time.
 func (w *Worker) pollInterval() time.Duration {
-	if !w.quiet() {
-		return w.cfg.Scan
+	step := w.cfg.Scan
+	if !w.Idle() {
+		return step
 	}
-	step := QuietScans * w.cfg.Scan
+	if time.Since(w.schedule.lastWoken) >= quietAfter*w.cfg.Scan {
+		step *= QuietScans
+	}
 	return step - time.Duration(time.Now().UnixNano())%step
 }
 
@@ -85,13 +86,13 @@ func (w *Worker) polledInputs() (now polledInputs) {
 	return now
 }
 
-// noteIdle notes after a round whether the resource is idle: it was not woken for long, there is nothing to do or to
-// report, and nothing runs that only time changes. before are the inputs at the beginning of the round.
+// noteIdle notes after a round whether the resource is idle: there is nothing to do or to report, and nothing runs that
+// only time changes. before are the inputs at the beginning of the round.
 func (w *Worker) noteIdle(before polledInputs, f *planning.Input, actions []planning.Action, msgs message.Set) {
-	nothingToDo := w.quiet() && w.logs.Listed() && !slices.ContainsFunc(actions, planning.IsWork) && len(msgs) == 0
+	nothingToDo := w.logs.Listed() && !slices.ContainsFunc(actions, planning.IsWork) && len(msgs) == 0
 	works := w.step.name != "" || slices.ContainsFunc(w.parts, replica.Part.Busy)
-	waits := planning.RoleDeviceOf(f).Held || planning.PeersOf(f).Awaited != nil || f.SyncQueued
-	hasTraffic := before.inFlight > 0 || w.rates.pending || (f.Exported && w.clients.NeedsPolling())
+	waits := planning.RoleDeviceOf(f).Held || planning.PeersOf(f).Awaited != nil || f.SyncQueued || !f.Heard
+	hasTraffic := before.inFlight > 0 || w.rates.pending || w.schedule.batching.Load() || (f.Exported && w.clients.NeedsPolling())
 	lacksSpace := f.Space.Level > 0 || f.Space.Near || f.Space.Emergency
 	needsRounds := works || waits || hasTraffic || lacksSpace
 	dirSettled := !before.dirModTime.IsZero() && time.Since(before.dirModTime).Abs() >= modTimeAge

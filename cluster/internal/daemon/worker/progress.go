@@ -29,7 +29,7 @@ func IsProgress(at schema.Place, e symlinktree.Entry) bool {
 		return false
 	}
 	switch at.Row {
-	case schema.Version.Row, schema.Replay.Row, schema.Fetched.Row:
+	case schema.Version.Row, schema.Replay.Row, schema.Fetched.Row, schema.Batching.Row:
 		return true
 	case schema.OpsRate.Row, schema.AmountRate.Row, schema.Backlog.Row, schema.InFlight.Row, schema.SyncWaiting.Row:
 		return true
@@ -58,15 +58,19 @@ func (w *Worker) progressPause() time.Duration {
 	if time.Since(w.schedule.lastUnsteady) < SteadyAfter {
 		return MinRound
 	}
+	if w.batchesProgress() {
+		return BatchRound
+	}
 	return min(w.cfg.Publish, SteadyRound)
 }
 
 // enginePause returns how long after a round a change of the engine starts the next one.
 func (w *Worker) enginePause() time.Duration {
+	pause := max(engineRound, w.progressPause())
 	if w.Devices.Exported() && w.Remote.IsPrimary() {
-		return max(engineRound, w.cfg.Publish) // more rounds would publish nothing
+		return max(pause, w.cfg.Publish) // more rounds would publish nothing
 	}
-	return max(engineRound, w.progressPause())
+	return pause
 }
 
 // afterRound returns a channel that delivers when the last round is so long ago.

@@ -68,6 +68,7 @@ func (w *Worker) publish(s *symlinktree.Snapshot, f planning.Input, msgs message
 		w.versions.PublishProgress(f.Facts, st, w.own.EndsPublished()) // a transition publishes its links itself, in its own order
 	}
 	w.versions.PublishFetched(f.Facts)
+	w.publishBatching(s)
 	w.publishRates(st)
 	w.disk.ReportFault(s, msgs, st)
 	w.Freezer.Report(msgs)

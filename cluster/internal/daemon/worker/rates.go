@@ -24,7 +24,7 @@ func (w *Worker) publishRates(st device.Status) {
 	c, l := st.Counters, r.last
 	fetched := w.Fetcher.Bytes()
 	moves := c != l || fetched != r.fetch
-	if d < time.Second {
+	if d < time.Second || (d < batchRates && w.batchesProgress()) {
 		r.pending = r.pending || moves
 		return
 	}

@@ -65,13 +65,14 @@ func (set *Set) WakeAll() {
 	}
 }
 
-// Refresh wakes the workers of resources whose links have changed, and starts those that are missing.
+// Refresh wakes the workers of resources whose links have changed by more than progress, and starts those that are missing.
 func (set *Set) Refresh(changed []symlinktree.Resource) {
 	s := set.shared.Tree.Snapshot()
 	set.mu.Lock()
 	defer set.mu.Unlock()
 	for _, r := range changed {
 		if w := set.workers[r]; w != nil {
+			w.SuspendBatching()
 			w.Wake()
 		} else if !set.stopping && (Needed(s, r, set.cfg.Node) || set.cfg.hasLeftSnapshots(s, r)) {
 			set.start(r)

@@ -30,6 +30,9 @@ type recoveryProgress struct {
 }
 
 func (w *Worker) awaitRecovery(ctx context.Context) {
+	if wait.For(ctx, w.start.ticket.Load().admitted) != nil {
+		return
+	}
 	for before := (recoveryProgress{}); ; {
 		select {
 		case <-w.settled:

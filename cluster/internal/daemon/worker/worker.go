@@ -58,6 +58,7 @@ type Worker struct {
 	cancel context.CancelFunc
 
 	held        heldMember
+	start       startState
 	step        step
 	schedule    schedule
 	designation designation
@@ -152,6 +153,7 @@ func newWorker(r symlinktree.Resource, cfg *Config, shared *Shared, limits *limi
 		w.held.HeldMember = held
 	}
 	w.ctx, w.cancel = context.WithCancel(context.Background())
+	w.start.ticket.Store(limits.starts.join())
 	w.buildParts()
 	w.parts = w.listParts()
 	return w
@@ -159,6 +161,8 @@ func newWorker(r symlinktree.Resource, cfg *Config, shared *Shared, limits *limi
 
 // run decides, acts and publishes in rounds, until the worker is removable, or the resource is detached after close.
 func (w *Worker) run() (removable bool) {
+	w.awaitTurn()
+	defer w.freePlace()
 	w.Keeper.Start()
 	w.Jobs.Start()
 	defer w.closeSnapshots()
@@ -170,6 +174,7 @@ func (w *Worker) run() (removable bool) {
 			return false
 		}
 		if !unchanged {
+			w.queueAfterContact()
 			w.round()
 			w.noteSettled()
 		}
@@ -215,10 +220,7 @@ func (w *Worker) round() {
 	}
 	w.schedule.rounds.Add(1)
 	w.schedule.idle.Store(nil)
-	var before polledInputs
-	if w.quiet() {
-		before = w.polledInputs() // read first, so that later changes are noticed
-	}
+	before := w.polledInputs() // read first, so that later changes are noticed
 	w.followMembership()
 	w.reportLostTail()
 	if w.step.name == "" {
@@ -257,6 +259,7 @@ func (w *Worker) round() {
 	}
 	w.noteIdle(before, &f, planned.Actions, msgs)
 	w.noteUnsteady(s, &f)
+	w.noteStart(s, &f)
 	w.schedule.lastRound = time.Now()
 }
 
