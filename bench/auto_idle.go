@@ -57,20 +57,25 @@ func autoIdleTable(ctx context.Context, o options, bin string) (*table, error) {
 var tracedSync = regexp.MustCompile(`sync\w*\(`)
 
 // measure takes the processor time first, because strace slows marsd down.
-func (c *idleCost) measure(n *marsNode) error {
+func (c *idleCost) measure(n *marsNode) (err error) {
 	before := cpu(n.proc.Pid)
 	time.Sleep(idleTime)
 	c.percent = 100 * (cpu(n.proc.Pid) - before) / idleTime.Seconds()
+	c.syncs, err = countSyncs(n, traceTime)
+	return err
+}
+
+// countSyncs returns how many syncs a marsd makes in the next interval.
+func countSyncs(n *marsNode, interval time.Duration) (int, error) {
 	cmd := exec.Command("strace", "--follow-forks", "--trace=/sync", "--signal=none", fmt.Sprint("--attach=", n.proc.Pid))
 	trace, err := realnode.Start(cmd, realnode.Log(n.Path("syncs")))
 	if err != nil {
-		return err
+		return 0, err
 	}
-	time.Sleep(traceTime)
+	time.Sleep(interval)
 	if err := trace.Signal(syscall.SIGTERM); err != nil {
-		return fmt.Errorf("stop strace: %w\n%s", err, trace.Log.Tail(5))
+		return 0, fmt.Errorf("stop strace: %w\n%s", err, trace.Log.Tail(5))
 	}
 	_ = trace.Wait() // it reports the signal
-	c.syncs = len(tracedSync.FindAllString(trace.Log.Text(), -1))
-	return nil
+	return len(tracedSync.FindAllString(trace.Log.Text(), -1)), nil
 }

@@ -1,11 +1,13 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"mars/symlinktree"
@@ -86,7 +88,17 @@ func idleOnce(ctx context.Context, o options, bin string, resources int) (rows [
 }
 
 // startPlanted starts a primary and a secondary of small resources. After an error, the end of ctx kills them.
-func startPlanted(ctx context.Context, o options, bin, dir string, resources int) (nodes []*marsNode, err error) {
+func startPlanted(ctx context.Context, o options, bin, dir string, resources int) ([]*marsNode, error) {
+	nodes, err := plantPair(o, bin, dir, resources)
+	if err != nil {
+		return nil, err
+	}
+	_, err = startPair(ctx, nodes, resources)
+	return nodes, err
+}
+
+// plantPair prepares the trees and disks of a primary and a secondary.
+func plantPair(o options, bin, dir string, resources int) (nodes []*marsNode, err error) {
 	secret := filepath.Join(dir, "secret")
 	if err := transport.WriteSecret(secret, transport.NewSecret()); err != nil {
 		return nil, err
@@ -105,25 +117,43 @@ func startPlanted(ctx context.Context, o options, bin, dir string, resources int
 		if o.profile != "" {
 			n.pprof = filepath.Join(dir, n.Name+".pprof")
 		}
-		if err := n.daemon(ctx); err != nil {
-			return nil, err
-		}
-	}
-	end := time.Now().Add(10 * time.Minute)
-	for i := range resources {
-		for _, link := range []string{
-			filepath.Join(nodes[0].Root(), idleResource(i).ActualPath("nodea", "if-on")),
-			filepath.Join(nodes[1].Root(), idleResource(i).ActualPath("nodeb", "is-copying")),
-		} {
-			for v, _ := os.Readlink(link); v != "1"; v, _ = os.Readlink(link) {
-				if time.Now().After(end) || ctx.Err() != nil {
-					return nil, fmt.Errorf("%s does not become 1", link)
-				}
-				time.Sleep(50 * time.Millisecond)
-			}
-		}
 	}
 	return nodes, nil
+}
+
+// startTimes tells how long after the start of marsd the first and the last device have appeared.
+type startTimes struct{ first, last time.Duration }
+
+// startPair starts the nodes of plantPair, and waits until all resources have a device and replicate.
+func startPair(ctx context.Context, nodes []*marsNode, resources int) (took startTimes, err error) {
+	begin := time.Now()
+	var devices, copies []string // the links that are not 1 yet
+	for i := range resources {
+		devices = append(devices, filepath.Join(nodes[0].Root(), idleResource(i).ActualPath("nodea", "if-on")))
+		copies = append(copies, filepath.Join(nodes[1].Root(), idleResource(i).ActualPath("nodeb", "is-copying")))
+	}
+	for _, n := range nodes {
+		if err := n.daemon(ctx); err != nil {
+			return took, err
+		}
+	}
+	isSet := func(link string) bool {
+		v, _ := os.Readlink(link)
+		return v == "1"
+	}
+	for ; len(devices)+len(copies) > 0; time.Sleep(100 * time.Millisecond) {
+		if time.Since(begin) > 10*time.Minute || ctx.Err() != nil {
+			return took, fmt.Errorf("%s does not become 1", slices.Concat(devices, copies)[0])
+		}
+		missing := len(devices)
+		devices = slices.DeleteFunc(devices, isSet)
+		copies = slices.DeleteFunc(copies, isSet)
+		if len(devices) < missing {
+			took.last = time.Since(begin)
+			took.first = cmp.Or(took.first, took.last)
+		}
+	}
+	return took, nil
 }
 
 func entries(pid int, what string) int {

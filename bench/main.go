@@ -45,6 +45,8 @@ func main() {
 	flag.StringVar(&o.tmpfs, "tmpfs", "/dev/shm", "directory on a tmpfs, in which the sustained loads are measured again, and for the replica of some rows")
 	flag.IntVar(&o.transactions, "transactions", 20000, "transactions of one run of pgbench")
 	flag.IntVar(&o.autoResources, "auto-resources", 200, "resources of the rows auto-takeover-many and auto-idle")
+	flag.StringVar(&o.quietBase, "quiet-base", quietRelease, "commit, or directory with marsd and marsadm, that the quiet rows compare with")
+	flag.IntVar(&o.quietRounds, "quiet-rounds", 1, "rounds of the quiet rows")
 	flag.StringVar(&o.programs, "programs", "", "directory with the marsd and marsadm to measure (default: they are built)")
 	flag.StringVar(&o.json, "json", "", "file for all figures of all rounds")
 	flag.StringVar(&o.profile, "profile", "", "directory for CPU, mutex, block and allocation profiles of marsd, one set per row")
@@ -61,8 +63,8 @@ func main() {
 	if o.rows, err = regexp.Compile(*rows); err == nil && flag.NArg() > 0 {
 		err = fmt.Errorf("surplus argument %q", flag.Arg(0))
 	}
-	if o.distanceMbit < 1 || o.distanceWrites < 1 || o.autoResources < 1 {
-		err = errors.New("-distance-mbit, -distance-writes and -auto-resources must be positive")
+	if o.distanceMbit < 1 || o.distanceWrites < 1 || o.autoResources < 1 || o.quietRounds < 1 {
+		err = errors.New("-distance-mbit, -distance-writes, -auto-resources and -quiet-rounds must be positive")
 	}
 	if o.costSize < 1<<20 || o.costTime < time.Second || o.costRounds < 1 {
 		err = errors.New("-cost-size must be at least 1 MiB, -cost-time at least 1s, and -cost-rounds positive")
@@ -113,6 +115,10 @@ type options struct {
 	costSize   int64
 	costTime   time.Duration
 	costRounds int
+
+	// The table of quiet resources beside another version.
+	quietBase   string
+	quietRounds int
 
 	// The table of the WAN.
 	distanceTime   time.Duration
@@ -187,6 +193,7 @@ func run(ctx context.Context, o options) error {
 		func() error { return idleTable(ctx, o, bin, rep) },
 		func() error { return commandTable(ctx, o, bin, rep) },
 		func() error { return manyTable(ctx, o, bin, rep) },
+		func() error { return quietTable(ctx, o, bin, rep) },
 		func() error { return convergeTable(ctx, o, rep) },
 	} {
 		if err := step(); err != nil {

@@ -54,7 +54,7 @@ func onIdlePair(ctx context.Context, o options, bin string, resources int, measu
 		return err
 	}
 	for _, n := range nodes {
-		defer n.stop()
+		defer func() { n.stop() }() // measure may start it again
 	}
 	time.Sleep(quietTime)
 	return measure(nodes)
