@@ -54,7 +54,8 @@ func autoIdleTable(ctx context.Context, o options, bin string) (*table, error) {
 	return t, nil
 }
 
-var tracedSync = regexp.MustCompile(`sync\w*\(`)
+// tracedSync leaves out sync_file_range, which makes nothing durable.
+var tracedSync = regexp.MustCompile(`sync(fs)?\(`)
 
 // measure takes the processor time first, because strace slows marsd down.
 func (c *idleCost) measure(n *marsNode) (err error) {
