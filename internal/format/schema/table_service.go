@@ -84,6 +84,7 @@ type ServiceReport struct {
 	Problem     string       `json:"problem,omitempty"`     // why it has this state
 	Unfit       string       `json:"unfit,omitempty"`       // why the member could not run it; a secondary tells that, too
 	Fault       string       `json:"fault,omitempty"`       // the health test that it fails at present; since version 0.7
+	Settles     bool         `json:"settles,omitempty"`     // its network has only just returned, so only a command moves it here; since version 0.7
 	Full        string       `json:"full,omitempty"`        // the mount point of a full file system; since version 0.7
 	Paused      bool         `json:"paused,omitempty"`      // it waits, because a stop job has ended a unit; since version 0.7
 	AllowsNone  bool         `json:"allows_none,omitempty"` // the member allows no part of it, and runs none

@@ -53,12 +53,9 @@ func (p *planner) failOnLostNetwork() {
 
 // fault returns the health test that this member fails at present; "" if it passes all.
 func (p *planner) fault() string {
-	var other string
-	switch {
-	case p.Failure.Loops && p.Failure.Count > 1:
-		other = p.Failure.Text
-	case p.Health.NetworkSettles && p.Primary != p.Facts.Node: // after the failure of a switch, the primary recovers, too
-		other = "the network of the virtual IP has only just returned"
+	var loop string
+	if p.Failure.Loops && p.Failure.Count > 1 {
+		loop = p.Failure.Text
 	}
-	return cmp.Or(p.Health.Fault(), other)
+	return cmp.Or(p.Health.Fault(), loop)
 }

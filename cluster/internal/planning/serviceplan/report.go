@@ -20,6 +20,7 @@ func (p *planner) beginReport() {
 	p.report.Check = p.Spec.Check.Name
 	p.report.CheckObstacle = shortened(p.CheckObstacle)
 	p.report.Fault = shortened(p.fault())
+	p.report.Settles = p.Health.NetworkSettles
 	p.report.Full = shortened(p.Health.Full)
 	p.report.AllowsNone = p.allowsNone()
 	if p.last.Wish == p.report.Wish {

@@ -29,10 +29,11 @@ func (p *planner) successor() string {
 }
 
 // mayTry reports whether a member has accepted the keys of the service, has not failed with them, and passes its health
-// test.
+// test. A member whose network has only just returned waits, because after the failure of a switch this node recovers,
+// too.
 func (p *planner) mayTry(host string) bool {
 	report, ok := service.Answer(p.Tree, p.Res, host)
-	if !ok || report.Failure != "" || report.Unfit != "" || report.Fault != "" || report.Active {
+	if !ok || report.Failure != "" || report.Unfit != "" || report.Fault != "" || report.Settles || report.Active {
 		return false
 	}
 	return !failover.Drained(p.Tree, host) || p.isAlive(host) // it may have been switched off a moment ago
