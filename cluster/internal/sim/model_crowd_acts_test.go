@@ -113,7 +113,7 @@ func (x *crowd) absence(fault string, trouble func(*crowd, cast, *tenant) bool) 
 	neighbour := x.tenants[0] // it misses no write
 	for _, t := range away {
 		for _, source := range []*node{c.primary, c.stays} {
-			x.must(source, t, "set-resource-traffic-limit", "sync", "1M") // so that a trouble meets the resync
+			x.must(source, t, "set-resource-traffic-limit", "sync", "256K") // so that resyncs overlap, and a trouble meets them
 		}
 	}
 	x.breakMachine(fault, c.leaves)
@@ -223,7 +223,7 @@ func (x *crowd) loseSite() {
 func (x *crowd) slowDisk() {
 	t := x.tenants[0]
 	disk := schema.Disk.Of(t.name, t.leader.name).Get(t.leader.snapshot())
-	const rate = 1 << 20 // bytes per second
+	const rate = 384 << 10 // bytes per second
 	var busyUntil atomic.Int64
 	delay := func(op crashfs.Op) {
 		now := int64(x.w.now())

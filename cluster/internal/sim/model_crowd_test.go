@@ -22,7 +22,7 @@ import (
 const (
 	crowdRoot    = 16 << 20 // bytes for the logs and snapshots of each node
 	crowdSize    = 12 << 20 // of each resource
-	crowdChanged = 4 << 20  // its first bytes, which clients write. One such part fits into crowdRoot, but not all
+	crowdChanged = 5 << 20  // its first bytes, which clients write. The budget of crowdRoot has room for one such part
 
 	crowdWrite = 256 << 10              // between two pauses
 	crowdPause = 100 * time.Millisecond // so that clients write 2.5 MiB/s
@@ -32,7 +32,7 @@ const (
 
 // crowdMutants has the scenario that detects each mistake, and the rule.
 var crowdMutants = map[string]struct{ scenario, rule string }{
-	"resync-without-budget": {"crowd-failover", "P28-others"},
+	"resync-without-budget": {"crowd-failover", "P28-budget"},
 	"failover-drops-bitmap": {"crowd-failover", "P25"},
 	"backlog-unlimited":     {"crowd-slow-disk", "P28-others"},
 	"resync-writes-switch":  {"crowd-failover", "P28-switches"},
@@ -146,6 +146,7 @@ func (x *crowd) watch(d time.Duration) { x.watchUntil(d, func() bool { return fa
 func (x *crowd) watchUntil(limit time.Duration, done func() bool) bool {
 	return x.await(limit, func() bool {
 		x.checkLogging()
+		x.checkBudget()
 		return done()
 	})
 }
@@ -156,6 +157,21 @@ func (x *crowd) checkLogging() {
 		d := x.served(t)
 		if d != nil && d.replica.Engine() != nil && d.replica.Engine().Status().Mode == device.Bypassing && !x.w.failed() {
 			x.w.violation("P28-others", "%s is in emergency mode on %s: %s", t.name, t.leader.name, x.explain(t))
+		}
+	}
+}
+
+// checkBudget: the largest pre-resync snapshot of a node stays below half of /mars, and all others below a quarter.
+func (x *crowd) checkBudget() {
+	for _, n := range x.running() {
+		var largest, all int64
+		for _, t := range x.tenants {
+			held := schema.KeptState.Of(t.name, n.name).Get(n.snapshot()).Bytes
+			largest = max(largest, held)
+			all += held
+		}
+		if (largest >= crowdRoot/2 || all-largest >= crowdRoot/4) && !x.w.failed() {
+			x.w.violation("P28-budget", "the pre-resync snapshots on %s take %d of %d bytes", n.name, all, crowdRoot)
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	keys "mars/cluster/internal/model/service"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
+	"mars/symlinktree"
 )
 
 // This file checks P30: the service runs on the primary, and nowhere else.
@@ -205,16 +206,27 @@ func (m *model) countStarts() (sum int) {
 	return sum
 }
 
-// checkNoCircle: without a command and without another fault, each member tries a failing service once at most.
+// checkNoCircle: without a command and without another fault, each member tries a failing service once at most. A trial
+// need not come as far as a start.
 func (m *model) checkNoCircle() {
 	before := lists.Map(m.w.nodes, func(n *node) int { return n.system.countStarts() })
 	undisturbed := !m.anyFault() && m.running() == 0
-	m.pass(time.Duration(len(m.members())+1) * m.trialTime())
-	for i, n := range m.w.nodes {
-		if starts := n.system.countStarts() - before[i]; starts > startsPerTrial && undisturbed {
-			m.w.violation("P30-circle", "%s has started the service %d times", n.name, starts)
+	designations := map[symlinktree.Stamp]bool{}
+	m.await(time.Duration(len(m.members())+1)*m.trialTime(), func() bool {
+		if !undisturbed {
+			return false
 		}
-	}
+		designations[schema.Primary.Of(res).Read(m.primary().snapshot()).Stamp] = true
+		if moves := len(designations) - 1; moves > len(m.members()) {
+			m.w.violation("P30-circle", "the primary role has moved %d times", moves)
+		}
+		for i, n := range m.w.nodes {
+			if starts := n.system.countStarts() - before[i]; starts > startsPerTrial {
+				m.w.violation("P30-circle", "%s has started the service %d times", n.name, starts)
+			}
+		}
+		return false
+	})
 }
 
 // adviceFor returns the action of a condition that marsadm why shows; "" if it does not show it.

@@ -64,6 +64,9 @@ type result struct {
 
 func (r result) dropped() float64 { return float64(r.excess) / float64(max(r.packets, 1)) }
 
+// collapsed reports whether the result is far beyond each goal. Simulating more of such a flood takes minutes.
+func (r result) collapsed() bool { return r.excess > 200_000 && r.dropped() > 0.5 }
+
 func (r result) String() string {
 	return fmt.Sprintf("%.2f of the bandwidth, others %.2f, %.2f %% dropped, a queue of %v", r.used, r.others, 100*r.dropped(), r.queue)
 }
@@ -82,7 +85,7 @@ func (p *route) compete(flows int) {
 // run lets time pass on a path.
 func (p *route) run(path shape, span time.Duration) result {
 	p.result = result{}
-	for end := p.now + span; p.now < end; p.now += step {
+	for end := p.now + span; p.now < end && !p.result.collapsed(); p.now += step {
 		for len(p.flight) > 0 && p.flight[0].knownAt <= p.now {
 			p.report(path, p.flight[0], path.rate*span.Seconds())
 			p.flight = p.flight[1:]
