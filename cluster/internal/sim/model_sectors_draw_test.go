@@ -68,7 +68,7 @@ func (d drawer) sectorSteps() string {
 // operationsWith returns the operations that are drawn with a fault of the step "sectors".
 func operationsWith(fault string) []string {
 	const copying = "join move backup clone restore-as rewind-over rewind-beside handover power-loss "
-	const writing = "write small-write flip-own-log flip-and-crash flip-copied-log "
+	const writing = "write small-write flip-own-log flip-and-crash flip-copied-log flip-unpublished lose-unpublished "
 	return strings.Fields(map[string]string{
 		"primary":        copying + writing + "rewind", // a resync would discard the only sound copy
 		"secondary":      copying + writing + "rewind resync",

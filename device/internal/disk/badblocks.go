@@ -120,10 +120,11 @@ func MarkBadBlocks(d *Disk, ranges extent.Ranges) error {
 	return d.badBlocks.AddMissing(ranges, d.readIgnoringLoss)
 }
 
-// FillBadBlocks rewrites a block with bad sectors that no member can supply, so that the kernel accepts writes to a
+// fillBadBlocks rewrites a block with bad sectors that no member can supply, so that the kernel accepts writes to a
 // part of it. The bad sectors are recorded as bad blocks, and the others keep their content. Nothing writes to the
 // block meanwhile.
-func FillBadBlocks(d *Disk, block extent.Range) error {
+func (w *Writer) fillBadBlocks(block extent.Range) error {
+	d := w.dev
 	content := make([]byte, block.Len)
 	var bad extent.Ranges
 	for sector := range badblocks.Aligned(block, badblocks.Sector) {
@@ -137,6 +138,9 @@ func FillBadBlocks(d *Disk, block extent.Range) error {
 		}
 	}
 	if err := d.checkConfined(block); err != nil {
+		return err
+	}
+	if err := w.cfg.Fingerprint.dropOverlapping(block); err != nil {
 		return err
 	}
 	readZeroes := func(p []byte, _ int64) error {
@@ -177,7 +181,7 @@ func (w *Writer) Lose(why Cause, ranges extent.Ranges) error {
 	return MarkBadBlocks(w.dev, added)
 }
 
-// fillCutBlocks calls FillBadBlocks for the unreadable blocks in which ranges begin or end, so that a chunk can write
+// fillCutBlocks calls fillBadBlocks for the unreadable blocks in which ranges begin or end, so that a chunk can write
 // the rest of these blocks. Until then the kernel accepts only writes of such a whole block, and those wait for the
 // chunk.
 func (w *Writer) fillCutBlocks(ranges extent.Ranges) error {
@@ -189,7 +193,7 @@ func (w *Writer) fillCutBlocks(ranges extent.Ranges) error {
 	for block := range cut.Pieces(BlockSize) {
 		err := w.dev.readIgnoringLoss(make([]byte, block.Len), block.Off)
 		if report.IsMediumError(err) {
-			err = FillBadBlocks(w.dev, block)
+			err = w.fillBadBlocks(block)
 		}
 		if err != nil {
 			return err

@@ -217,6 +217,21 @@ func (v *Fingerprint) dropFrom(off int64) error {
 	return v.save(true)
 }
 
+// dropOverlapping durably removes the samples of a range that is going to change without a write in the log.
+func (v *Fingerprint) dropOverlapping(r extent.Range) error {
+	if v == nil {
+		return nil
+	}
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	overlaps := func(s sample) bool { return s.Off < r.End() && r.Off < s.Off+sampleSize }
+	if !slices.ContainsFunc(v.samples, overlaps) {
+		return nil
+	}
+	v.drop(overlaps)
+	return v.save(true)
+}
+
 // drop removes the samples that match from memory.
 func (v *Fingerprint) drop(match func(sample) bool) {
 	wide := slices.DeleteFunc(slices.Clone(v.samples[:v.wideCount]), match)

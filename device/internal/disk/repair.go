@@ -151,7 +151,7 @@ func (c Cycle) Repair(block extent.Range, content func() (p []byte, lost extent.
 		return err
 	}
 	if len(lost) > 0 {
-		if err := FillBadBlocks(c.w.dev, block); err != nil {
+		if err := c.w.fillBadBlocks(block); err != nil {
 			return err
 		}
 	}
