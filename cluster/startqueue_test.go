@@ -88,7 +88,7 @@ func TestStartQueue(t *testing.T) { fakeTime(t, testStartQueue) }
 
 func testStartQueue(t *testing.T) {
 	const delay = worker.SlowStart / 2
-	count := 4 * worker.StartPlaces()
+	count := 2 * worker.StartPlaces()
 	confirming, failingOver := fmt.Sprintf("r%03d", count-1), fmt.Sprintf("r%03d", count-2)
 	begun := startMany(t, count, delay, func(a *testNode) {
 		a.put(schema.SyncMode.Of(symlinktree.Resource(confirming)).To(symlinktree.SyncMode{Members: 1}))
@@ -109,7 +109,7 @@ func testStartQueue(t *testing.T) {
 func TestSlowStartsFreeTheirPlaces(t *testing.T) { fakeTime(t, testSlowStartsFreeTheirPlaces) }
 
 func testSlowStartsFreeTheirPlaces(t *testing.T) {
-	for r, after := range startMany(t, 4*worker.StartPlaces(), 20*worker.SlowStart, func(*testNode) {}) {
+	for r, after := range startMany(t, 4*worker.StartPlaces(), 5*worker.SlowStart, func(*testNode) {}) {
 		if after >= 3*worker.SlowStart {
 			t.Errorf("%s has started after %v", r, after)
 		}
@@ -124,7 +124,7 @@ func testStartQueueAfterFirstContact(t *testing.T) {
 	a, b := nodes["a"], nodes["b"]
 	a.cfg.FirstContact, a.cfg.Scan = time.Hour, time.Minute
 	a.put(schema.Address.Of("b").Path, b.cfg.Bind)
-	resources := a.createMany(6 * worker.StartPlaces())
+	resources := a.createMany(3 * worker.StartPlaces())
 	for _, r := range resources {
 		a.put(schema.Disk.Of(r, "b").To(b.disk))
 	}

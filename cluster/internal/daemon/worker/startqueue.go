@@ -21,8 +21,9 @@ import (
 // SlowStart is the time after which a start counts as waiting, for example for its disk.
 const SlowStart = time.Second
 
-// StartPlaces returns how many resources start at a time. Each spends a part of its start in syncs.
-func StartPlaces() int { return max(8, 4*runtime.GOMAXPROCS(0)) }
+// StartPlaces returns how many resources start at a time. Each spends a part of its start in syncs, so with fewer places
+// the last device appears later.
+func StartPlaces() int { return min(max(16, 8*runtime.GOMAXPROCS(0)), 32) }
 
 // startQueue admits the starts of a node in their order. A slow start frees its place, and adds another one while it
 // lasts, so that even hundreds of hanging disks delay the other resources only by seconds. The zero value is ready, and
