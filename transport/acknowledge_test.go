@@ -91,8 +91,8 @@ func TestRareReportsOpenNoConnection(t *testing.T) {
 // and its next report arrives.
 func TestLostReportIsNoticed(t *testing.T) {
 	for name, end := range map[string]func(*testing.T, *world){
-		"unused":       func(_ *testing.T, w *world) { time.Sleep(w.server.cfg.IdleTimeout + time.Second) },
-		"disconnected": func(_ *testing.T, w *world) { w.server.Disconnect() },
+		"unused":                     func(_ *testing.T, w *world) { time.Sleep(w.server.cfg.IdleTimeout + time.Second) },
+		"disconnected":               func(_ *testing.T, w *world) { w.server.Disconnect() },
 		"another call has timed out": func(_ *testing.T, w *world) { w.peer.closeIdleConns() },
 		"refused": func(t *testing.T, w *world) {
 			w.h.change(func() { w.h.refusal = ErrBusy })
