@@ -45,6 +45,7 @@ var wornOperations = map[string]wornOperation{
 
 	"flip-unpublished": {run: (*wornResource).flipUnpublished},
 	"lose-unpublished": {run: (*wornResource).loseUnpublished},
+	"lose-unreplayed":  {run: (*wornResource).loseUnreplayed},
 }
 
 // freeNode lets a secondary leave if all nodes are members.

@@ -49,6 +49,14 @@ func (x *wornResource) loseUnpublished(block extent.Range) {
 	x.boot(x.leader)
 }
 
+// loseUnreplayed is loseUnpublished in a log that the members have fetched, but whose replay they have not begun.
+func (x *wornResource) loseUnreplayed(block extent.Range) {
+	x.onFollowers("pause-replay")
+	x.must(x.leader, "log-rotate")
+	x.loseUnpublished(block)
+	x.onFollowers("resume-replay")
+}
+
 // stopWithUnpublishedEnd writes a block until the members have its record before the primary has published it.
 func (x *wornResource) stopWithUnpublishedEnd(block extent.Range) (end unpublishedEnd, ok bool) {
 	const tries = 20

@@ -3,10 +3,14 @@ package replicaplan
 import (
 	"fmt"
 
+	"mars/cluster/internal/model/trust"
 	"mars/cluster/internal/planning"
 	"mars/cluster/internal/planning/roleplan"
 	"mars/internal/format/position"
+	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
 	"mars/logfile"
+	"mars/symlinktree"
 )
 
 // needsRecovery reports whether the end of the log that this node has written has to be found.
@@ -19,9 +23,24 @@ func (d *decision) scanIsOutdated() bool {
 	if d.Parts.OwnLog == nil || !d.Parts.OwnLog.Provisional {
 		return false
 	}
-	newest := d.History.Newest(d.Facts.Node)
+	newest := d.withFetched(d.History.Newest(d.Facts.Node))
 	found := logfile.Position{Log: d.Facts.Current, Offset: d.Facts.Ingested}
 	return newest.Offset > 0 && newest.Log.Seq >= found.Log.Seq && !position.Reached(found, newest)
+}
+
+// withFetched raises the known end of the newest own log to what members have fetched of it. They have no version link
+// of a log that their replay has not reached.
+func (d *decision) withFetched(end logfile.Position) logfile.Position {
+	if end.Log != d.History.Newest(d.Facts.Node).Log {
+		return end // a later log tells where this one was left
+	}
+	for _, m := range symlinktree.Members(d.Tree, d.Res) {
+		fetched := schema.Fetched.Of(d.Res, m).Get(d.Tree)
+		if m != d.Facts.Node && fetched.Log == end.Log && trust.MaySupply(d.Tree, d.Res, m) {
+			end.Offset = max(end.Offset, fetched.Offset)
+		}
+	}
+	return end
 }
 
 // recover finds the end of this node's logs, or reports their damage.
@@ -30,7 +49,7 @@ func (d *decision) recover() {
 		return
 	}
 	cur := d.Facts.Current
-	known := d.History.Own(d.Facts.Node)
+	known := lists.Map(d.History.Own(d.Facts.Node), d.withFetched)
 	_, begun := d.OwnLogAfter(cur) // even if no member has a link of it
 	last := !begun && (len(known) == 0 || known[len(known)-1].Log.Seq <= cur.Seq)
 	empty := d.Intent.Pos.Min == 0 && d.Facts.SizeOf(cur) == 0 && d.History.Length(cur) == 0
