@@ -156,9 +156,9 @@ func (c safetyCheck) lossAt(s standby, primary string) Fact {
 		if age, known := c.WriteAge(s.end); known {
 			f.Seconds = wording.Seconds(age)
 			f.Text, f.Detail = LossText(s.lacks, f.Seconds), f.Detail+", written in the last "+lossSpan(*f.Seconds)
-			level = max(level, limits.Lag.Rising(age.Seconds()))
+			level = max(level, limits.Lag.Rising(age.Seconds()-c.batchDelay(s.host)))
 		} else if least, known := c.Lag(s.host, "fetch"); known { // a lower limit, which is too low to show
-			level = max(level, limits.Lag.Rising(least))
+			level = max(level, limits.Lag.Rising(least-c.batchDelay(s.host)))
 		}
 		if level > Info {
 			f.State = FactRisk

@@ -5,6 +5,7 @@ import (
 
 	"mars/cluster/internal/daemon/replica"
 	"mars/internal/format/schema"
+	"mars/internal/sys/wait"
 	"mars/symlinktree"
 )
 
@@ -19,21 +20,26 @@ const (
 	batchRates = 5 * time.Second
 )
 
-// publishBatching publishes whether the engine batches. A resource that has never done so gets no link.
+// maxSuspendWait is how long a busy worker can delay the answer to a peer.
+const maxSuspendWait = 250 * time.Millisecond
+
+// publishBatching follows the positions in a round. It publishes whether the engine batches. A resource that has never
+// done so gets no link.
 func (w *Worker) publishBatching(s *symlinktree.Snapshot) {
 	eng := w.Engine()
 	batching := eng != nil && replica.ControlsOf(eng).Batching()
-	w.schedule.batching.Store(batching)
 	if batching || schema.Batching.Of(w.Res, w.Node).Exists(s) {
 		show(w, schema.Batching, batching)
 	}
+	w.schedule.batching.Store(batching)
+	w.schedule.published.Fire()
 }
 
-// batchesProgress reports whether progress waits for BatchRound. It never does on a primary whose rounds measure the lag
-// of its standbys, or publish that its sync mode is degraded.
+// batchesProgress reports whether progress waits for BatchRound. It never does where members confirm writes: the links
+// then tell what a failover would lose, and the rounds of the primary watch the standbys and the sync mode.
 func (w *Worker) batchesProgress() bool {
-	watchesMembers := w.auto.Active() || schema.SyncMode.Of(w.Res).Get(w.Tree).Members > 0
-	return w.cfg.BatchProgress && w.schedule.batching.Load() && !(watchesMembers && w.Remote.IsPrimary())
+	confirms := w.auto.Active() || schema.SyncMode.Of(w.Res).Get(w.Tree).Members > 0
+	return w.cfg.BatchProgress && w.schedule.batching.Load() && !confirms
 }
 
 // SuspendBatching makes writeback and progress links prompt for some seconds, because a command or a peer is likely to
@@ -47,9 +53,25 @@ func (w *Worker) SuspendBatching() {
 	}
 }
 
-// SuspendBatching suspends the batching of all resources.
+// SuspendBatching suspends the batching of all resources. It returns when they have published their positions, or after
+// maxSuspendWait.
 func (set *Set) SuspendBatching() {
-	for _, w := range set.All() {
+	workers := set.All()
+	for _, w := range workers {
 		w.SuspendBatching()
+	}
+	deadline := time.Now().Add(maxSuspendWait)
+	for _, w := range workers {
+		w.awaitPrompt(deadline)
+	}
+}
+
+// awaitPrompt waits until a round has found that the resource does not batch.
+func (w *Worker) awaitPrompt(deadline time.Time) {
+	for w.schedule.batching.Load() {
+		published := w.schedule.published.Wait()
+		if !w.schedule.batching.Load() || !wait.AtMost(time.Until(deadline), published) {
+			return
+		}
 	}
 }

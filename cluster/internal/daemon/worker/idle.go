@@ -10,6 +10,7 @@ import (
 	"mars/cluster/internal/model/message"
 	"mars/cluster/internal/planning"
 	"mars/device"
+	"mars/internal/sys/wait"
 	"mars/logfile"
 )
 
@@ -33,6 +34,7 @@ type schedule struct {
 	rounds    atomic.Uint64        // how many have begun
 	needsTurn atomic.Bool          // it needs a resync, and their number is limited
 	batching  atomic.Bool          // see publishBatching
+	published wait.Signal          // fires after publishBatching
 
 	progressed   chan struct{} // see NoteProgress
 	lastUnsteady time.Time     // see noteUnsteady

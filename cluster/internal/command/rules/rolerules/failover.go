@@ -69,9 +69,10 @@ type Failover struct {
 	// write is lost that a FLUSH has confirmed.
 	SyncMode, KeepsConfirmed bool
 	// unwitnessed is set if marsd of this node was not running at the last contact with the old primary, which may have
-	cacheInDoubt bool // this node has confirmed writes from its page cache, and marsd has started here since
 	// written for a long time since.
 	unwitnessed bool
+	// cacheInDoubt is set if this node confirms writes from its page cache, and its marsd has started since that contact.
+	cacheInDoubt bool
 	// neverHeard is set if the tree has no heartbeat of the old primary, so that the age of its links is unknown.
 	neverHeard bool
 	// idleClients is set if the clients of the port were idle at the last contact with the old primary. idleLease is how
