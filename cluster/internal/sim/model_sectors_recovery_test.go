@@ -52,6 +52,8 @@ func (x *wornResource) loseUnpublished(block extent.Range) {
 // loseUnreplayed is loseUnpublished in a log that the members have fetched, but whose replay they have not begun.
 func (x *wornResource) loseUnreplayed(block extent.Range) {
 	x.onFollowers("pause-replay")
+	x.pass(time.Second)
+	x.write(block) // so that replay stays in this log
 	x.must(x.leader, "log-rotate")
 	x.loseUnpublished(block)
 	x.onFollowers("resume-replay")
