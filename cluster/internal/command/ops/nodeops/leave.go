@@ -53,6 +53,9 @@ func (r *Run) Drain(ctx context.Context) error {
 	if err := r.ask(ctx, nil); err != nil {
 		return err
 	}
+	if err := r.awaitRetests(ctx); err != nil {
+		return err
+	}
 	steps := noderules.PlanDrain(r.s.Status(), r.Input, noderules.Served(r.s.Tree, r.Input))
 	r.run(ctx, steps, func(ctx context.Context, s *control.Session, _ *noderules.Step) error {
 		if err := s.Apply(rolerules.PlanHome(s.Tree, s.Res, s.Host)); err != nil {
@@ -73,6 +76,19 @@ func (r *Run) Drain(ctx context.Context) error {
 	}
 	r.checkStop()
 	return r.end(noderules.CheckHeard(r.s.Status(), r.Input), noderules.CheckQuorum(r.s.Tree, r.Input))
+}
+
+// awaitRetests lets the possible targets of a drain repeat the health tests that they have failed.
+func (r *Run) awaitRetests(ctx context.Context) error {
+	begun := r.s.Env.Clock()
+	for _, res := range noderules.Served(r.s.Tree, r.Input) {
+		s := r.s.For(res)
+		targets := lists.Filter(symlinktree.Members(s.Tree, s.Res), func(m string) bool { return !slices.Contains(r.Nodes, m) })
+		if err := roleops.AwaitRetest(ctx, s, targets, begun); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // checkStop gives an error to each resource that still needs one of the nodes.

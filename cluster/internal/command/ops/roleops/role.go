@@ -135,7 +135,10 @@ func admitRoleChange(ctx context.Context, s *control.Session, old string, dead [
 	if err := rolerules.CheckReachable(s.Tree, s.Res, old, dead); err != nil {
 		return err
 	}
-	if !s.Force && !slices.Contains(dead, old) && !rules.DiskFails(s.Tree, s.Res, old) {
+	if !s.Force && old != s.Host && !slices.Contains(dead, old) && !rules.DiskFails(s.Tree, s.Res, old) {
+		if err := AwaitRetest(ctx, s, []string{s.Host}, s.Env.Clock()); err != nil {
+			return err
+		}
 		if err := rolerules.CheckServiceCanFollow(s.Tree, s.Res, old, s.Host); err != nil {
 			return err
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"mars/cluster/internal/command/control"
 	"mars/cluster/internal/command/ops/operation"
@@ -48,6 +49,28 @@ func awaitRunning(ctx context.Context, s *control.Session) error {
 		}
 		return false, down.Error(), nil
 	})
+}
+
+// retestTime is how long a member can need to notice that a fault of its service has ended, and to report that.
+const retestTime = 5 * time.Second
+
+// AwaitRetest waits while one of the hosts reports a failed health test that can have ended before the command began at
+// begun. So a handover right after the repair of a network is not refused.
+func AwaitRetest(ctx context.Context, s *control.Session, hosts []string, begun time.Time) error {
+	end := begun.Add(min(retestTime, s.Timeout/2))
+	passes := func(t *symlinktree.Snapshot) (bool, string, error) {
+		for _, host := range hosts {
+			fault := service.FaultOf(t, s.Res, host)
+			if fault != "" && !s.Status().Silent(host) && s.Env.Clock().Before(end) {
+				return false, host + ": " + fault, nil
+			}
+		}
+		return true, "", nil
+	}
+	if done, _, _ := passes(s.Tree.Snapshot()); done || s.DryRun {
+		return nil
+	}
+	return s.AwaitChecked(ctx, "the health tests have been repeated", passes)
 }
 
 // awaitOnlyService refuses if the device is known to have a user other than the service. Some users show only after the
