@@ -142,6 +142,11 @@ func (m *model) followAdvice() {
 	}
 }
 
+// onlyShows reports whether an advised command changes nothing.
+func (s step) onlyShows() bool {
+	return !slices.Contains(adm.ChangingCommands(), s.verb()) || slices.Contains(s.args, "--dry-run")
+}
+
 // followAdviceOn reports whether it has run an advice of a node, or of one to which that node refers.
 func (m *model) followAdviceOn(n *node, asked map[*node]bool) bool {
 	if asked[n] || !slices.Contains(m.members(), n) {
@@ -153,7 +158,7 @@ func (m *model) followAdviceOn(n *node, asked map[*node]bool) bool {
 			continue
 		}
 		steps := n.parseSteps(r.Next)
-		if len(steps) == 0 || slices.ContainsFunc(steps, func(s step) bool { return !slices.Contains(adm.ChangingCommands(), s.verb()) }) {
+		if len(steps) == 0 || slices.ContainsFunc(steps, step.onlyShows) {
 			m.w.note("marsadm why on %s recommends %q: %s", n.name, r.Next, r.Text)
 			if len(steps) == 1 && steps[0].verb() == "why" && m.followAdviceOn(steps[0].on, asked) {
 				return true
