@@ -189,15 +189,27 @@ func TestBadSectorOverwrittenMeanwhile(t *testing.T) {
 	}
 }
 
-// Requests of any size pass bad sectors without a failed cycle.
+// Requests of any size pass bad sectors without a failed cycle. Zeroing a block that is empty need not touch the disk.
 func TestBadSectorBesideWrites(t *testing.T) {
-	r := rand.New(rand.NewPCG(testutil.Seed(t), 0))
+	for _, seed := range []uint64{12, 34, testutil.Seed(t)} { // the first ones zero such a block
+		checkBadSectorBesideWrites(t, rand.New(rand.NewPCG(seed, 0)))
+	}
+}
+
+func checkBadSectorBesideWrites(t *testing.T, r *rand.Rand) {
 	onEachMember(t, func(t *testing.T, p *pair, w *world) {
 		want := p.a.content()
 		for range 50 {
 			list := ops(randomOp(r, pairSize/8, 6000, 100), randomOp(r, pairSize/8, 2048, 512))
 			for _, op := range list {
-				w.medium.spoil(diskPath, op.Off&^4095+r.Int64N(4096))
+				block := op.Off &^ 4095
+				sector := block + r.Int64N(4096)
+				skipsDisk := op.Kind != nbd.OpWrite && extent.AllZero(want[block:block+4096])
+				if !skipsDisk {
+					w.medium.spoil(diskPath, sector)
+				}
+			}
+			for _, op := range list {
 				apply(want, &op)
 			}
 			p.settle(list...)
