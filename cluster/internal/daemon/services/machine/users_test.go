@@ -47,6 +47,7 @@ func (b *bench) launch(script string) process {
 
 func TestUsersAreFoundAndEvicted(t *testing.T) {
 	testutil.Program(t, "unshare")
+	testutil.Program(t, "mount")
 	for name, script := range map[string]string{
 		"a directory":       "cd srv/db; exec sleep 1000",
 		"an open file":      "exec sleep 1000 3>srv/db/file",
@@ -74,6 +75,7 @@ func TestUsersAreFoundAndEvicted(t *testing.T) {
 }
 
 func TestBindMountIsFoundAndRemoved(t *testing.T) {
+	testutil.Program(t, "umount")
 	b := newBench(t)
 	b.startOnTmpfs()
 	b.must(os.Mkdir(b.path("bound"), 0o700))
