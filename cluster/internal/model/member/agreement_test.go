@@ -159,6 +159,9 @@ func (ch chooser) passedOver(build func() cluster, chosen string) string {
 		if member.Compare(member.Primary, better, c.members().State(chosen)) >= 0 {
 			continue
 		}
+		if better.Has(member.MissesUnlogged) && !c.members().State(chosen).Has(member.MissesUnlogged) {
+			continue // the loss ranks before the defects
+		}
 		if ch.name == afterDiskLoss && isLastResort(better, c.members().State(chosen)) {
 			continue
 		}
@@ -176,11 +179,10 @@ func (ch chooser) passedOver(build func() cluster, chosen string) string {
 	return ""
 }
 
-// isLastResort reports whether a member is a degraded copy that only a graver need for a decision puts before a healthy
-// one. Status rightly advises the handover to the healthy copy, and offers the failover to the other only without it.
+// isLastResort reports whether a degraded copy ranks before a healthy one. Status rightly advises the handover to the
+// healthy copy, because the primary then gives up its disk, and offers the failover to the other only without it.
 func isLastResort(degraded, healthy member.State) bool {
-	_, needsDecision := healthy.Gravest(member.Primary, member.NeedsDecision)
-	return needsDecision && healthy.Flawless(member.Copy) && !degraded.Allows(member.Copy)
+	return healthy.Flawless(member.Copy) && !degraded.Allows(member.Copy)
 }
 
 // drawDefects returns up to two defects for each secondary.

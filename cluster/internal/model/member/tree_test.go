@@ -218,6 +218,7 @@ var causes = map[member.Defect]cause{
 	member.DirtyZone: {write: func(c cluster, host string) {
 		replay := schema.Replay.Of(res, host)
 		if at, ok := replay.Lookup(c); ok {
+			at.Min = max(0, at.Min-1) // a zone beyond the end of the log would count as a newer write
 			at.Len = 1
 			c.set(replay.To(at))
 		}
