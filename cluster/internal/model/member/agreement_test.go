@@ -159,8 +159,8 @@ func (ch chooser) passedOver(build func() cluster, chosen string) string {
 		if member.Compare(member.Primary, better, c.members().State(chosen)) >= 0 {
 			continue
 		}
-		if better.Has(member.MissesUnlogged) && !c.members().State(chosen).Has(member.MissesUnlogged) {
-			continue // the loss ranks before the defects
+		if losesMore(better, c.members().State(chosen)) {
+			continue
 		}
 		if ch.name == afterDiskLoss && isLastResort(better, c.members().State(chosen)) {
 			continue
@@ -177,6 +177,12 @@ func (ch chooser) passedOver(build func() cluster, chosen string) string {
 		}
 	}
 	return ""
+}
+
+// losesMore reports whether a member lacks a volume or writes that another one has. The loss ranks before the defects.
+func losesMore(s, other member.State) bool {
+	lacksUnlogged := s.Has(member.MissesUnlogged) && !other.Has(member.MissesUnlogged)
+	return lacksUnlogged || len(s.LackingVolumes()) > len(other.LackingVolumes())
 }
 
 // isLastResort reports whether a degraded copy ranks before a healthy one. Status rightly advises the handover to the
