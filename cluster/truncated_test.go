@@ -149,6 +149,7 @@ func testChangedCopy(t *testing.T) {
 	}
 	fillBlocks(t, c, "y")
 	b.await("is settled again", func() bool { return settled(a, b, "r0") })
+	time.Sleep(3 * b.cfg.Scan) // in fake time: a scan of the directory notes when the copy was last written
 	if said() != "" {
 		t.Errorf("an intact copy is reported as changed: %s", said())
 	}
