@@ -160,12 +160,12 @@ func TestCloseEndsReports(t *testing.T) {
 func TestBadReportsEndTheConnection(t *testing.T) {
 	const good = reportedLog + " 7\n"
 	for name, bad := range map[string]string{
-		"cut off":     reportedLog + " 12",
-		"negative":    reportedLog + " -1\n" + good,
-		"too large":   reportedLog + " 9223372036854775807\n" + good,
-		"no length":   reportedLog + "\n" + good,
-		"no log":      "../secret 8\n" + good,
-		"a long line": strings.Repeat("x", maxReportLine) + good,
+		"cut off":   reportedLog + " 12",
+		"negative":  reportedLog + " -1\n" + good,
+		"too large": reportedLog + " 9223372036854775807\n" + good,
+		"no length": reportedLog + "\n" + good,
+		"no log":    "../secret 8\n" + good,
+		"too long":  strings.Repeat("x", maxReportLine) + good,
 	} {
 		var lengths []int64
 		err := receiveReports(strings.NewReader(good+bad), func(_ string, length int64) error {

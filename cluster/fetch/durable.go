@@ -23,7 +23,7 @@ func (f *fetcher) noteSynced(j *job) {
 
 // durableLength returns how much of the subscribed log is durable here. ok is false if an earlier log is not.
 func durableLength(chain *logfile.Chain, eng *device.Engine, j *job) (length int64, ok bool) {
-	if !j.followsDurable.Load() && !areDurable(chain, eng.Status().IngestEnd.Log, j.fetch.Log) {
+	if !j.followsDurable.Load() && !syncCopies(chain, eng.Status().IngestEnd.Log, j.fetch.Log) {
 		return 0, false
 	}
 	j.followsDurable.Store(true)
@@ -34,9 +34,9 @@ func durableLength(chain *logfile.Chain, eng *device.Engine, j *job) (length int
 	return length, err == nil
 }
 
-// areDurable syncs the copies from one log up to, but not including, another one. A killed marsd can have left them in
-// the page cache, and a failed sync can have left a part of them out.
-func areDurable(chain *logfile.Chain, from, to logfile.Name) bool {
+// syncCopies syncs the copies from one log up to, but not including, another one, and reports success. A killed marsd
+// can have left them in the page cache, and a failed sync can have left a part of them out.
+func syncCopies(chain *logfile.Chain, from, to logfile.Name) bool {
 	logs, err := chain.List()
 	if err != nil {
 		return false

@@ -1,12 +1,11 @@
 package finding
 
 import (
-	"slices"
-
 	"mars/cluster/internal/model/desired"
 	"mars/cluster/internal/model/failover"
 	"mars/cluster/internal/model/setting"
 	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
 )
 
 // SyncDurableConditions is the part of status.Conditions about the setting sync-durable.
@@ -14,7 +13,7 @@ var SyncDurableConditions = []Row{
 	{"sync-durable-ignored", Warning, "",
 		"sync-durable is not in force: {member} runs a version before 0.7, and confirms writes before they are on its disk",
 		"a power failure of both nodes can lose flushed writes if the primary does not come back. " +
-			"Upgrade {member}, or give up the setting with the action",
+			"Upgrade {member}, or turn the setting off with the action",
 		"marsadm set-sync-durable {res} off", "{on}"},
 }
 
@@ -31,7 +30,7 @@ func FindSyncDurable(x *Finder) {
 
 // secondaries returns the members apart from the designated primary.
 func (x *Finder) secondaries() []string {
-	return slices.DeleteFunc(slices.Clone(x.Members), func(m string) bool { return m == x.Designated() })
+	return lists.Filter(x.Members, func(m string) bool { return m != x.Designated() })
 }
 
 // durability judges the key sync-durable. An unreachable member confirms nothing, and reads the setting when it is back.

@@ -90,7 +90,7 @@ func (h *health) assess(ctx context.Context, t Target, s planning.ServiceState) 
 	return result
 }
 
-// followCheck waits for a first success again after each start of a unit, whoever has started that.
+// followCheck runs the health check. After each start of a unit, by anyone, failures count only from its next success.
 func (h *health) followCheck(ctx context.Context, t Target, invocations string) findings {
 	checked := t.Wish.Check.Name + " " + invocations
 	if h.checked != "" && h.checked != checked {

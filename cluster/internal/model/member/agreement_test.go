@@ -186,7 +186,7 @@ func losesMore(s, other member.State) bool {
 }
 
 // isLastResort reports whether a degraded copy ranks before a healthy one. Status rightly advises the handover to the
-// healthy copy, because the primary then gives up its disk, and offers the failover to the other only without it.
+// healthy copy, because the primary then detaches its disk, and offers the failover to the other only without it.
 func isLastResort(degraded, healthy member.State) bool {
 	return healthy.Flawless(member.Copy) && !degraded.Allows(member.Copy)
 }

@@ -54,8 +54,8 @@ func awaitRunning(ctx context.Context, s *control.Session) error {
 // retestTime is how long a member can need to notice that a fault of its service has ended, and to report that.
 const retestTime = 5 * time.Second
 
-// AwaitRetest waits while one of the hosts reports a failed health test that can have ended before the command began at
-// begun. So a handover right after the repair of a network is not refused.
+// AwaitRetest waits while one of the hosts reports a failed health test, at most for retestTime after begun. The report
+// can be outdated, and must not refuse a handover right after the repair of a network.
 func AwaitRetest(ctx context.Context, s *control.Session, hosts []string, begun time.Time) error {
 	end := begun.Add(min(retestTime, s.Timeout/2))
 	passes := func(t *symlinktree.Snapshot) (bool, string, error) {

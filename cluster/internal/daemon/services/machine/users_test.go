@@ -16,7 +16,7 @@ import (
 	"mars/internal/testkit/testutil"
 )
 
-// startOnTmpfs starts the service, and puts a real file system in the place of its mount.
+// startOnTmpfs starts the service, and replaces its mount by a real file system.
 func (b *bench) startOnTmpfs() {
 	b.start()
 	b.must(os.MkdirAll(b.path("srv/db"), 0o700))
