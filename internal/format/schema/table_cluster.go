@@ -57,6 +57,8 @@ var (
 	Answered = ofHost("actual-H/answered", stamp, marsd, Ours,
 		"when H began to read its tree for its last answer to a request for changes. A node that has this link and a newer `time` has all "+
 			"that was written on H before. Nodes of the first release answer by `time` alone")
+	NewestEvent = ofHost("actual-H/events", stamp, marsd, Ours,
+		"the number of the newest entry of H in the event log. Nodes that lack it copy the events of H")
 	Alive              = ofHost("actual-H/alive", boolean, marsd, 0, "whether marsd runs; it stays 1 during `marsd reload`")
 	TreeVersion        = ofHost("actual-H/tree", release, marsd, 0, "the version of this schema: `0.1`")
 	Features           = ofHost("actual-H/features", features, marsd, 0, "what H can do")

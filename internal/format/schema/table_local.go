@@ -49,6 +49,7 @@ var (
 	SparseDisk = ofHostResource("local-H/disk-R", file, by("create-resource, join-resource"), 0,
 		"the disk of R on H, if the command was given a size")
 	TrendFile    = ofHost("local-H/trend", file, marsd, 0, "lag, rates and events of the last days, for `marsadm history`")
+	EventsDir    = ofHost("local-H/events", file, marsd, 0, "a directory with the event log ([EVENT-FORMAT](EVENT-FORMAT.md))")
 	LinkAgesFile = ofHost("local-H/ages", file, marsd, 0,
 		"when the Lamport clock of H passed which stamp, by the monotonic clock; the ages of links follow from it")
 	HostLastValidFile = ofHost("local-H/last-valid", file, marsd, 0,

@@ -1,0 +1,170 @@
+package eventlog
+
+import (
+	"cmp"
+	"encoding/json"
+	"slices"
+	"time"
+)
+
+// Event is one thing that has happened on a node.
+type Event struct {
+	// ID and Node are set by Submit. Node is the node that has recorded the event.
+	ID   string `json:"id"`
+	Node string `json:"node"`
+	// Time is when the event began, by the clock of Node. Submit sets it if it is zero.
+	Time time.Time `json:"time"`
+	// ClockOffset is how many seconds that clock was behind the clocks of the cluster. It corrects the order.
+	ClockOffset float64 `json:"clock_offset_seconds,omitempty"`
+
+	Kind      Kind     `json:"kind"`
+	Resources []string `json:"resources,omitempty"` // empty: the event concerns a node or the cluster
+	Host      string   `json:"host,omitempty"`      // the node that the event is about
+	// Text is one sentence. It names no user and no argument, so the status page may show it.
+	Text string `json:"text"`
+
+	Command   string   `json:"command,omitempty"` // of a Command or an Action
+	Program   string   `json:"program,omitempty"` // that has run the command
+	User      string   `json:"user,omitempty"`
+	Arguments []string `json:"arguments,omitempty"`
+	Result    Result   `json:"result,omitempty"`
+	Seconds   float64  `json:"seconds,omitempty"` // how long it has taken or lasted
+	// Routine is set for what schedulers repeat all day, such as cron and snapshots.
+	Routine bool `json:"routine,omitempty"`
+
+	Condition string `json:"condition,omitempty"` // of a Problem or Solved; see docs/reference/CONDITIONS.md
+	Severity  string `json:"severity,omitempty"`
+	Cause     string `json:"cause,omitempty"` // of an Action
+
+	Failover *RoleChange     `json:"failover,omitempty"` // of a Handover, a Failover or Recovered
+	Gap      *Interval       `json:"gap,omitempty"`
+	Data     json.RawMessage `json:"data,omitempty"` // of a Measurement
+
+	// Local has what stays on Node.
+	Local *Local `json:"local,omitempty"`
+}
+
+// Kind is the type of an event.
+type Kind string
+
+// The kinds of events.
+const (
+	Command     Kind = "command"     // a command has changed something
+	Change      Kind = "change"      // a link was changed by hand
+	Action      Kind = "action"      // marsd has acted by itself
+	Handover    Kind = "handover"    // a node has become primary as planned
+	Failover    Kind = "failover"    // a node has become primary after a failure
+	Recovered   Kind = "recovered"   // the service runs again, long after its Failover
+	Problem     Kind = "problem"     // a warning or a critical condition has begun
+	Solved      Kind = "solved"      // it has ended
+	Drill       Kind = "drill"       // a failover test has ended
+	Started     Kind = "started"     // marsd has started
+	Stopped     Kind = "stopped"     // marsd has stopped
+	Gap         Kind = "gap"         // events of Node may be missing
+	Measurement Kind = "measurement" // figures for reports, which only a Filter that names the kind returns
+)
+
+// Result tells how a command, an action or a drill has ended.
+type Result string
+
+// The results.
+const (
+	Succeeded   Result = "succeeded"
+	Failed      Result = "failed"
+	Interrupted Result = "interrupted" // it was killed or cancelled
+	Running     Result = "running"     // only in the inbox
+)
+
+// RoleChange describes a change of the primary.
+type RoleChange struct {
+	From      string `json:"from,omitempty"` // empty: the resource had no primary before
+	To        string `json:"to"`
+	Automatic bool   `json:"automatic,omitempty"`
+	Cause     string `json:"cause,omitempty"` // continues the name of the old primary, as in "was unreachable"
+	// LossSeconds is the upper limit of the lost writes; 0: no flushed write was lost. LossBytes is the part of the log
+	// that is known to be lost. RTO is the time in seconds from the failure until the service ran again. Each is nil if
+	// it is unknown.
+	LossSeconds *float64 `json:"loss_seconds,omitempty"`
+	LossBytes   *int64   `json:"loss_bytes,omitempty"`
+	RTO         *float64 `json:"rto_seconds,omitempty"`
+}
+
+// Interval is the time between two readings of the clock of a node.
+type Interval struct {
+	From time.Time `json:"from"`
+	To   time.Time `json:"to"`
+}
+
+// Local is the part of an event that can contain anything, because users or their programs have written it.
+type Local struct {
+	Arguments []string `json:"arguments,omitempty"` // those after "--"
+	Error     string   `json:"error,omitempty"`     // it can quote the output of a program
+}
+
+// Class is a group of events that share a size limit.
+type Class string
+
+// The classes.
+const (
+	Changes      Class = "changes"
+	Routine      Class = "routine"
+	Conditions   Class = "conditions"
+	Measurements Class = "measurements"
+)
+
+// classes has all classes, the most important one first.
+var classes = []Class{Changes, Conditions, Routine, Measurements}
+
+// Limits has the bytes that each class can take on a node, for the events of all nodes together.
+var Limits = map[Class]int64{Changes: 16 << 20, Routine: 4 << 20, Conditions: 8 << 20, Measurements: 32 << 20}
+
+// DefaultAge is how long events are kept unless a setting says otherwise.
+const DefaultAge = 90 * 24 * time.Hour
+
+// Class returns the class of the event. Kinds of later releases count as conditions.
+func (e Event) Class() Class {
+	if e.Routine {
+		return Routine
+	}
+	return e.Kind.class()
+}
+
+func (k Kind) class() Class {
+	switch k {
+	case Command, Change, Handover, Failover, Recovered, Drill:
+		return Changes
+	case Measurement:
+		return Measurements
+	}
+	return Conditions
+}
+
+// Concerns reports whether the event is about a resource.
+func (e Event) Concerns(resource string) bool { return slices.Contains(e.Resources, resource) }
+
+// ClusterTime returns Time, corrected by the offset of the clock that has measured it.
+func (e Event) ClusterTime() time.Time {
+	return e.Time.Add(time.Duration(e.ClockOffset * float64(time.Second)))
+}
+
+// Sort puts events into the order in which they have happened. Events of the same time keep their order on each node.
+func Sort(events []Event) {
+	type position struct {
+		at    time.Time
+		index int
+	}
+	order := make([]position, len(events)) // an Event is too large to be swapped often
+	for i := range events {
+		order[i] = position{events[i].ClusterTime(), i}
+	}
+	slices.SortFunc(order, func(a, b position) int {
+		if byTime := a.at.Compare(b.at); byTime != 0 {
+			return byTime
+		}
+		return cmp.Or(cmp.Compare(events[a.index].Node, events[b.index].Node), cmp.Compare(a.index, b.index))
+	})
+	unsorted := slices.Clone(events)
+	for i, p := range order {
+		events[i] = unsorted[p.index]
+	}
+}
