@@ -119,7 +119,8 @@ SUITE := $(GO) run ./internal/testkit/suite
 test: deps compile ## for every change, in 9 minutes, with the same result each time
 	@$(SUITE) -parts '$(PARTS)' short
 
-test-all soak: MORE = chromium btrfs-progs postgresql samba smbclient libvirt-daemon libvirt-clients qemu-system-x86 openssl procps strace
+test-all soak: MORE = chromium btrfs-progs postgresql samba smbclient libvirt-daemon libvirt-clients qemu-system-x86 openssl procps strace \
+  $(if $(wildcard /usr/sbin/sendmail),,dma)
 
 test-all: deps compile ## for a change of the data path, of handover or of failover, in 100 to 150 minutes; it skips the parts that have passed
 	@$(SUITE) -parts '$(PARTS)' all

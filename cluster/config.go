@@ -18,6 +18,7 @@ import (
 	"mars/cluster/space"
 	"mars/device"
 	"mars/device/kernel"
+	"mars/internal/format/notifyspec"
 	"mars/internal/format/servicespec"
 	"mars/internal/sys/pagecache"
 	"mars/internal/sys/vfs"
@@ -63,6 +64,12 @@ type Config struct {
 	// AllowServices has the directories, units, virtual IPs and mount options that the services of resources may use on
 	// this node; see docs/integrate/SERVICES.md. Without any, the node runs no such service.
 	AllowServices []string
+
+	// Notify has the destinations of notifications: mailto:ADDRESS, an HTTP or HTTPS URL, or the path of a program. See
+	// docs/operate/NOTIFICATIONS.md. The URLs are secrets.
+	Notify          []string
+	NotifyHeartbeat string        // a URL that gets a request each minute while all is well; "" = none
+	NotifyDelay     time.Duration // how long a problem has to last before it is announced; 0 = a minute
 
 	Gossip bool // membership and hints by gossip; without it changes arrive later, and everything else works
 
@@ -274,6 +281,12 @@ func (c *Config) validateParts(bad func(format string, args ...any)) {
 	if _, err := servicespec.ParseAllowance(c.AllowServices); err != nil {
 		bad("allowed services: %w", err)
 	}
+	if _, err := notifyspec.Parse(c.Notify, c.NotifyHeartbeat); err != nil {
+		bad("notifications: %w", err)
+	}
+	if c.NotifyDelay != 0 && (c.NotifyDelay < time.Second || c.NotifyDelay > time.Hour) {
+		bad("the delay of notifications is %v, and not between 1s and 1h", c.NotifyDelay)
+	}
 }
 
 // validateStorage reports the errors in the settings of logs, page cache, snapshots and disks.
@@ -385,6 +398,7 @@ func (c *Config) WriteNBDClient(dir, name string) error {
 func (n *Node) Reload(c Config) {
 	n.workers.SetRotateSize(c.LogRotateSize)
 	n.workers.SetVerifyRate(c.VerifyRate)
+	n.notifier.Configure(c.notifySettings())
 	n.log.Info("settings reloaded", "log-rotate-size", c.LogRotateSize, "verify-rate", c.VerifyRate)
 	n.workers.WakeAll()
 }

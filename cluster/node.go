@@ -19,6 +19,7 @@ import (
 	"mars/cluster/internal/daemon/logs/logfiles"
 	"mars/cluster/internal/daemon/merge"
 	"mars/cluster/internal/daemon/nodestatus"
+	"mars/cluster/internal/daemon/notifier"
 	"mars/cluster/internal/daemon/peers"
 	"mars/cluster/internal/daemon/pitr/snapshots"
 	"mars/cluster/internal/daemon/rootwatch"
@@ -64,6 +65,7 @@ type Node struct {
 	peers         *peers.Set
 	root          *rootwatch.Watch
 	status        *nodestatus.Publisher
+	notifier      *notifier.Notifier
 	exports       *exports.Server
 	leftovers     *leftovers.Devices
 	secrets       *secrets.Keeper // nil: there is no file that can change
@@ -106,6 +108,7 @@ func NewNode(cfg Config) (*Node, error) {
 	n.workers = worker.NewSet(n.workerConfig())
 	n.leftovers = leftovers.New(leftovers.Config{Node: cfg.Node, Log: n.log, BlockDevices: cfg.BlockDevices, FuseDevices: cfg.FuseDevices})
 	n.peers = peers.New(n.peersConfig())
+	n.notifier = notifier.New(cfg.notifySettings())
 	n.pageCache = cfg.CacheBudget
 	if n.pageCache == nil {
 		n.pageCache = pagecache.New(cfg.PageCache)
@@ -204,6 +207,7 @@ func (n *Node) Run(ctx context.Context) error {
 	}
 	n.wg.Go(func() { n.runAutoService(ctx) })
 	n.wg.Go(func() { n.runControllers(ctx) })
+	n.wg.Go(func() { n.runNotifier(ctx) })
 	n.wg.Go(func() { n.spaceMonitor.Run(ctx) })
 	n.wg.Go(func() { n.watchPeers(ctx) })
 	if n.cfg.Gossip {

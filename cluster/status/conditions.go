@@ -30,6 +30,7 @@ var Conditions, byName = joinTables(
 	finding.ReplicaConditions,
 	finding.AutoFailoverConditions,
 	finding.ServiceConditions,
+	finding.NotifyConditions,
 )
 
 func joinTables(tables ...[]finding.Row) ([]Condition, map[string]*finding.Row) {

@@ -24,6 +24,7 @@ func (c *Context) NodeFindings(n *NodeReport) []Finding {
 		finding.FindVoters(x.Finder, n.Voters)
 		finding.FindOverdueDrains(x.Finder, n.Hosts)
 		finding.FindUnfinishedCommands(x.Finder)
+		finding.FindFailingDestinations(x.Finder)
 	}
 	for _, h := range n.Hosts { // a wrong clock and an old secret concern all nodes
 		finding.FindOldSecret(x.Finder, h)

@@ -8,6 +8,7 @@ import (
 	"os"
 	"runtime"
 	"runtime/debug"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -56,7 +57,7 @@ are its user interface. "marsd demo" shows everything on this machine.`,
 				s.Print(cmd.OutOrStdout())
 			}
 			if check || show {
-				for _, w := range append(s.Warnings(), s.MissingPools()...) {
+				for _, w := range slices.Concat(s.Warnings(), s.MissingPools(), s.ExposedURLs()) {
 					fmt.Fprintln(cmd.ErrOrStderr(), "marsd: warning:", w)
 				}
 				if err := s.CheckStart(); err != nil {

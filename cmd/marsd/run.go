@@ -91,6 +91,9 @@ func warnOfSettings(log *slog.Logger, s *settings.Settings) {
 	for _, w := range s.Warnings() {
 		log.Warn("a setting is ambiguous", "reading", w)
 	}
+	for _, w := range s.ExposedURLs() {
+		log.Warn("a secret is not protected", "cause", w)
+	}
 }
 
 // awaitReady waits until the node serves its resources. It returns false if ctx ends before.

@@ -121,11 +121,11 @@ var notDrawn = map[string]string{
 	`invite|set-(key|backup|admission)|rotate-secret`:                                                           "all simulated nodes have fixed keys",
 	`fake-sync|set-replay|set-link|delete-file`:                                                                 "an expert overrules the checks, so no result is promised",
 	`consistent|rehearse|bisect|set-(activation|read-only-devices)|set-systemd-.*|systemd-.*|(at|de)tach-fuse`:  "it needs other programs or the kernel",
-	`set-filesystem`:                  "a simulated volume has no file system",
-	`start-service`:                   "no drawn step holds a service back; TestServiceAdvice runs it",
-	`reset-pool`:                      "a simulated node keeps its storage",
-	`timeline|wait-.*|update-cluster`: "it only asks marsd for a fresh answer",
-	`(set-)?emergency-limit`:          "writes of emergency mode have no order; the seeds of TestSim cover that mode",
+	`set-filesystem`: "a simulated volume has no file system",
+	`start-service`:  "no drawn step holds a service back; TestServiceAdvice runs it",
+	`reset-pool`:     "a simulated node keeps its storage",
+	`timeline|wait-.*|update-cluster|notify-test`: "it only asks marsd for a fresh answer",
+	`(set-)?emergency-limit`:                      "writes of emergency mode have no order; the seeds of TestSim cover that mode",
 	`set-disk|(de)?activate-guest|set-(global-.*|sync-limit-value|.*digests|block-size|check-limits|traffic-limit|verify-interval)`: "it changes neither the content nor the order of events",
 }
 

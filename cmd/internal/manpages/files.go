@@ -112,7 +112,8 @@ func settingsFile(flags *pflag.FlagSet) string {
 
 // units of the values of settings, by their types.
 var units = map[string]string{"size": "bytes, K, M, G, T", "duration": "ms, s, m, h", "int": "number",
-	"int64": "number", "bool": "true, false", "amounts": "4 amounts", "string": "text", "stringSlice": "list"}
+	"int64": "number", "bool": "true, false", "amounts": "4 amounts", "string": "text", "stringSlice": "list",
+	"destinations": "list", "url": "URL"}
 
 // settingsPage returns docs/reference/SETTINGS.md.
 func settingsPage(flags *pflag.FlagSet) string {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"mars/internal/format/notifyspec"
 	"mars/internal/sys/conffile"
 )
 
@@ -40,7 +41,11 @@ func setLine(flags *pflag.FlagSet, l conffile.Line) error {
 	case f == nil || l.Name == fileFlag:
 		return fmt.Errorf("marsd has no setting %q", l.Name)
 	case !f.Changed:
-		if err := f.Value.Set(l.Value); err != nil {
+		err := f.Value.Set(l.Value)
+		if err != nil && notifyspec.IsSecret(l.Name) {
+			return fmt.Errorf("%s: %w", l.Name, err)
+		}
+		if err != nil {
 			return fmt.Errorf("%s = %s: %w", l.Name, l.Value, err)
 		}
 	}

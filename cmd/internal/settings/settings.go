@@ -17,6 +17,7 @@ import (
 	"mars/device/nbd"
 	"mars/internal/format/input"
 	"mars/internal/format/nbdproto"
+	"mars/internal/format/notifyspec"
 	"mars/internal/format/poolspec"
 	"mars/internal/format/servicespec"
 	"mars/internal/sys/pagecache"
@@ -45,7 +46,8 @@ type HTTP struct {
 }
 
 // Reloadable are the settings that can change in a running marsd; the others need marsd reload or a restart.
-var Reloadable = []string{"log-rotate-size", "log-level", "verify-rate"}
+var Reloadable = []string{"log-rotate-size", "log-level", "verify-rate", notifyspec.Setting,
+	notifyspec.HeartbeatSetting, notifyspec.DelaySetting}
 
 // Values of --kernel-nbd.
 const (
@@ -65,6 +67,7 @@ func New() *Settings {
 	}
 	s.Node.Transport.LogConnections = transport.DefaultConfig().LogConnections
 	s.Node.Transport.Congestion = "auto"
+	s.Node.NotifyDelay = notifyspec.DefaultDelay
 	s.Node.NBDTLS.Mode = cluster.TLSRequire
 	s.Node.NBDMaxClients, s.Node.NBDClientMemory = nbd.DefaultConfig().MaxConns, nbd.DefaultConfig().MaxMemory
 	return s
@@ -84,6 +87,7 @@ func (s *Settings) Flags(f *pflag.FlagSet) {
 			"and the mount options suid and dev (nothing)")
 	f.Var(duration(&s.Cron), "cron", "how often marsd does the work of marsadm cron by itself; 0 = never")
 	s.intervalFlags(f)
+	s.notifyFlags(f)
 	f.Var(text(&s.HTTP.Addr, parsePort), "http",
 		"ADDR:PORT of the status page, and of the metrics for Prometheus. "+
 			"Every program that reaches it can read them (off)")

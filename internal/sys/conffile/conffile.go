@@ -3,6 +3,7 @@
 package conffile
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -75,7 +76,7 @@ func parseValue(s string) (string, error) {
 		value, rest, closed := strings.Cut(s[1:], quote)
 		rest = strings.TrimSpace(rest)
 		if !closed || (rest != "" && rest[0] != '#') {
-			return "", fmt.Errorf("%s: the quotes do not enclose the value", s)
+			return "", errors.New("the quotes do not enclose the value") // which can be a secret
 		}
 		return strings.TrimSpace(value), nil
 	}

@@ -24,6 +24,7 @@ var elsewhere = map[string]string{
 	"key-differs": "e2e TestAdviceTrust", "key-revoked": "e2e TestAdviceTrust", "own-key-revoked": "e2e TestAdviceTrust",
 	"links-refused": "e2e TestAdviceTrust", "many-links": "e2e TestAdviceTrust", "protection-holds": "e2e TestAdviceTrust",
 	"kept-state-full": "e2e TestAdvicePreResyncSnapshotFull", "shorter-by-sync": "e2e TestAdviceShorterWay",
+	"notify-failing":     "e2e TestAdviceNotifyFailing",
 	"target-differs":     "e2e TestAdviceTargetDiffers",
 	"target-unshared":    "status/target-directories.txt", // only status shows it
 	"copy-changed":       "e2e TestAdviceVerify",

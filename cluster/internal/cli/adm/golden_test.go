@@ -185,7 +185,7 @@ func TestEveryVerbIsGolden(t *testing.T) {
 	for _, g := range groups() {
 		for _, v := range g.verbs {
 			runs := good
-			if v.name == "top" || v.name == "setup" { // they need a terminal or systemd: see TestTop and package setup
+			if v.name == "top" || v.name == "setup" || v.name == "notify-test" { // they need a terminal, systemd or a real marsd
 				runs = bad
 			}
 			for _, r := range retired {

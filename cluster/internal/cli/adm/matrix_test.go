@@ -160,6 +160,7 @@ set-replay r0 1                                                    | R R R R R R
 set-replay r0 9 --force                                            | R R R R R R R R R R R R R R
 resize r0                                                          | R R R R n n R R R R R R n R
 wait-cluster,wait-connect,update-cluster                           | R n n n n n n n n n R n n n
+notify-test                                                        | R R R R R R R R R R R R R R
 wait-resource r0 is-attach                                         | R R n n n n T n n n n n n n
 wait-resource r0 primary-off                                       | R R n n T T n n n n n T T n
 admit-clients r0                                                   | R R D D D D D D D D D D D D

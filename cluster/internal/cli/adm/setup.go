@@ -8,6 +8,7 @@ import (
 	"mars/cluster/internal/command/setup"
 	"mars/cluster/internal/model/refusal"
 	"mars/internal/format/input"
+	"mars/internal/format/notifyspec"
 )
 
 var (
@@ -26,6 +27,10 @@ var (
 		help: "print the join command for each of these nodes"})
 	optAllowServices = textOption(option{name: "allow-services", value: "WORD,...", repeated: addsUp, nonEmpty: true, strict: true,
 		help: "directories, units and virtual IPs that services may use here"})
+	optNotify = textOption(option{name: notifyspec.Setting, value: "DESTINATION,...", repeated: addsUp, nonEmpty: true, strict: true,
+		help: "mailto:ADDRESS, a URL or a program that is told of problems"})
+	optNotifyHeartbeat = textOption(option{name: notifyspec.HeartbeatSetting, value: "URL", nonEmpty: true, strict: true,
+		help: "a URL that gets a request each minute while all is well"})
 	optJoin = textOption(option{name: "join", value: "TOKEN", nonEmpty: true, strict: true,
 		help: "join a cluster with the token that --invite has printed"})
 )
@@ -36,12 +41,13 @@ func setupVerbs() []verb {
 		help: "make this machine a node with a pool, and create or join a cluster",
 		about: "It shows its plan, creates and mounts the file system for /mars unless there is one, starts marsd, " +
 			"and checks ports, clocks and the driver. It formats only what it has created. After a failure, repeat " +
-			"the command. The commands that --invite prints carry the allowed services of this node, and its backup " +
+			"the command. The commands that --invite prints carry the allowed services of this node, the mail " +
+			"addresses and URLs of its notifications, and its backup " +
 			"targets with their writer keys and credentials. They replace earlier invitations. --force skips the " +
 			"questions, and can invite a machine that replaces a node.",
 		example: "marsadm setup --vg vg0 --site east --invite hostb=west,hostc=north",
 		options: uses(optVG, optDir, optLogSize, optSite, optIP, optArchive, optKey, optCredentials, optNoEncryption, optMaxLock, optInvite,
-			optValid.withHelp("how long an invitation is valid (1h)"), optAllowServices, optJoin),
+			optValid.withHelp("how long an invitation is valid (1h)"), optAllowServices, optNotify, optNotifyHeartbeat, optJoin),
 		noTree: true, writesFiles: true, run: setUp,
 	}}
 }
@@ -49,6 +55,7 @@ func setupVerbs() []verb {
 func setUp(ctx context.Context, s *session, _ []string) (err error) {
 	o := setup.Options{Group: optVG.of(s), Dir: optDir.of(s), LogSize: optLogSize.of(s), Site: optSite.of(s), Address: optIP.of(s),
 		Join: optJoin.of(s), Invite: input.List(optInvite.of(s)), AllowServices: input.Words(optAllowServices.of(s)),
+		Notify: notifyspec.Split(optNotify.of(s)), NotifyHeartbeat: optNotifyHeartbeat.of(s),
 		Archive: archiveops.Target{Name: optArchive.of(s), KeyFile: optKey.of(s), CredentialsFile: optCredentials.of(s),
 			NoEncryption: optNoEncryption.of(s), MaxLock: maxLock(s)}}
 	if o.Valid, err = s.validity(time.Hour); err != nil {

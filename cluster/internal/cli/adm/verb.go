@@ -134,7 +134,8 @@ func (g group) withAliases() group {
 
 func declaredGroups() []group {
 	return []group{
-		{"Cluster", slices.Concat(setupVerbs(), clusterVerbs(), admissionVerbs(), secretVerbs(), mergeVerbs(), voterVerbs(), desiredVerbs())},
+		{"Cluster", slices.Concat(setupVerbs(), clusterVerbs(), admissionVerbs(), secretVerbs(), mergeVerbs(), voterVerbs(), desiredVerbs(),
+			notifyVerbs())},
 		{"Resources", slices.Concat(resourceVerbs(), volumeVerbs(), poolVerbs(), cloneVerbs(), guestVerbs())},
 		{"Switches", switchVerbs()},
 		{"Failover and high availability", slices.Concat(failoverVerbs(), nodeVerbs(), roleVerbs(), autoFailoverVerbs(),

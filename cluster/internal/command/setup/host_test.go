@@ -40,8 +40,9 @@ type host struct {
 	ahead            time.Duration // of the clock of marsd
 	mounted, enabled bool
 	timerRuns        bool
-	stop             func()   // nil: marsd does not run
-	allowed          []string // by the last marsd
+	stop             func()        // nil: marsd does not run
+	allowed          []string      // by the last marsd
+	notifies         notifications // likewise
 	changes          int
 
 	mu   sync.Mutex
@@ -223,7 +224,8 @@ func (h *host) stopDaemon() {
 
 // startDaemon gives the node a directory in the place of its volume group.
 func (h *host) startDaemon() {
-	text, allowed, _ := strings.Cut(h.read("marsd.conf"), "allow-services =")
+	text, _, _ := strings.Cut(h.read("marsd.conf"), "\nnotify")
+	text, allowed, _ := strings.Cut(text, "allow-services =")
 	_, text, _ = strings.Cut(text, "\npools = ")
 	h.allowed = strings.Fields(strings.ReplaceAll(allowed, "allow-services =", ""))
 	pools, err := poolspec.Append(nil, strings.NewReplacer("lvm=vg0", "dir="+h.dir, poolspec.Thin+"=vg0/thin", "dir="+h.dir).Replace(text))
@@ -232,6 +234,10 @@ func (h *host) startDaemon() {
 	c.Bind, c.SecretFile, c.NBDDir, c.Log = h.address, h.path("secret"), h.path("run"), slog.New(slog.DiscardHandler)
 	c.Scan, c.Heartbeat, c.RetryMin, c.RetryMax = 50*time.Millisecond, 100*time.Millisecond, 20*time.Millisecond, 200*time.Millisecond
 	c.AllowServices = h.allowed
+	h.notifies, err = (&run{settings: settings{file: h.path("marsd.conf")}}).readNotifications()
+	must(h.t, err)
+	c.Notify, c.NotifyHeartbeat = h.notifies.Words, h.notifies.Heartbeat
+	c.NotifyDelay = time.Hour // so that no mail is sent
 	c.Now = func() time.Time { return time.Now().Add(h.ahead) }
 	node, err := cluster.NewNode(c)
 	must(h.t, err)

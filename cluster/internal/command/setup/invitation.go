@@ -34,6 +34,9 @@ type invitation struct {
 
 	AllowServices []string `json:"allow_services,omitempty"` // that setting of Peer
 
+	Notify       []string `json:"notify,omitempty"`        // the names of its destinations, without programs
+	SealedNotify []byte   `json:"sealed_notify,omitempty"` // those destinations
+
 	Targets map[string]string `json:"targets,omitempty"` // their addresses by name
 	sealed  []byte            // their keys and credentials
 }
@@ -104,6 +107,9 @@ func (r *run) invite(ctx context.Context) (err error) {
 	in := invitation{Cluster: schema.UUID.Get(r.s.Tree), Peer: r.node, Address: schema.Address.Of(r.node).Get(r.s.Tree),
 		Made: now, Expires: now.Add(r.Valid), AllowServices: r.allowance()}
 	if in.Targets, in.sealed, err = r.sealTargets(); err != nil {
+		return err
+	}
+	if in.Notify, in.SealedNotify, err = r.sealNotifications(); err != nil {
 		return err
 	}
 	line := []string{"marsadm", "setup", "--vg", r.pool.Place}

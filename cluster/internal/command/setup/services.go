@@ -55,12 +55,13 @@ func (r *run) daemonHasAllowance() bool {
 	return schema.Allowance.Of(r.node).Get(r.s.Tree) == service.AllowanceDigest(r.allowance())
 }
 
-// onlyAllows reports whether the command does nothing but allow services on a node that has no pool, for example
-// because the node was set up by hand.
-func (r *run) onlyAllows() bool {
+// onlyAddsSettings reports whether the command does nothing but allow services or add notifications on a node that has
+// no pool, for example because the node was set up by hand.
+func (r *run) onlyAddsSettings() bool {
 	describesNode := r.Group != "" || r.Dir != "" || r.Site != "" || r.Address != "" || r.LogSize != 0
 	concernsCluster := r.Join != "" || len(r.Invite) > 0 || r.Archive != archiveops.Target{}
-	return len(r.AllowServices) > 0 && len(r.settings.pools) == 0 && !describesNode && !concernsCluster
+	addsSettings := len(r.AllowServices) > 0 || len(r.Notify) > 0 || r.NotifyHeartbeat != ""
+	return addsSettings && len(r.settings.pools) == 0 && !describesNode && !concernsCluster
 }
 
 func (r *run) inspectReload(context.Context) (string, error) {

@@ -5,8 +5,9 @@
 //
 //   - It inspects all steps and shows its plan before the first change.
 //   - It formats only a volume that it has marked at its creation, and mounts over no foreign file.
-//   - It only appends to /etc/fstab and to the settings of marsd.
-//   - An invitation has no restore key. Only a node with the cluster secret can read its writer keys and credentials.
+//   - It only appends to /etc/fstab and to the settings of marsd. It makes the latter private before it adds a URL.
+//   - An invitation has no restore key. Only a node with the cluster secret can read its writer keys, credentials and
+//     URLs.
 //
 // # Non-guarantees
 //
@@ -37,7 +38,9 @@ type Options struct {
 	Site       string // "": the name of the node
 	Address    string // "": see findAddress
 
-	AllowServices []string // words for that setting of marsd
+	AllowServices   []string // words for that setting of marsd
+	Notify          []string // likewise
+	NotifyHeartbeat string
 
 	Archive archiveops.Target // its Name is [NAME=]ADDRESS; "": none
 	Join    string            // an invitation; "": the node creates a cluster
@@ -71,8 +74,13 @@ type run struct {
 }
 
 func (r *run) steps() []step {
-	if r.onlyAllows() {
-		return []step{{r.inspectAllowance, r.addAllowance}, {r.inspectReload, r.reloadDaemon}}
+	if r.onlyAddsSettings() {
+		return []step{
+			{r.inspectAllowance, r.addAllowance},
+			{r.inspectReload, r.reloadDaemon},
+			{r.inspectNotify, r.addNotify},
+			{r.inspectNotifyReload, r.reloadForNotify},
+		}
 	}
 	return []step{
 		{inspect: r.checkClock},
@@ -88,6 +96,8 @@ func (r *run) steps() []step {
 		{r.inspectCluster, r.enterCluster},
 		{r.inspectOffer, r.awaitOffer},
 		{r.inspectTargets, r.storeTargets},
+		{r.inspectNotify, r.addNotify},
+		{r.inspectNotifyReload, r.reloadForNotify},
 		{r.inspectPeers, r.checkPeers},
 		{r.inspectInvitations, r.invite},
 	}
@@ -112,7 +122,7 @@ func newRun(s *control.Session, o Options, m machine) (r *run, err error) {
 	if err := r.readSettings(); err != nil {
 		return nil, err
 	}
-	if r.onlyAllows() {
+	if r.onlyAddsSettings() {
 		return r, nil
 	}
 	return r, r.choosePool()

@@ -2,10 +2,6 @@ package setup
 
 import (
 	"context"
-	"crypto/aes"
-	"crypto/cipher"
-	"crypto/hkdf"
-	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -20,7 +16,6 @@ import (
 	"mars/cluster/internal/storage/archive"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
-	"mars/transport"
 )
 
 // defaultTarget is the name that the example of marsadm apply uses.
@@ -117,19 +112,10 @@ func (r *run) storeTargets(ctx context.Context) error {
 	return err
 }
 
-func sealer(secret transport.Secret) (cipher.AEAD, error) {
-	key, err := hkdf.Key(sha256.New, secret, nil, "mars setup targets 1", 32)
-	if err != nil {
-		return nil, err
-	}
-	block, err := aes.NewCipher(key)
-	if err != nil {
-		return nil, err
-	}
-	return cipher.NewGCMWithRandomNonce(block)
-}
+// targetsPurpose names the encryption key of the targets in an invitation.
+const targetsPurpose = "targets"
 
-// sealTargets encrypts the backup targets of this node, because an invitation stays in the history of a shell.
+// sealTargets returns the addresses of the backup targets of this node, and the targets in encrypted form.
 func (r *run) sealTargets() (addresses map[string]string, sealed []byte, err error) {
 	addresses, all := make(map[string]string), make(map[string]archive.Named)
 	for _, name := range r.targets().Names() {
@@ -138,35 +124,20 @@ func (r *run) sealTargets() (addresses map[string]string, sealed []byte, err err
 		}
 		addresses[name] = all[name].Address
 	}
-	secret, err := transport.LoadSecret(r.secretFile())
-	if err != nil {
-		return nil, nil, err
-	}
-	aead, err := sealer(secret)
-	if err != nil {
-		return nil, nil, err
-	}
-	text, err := json.Marshal(all)
-	return addresses, aead.Seal(nil, nil, text, nil), err
+	sealed, err = r.seal(all, targetsPurpose)
+	return addresses, sealed, err
 }
 
 func (r *run) unsealTarget(name string) (t archive.Named, err error) {
-	secrets, err := transport.LoadSecrets(r.secretFile())
+	text, err := r.unseal(r.invitation.sealed, targetsPurpose)
 	if err != nil {
 		return t, err
 	}
-	for _, secret := range secrets {
-		aead, err := sealer(secret)
-		if err != nil {
-			return t, err
-		}
-		var all map[string]archive.Named
-		text, err := aead.Open(nil, nil, r.invitation.sealed, nil)
-		if err == nil && json.Unmarshal(text, &all) == nil && all[name].Address == r.invitation.Targets[name] {
-			t = all[name]
-			t.Credentials, err = t.Credentials.Adopt(r.targets().Dir)
-			return t, err
-		}
+	var all map[string]archive.Named
+	if json.Unmarshal(text, &all) != nil || all[name].Address != r.invitation.Targets[name] {
+		return t, refusal.New("marsadm set-target stores it", "the cluster secret has changed, so the target %s of the invitation cannot be read", name)
 	}
-	return t, refusal.New("marsadm set-target stores it", "the cluster secret has changed, so the target %s of the invitation cannot be read", name)
+	t = all[name]
+	t.Credentials, err = t.Credentials.Adopt(r.targets().Dir)
+	return t, err
 }

@@ -1,0 +1,117 @@
+package notifier
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"mars/cluster/internal/daemon/notifier/deliver"
+	"mars/cluster/internal/model/notice"
+	"mars/cluster/internal/planning/notifyplan"
+	"mars/internal/format/notifyspec"
+	"mars/internal/format/schema"
+	"mars/internal/sys/logkey"
+)
+
+const (
+	attemptTimeout = 15 * time.Second
+	killTimeout    = 5 * time.Second // after that
+)
+
+// result is the end of an attempt.
+type result struct {
+	outbox  *outbox
+	message *notice.Message     // nil for a heartbeat
+	test    schema.NotifyResult // the beginning of the answer; zero unless it is a test
+	output  string
+	err     error
+}
+
+// startAttempts delivers the oldest message of each outbox. A node that is no longer the sender goes on with its queue
+// until another node has delivered something.
+func (n *Notifier) startAttempts(ctx context.Context) {
+	for _, o := range n.outboxes {
+		switch {
+		case o.busy || time.Now().Before(o.retryAt):
+		case len(o.Queue) > 0:
+			o.busy = true
+			go n.attempt(ctx, result{outbox: o, message: o.next()})
+		case o.to.Kind == notifyspec.Heartbeat && o.needsObserver() && n.observer != nil && n.observer.watch.AllIsWell(o.to.ID):
+			o.busy = true
+			go n.attempt(ctx, result{outbox: o})
+		}
+	}
+}
+
+// attempt runs beside the Notifier, so that a destination that hangs delays no other.
+func (n *Notifier) attempt(ctx context.Context, r result) {
+	limited, cancel := context.WithTimeout(ctx, attemptTimeout)
+	defer cancel()
+	ended := r
+	send := func() { ended.output, ended.err = deliver.Send(limited, ended.outbox.to, ended.message) }
+	if r.outbox.calls.DoContext(ctx, attemptTimeout+killTimeout, send) {
+		r = ended
+	} else {
+		r.err = errors.New("it hangs, and cannot be killed")
+	}
+	if ctx.Err() != nil {
+		return
+	}
+	select {
+	case n.results <- r:
+	case <-ctx.Done():
+	}
+}
+
+func (n *Notifier) finish(r result) {
+	o := r.outbox
+	if r.test.Token != "" {
+		n.finishTest(r)
+		return
+	}
+	o.busy = false
+	switch {
+	case r.err != nil:
+		o.failed(r.err)
+		if o.failures == 1 || o.failures == failureLimit {
+			n.Log.Warn("a notification has failed, and will be repeated", "destination", o.to.String(), logkey.Err, r.err)
+		}
+	case r.message == nil:
+		o.succeeded()
+		o.retryAt = time.Now().Add(n.pingInterval())
+	default:
+		o.succeeded()
+		o.delivered(r.message.ID)
+		n.Log.Info("notification sent", "destination", o.to.String(), "subject", r.message.Subject)
+	}
+}
+
+// answerTest begins the attempts that marsadm notify-test has asked for.
+func (n *Notifier) answerTest(ctx context.Context) {
+	request := schema.NotifyRequest.Of(n.Node)
+	token, asked := request.Lookup(n.Tree)
+	if !asked || token == n.testToken {
+		return
+	}
+	n.testToken = token
+	n.report(n.Tree.Unlink(request.Path))
+	m := notifyplan.TestMessage(schema.UUID.Get(n.Tree), n.Node, n.Now())
+	for _, o := range n.outboxes {
+		test := schema.NotifyResult{Token: token, Of: len(n.outboxes), Name: o.to.String()}
+		go n.attempt(ctx, result{outbox: o, message: m, test: test})
+	}
+}
+
+// finishTest begins or ends the warning about the destination before it answers.
+func (n *Notifier) finishTest(r result) {
+	answer := r.test
+	answer.Output = r.output
+	if r.err != nil {
+		answer.Error = r.err.Error()
+		r.outbox.setError(answer.Error)
+	} else {
+		r.outbox.succeeded()
+	}
+	n.store()
+	n.report(n.Tree.Set(schema.NotifyAnswer.Of(n.Node, r.outbox.to.ID).To(answer)))
+}

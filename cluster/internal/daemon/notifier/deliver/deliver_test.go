@@ -1,0 +1,165 @@
+package deliver
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"log"
+	"mime"
+	"mime/quotedprintable"
+	"net/http"
+	"net/http/httptest"
+	"net/mail"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"mars/cluster/internal/model/notice"
+	"mars/internal/format/notifyspec"
+	"mars/internal/testkit/testutil"
+)
+
+const markup = "ä\"}, <!channel> @all [a](b) $(id)\r\nBcc: other\nMARS_X=1\x00"
+
+var message = &notice.Message{Subject: markup, Text: markup + "\n.\nend", Kind: notice.KindProblem, Level: "WARNING"}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func destination(t *testing.T, word string) notifyspec.Destination {
+	list, err := notifyspec.Parse([]string{word}, "")
+	must(t, err)
+	return list[0]
+}
+
+func TestWebhookGetsText(t *testing.T) {
+	got := make(chan notice.Message, 1)
+	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		var m notice.Message
+		if err := json.NewDecoder(r.Body).Decode(&m); err != nil || r.Method != http.MethodPost || r.Header.Get("Content-Type") != "application/json" {
+			t.Errorf("%s %v: %v", r.Method, r.Header, err)
+		}
+		got <- m
+	}))
+	defer server.Close()
+	_, err := Send(t.Context(), destination(t, server.URL), message)
+	must(t, err)
+	m := <-got
+	if m.Subject != markup || !strings.Contains(m.Text, "&lt;!channel&gt;") || strings.Contains(m.Text, "@all") || strings.Contains(m.Text, "](") {
+		t.Errorf("%+v", m)
+	}
+}
+
+func TestErrorsHideURL(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	handler := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch r.URL.Path {
+		case "/hidden/fail":
+			http.Error(w, r.URL.Path, http.StatusInternalServerError)
+		case "/hidden/redirect":
+			http.Redirect(w, r, "/hidden/target", http.StatusTemporaryRedirect)
+		case "/hidden/abort":
+			panic(http.ErrAbortHandler)
+		case "/hidden/hang":
+			io.Copy(io.Discard, r.Body)
+			cancel()
+			<-r.Context().Done()
+		default:
+			t.Errorf("%s is requested", r.URL.Path)
+		}
+	})
+	server := httptest.NewServer(handler)
+	defer server.Close()
+	untrusted := httptest.NewUnstartedServer(handler)
+	untrusted.Config.ErrorLog = log.New(io.Discard, "", 0)
+	untrusted.StartTLS()
+	defer untrusted.Close()
+	for _, tt := range [][2]string{
+		{server.URL + "/hidden/fail", "HTTP 500"},
+		{server.URL + "/hidden/redirect", "redirects"},
+		{server.URL + "/hidden/abort", "closed the connection"},
+		{untrusted.URL + "/hidden", "certificate"},
+		{server.URL + "/hidden/hang", "in time"}, // the last one, because it ends ctx
+	} {
+		output, err := Send(ctx, destination(t, tt[0]), message)
+		if err == nil || !strings.Contains(err.Error(), tt[1]) || strings.Contains(err.Error(), "hidden") || strings.Contains(err.Error(), "127.") || output != "" {
+			t.Errorf("%s: %v, %q", tt[0], err, output)
+		}
+	}
+}
+
+func TestMailHasOnlyItsHeaders(t *testing.T) {
+	parsed, err := mail.ReadMessage(bytes.NewReader(mailText("ops@example.org", message)))
+	must(t, err)
+	subject, err := new(mime.WordDecoder).DecodeHeader(parsed.Header.Get("Subject"))
+	must(t, err)
+	if len(parsed.Header) != 6 || subject != oneLine(markup) {
+		t.Errorf("%q", parsed.Header)
+	}
+	body, err := io.ReadAll(quotedprintable.NewReader(parsed.Body))
+	must(t, err)
+	if want := strings.ReplaceAll(message.Text, "\r", "") + "\n"; string(body) != want {
+		t.Errorf("%q, want %q", body, want)
+	}
+}
+
+// script returns a program, and the directory in which it runs its commands.
+func script(t *testing.T, commands string) (notifyspec.Destination, string) {
+	dir := t.TempDir()
+	text := "#!" + testutil.Program(t, "sh") + "\ncd " + dir + "\n" + commands + "\n"
+	must(t, os.WriteFile(filepath.Join(dir, "program"), []byte(text), 0o700))
+	return destination(t, filepath.Join(dir, "program")), dir
+}
+
+func TestProgramGetsJSONAndNoSecret(t *testing.T) {
+	t.Setenv("MARS_SECRET", "hidden")
+	program, dir := script(t, `read -r line; printf '%s' "$line" >input; printf '%s' "$#$MARS_SECRET$MARS_X$MARS_NOTIFY_SUBJECT" >env`)
+	_, err := Send(t.Context(), program, message)
+	must(t, err)
+	input, _ := os.ReadFile(filepath.Join(dir, "input"))
+	env, _ := os.ReadFile(filepath.Join(dir, "env"))
+	if string(input)+"\n" != string(encode(message)) || string(env) != "0"+oneLine(markup) {
+		t.Errorf("input %q, environment %q", input, env)
+	}
+}
+
+func TestOutputStaysOutOfError(t *testing.T) {
+	program, _ := script(t, "echo hidden >&2; exit 3")
+	output, err := Send(t.Context(), program, message)
+	if output != "hidden" || err == nil || !strings.HasSuffix(err.Error(), "exit status 3") {
+		t.Errorf("%q, %v", output, err)
+	}
+}
+
+func TestTimeoutKillsChildren(t *testing.T) {
+	program, dir := script(t, testutil.Program(t, "sleep")+" 600 & echo $! >new; "+testutil.Program(t, "mv")+" new pid; wait")
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	ended := make(chan error, 1)
+	go func() {
+		_, err := Send(ctx, program, message)
+		ended <- err
+	}()
+	var pid []byte
+	testutil.WaitFor(t, time.Minute, "the child runs", func() bool {
+		pid, _ = os.ReadFile(filepath.Join(dir, "pid"))
+		return len(pid) > 0
+	})
+	cancel()
+	if err := <-ended; !errors.Is(err, errTimeout) {
+		t.Error(err)
+	}
+	testutil.WaitFor(t, time.Minute, "the child has ended", func() bool {
+		line, _ := os.ReadFile("/proc/" + strings.TrimSpace(string(pid)) + "/cmdline")
+		return len(line) == 0
+	})
+}

@@ -1,0 +1,20 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+
+	"mars/cluster/internal/daemon/notifier"
+	"mars/cluster/status"
+	"mars/internal/format/notifyspec"
+)
+
+func (c *Config) notifySettings() notifier.Settings {
+	destinations, _ := notifyspec.Parse(c.Notify, c.NotifyHeartbeat) // Validate has checked them
+	return notifier.Settings{Destinations: destinations, Delay: cmp.Or(c.NotifyDelay, notifyspec.DefaultDelay)}
+}
+
+func (n *Node) runNotifier(ctx context.Context) {
+	n.notifier.Run(ctx, notifier.Config{Node: n.cfg.Node, FS: n.cfg.FS, Tree: n.tree, Log: n.log, Now: n.cfg.Now,
+		Status: func() *status.Context { return StatusContext(n.tree, n.cfg.Node) }})
+}
