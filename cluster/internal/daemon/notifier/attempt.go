@@ -7,7 +7,6 @@ import (
 
 	"mars/cluster/internal/daemon/notifier/deliver"
 	"mars/cluster/internal/model/notice"
-	"mars/cluster/internal/planning/notifyplan"
 	"mars/internal/format/notifyspec"
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
@@ -84,34 +83,4 @@ func (n *Notifier) finish(r result) {
 		o.delivered(r.message.ID)
 		n.Log.Info("notification sent", "destination", o.to.String(), "subject", r.message.Subject)
 	}
-}
-
-// answerTest begins the attempts that marsadm notify-test has asked for.
-func (n *Notifier) answerTest(ctx context.Context) {
-	request := schema.NotifyRequest.Of(n.Node)
-	token, asked := request.Lookup(n.Tree)
-	if !asked || token == n.testToken {
-		return
-	}
-	n.testToken = token
-	n.report(n.Tree.Unlink(request.Path))
-	m := notifyplan.TestMessage(schema.UUID.Get(n.Tree), n.Node, n.Now())
-	for _, o := range n.outboxes {
-		test := schema.NotifyResult{Token: token, Of: len(n.outboxes), Name: o.to.String()}
-		go n.attempt(ctx, result{outbox: o, message: m, test: test})
-	}
-}
-
-// finishTest begins or ends the warning about the destination before it answers.
-func (n *Notifier) finishTest(r result) {
-	answer := r.test
-	answer.Output = r.output
-	if r.err != nil {
-		answer.Error = r.err.Error()
-		r.outbox.setError(answer.Error)
-	} else {
-		r.outbox.succeeded()
-	}
-	n.store()
-	n.report(n.Tree.Set(schema.NotifyAnswer.Of(n.Node, r.outbox.to.ID).To(answer)))
 }

@@ -63,6 +63,7 @@ type Notifier struct {
 	electedAt   time.Time
 	observer    *observer // nil while this node has no need to watch
 	testToken   string    // of the last notify-test
+	testedAt    time.Time
 	cannotWrite bool
 }
 
@@ -103,6 +104,7 @@ func (n *Notifier) Run(ctx context.Context, cfg Config) {
 }
 
 func (n *Notifier) step(ctx context.Context) {
+	n.expireAnswers()
 	n.answerTest(ctx)
 	if time.Since(n.started) >= n.startGrace() {
 		n.decide()

@@ -73,7 +73,7 @@ func (o *observer) pause() time.Duration {
 	switch {
 	case o.waiting:
 		return min(waitingShare*o.cost, 2*interval)
-	case o.changed:
+	case o.changed || len(o.silent) > 0:
 		return min(max(busyShare*o.cost, 2*interval), 12*interval)
 	}
 	return min(max(idleShare*o.cost, 6*interval), 60*interval)

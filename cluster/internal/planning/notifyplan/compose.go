@@ -72,7 +72,7 @@ func truncate[T any](list *[]T) (omitted int) {
 func (w *Watch) endText(key string, told schema.ToldProblem) string {
 	inCluster := slices.ContainsFunc(w.Summary.Nodes, func(n status.NodeSummary) bool { return n.Host == told.Host })
 	switch {
-	case !strings.HasPrefix(key, outagePrefix):
+	case key != nodeKey(outageKind, told.Host):
 		return clip(cmp.Or(told.Text, key), maxText)
 	case inCluster:
 		return clip(told.Host+" is reachable again", maxText)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/model/notice"
+	"mars/cluster/status"
 	"mars/internal/format/notifyspec"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
@@ -37,11 +38,22 @@ func (w *Watch) Decide(to notifyspec.Destination, ledger schema.Ledger) Decision
 	due := lists.Filter(all, func(n news) bool { return n.due <= w.Now })
 	if len(due) == 0 || w.waitsForMore(all, due) {
 		soon := slices.ContainsFunc(all, func(n news) bool { return n.due <= w.Now+w.delay })
-		return Decision{Ledger: ledger, Waiting: soon}
+		return Decision{Ledger: ledger, Waiting: soon || w.outageIsNear()}
 	}
 	due = w.withRelated(all, due)
 	next := w.record(ledger, due)
-	return Decision{Message: w.compose(due, ledger, next), Ledger: next, Waiting: len(due) < len(all)}
+	return Decision{Message: w.compose(due, ledger, next), Ledger: next, Waiting: true}
+}
+
+// outageIsNear reports whether a node has been unreachable so briefly that status may not call it a problem yet.
+func (w *Watch) outageIsNear() bool {
+	limit := time.Duration(status.DefaultLimits().Silent.Warn)*time.Second + w.gatherTime()
+	for _, silence := range w.silence {
+		if 0 < silence && silence < limit {
+			return true
+		}
+	}
+	return false
 }
 
 // waitsForMore reports whether further news becomes due in time to join the message.
@@ -112,7 +124,7 @@ func (w *Watch) newFailovers(ledger schema.Ledger) (list []news) {
 func (w *Watch) endedProblems(ledger schema.Ledger) (list []news) {
 	for _, key := range slices.Sorted(maps.Keys(ledger.Open)) {
 		_, unknown := w.silence[ledger.Open[key].Host] // its problems are out of sight
-		if w.topics[key] != nil || unknown {
+		if w.topics[key] != nil || w.expected[key] || unknown {
 			delete(w.gone, key)
 			continue
 		}

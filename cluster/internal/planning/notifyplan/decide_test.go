@@ -211,6 +211,9 @@ func TestStories(t *testing.T) {
 			problem(0, never, warning, "copies-missing", "a", "r0")}},
 		{name: "a copy that nobody makes", facts: []fact{problem(0, never, warning, "copies-missing", "a", "r0")},
 			want: "15m0s problem 1/0/0"},
+		{name: "a missing copy is not over when its sync begins",
+			facts: []fact{problem(0, 40*minute, warning, "copies-missing", "a", "r0"), syncing(20*minute, 40*minute)},
+			want:  "15m0s problem 1/0/0, 40m30s resolved 0/0/1"},
 
 		{name: "a successor repeats nothing, and announces the end", takeover: 5 * minute,
 			facts: []fact{outage(0, 10*minute, "b"), failovers(10*second, second, 5)},
@@ -244,6 +247,24 @@ func confirmed(facts ...fact) *Watch {
 	w.Observe(observe(0, facts))
 	w.Observe(observe(time.Minute, facts))
 	return w
+}
+
+// The caller makes summaries rarely, unless a decision says that it is waiting.
+func TestWaiting(t *testing.T) {
+	for name, tt := range map[string]struct {
+		facts []fact
+		want  bool
+	}{
+		"all is well":           {nil, false},
+		"a new problem":         {[]fact{problem(time.Minute, never, status.Warning, "detached", "b")}, true},
+		"a lag":                 {[]fact{problem(0, never, status.Warning, "replica-behind", "b")}, false},
+		"a node turns silent":   {[]fact{outage(50*second, never, "b")}, true},
+		"a drained node is off": {[]fact{drained("b"), outage(-hour, never, "b")}, false},
+	} {
+		if d := confirmed(tt.facts...).Decide(webhook, schema.Ledger{}); d.Waiting != tt.want || d.Message != nil {
+			t.Errorf("%s: %+v", name, d)
+		}
+	}
 }
 
 func TestFailingDestination(t *testing.T) {

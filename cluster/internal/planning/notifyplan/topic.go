@@ -37,25 +37,31 @@ type topic struct {
 	destination string        // the link of the destination whose failure it is
 }
 
-const outagePrefix = "down "
+// outageKind is the kind of the incident of unreachable nodes.
+const outageKind = "down"
+
+func nodeKey(kind, node string) string { return kind + " " + node }
 
 // situation is a summary, sorted for notifications.
 type situation struct {
-	topics  map[string]*topic // by key
-	silence map[string]time.Duration
-	notes   []notice.Problem // incidents that are no problem, and advise the next step
+	topics   map[string]*topic // by key
+	expected map[string]bool   // the keys of problems that are no topic, but are not over either
+	silence  map[string]time.Duration
+	notes    []notice.Problem // incidents that are no problem, and advise the next step
 
-	drained, syncing []string // nodes that may be off, and resources
+	drained []string // nodes that may be off
+	excused []string // resources that may lack a copy
 }
 
 func newSituation(sum *status.Summary) *situation {
-	s := &situation{topics: make(map[string]*topic), silence: make(map[string]time.Duration)}
+	s := &situation{topics: make(map[string]*topic), expected: make(map[string]bool),
+		silence: make(map[string]time.Duration)}
 	for _, n := range sum.Nodes {
 		s.addNode(n)
 	}
 	for _, r := range sum.Resources {
 		if slices.ContainsFunc(r.Members, s.isExcused) {
-			s.syncing = append(s.syncing, r.Resource)
+			s.excused = append(s.excused, r.Resource)
 		}
 	}
 	folded := sum.Fold()
@@ -106,21 +112,22 @@ func (s *situation) addIncident(p status.FoldedProblem) {
 }
 
 func (s *situation) addNodeTopic(kind, node string, problem notice.Problem) *topic {
-	t := s.add(kind+" "+node, node, problem)
-	t.outage = kind+" " == outagePrefix
+	t := s.add(nodeKey(kind, node), node, problem)
+	t.outage = kind == outageKind
 	t.silence = s.silence[node]
 	return t
 }
 
 func (s *situation) addProblem(p status.FoldedProblem) {
+	key := p.Condition + " " + p.Host
 	switch {
 	case s.isExpected(p.Problem):
+		s.expected[key] = true
 		return
 	case p.SilentNode != "":
-		s.addNodeTopic("down", p.SilentNode, describe(p))
+		s.addNodeTopic(outageKind, p.SilentNode, describe(p))
 		return
 	}
-	key := p.Condition + " " + p.Host
 	destination := ""
 	if p.Condition == finding.NotifyFailing {
 		key = p.Link
@@ -136,7 +143,7 @@ func (s *situation) isExpected(p status.Problem) bool {
 	if !slices.Contains(shortageConditions, p.Condition) {
 		return slices.Contains(progressConditions, p.Condition)
 	}
-	return !slices.ContainsFunc(p.Resources, func(res string) bool { return !slices.Contains(s.syncing, res) })
+	return !slices.ContainsFunc(p.Resources, func(res string) bool { return !slices.Contains(s.excused, res) })
 }
 
 func (s *situation) add(key, host string, problem notice.Problem) *topic {

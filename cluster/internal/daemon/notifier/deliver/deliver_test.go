@@ -14,6 +14,7 @@ import (
 	"net/mail"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -162,4 +163,14 @@ func TestTimeoutKillsChildren(t *testing.T) {
 		line, _ := os.ReadFile("/proc/" + strings.TrimSpace(string(pid)) + "/cmdline")
 		return len(line) == 0
 	})
+}
+
+// Most versions of sendmail need a setgid helper, a spool directory and a socket.
+func TestUnitLetsSendmailWork(t *testing.T) {
+	unit, err := os.ReadFile("../../../../../packaging/systemd/marsd.service")
+	must(t, err)
+	sandbox := regexp.MustCompile(`(?m)^(NoNewPrivileges|DynamicUser|CapabilityBoundingSet|ReadOnlyPaths|SystemCall\w+|Restrict\w+|Protect\w+|Private\w+)=`)
+	if option := sandbox.Find(unit); option != nil {
+		t.Errorf("%s can break sendmail", option)
+	}
 }

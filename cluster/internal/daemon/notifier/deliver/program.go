@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"syscall"
 	"time"
@@ -24,6 +25,7 @@ const maxOutput = 400
 // run executes a program with a standard input. A timeout kills its whole process group. After a normal end its
 // children stay, because a sendmail can deliver in the background.
 func run(ctx context.Context, line, env []string, stdin []byte) (output string, err error) {
+	name := filepath.Base(line[0])
 	var printed tail
 	cmd := exec.CommandContext(ctx, line[0], line[1:]...)
 	cmd.Env = append([]string{programPath}, env...)
@@ -35,7 +37,7 @@ func run(ctx context.Context, line, env []string, stdin []byte) (output string, 
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	cmd.WaitDelay = outputDelay
 	if err := cmd.Start(); err != nil {
-		return "", fmt.Errorf("%s cannot be started: %w", line[0], rootCause(err))
+		return "", fmt.Errorf("%s cannot be started: %w", name, rootCause(err))
 	}
 	// The program has inherited the protection of marsd from the OOM killer.
 	_ = os.WriteFile(fmt.Sprintf("/proc/%d/oom_score_adj", cmd.Process.Pid), []byte("0"), 0)
@@ -47,7 +49,7 @@ func run(ctx context.Context, line, env []string, stdin []byte) (output string, 
 	case ctx.Err() != nil:
 		return printed.String(), errTimeout
 	}
-	return printed.String(), fmt.Errorf("%s has failed with %s", line[0], cmd.ProcessState)
+	return printed.String(), fmt.Errorf("%s has failed with %s", name, cmd.ProcessState)
 }
 
 func rootCause(err error) error {
