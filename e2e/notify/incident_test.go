@@ -76,11 +76,34 @@ func awaitSender(on, sender *rig.Node) {
 	})
 }
 
+// protectedResources has the defaults of the example in the package.
+const protectedResources = `voters: 3
+defaults:
+  copies: 2
+  spread: site
+  auto-failover: {max-loss: 30s, after: 30s}
+  retention: 24h
+  archive: {target: offsite, keep: 30d}
+resources:
+  db: {size: 4M}
+  mail: {size: 4M}
+  www: {size: 4M}
+`
+
 func TestPlannedWorkIsSilent(t *testing.T) {
 	long(t)
 	in := newInbox(t)
-	c := autoCluster(t, 3, to(in.program))
+	c := newCluster(t, 3, "", func(n *rig.Node) { n.OfferPool("site=" + n.Name) })
 	a, b := c.Nodes[0], c.Nodes[1]
+	rig.WriteFile(t, a.Path("cluster.yaml"), 0o600, protectedResources)
+	for _, n := range c.Nodes {
+		n.Adm("set-target", "offsite", c.Dir+"/archive")
+	}
+	a.Adm("apply", a.Path("cluster.yaml"))
+	awaitHealth(a)
+	for _, n := range c.Nodes {
+		configure(n, to(in.program))
+	}
 	awaitSender(b, a)
 
 	a.Adm("drain", "hosta")
