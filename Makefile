@@ -58,6 +58,7 @@ install: build install-doc ## programs, manuals, completion, units, settings, al
 	sed 's|/usr/lib/|$(PREFIX)/lib/|g' packaging/generator/mars | install -D /dev/stdin $(DESTDIR)$(PREFIX)/lib/systemd/system-generators/mars
 	install -D -t $(DESTDIR)$(PREFIX)/lib/mars packaging/scripts/umount-devices
 	install -D -t $(DESTDIR)$(PREFIX)/lib/mars/checks packaging/checks/*
+	install -D -t $(DESTDIR)$(PREFIX)/lib/mars/drills packaging/drills/*
 	install -D -t $(DESTDIR)$(OCFDIR)/resource.d/mars packaging/ocf/device
 	sed 's|/usr/sbin/|$(PREFIX)/sbin/|g' packaging/libvirt/mars | install -D /dev/stdin $(DESTDIR)/etc/libvirt/hooks/qemu.d/mars
 	$(INSTALL) -t $(DESTDIR)$(PREFIX)/lib/udev/rules.d packaging/udev/*.rules

@@ -7,13 +7,17 @@ import (
 	"mars/cluster/internal/command/control"
 	"mars/cluster/internal/controller"
 	"mars/cluster/internal/controller/autoresync"
+	"mars/cluster/internal/controller/drills"
 	"mars/cluster/internal/controller/runner"
 	"mars/symlinktree"
 )
 
 // runControllers runs the commands that every node needs, and that nobody gives. cli.Maintain runs the others.
 func (n *Node) runControllers(ctx context.Context) {
-	host := autoresync.Host{SaveLog: n.logSaver.Save, Room: n.snapshotRoom.ResyncRoom, Wake: n.wakeWorker}
+	host := controller.Host{
+		Resyncs: autoresync.Host{SaveLog: n.logSaver.Save, Room: n.snapshotRoom.ResyncRoom, Wake: n.wakeWorker},
+		Drills:  drills.Host{Try: n.services.Drill, Room: n.snapshotRoom.ResyncRoom},
+	}
 	controller.RunReplication(ctx, n.commands(n.log), host)
 }
 

@@ -23,6 +23,7 @@ contents:
   - {src: "${STAGE}/etc/libvirt/hooks/qemu.d/mars", dst: /etc/libvirt/hooks/qemu.d/mars, expand: true}
   - {dst: /etc/mars, type: dir, file_info: {mode: 0700}}
   - {dst: /etc/mars/checks, type: dir, file_info: {mode: 0755}}
+  - {dst: /etc/mars/drills, type: dir, file_info: {mode: 0755}}
   - {dst: /mars, type: dir, file_info: {mode: 0700}}
 scripts:
   preinstall: packaging/scripts/preinstall.sh

@@ -83,6 +83,7 @@ func (x *finder) find() {
 	x.amounts()
 	finding.FindPlacement(x.Finder)
 	finding.FindSnapshots(x.Finder, r.Snapshots, r.Rehearsals)
+	finding.FindOverdueDrill(x.Finder)
 	finding.FindTimelines(x.Finder, r.Timelines)
 	finding.FindArchives(x.Finder, r.Archives)
 	finding.FindPolicies(x.Finder)

@@ -76,6 +76,7 @@ type Report struct {
 	Forecasts    []ForecastReport    `json:"forecasts,omitempty"`     // of the members that do not keep up
 	Lost         []LostReport        `json:"lost,omitempty"`          // of the copies with lost ranges
 	Service      *ServiceReport      `json:"service,omitempty"`       // missing without keys or templates
+	Drills       *DrillsReport       `json:"drills,omitempty"`        // missing without the key rehearse
 	HealthCheck  *HealthCheckReport  `json:"health_check,omitempty"`  // missing without that key
 }
 
@@ -229,6 +230,7 @@ func (c *Context) Report(host string) *Report {
 	r.Lost = finding.BadBlocks(c.view(), r.Members)
 	r.AutoFailover = finding.AutoFailover(c.view(), r.Members)
 	r.Service = finding.Service(c.view(), r.Members)
+	r.Drills = c.drills(r.Members)
 	r.HealthCheck = c.healthCheck(r.Members)
 	r.KeptStates = finding.PreResyncSnapshots(c.view(), r.Members)
 	r.Snapshots, r.Rehearsals = c.Snapshots(r.Members...), finding.Drills(c.view(), r.Members)

@@ -23,6 +23,8 @@ resources:
     # The application follows if you name it here, and allow it on each node with marsadm setup --allow-services.
     # units: [db.service]
     # address: 192.0.2.10/24       # the virtual IP
+    # A weekly drill tests a snapshot of the secondary. With check: postgresql it also starts the database there.
+    # rehearse: {every: 7d}
   # mail:
   #   size: 200G
   #   volumes: {index: 20G}

@@ -14,20 +14,28 @@ import (
 
 	"mars/cluster/internal/controller/agent"
 	"mars/cluster/internal/controller/autoresync"
+	"mars/cluster/internal/controller/drills"
 	"mars/cluster/internal/controller/runner"
 	"mars/internal/format/poolspec"
 )
 
+// Host has the parts of marsd that the controllers of a cluster.Node use beside the tree.
+type Host struct {
+	Resyncs autoresync.Host
+	Drills  drills.Host
+}
+
 // RunReplication runs the controllers that are part of each cluster.Node, until ctx ends.
-func RunReplication(ctx context.Context, node runner.Node, host autoresync.Host) {
+func RunReplication(ctx context.Context, node runner.Node, host Host) {
 	runner.Run(ctx, node.Tree, replication(node, host))
 }
 
-func replication(node runner.Node, host autoresync.Host) []*runner.Controller {
+func replication(node runner.Node, host Host) []*runner.Controller {
 	return []*runner.Controller{
 		finishEnds(node),
 		publishLostTimes(node),
-		autoresync.New(node, host),
+		autoresync.New(node, host.Resyncs),
+		drills.New(node, host.Drills),
 	}
 }
 

@@ -60,7 +60,8 @@ func write(t *testing.T, node runner.Node, links ...link) {
 func all(node runner.Node, cron time.Duration) []*runner.Controller {
 	pool := poolspec.Spec{Name: "p", Kind: poolspec.Dir, Place: poolDir, Limit: 1 << 20}
 	settings := Maintenance{Pools: []poolspec.Spec{pool}, Cron: cron, AliveWindow: time.Minute}
-	return append(replication(node, autoresync.Host{Room: func() budget.Room { return budget.Room{} }, Wake: func(symlinktree.Resource) {}}), maintenance(node, settings)...)
+	resyncs := autoresync.Host{Room: func() budget.Room { return budget.Room{} }, Wake: func(symlinktree.Resource) {}}
+	return append(replication(node, Host{Resyncs: resyncs}), maintenance(node, settings)...)
 }
 
 func TestArchitectureListsAllControllers(t *testing.T) {

@@ -30,6 +30,13 @@ var PITRConditions = []Row{
 		"the application may not start after a failover to {member}. Repair the cause. " +
 			"The warning clears when a test passes there",
 		"marsadm rehearse {res} -- COMMAND", "{member}"},
+	{"drill-failed", Warning, "", "the last drill on {member} has failed: {cause}",
+		"the application may not start after a failover to {member}, which has the output in {file}. " +
+			"Repair the cause. The action repeats the drill, which marsd also does within a day",
+		"marsadm rehearse {res}", "{member}"},
+	{"drill-overdue", Warning, "", "the drill that is scheduled every {interval} is overdue: {cause}",
+		"nothing shows that a failover would work. Remove the cause. The action runs the drill at once",
+		"marsadm rehearse {res}", "{on}"},
 	{"retention-short", Warning, "",
 		"the recovery window on {member} is shorter than its retention of {wanted}: {cause}",
 		"{range}. Replication is not affected. The action shows the window and the space that it uses. " +

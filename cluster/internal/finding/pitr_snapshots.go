@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"mars/cluster/internal/model/drill"
 	"mars/cluster/internal/model/wording"
 	"mars/internal/format/input"
 	"mars/internal/format/schema"
@@ -163,7 +164,11 @@ func FindSnapshots(x *Finder, snapshots []SnapshotReport, drills []RehearsalRepo
 		}
 	}
 	for _, r := range drills {
-		if !r.Passed && !x.Silent(r.Host) {
+		switch failure := drill.FailureOf(x.Tree, x.Res, r.Host); {
+		case r.Passed || x.Silent(r.Host):
+		case failure != "":
+			findFailedDrill(x, r.Host, failure)
+		default:
 			x.Add("rehearsal-failed", schema.Rehearsed.Of(x.Res, r.Host).Path, "member", r.Host,
 				"code", strconv.Itoa(r.ExitCode), "took", wording.SpanText(r.Duration))
 		}

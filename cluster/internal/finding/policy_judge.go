@@ -32,6 +32,7 @@ var judges = map[setting.Evidence]func(Judge, *desired.Key) setting.Judgment{
 	setting.ByRecoveryWindow: Judge.pitr,
 	setting.ByArchive:        Judge.archive,
 	setting.ByService:        Judge.service,
+	setting.ByDrills:         Judge.drills,
 }
 
 // Judge has the facts about a resource. Its Finder has found all conditions.

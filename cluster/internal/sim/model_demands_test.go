@@ -26,7 +26,7 @@ a: log-rotate r;write r 2 1;sleep 8s;b: archive prune /server/backup 2s --force;
 b: up r;b: attach r;b: resume-fetch r;b: resume-sync r;b: resume-replay r;a: admit-clients r;a: verify-stop r;a: cron
 a: log-delete-all r;a: log-purge-all r;a: resize r 81920;heal;a: add-volume r wal /dev/wal 72K;heal;a: remove-volume r wal;heal
 b: invalidate r;heal;a: verify r;heal;b: primary r;heal;a: failover r;heal;a: set-sync-mode r async;heal;c: open-device r;heal
-a: set-sync-durable r on;heal
+a: set-sync-durable r on;heal;a: set-rehearse r 3s --check app;sleep 8s;heal
 b: detach r;heal;b: pause-fetch r;heal;b: pause-sync r;heal;b: pause-replay r;heal;b: set-replay-delay r 3;heal
 a: set-resource-traffic-limit r log 16;heal;a: secondary r;a: primary r;heal;c: join-resource r /dev/new;heal
 c: down r;c: leave-resource r;heal;b: move r b c;heal;c: evacuate c;heal;a: set-copies r 2;heal

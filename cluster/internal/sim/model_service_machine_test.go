@@ -11,6 +11,7 @@ import (
 
 	"mars/cluster/internal/daemon/services"
 	realmachine "mars/cluster/internal/daemon/services/machine"
+	"mars/cluster/internal/model/drill"
 	keys "mars/cluster/internal/model/service"
 	"mars/cluster/internal/planning"
 	"mars/internal/sys/wait"
@@ -25,6 +26,7 @@ const (
 	unitDeathTime = 500 * time.Millisecond // after its start, with the fault "dies"
 	unitLoopTime  = 3 * time.Second        // likewise with "loops"
 	wearOutTime   = 4 * time.Second        // likewise until "hangs" or "filesystem" shows
+	drillTime     = 2 * time.Second
 )
 
 func init() {
@@ -79,6 +81,19 @@ func (h *serviceHost) For(r symlinktree.Resource) services.Machine {
 }
 
 func (h *serviceHost) RunsTemplates() bool { return false }
+
+// Drill takes long enough that other steps of a scenario meet it.
+func (h *serviceHost) Drill(ctx context.Context, _ symlinktree.Resource, _ drill.Trial) error {
+	if err := wait.Sleep(ctx, drillTime); err != nil {
+		return err
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.fault == "lacks" {
+		return errSabotaged
+	}
+	return nil
+}
 
 func (h *serviceHost) Left() []symlinktree.Resource {
 	h.mu.Lock()

@@ -26,6 +26,7 @@ type contract struct {
 var contracts = []contract{
 	{"up attach resume-fetch resume-sync resume-replay admit-clients verify-stop cron log-delete-all log-purge-all", byMember, healthy},
 	{"backup", func(m *model, c *command) bool { return byMember(m, c) && !m.differs(c.on) }, healthy},
+	{"set-rehearse", byMember, healthy},
 	{"log-rotate", byPrimary, healthy},
 	{"snapshot", canSnapshot, healthy},
 	{"snapshot-delete", func(m *model, c *command) bool { return m.lists(c.on, c.args[2]) }, healthy},

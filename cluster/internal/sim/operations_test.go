@@ -83,11 +83,14 @@ func init() { // the functions refer to the table
 
 		"snapshot":        {weight: 8, draw: drawSnapshot, done: (*model).tookSnapshot},
 		"snapshot-delete": {weight: 1, draw: drawSnapshotDelete, begin: func(m *model, c *command) { delete(m.snapshots, snapshotName{c.on, c.args[2]}) }},
-		"set-retention":   {weight: 4, draw: drawSetRetention},
-		"set-protection":  {weight: 1, draw: func(d drawer) string { return d.secondary() + ": set-protection r " + d.pick("on", "on", "off") }},
-		"mark":            {weight: 8, draw: drawMark, done: marked},
-		"rewind":          {weight: 8, draw: drawRewind, done: rewound},
-		"clone":           {weight: 4, draw: drawClone}, // judge checks it after each exit code
+		"set-rehearse": {weight: 3, draw: func(d drawer) string {
+			return d.member() + ": set-rehearse r " + d.pick("3s --check app", "3s --check app", "7d --check app", "off")
+		}},
+		"set-retention":  {weight: 4, draw: drawSetRetention},
+		"set-protection": {weight: 1, draw: func(d drawer) string { return d.secondary() + ": set-protection r " + d.pick("on", "on", "off") }},
+		"mark":           {weight: 8, draw: drawMark, done: marked},
+		"rewind":         {weight: 8, draw: drawRewind, done: rewound},
+		"clone":          {weight: 4, draw: drawClone}, // judge checks it after each exit code
 
 		"set-archive": {weight: 8, draw: drawSetArchive, inSteps: true},
 		"backup":      {weight: 5, draw: drawBackup, done: noteStored},

@@ -193,6 +193,7 @@ func daemon(flags *pflag.FlagSet) string {
 	p.Item("/mars", "The root, with the tree and the logs. It is a file system of its own.")
 	p.Item("/etc/mars/marsd.conf", "Settings, one SETTING = VALUE per line, if --config names it, as the packaged unit does.")
 	p.Item("/etc/mars/checks, /usr/lib/mars/checks", "The programs that the key health-check can name: your own, and those of the package.")
+	p.Item("/etc/mars/drills, /usr/lib/mars/drills", "Likewise the drill programs that the key rehearse can name.")
 	p.Item("/etc/mars/secret", "The cluster secret, mode 0600, the same on all nodes.")
 	p.Item("/run/mars/RES.sock", "The device of a resource, as an NBD export named RES, while this node is its primary.")
 	p.Section("SEE ALSO")

@@ -45,6 +45,9 @@ var (
 	drillAge    = gauge("rehearsal_age_seconds", "Time since the last failover test on a member.", "resource", "replica")
 	drillPassed = gauge("rehearsal_passed", "Whether the last failover test on a member has passed.", "resource", "replica")
 	drillTime   = gauge("rehearsal_duration_seconds", "How long the last failover test on a member took.", "resource", "replica")
+
+	drillInterval = gauge("rehearsal_interval_seconds", "Interval of the scheduled drills.", "resource")
+	drillOverdue  = gauge("rehearsal_overdue", "Whether the scheduled drill is overdue.", "resource")
 )
 
 // snapshots puts the metrics of the snapshots on this node, and of the failover tests of all members.
@@ -73,6 +76,10 @@ func (o out) snapshots(r *status.Report) {
 		o.putBool(preResyncSnapshotUsable, k.State != "lost", r.Resource, k.Host)
 		o.put(preResyncSnapshotAge, k.Age, r.Resource, k.Host)
 		o.put(preResyncSnapshotSize, float64(k.UsedBytes), r.Resource, k.Host)
+	}
+	if r.Drills != nil {
+		o.put(drillInterval, r.Drills.Interval, r.Resource)
+		o.putBool(drillOverdue, r.Drills.Overdue, r.Resource)
 	}
 	for _, h := range r.Rehearsals {
 		o.put(drillAge, h.Age, r.Resource, h.Host)

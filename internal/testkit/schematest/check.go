@@ -37,6 +37,9 @@ func unknown(root string) (list []string, err error) {
 			return err
 		}
 		rel, _ := filepath.Rel(root, full)
+		if d.IsDir() && schema.EventsDir.Row.Matches(rel) { // its files are no part of the tree
+			return fs.SkipDir
+		}
 		dir, _ := schema.FindDir(rel)
 		if d.IsDir() && dir == nil {
 			list = append(list, rel+"/")

@@ -37,6 +37,7 @@ var settingCases = map[string]struct{ args, link, want string }{
 	"set-replay-delay":                    {args: "r0 604800", want: "7d"},
 	"set-resource-traffic-limit":          {args: "r0 sync 2048", want: "sync 2M"},
 	"set-retention":                       {args: "r0 7d --daily=30 --max-size=2G --no-wait", want: "7d --daily 30 --max-size 2G"},
+	"set-rehearse":                        {args: "r0 7d --check postgresql", want: "7d --check postgresql"},
 	"set-retention-wish":                  {args: "r0 7d --daily=30", want: "7d --daily 30"},
 	"set-sync-mode":                       {args: "r0 near 1 50", want: "near 1 50"},
 	"set-traffic-limit":                   {args: "log 1024 hostb", want: "log 1M hostb"},

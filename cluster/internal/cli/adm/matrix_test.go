@@ -177,6 +177,7 @@ restore $DIR/none $DIR/restored                                    | R R R R R R
 archive wait r0                                                    | R R R R R R R R R R R R R R
 set-target t $ROOT/backup                                          | R R R R R R R R R R R R R R
 set-archive-wish r0 t 7d                                           | R R R R R R R R R R R R R R
+set-rehearse r0 7d                                                 | R D D D D D D D D D D D D D
 set-retention-wish r0 24h                                          | R D D D D D D D D D D D D D
 set-archive r0 /backup 7d                                          | R R R R R R R R R R R R R R
 rewind r0 --to 15m                                                 | R R R R R R R R R R R R R R

@@ -59,16 +59,17 @@ func snapshotVerbs() []verb {
 		complete: snapshotNames,
 		res:      oneRes, min: 1, max: -1, each: snapshotDelete,
 	}, {
-		name: "rehearse", args: "RES -- COMMAND [ARGS]",
+		name: "rehearse", args: "RES [-- COMMAND [ARGS]]",
 		help: "run a failover test (DR drill): run a command on a writable snapshot, and record its result",
 		about: "Works like snapshot --writable with a command. COMMAND should start your application on MARS_DEVICE, " +
 			"check it, stop it, and exit with 0 on success. Its writes never reach the resource. status, the metrics " +
 			"and the status page show the last result. A failure is a warning until a failover test passes on that " +
-			"host. Nothing is recorded if marsadm is interrupted or the snapshot is dropped.",
+			"host. Nothing is recorded if marsadm is interrupted or the snapshot is dropped. Without COMMAND, marsd " +
+			"runs the drill of set-rehearse on this secondary now.",
 		example: "marsadm rehearse r0 -- /usr/local/sbin/check-database",
 		bare:    childKeepsOutput,
-		res:     oneRes, min: 1, max: -1, single: true, unlimited: true, each: rehearse,
-	}}
+		res:     oneRes, max: -1, single: true, unlimited: true, each: rehearse,
+	}, setRehearseVerb()}
 }
 
 func snapshotVerb(ctx context.Context, j *job) error {
@@ -105,6 +106,9 @@ func snapshotVerb(ctx context.Context, j *job) error {
 }
 
 func rehearse(ctx context.Context, j *job) error {
+	if len(j.args) == 0 {
+		return pitrops.DrillNow(ctx, j.Session)
+	}
 	if _, err := exec.LookPath(j.args[0]); err != nil {
 		return pitrops.FailDrill(j.Session, refusal.New("", "%v", err))
 	}

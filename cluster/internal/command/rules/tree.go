@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"mars/cluster/internal/command/change"
+	"mars/cluster/internal/model/drill"
 	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/remote"
 	"mars/cluster/status"
@@ -112,10 +113,11 @@ func ResourceDirs(t status.Tree, r symlinktree.Resource) []string {
 }
 
 // LiveSnapshots returns the names of the snapshots of host that are still valid, and the users of the first one in use.
+// It leaves out that of a scheduled drill, which yields.
 func LiveSnapshots(t status.Tree, r symlinktree.Resource, host string) (names []string, used string) {
 	for at := range schema.Snapshot.Row.In(t.List(schema.StatusDir.Of(r, host).Path)) {
 		s, ok := schema.Snapshot.Of(r, host, at.Key).Lookup(t)
-		if !ok || s.Ended != "" {
+		if !ok || s.Ended != "" || drill.OwnsSnapshot(at.Key, s.Temporary) {
 			continue
 		}
 		names = append(names, at.Key)

@@ -20,6 +20,7 @@ import (
 	"net/netip"
 	"time"
 
+	"mars/cluster/internal/model/drill"
 	"mars/cluster/internal/model/service"
 	"mars/cluster/internal/planning"
 	"mars/internal/format/servicespec"
@@ -46,6 +47,9 @@ type Host interface {
 	Left() []symlinktree.Resource
 	// RunsTemplates reports whether marsd can prepare and see the units of templates.
 	RunsTemplates() bool
+	// Drill tests the snapshot of a resource, and returns nil if it passes. It changes nothing of the service, and
+	// returns soon after its context ends. The text of an error has no output of a program.
+	Drill(context.Context, symlinktree.Resource, drill.Trial) error
 }
 
 // Machine runs the service of one resource. It refuses all that the node does not allow.

@@ -11,6 +11,7 @@ import (
 	"mars/cluster/internal/model/setting"
 	"mars/internal/format/input"
 	"mars/internal/format/schema"
+	"mars/internal/format/servicespec"
 	"mars/internal/format/volume"
 	"mars/symlinktree"
 )
@@ -61,6 +62,10 @@ var (
 	VerifyInterval = keyOf(setting.VerifyInterval.Row, seconds("", func(s *Spec) *int64 { return &s.VerifyInterval }))
 	CheckLimits    = keyOf(setting.CheckLimits.Row, field("", func(s *Spec) *setting.Text { return &s.CheckLimits }, parseLimits,
 		func(t setting.Text) string { return cmp.Or(strings.ReplaceAll(t.Stored, ",", " "), "default") }))
+	Rehearse = keyOf(setting.Rehearse.Row,
+		drillSpan("every", Off, func(s *Spec) *int64 { return &s.Drills.Every }),
+		optional("check", Off, func(s *Spec) *string { return &s.Drills.Check }, servicespec.ParseDrillName, strings.Clone),
+		drillSpan("timeout", "default", func(s *Spec) *int64 { return &s.Drills.Timeout }))
 	Retention = key(setting.Retention.Row.Key, schema.WantedRetention.Row,
 		span("keep", func(s *Spec) *time.Duration { return &s.Retention.Keep }),
 		optional("daily", Off, func(s *Spec) *int { return &s.Retention.Daily }, input.Count, strconv.Itoa),
@@ -170,6 +175,10 @@ func seconds(name string, at func(*Spec) *int64) Field {
 		}
 		return input.WholeSpan(text, time.Second, setting.MaxSpan)
 	}, func(n int64) string { return input.FormatSpan(time.Duration(n) * time.Second) })
+}
+
+func drillSpan(name, none string, at func(*Spec) *int64) Field {
+	return optional(name, none, at, setting.ParseDrillSpan, func(n int64) string { return input.FormatSpan(time.Duration(n) * time.Second) })
 }
 
 func positive(text string) (int, error) {

@@ -51,6 +51,7 @@ func TestDocumentOfVersion1(t *testing.T) {
 		"defaults/auto-failover", `{"switch":"pause","flapped":true,"max_loss":5000000000}`)
 	withLaterKeys := bytes.Replace(stored, []byte(`"block-size"`), []byte(`"auto-resync":"off","block-size"`), 1)
 	withLaterKeys = bytes.Replace(withLaterKeys, []byte(`"sync-mode"`), []byte(`"sync-durable":"off","sync-mode"`), 1)
+	withLaterKeys = bytes.Replace(withLaterKeys, []byte(`"replace-after"`), []byte(`"rehearse":"off","replace-after"`), 1)
 	if got := Document(tree, "r"); !bytes.Equal(got, withLaterKeys) {
 		t.Errorf("the document is %s", got)
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"mars/cluster/internal/model/drill"
 	"mars/cluster/internal/model/policy"
 	"mars/cluster/internal/model/pool"
 	"mars/cluster/internal/model/service"
@@ -25,6 +26,7 @@ type Spec struct {
 	Follow, Activation bool
 	VerifyInterval     int64 // seconds
 	CheckLimits        setting.Text
+	Drills             schema.DrillSchedule
 	Retention          schema.RetentionPolicy
 	Archive            schema.ArchiveWish
 	Service            Service
@@ -40,6 +42,7 @@ func SpecOf(t schema.Getter, r symlinktree.Resource) Spec {
 		Failover: schema.AutoFailover.Of(r).Get(t), Follow: schema.Follow.Of(r).Get(t), Activation: !schema.Activation.Of(r).Is(t, false),
 		VerifyInterval: schema.VerifyInterval.Of(r).Get(t), Retention: schema.WantedRetention.Of(r).Get(t), Archive: schema.WantedArchive.Of(r).Get(t),
 		SyncDurable: schema.SyncDurable.Of(r).Get(t), AutoResync: schema.AutoResync.Of(r).Get(t), Service: serviceOf(service.Declared(t, r)),
+		Drills: drill.ScheduleOf(t, r),
 	}
 	s.CheckLimits, _ = parseLimits(schema.CheckLimits.Of(r).Get(t)) // broken limits do not count
 	if s.BlockSize == 0 {

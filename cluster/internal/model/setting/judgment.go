@@ -18,6 +18,7 @@ const (
 	ByRecoveryWindow                     // the recovery window that the members keep
 	ByArchive                            // the recovery points in the target
 	ByService                            // what the members report about mounts, units and the virtual IP
+	ByDrills                             // the results of scheduled drills
 )
 
 // EvidenceOf returns the evidence of the setting that links of a kind store; 0 if there is none.

@@ -97,6 +97,11 @@ var (
 		Scope: OfResource, Default: "0", Fates: withResource, Evidence: ByProofs,
 		Links: []Link{{schema.VerifyInterval.Row, asSpan}},
 	})
+	Rehearse = add(parseDrillInterval, Row{
+		Key: "rehearse", Command: "set-rehearse", Syntax: oneWord("SPAN|off"),
+		Scope: OfResourceByAnyNode, Default: "off", Fates: withResource, Evidence: ByDrills,
+		Links: []Link{{schema.Drills.Row, asDrills}},
+	})
 	CheckLimits = add(parseLimits, Row{
 		Key: "check-limits", Command: "set-check-limits", Syntax: Syntax{"{NAME=WARN:CRIT...|default}", 1, 3},
 		Scope: OfResource, Default: "default", Fates: withResource, Evidence: ByLink,

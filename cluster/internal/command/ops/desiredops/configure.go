@@ -10,6 +10,7 @@ import (
 	"mars/cluster/internal/command/change"
 	"mars/cluster/internal/command/ops/autoops"
 	"mars/cluster/internal/command/ops/operation"
+	"mars/cluster/internal/command/ops/pitrops"
 	"mars/cluster/internal/command/ops/poolops"
 	"mars/cluster/internal/command/ops/remoteops"
 	"mars/cluster/internal/command/ops/replicaops"
@@ -91,7 +92,7 @@ func order(now, want desired.Spec) []*desired.Key {
 		slices.Reverse(modes)
 	}
 	first := []*desired.Key{desired.Copies, desired.AutoResync, desired.Follow, desired.Activation, desired.VerifyInterval, desired.CheckLimits}
-	return slices.Concat(first, policies, modes, []*desired.Key{desired.SyncDurable})
+	return slices.Concat(first, policies, modes, []*desired.Key{desired.SyncDurable, desired.Rehearse})
 }
 
 // set calls the operation of a key.
@@ -119,6 +120,8 @@ func (w worker) set(ctx context.Context, k *desired.Key, want desired.Spec) erro
 		return remoteops.SetFollow(s, want.Follow)
 	case desired.VerifyInterval:
 		return verifyops.SetVerifyInterval(s, time.Duration(want.VerifyInterval)*time.Second)
+	case desired.Rehearse:
+		return pitrops.SetDrills(s, want.Drills)
 	case desired.Retention:
 		s.Force = w.shorten
 		return SetRetention(ctx, s, want.Retention)

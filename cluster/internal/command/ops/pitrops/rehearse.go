@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"mars/cluster/internal/command/change"
 	"mars/cluster/internal/command/control"
@@ -12,22 +13,32 @@ import (
 	"mars/cluster/status"
 	"mars/internal/format/position"
 	"mars/internal/format/schema"
+	"mars/internal/storage/eventlog"
 	"mars/logfile"
 	"mars/symlinktree"
 )
 
-// Rehearse runs a failover test: it calls test with a temporary writable snapshot, and records its exit code. If
-// rolerules.CheckDrill refuses, it records that as a failure. It records nothing if test has no result, or if the
-// snapshot has ended meanwhile.
-func Rehearse(ctx context.Context, s *control.Session, test func(status.SnapshotReport) (code int, valid bool)) error {
+// FailoverTest is a test on a temporary writable snapshot. marsadm rehearse and the scheduled drills both run one.
+type FailoverTest struct {
+	// Scheduled is set for a drill of marsd, whose snapshot keeps no command waiting.
+	Scheduled bool
+	// Test returns the exit code of the test. valid is false if it has no result.
+	Test func(status.SnapshotReport) (code int, valid bool)
+	// Record stores a result. cause tells why Test could not be called; it is nil otherwise.
+	Record func(result schema.Rehearsal, cause error) error
+}
+
+// Run runs the test, and records its result. If rolerules.CheckDrill refuses, it records that as a failure. It records
+// nothing if the test has no result, or if the snapshot has ended meanwhile.
+func (f FailoverTest) Run(ctx context.Context, s *control.Session) error {
 	if err := checkSnapshotHost(ctx, s); err != nil {
 		return err
 	}
 	if err := rolerules.CheckDrill(s.Tree.Snapshot(), s.Res, s.Host); err != nil {
-		return FailDrill(s, err)
+		return f.Fail(s, err)
 	}
 	if err := rules.CheckDiskHasPosition(s.Tree, s.Res, s.Host); err != nil { // a snapshot could lack a volume
-		return FailDrill(s, err)
+		return f.Fail(s, err)
 	}
 	if err := rules.CheckMayServe(s.Tree, s.Res, s.Host); err != nil {
 		s.Warn("this failover test checks only the data: %v", err)
@@ -35,13 +46,13 @@ func Rehearse(ctx context.Context, s *control.Session, test func(status.Snapshot
 	var result schema.Rehearsal
 	var position string
 	valid := false
-	err := WithSnapshot(ctx, s, SnapshotOptions{Writable: true}, func(snap status.SnapshotReport) {
+	err := WithSnapshot(ctx, s, SnapshotOptions{Writable: true, ForDrill: f.Scheduled}, func(snap status.SnapshotReport) {
 		begin := s.Env.Clock()
-		result.Code, valid = test(snap)
+		result.Code, valid = f.Test(snap)
 		result.Took, position = s.Env.Clock().Sub(begin), snap.Position
 	})
 	if err != nil && position == "" && !errors.Is(ctx.Err(), context.Canceled) {
-		return FailDrill(s, err)
+		return f.Fail(s, err)
 	}
 	if err != nil || !valid {
 		return err
@@ -49,34 +60,71 @@ func Rehearse(ctx context.Context, s *control.Session, test func(status.Snapshot
 	if result.At, err = logfile.ParsePosition(position); err != nil {
 		return err
 	}
-	if err := recordDrill(s, result); err != nil {
+	if err := f.record(s, result, nil); err != nil {
 		return err
 	}
-	verdict := "passed"
-	if result.Code != 0 {
-		verdict = fmt.Sprintf("failed with exit code %d", result.Code)
-	}
-	s.Done("the failover test of %s on %s has %s after %s", s.Res, s.Host, verdict, status.SpanText(result.Took.Seconds()))
+	s.Done("the failover test of %s on %s has %s after %s", s.Res, s.Host, verdictOf(result), status.SpanText(result.Took.Seconds()))
 	return nil
 }
 
-// FailDrill records with exit code 1 that a failover test could not run its command, and returns the cause.
-func FailDrill(s *control.Session, cause error) error {
+// Fail records with exit code 1 that the test could not be run, and returns the cause.
+func (f FailoverTest) Fail(s *control.Session, cause error) error {
 	at, known := schema.Replay.Of(s.Res, s.Host).Lookup(s.Tree)
 	if !known || s.DryRun || s.Host != s.Node {
 		return cause
 	}
-	position := position.Start(at)
-	if err := recordDrill(s, schema.Rehearsal{Code: 1, At: position}); err != nil {
+	if err := f.record(s, schema.Rehearsal{Code: 1, At: position.Start(at)}, cause); err != nil {
 		s.Warn("%v", err)
 	}
 	return cause
 }
 
-func recordDrill(s *control.Session, result schema.Rehearsal) error {
+func (f FailoverTest) record(s *control.Session, result schema.Rehearsal, cause error) error {
 	result.Time = symlinktree.Stamp(s.Env.Now().UnixNano())
-	if err := s.Apply([]change.Op{change.Set(schema.Rehearsed.Of(s.Res, s.Host).To(result))}); err != nil {
+	if err := f.Record(result, cause); err != nil {
 		return fmt.Errorf("record the result: %w", err)
 	}
 	return nil
+}
+
+func verdictOf(result schema.Rehearsal) string {
+	if result.Code == 0 {
+		return "passed"
+	}
+	return fmt.Sprintf("failed with exit code %d", result.Code)
+}
+
+// Rehearse runs a failover test of a command or a program.
+func Rehearse(ctx context.Context, s *control.Session, test func(status.SnapshotReport) (code int, valid bool)) error {
+	return typedTest(s, test).Run(ctx, s)
+}
+
+// FailDrill records that such a test could not run its command, and returns the cause.
+func FailDrill(s *control.Session, cause error) error { return typedTest(s, nil).Fail(s, cause) }
+
+func typedTest(s *control.Session, test func(status.SnapshotReport) (code int, valid bool)) FailoverTest {
+	record := func(result schema.Rehearsal, _ error) error {
+		if err := s.Apply([]change.Op{change.Set(schema.Rehearsed.Of(s.Res, s.Host).To(result))}); err != nil {
+			return err
+		}
+		outcome := eventlog.Succeeded
+		if result.Code != 0 {
+			outcome = eventlog.Failed
+		}
+		SubmitDrill(s, outcome, result.Took, "has "+verdictOf(result))
+		return nil
+	}
+	return FailoverTest{Test: test, Record: record}
+}
+
+// SubmitDrill records the end of a failover test in the event log. ending continues "The drill of r0 on hostb", and
+// must have no output of a program, because the event leaves this node.
+func SubmitDrill(s *control.Session, result eventlog.Result, took time.Duration, ending string) {
+	event := eventlog.Event{
+		Kind: eventlog.Drill, Time: s.Env.Now().Add(-took), Resources: []string{string(s.Res)}, Host: s.Host,
+		Text: fmt.Sprintf("The drill of %s on %s %s.", s.Res, s.Host, ending), Result: result, Seconds: took.Seconds(),
+	}
+	if err := eventlog.At(s.Env.FS, s.Tree.Root(), s.Node).Submit(event); err != nil {
+		s.Warn("the event log lacks this drill: %v", err)
+	}
 }

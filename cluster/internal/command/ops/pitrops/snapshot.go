@@ -14,6 +14,7 @@ import (
 
 	"mars/cluster/internal/command/control"
 	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/model/drill"
 	"mars/cluster/internal/model/growth"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/internal/model/verifystate"
@@ -31,6 +32,9 @@ import (
 type SnapshotOptions struct {
 	Writable bool
 	At       string // a point in time as people type it; "": the present
+	// ForDrill is set for the temporary snapshot of a scheduled drill. Commands ignore it, and nothing waits for its
+	// deletion after the context has ended, because marsd may be stopping.
+	ForDrill bool
 }
 
 // TakeSnapshot takes a named snapshot on this node, and waits until it can be used. In a dry run the report is zero.
@@ -136,7 +140,11 @@ const releaseTimeout = time.Minute
 // WithSnapshot takes a temporary snapshot, calls use, and deletes the snapshot. ctx limits only the wait for it. If the
 // snapshot has ended meanwhile, the error says so, and the result of use is worthless. A dry run does not call use.
 func WithSnapshot(ctx context.Context, s *control.Session, o SnapshotOptions, use func(status.SnapshotReport)) error {
-	name := "tmp-" + strings.ToLower(rand.Text()[:8])
+	prefix, releasing := "tmp-", context.Background()
+	if o.ForDrill {
+		prefix, releasing = drill.SnapshotPrefix, ctx
+	}
+	name := prefix + strings.ToLower(rand.Text()[:8])
 	r, taken, err := takeSnapshot(ctx, s, schema.SnapshotRequest{Order: schema.OrderBorrow, Name: name, Writable: o.Writable, PointInTime: o.At})
 	if r == nil {
 		return err
@@ -150,7 +158,7 @@ func WithSnapshot(ctx context.Context, s *control.Session, o SnapshotOptions, us
 		return refusal.New("", "marsd cannot export the snapshot: %s", taken.Problem)
 	}
 	use(taken)
-	ctx, cancel := s.Within(context.Background(), releaseTimeout)
+	ctx, cancel := s.Within(releasing, releaseTimeout)
 	defer cancel()
 	var a schema.SnapshotAnswer
 	if err = r.write(schema.OrderRelease); err == nil {

@@ -13,6 +13,7 @@ import (
 	"mars/cluster/internal/command/ops/verifyops"
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/command/rules/poolrules"
+	"mars/cluster/internal/model/drill"
 	"mars/cluster/internal/model/loss"
 	"mars/cluster/internal/model/pool"
 	"mars/cluster/internal/model/refusal"
@@ -87,8 +88,10 @@ func transferObstacle(s *control.Session, to schema.PlacedReplica) error {
 
 // hasRecoveryWindow reports whether a member has snapshots or a retention.
 func hasRecoveryWindow(s *control.Session, host string) bool {
-	for range schema.Snapshot.Row.In(s.Tree.List(schema.StatusDir.Of(s.Res, host).Path)) {
-		return true
+	for at := range schema.Snapshot.Row.In(s.Tree.List(schema.StatusDir.Of(s.Res, host).Path)) {
+		if !drill.OwnsSnapshot(at.Key, schema.Snapshot.Of(s.Res, host, at.Key).Get(s.Tree).Temporary) {
+			return true
+		}
 	}
 	return schema.Retained.Of(s.Res, host).Exists(s.Tree)
 }

@@ -34,10 +34,10 @@ const (
 // outputDelay is how long the output of a check that has ended can stay open in a process that it has left behind.
 const outputDelay = 200 * time.Millisecond
 
-// checkDirs returns the directories of the health checks. Those of the administrator hide those of the package.
-func checkDirs() []string {
-	const packaged = "lib/mars/checks"
-	dirs := []string{servicespec.CheckDir}
+// programDirs returns a directory of the administrator, and then those of the package that it hides.
+func programDirs(own string) []string {
+	packaged := filepath.Join("lib/mars", filepath.Base(own))
+	dirs := []string{own}
 	if marsd, err := os.Executable(); err == nil {
 		dirs = append(dirs, filepath.Join(filepath.Dir(marsd), "..", packaged))
 	}
@@ -60,25 +60,29 @@ type checker struct {
 // the application; Look reports its cause.
 func (m *machine) Check(ctx context.Context, t services.Target) error {
 	check := t.Wish.Check
-	mounts := lists.Map(mounted(t.Wish.Volumes), func(v service.Volume) string { return v.Path })
 	address := ""
 	if t.Wish.Address.IsValid() {
 		address = t.Wish.Address.Addr().String()
 	}
-	env := []string{
-		"PATH=" + checkPath,
-		"MARS_RESOURCE=" + string(m.res),
-		"MARS_MOUNTS=" + strings.Join(mounts, " "),
-		"MARS_ADDRESS=" + address,
-	}
+	env := append(m.programEnv(t.Wish), "MARS_ADDRESS="+address)
 	if err := m.checker.run(ctx, check, env); err != nil {
 		return fmt.Errorf("the health check %s %w", check.Name, err)
 	}
 	return nil
 }
 
+// programEnv returns the environment that health checks and drill programs have in common.
+func (m *machine) programEnv(spec service.Local) []string {
+	mounts := lists.Map(mounted(spec.Volumes), func(v service.Volume) string { return v.Path })
+	return []string{
+		"PATH=" + checkPath,
+		"MARS_RESOURCE=" + string(m.res),
+		"MARS_MOUNTS=" + strings.Join(mounts, " "),
+	}
+}
+
 func (c *checker) run(ctx context.Context, check service.Check, env []string) error {
-	program, err := c.find(check.Name)
+	program, err := findProgram(c.dirs, check.Name)
 	if err != nil {
 		return fmt.Errorf("%w: %w", service.ErrCheckUnusable, err)
 	}
@@ -95,12 +99,12 @@ func (c *checker) run(ctx context.Context, check service.Check, env []string) er
 	return err
 }
 
-// find returns the path of a health check.
-func (c *checker) find(name string) (string, error) {
-	if _, err := servicespec.ParseCheckName(name); err != nil {
+// findProgram returns the path of a program in the first of some directories that has it.
+func findProgram(dirs []string, name string) (string, error) {
+	if _, err := servicespec.ParseProgramName(name, dirs[0]); err != nil {
 		return "", err
 	}
-	for _, dir := range c.dirs {
+	for _, dir := range dirs {
 		path := filepath.Join(dir, name)
 		info, err := os.Stat(path)
 		switch {
@@ -111,7 +115,7 @@ func (c *checker) find(name string) (string, error) {
 		}
 		return path, nil
 	}
-	return "", fmt.Errorf("the program %s is not installed", filepath.Join(c.dirs[0], name))
+	return "", fmt.Errorf("the program %s is not installed", filepath.Join(dirs[0], name))
 }
 
 func (c *checker) noteResult(name string, err error) {
@@ -130,7 +134,7 @@ func (c *checker) obstacle(name string, serviceRuns bool) string {
 	if name == "" {
 		return ""
 	}
-	if _, err := c.find(name); err != nil {
+	if _, err := findProgram(c.dirs, name); err != nil {
 		return err.Error()
 	}
 	c.mu.Lock()

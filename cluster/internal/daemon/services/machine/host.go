@@ -22,6 +22,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/daemon/services"
+	"mars/internal/format/servicespec"
 	"mars/internal/sys/ipaddr"
 	"mars/internal/sys/mounttable"
 	"mars/internal/sys/systemd"
@@ -72,14 +73,16 @@ func (h *host) Left() []symlinktree.Resource { return h.left }
 
 func (h *host) RunsTemplates() bool { return h.bySystemd }
 
-func (h *host) For(r symlinktree.Resource) services.Machine {
+func (h *host) For(r symlinktree.Resource) services.Machine { return h.newMachine(r) }
+
+func (h *host) newMachine(r symlinktree.Resource) *machine {
 	dir := filepath.Join(h.bootDir(), string(r))
 	return &machine{
 		host: h, res: r, dir: dir, grown: map[string]string{}, proven: map[string]bool{}, owners: map[string]bool{},
 		network:   &network{allowed: h.Allowed, record: record[ipaddr.Address](filepath.Join(dir, "address"))},
 		started:   record[start](filepath.Join(dir, "started")),
 		mountTest: make(slot, 1), freezeTest: make(slot, 1),
-		checker: &checker{dirs: checkDirs()}, types: map[string]string{},
+		checker: &checker{dirs: programDirs(servicespec.CheckDir)}, types: map[string]string{},
 	}
 }
 

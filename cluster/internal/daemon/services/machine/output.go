@@ -1,7 +1,10 @@
 package machine
 
 import (
+	"fmt"
+	"os"
 	"strings"
+	"sync"
 	"unicode"
 )
 
@@ -34,4 +37,42 @@ func printableLines(text string) (lines []string) {
 		}
 	}
 	return lines
+}
+
+// maxOutputFile is how many bytes an outputFile takes before it keeps only the end of the rest.
+const maxOutputFile = 1 << 20
+
+// outputFile stores the output of programs. It never fails a write, so that a full disk does not fail the program.
+type outputFile struct {
+	mu      sync.Mutex
+	file    *os.File
+	written int
+	rest    outputTail
+}
+
+func createOutputFile(path string) (*outputFile, error) {
+	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	return &outputFile{file: file}, nil
+}
+
+func (o *outputFile) Write(p []byte) (int, error) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	fitting := min(len(p), maxOutputFile-o.written)
+	o.written += fitting
+	_, _ = o.file.Write(p[:fitting])
+	_, _ = o.rest.Write(p[fitting:])
+	return len(p), nil
+}
+
+func (o *outputFile) Close() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if len(o.rest.text) > 0 {
+		fmt.Fprintf(o.file, "\n[...]\n%s", o.rest.text)
+	}
+	o.file.Close()
 }
