@@ -74,5 +74,5 @@ func TestPostgresIsCheckedBeforeStop(t *testing.T) {
 	l.run(standby, "marsadm primary db")
 
 	l.run("hosta", "echo 'no_such_setting = 1' >>/etc/postgresql/15/main/postgresql.conf")
-	expectRefusal("hosta", "marsadm primary db", `postgresql.conf" contains errors (see /var/log/postgresql)`)
+	expectRefusal("hosta", "marsadm primary db", `postgresql.conf" contains errors” (see /var/log/postgresql)`)
 }

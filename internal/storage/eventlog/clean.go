@@ -28,8 +28,13 @@ func (d Dir) prepare(e Event) Event {
 		e.Time = time.Now()
 	}
 	e.Time = e.Time.UTC()
-	e.Text = cleanText(e.Text)
-	e.Cause = cleanText(e.Cause)
+	e.Text = cleanMessage(e.Text)
+	e.Cause = cleanMessage(e.Cause)
+	if e.Failover != nil {
+		change := *e.Failover
+		change.Cause = cleanMessage(change.Cause)
+		e.Failover = &change
+	}
 	e.User = cleanText(e.User)
 	e.Program = cleanText(e.Program)
 	e.Arguments = cleanArguments(e.Arguments)
@@ -39,6 +44,9 @@ func (d Dir) prepare(e Event) Event {
 	}
 	return e
 }
+
+// cleanMessage also removes the output of programs, which a message can quote.
+func cleanMessage(text string) string { return cleanText(redact.Public(text)) }
 
 // cleanText removes secrets before it shortens a text, because a part of a secret cannot be recognised.
 func cleanText(text string) string {

@@ -10,6 +10,7 @@ import (
 	"mars/cluster/internal/model/notice"
 	"mars/cluster/internal/model/wording"
 	"mars/cluster/status"
+	"mars/internal/format/redact"
 )
 
 // Conditions that need special treatment. Each other warning and each other critical condition is announced.
@@ -189,16 +190,16 @@ func describe(p status.FoldedProblem) notice.Problem {
 	out.Effect = clip(out.Effect, maxText)
 	out.On = clip(out.On, maxText)
 	out.Action = status.Printable(out.Action)
-	if len(out.Action) > maxText { // a part of a command is not safe to paste
+	if len(out.Action) > maxText || redact.Public(out.Action) != out.Action { // a part of a command is not safe to paste
 		out.Action = "marsadm status"
 	}
 	return out
 }
 
-// clip returns a text as one printable line of at most limit bytes.
+// clip returns a text as one printable line of at most limit bytes, without secrets and the output of programs.
 func clip(text string, limit int) string {
 	const dots = "..."
-	text = status.Printable(text)
+	text = status.Printable(redact.Public(text))
 	if len(text) <= limit {
 		return text
 	}

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"strings"
 
+	"mars/internal/format/redact"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
@@ -35,10 +36,11 @@ func shortenedTo(text string, limit int) string {
 	for encodedLength(tail) > limit/3 {
 		tail = withoutFirstWord(tail)
 	}
-	for encodedLength(head+gap+tail) > limit {
+	tail = redact.Requote(tail)
+	for head != "" && encodedLength(redact.Requote(head)+gap+tail) > limit {
 		head = withoutLastWord(head)
 	}
-	return head + gap + tail
+	return redact.Requote(head) + gap + tail
 }
 
 // withoutFirstWord removes only a character from a text that has a single word.

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"mars/internal/format/redact"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
@@ -20,6 +21,15 @@ func TestShortenedTextFitsAndHasWholeWords(t *testing.T) {
 	}
 	if got := shortened(strings.Repeat("ä", 500)); encodedLength(got) > maxText {
 		t.Errorf("a long word takes %d bytes", encodedLength(got))
+	}
+}
+
+func TestShortenedOutputStaysQuoted(t *testing.T) {
+	for words := range 60 {
+		got := shortened(strings.Repeat("cause ", words) + redact.QuoteOutput(strings.Repeat("row ", 100)) + " (see the log)")
+		if public := redact.Public(got); strings.Contains(public, "row") || !strings.HasSuffix(public, "log)") || encodedLength(got) > maxText {
+			t.Errorf("%s\nbecomes %s", got, public)
+		}
 	}
 }
 

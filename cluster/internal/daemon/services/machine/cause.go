@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"mars/internal/format/input"
+	"mars/internal/format/redact"
 	"mars/internal/sys/systemd"
 )
 
@@ -58,7 +59,10 @@ func (m *machine) explainExit(ctx context.Context, unit string, state systemd.St
 func findCause(ctx context.Context, unit string, since time.Time, verdict string) string {
 	ctx, cancel := context.WithTimeout(ctx, logLimit)
 	defer cancel()
-	message := cmp.Or(decisiveLine(journalOf(ctx, unit, since)), verdict)
+	message := verdict
+	if line := decisiveLine(journalOf(ctx, unit, since)); line != "" {
+		message = redact.QuoteOutput(line)
+	}
 	log := " (see " + logOf(ctx, unit, since) + ")"
 	if message == "" {
 		return log

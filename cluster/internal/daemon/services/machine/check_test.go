@@ -29,10 +29,10 @@ func TestResultsOfHealthCheck(t *testing.T) {
 		unusable      bool
 	}{
 		"success":             {program: "#!/bin/sh\necho fine"},
-		"the last line":       {program: "#!/bin/sh\necho first; printf 'no \\033answer\\n\\n' >&2; exit 2", want: "db has failed: no answer"},
+		"the last line":       {program: "#!/bin/sh\necho first; printf 'no \\033answer\\n\\n' >&2; exit 2", want: "db has failed: “no answer”"},
 		"no output":           {program: "#!/bin/sh\nexit 3", want: "has failed: exit status 3"},
 		"a signal":            {program: "#!/bin/sh\nkill $$", want: "has failed: signal: terminated"},
-		"much output":         {program: "#!/bin/sh\nhead -c 1000000 /dev/zero; echo end; exit 1", want: "has failed: end"},
+		"much output":         {program: "#!/bin/sh\nhead -c 1000000 /dev/zero; echo end; exit 1", want: "has failed: “end”"},
 		"a missing tool":      {program: "#!/bin/sh\nno-such-tool", want: "no-such-tool", unusable: true},
 		"no interpreter":      {program: "#!/no/such/shell", want: "cannot be run", unusable: true},
 		"no interpreter line": {program: "true", want: "exec format error", unusable: true},
@@ -82,7 +82,7 @@ func TestEnvironmentOfHealthCheck(t *testing.T) {
 	m := b.withCheck()
 	b.target.Wish.Address = netip.MustParsePrefix("192.0.2.10/24")
 	b.write("own/db", "#!/bin/sh\necho $# $PWD $MARS_RESOURCE $MARS_MOUNTS $MARS_ADDRESS ${MARS_SECRET-none}; exit 1")
-	want := "the health check db has failed: 0 / db " + b.path("srv/db") + " 192.0.2.10 none"
+	want := "the health check db has failed: “0 / db " + b.path("srv/db") + " 192.0.2.10 none”"
 	if err := m.Check(t.Context(), b.target); fmt.Sprint(err) != want {
 		t.Errorf("%v, want %s", err, want)
 	}

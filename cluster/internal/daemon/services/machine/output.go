@@ -6,6 +6,8 @@ import (
 	"strings"
 	"sync"
 	"unicode"
+
+	"mars/internal/format/redact"
 )
 
 // maxOutput is how many bytes an outputTail keeps.
@@ -25,7 +27,7 @@ func (o *outputTail) lastLineOr(none string) string {
 	if len(lines) == 0 {
 		return none
 	}
-	return lines[len(lines)-1]
+	return redact.QuoteOutput(lines[len(lines)-1])
 }
 
 // printableLines returns the lines of a text that are not empty, in a form that is safe for a terminal.
