@@ -74,7 +74,7 @@ func TestDryRunChangesNothing(t *testing.T) {
 }
 
 // reading matches commands that only read.
-var reading = regexp.MustCompile("^(get-|view|help|completion|log-dump|log-verify|version|dump-|show|cat|lowlevel-ls|merge-cluster-list|check$|why|tree|role$|state$)")
+var reading = regexp.MustCompile("^(get-|view|help|completion|log-dump|log-verify|support-bundle|version|dump-|show|cat|lowlevel-ls|merge-cluster-list|check$|why|tree|role$|state$)")
 
 // dryLines returns a command line for every command in the help that writes.
 func dryLines(n *rig.Node, spare string) (lines [][]string) {

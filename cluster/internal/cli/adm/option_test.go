@@ -56,7 +56,7 @@ var optionVariable = regexp.MustCompile(`^opt[A-Z]`)
 // optionsOf returns the variables of options that some code refers to, also through functions and variables.
 func (s *source) optionsOf(todo ...ast.Node) map[string]bool {
 	// These list or start commands, and are no part of an action.
-	frame := []string{"groups", "macroVerb", "ownOptions", "allCommands", "start"}
+	frame := []string{"groups", "macroVerb", "ownOptions", "allCommands", "start", "Run"}
 	found, seen := map[string]bool{}, map[ast.Node]bool{nil: true}
 	for ; len(todo) > 0; todo = todo[1:] {
 		if seen[todo[0]] {

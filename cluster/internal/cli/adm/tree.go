@@ -63,15 +63,20 @@ func treeVerb(ctx context.Context, s *session, args []string) error {
 			dirs = append(dirs, allDirs(s.Tree.Snapshot(), symlinktree.Resource(r).Dir())...)
 		}
 	}
-	b := treeBuilder{c: s.context("")}
-	for _, d := range dirs {
-		b.dir(d, s.entries(d))
-	}
+	b := s.describeLinks(dirs)
 	if s.opt.json {
 		return s.printJSON(s.out.write, treeDocument{s.jsonHead(), s.Tree.Root(), append([]treeLink{}, b.links...)})
 	}
 	s.print("%s", b.text(s.Tree.Root()))
 	return nil
+}
+
+func (s *session) describeLinks(dirs []string) *treeBuilder {
+	b := &treeBuilder{c: s.context("")}
+	for _, d := range dirs {
+		b.dir(d, s.entries(d))
+	}
+	return b
 }
 
 // allDirs returns dir and all directories below it.

@@ -150,7 +150,7 @@ func declaredGroups() []group {
 		{"Parameters", slices.Concat(paramVerbs(), trafficVerbs(), fuseVerbs(), defaultExportVerbs(), linkVerbs())},
 		{"Views", slices.Concat(statusVerbs(), listVerbs(), topVerbs(), historyVerbs(), viewVerbs(), explainVerbs(), checkVerbs(),
 			treeVerbs(), legacyVerbs())},
-		{"Tools", toolVerbs()},
+		{"Tools", append(supportVerbs(), toolVerbs()...)},
 	}
 }
 
