@@ -1,6 +1,7 @@
 package status
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -115,6 +116,9 @@ func runningPrimaries(r ResourceSummary) []string {
 	running := lists.Filter(r.Members, func(m MemberSummary) bool { return m.Primary && !m.Silent })
 	return lists.Map(running, func(m MemberSummary) string { return m.Host })
 }
+
+// ServingPrimary returns a reachable primary of the resource; "" if there is none.
+func (r ResourceSummary) ServingPrimary() string { return cmp.Or(runningPrimaries(r)...) }
 
 func (c safetyCheck) runsFact(r ResourceSummary) Fact {
 	running := runningPrimaries(r)

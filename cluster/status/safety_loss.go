@@ -25,6 +25,7 @@ type possibleLoss struct {
 	Fact
 	bytes       *int64
 	silentBytes int64
+	silentCopy  bool // an unreachable copy had all writes
 }
 
 // noStandby is the text of the loss if no copy can be promoted, and no amount is known.
@@ -90,7 +91,8 @@ func (c safetyCheck) emergencyLoss(r ResourceSummary, primary string) Fact {
 func (c safetyCheck) silentLoss(primary string, copies *CopiesReport) possibleLoss {
 	best, _ := c.bestStandby(primary, copies, pool.Silent)
 	if best.lacks == 0 {
-		return possibleLoss{Fact: fact(FactUnknown, noStandby, "no reachable member has a copy that can be promoted")}
+		f := fact(FactUnknown, noStandby, "no reachable member has a copy that can be promoted")
+		return possibleLoss{Fact: f, silentCopy: best.host != ""}
 	}
 	f := c.lossAt(best, primary)
 	f.State = FactUnknown

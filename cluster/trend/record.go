@@ -2,6 +2,7 @@ package trend
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"runtime"
 	"slices"
@@ -13,6 +14,7 @@ import (
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
+	"mars/internal/sys/uptime"
 	"mars/internal/sys/vfs"
 	"mars/internal/sys/wait"
 	"mars/symlinktree"
@@ -44,6 +46,9 @@ type Source struct {
 	Context func() *status.Context
 	// Since returns the links that have changed after seq; see symlinktree.Tree.Since.
 	Since func(seq uint64) (list []symlinktree.Entry, next uint64, ok bool)
+	// OnRisk gets each sample of the data at risk, also of resources whose primary is another node. The previous sample
+	// has held until the time quiet. Both times are readings of the monotonic clock. It can be nil.
+	OnRisk func(resource string, quiet, now time.Duration, risk status.DataAtRisk)
 }
 
 // Recorder checks the resources of a node and records changes.
@@ -51,6 +56,7 @@ type Recorder struct {
 	src       Source
 	w         *Writer
 	o         *observer
+	risk      *riskSampler
 	seq       uint64
 	silent    string               // unreachable hosts at the last check
 	schedules map[string]*schedule // by resource; "" is the node as a whole
@@ -74,7 +80,8 @@ func NewRecorder(src Source) (*Recorder, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Recorder{cpuTime: threadTime, src: src, w: w, o: newObserver(t), schedules: make(map[string]*schedule)}, nil
+	return &Recorder{cpuTime: threadTime, src: src, w: w, o: newObserver(t), risk: newRiskSampler(src, uptime.Now),
+		schedules: make(map[string]*schedule)}, nil
 }
 
 // Run records until ctx ends. It calls failed with each new error. A full file system only causes gaps.
@@ -83,7 +90,7 @@ func (r *Recorder) Run(ctx context.Context, failed func(error)) {
 	defer tick.Stop()
 	for reported := ""; ; {
 		if wait.For(ctx, tick.C) != nil {
-			if err := r.w.Close(); err != nil {
+			if err := r.Close(); err != nil {
 				failed(err)
 			}
 			return
@@ -104,8 +111,15 @@ func (r *Recorder) Step() error {
 	list, next, ok := r.src.Since(r.seq) // read before the snapshot, so that no change is missed
 	r.seq = next
 	c := r.src.Context()
-	now, all := c.Real, r.silenceChanged(c)
-	changed := changedResources(list)
+	all, changed := r.silenceChanged(c), changedResources(list)
+	r.risk.begin(c, changed, all || !ok)
+	err := r.checkDue(c, changed, ok, all)
+	return errors.Join(err, r.risk.finish(c))
+}
+
+// checkDue checks the resources that are due. ok is false if it is unknown which ones have changed.
+func (r *Recorder) checkDue(c *status.Context, changed map[string]bool, ok, all bool) error {
+	now := c.Real
 	if !all && ok && len(changed) == 0 && now.Before(r.due) && r.due.Sub(now) <= Step { // a later time means that the clock was set back
 		return nil
 	}
@@ -186,6 +200,7 @@ func (r *Recorder) check(c *status.Context, res string, l *schedule) (map[Series
 	}
 	report := c.Report(c.Node)
 	findings := c.Findings(report)
+	r.risk.sample(c)
 	samples, events := r.o.observe(report, c.MemberSummaries(report), findings, now)
 	l.next = now.Add(pauseAfter(samples, findings))
 	if again := l.recorded.Add(Step); now.Before(again) && again.Sub(now) <= Step {
@@ -244,5 +259,5 @@ func (r *Recorder) endRemoved(names []string, current map[Series]Sample, now tim
 	}
 }
 
-// Close closes the file of a recorder that does not run.
-func (r *Recorder) Close() error { return r.w.Close() }
+// Close writes what is left, and closes the file of a recorder that does not run.
+func (r *Recorder) Close() error { return errors.Join(r.risk.close(time.Now()), r.w.Close()) }

@@ -248,7 +248,7 @@ cat uuid                                                           | R n n n n n
 view,view-role,prettyprint-role,show-info,mars-info r0             | R n n n n n n n n n n n n n
 show,show-state,mars-state,role,state r0                           | R n n n n n n n n n n n n n
 show-errors r0                                                     | R n n n n n n n n n n n n n
-status,why,history r0                                              | R n n n n n n n n n n n n n
+status,why,history,report r0                                       | R n n n n n n n n n n n n n
 tree r0                                                            | R n n n n n n n n n n n n n
 tree                                                               | n n n n n n n n n n n n n n
 check                                                              | 3 0 0 1 0 0 1 2 2 2 2 2 0 0

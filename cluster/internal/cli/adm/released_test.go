@@ -51,7 +51,7 @@ func interfaceOfScripts() map[string]bool {
 	for name, doc := range map[string]any{
 		"view": viewDocument{}, "view-NAME": macroDocument{}, "check": checkDocument{}, "why": whyDocument{}, "tree": treeDocument{},
 		"status": statusDocument{}, "history": historyDocument{}, "snapshot-list": snapshotDocument{}, "timeline": timelineDocument{},
-		"list": listDocument{}, "result": resultDocument{}, "log-dump": logfile.DumpRecord{}, "log-dump-defect": logfile.DumpDefect{},
+		"report": reportDocument{}, "list": listDocument{}, "result": resultDocument{}, "log-dump": logfile.DumpRecord{}, "log-dump-defect": logfile.DumpDefect{},
 	} {
 		addKeys(items, "json "+name+" ", reflect.TypeOf(doc))
 	}

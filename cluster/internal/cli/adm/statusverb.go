@@ -59,8 +59,8 @@ func statusVerb(ctx context.Context, s *session, args []string) error {
 	return show(ctx)
 }
 
-// summary reports on the resources that word names. all means all resources of the cluster.
-func (s *session) summary(ctx context.Context, word string) (*status.Summary, error) {
+// summaryResources returns the resources that word names for a summary. all means all resources of the cluster.
+func (s *session) summaryResources(ctx context.Context, word string) ([]string, error) {
 	if _, ok := s.Tree.Get("uuid"); !ok {
 		return nil, refusal.New(
 			"marsadm create-cluster or marsadm join-cluster; marsd demo shows a cluster on this machine",
@@ -78,6 +78,15 @@ func (s *session) summary(ctx context.Context, word string) (*status.Summary, er
 	}
 	for _, r := range list {
 		s.recheckSplit(r)
+	}
+	return list, nil
+}
+
+// summary reports on the resources that word names.
+func (s *session) summary(ctx context.Context, word string) (*status.Summary, error) {
+	list, err := s.summaryResources(ctx, word)
+	if err != nil {
+		return nil, err
 	}
 	sum := s.withLimits("").Summary(list)
 	t, err := trend.Read(s.env.FS, s.Tree.Root(), s.Node)

@@ -148,7 +148,8 @@ func declaredGroups() []group {
 		{"Logs and housekeeping", maintenanceVerbs()},
 		{"Services", append(serviceVerbs(), systemdVerbs()...)},
 		{"Parameters", slices.Concat(paramVerbs(), trafficVerbs(), fuseVerbs(), defaultExportVerbs(), linkVerbs())},
-		{"Views", slices.Concat(statusVerbs(), listVerbs(), topVerbs(), historyVerbs(), viewVerbs(), explainVerbs(), checkVerbs(),
+		{"Views", slices.Concat(statusVerbs(), listVerbs(), topVerbs(), historyVerbs(), reportVerbs(),
+			viewVerbs(), explainVerbs(), checkVerbs(),
 			treeVerbs(), legacyVerbs())},
 		{"Tools", append(supportVerbs(), toolVerbs()...)},
 	}

@@ -20,10 +20,16 @@ const maxReported = 100
 // Check returns an error for each object that is missing or damaged, and passes these findings to the writers. With
 // read it reads all data.
 func Check(ctx context.Context, s *control.Session, src Source, read bool) error {
-	return src.eachWithAccess(ctx, s, false, func(a *archive.Archive, target string, access archive.Access) error {
+	return src.eachWithAccess(ctx, s, false, func(a *archive.Archive, target string, access archive.Access) (failure error) {
 		if err := a.Choose(src.Branch); err != nil {
 			return refusal.NotFound.New("marsadm archive list shows the branches", "%v", err)
 		}
+		began := s.Env.Now()
+		defer func() {
+			if !s.DryRun && src.StoredBefore == "" && ctx.Err() == nil {
+				recordCheck(s, a.Resource(), read, began, failure)
+			}
+		}()
 		if names := a.Foreign(); names != nil {
 			s.Warn("%d files do not belong to the archive, such as %s", len(names), names[0])
 		}

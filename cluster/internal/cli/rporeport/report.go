@@ -1,0 +1,170 @@
+// Package rporeport puts together what marsadm report shows: how well each resource has kept its RPO, what its failovers
+// have cost, and when its recovery was last tested. It reads the event log and the summary of status, and measures
+// nothing itself.
+package rporeport
+
+import (
+	"math"
+	"slices"
+	"time"
+
+	"mars/cluster/internal/command/ops/archiveops"
+	"mars/cluster/internal/model/wording"
+	"mars/cluster/status"
+	"mars/internal/storage/eventlog"
+	"mars/internal/storage/rpo"
+	"mars/internal/sys/lists"
+)
+
+// Kinds are the kinds of the events that New needs.
+var Kinds = []eventlog.Kind{eventlog.Measurement, eventlog.Failover, eventlog.Recovered, eventlog.Drill}
+
+// Report is `marsadm report --json`. docs/reference/CLI-JSON.md explains the keys.
+type Report struct {
+	Node      string     `json:"node"`
+	Since     time.Time  `json:"since"`
+	Time      time.Time  `json:"time"`
+	Silent    []string   `json:"silent_nodes"` // their newest events may be missing
+	Resources []Resource `json:"resources"`
+}
+
+// Resource is the report on one resource.
+type Resource struct {
+	Resource string    `json:"resource"`
+	From     time.Time `json:"from"`
+	Until    time.Time `json:"until"`
+
+	Target       float64   `json:"target_seconds"`
+	OtherTargets []float64 `json:"earlier_targets_seconds"`
+
+	Worst       *float64   `json:"worst_seconds"`
+	WorstBefore *time.Time `json:"worst_before"`
+	P99         *float64   `json:"p99_seconds"`
+
+	WithinRatio float64 `json:"within_target_ratio"`
+	Within      float64 `json:"within_target_seconds"`
+	Outside     float64 `json:"outside_target_seconds"`
+	Unknown     float64 `json:"unknown_seconds"`
+	NoStandby   float64 `json:"no_standby_seconds"`
+	NoCopy      float64 `json:"no_copy_seconds"`
+
+	Failovers    []Failover              `json:"failovers"`
+	Drill        *Test                   `json:"last_drill"`
+	Verify       status.Fact             `json:"verify"`
+	ArchiveCheck *Test                   `json:"last_archive_check"`
+	Timelines    []status.TimelineReport `json:"timelines"`
+	Archives     []status.ArchiveReport  `json:"archives"`
+
+	period rpo.Period
+}
+
+// Failover is a change of the primary after a failure.
+type Failover struct {
+	Time        time.Time `json:"time"`
+	From        string    `json:"from"`
+	To          string    `json:"to"`
+	Automatic   bool      `json:"automatic"`
+	Cause       string    `json:"cause"`
+	LossSeconds *float64  `json:"loss_seconds"`
+	LossBytes   *int64    `json:"loss_bytes"`
+	RTO         *float64  `json:"rto_seconds"`
+}
+
+// Test is a drill, or a check of an archive.
+type Test struct {
+	Time     time.Time `json:"time"`
+	Host     string    `json:"host"`
+	Passed   bool      `json:"passed"`
+	Seconds  float64   `json:"duration_seconds"`
+	ReadData *bool     `json:"read_data,omitempty"` // only of a check
+}
+
+// Source is what a report is made of.
+type Source struct {
+	Node       string
+	Since, Now time.Time
+	Summary    *status.Summary
+	Events     []eventlog.Event              // of Kinds, of any age
+	Target     func(resource string) float64 // the present RPO target in seconds
+}
+
+// New returns the report on the resources of the summary.
+func New(src Source) *Report {
+	r := &Report{Node: src.Node, Since: src.Since.Round(time.Second), Time: src.Now.Round(time.Second), Silent: []string{},
+		Resources: []Resource{}}
+	for _, n := range src.Summary.Nodes {
+		if n.State != "alive" && n.Host != src.Node {
+			r.Silent = append(r.Silent, n.Host)
+		}
+	}
+	history := rpo.NewHistory(src.Events, src.Now)
+	named := lists.Filter(src.Events, func(e eventlog.Event) bool { return len(e.Resources) > 0 })
+	for _, sum := range src.Summary.Resources {
+		res := Resource{Resource: sum.Resource, Target: src.Target(sum.Resource), Verify: sum.Safety.Verify,
+			Timelines: append([]status.TimelineReport{}, sum.Timelines...), Archives: append([]status.ArchiveReport{}, sum.Archives...),
+			period: history.Period(sum.Resource, sum.ServingPrimary(), src.Since, src.Now)}
+		res.addFigures(src.Now.Location())
+		own := lists.Filter(named, func(e eventlog.Event) bool { return e.Concerns(sum.Resource) })
+		res.addEvents(own, src)
+		res.addRehearsal(sum.Rehearsals, src.Now)
+		r.Resources = append(r.Resources, res)
+	}
+	return r
+}
+
+func (r *Resource) addFigures(zone *time.Location) {
+	f := r.period.Figures()
+	r.From, r.Until = r.period.From.Round(time.Second).In(zone), r.period.Until.Round(time.Second).In(zone)
+	r.Within, r.Outside, r.Unknown = *wording.Seconds(f.Within), *wording.Seconds(f.Outside), *wording.Seconds(f.Unknown)
+	r.NoStandby, r.NoCopy = *wording.Seconds(f.NoStandby), *wording.Seconds(f.NoCopy)
+	if r.Within > 0 {
+		r.WithinRatio = math.Floor(1e6*(r.Within/(r.Within+r.Outside+r.Unknown))) / 1e6
+	}
+	if f.Measured {
+		r.Worst, r.WorstBefore = wording.Seconds(f.Worst), new(f.WorstEnd.Round(time.Second).In(zone))
+	}
+	if f.HasP99 {
+		r.P99 = wording.Seconds(f.P99)
+	}
+	r.OtherTargets = []float64{}
+	for _, target := range f.Targets {
+		if seconds := *wording.Seconds(target); math.Abs(seconds-r.Target) > 0.001 && !slices.Contains(r.OtherTargets, seconds) {
+			r.OtherTargets = append(r.OtherTargets, seconds)
+		}
+	}
+}
+
+// addEvents adds the failovers of the period, and the last tests of any age. Those of a deleted resource with the same
+// name do not count.
+func (r *Resource) addEvents(events []eventlog.Event, src Source) {
+	events = lists.Filter(events, func(e eventlog.Event) bool { return !e.ClusterTime().Before(r.period.Created) })
+	timeOf := func(e eventlog.Event) time.Time { return e.ClusterTime().Round(time.Second).In(src.Now.Location()) }
+	r.Failovers = []Failover{}
+	for _, e := range eventlog.Failovers(events) {
+		if f := e.Failover; !e.ClusterTime().Before(src.Since) {
+			r.Failovers = append(r.Failovers, Failover{timeOf(e), f.From, f.To, f.Automatic, f.Cause, f.LossSeconds, f.LossBytes, f.RTO})
+		}
+	}
+	for _, e := range events {
+		test := &Test{Time: timeOf(e), Host: e.Node, Passed: e.Result == eventlog.Succeeded, Seconds: e.Seconds}
+		if isCheck, readData := archiveops.IsCheck(e); isCheck {
+			test.ReadData = &readData
+			r.ArchiveCheck = test
+		} else if e.Kind == eventlog.Drill && e.Result != eventlog.Interrupted {
+			r.Drill = test
+		}
+	}
+}
+
+// addRehearsal takes the last drill from the links if the event log lacks it: a node of release 0.6 writes no events.
+func (r *Resource) addRehearsal(list []status.RehearsalReport, now time.Time) {
+	if len(list) == 0 {
+		return
+	}
+	const sameDrill = time.Minute // ages of links are not exact
+	last := list[0]
+	began := now.Add(-time.Duration((last.Age + last.Duration) * float64(time.Second))).Round(time.Second)
+	if r.Drill == nil || (began.Sub(r.Drill.Time) > sameDrill && r.Drill.Host != last.Host) {
+		r.Drill = &Test{Time: began, Host: last.Host, Passed: last.Passed, Seconds: last.Duration}
+	}
+}

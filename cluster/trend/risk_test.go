@@ -1,0 +1,50 @@
+package trend
+
+import (
+	"testing"
+	"time"
+
+	"mars/internal/storage/eventlog"
+	"mars/internal/storage/rpo"
+	"mars/symlinktree"
+)
+
+// Time counts as recorded only while marsd runs, and only on the primary. A resource that does not change costs no sample.
+func TestRiskIsRecordedWhileWatched(t *testing.T) {
+	r := newRecorded(t)
+	began := r.now
+	r.risk = newRiskSampler(r.src, func() time.Duration { return r.now.Sub(began) })
+	samples := 0
+	r.risk.cpuTime = func() time.Duration { samples++; return 0 }
+	watch := func(seconds int) {
+		for range seconds {
+			r.now = r.now.Add(time.Second)
+			r.put("actual-a/time", symlinktree.Stamp(r.now.UnixNano()).String())
+			if err := r.Step(); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	watch(101)
+	r.now = r.now.Add(time.Hour) // the machine is frozen
+	watch(51)
+	if samples > 0 {
+		t.Errorf("idle resources have cost %d samples apart from their checks", samples/2)
+	}
+	r.put("resource-r1/data-b", "/dev/x")
+	r.put("resource-r1/primary", "b")
+	watch(50)
+	if err := r.risk.close(r.now); err != nil {
+		t.Fatal(err)
+	}
+	events, err := eventlog.At(r.src.FS, r.src.Root, "a").Read(eventlog.Filter{Kinds: []eventlog.Kind{eventlog.Measurement}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	history := rpo.NewHistory(events, r.now)
+	for res, want := range map[string]time.Duration{"r0": 200 * time.Second, "r1": 151 * time.Second} {
+		if f := history.Period(res, "", began, r.now).Figures(); f.NoCopy != want || f.Within != 0 {
+			t.Errorf("%s, which has one copy: %+v, want %v without another copy", res, f, want)
+		}
+	}
+}
