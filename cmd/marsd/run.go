@@ -8,12 +8,14 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+	"time"
 
 	"mars/cluster"
 	"mars/cluster/cli"
 	"mars/cluster/status"
 	"mars/cluster/trend"
 	"mars/cmd/internal/settings"
+	"mars/internal/storage/rpo"
 	"mars/internal/sys/build"
 	"mars/internal/sys/wait"
 )
@@ -56,12 +58,19 @@ func run(ctx context.Context, s *settings.Settings) error {
 	go reloadOnSignal(ctx, hup, node, level, s)
 	go announce(ctx, node, up)
 	go up.watch(ctx, usr2, node, end, log)
-	go recordTrend(ctx, s, node)
+	risk, recorded := new(rpo.Recent), make(chan struct{})
+	go func() {
+		defer close(recorded)
+		recordTrend(ctx, s, node, risk)
+	}()
 	go trimHeap(ctx, trimInterval)
 	go maintain(ctx, s, node, log)
-	web := startWeb(ctx, s, node, up, lostMessages)
+	web := startWeb(ctx, s, node, up, lostMessages, risk)
 	err = node.Run(ctx)
 	web.Close() // its shutdown has begun with the end of ctx, so users of devices do not wait for it
+	if ctx.Err() != nil {
+		wait.AtMost(lastRecordLimit, recorded)
+	}
 	if err != nil || !node.HandsOver() {
 		return err
 	}
@@ -153,15 +162,24 @@ func reloadOnSignal(ctx context.Context, hup <-chan os.Signal, node *cluster.Nod
 	}
 }
 
-// recordTrend records lag, rates and events for marsadm history, from when the node serves its resources until ctx
-// ends.
-func recordTrend(ctx context.Context, s *settings.Settings, node *cluster.Node) {
+// lastRecordLimit is how long the end of marsd waits for the last figures of marsadm report.
+const lastRecordLimit = time.Second
+
+// recordTrend records lag, rates, events and the data at risk, from when the node serves its resources until ctx ends.
+// It fills recent if there is a status page.
+func recordTrend(ctx context.Context, s *settings.Settings, node *cluster.Node, recent *rpo.Recent) {
 	if !awaitReady(ctx, node) {
 		return
 	}
 	failed := func(err error) { s.Node.Log.Warn("history of lag and rates is not recorded", "err", err) }
-	r, err := trend.NewRecorder(trend.Source{FS: s.Node.FS, Root: s.Node.Root, Node: s.Node.Node, Since: node.Tree().Since,
-		Context: func() *status.Context { return cluster.StatusContext(node.Tree(), s.Node.Node) }})
+	src := trend.Source{FS: s.Node.FS, Root: s.Node.Root, Node: s.Node.Node, Since: node.Tree().Since,
+		Context: func() *status.Context { return cluster.StatusContext(node.Tree(), s.Node.Node) }}
+	if s.HTTP.Addr != "" {
+		src.OnRisk = func(resource string, quiet, now time.Duration, risk status.DataAtRisk) {
+			recent.Add(resource, quiet, now, rpo.Sample(risk))
+		}
+	}
+	r, err := trend.NewRecorder(src)
 	if err != nil {
 		failed(err)
 		return

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"mars/cluster"
 	"mars/cluster/status"
@@ -12,26 +13,34 @@ import (
 	"mars/cmd/internal/settings"
 	"mars/cmd/internal/web"
 	"mars/internal/format/schema"
+	"mars/internal/storage/eventlog"
+	"mars/internal/storage/rpo"
 	"mars/internal/storage/snapshot"
 	"mars/internal/storage/timeline"
 	"mars/symlinktree"
 )
 
 // startWeb starts the server of --http; nil if it is off.
-func startWeb(ctx context.Context, s *settings.Settings, node *cluster.Node, up *upgrade, lostMessages func() int64) *web.Server {
+func startWeb(ctx context.Context, s *settings.Settings, node *cluster.Node, up *upgrade, lostMessages func() int64,
+	risk *rpo.Recent,
+) *web.Server {
 	if s.HTTP.Addr == "" {
 		return nil
 	}
 	reports := &web.Reporter{Node: s.Node.Node}
 	history := &trend.Reader{FS: s.Node.FS, Root: s.Node.Root, Node: s.Node.Node}
+	events := eventlog.At(s.Node.FS, s.Node.Root, s.Node.Node)
 	return web.Start(ctx, web.Config{
 		Addr: s.HTTP.Addr, Names: append([]string{s.Node.Node}, s.HTTP.Names...), Listen: up.listen, Log: s.Node.Log,
 		Ready:  node.Ready(),
 		Report: func() (*status.Overview, error) { return overview(node, reports) },
 		Counts: node, LostMessages: lostMessages,
 		Page: web.PageSource{Node: s.Node.Node,
-			Summary: func(resources ...string) (*status.Summary, error) { return summary(node, s.Node.Node, resources) },
-			Trend:   history.Read,
+			Summary:      func(resources ...string) (*status.Summary, error) { return summary(node, s.Node.Node, resources) },
+			Trend:        history.Read,
+			Events:       events.Follow().Next,
+			Measurements: events.Follow(web.MeasurementFilter(time.Now())).Next,
+			Risk:         risk,
 			Timeline: func(resource string) (timeline.Timeline, error) {
 				return snapshot.ReadTimeline(s.Node.FS, filepath.Join(s.Node.Root,
 					schema.MemberLocalDir.Of(symlinktree.Resource(resource), s.Node.Node).Path))

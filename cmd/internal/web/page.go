@@ -11,6 +11,8 @@ import (
 
 	"mars/cluster/status"
 	"mars/cluster/trend"
+	"mars/internal/storage/eventlog"
+	"mars/internal/storage/rpo"
 	"mars/internal/storage/timeline"
 )
 
@@ -23,6 +25,11 @@ type PageSource struct {
 	Trend func() (*trend.Trend, error)
 	// Timeline returns the recovery window of a resource on this node. If it is nil, the page shows none.
 	Timeline func(resource string) (timeline.Timeline, error)
+	// Events and Measurements return what is new in the event log since their last call. They are called at most once a
+	// second, and can be nil.
+	Events, Measurements func() ([]eventlog.Event, error)
+	// Risk has the data at risk of the last hour, by the clock of package uptime. It can be nil.
+	Risk *rpo.Recent
 }
 
 //go:embed page
@@ -39,17 +46,22 @@ type page struct {
 	src     PageSource
 	cluster shared[*view] // the view of the whole cluster
 	trend   shared[*trend.Trend]
+	events  shared[[]eventlog.Event]
+	history shared[*rpo.History]
 	recent  recentViews
 
 	charts struct { // of the whole cluster; only cluster.make uses them
 		until time.Time
 		list  []chart
+		risks []riskChart
 	}
 }
 
 func newPage(src PageSource) *page {
 	p := &page{src: src}
 	p.trend = shared[*trend.Trend]{make: src.Trend}
+	p.events.make = (&eventTail{next: src.Events}).read
+	p.history.make = (&riskTail{next: src.Measurements}).read
 	p.cluster.make = func() (*view, error) { return p.makeView(context.Background(), "") }
 	return p
 }
@@ -93,9 +105,11 @@ func (p *page) makeView(ctx context.Context, resource string) (*view, error) {
 	}
 	now := time.Now()
 	v := newView(p.src.Node, resource, sum, t, now)
+	p.addEvents(ctx, v, resource, now)
 	until := now.Truncate(trend.Step)
 	if resource != "" {
 		v.Charts = newCharts(t, only, until)
+		v.Risks = p.riskCharts(ctx, sum, now)
 		if v.known() && p.src.Timeline != nil {
 			line, _ := p.src.Timeline(resource) // marsd reports damage as a problem
 			v.Past = newPITR(resource, line, now)
@@ -107,8 +121,9 @@ func (p *page) makeView(ctx context.Context, resource string) (*view, error) {
 			only = append(only, r.Resource)
 		}
 		c.until, c.list = until, newCharts(t, only, until)
+		c.risks = p.riskCharts(ctx, sum, now)
 	}
-	v.Charts = p.charts.list
+	v.Charts, v.Risks = p.charts.list, p.charts.risks
 	p.recent.add(v)
 	return v, nil
 }
@@ -143,6 +158,9 @@ func (p *page) serve(w http.ResponseWriter, r *http.Request) {
 // part is a piece of the page that can be updated on its own. id is the id of its HTML element.
 type part struct{ id, html string }
 
+// partNames are the templates of the parts, apart from the rows of resources.
+var partNames = []string{"title", "head", "problems", "nodes", "risks", "charts", "events", "replicas", "verdict", "upper", "lower", "past"}
+
 // render returns the parts of the page in their order. Each row in the list of resources is a part of its own: most
 // rows do not change.
 func (v *view) render() ([]part, error) {
@@ -154,7 +172,7 @@ func (v *view) render() ([]part, error) {
 		out = append(out, part{id, b.String()})
 		return err
 	}
-	for _, name := range []string{"title", "head", "problems", "picture", "charts", "events", "replicas", "verdict", "upper", "lower", "past"} {
+	for _, name := range partNames {
 		if err := add(name, name, v); err != nil {
 			return nil, err
 		}

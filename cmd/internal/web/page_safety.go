@@ -14,9 +14,35 @@ import (
 
 var factBadges = map[string]badge{status.FactGood: fine, status.FactNone: absent, status.FactUnknown: unknown, status.FactRisk: warning}
 
-// resourceBadge is fine only if the resource has no problem, no risk and no unknown fact.
+// resourceBadge is fine only if the resource has no problem, no risk and no unknown fact. A missing copy becomes
+// critical with time, but its resource must not look like one that is down.
 func resourceBadge(r status.ResourceSummary) badge {
+	switch {
+	case isDown(r):
+		return down
+	case isDegraded(r):
+		return degraded
+	}
 	return worst(badgeOf(r.Level), factBadges[r.Safety.State()])
+}
+
+func isServed(r status.ResourceSummary) bool { return r.ServingPrimary() != "" }
+
+// isDown reports whether a resource with a problem lacks its primary, or its service has failed. A short silence of the
+// primary is not enough.
+func isDown(r status.ResourceSummary) bool {
+	if isServed(r) {
+		return r.Service != nil && serviceBadge(r.Service) == critical
+	}
+	isCertain := r.Safety.Runs.State == status.FactRisk && r.Severity() > status.Info
+	return r.Primary != nil && r.Safety.SoundCopies != nil && (isCertain || r.Severity() == status.Critical)
+}
+
+// isDegraded reports whether a resource runs with too few healthy copies, and is not losing data.
+func isDegraded(r status.ResourceSummary) bool {
+	lacksCopy := r.Safety.SoundCopies != nil && r.Safety.Copies.State == status.FactRisk
+	losesData := len(r.Split) > 0 || len(r.Lost) > 0 || slices.ContainsFunc(r.Members, inEmergency)
+	return isServed(r) && lacksCopy && r.Severity() > status.Info && !losesData
 }
 
 // resourceTable has a row for each resource: those with problems first, then those with risks.
@@ -30,6 +56,9 @@ func resourceTable(sum *status.Summary, m badges) *table {
 		cells := lists.Map(r.Safety.Facts(), func(f status.Fact) cell { return cell{Text: f.Text, Hint: f.Detail, Badge: factBadges[f.State]} })
 		cells[0].Note = replicaNote(sum, r, m)
 		t.add(rowOf(r.Resource, resourceBadge(r)), append(cells, sizeCell(r))...)
+		if b := t.Rows[i].Badge; b == down || b == degraded {
+			t.Rows[i].Tag = string(b)
+		}
 		t.Rows[i].ID = rowID + strconv.Itoa(i)
 	}
 	return t
@@ -81,7 +110,8 @@ func verdict(list []status.ResourceSummary) string {
 	for _, x := range []struct {
 		n    int
 		text string
-	}{{count[critical] + count[warning], "with a problem or risk"}, {count[unknown], "unknown"}, {count[fine], "fine"}} {
+	}{{count[down], "down"}, {count[degraded], "degraded"}, {count[critical] + count[warning], "with a problem or risk"},
+		{count[unknown], "unknown"}, {count[fine], "fine"}} {
 		if x.n > 0 {
 			parts = append(parts, fmt.Sprintf("%d %s", x.n, x.text))
 		}

@@ -25,8 +25,14 @@ func healthyLinks(t *testing.T, resources ...string) string {
 	}), "\n") + "\n"
 }
 
-// summaryOn returns what node derives from links. A later line replaces an earlier one, and the value - removes a link.
+// summaryOn returns what node derives from links.
 func summaryOn(node, links string) *status.Summary {
+	c := contextOn(node, links)
+	return c.Summary(status.Resources(c.Tree))
+}
+
+// contextOn returns the context of node. A later line replaces an earlier one, and the value - removes a link.
+func contextOn(node, links string) *status.Context {
 	tree := memtree.Tree{}
 	for line := range strings.Lines(links) {
 		if path, value, ok := strings.Cut(strings.TrimSpace(line), " -> "); value == "-" {
@@ -42,7 +48,7 @@ func summaryOn(node, links string) *status.Summary {
 		}
 		return time.Duration(now - stamp)
 	}
-	return c.Summary(status.Resources(tree))
+	return c
 }
 
 func dead(host string) string { return "actual-" + host + "/time -> 999000.000000000\n" }
@@ -76,20 +82,20 @@ func TestSafetyOfTrees(t *testing.T) {
 	for _, c := range []struct{ name, links, want string }{
 		{"healthy", "", "fine: hosta | 3 of 3 | none known" + plain},
 		{"the best copy counts", holds("hostb", 2) + holds("hostc", 5), "fine: hosta | 3 of 3 | 3.0 MiB" + plain},
-		{"a silent copy does not", holds("hostb", 2) + dead("hostc"), "critical: hosta | 2 of 3 | 6.0 MiB" + plain},
+		{"a silent copy does not", holds("hostb", 2) + dead("hostc"), "degraded: hosta | 2 of 3 | 6.0 MiB" + plain},
 		{"a backup node does not", holds("hostb", 2) + backupC, "fine: hosta | 2 of 2 | 6.0 MiB" + plain},
 		{"fetched and not replayed", rotated + ofR0("actual-hostc/fetched -> log-000000002-hosta,3072"), "fine: hosta | 3 of 3 | 1.0 KiB" + plain},
-		{"dead primary", dead("hosta"), "critical: unknown | 2 of 3 | unknown" + plain},
-		{"dead replicas", dead("hostb") + dead("hostc"), "critical: hosta | 1 of 3 | no standby" + plain},
-		{"writes since their death", dead("hostb") + dead("hostc") + rotated, "critical: hosta | 1 of 3 | 4.0 KiB" + plain},
-		{"dead during a full sync", backupC + dead("hostb") + rotated + ofR0("syncstatus-hostb -> 0"), "critical: hosta | 1 of 2 | no standby" + plain},
+		{"dead primary", dead("hosta"), "down: unknown | 2 of 3 | unknown" + plain},
+		{"dead replicas", dead("hostb") + dead("hostc"), "degraded: hosta | 1 of 3 | no standby" + plain},
+		{"writes since their death", dead("hostb") + dead("hostc") + rotated, "degraded: hosta | 1 of 3 | 4.0 KiB" + plain},
+		{"dead during a full sync", backupC + dead("hostb") + rotated + ofR0("syncstatus-hostb -> 0"), "degraded: hosta | 1 of 2 | no standby" + plain},
 		{"short silence", "actual-hosta/time -> 999990.000000000", "warning: unknown | 2 of 3 | unknown" + plain},
 		{"emergency mode", ofR0("actual-hosta/has-emergency -> 1"), "critical: hosta | 3 of 3 | new writes" + plain},
-		{"full sync", backupC + ofR0("syncstatus-hostb -> 0"), "warning: hosta | 1 of 2 | no standby" + plain},
+		{"full sync", backupC + ofR0("syncstatus-hostb -> 0"), "degraded: hosta | 1 of 2 | no standby" + plain},
 		{"one copy", ofR0("data-hostb -> -", "data-hostc -> -"), "warning: hosta | 1 of 1 | all data" + plain},
-		{"more wanted", ofR0(`defaults/copies -> {"copies":4}`), "warning: hosta | 3 of 4 | none known" + plain},
+		{"more wanted", ofR0(`defaults/copies -> {"copies":4}`), "degraded: hosta | 3 of 4 | none known" + plain},
 		{"snapshot", snapshot, "fine: hosta | 3 of 3 | none known | 3 h | never | none"},
-		{"snapshot on a dead node", snapshot + dead("hostb"), "critical: hosta | 2 of 3 | none known | unknown | never | none"},
+		{"snapshot on a dead node", snapshot + dead("hostb"), "degraded: hosta | 2 of 3 | none known | unknown | never | none"},
 		{"archive", snapshot + archive, "fine: hosta | 3 of 3 | none known | 3 days | never | 10 s old"},
 		{"verified in part", verified, "fine: hosta | 3 of 3 | none known | none | 2 of 3 | none"},
 		{"verified", verified + ofR0("verified-hostc"+equal), "fine: hosta | 3 of 3 | none known | none | 27 h ago | none"},

@@ -16,6 +16,7 @@ type row struct {
 	Name  string
 	Link  string // the resource to which the name leads, not changed to be printable; empty: none
 	Badge badge  // empty: no sign
+	Tag   string // a word beside the name
 	Cells []cell
 }
 

@@ -156,68 +156,6 @@ func TestPageWhileStarting(t *testing.T) {
 	}
 }
 
-// drawn returns the picture as text.
-func drawn(sum *status.Summary) string {
-	var b strings.Builder
-	flows, alone := picture(sum, newBadges(sum.Problems), true)
-	for _, f := range flows {
-		fmt.Fprintf(&b, "%s (%s)", f.From.Host, f.From.Role)
-		for _, l := range f.Links {
-			for _, a := range l.Arrows {
-				shaft := map[bool]string{true: "-x-", false: "---"}[a.Broken]
-				fmt.Fprintf(&b, " %s%s%s%s[%s %s %s]", a.Peer, map[bool]string{true: "<"}[a.Back], shaft, map[bool]string{false: ">"}[a.Back], a.Badge, a.Text, a.Detail)
-			}
-			fmt.Fprintf(&b, " %s (%s%s);", l.To.Host, l.To.Role, l.To.State)
-		}
-		b.WriteString("\n")
-	}
-	for _, n := range alone {
-		fmt.Fprintf(&b, "alone %s\n", n.Host)
-	}
-	return b.String()
-}
-
-func TestPicture(t *testing.T) {
-	split := resource("r0", member("a", isPrimary), member("b"))
-	split.Split = []string{"a", "b"}
-	forced := resource("r0", member("a"), member("b"), member("c", isPrimary))
-	forced.Primary, forced.Split = new("c"), []string{"a", "b", "c"}
-	lonely := clusterOf(resource("r0", member("a", isPrimary)))
-	lonely.Nodes = append(lonely.Nodes, status.NodeSummary{Host: "b", State: "alive"})
-	behind := member("b", func(m *status.MemberSummary) { *m.Lag, *m.Rest, m.State.FetchRate = 2.5, 4096, 1<<20 })
-	for _, tc := range []struct {
-		name string
-		sum  *status.Summary
-		want string
-	}{
-		{"healthy", clusterOf(resource("r0", member("a", isPrimary), behind, member("c"))), "a (primary) --->[fine 2.5 s behind 1.0 MiB/s] b (secondary); --->[fine up to date ] c (secondary);\n"},
-		{"syncing", clusterOf(resource("r0", member("a", isPrimary), member("b", isSyncing))), "a (primary) --->[busy syncing 43 %, 65 s left 1.0 MiB/s] b (secondary);\n"},
-		{"split brain", clusterOf(split), "a (primary) -x->[critical split brain ] b (secondary);\n"},
-		{"silent secondary", clusterOf(resource("r0", member("a", isPrimary), member("b", isSilent))), "a (primary) -x->[warning no connection ] b (secondaryunreachable for 90 s);\n"},
-		{"silent primary", clusterOf(resource("r0", member("a", isPrimary, isSilent), member("b", func(m *status.MemberSummary) { m.State.ReplicationState = "PrimaryUnreachable" }))),
-			"a (was primary) -x->[warning no connection to the primary ] b (secondary);\n"},
-		{"... which the secondary has not reported yet", clusterOf(resource("r0", member("a", isPrimary, isSilent), member("b"))),
-			"a (was primary) -x->[warning no connection ] b (secondary);\n"},
-		{"emergency mode", clusterOf(resource("r0", member("a", isPrimary, func(m *status.MemberSummary) { m.State.Emergency = true }), member("b", func(m *status.MemberSummary) { m.State.ReplicationState = "BehindHole" }))),
-			"a (primary) -x->[warning needs a resync ] b (secondary);\n"},
-		{"after emergency mode", clusterOf(resource("r0", member("a", isPrimary), member("b", func(m *status.MemberSummary) { m.State.ReplicationState = "BehindHole" }))),
-			"a (primary) -x->[warning needs a resync ] b (secondary);\n"},
-		{"both ways", clusterOf(resource("r0", member("a", isPrimary), member("b")), resource("r1", member("a", isPrimary), member("b", isSilent)), resource("r2", member("b", isPrimary), member("a"))),
-			"a (primary of 2 resources) --->[warning no connection 1 of 2 resources] <---[fine up to date ] b (primary of 1 resource);\n"},
-		{"split brain in one resource", clusterOf(resource("r1", member("a", isPrimary), member("b"), member("c")), forced),
-			"a (primary of 1 resource) --->[fine up to date ] c-x->[critical split brain ] b (secondary); --->[fine up to date ] <-x-[critical split brain ] c (primary of 1 resource);\n"},
-		{"chain and pair", clusterOf(resource("r0", member("a", isPrimary), member("b")), resource("r1", member("c", isPrimary), member("d")),
-			resource("r2", member("d", isPrimary), member("b")), resource("r3", member("e", isPrimary), member("f"))),
-			"a (primary) --->[fine up to date ] d--->[fine up to date ] b (secondary); c (primary); c--->[fine up to date ] d (primary of 1 resource);\n" +
-				"e (primary) --->[fine up to date ] f (secondary);\n"},
-		{"no members elsewhere", lonely, "alone a\nalone b\n"},
-	} {
-		if got := drawn(tc.sum); got != tc.want {
-			t.Errorf("%s:\n%swant\n%s", tc.name, got, tc.want)
-		}
-	}
-}
-
 // The page shows problems and their actions first, and then the resources with problems before the others.
 func TestPageProblems(t *testing.T) {
 	var list []status.ResourceSummary
@@ -266,7 +204,7 @@ func TestLive(t *testing.T) {
 			time.Sleep(maxAge)
 			return strings.Join(slices.Sorted(maps.Keys(parts)), " ")
 		}
-		if got := ids(); got != "charts events head lower past picture problems replicas resources title upper verdict" {
+		if got := ids(); got != "charts events head lower nodes past problems replicas resources risks title upper verdict" {
 			t.Errorf("the first message has %s", got)
 		}
 		if got := ids(); got != "head" { // the time
@@ -286,7 +224,7 @@ func TestLive(t *testing.T) {
 			s.get("/")
 			time.Sleep(maxAge)
 		}
-		if got := ids(); !strings.Contains(got, "picture") {
+		if got := ids(); !strings.Contains(got, "nodes") {
 			t.Errorf("after a long pause the message has %s, want the whole page", got)
 		}
 	})
@@ -298,40 +236,6 @@ func TestPageLabels(t *testing.T) {
 	text := words(pageOf(t, clusterOf(resource("r0", member("a", isPrimary)), resource("r1", written))).get("/").Body.String())
 	if want := "Size r0 1.0 GiB r1 1.0 GiB writes 1.0 MiB/s"; !strings.Contains(text, want) {
 		t.Errorf("no %q in %s", want, text)
-	}
-}
-
-func TestPageEvents(t *testing.T) {
-	now := time.Date(2026, 5, 4, 15, 0, 0, 0, time.Local)
-	var list []trend.Event
-	list = append(list, trend.Event{Time: now.Add(-24 * time.Hour), Resource: "r10", Kind: trend.RoleChanged, Text: "a is primary"})
-	for _, r := range []string{"r10", "r2", "r9"} {
-		list = append(list, trend.Event{Time: now.Add(-time.Minute), Resource: r, Kind: trend.PeerLost, Text: "no contact with b"})
-	}
-	list = append(list, trend.Event{Time: now, Kind: trend.ProblemGone, Text: "solved: full"})
-	got := ""
-	for _, e := range newEvents(list, now) {
-		got += fmt.Sprintln(e.Badge, e.Time, e.Resources, e.Text)
-	}
-	if want := "fine 15:00:00  solved: full\nwarning 14:59:00 r2, r9, r10 no contact with b\nbusy May 3, 15:00 r10 a is primary\n"; got != want {
-		t.Errorf("%swant\n%s", got, want)
-	}
-}
-
-// Merging equal events of several resources keeps the order of the events of each resource.
-func TestPageEventsKeepOrder(t *testing.T) {
-	now := time.Now()
-	var list []trend.Event
-	for i, text := range []string{"r0 began", "r1 began", "r0 ended", "r1 ended", "r2 began"} {
-		resource, text, _ := strings.Cut(text, " ")
-		list = append(list, trend.Event{Time: now.Add(time.Duration(i) * time.Second), Resource: resource, Text: text})
-	}
-	got := ""
-	for _, e := range newEvents(list, now) {
-		got += e.Resources + " " + e.Text + "; "
-	}
-	if want := "r2 began; r0, r1 ended; r0, r1 began; "; got != want {
-		t.Errorf("the events are %q, want %q", got, want)
 	}
 }
 

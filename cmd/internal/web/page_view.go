@@ -24,11 +24,13 @@ const (
 	absent   badge = "absent" // not set up; it has no rank
 	unknown  badge = "unknown"
 	warning  badge = "warning"
+	degraded badge = "degraded" // of a resource that runs, but lacks a copy
 	critical badge = "critical"
+	down     badge = "down" // of a resource that no node serves
 )
 
 // ranks orders the badges, the worst last.
-var ranks = []badge{fine, busy, unknown, warning, critical}
+var ranks = []badge{fine, busy, unknown, warning, degraded, critical, down}
 
 // worst returns the worse of two badges. A missing badge counts as fine.
 func worst(a, b badge) badge { return ranks[max(0, slices.Index(ranks, a), slices.Index(ranks, b))] }
@@ -58,11 +60,12 @@ type view struct {
 	Clock    string
 
 	Problems []problem
-	More     []problem // folded up, so that the picture stays in sight
-	Flows    []flow
-	Alone    []box // nodes without replicas
+	More     []problem // folded up, so that the resources stay in sight
+	Sites    []site
+	Risks    []riskChart
 	Charts   []chart
 	Events   []event
+	NoEvents string      // why there are none
 	Replicas []replica   // of the only resource
 	Volumes  []volumeRow // of the only resource
 	Verified *verified   // of the only resource
@@ -70,8 +73,8 @@ type view struct {
 
 	Resources *table
 	Verdict   string   // the resources, counted by their safety
-	Upper     []*table // above the picture
-	Lower     []*table // below the picture
+	Upper     []*table // above the nodes
+	Lower     []*table // below the nodes
 
 	id    string                 // tells this view from all others, also from those of an earlier marsd
 	parts func() ([]part, error) // result of render, made once for all clients
@@ -140,8 +143,7 @@ func newView(node, resource string, sum *status.Summary, t *trend.Trend, now tim
 			v.Replicas = append(v.Replicas, newReplica(sum.Resources[0], member, m))
 		}
 	}
-	v.Flows, v.Alone = picture(sum, m, resource == "")
-	v.Events = newEvents(t.Events(resource), now)
+	v.Sites = sitesOf(sum, m, resource == "")
 	v.headline(sum)
 	v.id, v.parts = rand.Text(), sync.OnceValues(v.render)
 	return v
@@ -355,69 +357,6 @@ func plainState(word string) string {
 		return text
 	}
 	return status.Printable(word)
-}
-
-// event is an event of one or several resources.
-type event struct {
-	Badge     badge
-	Time      string
-	Stamp     string // for programs
-	Resources string
-	Text      string
-}
-
-const (
-	lastEvents  = 12
-	eventWindow = time.Minute // events with the same text within this time are shown as one, because an event of a node affects many resources
-)
-
-// newEvents lists the last events, the newest first.
-func newEvents(list []trend.Event, now time.Time) []event {
-	type group struct {
-		trend.Event
-		resources []string
-	}
-	var groups []*group
-	for _, e := range slices.Backward(list) {
-		i := -1
-		for j, g := range slices.Backward(groups) {
-			if g.Kind == e.Kind && g.Text == e.Text && g.Time.Sub(e.Time) < eventWindow {
-				i = j
-			}
-			// e stays below later events of its resource
-			if i >= 0 || g.Resource == e.Resource || slices.Contains(g.resources, e.Resource) {
-				break
-			}
-		}
-		if i < 0 {
-			if len(groups) == lastEvents {
-				break
-			}
-			i = len(groups)
-			groups = append(groups, &group{Event: e})
-		}
-		if g := groups[i]; e.Resource != "" && !slices.Contains(g.resources, e.Resource) {
-			g.resources = append(g.resources, e.Resource)
-		}
-	}
-	out := make([]event, 0, len(groups))
-	for _, g := range groups {
-		slices.SortFunc(g.resources, status.NaturalCompare)
-		form := "15:04:05"
-		if now.Sub(g.Time) > 12*time.Hour {
-			form = "Jan 2, 15:04"
-		}
-		out = append(out, event{Badge: eventBadges[g.Kind], Time: g.Time.Local().Format(form), Stamp: g.Time.UTC().Format(time.RFC3339),
-			Resources: names(g.resources), Text: status.Printable(g.Text)})
-	}
-	return out
-}
-
-var eventBadges = map[trend.Kind]badge{
-	trend.RoleChanged: busy, trend.SyncBegun: busy, trend.SyncEnded: fine, trend.CaughtUp: fine,
-	trend.PeerReturned: fine, trend.EmergencyEnded: fine, trend.ProblemGone: fine,
-	trend.FellBehind: warning, trend.PeerLost: warning, trend.ProblemFound: warning, trend.EmergencyBegun: critical,
-	trend.FailedOver: warning,
 }
 
 // volumeRow is a volume of the only resource on one member.
