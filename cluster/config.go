@@ -20,6 +20,7 @@ import (
 	"mars/device/kernel"
 	"mars/internal/format/notifyspec"
 	"mars/internal/format/servicespec"
+	"mars/internal/storage/eventlog"
 	"mars/internal/sys/pagecache"
 	"mars/internal/sys/vfs"
 	"mars/internal/sys/vfs/timedfs"
@@ -70,6 +71,8 @@ type Config struct {
 	Notify          []string
 	NotifyHeartbeat string        // a URL that gets a request each minute while all is well; "" = none
 	NotifyDelay     time.Duration // how long a problem has to last before it is announced; 0 = a minute
+
+	EventsAge time.Duration // how long this node keeps the events of the cluster; 0 = 90 days
 
 	Gossip bool // membership and hints by gossip; without it changes arrive later, and everything else works
 
@@ -286,6 +289,9 @@ func (c *Config) validateParts(bad func(format string, args ...any)) {
 	}
 	if c.NotifyDelay != 0 && (c.NotifyDelay < time.Second || c.NotifyDelay > time.Hour) {
 		bad("the delay of notifications is %v, and not between 1s and 1h", c.NotifyDelay)
+	}
+	if c.EventsAge != 0 && c.EventsAge < eventlog.MinAge {
+		bad("the age of events is %v, and has to be at least a day", c.EventsAge)
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 	"mars/cluster/internal/daemon/admission/secrets"
 	"mars/cluster/internal/daemon/admission/signing"
 	"mars/cluster/internal/daemon/auto/autorole"
+	"mars/cluster/internal/daemon/events"
 	"mars/cluster/internal/daemon/freespace"
 	"mars/cluster/internal/daemon/logs/logfiles"
 	"mars/cluster/internal/daemon/merge"
@@ -33,6 +34,7 @@ import (
 	"mars/cluster/local"
 	"mars/cluster/space"
 	"mars/internal/format/schema"
+	"mars/internal/storage/eventlog"
 	"mars/internal/sys/logkey"
 	"mars/internal/sys/pagecache"
 	"mars/internal/sys/stuck"
@@ -66,6 +68,8 @@ type Node struct {
 	root          *rootwatch.Watch
 	status        *nodestatus.Publisher
 	notifier      *notifier.Notifier
+	events        *events.Keeper
+	eventQueue    *events.Queue
 	exports       *exports.Server
 	leftovers     *leftovers.Devices
 	secrets       *secrets.Keeper // nil: there is no file that can change
@@ -95,8 +99,9 @@ func NewNode(cfg Config) (*Node, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, fmt.Errorf("configuration of node %s: %w", cfg.Node, err)
 	}
+	eventQueue := events.NewQueue(cfg.Now)
 	n := &Node{
-		cfg: cfg, log: cfg.Log.With(logkey.Node, cfg.Node),
+		cfg: cfg, log: eventlog.WithActions(cfg.Log, cfg.Node, eventQueue.Record).With(logkey.Node, cfg.Node), eventQueue: eventQueue,
 		ready: make(chan struct{}), stopping: make(chan struct{}),
 		workersRun:   make(chan struct{}),
 		workersEnded: make(chan struct{}),
@@ -182,6 +187,7 @@ func (n *Node) Run(ctx context.Context) error {
 		return err
 	}
 	// Only a node that has all its ports writes status links: a second daemon or a wrong address has failed before.
+	n.events = events.New(n.eventsConfig())
 	n.server = n.peers.NewServer(n.id, n.newHandler())
 	n.merger.Start()
 	n.status.ResetStaleStatus(n.leftovers)
@@ -207,6 +213,7 @@ func (n *Node) Run(ctx context.Context) error {
 	}
 	n.wg.Go(func() { n.runAutoService(ctx) })
 	n.wg.Go(func() { n.runControllers(ctx) })
+	n.wg.Go(func() { n.events.Run(ctx) })
 	n.wg.Go(func() { n.runNotifier(ctx) })
 	n.wg.Go(func() { n.spaceMonitor.Run(ctx) })
 	n.wg.Go(func() { n.watchPeers(ctx) })
@@ -263,6 +270,7 @@ func (n *Node) shutdown() {
 	n.exports.NBD.Close()
 	n.server.Close()
 	n.wg.Wait()
+	n.closeEvents()
 	if !n.abandoned.Load() {
 		if err := n.signatures.Close(); err != nil {
 			n.log.Warn("cannot store the signatures of links", logkey.Err, err)

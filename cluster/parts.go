@@ -86,7 +86,7 @@ func (n *Node) spaceConfig() freespace.Config {
 // newHandler returns the handler of the data port.
 func (n *Node) newHandler() *dataport.Handler {
 	return dataport.New(dataport.Config{
-		Node: n.cfg.Node, Tree: n.tree, Peers: n.peers, Workers: n.workers, Auto: n.auto,
+		Node: n.cfg.Node, Tree: n.tree, Peers: n.peers, Workers: n.workers, Auto: n.auto, Events: n.events,
 		Poll: n.cfg.Publish, RootHangs: n.root.Hangs, AnswerNudge: n.status.AnswerNudge,
 	})
 }

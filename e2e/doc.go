@@ -15,6 +15,7 @@
 //	csi          the CSI driver, with a client in the place of Kubernetes
 //	kubernetes   the image and the manifests on Kubernetes
 //	membership   nodes that join, leave, or are cloned, rebuilt or restored
+//	events       the event log: commands, failovers and conditions, and their copies on other nodes
 //	notify       notifications by mail, webhooks and programs
 //	past         snapshots, moments of the past, rewinds, and a year of use
 //	pools        disks that marsd makes, moves and deletes

@@ -1,6 +1,10 @@
 package symlinktree
 
-import "fmt"
+import (
+	"fmt"
+
+	"mars/internal/sys/vfs"
+)
 
 // outcome is the result of comparing the disk with memory.
 type outcome struct {
@@ -96,6 +100,9 @@ func (t *Tree) accept(known, e Entry) (out outcome) {
 	if !t.passive {
 		t.restore.recordEdit(known, e, e.Stamp)
 	}
+	if t.edited.Load() != nil && vfs.HasKernelTime(t.disk.fs, t.disk.abs(e.Path)) {
+		t.reportEdit(e)
+	}
 	t.publish(change{Entry: e})
 	out.changed = append(out.changed, e)
 	return out
@@ -128,6 +135,7 @@ func (t *Tree) restamp(path string, d diskEntry, known Entry) (done bool, out ou
 	e := Entry{Path: path, Value: v.value, Stamp: v.stamp}
 	t.log.Info("link edited by hand, with a new stamp", keyPath, path, keyValue, e.Value, keyStamp, e.Stamp.String())
 	t.restore.recordEdit(known, e, d.stamp)
+	t.reportEdit(e)
 	t.publish(change{Entry: e})
 	out.changed = append(out.changed, e)
 	return true, out, nil

@@ -64,6 +64,8 @@ func (o *Options) setDefaults() {
 // Tree is the symlink tree in one root directory: the disk, and its copy in memory. All methods may be called
 // concurrently. The package comment has the guarantees.
 type Tree struct {
+	edited atomic.Pointer[func(Entry)] // see OnEdit
+
 	disk         rootDir
 	node         string
 	clock        *Clock

@@ -71,6 +71,7 @@ func (t *Tree) resolveMissing(path string, deleted bool) (out outcome, err error
 	e := Entry{Path: path, Value: v.value, Stamp: v.stamp}
 	t.log.Info("link removed by hand, now a tombstone", keyPath, path, keyValue, known.Value)
 	t.restore.recordEdit(known, e, e.Stamp)
+	t.reportEdit(e)
 	t.publish(change{Entry: e})
 	out.changed = append(out.changed, e)
 	return out, nil

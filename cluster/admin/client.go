@@ -88,8 +88,10 @@ func (c *Client) onCluster(
 		s.Observer = changes
 		ctx, cancel := s.Within(ctx, s.Timeout)
 		defer cancel()
+		endRecord := c.beginRecord(s, a)
 		err = run(ctx, s)
 		err = cmp.Or(s.Tree.Err(), err) // links that could not be read have counted as missing
+		endRecord(err)
 	}
 	return Result{changes.list}, publicError(s.Named(err))
 }
@@ -103,6 +105,9 @@ func (c *Client) onResource(ctx context.Context, name, res string, a rules.Acces
 			return err
 		}
 		s = s.For(res)
+		if c.session == nil { // marsadm has recorded its command line
+			s.Record.Name(res)
+		}
 		proceed, err := s.Admit(a)
 		if proceed {
 			if c.session == nil && !a.NewResource && !a.ReadOnly { // marsadm prints its own report

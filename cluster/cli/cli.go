@@ -15,6 +15,7 @@ import (
 	"mars/cluster/internal/controller"
 	"mars/cluster/internal/controller/runner"
 	"mars/internal/format/poolspec"
+	"mars/internal/storage/eventlog"
 	"mars/internal/sys/person"
 	"mars/symlinktree"
 )
@@ -51,6 +52,10 @@ func Maintain(ctx context.Context, tree *symlinktree.Tree, pools string, cron, a
 	if err != nil {
 		log.Error("the node serves no pools", "err", err)
 	}
+	eventLog := eventlog.At(nil, tree.Root(), tree.Node())
+	log = eventlog.WithActions(log, tree.Node(), func(e eventlog.Event) {
+		_ = eventLog.Submit(e) // a failure leaves a gap in the log
+	})
 	settings := controller.Maintenance{Pools: specs, Cron: cron, AliveWindow: aliveWindow}
 	controller.RunMaintenance(ctx, runner.Node{Tree: tree, Log: log}, settings)
 }

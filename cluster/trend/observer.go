@@ -48,6 +48,9 @@ var conditionKinds = map[string]struct {
 var endTexts = map[Kind]string{CaughtUp: "%s caught up", PeerReturned: "%s is back",
 	EmergencyEnded: "emergency mode on %s ended", SyncBegun: "%s began to sync", SyncEnded: "%s finished syncing"}
 
+// syncProgress has the conditions of a sync that goes its way. The amount that is left reports its begin and its end.
+var syncProgress = []string{"sync-running", "sync-starting", "sync-queued"}
+
 // confirmAfter is how long a condition has to last before it becomes an event.
 const confirmAfter = 2 * pollInterval
 
@@ -62,12 +65,14 @@ type observer struct {
 	withoutPrimary map[string]time.Time  // resources without a primary, with the time since when
 	failedOver     map[string]int64      // Unix time of the last recorded failover, by resource
 	last           map[Series]Sample
+	severities     map[problem]string // of the conditions that the last check has confirmed
 }
 
 // newObserver continues from the recorded state.
 func newObserver(t *Trend) *observer {
 	o := &observer{open: openProblems(t.events), pending: make(map[problem]time.Time), primary: make(map[string]string),
-		withoutPrimary: make(map[string]time.Time), failedOver: make(map[string]int64), last: make(map[Series]Sample)}
+		withoutPrimary: make(map[string]time.Time), failedOver: make(map[string]int64), last: make(map[Series]Sample),
+		severities: make(map[problem]string)}
 	for _, e := range t.events {
 		switch e.Kind {
 		case RoleChanged:
@@ -96,6 +101,9 @@ func (o *observer) observe(
 	for s, c := range current {
 		if !c.Known {
 			continue
+		}
+		if len(current) == 1 && r.DesignatedPrimary != nil && *r.DesignatedPrimary == s.Host {
+			c.SyncLeft = 0 // create-resource writes the size before the progress
 		}
 		was, seen := o.last[s]
 		switch {
@@ -163,7 +171,7 @@ func (o *observer) problems(resource string, findings []status.Finding, now time
 	var events []Event
 	there := make(map[problem]bool)
 	for _, f := range status.Problems(findings) {
-		if strings.HasPrefix(f.Name, "sync-") { // syncs are reported by the amount that is left
+		if slices.Contains(syncProgress, f.Name) {
 			continue
 		}
 		p := newProblem(resource, f.About, f.Name)
@@ -185,6 +193,7 @@ func (o *observer) problems(resource string, findings []status.Finding, now time
 			e.Kind, e.Text = k.kind, fmt.Sprintf(k.text, f.About)
 		}
 		o.open[p] = e
+		o.severities[p] = f.Severity.String()
 		events = append(events, e)
 	}
 	for p := range o.pending {

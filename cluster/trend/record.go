@@ -13,6 +13,7 @@ import (
 
 	"mars/cluster/status"
 	"mars/internal/format/schema"
+	"mars/internal/storage/eventlog"
 	"mars/internal/sys/lists"
 	"mars/internal/sys/uptime"
 	"mars/internal/sys/vfs"
@@ -146,7 +147,8 @@ func (r *Recorder) checkDue(c *status.Context, changed map[string]bool, ok, all 
 		}
 	}
 	r.endRemoved(names, current, now)
-	return r.w.Append(now, current, events)
+	_ = eventlog.At(r.src.FS, r.src.Root, r.src.Node).Submit(r.o.forEventLog(events)...) // a failure leaves a gap there
+	return r.w.Append(now, current, slices.DeleteFunc(events, onlyInEventLog))
 }
 
 // dueResources returns the resources that have to be checked, the one with the oldest check first.

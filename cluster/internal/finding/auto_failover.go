@@ -54,8 +54,13 @@ var causeTexts = map[schema.TakeoverCause]string{
 
 // Event tells the cause and the upper limit of the data loss. The subject of the text is the resource.
 func (t TakeoverReport) Event() string {
-	cause := cmp.Or(causeTexts[schema.TakeoverCause(t.Cause)], "had failed")
+	cause := TakeoverCauseText(schema.TakeoverCause(t.Cause))
 	return fmt.Sprintf("failed over from %s to %s because %s %s, and lost %s", t.From, t.To, t.From, cause, lossText(t.MaxLoss))
+}
+
+// TakeoverCauseText returns the cause of an automatic failover in words that continue the name of the old primary.
+func TakeoverCauseText(cause schema.TakeoverCause) string {
+	return cmp.Or(causeTexts[cause], "had failed")
 }
 
 // String adds the age and the saved writes to Event.

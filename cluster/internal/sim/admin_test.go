@@ -68,9 +68,14 @@ func (n *node) marsadmWatched(timeout time.Duration, watch func(link, output str
 		args, env.Stdin = args[:i], strings.NewReader(strings.Join(args[i+1:], " "))
 	}
 	var out, errs testutil.Log
-	afs.watch = func(link string) { watch(link, out.String()+errs.String()) }
+	audited := n.beginAudit(args[0])
+	afs.watch = func(link string) {
+		audited.noteWrite(link)
+		watch(link, out.String()+errs.String())
+	}
 	began := w.now()
 	code = adm.Run(ctx, append([]string{fmt.Sprintf("--timeout=%g", timeout.Seconds()), "--window=10"}, args...), &out, &errs, env)
+	audited.end(code)
 	w.stat(func(s *stats) {
 		s.commands++
 		if code != 0 {
@@ -228,6 +233,9 @@ func (a *adminFS) step(what, name string) error {
 	if !a.dead && schema.Find(strings.TrimPrefix(name, root+"/")).Row == schema.WakeRequest.Row {
 		return nil // recorded scenarios count one step for it and the request that follows
 	}
+	if !a.dead && isEventFile(name) {
+		return nil // package eventlog tests a kill at each of these steps
+	}
 	a.left--
 	if a.left == 0 {
 		a.dead = true
@@ -243,7 +251,7 @@ func (a *adminFS) step(what, name string) error {
 
 func (a *adminFS) touched(name string) {
 	dir, ok := strings.CutPrefix(path.Dir(name), root)
-	if !ok || strings.HasPrefix(path.Base(name), ".tmp.") {
+	if !ok || strings.HasPrefix(path.Base(name), ".tmp.") || isEventFile(name) {
 		return
 	}
 	if n := a.inc.n; n.w.model != nil {
@@ -288,7 +296,9 @@ func (a *adminFS) Rename(from, to string) error {
 	if err := a.step("write", to); err != nil {
 		return err
 	}
-	a.watch(strings.TrimPrefix(to, root+"/"))
+	if !isEventFile(to) {
+		a.watch(strings.TrimPrefix(to, root+"/"))
+	}
 	err := a.FS.Rename(from, to)
 	a.touched(to)
 	return err

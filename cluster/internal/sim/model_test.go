@@ -26,6 +26,7 @@ type model struct {
 	misread    func(*state) // of a mutant: changes what a snapshot, a replica or a read of a user shows
 	misrestore func(*state) // likewise for a restore
 	calm       calmWatch
+	happened   happenings
 
 	// misrun replaces marsadm in a mutant. It gets the command line and the real marsadm, and returns the exit code.
 	misrun func(line []string, run func(...string) int) int
@@ -147,7 +148,7 @@ func (m *model) play() {
 
 // end lets the cluster recover, and checks what has remained of ended replicas.
 func (m *model) end() {
-	for _, stage := range []func(){m.renew, m.recover, m.checkInheritance, m.checkRetiredDisks, m.checkLeftovers} {
+	for _, stage := range []func(){m.renew, m.recover, m.checkInheritance, m.checkRetiredDisks, m.checkLeftovers, m.checkEvents} {
 		if !m.w.failed() {
 			stage()
 		}
@@ -203,6 +204,7 @@ func (m *model) observeDevice(d *modelDevice) {
 	if !d.seen {
 		d.seen = true
 		old, head := m.latest, m.heads[m.latest]
+		m.notePromotion(old, d.n)
 		m.adopt(d.n, now)
 		m.noteSuccession(d.n, old, head)
 		m.checkClients(d, now)

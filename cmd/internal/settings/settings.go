@@ -20,6 +20,7 @@ import (
 	"mars/internal/format/notifyspec"
 	"mars/internal/format/poolspec"
 	"mars/internal/format/servicespec"
+	"mars/internal/storage/eventlog"
 	"mars/internal/sys/pagecache"
 	"mars/transport"
 )
@@ -67,6 +68,7 @@ func New() *Settings {
 	}
 	s.Node.Transport.LogConnections = transport.DefaultConfig().LogConnections
 	s.Node.Transport.Congestion = "auto"
+	s.Node.EventsAge = eventlog.DefaultAge
 	s.Node.NotifyDelay = notifyspec.DefaultDelay
 	s.Node.NBDTLS.Mode = cluster.TLSRequire
 	s.Node.NBDMaxClients, s.Node.NBDClientMemory = nbd.DefaultConfig().MaxConns, nbd.DefaultConfig().MaxMemory
@@ -182,6 +184,7 @@ func (s *Settings) logFlags(f *pflag.FlagSet) {
 	f.Var(size(&c.PageCache, pagecache.MinLimit), "page-cache",
 		"how much of the page cache writes to all logs and disks may fill, at least 64M; "+
 			"marsd uses up to half of it as buffers for the recent logs; 0 = no limit and no such buffers")
+	f.Var(duration(&c.EventsAge), "events-age", "how long this node keeps the events of the cluster; at least 1d")
 	f.Var(size(&c.VerifyRate, 0), "verify-rate",
 		"how much a scrub (marsadm verify) reads per second from all disks of this node together, "+
 			"and how much it repairs; 0 = no limit")

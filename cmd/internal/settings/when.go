@@ -52,6 +52,7 @@ var When = map[string]string{
 	"alive-window":     "short interruptions are reported, or long ones too late",
 	"publish-interval": "there are thousands of resources",
 	"retry-max":        "tests only",
+	"events-age":       "audits need the events for longer, or they must not be kept that long",
 	"notify":           "you want to be told of problems and failovers",
 	"notify-heartbeat": "a service elsewhere should notice the loss of the whole cluster",
 	"notify-delay":     "reboots without a drain cause messages, or you want them earlier",

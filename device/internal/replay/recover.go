@@ -11,6 +11,7 @@ import (
 	"mars/internal/format/lineage"
 	"mars/internal/storage/extent"
 	"mars/internal/storage/logtail"
+	"mars/internal/sys/logkey"
 	"mars/logfile"
 )
 
@@ -325,7 +326,8 @@ func (r *recovery) cutLog(pos logfile.Position, size int64, cause error, damaged
 	if damaged {
 		r.rep.Log.Error("forced: the log was ended before its damage; the rest is discarded", "position", pos.String(), "reason", lost)
 	} else {
-		r.rep.Log.Warn("the log was cut after its last intact record", "position", pos.String(), "bytes", size-pos.Offset, "reason", cause)
+		r.rep.Log.Warn("the log was cut after its last intact record", logkey.Because, "a crash has left its end incomplete",
+			"position", pos.String(), "bytes", size-pos.Offset, "reason", cause)
 	}
 	r.rep.Event(report.EventTornTail, pos, cause)
 	return size - pos.Offset, damaged, nil

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"mars/internal/storage/badblocks"
+	"mars/internal/sys/logkey"
 	"mars/logfile"
 )
 
@@ -22,7 +23,8 @@ func (r *Reporter) NoteFault(err error) {
 // Repaired reports that a range of the disk has its right content again.
 func (r *Reporter) Repaired(off, length int64, pos logfile.Position) {
 	r.Counters.RepairedBytes.Add(length)
-	r.Log.Warn("bad blocks were rewritten with data from a replica or the log", "offset", off, "bytes", length)
+	r.Log.Warn("bad blocks were rewritten with data from a replica or the log", logkey.Because, "the disk could not read them",
+		"offset", off, "bytes", length)
 	r.Event(EventRepaired, pos, nil)
 }
 

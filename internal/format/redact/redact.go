@@ -11,6 +11,9 @@ import (
 // Mark stands for a secret that was removed.
 const Mark = "[redacted]"
 
+// shortestToken is the length of the shortest text that token or invitation can match.
+const shortestToken = 46
+
 var (
 	// userInfo ends at the last "@" before the path, because people paste passwords without escaping them.
 	userInfo = regexp.MustCompile(`([a-zA-Z][a-zA-Z0-9+.-]*://)[^\s"]*@`)
@@ -19,6 +22,9 @@ var (
 	// assignment is a value whose name says that it is secret.
 	assignment = regexp.MustCompile(
 		`(?i)((?:password|passwd|passphrase|token|secret[_-]?(?:access[_-]?)?key|access[_-]?key(?:[_-]?id)?|api[_-]?key|credentials?)=)[^\s&"]+`)
+	// token is what marsadm invite prints, and invitation what marsadm setup --invite does.
+	token      = regexp.MustCompile(`\b[a-z2-7]{26}\.[a-z2-7]{52}\b`)
+	invitation = regexp.MustCompile(`\bmars1\.[A-Za-z0-9_-]{40,}`)
 	privateKey = regexp.MustCompile(`(?s)-----BEGIN [A-Z ]*PRIVATE KEY-----.*?(?:-----END [A-Z ]*PRIVATE KEY-----|$)`)
 )
 
@@ -30,6 +36,10 @@ func Text(text string) string {
 	}
 	if strings.Contains(text, "=") {
 		text = assignment.ReplaceAllString(text, "${1}"+Mark)
+	}
+	if len(text) >= shortestToken {
+		text = token.ReplaceAllString(text, Mark)
+		text = invitation.ReplaceAllString(text, Mark)
 	}
 	if strings.Contains(text, "PRIVATE KEY") {
 		text = privateKey.ReplaceAllString(text, Mark)

@@ -31,6 +31,9 @@ func (w *Writer) NoteLoss(from, to time.Time) {
 }
 
 func (w *Writer) noteLoss(from, to time.Time) {
+	if to.Before(from) { // the clock was set back
+		from, to = to, from
+	}
 	if w.lost == nil {
 		w.lost = &Interval{From: from.UTC(), To: to.UTC()}
 	}
@@ -51,15 +54,7 @@ func (w *Writer) Collect(author Author, now time.Time) error {
 	submissions = slices.DeleteFunc(submissions, func(s submission) bool { return s.running })
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	// Files without an event go first, so that they do not pile up on a full file system.
-	for _, s := range submissions {
-		if s.damaged {
-			w.noteLoss(s.began, now)
-		}
-		if len(s.events) == 0 {
-			err = errors.Join(err, w.dir.remove(s.path))
-		}
-	}
+	submissions, witness, err := w.takeEmpty(submissions, now)
 	for len(submissions) > 0 && err == nil {
 		count, size := 0, int64(0)
 		for count < len(submissions) && size < batchBytes {
@@ -74,11 +69,34 @@ func (w *Writer) Collect(author Author, now time.Time) error {
 	}
 	gap := Event{Kind: Gap, Time: w.lost.From, Host: w.dir.node, Gap: w.lost, Seconds: w.lost.To.Sub(w.lost.From).Seconds(),
 		Text: "events of " + w.dir.node + " may be missing, because marsd was killed or its root could not be written"}
-	if err := w.move(author, []submission{{events: []Event{w.dir.prepare(gap)}}}); err != nil {
+	if err := w.move(author, []submission{{path: witness, events: []Event{w.dir.prepare(gap)}}}); err != nil {
 		return err
 	}
 	w.lost = nil
 	return nil
+}
+
+// takeEmpty notes the losses that submissions show, and returns those that have events. It deletes the others, so that
+// they do not pile up on a full file system. Only the oldest one stays as the witness of the gap, for the next marsd.
+func (w *Writer) takeEmpty(submissions []submission, now time.Time) (filled []submission, witness string, err error) {
+	var oldest time.Time
+	for _, s := range submissions {
+		if s.damaged {
+			w.noteLoss(s.began, now)
+		}
+		if len(s.events) == 0 && (witness == "" || s.began.Before(oldest)) {
+			witness, oldest = s.path, s.began
+		}
+	}
+	for _, s := range submissions {
+		switch {
+		case len(s.events) > 0:
+			filled = append(filled, s)
+		case s.path != witness:
+			err = errors.Join(err, w.dir.remove(s.path))
+		}
+	}
+	return filled, witness, err
 }
 
 // move appends the events of submissions to the log, and then deletes their files.

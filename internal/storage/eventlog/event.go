@@ -118,8 +118,11 @@ var classes = []Class{Changes, Conditions, Routine, Measurements}
 // Limits has the bytes that each class can take on a node, for the events of all nodes together.
 var Limits = map[Class]int64{Changes: 16 << 20, Routine: 4 << 20, Conditions: 8 << 20, Measurements: 32 << 20}
 
-// DefaultAge is how long events are kept unless a setting says otherwise.
-const DefaultAge = 90 * 24 * time.Hour
+// How long events are kept unless a setting says otherwise, and the least that it can say.
+const (
+	DefaultAge = 90 * 24 * time.Hour
+	MinAge     = 24 * time.Hour
+)
 
 // Class returns the class of the event. Kinds of later releases count as conditions.
 func (e Event) Class() Class {

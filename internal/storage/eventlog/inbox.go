@@ -25,6 +25,8 @@ const (
 	overflowName = "overflow"
 	// newPrefix begins the name of a file while it is created.
 	newPrefix = ".new-"
+	// randomLength is the number of random characters at the end of each name.
+	randomLength = 12
 )
 
 // ErrInboxFull is the error of a submission while marsd has not emptied the inbox for long.
@@ -89,23 +91,36 @@ func (d Dir) begin(events []Event) (*Pending, error) {
 	if err := d.checkRoom(); err != nil {
 		return nil, err
 	}
-	name := fmt.Sprintf("%019d-%s", max(0, prepared[0].Time.UnixNano()), strings.ToLower(rand.Text()[:8]))
+	return d.createPending(prepared[0].Time, prepared)
+}
+
+// createPending creates a locked file with prepared events. Without any it stands for a gap that begins at that time.
+func (d Dir) createPending(began time.Time, events []Event) (*Pending, error) {
+	name := inboxName(began, strings.ToLower(rand.Text()[:randomLength]))
 	temporary := filepath.Join(d.inbox(), newPrefix+name)
 	file, err := d.fs.OpenFile(temporary, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return nil, err
 	}
-	p := &Pending{dir: d, id: prepared[0].ID, path: filepath.Join(d.inbox(), name), file: file}
+	p := &Pending{dir: d, path: filepath.Join(d.inbox(), name), file: file}
 	p.unlock, err = lockFile(temporary, file)
 	if err != nil {
 		return nil, errors.Join(err, file.Close())
 	}
-	writeErr := p.write(prepared)
+	var writeErr error
+	if len(events) > 0 {
+		p.id = events[0].ID
+		writeErr = p.write(events)
+	}
 	if err := d.fs.Rename(temporary, p.path); err != nil {
 		p.path = temporary
 		return p, err
 	}
 	return p, writeErr
+}
+
+func inboxName(began time.Time, random string) string {
+	return fmt.Sprintf("%019d-%s", max(0, began.UnixNano()), random)
 }
 
 // checkRoom creates the inbox if it is missing, and returns an error if it is full.

@@ -12,8 +12,8 @@ import (
 // simulatedLocks has the locked files of file layers without descriptors, which live in one process.
 var simulatedLocks sync.Map
 
-// simulatedLock names a file of the inbox. Its name is random, and stays the same apart from the prefix newPrefix.
-func simulatedLock(path string) string { return path[max(0, len(path)-28):] }
+// simulatedLock names a file of the inbox by the random end of its name, which stays when the file is renamed.
+func simulatedLock(path string) string { return path[max(0, len(path)-randomLength):] }
 
 // lockFile marks a new file of the inbox as being in use, until unlock is called or the process ends.
 func lockFile(path string, file vfs.File) (unlock func(), err error) {

@@ -52,12 +52,11 @@ type Follower struct {
 	withRunning bool
 	offsets     map[string]int64 // how far each segment has been read, by its name
 	unmoved     map[string]bool  // the IDs of events that were returned from the inbox, and were not in the log yet
-	newest      map[string]int64 // by node
 }
 
 // Follow returns a Follower of the events that all the filters select. It takes at most one filter.
 func (d Dir) Follow(filter ...Filter) *Follower {
-	f := &Follower{dir: d, unmoved: make(map[string]bool), newest: make(map[string]int64)}
+	f := &Follower{dir: d, unmoved: make(map[string]bool)}
 	if len(filter) > 0 {
 		f.filter = filter[0]
 	}
@@ -109,13 +108,32 @@ func (f *Follower) Next() ([]Event, error) {
 	return events, nil
 }
 
-// Newest returns the Seq of the newest entry of a node among those that the Follower has read, selected or not.
-func (f *Follower) Newest(node string) int64 { return f.newest[node] }
+// Newest returns the Seq of the newest entry that the log has of each node.
+func (d Dir) Newest() (map[string]int64, error) {
+	segments, err := d.segments(func(Class) bool { return true })
+	if err != nil {
+		return nil, err
+	}
+	newest, done := make(map[string]int64), make(map[stream]bool)
+	for _, s := range slices.Backward(segments) {
+		if done[s.stream] {
+			continue
+		}
+		entries, _, err := d.readSegment(s, 0)
+		if err != nil {
+			return nil, err
+		}
+		if len(entries) > 0 {
+			done[s.stream] = true
+			newest[s.origin] = max(newest[s.origin], entries[len(entries)-1].Seq)
+		}
+	}
+	return newest, nil
+}
 
 // segmentEvents is the result of reading one segment.
 type segmentEvents struct {
 	events []Event
-	newest int64
 	offset int64
 	err    error
 }
@@ -153,7 +171,6 @@ func (f *Follower) readLog() ([]Event, error) {
 	f.offsets = make(map[string]int64, len(segments))
 	for i, s := range segments {
 		f.offsets[s.name()] = results[i].offset
-		f.newest[s.origin] = max(f.newest[s.origin], results[i].newest)
 		events = append(events, results[i].events...)
 	}
 	return events, nil
@@ -163,7 +180,6 @@ func (f *Follower) decode(s segment, offset int64) (r segmentEvents) {
 	var entries []Entry
 	entries, r.offset, r.err = f.dir.readSegment(s, offset)
 	for _, entry := range entries {
-		r.newest = max(r.newest, entry.Seq)
 		if e, err := entry.Event(); err == nil && e.Node == s.origin && f.filter.Matches(e) {
 			r.events = append(r.events, e)
 		}

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"io/fs"
 	"slices"
+
+	"mars/internal/sys/logkey"
 )
 
 // EndAll drops all snapshots. After it has returned nil, the disk may be changed without Save.
@@ -75,7 +77,7 @@ func (s *Store) markEnded(snaps []*Snapshot, why Cause, detail string) []*blockF
 		info.Ended, info.Detail = why, detail
 		snap.info.Store(&info)
 		if !snap.retained() {
-			s.cfg.Log.Warn("snapshot dropped", "snapshot", info.Name, "cause", string(why), "reason", detail)
+			s.cfg.Log.Warn("snapshot dropped", logkey.Because, why.sentence(), "snapshot", info.Name, "cause", string(why), "reason", detail)
 		}
 	}
 	defer s.unlist(func(snap *Snapshot) bool { return snap.retained() && snap.delta == nil })

@@ -80,3 +80,20 @@ func CheckName(name string) error {
 	}
 	return nil
 }
+
+// sentence returns the cause in words that follow "because".
+func (c Cause) sentence() string {
+	switch c {
+	case BySpace:
+		return "replication needs the space"
+	case ByEmergency:
+		return "emergency mode writes to the disk directly"
+	case ByFullSync:
+		return "a resync replaces the content of the disk"
+	case ByOtherDisk:
+		return "the disk was exchanged, or written without marsd"
+	case ByFileError:
+		return "its data could not be read or saved"
+	}
+	return "it has reached a limit"
+}

@@ -13,4 +13,8 @@ const (
 	Log      = "logfile"
 	Pos      = "pos"
 	Action   = "action"
+
+	// Because marks a line as an action that marsd takes by itself, and has its cause. The event log records the message,
+	// the cause and Resource, so none of them may quote a secret or the output of a program.
+	Because = "because"
 )

@@ -3,6 +3,7 @@ package vfs
 import (
 	"io/fs"
 	"os"
+	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -76,4 +77,24 @@ func (l *Link) read(dir int, buf []byte) error {
 	}
 	l.Text, l.Mtime = string(buf[:n]), time.Unix(st.Mtim.Unix())
 	return nil
+}
+
+// HasKernelTime reports whether a link still has the modification time that the kernel gave it at its creation, as
+// after "ln -s". The programs of MARS set that time themselves. It is false for a file layer in memory.
+func HasKernelTime(fsys FS, name string) bool {
+	info, err := fsys.Lstat(name)
+	if err != nil {
+		return false
+	}
+	if _, isReal := info.Sys().(*syscall.Stat_t); !isReal {
+		return false
+	}
+	var st unix.Statx_t
+	if unix.Statx(unix.AT_FDCWD, name, unix.AT_SYMLINK_NOFOLLOW, unix.STATX_MTIME|unix.STATX_CTIME|unix.STATX_BTIME, &st) != nil {
+		return false
+	}
+	if st.Mask&unix.STATX_BTIME == 0 {
+		return st.Mtime == st.Ctime
+	}
+	return st.Mtime == st.Btime
 }

@@ -13,7 +13,7 @@ import (
 
 var (
 	optIP    = textOption(option{name: "ip", value: "ADDR[:PORT]", repeated: replaces, help: "address of this node"})
-	optToken = textOption(option{name: "token", value: "TOKEN", strict: true,
+	optToken = textOption(option{name: "token", value: "TOKEN", strict: true, secret: true,
 		help: "the token from marsadm invite; the node then needs no copy of the secret"})
 	// optHostIP stands for one option for each host. normalise collects their values.
 	optHostIP = &typedOption[map[string]string]{option: option{name: "ip-HOST", value: "ADDR", help: "address of that host"}}

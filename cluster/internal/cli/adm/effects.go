@@ -18,6 +18,9 @@ func (s *session) withEffects(v *verb, run func() error) error {
 		}
 	}
 	changed := s.ChangeSet.Changed(err == nil)
+	if changed {
+		s.Record.NoteChange(string(s.Res))
+	}
 	s.record(func(d *resultDocument) {
 		d.Changed = d.Changed || changed
 		if s.Res != "" {

@@ -15,7 +15,7 @@ import (
 
 func historyVerbs() []verb {
 	return []verb{{
-		name: "history", args: "[RES]", suggestFor: "events events2",
+		name: "history", args: "[RES]",
 		help: "show the lag, write rate and events of a resource over the last days",
 		about: "marsd records the history on each member. USUAL is the median over the time in which anything was " +
 			"written or copied. The command lists the last 20 events, or all with --verbose.",

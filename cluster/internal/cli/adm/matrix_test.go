@@ -250,6 +250,7 @@ show,show-state,mars-state,role,state r0                           | R n n n n n
 show-errors r0                                                     | R n n n n n n n n n n n n n
 status,why,history,report r0                                       | R n n n n n n n n n n n n n
 tree r0                                                            | R n n n n n n n n n n n n n
+events r0                                                          | R n n n n n n n n n n n n n
 tree                                                               | n n n n n n n n n n n n n n
 check                                                              | 3 0 0 1 0 0 1 2 2 2 2 2 0 0
 syncer,check-resize,get-gi,show-gi,outdate,adjust,hidden-commands r0 | n n n n n n n n n n n n n n

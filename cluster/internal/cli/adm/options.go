@@ -73,7 +73,7 @@ func newOptions(v optionValues) *options {
 		root: optRoot.of(v), node: optNode.of(v), secret: optSecret.of(v), host: optHost.of(v),
 		timeout: optTimeout.of(v), window: optWindow.of(v), force: optForce.of(v), verbose: optVerbose.of(v),
 		dryRun: optDryRun.of(v), noWait: optNoWait.of(v), singlestep: optSinglestep.of(v), json: optJSON.of(v),
-		systemd: optSystemd.of(v), given: v, watch: optWatch.of(v),
+		systemd: optSystemd.of(v), given: v, watch: watchInterval(v),
 	}
 }
 

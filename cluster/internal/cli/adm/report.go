@@ -9,16 +9,14 @@ import (
 
 	"mars/cluster/internal/cli/rporeport"
 	"mars/cluster/internal/model/refusal"
-	"mars/internal/format/input"
 	"mars/internal/storage/eventlog"
 	"mars/internal/sys/lists"
 )
 
-var (
-	optReportSince = newOption(30*24*time.Hour, input.Span, option{name: "since", value: "SPAN", strict: true,
-		complete: offer("24h", "7d", "30d", "90d"), help: "how far the report goes back (30d)"})
-	optHTML = switchOption(option{name: "html", help: "print one HTML page that needs no other file"})
-)
+var optHTML = switchOption(option{name: "html", help: "print one HTML page that needs no other file"})
+
+// reportSpan returns how far the report goes back.
+func reportSpan(s *session) time.Duration { return cmp.Or(optSince.of(s), 30*24*time.Hour) }
 
 func reportVerbs() []verb {
 	return []verb{{
@@ -29,7 +27,7 @@ func reportVerbs() []verb {
 			"Time for which nothing was recorded is UNKNOWN, and never counts as met. With more than 10 resources, " +
 			"only RES or --verbose shows the details. Each full node has the figures, and marsd need not run.",
 		example: "marsadm report --since 90d --html",
-		options: uses(optReportSince, optHTML),
+		options: uses(optSince.withHelp("how far the report goes back (30d)"), optHTML),
 		res:     optRes, readOnly: true, anyResource: true, json: true, check: checkReport, run: reportVerb,
 	}}
 }
@@ -41,11 +39,8 @@ type reportDocument struct {
 }
 
 func checkReport(s *session, _ []string) error {
-	switch {
-	case s.opt.json && optHTML.of(s):
+	if s.opt.json && optHTML.of(s) {
 		return refusal.Usage("report: give either --json or --html")
-	case optReportSince.of(s) <= 0:
-		return refusal.Usage("report: --since needs a duration such as 30d")
 	}
 	return nil
 }
@@ -62,7 +57,7 @@ func reportVerb(ctx context.Context, s *session, args []string) error {
 	}
 	now := s.env.Now()
 	r := rporeport.New(rporeport.Source{
-		Node: s.Node, Since: now.Add(-optReportSince.of(s)), Now: now, Summary: s.context("").Summary(list), Events: events,
+		Node: s.Node, Since: now.Add(-reportSpan(s)), Now: now, Summary: s.context("").Summary(list), Events: events,
 		Target: func(resource string) float64 { return s.context(resource).DataAtRisk().Target },
 	})
 	switch {

@@ -28,10 +28,10 @@ var (
 	optAllowServices = textOption(option{name: "allow-services", value: "WORD,...", repeated: addsUp, nonEmpty: true, strict: true,
 		help: "directories, units and virtual IPs that services may use here"})
 	optNotify = textOption(option{name: notifyspec.Setting, value: "DESTINATION,...", repeated: addsUp, nonEmpty: true, strict: true,
-		help: "mailto:ADDRESS, a URL or a program that is told of problems"})
-	optNotifyHeartbeat = textOption(option{name: notifyspec.HeartbeatSetting, value: "URL", nonEmpty: true, strict: true,
+		secret: true, help: "mailto:ADDRESS, a URL or a program that is told of problems"})
+	optNotifyHeartbeat = textOption(option{name: notifyspec.HeartbeatSetting, value: "URL", nonEmpty: true, strict: true, secret: true,
 		help: "a URL that gets a request each minute while all is well"})
-	optJoin = textOption(option{name: "join", value: "TOKEN", nonEmpty: true, strict: true,
+	optJoin = textOption(option{name: "join", value: "TOKEN", nonEmpty: true, strict: true, secret: true,
 		help: "join a cluster with the token that --invite has printed"})
 )
 

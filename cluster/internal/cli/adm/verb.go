@@ -148,7 +148,7 @@ func declaredGroups() []group {
 		{"Logs and housekeeping", maintenanceVerbs()},
 		{"Services", append(serviceVerbs(), systemdVerbs()...)},
 		{"Parameters", slices.Concat(paramVerbs(), trafficVerbs(), fuseVerbs(), defaultExportVerbs(), linkVerbs())},
-		{"Views", slices.Concat(statusVerbs(), listVerbs(), topVerbs(), historyVerbs(), reportVerbs(),
+		{"Views", slices.Concat(statusVerbs(), listVerbs(), topVerbs(), historyVerbs(), eventsVerbs(), reportVerbs(),
 			viewVerbs(), explainVerbs(), checkVerbs(),
 			treeVerbs(), legacyVerbs())},
 		{"Tools", append(supportVerbs(), toolVerbs()...)},
@@ -269,6 +269,7 @@ func execute(ctx context.Context, n normalised, result *jsonOutput, out, errOut 
 	}
 	s := newSession(v.name, env, newOptions(values), out, errOut)
 	s.opt.afterDashes, s.readings = n.afterDashes, read
+	s.Record = newRecord(v, n, env)
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	if person {
@@ -288,6 +289,7 @@ func execute(ctx context.Context, n normalised, result *jsonOutput, out, errOut 
 	if s.Tree != nil && s.Tree.Err() != nil {
 		err = refusal.Named(s.Tree.Err(), v.name, "", s.Node) // links that could not be read have counted as missing
 	}
+	s.EndRecord(err)
 	addHint(err, v, n.words)
 	if result != nil {
 		err = result.finish(s.jsonHead(), err)

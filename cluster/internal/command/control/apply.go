@@ -40,6 +40,7 @@ func (s *Session) Apply(batch []change.Op) error {
 		}
 	}
 	s.ChangeSet.Record(s.Tree, batch)
+	s.beginRecord(batch)
 	code, ordered := 1, 0
 	for i, o := range batch {
 		if p := schema.Find(o.Path); p.Row == schema.Primary.Row || p.Dir == schema.OrdersDir.Row || p.Dir == schema.AddressDir.Row {

@@ -32,6 +32,7 @@ func (s *Session) Announce(change string) error {
 			return err
 		}
 	}
+	s.beginRecord(nil)
 	s.Observer.Notify(s, Requesting, change)
 	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"time"
 
+	"mars/cluster/internal/command/audit"
 	"mars/cluster/internal/command/effect"
 	"mars/cluster/internal/command/machine"
 	"mars/cluster/internal/command/rules"
@@ -63,6 +64,8 @@ type Session struct {
 	Script bool
 	// ChangeSet, if set, collects the changes.
 	ChangeSet *effect.ChangeSet
+	// Record, if set, is the event of the command.
+	Record *audit.Record
 	// InputFile is the file whose text the operation has got, for the advice to repeat it; "" if there is none.
 	InputFile string
 	// HostNamed is set by Open if the caller has named the host, even if that is this node.

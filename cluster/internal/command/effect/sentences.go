@@ -16,22 +16,7 @@ import (
 
 // Sentences returns the effects of a dry run on t. Each one continues the word "would".
 func (j *ChangeSet) Sentences(t status.Tree) []string {
-	list := lists.Map(j.summaries, func(s summary) string { return s.text })
-	edits := slices.DeleteFunc(j.changes(true), func(e *edit) bool {
-		return slices.ContainsFunc(j.summaries, func(s summary) bool { return s.res == e.Res })
-	})
-	wholes := lists.Filter(edits, func(e *edit) bool { return e.endsResource() || e.endsMember() })
-	for _, e := range edits {
-		if !slices.ContainsFunc(wholes, e.isPartOf) {
-			list = append(list, e.sentences(t)...)
-		}
-	}
-	seen := map[string]bool{"": true}
-	list = lists.Filter(list, func(text string) bool {
-		first := !seen[text]
-		seen[text] = true
-		return first
-	})
+	list, edits := j.Effects(t), j.unsummarized()
 	switch {
 	case len(list) > 0 || j.stated:
 		return list
@@ -41,6 +26,31 @@ func (j *ChangeSet) Sentences(t status.Tree) []string {
 		return []string{"write links, which --verbose lists"}
 	}
 	return []string{"delete links, which --verbose lists"}
+}
+
+// Effects returns the changes that have a sentence of their own. The list can be empty although links have changed.
+func (j *ChangeSet) Effects(t status.Tree) []string {
+	list := lists.Map(j.summaries, func(s summary) string { return s.text })
+	edits := j.unsummarized()
+	wholes := lists.Filter(edits, func(e *edit) bool { return e.endsResource() || e.endsMember() })
+	for _, e := range edits {
+		if !slices.ContainsFunc(wholes, e.isPartOf) {
+			list = append(list, e.sentences(t)...)
+		}
+	}
+	seen := map[string]bool{"": true}
+	return lists.Filter(list, func(text string) bool {
+		first := !seen[text]
+		seen[text] = true
+		return first
+	})
+}
+
+// unsummarized returns the changes that no summary covers.
+func (j *ChangeSet) unsummarized() []*edit {
+	return slices.DeleteFunc(j.changes(true), func(e *edit) bool {
+		return slices.ContainsFunc(j.summaries, func(s summary) bool { return s.res == e.Res })
+	})
 }
 
 func (e *edit) endsResource() bool {

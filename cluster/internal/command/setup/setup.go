@@ -207,6 +207,7 @@ func (r *run) open(a rules.Access) error {
 	o := r.out.Options
 	o.Force, o.NoWait = false, false
 	r.s = control.New(r.out.Command, o, r.out.Env, quiet{r.out.Observer})
+	r.s.Record = r.out.Record
 	return r.s.Open(a)
 }
 

@@ -71,7 +71,8 @@ func (a *agent) deleteDisks(ctx context.Context, s *control.Session, order pool.
 		if err := st.Remove(ctx, n); err != nil {
 			return err
 		}
-		a.log.Info("pool disk deleted", logkey.Resource, string(s.Res), logkey.Path, st.Path(n))
+		a.log.Info("pool disk deleted", logkey.Because, "its replica or its volume was removed",
+			logkey.Resource, string(s.Res), logkey.Path, st.Path(n))
 	}
 	return errors.Join(a.deleteLogs(s), s.Apply(poolrules.PlanForgetSettings(a.tree.Snapshot(), s.Res, a.node)))
 }

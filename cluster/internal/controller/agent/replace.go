@@ -89,7 +89,7 @@ func (x *replacer) replace(ctx context.Context, r symlinktree.Resource, limit in
 			return err
 		}
 		for _, replica := range added {
-			x.log.Warn("requesting a replica for a missing copy", logkey.Resource, string(r), logkey.Peer, replica.Host)
+			x.log.Warn("requesting a replica on "+replica.Host, logkey.Because, "a copy is missing", logkey.Resource, string(r))
 		}
 		return x.session(r).Apply([]change.Op{change.Set(schema.Placed.Of(r).To(p))})
 	})

@@ -77,7 +77,8 @@ func (x *resyncer) rejoin(ctx context.Context) error {
 	if _, due := x.due(s.Status()); !due || replicarules.HeldBack(s.Tree, x.res, x.node) {
 		return nil // while it has waited for its turn
 	}
-	x.Log.Warn("rejoining after a failover", logkey.Resource, string(x.res))
+	x.Log.Warn("rejoining after a failover", logkey.Because, "this replica has writes that the new primary lacks",
+		logkey.Resource, string(x.res))
 	return x.begin(ctx, s, replicaops.Unattended{NeedsKept: x.needsKept(s, false),
 		SaveLost: func(ctx context.Context) error { return x.saveLost(ctx, s) }})
 }

@@ -23,7 +23,7 @@ func (x *resyncer) resync(ctx context.Context) error {
 	if err := poolrules.CheckResync(s.Status()); err != nil {
 		return err
 	}
-	x.Log.Warn("resyncing an outdated copy", logkey.Resource, string(r))
+	x.Log.Warn("resyncing an outdated copy", logkey.Because, "it cannot catch up from the logs", logkey.Resource, string(r))
 	basis := poolrules.ResyncBasis(s.Status())
 	needsKept := x.needsKept(s, poolrules.AwaitsPreResyncSnapshot(s.Status()))
 	err = x.begin(ctx, s, replicaops.Unattended{NeedsKept: needsKept})

@@ -108,7 +108,8 @@ func (w *writer) noteDifference(ranges extent.Ranges, suspect bool) {
 		w.setPending(image{})
 		return
 	}
-	w.r.Log.Warn("verify: a backup target differs from the disk, so marsd uploads these ranges again", logkey.Path, w.Target, "bytes", ranges.Bytes())
+	w.r.Log.Warn("uploading ranges again", logkey.Because, "a scrub has found that a backup target differs from the disk",
+		logkey.Path, w.Target, "bytes", ranges.Bytes())
 	w.storeAgain(ranges...)
 	w.dropTip()
 	w.Gap, w.Outdated = windowHoleDifferent, w.newID()

@@ -19,7 +19,7 @@ const maxCovers = 512
 // this writer expects, it takes a fixed number of requests.
 func (w *writer) forgetLosses(ctx context.Context, c *archive.Chain) error {
 	warn := func(err error) {
-		w.r.Log.Warn("the archive has lost an object, so marsd uploads its content again", logkey.Err, err)
+		w.r.Log.Warn("uploading the content of an object again", logkey.Because, "the archive has lost it", logkey.Err, err)
 	}
 	if w.Policy.Keep == 0 && w.Tip.ID != "" && c.Expired(w.Tip.Time) { // another node makes the backups now
 		w.dropImage(w.Day.ID)

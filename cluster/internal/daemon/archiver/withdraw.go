@@ -27,6 +27,14 @@ const (
 	targetFull  withdrawal = "target-full"  // it has refused an upload
 )
 
+// sentence returns the reason in words that follow "because".
+func (w withdrawal) sentence() string {
+	if w == firstIsBack {
+		return "the writer of the first archive is back"
+	}
+	return "the backup target has too little space"
+}
+
 // dueWithdrawal returns why the archive has to end; "" if it goes on. failure is the error of the last step.
 func (f *follower) dueWithdrawal(ctx context.Context, failure error) withdrawal {
 	relief := f.second.relief.Load()
@@ -62,7 +70,8 @@ func (f *follower) withdrawIfDue(ctx context.Context, failure error) bool {
 		f.Withdrawal = ""
 		return false
 	}
-	f.r.Log.Info("stopping the second archive, and deleting its incomplete first image", "cause", cause)
+	f.r.Log.Info("stopping the second archive, and deleting its incomplete first image",
+		logkey.Because, cause.sentence())
 	f.r.Wake()
 	return true
 }

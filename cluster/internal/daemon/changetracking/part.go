@@ -108,8 +108,7 @@ func (c *Part) publishVerdict(s *symlinktree.Snapshot, a absenceplan.Judge) {
 		if a.Verdict.Outdated {
 			cause = "one that it needs is deleted or damaged"
 		}
-		c.r.Log.Warn("keeping no more logs for a member, because "+cause+"; a resync will copy the changed blocks",
-			logkey.Peer, a.Member)
+		c.r.Log.Warn("keeping no more logs for "+a.Member+"; a resync will copy the changed blocks", logkey.Because, cause)
 	}
 	c.r.Wake()
 }

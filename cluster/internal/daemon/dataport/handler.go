@@ -10,6 +10,7 @@ import (
 
 	"mars/cluster/internal/daemon/archiver"
 	"mars/cluster/internal/daemon/auto/autorole"
+	"mars/cluster/internal/daemon/events"
 	"mars/cluster/internal/daemon/peers"
 	"mars/cluster/internal/daemon/pitr"
 	"mars/cluster/internal/daemon/worker"
@@ -26,6 +27,7 @@ type Config struct {
 	Peers   *peers.Set
 	Workers *worker.Set
 	Auto    *autorole.Service
+	Events  *events.Keeper
 
 	Poll        time.Duration // how often a subscription checks whether it may send more of a log than so far
 	RootHangs   func() bool
@@ -94,8 +96,12 @@ func (h *Handler) ServeDevice(_ context.Context, peer, resource string) (func(io
 	}, nil
 }
 
-// ServeChannel passes the connections of voters and of heartbeats to the service for automatic failover.
+// ServeChannel passes requests for events to their keeper, and the connections of voters and of heartbeats to the service
+// for automatic failover.
 func (h *Handler) ServeChannel(_ context.Context, peer, channel string) (func(io.ReadWriteCloser), error) {
+	if channel == events.Channel {
+		return h.cfg.Events.Serve(peer)
+	}
 	if err := h.checkFullMember(peer); err != nil {
 		return nil, err
 	}

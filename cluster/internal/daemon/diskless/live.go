@@ -108,7 +108,17 @@ func (p *Part) handOver(h *handover) error {
 		return err
 	}
 	p.Log.Info("live handover: the next primary has the whole log", logkey.Peer, h.To)
+	if cause := handoverCauses[h.Cause]; cause != "" {
+		p.Log.Info("handing the primary role over to "+h.To, logkey.Because, cause)
+	}
 	return p.Sync()
+}
+
+// handoverCauses words the handovers that marsd begins by itself.
+var handoverCauses = map[planning.HandoverCause]string{
+	planning.WriterMoved:            "the client that writes has moved there",
+	planning.PrimaryStops:           "marsd stops",
+	planning.DisklessClientStranded: "a diskless client has not followed the last handover",
 }
 
 // returnRole designates the old primary again.
@@ -118,7 +128,7 @@ func (p *Part) returnRole(old string) {
 		p.Log.Error("cannot return the primary role", logkey.Err, err)
 		return
 	}
-	p.Log.Warn("live handover: this node has not become primary, and returns the primary role", logkey.Peer, old)
+	p.Log.Warn("returning the primary role to "+old, logkey.Because, "the live handover has not promoted this node")
 	p.Wake()
 }
 

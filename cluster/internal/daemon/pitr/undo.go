@@ -123,7 +123,7 @@ func (w *rewinder) writeUndo() error {
 	if before == nil || before.Info().Ended != "" || wrong != nil {
 		return wrong
 	}
-	w.r.Log.Warn("undoing a rollback that was interrupted")
+	w.r.Log.Warn("undoing a rollback", logkey.Because, "it was interrupted")
 	w.update(func(w *rewinder) { w.state = schema.RewindState{Phase: schema.RewindUndoing, Text: "it begins"} })
 	a := newApplier(eng, w.reporter(0, w.teller(schema.RewindUndoing, func(string) {})))
 	ctx, cancel := w.whilePrimary(w.ctx)

@@ -207,7 +207,7 @@ func (p *Part) Execute(_ *symlinktree.Snapshot, a planning.Action) (replica.Tran
 	case serviceplan.Stop:
 		p.runner.begin(step{name: planning.StepStop, mode: a.Mode, do: func(ctx context.Context) error { return p.stop(ctx, a.Mode) }})
 	case serviceplan.Grow:
-		p.runner.begin(step{name: planning.StepGrow, do: func(ctx context.Context) error { return p.machine.Grow(ctx, t, a.Volume) }})
+		p.runner.begin(step{name: planning.StepGrow, do: func(ctx context.Context) error { return p.grow(ctx, t, a.Volume) }})
 	case serviceplan.Probe:
 		p.runner.begin(step{name: planning.StepProbe, do: func(ctx context.Context) error { return p.probe(ctx, t) }})
 	case serviceplan.Reserve:

@@ -66,7 +66,7 @@ func (l *leader) round(s *symlinktree.Snapshot, state verifystate.State, primary
 	case p.step == stepWait || l.retry.Reason() != "":
 	case p.step == stepOrder:
 		if l.cfg.Shared.scheduled.CompareAndSwap(nil, l) {
-			l.r.Log.Info("verify: the interval has passed")
+			l.r.Log.Info("starting a scrub", logkey.Because, "the interval has passed")
 			owned.By(l.r, schema.Verify.Of(l.r.Res)).Put(schema.VerifyOrder{Token: state.NextToken(l.r.Tree.Clock().Now()),
 				Mode: schema.VerifyCompare, Host: l.r.Node})
 		}

@@ -114,7 +114,7 @@ func (w *Worker) redesignate() error {
 	if former.State != schema.Present || (!planning.HasLeft(s, w.Res, former.V) && !trust.IsBackup(s, former.V)) {
 		return nil // the link has changed since the decision
 	}
-	w.Log.Warn("the designated primary is no member any more: this node, which is actual primary, is designated again",
+	w.Log.Warn("designating the actual primary again", logkey.Because, "the designated one is no member any more",
 		logkey.Path, link.Path, logkey.Value, former.V)
 	err := w.Tree.SetAt(link.Path, w.Node, former.Stamp+1)
 	if errors.Is(err, symlinktree.ErrStale) {

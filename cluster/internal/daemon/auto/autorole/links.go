@@ -56,7 +56,7 @@ func (p *Part) promote(s *symlinktree.Snapshot, a autoplan.Promote) {
 	end, _ := logfile.ParsePosition(a.Event.End)
 	batch := rolerules.PlanPromotion(s, p.Res, p.Node, rolerules.Failover{Reach: rolerules.Reach{End: end}})
 	if a.Pause {
-		p.Log.Warn("pausing automatic failover, because the primary role moves too often")
+		p.Log.Warn("pausing automatic failover", logkey.Because, "the primary role moves too often")
 		settings := p.seen.Settings
 		settings.Switch = schema.FailoverPause
 		settings.Flapped = true
@@ -66,7 +66,7 @@ func (p *Part) promote(s *symlinktree.Snapshot, a autoplan.Promote) {
 }
 
 func (p *Part) designateHolder(s *symlinktree.Snapshot) {
-	p.Log.Warn("the designated member cannot be promoted, so this node is designated again", logkey.Peer, p.seen.Primary)
+	p.Log.Warn("designating "+p.Node+" again", logkey.Because, p.seen.Primary+" cannot be promoted")
 	batch := rolerules.Designation{Host: p.Node, Stamp: p.collected.Record.Designation}.Links(p.Res)
 	if rolerules.TemplatesMove(s, p.Res) {
 		batch = append(batch, change.Set(schema.SystemdWant.Of(p.Res).To(p.Node)))
@@ -75,7 +75,7 @@ func (p *Part) designateHolder(s *symlinktree.Snapshot) {
 }
 
 func (p *Part) orderHandover(s *symlinktree.Snapshot, order schema.LiveHandover) {
-	p.Log.Warn("the disk has failed: handing the primary role over", logkey.Peer, order.To)
+	p.Log.Warn("handing the primary role over to "+order.To, logkey.Because, "the disk has failed")
 	p.moved = p.seen.trouble.since
 	batch := rolerules.PlanHome(s, p.Res, order.To)
 	p.writeDesignation(append(batch, change.Set(schema.LiveOrder.Of(p.Res).To(order))))
@@ -83,7 +83,7 @@ func (p *Part) orderHandover(s *symlinktree.Snapshot, order schema.LiveHandover)
 
 // passRole designates a standby. The stamp is chosen so that a concurrent command that designates another member wins.
 func (p *Part) passRole(s *symlinktree.Snapshot, to string) {
-	p.Log.Warn("the service has failed: handing the primary role over", logkey.Peer, to)
+	p.Log.Warn("handing the primary role over to "+to, logkey.Because, "the service has failed")
 	designation := rolerules.Designation{Host: to, Previous: p.Node, Stamp: change.JustAfter(p.seen.Designation)}
 	p.writeDesignation(append(designation.Links(p.Res), rolerules.PlanHome(s, p.Res, to)...))
 }

@@ -54,7 +54,8 @@ func (ls *Files) SourceDamage(f planning.Facts) error {
 
 func (ls *Files) truncateCopy(ctx context.Context, log logfile.Name, at int64) error {
 	chain, eng := ls.Storage()
-	ls.Log.Warn("cutting a damaged part off a copy of a logfile", logkey.Log, log.String(), logkey.Pos, at)
+	ls.Log.Warn("cutting a damaged part off a copy of a logfile", logkey.Because, "it has to be fetched again",
+		logkey.Log, log.String(), logkey.Pos, at)
 	ctx, cancel := context.WithTimeout(ctx, ls.DiskGracePeriod)
 	defer cancel()
 	if err := eng.SetReplay(ctx, false); err != nil && eng.Status().ReplayErr == nil {

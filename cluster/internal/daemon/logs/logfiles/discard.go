@@ -36,6 +36,7 @@ func (ls *Files) Discard(logs planning.Discard) error {
 				}
 			}
 			ls.Log.Warn("moved a log of a discarded branch aside; marsadm cron deletes it after --keep-backup-hours",
+				logkey.Because, "this replica follows another branch",
 				logkey.Log, log.String(), logkey.Path, filepath.Join(ls.Dir(), d.FileName()), "bytes", i.Size)
 		}
 		if err := chain.Remove(log); err != nil {
@@ -86,7 +87,7 @@ func (ls *Files) WatchDiscarded(sp space.State, msgs message.Set) {
 		for _, d := range list {
 			if low && !schema.Resyncing.Of(ls.Res, ls.Node).Get(ls.Tree) &&
 				!slices.Contains(schema.Rejoin.Of(ls.Res, ls.Node).Get(ls.Tree).Files, d.FileName()) {
-				ls.Log.Warn("deleting a log of a discarded branch, because space is low", logkey.Path, d.FileName())
+				ls.Log.Warn("deleting a log of a discarded branch", logkey.Because, "space is low", logkey.Path, d.FileName())
 				err = errors.Join(err, ls.Remove(filepath.Join(ls.Dir(), d.FileName())))
 			} else if d.Stale {
 				ls.discarded.stale = d.FileName()

@@ -240,7 +240,7 @@ func (ls *Files) CloseChain() {
 
 // Purge deletes logs that are not needed.
 func (ls *Files) Purge(a planning.Purge) error {
-	ls.Log.Info("removed logfiles that are not needed, because space is low", "count", len(a.Logs), "everywhere", a.Everywhere)
+	ls.Log.Info("removed logfiles that are not needed", logkey.Because, "space is low", "count", len(a.Logs), "everywhere", a.Everywhere)
 	return ls.DeleteLogs(a)
 }
 

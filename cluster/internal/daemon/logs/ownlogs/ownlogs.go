@@ -116,7 +116,8 @@ func (o *Recovery) RecoverLog(ctx context.Context, a planning.Recover) (func(), 
 		}
 	}
 	if torn > 0 && !a.Force {
-		o.Log.Warn("cut the unfinished end off the log of this node; no member is known to have it", logkey.Pos, end.String(), "bytes", torn)
+		o.Log.Warn("cut the unfinished end off the log of this node", logkey.Because, "no member is known to have it",
+			logkey.Pos, end.String(), "bytes", torn)
 	}
 	return o.SetRecovered, o.completeLogs()
 }

@@ -1,0 +1,34 @@
+package admin
+
+import (
+	"os"
+	"path/filepath"
+
+	"mars/cluster/internal/command/audit"
+	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/command/effect"
+	"mars/cluster/internal/command/rules"
+)
+
+// beginRecord lets the event log record an operation of a program. marsadm records its own commands. A call has no
+// command line, so its effects stand for its arguments.
+func (c *Client) beginRecord(s *control.Session, a rules.Access) (end func(result error)) {
+	if c.session != nil || a.ReadOnly || s.DryRun {
+		return func(error) {}
+	}
+	command := audit.Command{Name: s.Command, Program: filepath.Base(os.Args[0]), Getenv: s.Env.Getenv, Now: s.Env.Now}
+	if s.Force {
+		command.Arguments = append(command.Arguments, "--force")
+	}
+	if s.HostNamed {
+		command.Arguments = append(command.Arguments, "--host="+s.Host)
+	}
+	s.Record, s.ChangeSet = audit.New(command), new(effect.ChangeSet)
+	return func(result error) {
+		if s.ChangeSet.Changed(result == nil) {
+			s.Record.NoteChange("")
+			s.Record.Describe(s.ChangeSet.Effects(s.Tree))
+		}
+		s.EndRecord(result)
+	}
+}

@@ -1,0 +1,43 @@
+package adm
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"mars/cluster/internal/command/audit"
+	"mars/internal/format/redact"
+)
+
+// newRecord returns the record of a command line for the event log; nil if the command changes nothing.
+func newRecord(v *verb, n normalised, env Env) *audit.Record {
+	if !v.changes() && !v.writesFiles {
+		return nil
+	}
+	public := len(n.words) - n.afterDashes
+	arguments := slices.Clone(n.words[:public])
+	for _, word := range n.args {
+		if word == "--" {
+			break
+		}
+		if name, isOption := strings.CutPrefix(word, "--"); isOption {
+			arguments = append(arguments, withoutSecret(name)...)
+		}
+	}
+	return audit.New(audit.Command{
+		Name: cmp.Or(v.aliasOf, v.name), Program: "marsadm", Arguments: arguments, LocalArguments: n.words[public:],
+		Typed: env.Person, Getenv: env.Getenv, Now: env.Now,
+	})
+}
+
+// withoutSecret returns an option for the record. Those that only name this node are left out.
+func withoutSecret(nameAndValue string) []string {
+	name, _, _ := strings.Cut(nameAndValue, "=")
+	switch o := findOption(name); {
+	case name == "root" || name == "node":
+		return nil
+	case o != nil && o.secret:
+		return []string{"--" + name + "=" + redact.Mark}
+	}
+	return []string{"--" + nameAndValue}
+}
