@@ -206,6 +206,8 @@ func DefaultConfig(root, node string) Config {
 		DiskDeadline:  device.DefaultEngineConfig().DiskDeadline,
 
 		NBDDeadTimeout: kernel.DefaultConfig().DeadConn,
+		NotifyDelay:    notifyspec.DefaultDelay,
+		EventsAge:      eventlog.DefaultAge,
 
 		FS:  vfs.OS,
 		Now: time.Now,

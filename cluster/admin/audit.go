@@ -25,7 +25,7 @@ func (c *Client) beginRecord(s *control.Session, a rules.Access) (end func(resul
 	}
 	s.Record, s.ChangeSet = audit.New(command), new(effect.ChangeSet)
 	return func(result error) {
-		if s.ChangeSet.Changed(result == nil) {
+		if s.ChangeSet.IsEvent(result == nil) {
 			s.Record.NoteChange("")
 			s.Record.Describe(s.ChangeSet.Effects(s.Tree))
 		}

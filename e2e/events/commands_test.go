@@ -31,9 +31,13 @@ func TestLastNight(t *testing.T) {
 	a.Adm("resize", "r0")
 	b.Primary()
 	a.Ln("0", "resource-r0/todo-hosta/connect")
-	awaitOne(a, "the paused fetch", func(e event) bool { return e.Kind == "problem" && e.Node == "hosta" && strings.Contains(e.Text, "paused") })
+	awaitOne(a, "the paused fetch", func(e event) bool {
+		return e.Kind == "problem" && e.Node == "hosta" && strings.Contains(e.Text, "paused")
+	})
 	a.Adm("resume-fetch", "r0")
-	await(a, "its end", func(e event) bool { return e.Kind == "solved" && e.Node == "hosta" && strings.Contains(e.Text, "paused") })
+	await(a, "its end", func(e event) bool {
+		return e.Kind == "solved" && e.Node == "hosta" && strings.Contains(e.Text, "paused")
+	})
 	a.Adm("down", "r0")
 	a.Adm("leave-resource", "r0")
 	b.Adm("delete-resource", "r0", "--force")

@@ -32,7 +32,7 @@ type auditedCommand struct {
 	name         string
 	began, ended time.Time
 	before       map[string]string // the former values of the links of intent that it has written
-	hasChanged   bool              // it has succeeded, and one of them has another value
+	changed      string            // one of them that has another value after its success; "": none
 }
 
 // promotion is a device that has appeared on another node than the last one.
@@ -86,7 +86,9 @@ func (c *auditedCommand) end(code int) {
 	c.ended = c.on.clock.now()
 	for link, before := range c.before {
 		after, _ := c.on.storedLink(link)
-		c.hasChanged = c.hasChanged || (code == adm.ExitDone && after != before && before != "" && after != "")
+		if code == adm.ExitDone && after != before && before != "" && after != "" {
+			c.changed = max(c.changed, link)
+		}
 	}
 }
 
@@ -147,8 +149,8 @@ func (m *model) wrongEvents() string {
 func (m *model) wrongCommands(events []eventlog.Event, logs map[*node][]eventlog.Event) string {
 	for _, c := range m.happened.commands {
 		found := lists.Filter(events, c.explains)
-		if len(found) == 0 && c.hasChanged && !isExcused(c.on, c.began, c.ended, events, logs[c.on]) {
-			return fmt.Sprintf("no event for %s on %s at %v", c.name, c.on.name, c.began.Sub(m.w.begin))
+		if len(found) == 0 && c.changed != "" && !isExcused(c.on, c.began, c.ended, events, logs[c.on]) {
+			return fmt.Sprintf("no event for %s on %s at %v, which has changed %s", c.name, c.on.name, c.began.Sub(m.w.begin), c.changed)
 		}
 		alike := lists.Filter(m.happened.commands, func(other *auditedCommand) bool { return slices.ContainsFunc(found, other.explains) })
 		if len(found) > len(alike) {

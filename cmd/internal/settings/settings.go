@@ -20,7 +20,6 @@ import (
 	"mars/internal/format/notifyspec"
 	"mars/internal/format/poolspec"
 	"mars/internal/format/servicespec"
-	"mars/internal/storage/eventlog"
 	"mars/internal/sys/pagecache"
 	"mars/transport"
 )
@@ -68,8 +67,6 @@ func New() *Settings {
 	}
 	s.Node.Transport.LogConnections = transport.DefaultConfig().LogConnections
 	s.Node.Transport.Congestion = "auto"
-	s.Node.EventsAge = eventlog.DefaultAge
-	s.Node.NotifyDelay = notifyspec.DefaultDelay
 	s.Node.NBDTLS.Mode = cluster.TLSRequire
 	s.Node.NBDMaxClients, s.Node.NBDClientMemory = nbd.DefaultConfig().MaxConns, nbd.DefaultConfig().MaxMemory
 	return s

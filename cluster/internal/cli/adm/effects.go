@@ -18,7 +18,7 @@ func (s *session) withEffects(v *verb, run func() error) error {
 		}
 	}
 	changed := s.ChangeSet.Changed(err == nil)
-	if changed {
+	if s.ChangeSet.IsEvent(err == nil) {
 		s.Record.NoteChange(string(s.Res))
 	}
 	s.record(func(d *resultDocument) {

@@ -21,7 +21,7 @@ var (
 func positiveSpan(text string) (time.Duration, error) {
 	span, err := input.Span(text)
 	if err == nil && span <= 0 {
-		err = errors.New("want a duration such as 24h")
+		err = errors.New("it needs a duration such as 24h")
 	}
 	return span, err
 }

@@ -105,6 +105,12 @@ func (j *ChangeSet) Changed(succeeded bool) bool {
 	return (j.noted && succeeded) || len(j.changes(succeeded)) > 0
 }
 
+// IsEvent reports whether the event log records a command that has ended. Unlike Changed it counts the end of a pending
+// failback, which primary causes without moving anything.
+func (j *ChangeSet) IsEvent(succeeded bool) bool {
+	return j.Changed(succeeded) || slices.ContainsFunc(j.edits, func(e *edit) bool { return e.Row == schema.Home.Row && e.before != e.after })
+}
+
 func (j *ChangeSet) changes(succeeded bool) []*edit {
 	for _, e := range j.edits {
 		if succeeded && e.ordered != "" {
