@@ -47,6 +47,10 @@ func TestSupportBundleWithoutDaemon(t *testing.T) {
 	must(t, eventlog.At(r.fs, r.root, "hosta").Submit(eventlog.Event{
 		Kind: eventlog.Problem, Text: "It has failed: " + redact.QuoteOutput("HIDDEN"), Local: &eventlog.Local{Arguments: []string{"HIDDEN"}},
 	}))
+	must(t, eventlog.At(r.fs, r.root, "hosta").Submit(
+		eventlog.Event{Kind: eventlog.Change, Arguments: []string{"userspace/note", "HIDDEN"}},
+		eventlog.Event{Kind: eventlog.Command, Command: "set-link", Arguments: []string{"HIDDEN", "userspace/note"}},
+	))
 	before := r.state()
 	files, _ := r.bundleFiles()
 	for name, want := range map[string]string{

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"mars/internal/format/redact"
 	"mars/internal/storage/eventlog"
 	"mars/internal/sys/build"
 	"mars/internal/sys/systemd"
@@ -44,11 +45,22 @@ func Events(log eventlog.Dir) (string, error) {
 	encoder := json.NewEncoder(&text)
 	for _, e := range events {
 		e.Local = nil
+		hideLinkValue(e)
 		if err := encoder.Encode(e); err != nil {
 			return "", err
 		}
 	}
 	return text.String(), nil
+}
+
+// hideLinkValue removes from the arguments of an event what the tree in the bundle does not show, either.
+func hideLinkValue(e eventlog.Event) {
+	switch {
+	case e.Command == "set-link" && len(e.Arguments) > 0: // VALUE PATH, and the path can be relative
+		e.Arguments[0] = redact.Mark
+	case e.Kind == eventlog.Change && len(e.Arguments) > 1 && !ShowsValue(e.Arguments[0]): // PATH VALUE
+		e.Arguments[1] = redact.Mark
+	}
 }
 
 // Versions returns the versions of this program and of the machine.
