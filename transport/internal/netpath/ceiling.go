@@ -94,7 +94,7 @@ func (c *ceiling) endRound(t traffic) {
 	}
 	leftToWindow := t.queued && t.packets.share() < maxOverflow
 	if !leftToWindow {
-		c.judge.add(t.packets)
+		c.judge.add(t.packets, t.elapsed)
 	}
 	if c.judge.congested() {
 		c.trial = trial{before: c.level}
@@ -119,7 +119,11 @@ func (c *ceiling) cut(t traffic) {
 		peak = min(peak, c.rate)
 	}
 	c.summit = max(c.summit, peak)
-	low := max(backOff*peak, lowestRate)
+	low := backOff * peak
+	if c.judge.needsProof() {
+		low = min(low, c.summit/2)
+	}
+	low = max(low, lowestRate)
 	c.level = level{rate: low, low: low, peak: max(peak, low, c.trial.from)}
 	c.trial = trial{running: true, before: c.trial.before, from: c.trial.from}
 }
@@ -132,6 +136,7 @@ func (c *ceiling) continueTrial(t traffic) {
 	}
 	c.trial.rounds++
 	if c.trial.rounds <= settleRounds {
+		c.judge.addLate(t.packets)
 		return
 	}
 	c.trial.elapsed += t.elapsed

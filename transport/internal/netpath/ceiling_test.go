@@ -115,12 +115,29 @@ func drawPath(random *rand.Rand) (path shape, competitors int) {
 
 // No path collapses: it stays in use, drops few packets, and our sender does not starve.
 func TestControllerOnDrawnPaths(t *testing.T) {
-	for _, seed := range []uint64{5031, 5181, 5254, 9195, 9290, 12157, 1799090994502188570, 1799090994502188674} { // have failed
+	haveFailed := []uint64{
+		5031, 5181, 5254, 9195, 9290, 12157, 1799090994502188570, 1799090994502188674,
+		101663, 106141, 106888, 109550, // other flows fill a deep queue
+		102574, 106495, 108772, 208910, 409670, // random loss that a short trial misses
+		107689, 109843, // the first burst passes a policer with a large bucket
+		410452, // the first window is still being repeated after 20 s
+	}
+	for _, seed := range haveFailed {
 		checkDrawnPath(t, seed)
 	}
 	first := testutil.Seed(t)
 	for seed := range uint64(testutil.ByTier(30, 300, 5000)) {
 		checkDrawnPath(t, first+seed)
+	}
+}
+
+// warmUp lets the start of the traffic pass. The simulated TCP repeats the first window as one burst in each round trip,
+// whatever the controller does. That takes longer on a path whose queue holds only a few packets.
+func warmUp(p *route, path shape) {
+	const span = 20 * time.Second
+	delivered := p.run(path, span).used * path.rate * span.Seconds()
+	if delivered < 2*firstWindow {
+		p.run(path, span)
 	}
 }
 
@@ -130,7 +147,7 @@ func checkDrawnPath(t *testing.T, seed uint64) {
 	path, competitors := drawPath(rand.New(rand.NewPCG(seed, 1)))
 	p := newRoute(seed)
 	p.compete(competitors)
-	p.run(path, 20*time.Second)
+	warmUp(p, path)
 	got := p.run(path, time.Minute)
 
 	reference := newRoute(seed)

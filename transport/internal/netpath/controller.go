@@ -77,7 +77,7 @@ func shorter(a, b time.Duration) time.Duration {
 // is gone, because the queue of other senders can grow slowly.
 type retreat struct {
 	rounds  int
-	window  int64         // before the first one
+	window  int64         // before the first one, as far as the traffic could use it
 	from    int64         // bytes in flight in the first one
 	longest time.Duration // round trip
 }
@@ -89,6 +89,8 @@ type controller struct {
 	base     time.Duration // round trip without a queue of our own; 0 = not known
 	doubling bool          // the window doubles in each round trip, because the rate of the path is not known
 	ceiling  ceiling
+
+	foreignQueue bool // the base includes a queue of other senders
 
 	current, previous round
 	retreat           retreat
@@ -135,10 +137,7 @@ func (c *controller) useful() int64 {
 
 // observe adapts the window to a sample.
 func (c *controller) observe(s sample) {
-	c.base = shorter(c.base, s.roundTrip)
-	if s.alone && s.roundTrip > 2*c.goal() { // the route has changed
-		c.base = s.roundTrip
-	}
+	c.measureBase(s)
 	if c.doubling {
 		c.double(s)
 	}
@@ -148,6 +147,24 @@ func (c *controller) observe(s sample) {
 		c.endRound(c.current)
 		c.previous = c.current
 		c.current = round{}
+	}
+}
+
+// measureBase adapts the base to a sample. A queue of other senders gets shorter after each of their losses, and soon
+// grows again. If the base followed it, the window would yield to the same queue each time. So such a base stays until
+// the round trip has halved, or the controller empties its own queue.
+func (c *controller) measureBase(s sample) {
+	if s.roundTrip == 0 {
+		return
+	}
+	if s.roundTrip < c.base/2 || c.draining() {
+		c.foreignQueue = false
+	}
+	if !c.foreignQueue {
+		c.base = shorter(c.base, s.roundTrip)
+	}
+	if s.alone && s.roundTrip > 2*c.goal() { // the route has changed
+		c.base = s.roundTrip
 	}
 }
 
@@ -223,13 +240,15 @@ func (c *controller) grow(r round) {
 func (c *controller) shrink(r round) {
 	c.calmRounds = 0
 	if c.retreat.rounds == 0 {
-		c.retreat = retreat{window: c.window, from: r.meanUnderWay()}
+		from := r.meanUnderWay()
+		c.retreat = retreat{window: min(c.window, 2*from), from: from}
 	}
 	c.retreat.rounds++
 	c.retreat.longest = max(c.retreat.longest, r.roundTrip)
 	hasYielded := c.retreat.rounds >= timeout && c.previous.meanUnderWay() <= max(c.retreat.from/2, 2*minWindow)
 	if hasYielded && r.roundTrip > c.retreat.longest*3/4 {
 		c.base = r.roundTrip
+		c.foreignQueue = true
 		c.window = c.retreat.window + c.retreat.window/2
 		c.retreat = retreat{}
 		return

@@ -75,3 +75,29 @@ func TestControllerForgetsForeignQueue(t *testing.T) {
 		t.Errorf("a queue of %v remains", queue)
 	}
 }
+
+// The same holds if their queue came later, and was shorter than the round trip.
+func TestControllerForgetsLaterForeignQueue(t *testing.T) {
+	p := newRoute(1)
+	p.run(shape{rate: 100 * mbit, roundTrip: distant}, 10*time.Second)
+	p.run(shape{rate: 100 * mbit, roundTrip: distant * 7 / 4}, 10*time.Second)
+	p.run(shape{rate: 100 * mbit, roundTrip: distant}, time.Minute)
+	if queue := p.run(shape{rate: 100 * mbit, roundTrip: distant}, 10*time.Second).queue; queue > distant/2 {
+		t.Errorf("a queue of %v remains", queue)
+	}
+}
+
+// Queues of other senders that come and go do not inflate a window that the ceiling leaves unused.
+func TestControllerBoundsUnusedWindow(t *testing.T) {
+	free := shape{rate: 20 * mbit, roundTrip: 40 * time.Millisecond, burst: 25 * time.Millisecond}
+	crowded := free
+	crowded.roundTrip *= 3
+	p := newRoute(1)
+	for range 20 {
+		p.run(free, 5*time.Second)
+		p.run(crowded, 5*time.Second)
+	}
+	if needed := int64(crowded.rate * crowded.roundTrip.Seconds()); p.window > 4*needed {
+		t.Errorf("a window of %d bytes, where %d fill the path", p.window, needed)
+	}
+}
