@@ -206,6 +206,22 @@ func (b *Browser) Size(width, height int, scheme string) {
 	b.call(nil, "Emulation.setEmulatedMedia", map[string]any{"features": []map[string]string{{"name": "prefers-color-scheme", "value": scheme}}})
 }
 
+// cutElements is a JavaScript expression for the texts that are wider or higher than the element that has them.
+const cutElements = `[...document.querySelectorAll("p, li, dd, td, th, h2, h3")].filter(e => e.checkVisibility() &&
+	(e.scrollWidth > e.clientWidth + 1 || (getComputedStyle(e).overflowY != "visible" && e.scrollHeight > e.clientHeight))
+).map(e => e.textContent).join("; ")`
+
+// WantAllVisible checks that the page fits the width of the window, and that no text is cut off.
+func (b *Browser) WantAllVisible(width int) {
+	b.t.Helper()
+	if got := b.Eval("document.documentElement.scrollWidth"); got != float64(width) {
+		b.t.Errorf("the page is %v pixels wide, want %d", got, width)
+	}
+	if cut := b.Eval(cutElements); cut != "" {
+		b.t.Errorf("at a width of %d pixels these texts do not fit: %s", width, cut)
+	}
+}
+
 // Picture writes a screenshot into the directory MARS_PICTURES, if that is set.
 func (b *Browser) Picture(name string) {
 	b.t.Helper()

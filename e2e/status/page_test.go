@@ -49,7 +49,7 @@ func TestPage(t *testing.T) {
 	a.Adm("set-traffic-limit", "sync", "0")
 	d.JoinResource(d.Disk("disk", size))
 	rig.WriteAt(t, a, 0, 'a')
-	b.WaitFor("no full sync is shown", `!document.querySelector(".arrow .bar")`)
+	b.WaitFor("no full sync is shown", `!document.querySelector(".inbound .bar")`)
 	b.Shows("No problems", "hosta → hostb, hostc")
 	b.Picture("healthy")
 	for _, scheme := range []string{"dark", "light"} {
@@ -65,13 +65,11 @@ func TestPage(t *testing.T) {
 	}
 
 	d.Kill()
-	b.Shows("hostc has been unreachable", "on hostc: systemctl start marsd", "no connection", "unreachable for")
+	b.Shows("hostc has been unreachable", "on hostc: systemctl start marsd", "r0 degraded", "unreachable for")
 	b.Picture("dead-node")
 	b.Size(360, 800, "dark")
 	b.Picture("dead-node-phone")
-	if wide := b.Eval("document.documentElement.scrollWidth"); wide != 360.0 {
-		t.Errorf("on a phone the page is %v pixels wide, want 360", wide)
-	}
+	b.WantAllVisible(360)
 	b.Size(1280, 900, "light")
 	d.Start()
 	b.Shows("No problems")
@@ -82,8 +80,7 @@ func TestPage(t *testing.T) {
 	rig.WriteAt(t, bb, rig.MiB, 'b')
 	bb.Adm("resume-fetch", "r0")
 	b.Shows("split brain", "marsadm invalidate r0")
-	b.WaitFor("a broken arrow shows the split brain", `[...document.querySelectorAll(".arrow.broken")].some(a => a.textContent.includes("split brain"))`)
-	b.Shows("from host")
+	b.WaitFor("a node shows the split brain", `document.querySelector("#nodes").textContent.includes("split brain")`)
 	b.Picture("split-brain")
 	if nodes := b.Eval(`[...document.querySelectorAll(".box h3")].map(h => h.textContent).sort().join(" ")`); nodes != "hosta hostb hostc" {
 		t.Errorf("in a split brain the page draws %s, want each node once", nodes)
@@ -121,9 +118,7 @@ func TestPage(t *testing.T) {
 	b.Picture("many-wall")
 	b.Size(360, 800, "light")
 	b.Picture("many-phone")
-	if wide := b.Eval("document.documentElement.scrollWidth"); wide != 360.0 {
-		t.Errorf("with 62 resources the page is %v pixels wide on a phone, want 360", wide)
-	}
+	b.WantAllVisible(360)
 	b.Eval(`document.querySelector("a[href='?resource=vm7']").click()`)
 	b.WaitFor("the page of vm7 is shown", `document.title.startsWith("vm7:")`)
 	b.Shows("Replicas", "hosta primary")
@@ -141,6 +136,50 @@ func TestPage(t *testing.T) {
 	a.Stop()
 	b.Shows("No answer from marsd on hosta since")
 	b.Picture("no-answer")
+}
+
+// TestPageOfTwoSites: after the death of a node, its resource looks different from one that has only lost a copy. The curve
+// shows the missed target, and a node without a copy shows the failover in full.
+func TestPageOfTwoSites(t *testing.T) {
+	testutil.Long(t)
+	t.Parallel()
+	b := NewBrowser(t)
+	cl := rig.PoolCluster(t, []string{"site=berlin", "site=paris", "site=berlin"}, rig.FastArgs...)
+	cl.ServeWeb()
+	a, far, c := cl.Nodes[0], cl.Nodes[1], cl.Nodes[2]
+	rig.Replicate(a, far, rig.MiB)
+	a.Adm("set-check-limits", "r0", "lag=3:600,silent=3:4")
+	far.Adm("create-resource", "r1", far.Disk("r1", rig.MiB))
+	a.Adm("join-resource", "r1", a.Disk("r1", rig.MiB))
+	a.Adm("wait-resource", "r1", "is-consistent")
+	b.Size(1280, 1300, "light")
+	b.Open("http://" + a.Addr + rig.WebPort + "/")
+	b.Shows("No problems", "Site berlin hosta primary of 1 resource", "hostc no replicas", "Site paris hostb")
+	b.Picture("sites")
+
+	far.Kill()
+	rig.WriteAt(t, a, 0, 'a')
+	b.Shows("1 down, 1 degraded", "r1 down", "r0 degraded", "Data at risk r0: up to", "RPO target: 3.0 s", "missed")
+	const signColour = `getComputedStyle(document.querySelector("#resources .sign.%s")).backgroundColor`
+	if colour := b.Eval(fmt.Sprintf(signColour, "down")); colour == b.Eval(fmt.Sprintf(signColour, "degraded")) {
+		t.Errorf("down and degraded have the same colour %s", colour)
+	}
+	b.WaitFor("the curve is above the target",
+		`document.querySelector("#risks .line").getBoundingClientRect().top < document.querySelector("#risks .target").getBoundingClientRect().top - 2`)
+	b.WantAllVisible(1280)
+	b.Picture("sites-incident")
+
+	a.Failover("", "r1", "--force")
+	b.Open("http://" + c.Addr + rig.WebPort + "/")
+	b.Shows("2 degraded", "forced failover from hostb to hosta", "Data at risk r0: up to")
+	for name, width := range map[string]int{"sites-failover": 1280, "sites-failover-phone": 360} {
+		b.Size(width, 2400, "dark")
+		b.WantAllVisible(width)
+		b.Picture(name)
+	}
+	for _, f := range b.Faults {
+		t.Errorf("the browser reports: %s", f)
+	}
 }
 
 // TestPageInManyTabs: browsers open at most six connections to a host. More tabs than that load, and follow the cluster.
@@ -178,9 +217,9 @@ func TestPageWithoutScripts(t *testing.T) {
 	b.Open("http://" + a.Addr + rig.WebPort + "/")
 	b.Shows("None yet. marsadm create-resource RES DISK")
 	rig.Replicate(a, d, rig.MiB)
-	b.Shows("No problems", "hosta → hostb", "hosta is primary")
+	b.Shows("No problems", "hosta → hostb", "hostb secondary up to date")
 	d.Kill()
-	b.Shows("no connection", "on hostb: systemctl start marsd", "no contact with hostb")
+	b.Shows("hostb secondary unreachable for", "on hostb: systemctl start marsd")
 	if live := b.Eval(`document.querySelector("#stale").hidden`); live != true {
 		t.Error("without JavaScript the page shows that marsd does not answer")
 	}

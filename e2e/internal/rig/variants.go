@@ -16,7 +16,7 @@ import (
 // variantPatches returns the changes of the programs that tests need, except those of the clocks. A variable of the
 // environment activates each of them, because a build for each would take a minute.
 func variantPatches() []overlay.Patch {
-	return slices.Concat(overlay.MutantPatches(), fillPatches, batchPatches, memoryPatches, rotationPatches())
+	return slices.Concat(overlay.MutantPatches(), fillPatches, batchPatches, memoryPatches, skipPatches, rotationPatches())
 }
 
 // buildVariants builds the programs with variantPatches into dir. On a known release of Go, it patches the clocks, too.
@@ -84,6 +84,15 @@ func (l liveMemory) Collect(to chan<- prometheus.Metric) {
 	l.Collector.Collect(to)
 }
 `},
+}
+
+// WatchedSkips lets a variant count the skips of a calendar as time in which marsd has run and nothing has changed.
+const WatchedSkips = "WATCHED_SKIPS=1"
+
+var skipPatches = []overlay.Patch{
+	{File: "cluster/trend/risk.go", Old: "const longestPause", New: "var longestPause"},
+	{File: "cluster/trend/watchedskips.go",
+		New: "package trend\n\nimport \"os\"\n\nfunc init() { if os.Getenv(\"WATCHED_SKIPS\") != \"\" { longestPause = 1 << 62 } }\n"},
 }
 
 // SetClock sets the error of a node's clock. The node must run a variant with MARS_CLOCK.

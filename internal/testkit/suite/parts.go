@@ -120,7 +120,7 @@ var e2eGroups = []part{
 	{name: "distance", budget: 2 * minute, tests: distance},
 	{name: "archive", budget: 2 * minute, tests: []string{"e2e/archive"}},
 	{name: "power", budget: 4 * minute, tests: []string{"e2e/power"}},
-	{name: "trust", budget: 4 * minute, tests: []string{"e2e/released", "e2e/admission", "e2e/status"}, except: slices.Concat(releasedManuals, upgrades)},
+	{name: "trust", budget: 5 * minute, tests: []string{"e2e/released", "e2e/admission", "e2e/status"}, except: slices.Concat(releasedManuals, upgrades)},
 	{name: "notify", budget: 3 * minute, tests: []string{"e2e/notify", "e2e/events"}},
 	{name: "upgrades", budget: 3 * minute, tests: upgrades},
 	{name: "manuals", budget: 3 * minute, tests: releasedManuals},
