@@ -160,6 +160,8 @@ func TestReportOfAMonth(t *testing.T) {
 	unknown := now().Sub(stopped)
 	m.workDays(a, b, 2)
 
+	rig.WriteAt(t, a, 0, 'k')
+	rig.Settle(a, b)
 	b.PauseFetch()
 	rig.WriteAt(t, a, 0, 'l')
 	lost := now()
@@ -189,7 +191,7 @@ func TestReportOfAMonth(t *testing.T) {
 	unknown += recovered.Sub(failed)
 	outside := (outage - target) + (failed.Sub(lost) - target) + alone
 	known := end.Sub(created) - unknown
-	p99 := peak - known/100
+	p99 := peak - (known/100 - alone) // the time without a copy is worse than any age
 	slack := time.Since(m.began) // the test does not know what has happened while the real clock ran
 	for _, n := range m.Nodes {
 		f := awaitFigures(n, figuresOn(b).Until)
@@ -244,7 +246,7 @@ func checkReportPage(t *testing.T, n *rig.Node) {
 		if name == "report-paper" {
 			b.call(nil, "Emulation.setEmulatedMedia", map[string]any{"media": "print"})
 		}
-		b.Shows("RPO missed", "worst 12 h", "unknown for 2 d", "forced, from hosta to hostb")
+		b.Shows("RPO missed", "worst: 12 h", "unknown 2 d", "forced, from hosta to hostb")
 		b.WantAllVisible(width)
 		b.Picture(name)
 	}
@@ -304,6 +306,7 @@ func TestReportOfRecoveryTests(t *testing.T) {
 	a, b := cl.Nodes[0], cl.Nodes[1]
 	rig.Replicate(a, b, 4*rig.MiB)
 	rig.WriteAt(t, a, 0, 'a')
+	rig.Settle(a, b)
 	b.Adm("set-retention", "r0", "1d")
 	b.Adm("set-archive", "r0", b.Path("archive"), "1d")
 	b.Adm("archive", "wait", "r0")
@@ -319,11 +322,11 @@ func TestReportOfRecoveryTests(t *testing.T) {
 	a.WaitFor("reports all tests as passed", isComplete)
 	t.Log(a.Adm("report"))
 
-	rig.Tool(t, "find", b.Path("archive"), "-type", "f", "-size", "+1", "-exec", "truncate", "-s", "-9", "{}", "+")
+	rig.Tool(t, "find", b.Path("archive"), "-type", "f", "-name", "*.part.*", "-exec", "truncate", "-s", "-9", "{}", "+")
 	rig.MustFail(b, time.Minute, "archive", "check", b.Path("archive"), "--read")
 	a.WaitFor("reports the failed check", func() bool { return !figuresOn(a).ArchiveCheck.Passed })
 	a.Stop()
-	if f := figuresOn(a); f.Within == 0 || f.Drill == nil {
+	if f := figuresOn(a); f.Within+f.Outside == 0 || f.Drill == nil {
 		t.Errorf("without marsd the report has %+v", f)
 	}
 }

@@ -31,6 +31,9 @@ const (
 // longestHole is the most unknown time in a row within one record. In a longer time another node can have been primary.
 const longestHole = 30 * time.Second
 
+// maxSplits limits the records of a flapping resource in one batch.
+const maxSplits = 2
+
 // newResource is the age up to which a record tells when its resource was created.
 const newResource = time.Hour
 
@@ -58,6 +61,7 @@ type track struct {
 	created   time.Duration // only valid with isNew
 	isNew     bool
 	inTrouble bool    // the last piece has missed the target, or had no standby
+	splits    int     // since the last batch
 	open      *record // nil: nothing is known since the last batch
 }
 
@@ -119,6 +123,11 @@ func (m *Meter) count(resource string, t *track, p piece) {
 	if r := t.open; r != nil && (r.target != target || p.from-r.to > longestHole) {
 		m.close(t)
 	}
+	if inTrouble := p.NoStandby || p.misses(); inTrouble != t.inTrouble {
+		t.inTrouble = inTrouble
+		m.hurry(p.to)
+		m.split(t)
+	}
 	if t.open == nil {
 		t.open = &record{key: keyOf(resource), from: p.from, target: target}
 		if t.isNew {
@@ -127,9 +136,13 @@ func (m *Meter) count(resource string, t *track, p piece) {
 		}
 	}
 	t.open.add(p)
-	if inTrouble := p.NoStandby || p.misses(); inTrouble != t.inTrouble {
-		t.inTrouble = inTrouble
-		m.hurry(p.to)
+}
+
+// split closes the open record at the beginning or end of trouble, so that a chart shows when that was.
+func (m *Meter) split(t *track) {
+	if t.open != nil && t.splits < maxSplits {
+		t.splits++
+		m.close(t)
 	}
 }
 
@@ -196,6 +209,7 @@ func (m *Meter) collect(now time.Duration) (parts [][]byte) {
 			m.count(resource, t, t.extend(now))
 		}
 		m.close(t)
+		t.splits = 0
 	}
 	for _, r := range m.closed {
 		if len(parts) == 0 || len(parts[len(parts)-1]) > maxRecords {

@@ -35,8 +35,8 @@ func TestSizeOf90Days(t *testing.T) {
 		{1, 1, false, 4 << 20, 15 * time.Minute},
 		{2, 50, false, Budget, time.Hour},
 		{2, 1, true, Budget, 15 * time.Minute},
-		{2, 50, true, Budget, 5 * time.Hour},
-		{20, 5, true, Budget, 5 * time.Hour},
+		{2, 50, true, Budget, 9 * time.Hour},
+		{20, 5, true, Budget, 9 * time.Hour},
 		{1, 1000, false, Budget, 6 * time.Hour},
 	} {
 		t.Run(fmt.Sprint(tc.nodes, " nodes with ", tc.each, ", flapping ", tc.flaps), func(t *testing.T) {

@@ -58,7 +58,7 @@ func TestShortPeakStays(t *testing.T) {
 	n.stop()
 	p := w.period("")
 	f := p.Figures()
-	if f.Worst != 302*time.Second || f.Outside != 2*time.Second || f.P99 != 0 || f.WorstEnd.Sub(peakEnd).Abs() > time.Minute {
+	if f.Worst != 302*time.Second || f.Outside != 2*time.Second || f.P99 != 0 || !f.WorstEnd.Equal(peakEnd) {
 		t.Errorf("the figures are %+v, want a peak of 302 s at %v", f, peakEnd)
 	}
 	if c := NewChart(p.Steps(240), testTarget*time.Second); c.Peak != f.Worst || c.Outside == "" || c.Unknown != "" {

@@ -63,8 +63,10 @@ r1             5 min  unknown   unknown     0.00 %      1 d     unknown         
 
 r0: RPO missed, 2026-11-22 12:00 to 2026-11-23 12:00
   RPO target     5 min
-  data at risk   worst 10 min (before 2026-11-22 14:00), 99th percentile 0 s
-  in target      95.48 % of the time; missed for 5 min; unknown for 1 h
+  data at risk   worst: 10 min, shortly before 2026-11-22 13:10
+                 99th percentile: 0 s
+  in target      95.48 % of the time; missed for 5 min
+  unknown        1 h
   no standby     9 min 59 s
   last drill     failed on hosta at 2026-11-22 11:59, in 14 s
   last verify    never: no scrub has proven the copies equal
@@ -78,9 +80,9 @@ r0: RPO missed, 2026-11-22 12:00 to 2026-11-23 12:00
 
 r1: RPO unknown, 2026-11-22 12:00 to 2026-11-23 12:00
   RPO target     5 min
-  data at risk   unknown, because no primary has recorded anything in this
-                 period
-  in target      0.00 % of the time; unknown for 1 d
+  data at risk   unknown: no primary has recorded anything in this period
+  in target      0.00 % of the time
+  unknown        1 d
   no standby     unknown
   last drill     none recorded
   last verify    never: no scrub has proven the copies equal

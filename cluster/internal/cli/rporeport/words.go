@@ -128,15 +128,15 @@ func (r Resource) Lines() []Line {
 	if len(r.OtherTargets) > 0 {
 		target += "; earlier " + strings.Join(lists.Map(r.OtherTargets, TargetText), ", ") + ", and each counts for its time"
 	}
-	lines := []Line{
-		{Label: "RPO target", Text: target},
-		{Label: "data at risk", Text: r.riskSentence()},
-		{"in target", r.shareSentence(), r.Outside > 0},
-		{"no standby", r.noStandbyText(), r.NoStandby > 0},
+	lines := appendEach([]Line{{Label: "RPO target", Text: target}}, "data at risk", r.riskLines())
+	lines = append(lines,
+		Line{"in target", r.shareSentence(), r.Outside > 0},
+		Line{Label: "unknown", Text: spanOrNone(r.Unknown)},
+		Line{"no standby", r.standbySentence(), r.NoStandby > 0},
 		testLine("last drill", r.Drill),
-		{"last verify", r.Verify.Text + ": " + r.Verify.Detail, r.Verify.State == status.FactRisk},
+		Line{"last verify", r.Verify.Text + ": " + r.Verify.Detail, r.Verify.State == status.FactRisk},
 		testLine("archive check", r.ArchiveCheck),
-	}
+	)
 	lines = appendEach(lines, "retention", lists.Map(r.Timelines, func(t status.TimelineReport) Line {
 		return withProblem(t.String(), t.Problem)
 	}))
@@ -161,31 +161,31 @@ func appendEach(lines []Line, label string, more []Line) []Line {
 	return append(lines, more...)
 }
 
-func (r Resource) riskSentence() string {
-	var parts []string
-	if r.Worst != nil {
-		worst := "worst " + r.worstText()
-		if *r.Worst > 0 {
-			worst += " (before " + r.WorstBefore.Add(time.Minute-1).Format(TimeFormat) + ")"
-		}
-		parts = append(parts, worst+", 99th percentile "+r.p99Text())
+func (r Resource) riskLines() []Line {
+	switch {
+	case r.Worst == nil && r.NoCopy > 0:
+		return []Line{{Text: "no other member had a usable copy", Bad: true}}
+	case r.Worst == nil:
+		return []Line{{Text: "unknown: no primary has recorded anything in this period"}}
 	}
+	worst := "worst: " + r.worstText()
+	if *r.Worst > 0 {
+		worst += ", shortly before " + r.WorstBefore.Add(time.Minute-1).Format(TimeFormat)
+	}
+	return []Line{{Text: worst}, {Text: "99th percentile: " + r.p99Text()}}
+}
+
+func (r Resource) standbySentence() string {
 	if r.NoCopy > 0 {
-		parts = append(parts, "no other usable copy for "+Span(r.NoCopy))
+		return r.noStandbyText() + "; no other usable copy for " + Span(r.NoCopy)
 	}
-	if parts == nil {
-		return "unknown, because no primary has recorded anything in this period"
-	}
-	return strings.Join(parts, "; ")
+	return r.noStandbyText()
 }
 
 func (r Resource) shareSentence() string {
 	text := r.withinText() + " of the time"
 	if r.Outside > 0 {
 		text += "; missed for " + Span(r.Outside)
-	}
-	if r.Unknown > 0 {
-		text += "; unknown for " + Span(r.Unknown)
 	}
 	return text
 }
