@@ -32,6 +32,11 @@ func Fold(events []Event) []Event {
 			}
 		}
 		key := incident{e.Kind, e.Host, e.Text}
+		for other, i := range open {
+			if isSameCondition(e, folded[i]) {
+				key = other
+			}
+		}
 		i, found := open[key]
 		switch {
 		case found && belongsTo(e, folded[i]):
@@ -49,6 +54,12 @@ func Fold(events []Event) []Event {
 		}
 	}
 	return folded
+}
+
+// isSameCondition reports whether another node has observed the condition of e, perhaps with other numbers in its text.
+func isSameCondition(e, group Event) bool {
+	isAlike := e.Condition != "" && e.Condition == group.Condition && e.Kind == group.Kind && e.Host == group.Host
+	return isAlike && e.Node != group.Node && overlap(group, e)
 }
 
 // belongsTo reports whether e is part of the incident that group has begun. What one node does twice to a resource has

@@ -317,3 +317,14 @@ func TestDocumentedFormat(t *testing.T) {
 		t.Error(kinds)
 	}
 }
+
+// Nodes word one condition with their own measurements.
+func TestFoldIgnoresNumbersOfObservers(t *testing.T) {
+	problem := func(node, host, text string) Event {
+		return Event{Kind: Problem, Node: node, Host: host, Condition: "replica-behind", Resources: []string{"r0"}, Text: text}
+	}
+	folded := Fold([]Event{problem("a", "b", "b lacks 5 KiB"), problem("c", "b", "b lacks 4 KiB"), problem("b", "c", "c lacks 4 KiB")})
+	if len(folded) != 2 || folded[0].Text != "b lacks 5 KiB" || folded[1].Host != "c" {
+		t.Errorf("the incidents are %+v, want one for b and one for c", folded)
+	}
+}
