@@ -192,7 +192,7 @@ func TestReportOfAMonth(t *testing.T) {
 	outside := (outage - target) + (failed.Sub(lost) - target) + alone
 	known := end.Sub(created) - unknown
 	p99 := peak - (known/100 - alone) // the time without a copy is worse than any age
-	slack := time.Since(m.began) // the test does not know what has happened while the real clock ran
+	slack := time.Since(m.began)      // the test does not know what has happened while the real clock ran
 	for _, n := range m.Nodes {
 		f := awaitFigures(n, figuresOn(b).Until)
 		if len(f.Failovers) != 1 || f.Failovers[0].Loss == nil || f.Failovers[0].RTO == nil {
@@ -320,9 +320,8 @@ func TestReportOfRecoveryTests(t *testing.T) {
 		return hasTests && f.Verify.State == "good" && len(f.Timelines) == 1 && len(f.Archives) == 1
 	}
 	a.WaitFor("reports all tests as passed", isComplete)
-	t.Log(a.Adm("report"))
 
-	rig.Tool(t, "find", b.Path("archive"), "-type", "f", "-name", "*.part.*", "-exec", "truncate", "-s", "-9", "{}", "+")
+	rig.Tool(t, "find", b.Path("archive"), "-type", "f", "-name", "*.*.*.*", "-exec", "truncate", "-s", "-9", "{}", "+")
 	rig.MustFail(b, time.Minute, "archive", "check", b.Path("archive"), "--read")
 	a.WaitFor("reports the failed check", func() bool { return !figuresOn(a).ArchiveCheck.Passed })
 	a.Stop()
