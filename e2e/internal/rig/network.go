@@ -3,6 +3,7 @@ package rig
 import (
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"os/exec"
 	"runtime"
@@ -172,36 +173,57 @@ func later(from, to *os.File, d time.Duration) {
 	}
 }
 
-// openTap opens an interface in another network namespace. It locks a thread, which Go ends afterwards.
-func openTap(space, name string) (f *os.File, err error) {
-	done := make(chan struct{})
+// inNamespace calls f in another network namespace. It locks a thread, which Go ends afterwards.
+func inNamespace(space string, f func() error) error {
+	ns, err := os.Open("/run/netns/" + space)
+	if err != nil {
+		return err
+	}
+	defer ns.Close()
+	done := make(chan error)
 	go func() {
-		defer close(done)
 		runtime.LockOSThread()
-		var ns *os.File
-		if ns, err = os.Open("/run/netns/" + space); err != nil {
+		if err := unix.Setns(int(ns.Fd()), unix.CLONE_NEWNET); err != nil {
+			done <- err
 			return
 		}
-		defer ns.Close()
-		if err = unix.Setns(int(ns.Fd()), unix.CLONE_NEWNET); err != nil {
-			return
-		}
-		var fd int
-		if fd, err = unix.Open("/dev/net/tun", unix.O_RDWR|unix.O_CLOEXEC, 0); err != nil {
-			return
-		}
-		req, rerr := unix.NewIfreq(name)
-		if err = rerr; err == nil {
-			req.SetUint16(unix.IFF_TAP | unix.IFF_NO_PI)
-			err = errors.Join(unix.IoctlIfreq(fd, unix.TUNSETIFF, req), unix.SetNonblock(fd, true))
-		}
+		done <- f()
+	}()
+	return <-done
+}
+
+// Listen opens a TCP port in the namespace of a node.
+func (w *Network) Listen(i int, address string) (listener net.Listener) {
+	w.t.Helper()
+	err := inNamespace(w.Nodes[i], func() (err error) {
+		listener, err = net.Listen("tcp", address)
+		return err
+	})
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	return listener
+}
+
+// openTap opens an interface in another network namespace.
+func openTap(space, name string) (f *os.File, err error) {
+	req, err := unix.NewIfreq(name)
+	if err != nil {
+		return nil, err
+	}
+	req.SetUint16(unix.IFF_TAP | unix.IFF_NO_PI)
+	err = inNamespace(space, func() error {
+		fd, err := unix.Open("/dev/net/tun", unix.O_RDWR|unix.O_CLOEXEC, 0)
 		if err != nil {
+			return err
+		}
+		if err := errors.Join(unix.IoctlIfreq(fd, unix.TUNSETIFF, req), unix.SetNonblock(fd, true)); err != nil {
 			unix.Close(fd)
-			return
+			return err
 		}
 		f = os.NewFile(uintptr(fd), name)
-	}()
-	<-done
+		return nil
+	})
 	return f, err
 }
 
