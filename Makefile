@@ -43,7 +43,7 @@ install-doc: ## the manual and its examples
 		echo "This page has moved to [$$new]($$(realpath -m --relative-to=$$old $$new))." | \
 		$(INSTALL) /dev/stdin $(DOCDIR)/$$old/DESIGN.md; done
 	install -D -t $(DOCDIR)/examples packaging/examples/postgresql-snapshot
-	$(INSTALL) -t $(DOCDIR)/examples packaging/examples/cluster.yaml
+	$(INSTALL) -t $(DOCDIR)/examples packaging/examples/*.yaml packaging/examples/cluster.schema.json
 	$(INSTALL) -t $(DOCDIR)/examples/systemd-templates packaging/examples/systemd-templates/*
 
 install: build install-doc ## programs, manuals, completion, units, settings, alerts, dashboard
@@ -164,8 +164,9 @@ bench: deps ## the tables of docs/reference/BENCHMARKS.md, side by side with the
 demo:
 	$(GO) run ./cmd/marsd demo
 
-man: ## docs/man, packaging/completion and the generated pages and tables in docs
+man: ## docs/man, packaging/completion, the schema of cluster.yaml, and the generated pages and tables in docs
 	$(GO) run ./cmd/internal/manpages
+	$(GO) run ./cluster/internal/cli/jsonschema
 
 FUZZTIME ?= 30s
 fuzz: ## each fuzz target for FUZZTIME

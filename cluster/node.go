@@ -335,7 +335,7 @@ func (n *Node) awaitCluster(ctx context.Context) error {
 				}
 			}()
 			close(n.waiting)
-			n.log.Info("no cluster here yet: waiting for marsadm create-cluster or join-cluster", logkey.Root, n.cfg.Root)
+			n.log.Info("no cluster here yet: waiting for marsadm setup, create-cluster or join-cluster", logkey.Root, n.cfg.Root)
 		}
 		n.status.PublishHeartbeat() // marsadm join-cluster waits for a sign that marsd runs
 		if wait.Sleep(ctx, n.cfg.Scan) != nil {

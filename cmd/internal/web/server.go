@@ -179,7 +179,7 @@ func (s *Server) guard(next http.Handler) http.Handler {
 // serveReady answers whether the node serves its resources: each of which it is the designated primary has a device.
 func (s *Server) serveReady(w http.ResponseWriter, r *http.Request) {
 	if !wait.TryReceive(s.cfg.Ready) {
-		answer(w, http.StatusServiceUnavailable, "marsd is starting, or waits for marsadm create-cluster or join-cluster")
+		answer(w, http.StatusServiceUnavailable, "marsd is starting, or waits for marsadm setup")
 		return
 	}
 	o, err := s.reports.get(r.Context())

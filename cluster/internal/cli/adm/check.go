@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"mars/cluster/internal/cli/macro"
+	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/finding"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/status"
@@ -180,7 +181,7 @@ func checkVerb(ctx context.Context, s *session, args []string) error {
 	}
 	k := &checker{limits: s.limits(), problems: []problem{}, measures: []measure{}}
 	if _, ok := s.Tree.Get("uuid"); !ok {
-		return refusal.New("marsadm create-cluster or marsadm join-cluster", "%s belongs to no cluster", s.Node)
+		return refusal.New(rules.SetupHint, "%s belongs to no cluster", s.Node)
 	}
 	base := s.withLimits("")
 	k.node(&base.Context)

@@ -6,8 +6,10 @@ import (
 	"os"
 
 	"mars/cluster/admin"
+	"mars/cluster/internal/command/rules/desiredrules"
 	"mars/cluster/internal/model/desired/desiredfile"
 	"mars/cluster/internal/model/refusal"
+	"mars/cluster/internal/model/wording"
 )
 
 var optAll = switchOption(option{name: "all", strict: true,
@@ -31,6 +33,15 @@ func desiredVerbs() []verb {
 		options: uses(optWait), complete: files,
 		min: 1, max: 1, mounted: true, unlimited: true, run: apply,
 	}, {
+		name: "validate", args: "FILE|-", suggestFor: "lint check-config",
+		help: "check cluster.yaml without a node, for example in a pipeline",
+		about: "It finds unknown keys, bad values and contradictions, names the line of each, and then fails. " +
+			"It warns of a key that is right only if the cluster has another one already. It cannot know the nodes, " +
+			"pools and backup targets of a cluster: apply --dry-run checks those, too.",
+		example:  "marsadm validate cluster.yaml",
+		complete: files,
+		min:      1, max: 1, noTree: true, run: validate,
+	}, {
 		name:     "export",
 		help:     "print the desired state as cluster.yaml: voters, defaults and resources",
 		example:  "marsadm export",
@@ -43,16 +54,17 @@ type fileError struct{ error }
 
 func (e fileError) Unwrap() error { return e.error }
 
-func apply(ctx context.Context, s *session, args []string) error {
+// readClusterFile reads cluster.yaml from a path, or from the standard input.
+func readClusterFile(ctx context.Context, s *session, path string) ([]byte, error) {
 	from := s.env.Stdin
-	if args[0] != "-" {
-		f, err := os.Open(args[0])
+	if path != "-" {
+		f, err := os.Open(path)
 		if err != nil {
-			return refusal.NotFound.New("marsadm export prints such a file", "%v", err)
+			return nil, refusal.NotFound.New("marsadm export prints such a file", "%v", err)
 		}
 		defer f.Close()
 		from = f
-		s.InputFile = args[0]
+		s.InputFile = path
 	}
 	var file []byte
 	read := make(chan error, 1)
@@ -63,11 +75,36 @@ func apply(ctx context.Context, s *session, args []string) error {
 	}()
 	select {
 	case <-ctx.Done():
-		return context.Cause(ctx)
+		return nil, context.Cause(ctx)
 	case err := <-read:
-		if err != nil {
-			return err
-		}
+		return file, err
+	}
+}
+
+func validate(ctx context.Context, s *session, args []string) error {
+	text, err := readClusterFile(ctx, s, args[0])
+	if err != nil {
+		return err
+	}
+	file, err := desiredfile.Parse(text)
+	if err != nil {
+		return fileError{err}
+	}
+	doubts, err := desiredrules.Validate(file)
+	for _, doubt := range doubts {
+		s.Warn("%v (a new cluster would refuse this)", doubt)
+	}
+	if err != nil {
+		return fileError{err}
+	}
+	s.print("the file is valid, and has %s\n", wording.Count(len(file.Resources), "resource", "resources"))
+	return nil
+}
+
+func apply(ctx context.Context, s *session, args []string) error {
+	file, err := readClusterFile(ctx, s, args[0])
+	if err != nil {
+		return err
 	}
 	if err := s.recordDifferences(s.client().Apply(ctx, file, s.options())); err != nil {
 		return fileError{err}

@@ -17,6 +17,10 @@ var mainTasks = []task{
 	{"export", "", "print the desired state as cluster.yaml"},
 	{"status", "", "show the problems, nodes and resources"},
 	{"why", "RES", "explain a resource, and what to type next"},
+	{"events", "--since 24h", "show what has happened, and who did it"},
+	{"report", "", "show RPO, RTO and drills of the last 30 days"},
+	{"primary", "RES", "hand one resource over to this node"},
+	{"delete-resource", "RES", "delete a resource and its copies"},
 	{"drain", "NODE", "hand over its services before maintenance"},
 	{"failover", "--from NODE", "fail over its services after it has failed"},
 	{"failback", "NODE", "move its services back after its return"},
@@ -24,7 +28,6 @@ var mainTasks = []task{
 	{"leave-cluster", "", "remove this node, or with --host a dead one"},
 	{"timeline", "RES", "show the recovery window and restore points"},
 	{"snapshot", "RES NAME --at TIME", "open an earlier point in time as a device"},
-	{"snapshot-delete", "RES NAME", "delete a snapshot"},
 	{"rewind", "RES --to TIME", "point-in-time recovery: roll a resource back"},
 	{"verify", "RES", "scrub the copies; --repair corrects them"},
 	{"archive", "key|list|check|open", "create archive keys, or inspect an archive"},
@@ -38,10 +41,8 @@ func overview() string {
 	for _, t := range mainTasks {
 		fmt.Fprintf(&b, "  %-28s %s\n", t.command+" "+t.args, t.purpose)
 	}
-	b.WriteString(`
-Options: --dry-run, --json, --timeout=SECONDS, --force
-marsadm help COMMAND explains a command, with an example and its options.
-marsadm help --verbose lists all commands, also those of the original MARS.
+	b.WriteString(`Options: --dry-run, --json, --timeout=SECONDS, --force
+marsadm help COMMAND explains a command; marsadm help --verbose lists them all.
 `)
 	return b.String()
 }

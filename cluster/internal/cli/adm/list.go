@@ -27,10 +27,10 @@ type listKind struct {
 }
 
 var listKinds = []listKind{
-	{"resources", (*lister).listResources, "marsadm create-resource RES --size SIZE"},
-	{"nodes", (*lister).listNodes, "marsadm create-cluster"},
+	{"resources", (*lister).listResources, "marsadm apply cluster.yaml"},
+	{"nodes", (*lister).listNodes, "marsadm setup"},
 	{"pools", (*lister).listPools, "the setting pools of marsd offers one"},
-	{"volumes", (*lister).listVolumes, "marsadm create-resource RES --size SIZE"},
+	{"volumes", (*lister).listVolumes, "marsadm apply cluster.yaml"},
 	{name: "snapshots"},
 	{"marks", (*lister).listRestorePoints, "marsadm mark RES NAME"},
 	{"settings", (*lister).listSettings, "the defaults apply"},

@@ -258,6 +258,7 @@ create-md,dump-md,dump,new-current-uuid r0                         | n n n n n n
 top                                                                | R R R R R R R R R R R R R R
 invalidate-remote,cstate,dstate,split-cluster r0                   | R R R R R R R R R R R R R R
 log-dump,log-verify $DIR/log-000000001-hosta                       | n n n n n n n n n n n n n n
+validate $DIR/missing.yaml                                         | R R R R R R R R R R R R R R
 version,help,dump-macros,dump-all-macros                           | n n n n n n n n n n n n n n
 support-bundle $DIR/log-000000001-hosta                            | R R R R R R R R R R R R R R
 completion bash                                                    | n n n n n n n n n n n n n n

@@ -26,7 +26,7 @@ type safetyRow struct {
 // ones share a row, below which allNames lists them.
 func (p *page) resources(list []status.ResourceSummary, short, allNames bool) {
 	if len(list) == 0 {
-		p.b.WriteString("no resources: marsadm create-resource RES DISK\n")
+		p.b.WriteString("no resources: describe them in cluster.yaml, and run marsadm apply cluster.yaml\n")
 		return
 	}
 	rows := p.safetyRows(list, short)

@@ -62,8 +62,7 @@ func statusVerb(ctx context.Context, s *session, args []string) error {
 // summaryResources returns the resources that word names for a summary. all means all resources of the cluster.
 func (s *session) summaryResources(ctx context.Context, word string) ([]string, error) {
 	if _, ok := s.Tree.Get("uuid"); !ok {
-		return nil, refusal.New(
-			"marsadm create-cluster or marsadm join-cluster; marsd demo shows a cluster on this machine",
+		return nil, refusal.New(rules.SetupHint+"; marsd demo shows a cluster on this machine",
 			"%s belongs to no cluster", s.Node)
 	}
 	var list []string

@@ -39,7 +39,7 @@ var original = map[string]string{
 // own has the commands that the original does not have.
 var own = []string{"rotate-secret", "set-disk", "set-global-nbd-default-export", "get-global-nbd-default-export", "attach-fuse", "detach-fuse", "set-traffic-limit", "set-resource-traffic-limit", "get-traffic-limit", "set-sync-mode", "get-sync-mode", "set-block-size", "get-block-size", "set-replay-delay", "set-check-limits", "get-check-limits", "get-replay-delay", "log-dump", "log-verify", "view-NAME", "get-disabled-digests",
 	"get-global-enabled-log-compressions", "get-global-enabled-net-compressions", "get-global-disabled-log-digests", "get-global-disabled-net-digests",
-	"setup", "events", "notify-test", "support-bundle", "invite", "set-key", "set-backup", "set-admission", "set-voters", "get-voters", "apply", "export", "set-protection",
+	"setup", "validate", "events", "notify-test", "support-bundle", "invite", "set-key", "set-backup", "set-admission", "set-voters", "get-voters", "apply", "export", "set-protection",
 	"set-filesystem", "set-mount", "set-units", "set-address", "set-health-check", "start-service",
 	"open-device", "close-device", "set-follow", "set-read-only-devices",
 	"backup", "set-archive", "set-target", "set-archive-wish", "set-retention-wish", "set-rehearse", "restore", "archive",

@@ -18,6 +18,9 @@ import (
 	"mars/symlinktree"
 )
 
+// SetupHint is the advice for a machine that belongs to no cluster.
+const SetupHint = "marsadm setup makes it a node of a new or an existing cluster"
+
 // Access describes the preconditions of a command, so that one function can check them for all commands. The zero value
 // describes a command that changes an existing resource and runs on one of its members.
 type Access struct {
@@ -55,8 +58,7 @@ func CheckCluster(t status.Tree, node string, a Access) error {
 	switch uuid, ok := t.Get(schema.UUID.Path); {
 	case a.NoCluster || a.ReadOnly:
 	case !ok:
-		return refusal.New("marsadm create-cluster makes a new one, marsadm join-cluster PEER joins one",
-			"%s belongs to no cluster yet", node)
+		return refusal.New(SetupHint, "%s belongs to no cluster yet", node)
 	case uuid == symlinktree.AnyUUID && !a.Joining:
 		return refusal.New("start marsd and let it reach the peer; marsadm wait-cluster tells when it has",
 			"%s has not finished joining its cluster", node)

@@ -178,7 +178,12 @@ func (p *planner) planDefaults(plan *Plan) {
 	for _, k := range next.Keys() {
 		p.check("", "defaults."+k.Name, p.checkValue(k, want, want.Copies.Copies))
 	}
-	if len(want.Failover.To) > 0 {
+	p.checkStorable(next)
+}
+
+// checkStorable refuses defaults that no cluster takes.
+func (p *planner) checkStorable(next desired.Settings) {
+	if len(desired.Initial().With(next).Failover.To) > 0 {
 		p.check("", "defaults.auto-failover.to", refusal.Usage("it names members, so it belongs to a resource"))
 	}
 	if _, text := schema.NewResources.To(next); len(text) > symlinktree.MaxNewValue {

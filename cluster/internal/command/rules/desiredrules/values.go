@@ -50,35 +50,45 @@ func (p *planner) checkValues(now, want desired.Spec, members []string) {
 
 // checkValue refuses the value of a key for a resource with so many members.
 func (p *planner) checkValue(k *desired.Key, want desired.Spec, members int) error {
-	switch {
-	case k == desired.Copies && want.Copies.Copies == 0:
+	if k == desired.Copies && want.Copies.Copies == 0 {
 		return refusal.New("write a number, or first: marsadm create-resource RES DISK", "manual is only for an existing resource outside of pools")
-	case k == desired.Copies:
-		return poolrules.CheckPolicy(want.Copies)
+	}
+	if err := checkWithoutCluster(k, want, members, p.hasVoters); err != nil {
+		return err
+	}
+	switch {
 	case k == desired.Pool, k == desired.Spread:
 		return poolrules.CheckPolicyPools(p.Tree, want.Copies)
-	case k == desired.SyncMode && want.SyncMode.Members >= max(members, 1):
-		return refusal.Usage("%s needs %d copies", want.Text(k), want.SyncMode.Members+1)
 	case k == desired.Follow && want.Follow:
 		return rolerules.CheckRelease(p.Tree, schema.Forwards)
+	case k == desired.Archive && want.Archive.Target != "":
+		return policy.CheckTarget(p.Tree, want.Archive)
+	}
+	return nil
+}
+
+// checkWithoutCluster has the checks of a value that need no tree.
+func checkWithoutCluster(k *desired.Key, want desired.Spec, members int, hasVoters bool) error {
+	switch {
+	case k == desired.Copies && want.Copies.Copies > 0:
+		return poolrules.CheckPolicy(want.Copies)
+	case k == desired.SyncMode && want.SyncMode.Members >= max(members, 1):
+		return refusal.Usage("%s needs %d copies", want.Text(k), want.SyncMode.Members+1)
 	case k == desired.Retention:
 		return policy.CheckRetention(want.Retention)
 	case k == desired.Archive && want.Archive.Target != "" && want.Archive.Keep == 0:
 		return refusal.Usage("it needs a backup target and a duration, as in {target: offsite, keep: 30d}")
 	case k == desired.Archive && want.Archive.Target != "":
-		if err := policy.CheckArchive(want.Archive); err != nil {
-			return err
-		}
-		return policy.CheckTarget(p.Tree, want.Archive)
+		return policy.CheckArchive(want.Archive)
 	case k == desired.AutoFailover && want.Failover.Enabled():
-		return p.checkFailover(want, members)
+		return checkFailover(want, members, hasVoters)
 	}
 	return nil
 }
 
-func (p *planner) checkFailover(want desired.Spec, members int) error {
+func checkFailover(want desired.Spec, members int, hasVoters bool) error {
 	switch f := want.Failover; {
-	case !p.hasVoters:
+	case !hasVoters:
 		return refusal.New("add the line voters: 3", "the cluster has no voters")
 	case !want.Synchronous() && f.MaxLoss == 0:
 		return refusal.Usage("it needs sync-mode: sync, or a limit as in {max-loss: 5s}")
