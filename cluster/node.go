@@ -69,7 +69,7 @@ type Node struct {
 	status        *nodestatus.Publisher
 	notifier      *notifier.Notifier
 	events        *events.Keeper
-	eventQueue    *events.Queue
+	eventQueue    *eventlog.Queue
 	exports       *exports.Server
 	leftovers     *leftovers.Devices
 	secrets       *secrets.Keeper // nil: there is no file that can change
@@ -99,7 +99,7 @@ func NewNode(cfg Config) (*Node, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, fmt.Errorf("configuration of node %s: %w", cfg.Node, err)
 	}
-	eventQueue := events.NewQueue(cfg.Now)
+	eventQueue := eventlog.NewQueue(cfg.Now)
 	n := &Node{
 		cfg: cfg, log: eventlog.WithActions(cfg.Log, cfg.Node, eventQueue.Record).With(logkey.Node, cfg.Node), eventQueue: eventQueue,
 		ready: make(chan struct{}), stopping: make(chan struct{}),

@@ -10,13 +10,12 @@ import (
 	"mars/cluster/internal/command/rules"
 )
 
-// beginRecord lets the event log record an operation of a program. marsadm records its own commands. A call has no
-// command line, so its effects stand for its arguments.
+// beginRecord lets the event log record an operation of a program. marsadm records its own commands.
 func (c *Client) beginRecord(s *control.Session, a rules.Access) (end func(result error)) {
 	if c.session != nil || a.ReadOnly || s.DryRun {
 		return func(error) {}
 	}
-	command := audit.Command{Name: s.Command, Program: filepath.Base(os.Args[0]), Getenv: s.Env.Getenv, Now: s.Env.Now}
+	command := audit.Command{Name: s.Command, Program: filepath.Base(os.Args[0]), IsCall: true, Getenv: s.Env.Getenv, Now: s.Env.Now}
 	if s.Force {
 		command.Arguments = append(command.Arguments, "--force")
 	}

@@ -105,9 +105,7 @@ func (c *Client) onResource(ctx context.Context, name, res string, a rules.Acces
 			return err
 		}
 		s = s.For(res)
-		if c.session == nil { // marsadm has recorded its command line
-			s.Record.Name(res)
-		}
+		s.Record.Name(res)
 		proceed, err := s.Admit(a)
 		if proceed {
 			if c.session == nil && !a.NewResource && !a.ReadOnly { // marsadm prints its own report

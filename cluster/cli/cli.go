@@ -53,8 +53,8 @@ func Maintain(ctx context.Context, tree *symlinktree.Tree, pools string, cron, a
 		log.Error("the node serves no pools", "err", err)
 	}
 	eventLog := eventlog.At(nil, tree.Root(), tree.Node())
-	log = eventlog.WithActions(log, tree.Node(), func(e eventlog.Event) {
-		_ = eventLog.Submit(e) // a failure leaves a gap in the log
+	log = eventlog.WithActions(log, tree.Node(), func(events ...eventlog.Event) {
+		_ = eventLog.Submit(events...) // a failure leaves a gap in the log
 	})
 	settings := controller.Maintenance{Pools: specs, Cron: cron, AliveWindow: aliveWindow}
 	controller.RunMaintenance(ctx, runner.Node{Tree: tree, Log: log}, settings)

@@ -3,6 +3,7 @@ package trend
 import (
 	"slices"
 	"strings"
+	"time"
 
 	"mars/cluster/status"
 	"mars/internal/storage/eventlog"
@@ -14,16 +15,42 @@ import (
 // onlyInEventLog reports whether the file of this package leaves an event out. It has only the begin and the end of a sync.
 func onlyInEventLog(e Event) bool { return strings.HasPrefix(e.Condition, "sync-") }
 
+// noteSeverity records that an open condition has become worse, as a lag or a silence does with time.
+func (o *observer) noteSeverity(p problem, f status.Finding, now time.Time) {
+	begin, isOpen := o.open[p]
+	was, isKnown := o.severities[p]
+	if !isOpen || (isKnown && f.Severity <= was) {
+		return
+	}
+	o.severities[p] = f.Severity
+	if isKnown {
+		begin.Time, begin.Condition, begin.Text = now, f.Name, shortText(f)
+		o.worsened = append(o.worsened, begin)
+	}
+}
+
+// endProblems returns the ends of the conditions of the resources that this node does not have any more.
+func (o *observer) endProblems(here map[string]bool, now time.Time) (events []Event) {
+	for p := range o.open {
+		if !here[p.resource] {
+			events = append(events, o.problems(p.resource, nil, now)...)
+		}
+	}
+	return events
+}
+
 // forEventLog returns one event for all resources to which the same has happened.
 func (o *observer) forEventLog(events []Event) (list []eventlog.Event) {
-	defer clear(o.severities)
+	events = slices.Concat(events, o.worsened)
+	o.worsened = nil
 	for _, e := range events {
 		logged, ok := o.asLogged(e)
 		if !ok {
 			continue
 		}
 		i := slices.IndexFunc(list, func(l eventlog.Event) bool {
-			return l.Kind == logged.Kind && l.Condition == logged.Condition && l.Host == logged.Host && l.Text == logged.Text
+			return l.Kind == logged.Kind && l.Condition == logged.Condition && l.Host == logged.Host && l.Text == logged.Text &&
+				l.Severity == logged.Severity
 		})
 		if i < 0 {
 			i, list = len(list), append(list, logged)
@@ -47,7 +74,7 @@ func (o *observer) asLogged(e Event) (logged eventlog.Event, ok bool) {
 	default:
 		logged.Kind = eventlog.Solved
 		if _, begins := endKind[e.Kind]; begins {
-			logged.Kind, logged.Severity = eventlog.Problem, o.severities[newProblem(e.Resource, e.Host, e.Condition)]
+			logged.Kind, logged.Severity = eventlog.Problem, o.severities[problemOf(e)].String()
 		}
 	}
 	return logged, true

@@ -65,14 +65,15 @@ type observer struct {
 	withoutPrimary map[string]time.Time  // resources without a primary, with the time since when
 	failedOver     map[string]int64      // Unix time of the last recorded failover, by resource
 	last           map[Series]Sample
-	severities     map[problem]string // of the conditions that the last check has confirmed
+	severities     map[problem]status.Severity // the worst one of each open condition that this observer has seen
+	worsened       []Event                     // open conditions whose severity has risen, until the event log has them
 }
 
 // newObserver continues from the recorded state.
 func newObserver(t *Trend) *observer {
 	o := &observer{open: openProblems(t.events), pending: make(map[problem]time.Time), primary: make(map[string]string),
 		withoutPrimary: make(map[string]time.Time), failedOver: make(map[string]int64), last: make(map[Series]Sample),
-		severities: make(map[problem]string)}
+		severities: make(map[problem]status.Severity)}
 	for _, e := range t.events {
 		switch e.Kind {
 		case RoleChanged:
@@ -177,6 +178,7 @@ func (o *observer) problems(resource string, findings []status.Finding, now time
 		p := newProblem(resource, f.About, f.Name)
 		if _, told := o.open[p]; told || there[p] {
 			there[p] = true
+			o.noteSeverity(p, f, now)
 			continue
 		}
 		there[p] = true
@@ -193,7 +195,7 @@ func (o *observer) problems(resource string, findings []status.Finding, now time
 			e.Kind, e.Text = k.kind, fmt.Sprintf(k.text, f.About)
 		}
 		o.open[p] = e
-		o.severities[p] = f.Severity.String()
+		o.severities[p] = f.Severity
 		events = append(events, e)
 	}
 	for p := range o.pending {
@@ -206,6 +208,7 @@ func (o *observer) problems(resource string, findings []status.Finding, now time
 			continue
 		}
 		delete(o.open, p)
+		delete(o.severities, p)
 		end := Event{Time: now, Resource: resource, Host: p.host, Kind: endKind[e.Kind], Condition: e.Condition, Text: "solved: " + e.Text}
 		if text, ok := endTexts[end.Kind]; ok {
 			end.Text = fmt.Sprintf(text, p.host)

@@ -57,6 +57,7 @@ type Recorder struct {
 	src       Source
 	w         *Writer
 	o         *observer
+	queue     *eventlog.Queue
 	risk      *riskSampler
 	seq       uint64
 	silent    string               // unreachable hosts at the last check
@@ -81,7 +82,7 @@ func NewRecorder(src Source) (*Recorder, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Recorder{cpuTime: threadTime, src: src, w: w, o: newObserver(t), risk: newRiskSampler(src, uptime.Now),
+	return &Recorder{cpuTime: threadTime, src: src, w: w, o: newObserver(t), queue: eventlog.NewQueue(time.Now), risk: newRiskSampler(src, uptime.Now),
 		schedules: make(map[string]*schedule)}, nil
 }
 
@@ -115,7 +116,7 @@ func (r *Recorder) Step() error {
 	all, changed := r.silenceChanged(c), changedResources(list)
 	r.risk.begin(c, changed, all || !ok)
 	err := r.checkDue(c, changed, ok, all)
-	return errors.Join(err, r.risk.finish(c))
+	return errors.Join(err, r.risk.finish(c), r.queue.Flush(eventlog.At(r.src.FS, r.src.Root, r.src.Node)))
 }
 
 // checkDue checks the resources that are due. ok is false if it is unknown which ones have changed.
@@ -146,8 +147,8 @@ func (r *Recorder) checkDue(c *status.Context, changed map[string]bool, ok, all 
 			r.due = l.next
 		}
 	}
-	r.endRemoved(names, current, now)
-	_ = eventlog.At(r.src.FS, r.src.Root, r.src.Node).Submit(r.o.forEventLog(events)...) // a failure leaves a gap there
+	events = append(events, r.endRemoved(names, current, now)...)
+	r.queue.Record(r.o.forEventLog(events)...)
 	return r.w.Append(now, current, slices.DeleteFunc(events, onlyInEventLog))
 }
 
@@ -246,8 +247,8 @@ func pauseAfter(samples map[Series]Sample, findings []status.Finding) time.Durat
 	return idleInterval
 }
 
-// endRemoved ends the series of resources that this node does not have any more.
-func (r *Recorder) endRemoved(names []string, current map[Series]Sample, now time.Time) {
+// endRemoved ends the series and the conditions of resources that this node does not have any more.
+func (r *Recorder) endRemoved(names []string, current map[Series]Sample, now time.Time) []Event {
 	here := make(map[string]bool, len(names))
 	for _, res := range names {
 		here[res] = true
@@ -259,6 +260,7 @@ func (r *Recorder) endRemoved(names []string, current map[Series]Sample, now tim
 			delete(r.o.last, s)
 		}
 	}
+	return r.o.endProblems(here, now)
 }
 
 // Close writes what is left, and closes the file of a recorder that does not run.

@@ -67,8 +67,8 @@ func run(ctx context.Context, s *settings.Settings) error {
 	go maintain(ctx, s, node, log)
 	web := startWeb(ctx, s, node, up, lostMessages, risk)
 	err = node.Run(ctx)
-	web.Close() // its shutdown has begun with the end of ctx, so users of devices do not wait for it
-	if ctx.Err() != nil {
+	web.Close()                                // its shutdown has begun with the end of ctx, so users of devices do not wait for it
+	if ctx.Err() != nil && !node.HandsOver() { // writes wait during a reload
 		wait.AtMost(lastRecordLimit, recorded)
 	}
 	if err != nil || !node.HandsOver() {
@@ -165,6 +165,9 @@ func reloadOnSignal(ctx context.Context, hup <-chan os.Signal, node *cluster.Nod
 // lastRecordLimit is how long the end of marsd waits for the last figures of marsadm report.
 const lastRecordLimit = time.Second
 
+// recorderRetry is the pause after a failure to open the history.
+const recorderRetry = 10 * time.Second
+
 // recordTrend records lag, rates, events and the data at risk, from when the node serves its resources until ctx ends.
 // It fills recent if there is a status page.
 func recordTrend(ctx context.Context, s *settings.Settings, node *cluster.Node, recent *rpo.Recent) {
@@ -182,7 +185,12 @@ func recordTrend(ctx context.Context, s *settings.Settings, node *cluster.Node, 
 	r, err := trend.NewRecorder(src)
 	if err != nil {
 		failed(err)
-		return
+	}
+	for err != nil { // the root can be full at the start
+		if wait.Sleep(ctx, recorderRetry) != nil {
+			return
+		}
+		r, err = trend.NewRecorder(src)
 	}
 	r.Run(ctx, failed)
 }

@@ -2,6 +2,7 @@ package events
 
 import (
 	"bufio"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -186,5 +187,31 @@ func TestBackupNodeSeesOnlyItsResources(t *testing.T) {
 	await(b, "the command of the backup node", func(e event) bool { return e.Node == "hostc" && e.Command == "join-resource" })
 	if got := missing(backup); got != "" {
 		t.Error(got)
+	}
+}
+
+func TestInterruptedRollback(t *testing.T) {
+	t.Parallel()
+	c := rig.NewCluster(t, 2)
+	a, b := c.Nodes[0], c.Nodes[1]
+	rig.Replicate(a, b, rig.MiB)
+	a.Adm("--", "set-retention", "r0", "1h")
+	rig.WriteAt(t, a, 0, 'G')
+	a.Adm("mark", "r0", "good")
+	rig.WriteAt(t, a, 0, 'X')
+	b.Freeze() // the rollback waits for this member
+	rewind := a.Marsadm(t.Context(), "rewind", "r0", "--to", "good")
+	if err := realnode.Spawn(rewind); err != nil {
+		t.Fatal(err)
+	}
+	await(a, "the rollback", func(e event) bool { return e.Command == "rewind" })
+	_ = rewind.Process.Signal(os.Interrupt) // it can have ended
+	want := "succeeded"
+	if rewind.Wait() != nil {
+		want = "interrupted"
+	}
+	b.Thaw()
+	if e := awaitCommand(b, "rewind", "--to=good"); e.Result != want {
+		t.Errorf("%+v, want the result %s", e, want)
 	}
 }

@@ -139,13 +139,14 @@ func TestFullRootFailsNoCommand(t *testing.T) {
 	fill.Set(64 * rig.MiB)
 	began := time.Now()
 	a.Adm("set-sync-mode", "r0", "near")
+	ended := time.Now()
 	a.Adm("events")
 	fill.Remove()
 	a.Adm("set-sync-mode", "r0", "async")
 
 	awaitCommand(b, "set-sync-mode", "async")
 	e := await(b, "the command or its gap", func(e event) bool {
-		inGap := e.Gap != nil && e.Node == "hosta" && !e.Gap.From.After(time.Now()) && e.Gap.To.After(began)
+		inGap := e.Gap != nil && e.Node == "hosta" && !e.Gap.From.After(ended) && e.Gap.To.After(began)
 		return inGap || slices.Contains(e.Arguments, "near")
 	})
 	t.Logf("%s\n%s", e[0].Text, b.Adm("events"))
@@ -198,5 +199,21 @@ func TestNodeOfTheLastRelease(t *testing.T) {
 	a.WaitFor("misses nothing", func() bool { return missing(a) == "" })
 	if slices.ContainsFunc(read(b).Events, ofKind("change")) {
 		t.Errorf("the links of the old release count as edits:\n%s", b.Adm("events"))
+	}
+}
+
+func TestReplacementGetsTheEventsOfARemovedNode(t *testing.T) {
+	testutil.Long(t)
+	c := rig.FirstNodes(t, 2, 3)
+	a, dead, replacement := c.Nodes[0], c.Nodes[1], c.Nodes[2]
+	rig.Replicate(a, dead, rig.MiB)
+	awaitCommand(a, "join-resource")
+	dead.Kill()
+	a.Adm("leave-resource", "r0", "--host=hostb", "--force")
+	a.Adm("leave-cluster", "--host=hostb", "--force")
+	replacement.Start()
+	replacement.Adm(a.Invite(replacement)...)
+	if e := awaitCommand(replacement, "join-resource"); e.Node != "hostb" {
+		t.Errorf("%+v", e)
 	}
 }

@@ -10,7 +10,7 @@ import (
 
 // WithActions returns a logger that also records each line with the key logkey.Because as an action of marsd. So the
 // journal and the event log have the same words, and a part of marsd needs nothing but its logger.
-func WithActions(log *slog.Logger, node string, record func(Event)) *slog.Logger {
+func WithActions(log *slog.Logger, node string, record func(...Event)) *slog.Logger {
 	return slog.New(actionHandler{next: log.Handler(), record: record, known: action{host: node}})
 }
 
@@ -31,7 +31,7 @@ func (a *action) note(attr slog.Attr) bool {
 
 type actionHandler struct {
 	next   slog.Handler
-	record func(Event)
+	record func(...Event)
 	known  action // from the attributes of the logger
 }
 

@@ -23,13 +23,7 @@ type Author struct {
 	Sign        func(Entry) string
 }
 
-// NoteLoss records that events of this node may be missing in an interval. The next Collect that can write reports it.
-func (w *Writer) NoteLoss(from, to time.Time) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.noteLoss(from, to)
-}
-
+// noteLoss records that events of this node may be missing in an interval. The next Collect that can write reports it.
 func (w *Writer) noteLoss(from, to time.Time) {
 	if to.Before(from) { // the clock was set back
 		from, to = to, from

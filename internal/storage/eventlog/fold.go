@@ -12,8 +12,8 @@ const foldInterval = 30 * time.Second
 // incident is one event for a reader. The first event of each group stands for it. Commands are never merged.
 func Fold(events []Event) []Event {
 	type incident struct {
-		kind       Kind
-		host, text string
+		kind                 Kind
+		host, text, severity string
 	}
 	var folded []Event
 	open := make(map[incident]int) // the index in folded
@@ -31,7 +31,7 @@ func Fold(events []Event) []Event {
 				}
 			}
 		}
-		key := incident{e.Kind, e.Host, e.Text}
+		key := incident{e.Kind, e.Host, e.Text, e.Severity}
 		for other, i := range open {
 			if isSameCondition(e, folded[i]) {
 				key = other
@@ -59,7 +59,7 @@ func Fold(events []Event) []Event {
 // isSameCondition reports whether another node has observed the condition of e, perhaps with other numbers in its text.
 func isSameCondition(e, group Event) bool {
 	isAlike := e.Condition != "" && e.Condition == group.Condition && e.Kind == group.Kind && e.Host == group.Host
-	return isAlike && e.Node != group.Node && overlap(group, e)
+	return isAlike && e.Severity == group.Severity && e.Node != group.Node && overlap(group, e)
 }
 
 // belongsTo reports whether e is part of the incident that group has begun. What one node does twice to a resource has

@@ -14,7 +14,7 @@ func newRecord(v *verb, n normalised, env Env) *audit.Record {
 	if !v.changes() && !v.writesFiles {
 		return nil
 	}
-	public := len(n.words) - n.afterDashes
+	public := max(0, len(n.words)-n.afterDashes) // "--" can stand before the command
 	arguments := slices.Clone(n.words[:public])
 	for _, word := range n.args {
 		if word == "--" {

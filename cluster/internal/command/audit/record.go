@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"mars/cluster/internal/model/refusal"
 	"mars/internal/storage/eventlog"
 )
 
@@ -22,6 +23,8 @@ type Command struct {
 	LocalArguments []string
 	// Typed is set if a person has typed the command.
 	Typed bool
+	// IsCall is set for a call of the library. It has no command line, so its effects stand for its arguments.
+	IsCall bool
 
 	Getenv func(string) string
 	Now    func() time.Time
@@ -31,7 +34,7 @@ type Command struct {
 // and cannot push the other commands out of the log.
 var scheduled = []string{
 	"cron", "log-rotate", "log-delete", "log-delete-all", "log-delete-all-replayed", "log-delete-one", "link-purge-all",
-	"err-purge-all", "snapshot", "snapshot-delete", "mark", "backup", "consistent", "set-link", "systemd-trigger",
+	"err-purge-all", "snapshot", "snapshot-delete", "mark", "backup", "systemd-trigger",
 	"systemd-trigger-extern",
 }
 
@@ -72,7 +75,7 @@ func (r *Record) Begin(log eventlog.Dir, resources ...string) {
 
 // Name records the resource that a call of the library is about.
 func (r *Record) Name(resource string) {
-	if r == nil {
+	if r == nil || !r.command.IsCall {
 		return
 	}
 	r.mu.Lock()
@@ -92,9 +95,9 @@ func (r *Record) NoteChange(resource string) {
 	r.changed[resource] = true
 }
 
-// Describe adds arguments for a call of the library, which has no command line.
+// Describe adds effects to the arguments of a call of the library.
 func (r *Record) Describe(arguments []string) {
-	if r == nil {
+	if r == nil || !r.command.IsCall {
 		return
 	}
 	r.mu.Lock()
@@ -160,7 +163,7 @@ func resultOf(err error) eventlog.Result {
 	switch {
 	case err == nil:
 		return eventlog.Succeeded
-	case errors.Is(err, context.Canceled):
+	case errors.Is(err, context.Canceled), errors.As(err, new(*refusal.InterruptedError)):
 		return eventlog.Interrupted
 	}
 	return eventlog.Failed

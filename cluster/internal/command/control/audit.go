@@ -11,7 +11,13 @@ import (
 // EventLog returns the event log of this node. The session has to be open.
 func (s *Session) EventLog() eventlog.Dir { return eventlog.At(s.Env.FS, s.Tree.Root(), s.Node) }
 
-// beginRecord is called before a batch is applied, or with none before marsd gets a request for a change.
+// NoteChange is called before a change that no batch shows. From then on the command has an event, also if it fails.
+func (s *Session) NoteChange() {
+	s.ChangeSet.NoteChange()
+	s.beginRecord(nil)
+}
+
+// beginRecord is called before a batch is applied, or with none before another change.
 func (s *Session) beginRecord(batch []change.Op) {
 	if s.Record == nil || s.DryRun {
 		return
@@ -20,25 +26,30 @@ func (s *Session) beginRecord(batch []change.Op) {
 	for _, o := range batch {
 		resources = append(resources, string(schema.Find(o.Path).Res))
 	}
-	s.Record.Begin(s.EventLog(), resources...)
+	if log, isNode := s.findEventLog(); isNode {
+		s.Record.Begin(log, resources...)
+	}
 }
 
-// EndRecord records the result of the command, if that has changed something. A command that has opened no tree is
-// recorded if this machine is a node.
+// EndRecord records the result of the command, if that has changed something.
 func (s *Session) EndRecord(result error) {
 	if !s.Record.HasEvent() || s.DryRun {
 		return
 	}
+	if log, isNode := s.findEventLog(); isNode {
+		s.Record.End(log, result)
+	}
+}
+
+// findEventLog also serves a command that opens no tree. Such a command can run on a machine that is no node.
+func (s *Session) findEventLog() (log eventlog.Dir, isNode bool) {
 	if s.Tree != nil {
-		s.Record.End(s.EventLog(), result)
-		return
+		return s.EventLog(), true
 	}
 	root, _ := RootDir(s.Env, s.Root)
 	node, err := NodeName(s.Env, s.Node)
 	if err == nil {
 		_, err = s.Env.FS.Lstat(filepath.Join(root, schema.Address.Of(node).Path))
 	}
-	if err == nil {
-		s.Record.End(eventlog.At(s.Env.FS, root, node), result)
-	}
+	return eventlog.At(s.Env.FS, root, node), err == nil
 }

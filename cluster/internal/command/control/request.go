@@ -28,12 +28,21 @@ type Request struct {
 // Announce tells the observer of a change that a request will make. Outside a dry run the observer can refuse it.
 func (s *Session) Announce(change string) error {
 	if !s.DryRun {
-		if err := s.Observer.Confirm([]string{change}); err != nil {
+		if err := s.Confirm(change); err != nil {
 			return err
 		}
 	}
-	s.beginRecord(nil)
 	s.Observer.Notify(s, Requesting, change)
+	return nil
+}
+
+// Confirm lets the observer refuse a change that marsd will make. If it does not, the command has an event.
+func (s *Session) Confirm(change string) error {
+	if err := s.Observer.Confirm([]string{change}); err != nil {
+		return err
+	}
+	s.Record.Describe([]string{change})
+	s.beginRecord(nil)
 	return nil
 }
 

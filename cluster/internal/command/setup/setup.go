@@ -172,10 +172,10 @@ func (r *run) showPlan(ctx context.Context, steps []step) error {
 	if len(plan) == 0 || slices.Equal(plan, []string{peerCheck}) {
 		return nil
 	}
-	r.out.ChangeSet.NoteChange()
 	if s := r.out; s.Consent != nil && !s.Force && !s.DryRun && !s.Consent("Set up "+r.node+" in this way?") {
 		return refusal.New("answer yes to go on", "the plan was not confirmed")
 	}
+	r.out.NoteChange()
 	return nil
 }
 

@@ -47,7 +47,7 @@ func (c *copier) start(ctx context.Context, w *eventlog.Writer) {
 	alive := c.cfg.Peers.Alive()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, name := range symlinktree.Hosts(c.cfg.Tree) {
+	for name, wanted := range announcedEntries(c.cfg.Tree) {
 		o := c.origins[name]
 		if o == nil {
 			o = &origin{backoff: wait.Backoff{Min: c.cfg.Interval, Max: maxPauseRounds * c.cfg.Interval}}
@@ -57,13 +57,29 @@ func (c *copier) start(ctx context.Context, w *eventlog.Writer) {
 			o.alive, o.retryAt = alive[name], time.Time{}
 			o.backoff.Reset()
 		}
-		wanted := int64(schema.NewestEvent.Of(name).Get(c.cfg.Tree))
 		if name == c.cfg.Node || o.busy || wanted <= o.copied || time.Now().Before(o.retryAt) {
 			continue
 		}
 		o.busy = true
 		c.running.Go(func() { c.finish(o, wanted, c.copy(ctx, w, name, wanted, alive)) })
 	}
+}
+
+// anyEntry stands for the newest entry of a node that has left the cluster. One complete answer is all that can be had.
+const anyEntry = 1
+
+// announcedEntries returns the number of the newest entry of each node, also of those that have left.
+func announcedEntries(t *symlinktree.Tree) map[string]int64 {
+	newest := make(map[string]int64)
+	for at := range schema.Key.Row.In(t.List(schema.OrdersDir.Path)) {
+		if trust.StandingOf(t, at.Host) == trust.Removed {
+			newest[at.Host] = anyEntry
+		}
+	}
+	for _, name := range symlinktree.Hosts(t) {
+		newest[name] = max(newest[name], int64(schema.NewestEvent.Of(name).Get(t)))
+	}
+	return newest
 }
 
 func (c *copier) finish(o *origin, wanted, copied int64) {
@@ -90,6 +106,9 @@ func (c *copier) copy(ctx context.Context, w *eventlog.Writer, name string, want
 		if err != nil && !errors.Is(err, context.Canceled) {
 			c.cfg.Log.Debug("cannot copy events", logkey.Peer, source, "origin", name, logkey.Err, err)
 		}
+		if err == nil {
+			end = max(end, anyEntry)
+		}
 		if copied = max(copied, end); copied >= wanted {
 			break
 		}
@@ -100,10 +119,7 @@ func (c *copier) copy(ctx context.Context, w *eventlog.Writer, name string, want
 // sources returns the reachable nodes that can have the entries of an origin, that one first.
 func (c *copier) sources(name string, alive map[string]bool) (sources []string) {
 	tree := c.cfg.Tree
-	if trust.StandingOf(tree, name) == trust.Removed {
-		return nil // its key proves nothing any more
-	}
-	if alive[name] {
+	if alive[name] && trust.StandingOf(tree, name) != trust.Removed {
 		sources = append(sources, name)
 	}
 	if trust.IsBackup(tree, c.cfg.Node) {

@@ -49,7 +49,7 @@ type Config struct {
 	LinkAges *elapsed.Links
 	Identity *transport.Identity
 	Peers    Peers
-	Queue    *Queue
+	Queue    *eventlog.Queue
 	// Status returns the present state of a resource.
 	Status func(symlinktree.Resource) *status.Context
 }
@@ -101,8 +101,8 @@ func (k *Keeper) Close(reloads bool) {
 	k.promotions.look()
 	k.promotions.flush()
 	k.cfg.Queue.Record(eventlog.Event{Kind: eventlog.Stopped, Host: k.cfg.Node, Text: text})
-	w, err := k.open()
-	if err == nil {
+	err := k.cfg.Queue.Flush(k.dir)
+	if w := k.writer.Load(); w != nil && err == nil && !reloads { // writes wait during a reload, so that syncs nothing
 		err = k.collect(w)
 	}
 	if err != nil || k.guard == nil {
@@ -180,14 +180,7 @@ func (k *Keeper) advanceGuard() error {
 
 // collect moves the queue and the inbox into the log.
 func (k *Keeper) collect(w *eventlog.Writer) error {
-	events, droppedSince := k.cfg.Queue.take()
-	if !droppedSince.IsZero() {
-		w.NoteLoss(droppedSince, k.cfg.Now())
-	}
-	err := k.dir.Submit(events...)
-	if err != nil {
-		w.NoteLoss(slices.MinFunc(events, func(a, b eventlog.Event) int { return a.Time.Compare(b.Time) }).Time, k.cfg.Now())
-	}
+	err := k.cfg.Queue.Flush(k.dir)
 	author := eventlog.Author{
 		Stamp:       func() int64 { return int64(k.cfg.Tree.Clock().Now()) },
 		ClockOffset: func() time.Duration { return clockOffset(k.cfg.Peers.ClockOffsets()) },

@@ -113,7 +113,7 @@ func forcedLossOf(c *status.Context, h *history.History, from string, previous l
 	return loss
 }
 
-// limit returns the upper limit of the loss in seconds; nil if there is none.
+// limit returns the upper limit of the loss until the failover, in seconds; nil if there is none.
 func (l forcedLoss) limit() *float64 {
 	if l.known < 0 {
 		return nil
@@ -128,7 +128,7 @@ func (l forcedLoss) text(from string) string {
 	if l.unknown == 0 {
 		return lossText(l.known)
 	}
-	unknown := fmt.Sprintf("anything that %s has written in the %s since the last contact", from, roundedUp(l.unknown))
+	unknown := fmt.Sprintf("anything that %s has written since the last contact, %s earlier", from, roundedUp(l.unknown))
 	if l.known == 0 {
 		return "No loss is known, except " + unknown
 	}

@@ -127,7 +127,7 @@ func Prune(ctx context.Context, s *control.Session, src Source, p archive.Policy
 			return refusal.New("--force deletes the expired recovery points at once", "the deletion cannot be announced: %v", err)
 		}
 		if result.Deleted.Objects > 0 {
-			s.ChangeSet.NoteChange()
+			s.NoteChange()
 		}
 		say, verb := s.Inform, "were deleted"
 		if s.DryRun {

@@ -146,7 +146,7 @@ func Restore(ctx context.Context, s *control.Session, src Source, words []string
 		if err := refusal.Join(lists.Map(disks, func(d *disk) error { return d.check(s, !resumed && !s.Force) })); err != nil {
 			return err
 		}
-		s.ChangeSet.NoteChange()
+		s.NoteChange()
 		if s.DryRun {
 			s.Plan("would restore %s", Describe(s, p))
 			return nil

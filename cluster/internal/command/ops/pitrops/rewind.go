@@ -62,7 +62,7 @@ func Rewind(ctx context.Context, s *control.Session, to string) (result schema.R
 	if _, ofSnapshot := schema.ParseSnapshotPointInTime(pointInTime); ofSnapshot {
 		args.Moment = pointInTime
 	}
-	if err := s.Observer.Confirm([]string{fmt.Sprintf("roll back %s to %s", s.Res, result.At)}); err != nil {
+	if err := s.Confirm(fmt.Sprintf("roll back %s to %s", s.Res, result.At)); err != nil {
 		return result, err
 	}
 	planned, risk := result.Source, result.Risk
@@ -182,14 +182,14 @@ func KeepMixture(ctx context.Context, s *control.Session) error {
 			fmt.Sprintf("marsadm rewind %s --to TIME gives an exact state; --force keeps the mixture", s.Res),
 			"the device is a mixture of two points in time")
 	case s.DryRun:
-		s.ChangeSet.NoteChange()
+		s.NoteChange()
 		s.Plan("would end the rollback of %s as it is", s.Res)
 		return nil
 	}
 	if _, err := control.RunJob(ctx, s, "the rollback has ended", job.EndRewind, job.EndRewindArgs{Force: s.Force}, jobAdvice(s)); err != nil {
 		return err
 	}
-	s.ChangeSet.NoteChange()
+	s.NoteChange()
 	s.Done("the rollback of %s has ended, and the content is unchanged", s.Res)
 	return awaitRewound(ctx, s)
 }

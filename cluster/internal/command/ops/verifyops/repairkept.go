@@ -61,7 +61,7 @@ func RestoreKept(ctx context.Context, s *control.Session, token, from string) er
 	if err := cmp.Or(daemonErr, admitErr); err != nil {
 		return err
 	}
-	s.ChangeSet.NoteChange()
+	s.NoteChange()
 	if err := rules.CheckUnused(s.Tree, s.Res, s.Host, false); err != nil {
 		s.Warn("its users can have the former content in their caches: %v", err)
 	}

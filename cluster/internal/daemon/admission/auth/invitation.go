@@ -59,7 +59,7 @@ func (g *Authenticator) Redeem(c transport.Credential, password string) (out tra
 	if err := g.Tree.SetAllDurable(links...); err != nil {
 		return transport.Admission{}, err
 	}
-	g.Log.Info("a node has redeemed its token", logkey.Peer, c.Node, "key", c.Key, "backup", in.Backup)
+	g.Log.Info("admitting the node "+c.Node, logkey.Because, "it has redeemed its token", "key", c.Key, "backup", in.Backup)
 	return out, nil
 }
 

@@ -18,6 +18,7 @@ import (
 	"mars/cluster/internal/model/trust"
 	"mars/cluster/local"
 	"mars/internal/format/schema"
+	"mars/internal/sys/logkey"
 	"mars/internal/sys/wait"
 	"mars/symlinktree"
 	"mars/transport"
@@ -169,5 +170,6 @@ func (k *Keeper) removeOld() (problem message.Message) {
 	if err := transport.ReplaceSecrets(k.cfg.File, k.secrets[len(k.secrets)-1]); err != nil {
 		return message.OldSecretMessage(k.cfg.File, err)
 	}
+	k.cfg.Log.Info("removed the old cluster secret", logkey.Because, "all nodes have the new one")
 	return message.Message{}
 }

@@ -223,7 +223,8 @@ func (x *served) close() (users string) {
 	if x.dev != nil {
 		if err := x.detach(timeout); err != nil {
 			u := x.dev.Refresh()
-			x.k.r.Log.Warn("removing the block device of a snapshot by force", keySnapshot, x.name, "users", u.String(), logkey.Err, err)
+			x.k.r.Log.Warn("removing the block device of a snapshot by force", logkey.Because, "its users have not closed it in time",
+				keySnapshot, x.name, "users", u.String(), logkey.Err, err)
 			if len(u.Mounts)+len(u.Holders)+len(u.Targets) > 0 {
 				users = u.String()
 			}
