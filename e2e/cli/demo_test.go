@@ -72,8 +72,30 @@ func oneDemo(t *testing.T) {
 func TestDemo(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
+	text := keepDemo(t, nil, "marsadm apply cluster.yaml", "1 resource: no problems", "beta is the new primary",
+		"writes that the application had flushed on alpha", "marsd has sent a notification", "alpha has rejoined by itself",
+		"automatic failover from alpha to beta", "resource-r0/primary", "the device is exactly as it was")
+	const twoScreens = 120
+	if story, _, _ := strings.Cut(text, "PASSED"); strings.Count(story, "\n") > twoScreens {
+		t.Errorf("the demo has more than %d lines\n%s", twoScreens, text)
+	}
+}
+
+// TestDemoTour does the same with --tour.
+func TestDemoTour(t *testing.T) {
+	testutil.Long(t)
+	t.Parallel()
+	keepDemo(t, []string{"--tour"}, "gamma is primary", "their requests cross the network", "after the handover, without an error",
+		"beta is the new primary", "gamma has rejoined by itself", "bisect has found the write", "100 %")
+}
+
+// passed is the line by which scripts know the result.
+const passed = "\nPASSED  what was written on alpha was read on beta, and three disks are equal  ("
+
+// keepDemo runs a demo with --keep, checks its output and its cluster, and returns the output.
+func keepDemo(t *testing.T, options []string, wanted ...string) string {
 	oneDemo(t)
-	cmd, dir, out := demoCommand(t, "--keep", "--size", "64")
+	cmd, dir, out := demoCommand(t, append(options, "--keep", "--size", "64")...)
 	err := cmd.Run()
 	defer func() {
 		for _, pid := range daemonsIn(t, dir) {
@@ -82,18 +104,19 @@ func TestDemo(t *testing.T) {
 		nothingLeft(t, dir)
 	}()
 	text := out.String()
-	if err != nil || !strings.Contains(text, "PASSED") {
+	if err != nil || !strings.Contains(text, passed) {
 		t.Fatalf("marsd demo: %v\n%s", err, text)
 	}
-	for _, want := range []string{"gamma is primary", "their requests cross the network", "after the handover, without an error",
-		"beta is the new primary", "gamma has rejoined by itself",
-		"e2fsck -fn: the filesystem on beta is clean", "bisect has found the write", "all 64.0 MiB are equal", "100 %"} {
+	for _, want := range append(wanted, "e2fsck -fn: the filesystem on beta is clean", "all 64.0 MiB are equal") {
 		if !strings.Contains(text, want) {
 			t.Errorf("the output of the demo lacks %q\n%s", want, text)
 		}
 	}
 	if strings.Contains(text, "\x1b") {
 		t.Error("the demo writes escape sequences to a pipe")
+	}
+	if disk, err := os.Stat(filepath.Join(dir, "gamma", "disk")); err != nil || disk.Size() != 64<<20 {
+		t.Errorf("gamma/disk is not the disk of gamma: %v", err)
 	}
 	view := exec.Command("sh", "-c", ". "+dir+"/beta/env; export PATH="+dir+"/bin:$PATH; marsadm view all && marsadm primary --no-wait r0; marsadm no-such-thing")
 	played, err := view.CombinedOutput()
@@ -115,6 +138,23 @@ func TestDemo(t *testing.T) {
 		t.Errorf("kill: %v %s", err, b)
 	}
 	nothingLeft(t, dir)
+	return text
+}
+
+// TestDemoInOddDirectory: the demo passes in a directory whose path has blanks and is too long for a unix socket, and
+// removes what it has made.
+func TestDemoInOddDirectory(t *testing.T) {
+	testutil.Long(t)
+	t.Parallel()
+	oneDemo(t)
+	dir := filepath.Join(rig.WorkDir(t), strings.Repeat("it's long, ", 12))
+	out, err := exec.Command(filepath.Join(rig.Bin, "marsd"), "demo", "--size", "32", "--dir", dir).CombinedOutput()
+	if err != nil || !bytes.Contains(out, []byte(passed)) {
+		t.Fatalf("marsd demo: %v\n%s", err, out)
+	}
+	if _, err := os.Stat(dir); !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("%s still exists: %v", dir, err)
+	}
 }
 
 // TestDemoInterrupted: after Ctrl-C and after kill -9 of the demo none of its daemons runs.

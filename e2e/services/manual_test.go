@@ -164,21 +164,25 @@ func manualFiles(t testing.TB) []string {
 	return list
 }
 
-// TestManualQuickStart runs the commands of the trial with two nodes in a network namespace.
+// TestManualQuickStart runs the demo in a network namespace, and types the commands of the trial into its cluster.
 func TestManualQuickStart(t *testing.T) {
+	testutil.Long(t)
 	t.Parallel()
-	rig.NeedBlockLayer(t, "nbdfuse", "mkfs.ext4")
 	w := rig.NewNetwork(t, 1)
-	dir := rig.WorkDir(t)
-	if err := os.Symlink(rig.Bin, filepath.Join(dir, "bin")); err != nil {
-		t.Fatal(err)
-	}
-	m := container.NewTerminal(t, append(os.Environ(), "TMPDIR="+dir), w.Enter(0, []string{"unshare", "--mount", "env", "-C", dir})...)
-	// TestMain has already built the programs, so this replaces the page's first command.
-	m.Run(`go() { [ "$*" = "build -o bin/ ./cmd/marsd ./cmd/marsadm" ]; }`)
-	list, _ := manualPage(t, trialPage, "Five minutes with two nodes")
-	typeSteps(t, list, func(_, command string) (string, int) { return m.Run(command) })
+	env := append(os.Environ(), "HOME="+rig.WorkDir(t), "PATH="+rig.Bin+":"+os.Getenv("PATH"))
+	m := container.NewTerminal(t, env, w.Enter(0, nil)...)
+	list, _ := manualPage(t, trialPage, "")
+	typeSteps(t, list, func(_, command string) (string, int) {
+		out, status := m.Run(command)
+		if stop := stopsDemo.FindStringSubmatch(out); stop != nil {
+			t.Cleanup(func() { m.Run("kill -9 " + stop[1]) })
+		}
+		return out, status
+	})
 }
+
+// stopsDemo matches the command that marsd demo --keep prints last.
+var stopsDemo = regexp.MustCompile(`(?m)^ +kill ([0-9 ]+); rm -r `)
 
 // typeSteps runs the commands in order and compares their output with the page.
 func typeSteps(t testing.TB, list []step, run func(host, command string) (output string, status int)) {
@@ -269,7 +273,7 @@ func typePage(t *testing.T, file string) {
 var scp = regexp.MustCompile(`^scp -r?p (\S+) (\w+):(\S+)`)
 
 // reads matches commands that show a state, which may take a moment to change.
-var reads = regexp.MustCompile(`^marsadm (view|why|check|tree|rotate-secret status)`)
+var reads = regexp.MustCompile(`^marsadm (status|events|view|why|check|tree|rotate-secret status)`)
 
 // standIns replaces programs that need a kernel of their own. Volumes are files in /dev/vg, and marsd replaces the
 // kernel module of the original; TestFailoverPair covers the original's trees.

@@ -18,6 +18,8 @@ import (
 type Options struct {
 	// Keep leaves the cluster running and prints how to use it.
 	Keep bool
+	// Tour shows the commands of the original MARS and their symlinks instead.
+	Tour bool
 	// Dir is the directory of the nodes; empty means a new temporary one. A directory that is named must not exist yet,
 	// and is removed at the end unless Keep is set.
 	Dir string
@@ -38,11 +40,11 @@ func Command() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "demo",
 		Short: "a cluster of three nodes on this machine, driven and explained step by step",
-		Long: `Starts three nodes on 127.0.0.11 to 127.0.0.13 in a temporary directory, and replicates
-a block device with an ext4 filesystem from one node to the two others. Then it kills a
-replica, hands over while an application writes, kills the primary, compares the data
-after the automatic failover, destroys the filesystem, and rolls it back.
-The exit code is 0 if all checks have passed.`,
+		Long: `Starts three nodes on 127.0.0.11 to 127.0.0.13 in a temporary directory, and applies a
+cluster.yaml with one replicated block device. Then it kills the primary while an
+application writes, and shows the automatic failover, its notification and the event log.
+At last it destroys the file system, recovers to a point in time, and compares the disks.
+It needs no root. The exit code is 0 if all checks have passed.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			o.Terminal = isTerminal(os.Stdout) && os.Getenv("TERM") != "dumb"
@@ -57,6 +59,7 @@ The exit code is 0 if all checks have passed.`,
 		},
 	}
 	cmd.Flags().BoolVar(&o.Keep, "keep", false, "leave the cluster running, and explain how to use it")
+	cmd.Flags().BoolVar(&o.Tour, "tour", false, "show the commands of the original MARS and their symlinks instead")
 	cmd.Flags().StringVar(&o.Dir, "dir", "", "directory to create for the nodes (a temporary one)")
 	cmd.Flags().Var(input.NewFlag(&o.Size, "size", parseSize, input.FormatSize), "size",
 		"size of the replicated device; a number alone counts in MiB")

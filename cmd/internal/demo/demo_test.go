@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -43,7 +44,7 @@ func TestFailure(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), "has ended while waiting") {
 		t.Errorf("error %v, want that the daemon has ended", err)
 	}
-	for _, want := range []string{"FAILED", "create-cluster"} {
+	for _, want := range []string{"FAILED", "marsd of alpha has ended"} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("output lacks %q:\n%s", want, out.String())
 		}
@@ -77,7 +78,7 @@ func TestBadOptions(t *testing.T) {
 		"too large":  {Size: 1 << 40},
 		"negative":   {Size: -1 << 20},
 		"dir exists": {Dir: exists},
-		"dir long":   {Dir: filepath.Join(exists, strings.Repeat("x", maxSocketPath))},
+		"no parent":  {Dir: filepath.Join(exists, "missing", "d")},
 	} {
 		var out bytes.Buffer
 		if err := Run(t.Context(), o, &out); err == nil {
@@ -190,6 +191,42 @@ func TestSizeOption(t *testing.T) {
 		size := Command().Flags().Lookup("size").Value
 		if err := size.Set(text); err != nil || size.String() != "64M" {
 			t.Errorf("%q is read as %v, %v", text, size, err)
+		}
+	}
+}
+
+// TestOddDirectory: the nodes get a short path without blanks, which is removed with the directory.
+func TestOddDirectory(t *testing.T) {
+	for _, name := range []string{"two words", "a,b", strings.Repeat("x", maxSocketPath)} {
+		s := &scenario{opt: Options{Dir: filepath.Join(t.TempDir(), name)}}
+		if err := s.makeDir(); err != nil {
+			t.Fatal(err)
+		}
+		if path := filepath.Dir(s.nodeDir("alpha")); path == s.dir || !isUsable(path) {
+			t.Errorf("%s: the nodes are in %s", name, path)
+		}
+		if err := s.cleanup(); err != nil {
+			t.Error(err)
+		}
+		for _, path := range []string{s.dir, s.alias} {
+			if _, err := os.Lstat(path); !errors.Is(err, os.ErrNotExist) {
+				t.Errorf("%s is left behind: %v", path, err)
+			}
+		}
+	}
+}
+
+func TestFold(t *testing.T) {
+	long := strings.Repeat("x", 2*outputWidth)
+	for _, line := range []string{"a  table", strings.Repeat("word ", 60) + "end", long, "a few words " + long + " more"} {
+		parts := fold(line)
+		if got := strings.Join(parts, " "); !slices.Equal(strings.Fields(got), strings.Fields(line)) {
+			t.Errorf("%q is folded to %q", line, parts)
+		}
+		for _, part := range parts {
+			if len(part) > outputWidth && !strings.Contains(part, long) {
+				t.Errorf("%q is too long", part)
+			}
 		}
 	}
 }

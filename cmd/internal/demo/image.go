@@ -31,3 +31,9 @@ func image() ([]byte, error) {
 	}
 	return img, nil
 }
+
+// isExt4 reports whether the first block of a device has the magic number of ext4.
+func isExt4(block []byte) bool {
+	const magicOffset = 1080
+	return bytes.HasPrefix(block[magicOffset:], []byte{0x53, 0xef})
+}

@@ -30,6 +30,7 @@ type node struct {
 	addr string // ADDR or ADDR:PORT, as in its ips link
 	dir  string
 	exe  string
+	pool string // the setting pools; a node without one has no settings file
 
 	cmd  *exec.Cmd
 	done chan struct{} // closed when the process has ended
@@ -42,26 +43,20 @@ func (n *node) disk() string   { return filepath.Join(n.dir, "disk") }
 func (n *node) socket(res string) string {
 	return filepath.Join(n.nbdDir(), res+".sock")
 }
-func (n *node) logFile() string { return filepath.Join(n.dir, "marsd.log") }
+func (n *node) logFile() string    { return filepath.Join(n.dir, "marsd.log") }
+func (n *node) configFile() string { return filepath.Join(n.dir, "marsd.conf") }
 
 // env returns the environment in which marsd and marsadm run as on that machine.
 func (n *node) env() []string {
 	return []string{"MARS_ROOT=" + n.root(), "MARS_NODE=" + n.name, "MARS_SECRET=" + n.secret()}
 }
 
-// prepare makes the directories, the disk, and a file with which a shell uses this node.
-func (n *node) prepare(size int64) error {
+// prepare makes the directories, and a file with which a shell uses this node.
+func (n *node) prepare() error {
 	for _, d := range []string{n.root(), n.nbdDir()} {
 		if err := os.MkdirAll(d, 0o700); err != nil {
 			return err
 		}
-	}
-	f, err := os.OpenFile(n.disk(), os.O_CREATE|os.O_EXCL|os.O_RDWR, 0o600)
-	if err != nil {
-		return err
-	}
-	if err := errors.Join(f.Truncate(size), f.Close()); err != nil {
-		return err
 	}
 	var b strings.Builder
 	for _, e := range n.env() {
@@ -70,9 +65,40 @@ func (n *node) prepare(size int64) error {
 	return os.WriteFile(filepath.Join(n.dir, "env"), []byte(b.String()), 0o600)
 }
 
+// makeDisk makes an empty disk.
+func (n *node) makeDisk(size int64) error {
+	f, err := os.OpenFile(n.disk(), os.O_CREATE|os.O_EXCL|os.O_RDWR, 0o600)
+	if err != nil {
+		return err
+	}
+	return errors.Join(f.Truncate(size), f.Close())
+}
+
+// firstBlock reads the start of the disk.
+func (n *node) firstBlock() ([]byte, error) {
+	f, err := os.Open(n.disk())
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	block := make([]byte, blockSize)
+	_, err = io.ReadFull(f, block)
+	return block, err
+}
+
+// configure writes the settings file of the daemon: its pool, and further lines.
+func (n *node) configure(lines ...string) error {
+	lines = append([]string{"pools = " + n.pool}, lines...)
+	return os.WriteFile(n.configFile(), []byte(strings.Join(lines, "\n")+"\n"), 0o600)
+}
+
 // daemonArgs returns the arguments of marsd. The rest of its settings is in the environment.
 func (n *node) daemonArgs() []string {
-	return []string{"--bind", n.addr, "--nbd-dir", n.nbdDir(), "--kernel-nbd", "off", "--http", n.page()}
+	args := []string{"--bind", n.addr, "--nbd-dir", n.nbdDir(), "--kernel-nbd", "off", "--http", n.page()}
+	if n.pool != "" {
+		args = append(args, "--config", n.configFile())
+	}
+	return args
 }
 
 // page returns the address of the node's status page.

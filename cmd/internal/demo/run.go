@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -18,7 +17,6 @@ import (
 	"mars/internal/format/input"
 	"mars/internal/sys/lists"
 	"mars/internal/sys/nbdclient"
-	"mars/internal/sys/wait"
 	"mars/symlinktree"
 )
 
@@ -37,6 +35,15 @@ type scenario struct {
 	dir   string
 	nodes []*node
 	app   *application
+
+	alias   string   // a symlink to dir, if marsd cannot use the path of dir
+	webhook *webhook // receives the notifications; nil in the tour
+}
+
+// step is one numbered part of the demo.
+type step struct {
+	title string
+	do    func(context.Context) error
 }
 
 func (s *scenario) alpha() *node { return s.nodes[0] }
@@ -53,11 +60,12 @@ func Run(ctx context.Context, o Options, out io.Writer) (err error) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	s := &scenario{opt: o, ui: newUI(out, o.Terminal, o.Terminal && !o.NoColor)}
-	if err := s.prepare(); err != nil {
+	s.ui.timed = o.Tour
+	steps, err := s.prepare()
+	if err != nil {
 		return errors.Join(err, s.cleanup())
 	}
-	s.introduce()
-	err = s.play(ctx)
+	err = s.play(ctx, steps)
 	s.ui.end()
 	switch {
 	case err == nil:
@@ -74,7 +82,7 @@ func Run(ctx context.Context, o Options, out io.Writer) (err error) {
 	s.ui.result(err == nil, text)
 	if o.Keep {
 		s.explainCluster()
-		return err
+		return errors.Join(err, s.stopNotifications())
 	}
 	if err == nil {
 		s.ui.say("marsd demo --keep leaves the cluster and its page running.")
@@ -83,22 +91,8 @@ func Run(ctx context.Context, o Options, out io.Writer) (err error) {
 }
 
 // play runs the steps of the demo.
-func (s *scenario) play(ctx context.Context) error {
-	for _, step := range []struct {
-		title string
-		do    func(context.Context) error
-	}{
-		{"Three machines, each with a tree, a disk and the daemon, become a cluster", s.formCluster},
-		{"alpha makes a resource of its disk, and a device appears", s.createResource},
-		{"An ext4 filesystem is written onto the device, through NBD", s.writeImage},
-		{"beta and gamma become replicas, while an application keeps writing", s.joinResource},
-		{"gamma is killed, the application does not notice, gamma comes back", s.killAndRecover},
-		{"Live handover: gamma becomes primary, while the application on alpha keeps writing", s.handover},
-		{"Automatic failover: the primary gamma is killed, beta is promoted, gamma rejoins", s.failOver},
-		{"Everything is read back on beta and compared", s.readBack},
-		{"The filesystem is destroyed; gamma finds the write that did it, and beta rolls back", s.destroyAndRewind},
-		{"The three disks are compared, byte by byte", s.compareDisks},
-	} {
+func (s *scenario) play(ctx context.Context, steps []step) error {
+	for _, step := range steps {
 		if err := ctx.Err(); err != nil {
 			return context.Cause(ctx)
 		}
@@ -110,7 +104,19 @@ func (s *scenario) play(ctx context.Context) error {
 	return nil
 }
 
-func (s *scenario) prepare() error {
+// prepare makes the files of the nodes, prints the introduction, and returns the steps.
+func (s *scenario) prepare() ([]step, error) {
+	s.app = newApplication(s.opt.Size)
+	if err := s.makeNodes(); err != nil {
+		return nil, err
+	}
+	if s.opt.Tour {
+		return s.prepareTour()
+	}
+	return s.prepareStory()
+}
+
+func (s *scenario) makeNodes() error {
 	exe := s.opt.Exe
 	if exe == "" {
 		var err error
@@ -134,90 +140,13 @@ func (s *scenario) prepare() error {
 		return err
 	}
 	for i, name := range names {
-		n := &node{name: name, addr: addrs[i], dir: filepath.Join(s.dir, name), exe: exe}
+		n := &node{name: name, addr: addrs[i], dir: s.nodeDir(name), exe: exe}
 		s.nodes = append(s.nodes, n)
-		if err := n.prepare(s.opt.Size); err != nil {
+		if err := n.prepare(); err != nil {
 			return err
 		}
 	}
-	return s.fillDisk()
-}
-
-// maxSocketPath is what the kernel accepts for the path of a unix socket.
-const maxSocketPath = 107
-
-func (s *scenario) makeDir() error {
-	longest := len("/alpha/run/" + resource + ".sock")
-	if s.opt.Dir != "" {
-		dir, err := filepath.Abs(s.opt.Dir)
-		if err != nil {
-			return err
-		}
-		if len(dir)+longest > maxSocketPath {
-			return fmt.Errorf("directory %s: its name is too long for the unix sockets inside it", dir)
-		}
-		if err := os.Mkdir(dir, 0o700); err != nil {
-			return err
-		}
-		s.dir = dir
-		return nil
-	}
-	parent := os.TempDir()
-	if len(parent)+longest+len("/mars-demo-0123456789") > maxSocketPath {
-		parent = "/tmp"
-	}
-	var err error
-	s.dir, err = os.MkdirTemp(parent, "mars-demo-")
-	return err
-}
-
-// install copies the binary and puts a marsadm beside it.
-func (s *scenario) install(exe string) (string, error) {
-	bin := filepath.Join(s.dir, "bin")
-	if err := os.Mkdir(bin, 0o700); err != nil {
-		return "", err
-	}
-	b, err := os.ReadFile(exe)
-	if err != nil {
-		return "", err
-	}
-	to := filepath.Join(bin, "marsd")
-	script := fmt.Sprintf("#!/bin/sh\nexec %s demo marsadm \"$@\"\n", input.ShellWord(to))
-	return to, errors.Join(os.WriteFile(to, b, 0o700), os.WriteFile(filepath.Join(bin, "marsadm"), []byte(script), 0o700))
-}
-
-// fillDisk writes data to alpha's disk, so that the initial sync has something to copy.
-func (s *scenario) fillDisk() error {
-	var seed [32]byte
-	copy(seed[:], "a disk that has been in use")
-	s.app = &application{image: make([]byte, s.opt.Size), rnd: rand.NewChaCha8(seed)}
-	if _, err := s.app.rnd.Read(s.app.image); err != nil {
-		return err
-	}
-	// Every disk has free space: three quarters of each MiB after the filesystem are left empty here. The initial sync
-	// detects that and does not send them.
-	const mib = 1 << 20
-	for off := imageSize + mib/4; off < len(s.app.image); off += mib {
-		clear(s.app.image[off : off+3*mib/4])
-	}
-	f, err := os.OpenFile(s.alpha().disk(), os.O_WRONLY, 0)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(s.app.image)
-	return errors.Join(err, f.Close())
-}
-
-func (s *scenario) introduce() {
-	u := s.ui
-	u.line("%s  three nodes on this machine, one replicated block device", u.paint(bold, "marsd demo"))
-	u.line("")
-	for _, n := range s.nodes {
-		u.line("   %s %s  %s", u.paint(green, n.name+"#"), strings.Repeat(" ", 5-len(n.name)),
-			u.paint(dim, fmt.Sprintf("MARS_ROOT=%s MARS_NODE=%s MARS_SECRET=%s", n.root(), n.name, n.secret())))
-	}
-	u.line("")
-	u.say("%s", u.paint(dim, "In what follows the prompt says on which node a command is typed, /mars stands for its MARS_ROOT."))
+	return nil
 }
 
 // marsadm shows and runs a command; it must succeed.
@@ -230,24 +159,24 @@ func (s *scenario) marsadm(ctx context.Context, n *node, args ...string) error {
 // quiet runs a command without showing it; its output appears if show is set.
 func (s *scenario) quiet(ctx context.Context, n *node, show bool, args ...string) error {
 	stdout, stderr, code := n.marsadm(ctx, args...)
-	if show || code != 0 {
-		s.ui.output(withoutDigests(stdout), 40)
-		s.ui.output(stderr, 20)
-	}
 	if err := ctx.Err(); err != nil {
 		return context.Cause(ctx)
 	}
 	if code != 0 {
-		return fmt.Errorf("marsadm %s on %s ended with exit code %d", strings.Join(args, " "), n.name, code)
+		return fmt.Errorf("marsadm %s on %s ended with exit code %d\n%s%s", strings.Join(args, " "), n.name, code, stdout, stderr)
+	}
+	if show {
+		s.ui.output(withoutNoise(stdout), 40)
+		s.ui.output(withoutNoise(stderr), 20)
 	}
 	return nil
 }
 
-// withoutDigests removes the lines of a view that are the same on every node.
-func withoutDigests(text []byte) []byte {
+// withoutNoise removes the lines of a view that are the same on every node, and the progress of apply --wait.
+func withoutNoise(text []byte) []byte {
 	var out []byte
 	for line := range bytes.Lines(text) {
-		if !bytes.HasPrefix(line, []byte("used-")) {
+		if !bytes.HasPrefix(line, []byte("used-")) && !bytes.Contains(line, []byte(" pending: ")) {
 			out = append(out, line...)
 		}
 	}
@@ -262,31 +191,6 @@ func (s *scenario) view(ctx context.Context, n *node, macro string) int64 {
 		return -1
 	}
 	return v
-}
-
-// until waits for a condition. look reports whether it holds, and for the error message what it has seen.
-func (s *scenario) until(ctx context.Context, what string, look func() (done bool, seen string)) error {
-	deadline := time.Now().Add(waitLimit)
-	for {
-		done, seen := look()
-		if done {
-			return nil
-		}
-		if err := s.app.failed(); err != nil {
-			return fmt.Errorf("the application's I/O failed: %w", err)
-		}
-		for _, n := range s.nodes {
-			if n.cmd != nil && !n.running() {
-				return fmt.Errorf("marsd of %s has ended while waiting until %s", n.name, what)
-			}
-		}
-		if time.Now().After(deadline) {
-			return fmt.Errorf("not reached within %v: %s (%s)", waitLimit, what, seen)
-		}
-		if err := wait.Sleep(ctx, poll); err != nil {
-			return err
-		}
-	}
 }
 
 // startDaemon starts marsd and waits for its first heartbeat.
@@ -335,10 +239,14 @@ func (s *scenario) cleanup() error {
 	for range s.nodes {
 		<-done
 	}
-	if s.dir == "" {
-		return nil
+	if s.webhook != nil {
+		s.webhook.close()
 	}
-	return os.RemoveAll(s.dir)
+	var err error
+	for _, path := range s.leftovers() {
+		err = errors.Join(err, os.RemoveAll(path))
+	}
+	return err
 }
 
 // explainCluster prints how to use a cluster that was kept.
@@ -351,12 +259,9 @@ func (s *scenario) explainCluster() {
 	u.line("     export PATH=%s:$PATH", input.ShellWord(filepath.Join(s.dir, "bin")))
 	u.line("     . %s      %s", input.ShellWord(filepath.Join(s.beta().dir, "env")),
 		u.paint(dim, "# be beta; alpha and gamma have such a file, too"))
-	u.line("     marsadm view all")
-	u.line("     ls -l $MARS_ROOT/resource-%s", resource)
-	u.line("     tail -f %s", input.ShellWord(s.beta().logFile()))
-	u.line("     qemu-img info 'nbd+unix:///%s?socket=%s'", resource, s.beta().socket(resource))
+	u.line("     marsadm status")
 	u.line("")
-	u.say("To stop it:")
+	u.say("The page start/TRY.md of the manual continues from here. To stop the cluster:")
 	u.line("")
 	var pids []string
 	for _, n := range s.nodes {
@@ -364,5 +269,5 @@ func (s *scenario) explainCluster() {
 			pids = append(pids, strconv.Itoa(n.pid()))
 		}
 	}
-	u.line("     kill %s; rm -r %s", strings.Join(pids, " "), input.ShellWord(s.dir))
+	u.line("     kill %s; rm -r %s", strings.Join(pids, " "), input.ShellWords(s.leftovers()...))
 }

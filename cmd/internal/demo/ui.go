@@ -20,6 +20,8 @@ type ui struct {
 	w        io.Writer
 	terminal bool
 	colour   bool
+	timed    bool // the duration of each step is shown
+	muted    bool
 	drawn    int            // lines of progress above the cursor, to be redrawn
 	quarters map[string]int // in plain output: the quarter that was last printed for a bar
 
@@ -59,7 +61,22 @@ func (u *ui) paint(code, s string) string {
 func (u *ui) line(format string, args ...any) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	fmt.Fprintf(u.w, format+"\n", args...)
+	if !u.muted {
+		fmt.Fprintf(u.w, format+"\n", args...)
+	}
+}
+
+// silently runs f without printing anything.
+func (u *ui) silently(f func() error) error {
+	u.mute(true)
+	defer u.mute(false)
+	return f()
+}
+
+func (u *ui) mute(on bool) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.muted = on
 }
 
 // begin starts a step.
@@ -73,7 +90,7 @@ func (u *ui) begin(title string) {
 
 // end prints how long the step took.
 func (u *ui) end() {
-	if u.title == "" {
+	if u.title == "" || !u.timed {
 		return
 	}
 	took := time.Since(u.stepAt)
@@ -103,8 +120,33 @@ func (u *ui) output(text []byte, max int) {
 			u.line("   %s", u.paint(dim, fmt.Sprintf("  ... %d more lines", len(lines)-max)))
 			return
 		}
-		u.line("   %s", u.paint(dim, "  "+l))
+		if l == "" {
+			u.line("")
+		}
+		for _, part := range fold(l) {
+			u.line("     %s", u.paint(dim, part))
+		}
 	}
+}
+
+// outputWidth is the width at which the output of commands is folded.
+const outputWidth = 95
+
+// fold breaks a long line at blanks, and indents its continuations.
+func fold(line string) (parts []string) {
+	const indent = "    "
+	for len(line) > outputWidth {
+		blank := strings.LastIndexByte(line[:outputWidth+1], ' ')
+		if blank <= len(indent) {
+			break
+		}
+		parts = append(parts, line[:blank])
+		line = indent + line[blank+1:]
+	}
+	if line == "" {
+		return nil
+	}
+	return append(parts, line)
 }
 
 // links shows symlinks as `ls -l` does, aligned.
@@ -187,7 +229,9 @@ func (u *ui) progressDone() {
 
 // result prints the time of each step, and whether the demo has passed.
 func (u *ui) result(ok bool, text string) {
-	u.line("")
+	if u.timed {
+		u.line("")
+	}
 	width := 0
 	for _, s := range u.times {
 		width = max(width, utf8.RuneCountInString(s.title))

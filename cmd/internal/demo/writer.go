@@ -1,6 +1,7 @@
 package demo
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -24,6 +25,9 @@ type application struct {
 	image []byte // the expected content of the whole device
 	rnd   *rand.ChaCha8
 
+	flushed   int64         // the number of writes that a completed FLUSH has covered
+	unflushed []overwritten // the writes since then
+
 	mu      sync.Mutex
 	writes  int64
 	slowest time.Duration
@@ -31,6 +35,24 @@ type application struct {
 
 	stop chan struct{}
 	done chan struct{}
+}
+
+// device is what the application writes to.
+type device interface {
+	Write(ctx context.Context, p []byte, off int64, flags ...nbdclient.Flag) error
+	Flush(ctx context.Context) error
+}
+
+// overwritten is the content of a block before a write.
+type overwritten struct {
+	off  int64
+	data []byte
+}
+
+func newApplication(size int64) *application {
+	var seed [32]byte
+	copy(seed[:], "a disk that has been in use")
+	return &application{image: make([]byte, size), rnd: rand.NewChaCha8(seed)}
 }
 
 // start begins to write to an export, until finish is called.
@@ -51,7 +73,7 @@ func (a *application) start(ctx context.Context, o nbdclient.Options) error {
 	return nil
 }
 
-func (a *application) run(ctx context.Context, c *nbdclient.Client) error {
+func (a *application) run(ctx context.Context, c device) error {
 	pace := time.NewTicker(flushEvery * time.Second / writeRate)
 	defer pace.Stop()
 	for {
@@ -63,6 +85,8 @@ func (a *application) run(ctx context.Context, c *nbdclient.Client) error {
 		if err := a.timed(func() error { return c.Flush(ctx) }); err != nil {
 			return err
 		}
+		a.flushed += int64(len(a.unflushed))
+		a.unflushed = nil
 		select {
 		case <-a.stop:
 			return nil
@@ -73,10 +97,11 @@ func (a *application) run(ctx context.Context, c *nbdclient.Client) error {
 	}
 }
 
-func (a *application) write(ctx context.Context, c *nbdclient.Client) error {
+func (a *application) write(ctx context.Context, c device) error {
 	blocks := (int64(len(a.image)) - imageSize) / blockSize
 	off := imageSize + int64(a.rnd.Uint64()%uint64(blocks))*blockSize
 	p := a.image[off : off+blockSize]
+	a.unflushed = append(a.unflushed, overwritten{off, bytes.Clone(p)})
 	for i := 0; i < len(p); i += 8 {
 		binary.LittleEndian.PutUint64(p[i:], a.rnd.Uint64())
 	}
@@ -130,4 +155,24 @@ func (a *application) finish() error {
 	<-a.done
 	a.stop = nil
 	return a.failed()
+}
+
+// abandon waits until the load has ended after the death of its node, and ignores the error that it got.
+func (a *application) abandon() {
+	_ = a.finish()
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.err = nil
+}
+
+// checkAfterCrash returns an error unless the device has each flushed write. A later write may be missing, and is then
+// no longer expected.
+func (a *application) checkAfterCrash(after content) error {
+	for _, before := range a.unflushed {
+		if bytes.Equal(after.got[before.off:before.off+blockSize], before.data) {
+			copy(a.image[before.off:], before.data)
+		}
+	}
+	a.unflushed = nil
+	return after.equals(a.image)
 }

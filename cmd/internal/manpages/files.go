@@ -161,7 +161,7 @@ func daemon(flags *pflag.FlagSet) string {
 	p := roff.New("marsd", 8, "replicate block devices asynchronously")
 	p.Section("SYNOPSIS")
 	p.Para("`marsd` [options]")
-	p.Para("`marsd demo`")
+	p.Para("`marsd demo` [options]")
 	p.Section("DESCRIPTION")
 	p.Para("`marsd` runs on every node of a MARS cluster. On the primary of a resource it serves the device, " +
 		"appends each write to a transaction log and later writes it back to the disk; " +
@@ -181,7 +181,9 @@ func daemon(flags *pflag.FlagSet) string {
 			"If the settings are wrong, the running marsd continues with the old ones.")
 	p.Item("marsd drop-device DEVICE", "Remove a ublk device that waits for marsd. Its users get I/O errors.")
 	p.Item("marsd nbd-client DIR", "Write the TLS files of an external NBD client into DIR.")
-	p.Item("marsd demo", "Show a cluster of three nodes on this machine.")
+	p.Item("marsd demo [--keep] [--tour] [--dir DIR] [--size SIZE]",
+		"Run a cluster of three nodes on this machine, and show an automatic failover and a point-in-time recovery. "+
+			"It needs no root. --keep leaves the cluster running, and --tour shows the commands of the original MARS instead.")
 	p.Section("SIGNALS")
 	p.Item("SIGTERM, SIGINT", "Release the devices, write back to the disks, publish the positions, and exit.")
 	p.Item("SIGHUP", "Read the file of --config again, for --log-rotate-size, --log-level and --verify-rate; "+

@@ -24,7 +24,6 @@ func checkCommand() *cobra.Command {
 
 // hasFilesystem returns an error unless the snapshot in the environment has the magic number of ext4.
 func hasFilesystem(ctx context.Context) error {
-	const magicOffset = 1080
 	c, err := nbdclient.Dial(ctx, nbdclient.Options{Network: "unix", Address: os.Getenv("MARS_SOCKET")})
 	if err != nil {
 		return err
@@ -34,7 +33,7 @@ func hasFilesystem(ctx context.Context) error {
 	if err := c.Read(ctx, p, 0); err != nil {
 		return err
 	}
-	if !bytes.HasPrefix(p[magicOffset:], []byte{0x53, 0xef}) {
+	if !isExt4(p) {
 		return errNoFilesystem
 	}
 	return nil
@@ -74,35 +73,4 @@ func (s *scenario) destroyAndRewind(ctx context.Context) error {
 	}
 	s.ui.say("The old content went through the log like any other write. The next step shows that all replicas have it.")
 	return nil
-}
-
-// overwrite fills the first blocks of the device of n, so that write number fatal hits block 0.
-func (s *scenario) overwrite(ctx context.Context, n *node, blocks, fatal int64) error {
-	c, err := nbdclient.Dial(ctx, s.export(n))
-	if err != nil {
-		return err
-	}
-	defer c.Close()
-	for i := range blocks {
-		if err := c.Write(ctx, bytes.Repeat([]byte{'X'}, blockSize), (i+blocks-fatal)%blocks*blockSize); err != nil {
-			return err
-		}
-	}
-	return c.Flush(ctx)
-}
-
-// awaitReplay waits until nodes have replayed all that beta has written.
-func (s *scenario) awaitReplay(ctx context.Context, nodes ...*node) error {
-	if err := s.quiet(ctx, s.beta(), false, "consistent", resource, "--", "true"); err != nil {
-		return err
-	}
-	return s.until(ctx, "the replicas have replayed everything", func() (bool, string) {
-		want := s.beta().get(res("replay-beta"))
-		for _, n := range nodes {
-			if got := n.get(res("replay-" + n.name)); got != want {
-				return false, n.name + " is at " + got
-			}
-		}
-		return true, ""
-	})
 }

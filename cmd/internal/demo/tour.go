@@ -1,65 +1,79 @@
 package demo
 
 import (
-	"bytes"
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
+	"strings"
 	"time"
 
-	"mars/internal/format/input"
-	"mars/internal/sys/nbdclient"
-	"mars/internal/sys/vfs"
 	"mars/symlinktree"
 )
 
-// res is a path below the resource's directory.
-func res(name string) string { return symlinktree.Resource(resource).Path(name) }
+// prepareTour gives the nodes their disks, and returns the steps that show the commands of the original MARS.
+func (s *scenario) prepareTour() ([]step, error) {
+	for _, n := range s.nodes {
+		if err := n.makeDisk(s.opt.Size); err != nil {
+			return nil, err
+		}
+	}
+	if err := s.fillDisk(); err != nil {
+		return nil, err
+	}
+	s.introduceTour()
+	return []step{
+		{"Three machines, each with a tree, a disk and the daemon, become a cluster", s.formAndShowCluster},
+		{"alpha makes a resource of its disk, and a device appears", s.createResource},
+		{"An ext4 filesystem is written onto the device, through NBD", s.writeImage},
+		{"beta and gamma become replicas, while an application keeps writing", s.joinResource},
+		{"gamma is killed, the application does not notice, gamma comes back", s.killAndRecover},
+		{"Live handover: gamma becomes primary, while the application on alpha keeps writing", s.handover},
+		{"Automatic failover: the primary gamma is killed, beta is promoted, gamma rejoins", s.failOver},
+		{"Everything is read back on beta and compared", s.readBack},
+		{"The filesystem is destroyed; gamma finds the write that did it, and beta rolls back", s.destroyAndRewind},
+		{"The three disks are compared, byte by byte", s.viewAndCompareDisks},
+	}, nil
+}
 
-func (s *scenario) formCluster(ctx context.Context) error {
-	a := s.alpha()
-	if err := s.marsadm(ctx, a, "create-cluster", "--ip="+a.addr); err != nil {
+// fillDisk writes data to alpha's disk, so that the initial sync has something to copy.
+func (s *scenario) fillDisk() error {
+	if _, err := s.app.rnd.Read(s.app.image); err != nil {
 		return err
 	}
-	if err := s.startDaemon(ctx, a); err != nil {
-		return err
+	// Every disk has free space: three quarters of each MiB after the filesystem are left empty here. The initial sync
+	// detects that and does not send them.
+	const mib = 1 << 20
+	for off := imageSize + mib/4; off < len(s.app.image); off += mib {
+		clear(s.app.image[off : off+3*mib/4])
 	}
-	s.ui.say("Watch the cluster in a browser: http://%s/", a.page())
-	for _, n := range s.nodes[1:] {
-		// On real machines this is scp: the secret admits a node to the cluster.
-		s.ui.command(n.name, fmt.Sprintf("cp %s %s", input.ShellWord(a.secret()), input.ShellWord(n.secret())))
-		secret, err := os.ReadFile(a.secret())
-		if err != nil {
-			return err
-		}
-		if err := os.WriteFile(n.secret(), secret, 0o600); err != nil {
-			return err
-		}
-		if err := s.startDaemon(ctx, n); err != nil {
-			return err
-		}
-		if err := s.marsadm(ctx, n, "join-cluster", a.name, a.addr, "--ip="+n.addr); err != nil {
-			return err
-		}
-	}
-	g := s.gamma()
-	err := s.until(ctx, "gamma knows all members", func() (bool, string) {
-		for _, n := range s.nodes {
-			if g.get(symlinktree.IPPath(n.name)) != n.addr {
-				return false, "no address of " + n.name
-			}
-		}
-		return true, ""
-	})
+	f, err := os.OpenFile(s.alpha().disk(), os.O_WRONLY, 0)
 	if err != nil {
 		return err
 	}
+	_, err = f.Write(s.app.image)
+	return errors.Join(err, f.Close())
+}
+
+func (s *scenario) introduceTour() {
+	u := s.ui
+	u.line("%s  three nodes on this machine, one replicated block device", u.paint(bold, "marsd demo"))
+	u.line("")
+	for _, n := range s.nodes {
+		u.line("   %s %s  %s", u.paint(green, n.name+"#"), strings.Repeat(" ", 5-len(n.name)),
+			u.paint(dim, fmt.Sprintf("MARS_ROOT=%s MARS_NODE=%s MARS_SECRET=%s", n.root(), n.name, n.secret())))
+	}
+	u.line("")
+	u.say("%s", u.paint(dim, "In what follows the prompt says on which node a command is typed, /mars stands for its MARS_ROOT."))
+}
+
+func (s *scenario) formAndShowCluster(ctx context.Context) error {
+	if err := s.formCluster(ctx); err != nil {
+		return err
+	}
 	s.ui.say("The state of the cluster is symlinks. Every node has them all; ls -l shows:")
-	s.ui.links(g.links("uuid", "ips/ip-alpha", "ips/ip-beta", "ips/ip-gamma", "actual-gamma/alive"))
+	s.ui.links(s.gamma().links("uuid", "ips/ip-alpha", "ips/ip-beta", "ips/ip-gamma", "actual-gamma/alive"))
 	return nil
 }
 
@@ -78,32 +92,12 @@ func (s *scenario) createResource(ctx context.Context) error {
 }
 
 func (s *scenario) writeImage(ctx context.Context) error {
-	img, err := image()
-	if err != nil {
-		return err
-	}
 	a := s.alpha()
 	s.ui.say("What nbdcopy --flush ext4.img 'nbd+unix:///%s?socket=%s' would do:", resource, a.socket(resource))
-	c, err := nbdclient.Dial(ctx, s.export(a))
+	took, err := s.writeFilesystem(ctx)
 	if err != nil {
 		return err
 	}
-	defer c.Close()
-	if c.Size() != s.opt.Size {
-		return fmt.Errorf("the device has %d bytes instead of %d", c.Size(), s.opt.Size)
-	}
-	const piece = 256 << 10
-	begin := time.Now()
-	for off := int64(0); off < imageSize; off += piece {
-		if err := c.Write(ctx, img[off:off+piece], off); err != nil {
-			return err
-		}
-	}
-	if err := c.Flush(ctx); err != nil {
-		return err
-	}
-	took := time.Since(begin)
-	copy(s.app.image, img)
 	s.ui.check("%s written and flushed in %s: FLUSH means that it is durable in alpha's log", bytesText(imageSize), millis(took))
 	log := filepath.Join(a.root(), res("log-000000001-alpha"))
 	if st, err := os.Stat(log); err == nil {
@@ -232,42 +226,19 @@ func (s *scenario) handover(ctx context.Context) error {
 	return nil
 }
 
-// someWrites is the number of writes that shows that the application works.
-const someWrites = 500
-
-// awaitWrites waits until the application has made further writes.
-func (s *scenario) awaitWrites(ctx context.Context, count int64) error {
-	enough := s.app.written() + count
-	return s.until(ctx, "the application has continued to write", func() (bool, string) {
-		n := s.app.written()
-		return n >= enough, fmt.Sprintf("%d writes", n)
-	})
-}
-
 // readBack compares the device of the new primary with what has been written.
 func (s *scenario) readBack(ctx context.Context) error {
 	b := s.beta()
-	c, err := nbdclient.Dial(ctx, s.export(b))
+	got, err := s.readDevice(ctx, b)
 	if err != nil {
-		return err
-	}
-	defer c.Close()
-	if c.Size() != s.opt.Size {
-		return fmt.Errorf("the device has %d bytes instead of %d", c.Size(), s.opt.Size)
-	}
-	got := make([]byte, s.opt.Size)
-	if err := c.Read(ctx, got, 0); err != nil {
 		return err
 	}
 	if err := s.compare([]content{{"the device on beta", got}}); err != nil {
 		return err
 	}
-	if _, err := exec.LookPath("e2fsck"); err == nil {
-		if err := s.fsck(ctx, got[:imageSize]); err != nil {
-			return err
-		}
+	if err := s.fsck(ctx, got[:imageSize]); err != nil {
+		return err
 	}
-	c.Close()
 	s.ui.say("The application now continues on beta.")
 	if err := s.app.start(ctx, s.export(b)); err != nil {
 		return err
@@ -282,50 +253,7 @@ func (s *scenario) readBack(ctx context.Context) error {
 	return nil
 }
 
-// content is data that must be equal to what was written.
-type content struct {
-	what string
-	got  []byte
-}
-
-// compare checks whole contents against what was written.
-func (s *scenario) compare(list []content) error {
-	want := sha256.Sum256(s.app.image)
-	links := []link{{"written", fmt.Sprintf("sha256 %x", want[:16])}}
-	for _, c := range list {
-		have := sha256.Sum256(c.got)
-		links = append(links, link{c.what, fmt.Sprintf("sha256 %x", have[:16])})
-	}
-	s.ui.links(links)
-	for _, c := range list {
-		for off := 0; off < len(s.app.image); off += blockSize {
-			if !bytes.Equal(c.got[off:off+blockSize], s.app.image[off:off+blockSize]) {
-				return fmt.Errorf("%s differs from what was written, first in the block at %d", c.what, off)
-			}
-		}
-	}
-	s.ui.check("all %s are equal", bytesText(int64(len(s.app.image))))
-	return nil
-}
-
-// fsck checks the filesystem that was read back with e2fsck.
-func (s *scenario) fsck(ctx context.Context, img []byte) error {
-	f := filepath.Join(s.dir, "readback.img")
-	if err := os.WriteFile(f, img, 0o600); err != nil {
-		return err
-	}
-	defer os.Remove(f)
-	out, err := exec.CommandContext(ctx, "e2fsck", "-fn", f).CombinedOutput()
-	if err != nil {
-		s.ui.output(out, 20)
-		return fmt.Errorf("e2fsck of the filesystem on beta: %w", err)
-	}
-	s.ui.check("e2fsck -fn: the filesystem on beta is clean")
-	return nil
-}
-
-// compareDisks waits until all nodes have replayed everything, detaches the disks and compares them.
-func (s *scenario) compareDisks(ctx context.Context) error {
+func (s *scenario) viewAndCompareDisks(ctx context.Context) error {
 	if err := s.awaitReplay(ctx, s.alpha(), s.gamma()); err != nil {
 		return err
 	}
@@ -334,30 +262,9 @@ func (s *scenario) compareDisks(ctx context.Context) error {
 			return err
 		}
 	}
-	// The primary goes last, so that the others get everything that it wrote.
-	for _, n := range []*node{s.alpha(), s.gamma(), s.beta()} {
-		if err := s.marsadm(ctx, n, "down", resource); err != nil {
-			return err
-		}
-	}
-	var disks []content
-	for _, n := range s.nodes {
-		got, err := vfs.ReadFile(vfs.OS, n.disk(), s.opt.Size)
-		if err != nil {
-			return err
-		}
-		disks = append(disks, content{n.disk(), got})
-	}
-	if err := s.compare(disks); err != nil {
+	disks, err := s.readDisks(ctx)
+	if err != nil {
 		return err
 	}
-	if !s.opt.Keep {
-		return nil
-	}
-	for _, n := range []*node{s.beta(), s.alpha(), s.gamma()} {
-		if err := s.marsadm(ctx, n, "up", resource); err != nil {
-			return err
-		}
-	}
-	return nil
+	return s.compare(disks)
 }

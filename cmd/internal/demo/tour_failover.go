@@ -2,11 +2,7 @@ package demo
 
 import (
 	"context"
-	"slices"
-	"strings"
 	"time"
-
-	"mars/internal/format/schema"
 )
 
 // failOver kills the primary gamma under the application on alpha. The failover and the rejoin need no command.
@@ -46,12 +42,4 @@ func (s *scenario) failOver(ctx context.Context) error {
 	}
 	s.ui.say("The application on alpha stops. Its last FLUSH has completed, and the device is closed.")
 	return s.marsadm(ctx, s.alpha(), "close-device", resource)
-}
-
-// awaitStandby waits until a node is ready to be promoted.
-func (s *scenario) awaitStandby(ctx context.Context, primary, n *node) error {
-	return s.until(ctx, n.name+" is a standby", func() (bool, string) {
-		list, _, _ := primary.marsadm(ctx, "view-standbys", resource)
-		return slices.Contains(strings.Fields(string(list)), n.name), primary.get(schema.FailoverState.Of(resource, primary.name).Path)
-	})
 }
