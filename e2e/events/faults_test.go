@@ -16,12 +16,33 @@ import (
 
 func TestForcedFailover(t *testing.T) {
 	t.Parallel()
+	forceFailover(t, func(_, b *rig.Node) { b.PauseFetch() }, func(*rig.Node) {})
+}
+
+// The lost writes are in a log with the number of the first log of the new primary.
+func TestForcedFailoverLosesAWholeLog(t *testing.T) {
+	long(t)
+	forceFailover(t, func(a, b *rig.Node) {
+		rig.WriteAt(t, a, 0, 'K')
+		rig.Settle(a, b)
+		b.PauseFetch()
+		a.Rotate()
+	}, func(primary *rig.Node) {
+		for began := time.Now(); time.Since(began) < 25*time.Second; {
+			rig.WriteAt(t, primary, 0, 'M')
+			primary.Try("status") // a pause of some milliseconds
+		}
+	})
+}
+
+func forceFailover(t *testing.T, prepare func(a, b *rig.Node), writeMore func(primary *rig.Node)) {
 	c := rig.NewCluster(t, 2)
 	a, b := c.Nodes[0], c.Nodes[1]
 	rig.Replicate(a, b, rig.MiB)
-	b.PauseFetch()
+	prepare(a, b)
 	written := time.Now()
 	rig.WriteAt(t, a, 0, 'L')
+	writeMore(a)
 	b.WaitFor("knows of the write", func() bool { return b.View("fetch-rest", "r0") != "0" })
 	a.Kill()
 	killed := time.Now()

@@ -4,7 +4,6 @@ import (
 	"slices"
 	"time"
 
-	"mars/cluster/history"
 	"mars/cluster/internal/model/service"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
@@ -23,6 +22,8 @@ type promotions struct {
 	started symlinktree.Stamp            // links up to this one are of an earlier marsd
 	seq     uint64                       // of the tree
 	highest map[symlinktree.Resource]int // the number of the newest log of this node
+	// losses has what this node has measured while it lacked writes of an unreachable primary. The link ends with that state.
+	losses  map[symlinktree.Resource]schema.MeasuredLoss
 	outages []*outage
 }
 
@@ -37,6 +38,7 @@ type outage struct {
 
 func newPromotions(cfg Config) *promotions {
 	p := &promotions{cfg: cfg, seq: cfg.Tree.Seq(), started: cfg.Tree.Clock().Now(), highest: make(map[symlinktree.Resource]int)}
+	p.losses = make(map[symlinktree.Resource]schema.MeasuredLoss)
 	links := cfg.Tree.Snapshot()
 	for _, r := range symlinktree.Resources(links) {
 		for at := range schema.Lineage.Row.In(links.List(r.Dir())) {
@@ -59,6 +61,9 @@ func (p *promotions) look() {
 	for _, e := range changed {
 		if at, ok := schema.Disk.Row.Match(e.Path); ok && at.Host == p.cfg.Node && e.IsDeleted() {
 			delete(p.highest, at.Res) // a new resource with that name begins with low numbers again
+		}
+		if at, ok := schema.LostTime.Row.Match(e.Path); ok && at.Host == p.cfg.Node && !e.IsDeleted() {
+			p.losses[at.Res] = schema.LostTime.Of(at.Res, at.Host).Parse(e.Value).V
 		}
 		if at, ok := schema.Lineage.Row.Match(e.Path); ok && at.Host == p.cfg.Node && !e.IsDeleted() {
 			begun = append(begun, at)
@@ -84,7 +89,7 @@ func (p *promotions) noteLog(r symlinktree.Resource, log logfile.Name) {
 	if from == "" {
 		return
 	}
-	event, lasted := describePromotion(p.cfg.Status(r), history.Read(links, r), from, log, link.Prev.Position)
+	event, lasted := describePromotion(p.cfg.Status(r), promotion{from: from, log: log, previous: link.Prev.Position, measured: p.losses[r]})
 	if event.Kind == eventlog.Handover {
 		p.cfg.Queue.Record(event)
 		return

@@ -36,12 +36,20 @@ func formerPrimary(t status.Tree, r symlinktree.Resource, log logfile.Name, link
 	return ""
 }
 
-// describePromotion returns the event for the first log of a new primary, which continues the position previous. For a
-// failover it also returns how long the outage has lasted so far, which is negative if that is unknown.
-func describePromotion(
-	c *status.Context, h *history.History, from string, log logfile.Name, previous logfile.Position,
-) (e eventlog.Event, lasted time.Duration) {
+// promotion is the begin of the first log of a new primary.
+type promotion struct {
+	from     string // the old primary
+	log      logfile.Name
+	previous logfile.Position    // what the log continues
+	measured schema.MeasuredLoss // the last loss that this node has measured; it can be of an earlier outage
+}
+
+// describePromotion returns the event of a promotion. For a failover it also returns how long the outage has lasted so
+// far, which is negative if that is unknown.
+func describePromotion(c *status.Context, p promotion) (e eventlog.Event, lasted time.Duration) {
 	t, r := c.Tree, c.Resource()
+	h := history.Read(t, r)
+	from, log, previous := p.from, p.log, p.previous
 	change := &eventlog.RoleChange{From: from, To: log.Host}
 	begun := schema.Lineage.For(r, log).Read(t).Stamp
 	e = eventlog.Event{Kind: eventlog.Failover, Time: c.Real.Add(-c.Age(begun)), Resources: []string{c.Res}, Host: log.Host, Failover: change}
@@ -65,7 +73,7 @@ func describePromotion(
 		}
 		return e, c.Age(takeover.At)
 	}
-	loss := forcedLossOf(c, h, from, previous, lostBytes)
+	loss := forcedLossOf(c, h, p)
 	change.Cause, change.LossSeconds = forcedCause(contact), loss.limit()
 	e.Text = fmt.Sprintf("forced failover from %s to %s; %[1]s %[3]s. %s", from, log.Host, change.Cause, loss.text(from))
 	if !contact.Heard {
@@ -97,13 +105,12 @@ type forcedLoss struct {
 	unknown time.Duration // the time in which it can have written without a report
 }
 
-func forcedLossOf(c *status.Context, h *history.History, from string, previous logfile.Position, lostBytes int64) (loss forcedLoss) {
-	t, r := c.Tree, c.Resource()
+func forcedLossOf(c *status.Context, h *history.History, p promotion) (loss forcedLoss) {
+	t, r, from := c.Tree, c.Resource(), p.from
 	if lossless := schema.Lossless.Of(r, c.Node).Read(t); lossless.V && lossless.Stamp > schema.Primary.Of(r).Read(t).Stamp {
 		return loss
 	}
-	reach := rolerules.Reach{Has: previous, End: previous, Lost: lostBytes, Unlogged: h.HasUnlogged(from, c.Node), Writer: from}
-	loss.known = rolerules.LostTime(c, reach)
+	loss.known = lostTime(*c, h, p)
 	switch contact := c.Contact(from); {
 	case !contact.Heard:
 		loss.known = -1
@@ -111,6 +118,22 @@ func forcedLossOf(c *status.Context, h *history.History, from string, previous l
 		loss.unknown = max(contact.Silence, time.Millisecond)
 	}
 	return loss
+}
+
+// lostTime returns an upper limit for the time in which the old primary has made the writes that the new one lacks.
+func lostTime(c status.Context, h *history.History, p promotion) time.Duration {
+	reach := rolerules.Reach{
+		Has: p.previous, End: p.previous, Writer: p.from,
+		Lost: h.WrittenBeyond(p.from, c.Node), Unlogged: h.HasUnlogged(p.from, c.Node),
+	}
+	if h.Length(p.previous.Log) <= p.previous.Offset {
+		c.LogAge = nil // the new log has replaced the ages of the lost ones
+	}
+	span := rolerules.LostTime(&c, reach)
+	if span > 0 && p.measured.From == p.previous.String() && p.measured.Until == c.StampOf(p.from, "fetch") {
+		return min(span, p.measured.Span)
+	}
+	return span
 }
 
 // limit returns the upper limit of the loss until the failover, in seconds; nil if there is none.
