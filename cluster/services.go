@@ -22,7 +22,7 @@ func (n *Node) openServices(ctx context.Context) {
 	runDir, _ := filepath.Abs(filepath.Join(n.cfg.NBDDir, ".services-"+n.cfg.Node))
 	n.services = machine.NewHost(services.Config{
 		Node: n.cfg.Node, Root: n.cfg.Root, FS: n.cfg.FS, RunDir: runDir, Allowed: allowed, HasDriver: n.cfg.BlockDevices != nil,
-		Storage: n.storagePaths,
+		Storage: n.storagePaths, Log: n.log,
 	})
 	ctx, cancel := context.WithTimeout(ctx, worker.ServiceRemovalLimit)
 	defer cancel()

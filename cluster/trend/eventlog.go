@@ -43,6 +43,7 @@ func (o *observer) endProblems(here map[string]bool, now time.Time) (events []Ev
 func (o *observer) forEventLog(events []Event) (list []eventlog.Event) {
 	events = slices.Concat(events, o.worsened)
 	o.worsened = nil
+	defer clear(o.causes)
 	for _, e := range events {
 		logged, ok := o.asLogged(e)
 		if !ok {
@@ -54,6 +55,9 @@ func (o *observer) forEventLog(events []Event) (list []eventlog.Event) {
 		})
 		if i < 0 {
 			i, list = len(list), append(list, logged)
+		}
+		if list[i].Cause != logged.Cause {
+			list[i].Cause = "" // it would be wrong for some of the resources
 		}
 		if e.Resource != "" {
 			list[i].Resources = append(list[i].Resources, e.Resource)
@@ -75,6 +79,7 @@ func (o *observer) asLogged(e Event) (logged eventlog.Event, ok bool) {
 		logged.Kind = eventlog.Solved
 		if _, begins := endKind[e.Kind]; begins {
 			logged.Kind, logged.Severity = eventlog.Problem, o.severities[problemOf(e)].String()
+			logged.Cause = o.causes[problemOf(e)]
 		}
 	}
 	return logged, true

@@ -28,3 +28,14 @@ func TestConditionInTheEventLog(t *testing.T) {
 		t.Errorf("%q, want %q", logged, want)
 	}
 }
+
+func TestCauseOfACondition(t *testing.T) {
+	o, now := newObserver(new(Trend)), time.Unix(1_800_000_000, 0)
+	failed := []status.Finding{{About: "a", Condition: status.Condition{Name: "service-failed", Severity: status.Critical,
+		Problem: "the service has failed on a: db.service has stopped"}}}
+	o.problems("db", failed, now)
+	got := o.forEventLog(o.problems("db", failed, now.Add(confirmAfter)))
+	if len(got) != 1 || got[0].Text != "the service has failed on a" || got[0].Cause != "db.service has stopped" {
+		t.Errorf("%+v", got)
+	}
+}

@@ -66,6 +66,7 @@ type observer struct {
 	failedOver     map[string]int64      // Unix time of the last recorded failover, by resource
 	last           map[Series]Sample
 	severities     map[problem]status.Severity // the worst one of each open condition that this observer has seen
+	causes         map[problem]string          // of the conditions that have begun, until the event log has them
 	worsened       []Event                     // open conditions whose severity has risen, until the event log has them
 }
 
@@ -73,7 +74,7 @@ type observer struct {
 func newObserver(t *Trend) *observer {
 	o := &observer{open: openProblems(t.events), pending: make(map[problem]time.Time), primary: make(map[string]string),
 		withoutPrimary: make(map[string]time.Time), failedOver: make(map[string]int64), last: make(map[Series]Sample),
-		severities: make(map[problem]status.Severity)}
+		severities: make(map[problem]status.Severity), causes: make(map[problem]string)}
 	for _, e := range t.events {
 		switch e.Kind {
 		case RoleChanged:
@@ -193,6 +194,8 @@ func (o *observer) problems(resource string, findings []status.Finding, now time
 		e := Event{Time: first, Resource: resource, Host: f.About, Kind: ProblemFound, Condition: f.Name, Text: shortText(f)}
 		if k, ok := conditionKinds[f.Name]; ok {
 			e.Kind, e.Text = k.kind, fmt.Sprintf(k.text, f.About)
+		} else if cause, ok := strings.CutPrefix(f.Problem, e.Text+": "); ok {
+			o.causes[p] = cause
 		}
 		o.open[p] = e
 		o.severities[p] = f.Severity

@@ -34,7 +34,7 @@ type Event struct {
 
 	Condition string `json:"condition,omitempty"` // of a Problem or Solved; see docs/reference/CONDITIONS.md
 	Severity  string `json:"severity,omitempty"`
-	Cause     string `json:"cause,omitempty"` // of an Action
+	Cause     string `json:"cause,omitempty"` // of an Action or a Problem
 
 	Failover *RoleChange     `json:"failover,omitempty"` // of a Handover, a Failover or Recovered
 	Gap      *Interval       `json:"gap,omitempty"`

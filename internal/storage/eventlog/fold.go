@@ -40,6 +40,9 @@ func Fold(events []Event) []Event {
 		i, found := open[key]
 		switch {
 		case found && belongsTo(e, folded[i]):
+			if !overlap(folded[i], e) && folded[i].Cause != e.Cause {
+				folded[i].Cause = "" // it would be wrong for some of the resources
+			}
 			folded[i].Resources = append(folded[i].Resources, e.Resources...)
 			continue
 		case slices.Contains([]Kind{Problem, Solved, Action, Handover, Failover, Recovered}, e.Kind):

@@ -63,6 +63,9 @@ func (l Layout) Text(e eventlog.Event) string {
 	if e.Kind == eventlog.Problem && e.Severity != "" {
 		text = e.Severity + " " + text
 	}
+	if e.Kind == eventlog.Problem && e.Cause != "" {
+		text += ": " + e.Cause
+	}
 	return text
 }
 

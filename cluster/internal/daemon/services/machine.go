@@ -16,6 +16,7 @@ package services
 
 import (
 	"context"
+	"log/slog"
 	"maps"
 	"net/netip"
 	"time"
@@ -30,6 +31,7 @@ import (
 
 // Config describes a node to its Host.
 type Config struct {
+	Log        *slog.Logger // nil: nothing is logged
 	Node, Root string
 	FS         vfs.FS // of Root
 	RunDir     string // for the state that outlives marsd, but not a boot

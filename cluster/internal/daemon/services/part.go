@@ -13,6 +13,7 @@ import (
 	"mars/cluster/internal/planning"
 	"mars/cluster/internal/planning/serviceplan"
 	"mars/internal/format/schema"
+	"mars/internal/sys/logkey"
 	"mars/symlinktree"
 )
 
@@ -202,12 +203,13 @@ func (p *Part) Execute(_ *symlinktree.Snapshot, a planning.Action) (replica.Tran
 		p.noteSizes()
 		p.runner.begin(step{name: planning.StepStart, do: func(ctx context.Context) error { return p.start(ctx, t) }})
 	case serviceplan.Restart:
+		p.Log.Warn("restarting the service", logkey.Because, a.Cause)
 		p.noteSizes()
 		p.runner.begin(step{name: planning.StepStart, do: func(ctx context.Context) error { return p.restart(ctx, t, a.Mode) }})
 	case serviceplan.Stop:
 		p.runner.begin(step{name: planning.StepStop, mode: a.Mode, do: func(ctx context.Context) error { return p.stop(ctx, a.Mode) }})
 	case serviceplan.Grow:
-		p.runner.begin(step{name: planning.StepGrow, do: func(ctx context.Context) error { return p.grow(ctx, t, a.Volume) }})
+		p.runner.begin(step{name: planning.StepGrow, do: func(ctx context.Context) error { return p.machine.Grow(ctx, t, a.Volume) }})
 	case serviceplan.Probe:
 		p.runner.begin(step{name: planning.StepProbe, do: func(ctx context.Context) error { return p.probe(ctx, t) }})
 	case serviceplan.Reserve:

@@ -33,7 +33,7 @@ func (p *Part) start(ctx context.Context, t Target) error {
 		return err
 	}
 	for _, name := range growDue {
-		_ = p.grow(ctx, t, name) // it stays due, so the planner repeats it and reports the failure
+		_ = p.machine.Grow(ctx, t, name) // it stays due, so the planner repeats it and reports the failure
 	}
 	if t.Wish.Address.IsValid() {
 		if err := p.address.take(ctx, t.Wish.Address); err != nil {
@@ -45,11 +45,6 @@ func (p *Part) start(ctx context.Context, t Target) error {
 
 // restart goes on after a failed stop, because a shell in a healthy mount must not keep the application down.
 func (p *Part) restart(ctx context.Context, t Target, mode planning.StopMode) error {
-	cause := "it has failed"
-	if mode == planning.StopEvicting {
-		cause = "its file system has failed"
-	}
-	p.Log.Warn("restarting the service", logkey.Because, cause)
 	if err := p.stop(ctx, mode); err != nil {
 		if ctx.Err() != nil {
 			return err
@@ -119,14 +114,5 @@ func (p *Part) format(ctx context.Context, t Target, name string) error {
 		return err
 	}
 	p.Log.Info("made a file system on "+volume.DeviceName(p.Res, name), logkey.Because, "the volume is new and empty")
-	return nil
-}
-
-// grow enlarges the file system of a volume.
-func (p *Part) grow(ctx context.Context, t Target, name string) error {
-	if err := p.machine.Grow(ctx, t, name); err != nil {
-		return err
-	}
-	p.Log.Info("enlarged the file system on "+volume.DeviceName(p.Res, name), logkey.Because, "the volume has grown")
 	return nil
 }

@@ -38,7 +38,10 @@ type Start struct{}
 func (Start) String() string { return "start-service" }
 
 // Restart is Start after a stop of all parts. A mount that the mode cannot free stays.
-type Restart struct{ Mode planning.StopMode }
+type Restart struct {
+	Mode  planning.StopMode
+	Cause string // for the event log
+}
 
 func (r Restart) String() string {
 	if r.Mode >= planning.StopEvicting {

@@ -26,13 +26,14 @@ func (p *planner) mayHang() bool {
 // database can be in its crash recovery.
 func (p *planner) startAction() planning.Action {
 	hasFailed := p.Died != "" || p.Health.Defect() != "" || p.Failure.Step == planning.StepStart
+	cause := cmp.Or(p.Died, p.Health.Defect(), "its last start has failed")
 	switch {
 	case !p.StartRecorded || !hasFailed:
 		return Start{}
 	case p.Health.Filesystem.Text != "": // only a new mount helps
-		return Restart{Mode: planning.StopEvicting}
+		return Restart{Mode: planning.StopEvicting, Cause: cause}
 	}
-	return Restart{Mode: planning.StopBounded}
+	return Restart{Mode: planning.StopBounded, Cause: cause}
 }
 
 // pause leaves a stopped unit to the administrator or the package that has stopped it.

@@ -10,6 +10,7 @@ import (
 
 	"mars/cluster/internal/daemon/services"
 	"mars/internal/format/servicespec"
+	"mars/internal/sys/logkey"
 )
 
 // unproven returns the volumes whose file system neither a mount nor Probe shows.
@@ -74,16 +75,29 @@ func (m *machine) Grow(ctx context.Context, t services.Target, volume string) er
 	if err != nil || !mount.exists() {
 		return err
 	}
-	size := sectorsOf(device)
+	size, blocks := sectorsOf(device), blocksOf(mount.Point)
 	if filesystemOf(t, volume) == servicespec.XFS {
 		_, err = runOnVolume(ctx, "xfs_growfs", "-d", mount.Point)
 	} else {
 		_, err = runOnVolume(ctx, "resize2fs", device)
 	}
-	if err == nil {
-		m.grown[volume] = size
+	if err != nil {
+		return err
 	}
-	return err
+	m.grown[volume] = size
+	if blocksOf(mount.Point) > blocks {
+		m.Log.Info("enlarged the file system at "+mount.Point, logkey.Because, "its volume has grown", logkey.Resource, string(m.res))
+	}
+	return nil
+}
+
+// blocksOf returns the size of a mounted file system in its blocks; 0 if that is unknown.
+func blocksOf(point string) uint64 {
+	var st unix.Statfs_t
+	if unix.Statfs(point, &st) != nil {
+		return 0
+	}
+	return st.Blocks
 }
 
 // sectorsOf returns the size of a block device as the kernel prints it.

@@ -15,6 +15,8 @@
 package machine
 
 import (
+	"cmp"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -49,6 +51,7 @@ type host struct {
 }
 
 func newHost(cfg services.Config, units systemd.Config) *host {
+	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
 	engine := systemd.New(units)
 	h := &host{
 		Config: cfg, engine: engine, units: &unitStates{engine: engine}, procDir: mounttable.Self, devDir: "/dev",
