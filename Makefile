@@ -23,25 +23,33 @@ INSTALL := install -D -m 644
 
 DOCDIR   = $(DESTDIR)$(PREFIX)/share/doc/mars
 # The manual, and the sources to which it links. They keep their paths, so that the links work.
-MANUAL   = README.md CHANGELOG.md CONTRIBUTING.md docs/*.md docs/*/*.md docs/*.png \
+MANUAL   = README.md CHANGELOG.md CONTRIBUTING.md docs/*.md docs/*/*.md docs/*.png docs/*.svg \
            $(shell find cluster/internal -name DESIGN.md) internal/storage/badblocks/DESIGN.md internal/storage/logtail/DESIGN.md \
            cluster/status/DESIGN.md internal/storage/snapshot/DESIGN.md cluster/admin/doc.go cluster/admin/example_test.go \
            cluster/internal/cli/adm/differences.md
 
-# Pages that a release has installed in another directory, as OLD:NEW. The old path leads to the new one.
-MOVED_PAGES = cluster/internal/daemon/auto/arbiter:cluster/internal/daemon/auto/raftstore \
-              cluster/internal/daemon/past:cluster/internal/daemon/pitr \
-              cluster/internal/daemon/rescue:cluster/internal/daemon/readrepair \
-              internal/format/logtail:internal/storage/logtail \
-              internal/format/lost:internal/storage/badblocks \
-              internal/format/snapshot:internal/storage/snapshot
+# Pages that a release has installed at another path, as OLD:NEW. Released programs and alert rules name the old paths,
+# so each gets a page with a link. A symlink would break the relative links of its target.
+MOVED_PAGES = cluster/internal/daemon/auto/arbiter/DESIGN.md:cluster/internal/daemon/auto/raftstore/DESIGN.md \
+              cluster/internal/daemon/past/DESIGN.md:cluster/internal/daemon/pitr/DESIGN.md \
+              cluster/internal/daemon/rescue/DESIGN.md:cluster/internal/daemon/readrepair/DESIGN.md \
+              internal/format/logtail/DESIGN.md:internal/storage/logtail/DESIGN.md \
+              internal/format/lost/DESIGN.md:internal/storage/badblocks/DESIGN.md \
+              internal/format/snapshot/DESIGN.md:internal/storage/snapshot/DESIGN.md \
+              docs/KUBERNETES.md:docs/integrate/KUBERNETES.md \
+              docs/LOG-FORMAT.md:docs/internals/LOG-FORMAT.md \
+              docs/TREE-SCHEMA.md:docs/internals/TREE-SCHEMA.md \
+              docs/MONITORING.md:docs/operate/MONITORING.md \
+              docs/CLI-JSON.md:docs/reference/CLI-JSON.md \
+              docs/CONDITIONS.md:docs/reference/CONDITIONS.md \
+              docs/VIEWS.md:docs/reference/VIEWS.md
 
 install-doc: ## the manual and its examples
 	$(INSTALL) LICENSE $(DOCDIR)/copyright
 	set -e; for file in $(MANUAL); do $(INSTALL) $$file $(DOCDIR)/$$file; done
-	set -e; for move in $(MOVED_PAGES); do old=$${move%:*}; new=$${move#*:}/DESIGN.md; \
-		echo "This page has moved to [$$new]($$(realpath -m --relative-to=$$old $$new))." | \
-		$(INSTALL) /dev/stdin $(DOCDIR)/$$old/DESIGN.md; done
+	set -e; for move in $(MOVED_PAGES); do old=$${move%:*}; new=$${move#*:}; \
+		echo "This page has moved to [$$new]($$(realpath -m --relative-to=$${old%/*} $$new))." | \
+		$(INSTALL) /dev/stdin $(DOCDIR)/$$old; done
 	install -D -t $(DOCDIR)/examples packaging/examples/postgresql-snapshot
 	$(INSTALL) -t $(DOCDIR)/examples packaging/examples/*.yaml packaging/examples/cluster.schema.json
 	$(INSTALL) -t $(DOCDIR)/examples/systemd-templates packaging/examples/systemd-templates/*

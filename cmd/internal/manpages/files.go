@@ -3,7 +3,6 @@ package main
 import (
 	"errors"
 	"fmt"
-	"maps"
 	"os"
 	"path/filepath"
 	"strings"
@@ -41,7 +40,6 @@ func generate(root string) (map[string]string, error) {
 	manual, reference, _ := cli.Manual()
 	files := map[string]string{"docs/man/marsadm.8": manual, "docs/man/mars.5": tree(), "docs/reference/CONDITIONS.md": conditions()}
 	files["docs/reference/COMMANDS.md"] = commandsPage(reference)
-	maps.Copy(files, redirects())
 	for shell, name := range map[string]string{"bash": "marsadm.bash", "zsh": "_marsadm", "fish": "marsadm.fish"} {
 		text, err := cli.CompletionScript(shell)
 		if err != nil {

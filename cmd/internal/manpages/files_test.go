@@ -22,8 +22,8 @@ func TestCurrent(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(files) != 18 {
-		t.Errorf("%d files, want 18", len(files))
+	if len(files) != 11 {
+		t.Errorf("%d files, want 11", len(files))
 	}
 	for name, want := range files {
 		got, err := os.ReadFile(filepath.Join(root, name))
