@@ -42,7 +42,9 @@ func bootPostgresLab(t *testing.T, share string) postgresLab {
 // follow types a recipe, which makes hosta the primary, and prepares the database for a ledger.
 func (l postgresLab) follow(r recipe) {
 	l.t.Helper()
-	rig.WriteFile(l.t, l.machines["hosta"].Path("/cluster.yaml"), 0o600, r.files["yaml"])
+	if file, shown := r.files["yaml"]; shown {
+		rig.WriteFile(l.t, l.machines["hosta"].Path("/cluster.yaml"), 0o600, file)
+	}
 	l.typeAll(r.commands)
 	l.run("hosta", `su - postgres -c "psql -c \"alter user postgres password 'secret'; create table ledger (n int)\""`)
 }

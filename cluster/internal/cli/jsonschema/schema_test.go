@@ -44,7 +44,8 @@ func TestSchemaAgreesWithMarsadm(t *testing.T) {
 		t.Fatal(err)
 	}
 	files := map[string]bool{
-		string(read(t, "packaging/examples/cluster.yaml")): true,
+		string(read(t, "packaging/examples/cluster.yaml")):   true,
+		string(read(t, "packaging/examples/two-sites.yaml")): true,
 
 		"defaults:\nresources:\n  db:\n":                                           true,
 		"x-base: &base {size: 1G}\nresources: {db: {<<: *base, follow: true}}":     true,
