@@ -10,7 +10,7 @@ maintainer: MARS in userspace <mars@localhost>
 description: |
   replication of block devices for disaster recovery and high availability
   Writes are logged on the primary and replayed in order on any number of
-  secondaries, over any distance. By default the application never waits for the network.
+  secondaries, over any distance. Replication is asynchronous by default.
 license: Apache-2.0
 recommends: [kmod]
 rpm:
