@@ -53,7 +53,7 @@ func TestManualTwoSites(t *testing.T) {
 	l.run("hosta", "systemctl start marsd && marsadm wait-cluster")
 	l.run("hostb", "marsadm wait-cluster")
 	failback := section("Fail back")[0].command
-	l.run("hostb", failback+" || "+failback+" --force") // PostgreSQL has written behind the cut
+	l.run("hostb", failback+" || "+failback+" --force") // PostgreSQL may have written behind the cut
 	l.awaitRowOn("hosta")
 
 	l.typeAll(section("Add a witness"))
