@@ -12,6 +12,7 @@ import (
 	"mars/internal/storage/eventlog"
 	"mars/internal/storage/rpo"
 	"mars/internal/sys/uptime"
+	"mars/symlinktree"
 )
 
 // longestPause is the most time between two steps that counts as watched. In a longer one, marsd or its machine was
@@ -85,13 +86,20 @@ func (s *riskSampler) sample(c *status.Context) {
 	s.add(c.Res, s.now, risk)
 }
 
-// resourceAge returns how long ago this node has created the resource of the context. The link for log 0 marks that.
+// resourceAge returns how long ago this node has created the resource of the context. The creation marks the place before
+// the first log, whose number is higher if a deleted resource has had that name.
 func resourceAge(c *status.Context) (age time.Duration, known bool) {
-	link := schema.Version.Of(c.Resource(), 0, c.Node)
-	if !link.Exists(c.Tree) {
+	r := c.Resource()
+	before := max(0, schema.SkipCheck.Of(r, c.Node).Get(c.Tree).Seq-1)
+	mark := schema.Version.Of(r, before, c.Node).Read(c.Tree)
+	if mark.State != schema.Present || mark.V.Digest != symlinktree.ZeroDigest || mark.V.Origin != c.Node {
 		return 0, false
 	}
-	return max(0, c.Age(link.Read(c.Tree).Stamp)), true
+	age = max(0, c.Age(mark.Stamp))
+	if id := schema.ResourceID.Of(r).Read(c.Tree); id.State == schema.Present {
+		age = max(age, c.Age(id.Stamp)) // a resync after emergency mode can leave the same mark
+	}
+	return age, true
 }
 
 func (s *riskSampler) add(res string, now time.Duration, risk status.DataAtRisk) {

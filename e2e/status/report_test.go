@@ -324,8 +324,43 @@ func TestReportOfRecoveryTests(t *testing.T) {
 	rig.Tool(t, "find", b.Path("archive"), "-type", "f", "-name", "*.*.*.*", "-exec", "truncate", "-s", "-9", "{}", "+")
 	rig.MustFail(b, time.Minute, "archive", "check", b.Path("archive"), "--read")
 	a.WaitFor("reports the failed check", func() bool { return !figuresOn(a).ArchiveCheck.Passed })
+	b.Stop() // it would write the archive again
+	if err := os.RemoveAll(b.Path("archive")); err != nil {
+		t.Fatal(err)
+	}
+	rig.MustFail(b, time.Minute, "archive", "check", b.Path("archive"))
+	if text := b.Adm("report"); !strings.Contains(text, "without reading the data") {
+		t.Errorf("the check of a deleted archive is not the last one:\n%s", text)
+	}
 	a.Stop()
 	if f := figuresOn(a); f.Within+f.Outside == 0 || f.Drill == nil {
 		t.Errorf("without marsd the report has %+v", f)
 	}
+}
+
+func TestReportOfARecreatedResource(t *testing.T) {
+	testutil.Long(t)
+	t.Parallel()
+	a := rig.NewCluster(t, 1).Nodes[0]
+	create := func(disk string) time.Time {
+		began := time.Now().Truncate(time.Second)
+		a.CreateResource(a.Disk(disk, rig.MiB))
+		return began
+	}
+	from := func() time.Time {
+		var doc struct{ Resources []struct{ From time.Time } }
+		if err := json.Unmarshal([]byte(a.Adm("report", "--json")), &doc); err != nil {
+			t.Fatal(err)
+		}
+		return doc.Resources[0].From
+	}
+	const slack = 3 * time.Second
+	first := create("first")
+	a.WaitFor("reports from the creation on", func() bool { return from().After(first.Add(-slack)) && time.Since(first) > 3*slack })
+	a.Adm("secondary", "r0")
+	a.Adm("down", "r0")
+	a.Adm("leave-resource", "r0")
+	a.Adm("delete-resource", "r0")
+	second := create("second")
+	a.WaitFor("reports from the second creation on", func() bool { return from().After(second.Add(-slack)) })
 }

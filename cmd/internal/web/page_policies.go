@@ -1,6 +1,9 @@
 package web
 
-import "mars/cluster/status"
+import (
+	"mars/cluster/status"
+	"mars/internal/format/redact"
+)
 
 func policyTable(sum *status.Summary) *table {
 	t := newTable("Settings that are not satisfied yet", "Resource", "Key", "State", "Cause")
@@ -15,7 +18,7 @@ func policyTable(sum *status.Summary) *table {
 		if w.Resource == "" {
 			first.Name = "the cluster"
 		}
-		t.add(first, plain(w.Key), plain(state), plain(w.Cause))
+		t.add(first, plain(w.Key), plain(state), plain(redact.Public(w.Cause)))
 	}
 	return t
 }

@@ -12,6 +12,7 @@ import (
 
 	"mars/cluster/status"
 	"mars/cluster/trend"
+	"mars/internal/format/redact"
 	"mars/internal/sys/lists"
 )
 
@@ -227,8 +228,9 @@ func names(list []string) string {
 	return status.Printable(strings.Join(list, ", ")) + rest
 }
 
+// newProblem leaves out the output of programs, because the page has no password.
 func newProblem(p status.Problem, parts ...status.Problem) problem {
-	out := problem{Badge: badgeOf(p.Level), Resources: names(p.Resources), Text: status.Printable(p.Text),
+	out := problem{Badge: badgeOf(p.Level), Resources: names(p.Resources), Text: status.Printable(redact.Public(p.Text)),
 		Effect: status.Printable(p.Effect), On: status.Printable(p.On)}
 	out.Action = status.Printable(p.Command)
 	if len(p.Resources) > 1 && hasWord(p.Text, p.Resources[0]) && len(parts) == 0 {

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"mars/cluster/status"
+	"mars/internal/format/redact"
 )
 
 // The metrics of a resource with a service.
@@ -43,7 +44,7 @@ func serviceTable(sum *status.Summary) *table {
 		}
 		parts := strings.Join(slices.Concat(s.Mounts, s.Units), ", ")
 		unfit := strings.Join(slices.Sorted(maps.Keys(s.Unfit)), ", ")
-		t.add(rowOf(r.Resource, serviceBadge(s)), cell{Text: s.State, Note: s.Cause}, node, plain(s.Address), plain(parts), plain(unfit))
+		t.add(rowOf(r.Resource, serviceBadge(s)), cell{Text: s.State, Note: redact.Public(s.Cause)}, node, plain(s.Address), plain(parts), plain(unfit))
 	}
 	return t
 }

@@ -61,7 +61,7 @@ func (w *Writer) Collect(author Author, now time.Time) error {
 	if err != nil || w.lost == nil {
 		return err
 	}
-	gap := Event{Kind: Gap, Time: w.lost.From, Host: w.dir.node, Gap: w.lost, Seconds: w.lost.To.Sub(w.lost.From).Seconds(),
+	gap := Event{Kind: Gap, Time: w.lost.To, Host: w.dir.node, Gap: w.lost, Seconds: w.lost.To.Sub(w.lost.From).Seconds(),
 		Text: "events of " + w.dir.node + " may be missing, because marsd was killed or its root could not be written"}
 	if err := w.move(author, []submission{{path: witness, events: []Event{w.dir.prepare(gap)}}}); err != nil {
 		return err

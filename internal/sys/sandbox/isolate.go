@@ -36,6 +36,10 @@ func isolate(job Job) error {
 	if err != nil {
 		return err
 	}
+	// First, because resolve can hang on a failed disk, and the mounts of production must not stay pinned then.
+	if err := detachMounts(nil); err != nil {
+		return err
+	}
 	hidden := resolve(job.Hide)
 	if err := detachMounts(hidden); err != nil {
 		return err

@@ -16,8 +16,12 @@ import (
 // shell returns a step that runs a script. It skips the test where no sandbox can be made.
 func shell(t *testing.T, script string) Step {
 	t.Helper()
-	if err := Run(t.Context(), Job{}, new(testutil.Log)); err != nil {
+	switch err := Run(t.Context(), Job{}, new(testutil.Log)); {
+	case err == nil:
+	case strings.Contains(err.Error(), "not permitted"), strings.Contains(err.Error(), "permission denied"):
 		testutil.Skip(t, "no sandbox can be made here: "+err.Error())
+	default:
+		t.Fatal(err)
 	}
 	return Step{Program: []string{"/bin/sh", "-exc", script}}
 }

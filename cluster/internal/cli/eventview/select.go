@@ -14,12 +14,10 @@ type Selection struct {
 	Since     time.Time
 }
 
-// Apply returns the selected events, and reuses the slice. A gap concerns every resource, and counts until its end.
+// Apply returns the selected events, and reuses the slice. A gap concerns every resource.
 func (s Selection) Apply(events []eventlog.Event) []eventlog.Event {
 	return slices.DeleteFunc(events, func(e eventlog.Event) bool {
-		if e.Gap != nil {
-			return e.ClusterTime().Add(e.Gap.To.Sub(e.Gap.From)).Before(s.Since)
-		}
-		return e.ClusterTime().Before(s.Since) || (len(s.Resources) > 0 && !slices.ContainsFunc(s.Resources, e.Concerns))
+		isOfOthers := len(s.Resources) > 0 && e.Gap == nil && !slices.ContainsFunc(s.Resources, e.Concerns)
+		return isOfOthers || e.ClusterTime().Before(s.Since)
 	})
 }

@@ -49,8 +49,8 @@ func (l Layout) Text(e eventlog.Event) string {
 	case e.Kind == eventlog.Change && len(e.Arguments) > 0:
 		return e.Text + ": " + strings.Join(e.Arguments, " -> ")
 	case e.Gap != nil:
-		end := e.ClusterTime().Add(e.Gap.To.Sub(e.Gap.From))
-		return "until " + end.In(l.Zone).Format(timeFormat) + ", " + e.Text
+		begin := e.ClusterTime().Add(-e.Gap.To.Sub(e.Gap.From))
+		return "since " + begin.In(l.Zone).Format(timeFormat) + ", " + e.Text
 	}
 	text := e.Text
 	if len(e.Resources) > 0 {
@@ -60,7 +60,7 @@ func (l Layout) Text(e eventlog.Event) string {
 		}
 		text = wording.Names(e.Resources, named) + ": " + text
 	}
-	if e.Kind == eventlog.Problem && e.Severity != "" {
+	if e.Kind == eventlog.Problem && e.Severity != "" && e.Condition != "sync-running" { // status warns of a sync, but it is routine
 		text = e.Severity + " " + text
 	}
 	if e.Kind == eventlog.Problem && e.Cause != "" {

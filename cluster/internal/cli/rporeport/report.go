@@ -156,15 +156,23 @@ func (r *Resource) addEvents(events []eventlog.Event, src Source) {
 	}
 }
 
-// addRehearsal takes the last drill from the links if the event log lacks it: a node of release 0.6 writes no events.
+// addRehearsal takes the last drill from the links if the event log lacks it: a node of release 0.6 writes no events. A
+// pass does not hide that the last drill of another member has failed.
 func (r *Resource) addRehearsal(list []status.RehearsalReport, now time.Time) {
 	if len(list) == 0 {
 		return
 	}
 	const sameDrill = time.Minute // ages of links are not exact
-	last := list[0]
-	began := now.Add(-time.Duration((last.Age + last.Duration) * float64(time.Second))).Round(time.Second)
-	if r.Drill == nil || (began.Sub(r.Drill.Time) > sameDrill && r.Drill.Host != last.Host) {
-		r.Drill = &Test{Time: began, Host: last.Host, Passed: last.Passed, Seconds: last.Duration}
+	if last := testOf(list[0], now); r.Drill == nil || (last.Time.Sub(r.Drill.Time) > sameDrill && r.Drill.Host != last.Host) {
+		r.Drill = last
 	}
+	isOpenFailure := func(other status.RehearsalReport) bool { return !other.Passed && other.Host != r.Drill.Host }
+	if i := slices.IndexFunc(list, isOpenFailure); i >= 0 && r.Drill.Passed {
+		r.Drill = testOf(list[i], now)
+	}
+}
+
+func testOf(r status.RehearsalReport, now time.Time) *Test {
+	began := now.Add(-time.Duration((r.Age + r.Duration) * float64(time.Second))).Round(time.Second)
+	return &Test{Time: began, Host: r.Host, Passed: r.Passed, Seconds: r.Duration}
 }

@@ -99,7 +99,13 @@ func (r Resource) riskText(seconds *float64) string {
 	return "unknown"
 }
 
-func (r Resource) worstText() string { return r.riskText(r.Worst) }
+// worstText does not hide the time without a copy, in which all data was at risk.
+func (r Resource) worstText() string {
+	if r.NoCopy > 0 && r.Worst != nil {
+		return "no copy; else " + Span(*r.Worst)
+	}
+	return r.riskText(r.Worst)
+}
 
 func (r Resource) p99Text() string { return r.riskText(r.P99) }
 
@@ -168,11 +174,15 @@ func (r Resource) riskLines() []Line {
 	case r.Worst == nil:
 		return []Line{{Text: "unknown: no primary has recorded anything in this period"}}
 	}
-	worst := "worst: " + r.worstText()
+	worst := "worst: " + Span(*r.Worst)
 	if *r.Worst > 0 {
 		worst += ", shortly before " + r.WorstBefore.Add(time.Minute-1).Format(TimeFormat)
 	}
-	return []Line{{Text: worst}, {Text: "99th percentile: " + r.p99Text()}}
+	lines := []Line{{Text: worst}, {Text: "99th percentile: " + r.p99Text()}}
+	if r.NoCopy > 0 {
+		lines = append(lines, Line{Text: "these leave out " + Span(r.NoCopy) + " without another usable copy", Bad: true})
+	}
+	return lines
 }
 
 func (r Resource) standbySentence() string {

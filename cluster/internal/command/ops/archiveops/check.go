@@ -20,7 +20,22 @@ const maxReported = 100
 // Check returns an error for each object that is missing or damaged, and passes these findings to the writers. With
 // read it reads all data.
 func Check(ctx context.Context, s *control.Session, src Source, read bool) error {
+	began, opened := s.Env.Now(), make(map[string]bool)
+	err := checkEach(ctx, s, src, read, opened)
+	if err != nil && refusal.CodeOf(err) != refusal.Invalid && !s.DryRun && src.StoredBefore == "" && src.Branch == "" && ctx.Err() == nil {
+		for _, resource := range archivedIn(s, src) {
+			if !opened[resource] { // its archive is gone, or cannot be read
+				recordCheck(s, resource, read, began, err)
+			}
+		}
+	}
+	return err
+}
+
+// checkEach adds the resources whose archive it could open to opened.
+func checkEach(ctx context.Context, s *control.Session, src Source, read bool, opened map[string]bool) error {
 	return src.eachWithAccess(ctx, s, false, func(a *archive.Archive, target string, access archive.Access) (failure error) {
+		opened[a.Resource()] = true
 		if err := a.Choose(src.Branch); err != nil {
 			return refusal.NotFound.New("marsadm archive list shows the branches", "%v", err)
 		}

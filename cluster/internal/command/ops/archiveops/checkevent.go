@@ -2,12 +2,14 @@ package archiveops
 
 import (
 	"encoding/json"
+	"slices"
 	"time"
 
 	"mars/cluster/internal/command/control"
 	"mars/cluster/internal/command/rules"
 	"mars/internal/format/schema"
 	"mars/internal/storage/eventlog"
+	"mars/symlinktree"
 )
 
 // checkData is the data of the event that a check leaves. A check changes nothing, so it has no event as a command.
@@ -33,6 +35,24 @@ func recordCheck(s *control.Session, resource string, read bool, began time.Time
 	if err := eventlog.At(s.Env.FS, s.Tree.Root(), s.Node).Submit(e); err != nil {
 		s.Detail("the check is not recorded for marsadm report: %v", err)
 	}
+}
+
+// archivedIn returns the chosen resources that this cluster archives in the backup target of src.
+func archivedIn(s *control.Session, src Source) (resources []string) {
+	s = s.For("")
+	if s.Open(rules.Access{}) != nil {
+		return nil
+	}
+	for _, r := range symlinktree.Resources(s.Tree) {
+		writesThere := slices.ContainsFunc(symlinktree.Members(s.Tree, r), func(m string) bool {
+			return schema.Archived.Of(r, m).Get(s.Tree).Target == src.Name
+		})
+		isChosen := src.Resource == "" || src.Resource == string(r)
+		if isChosen && (writesThere || schema.WantedArchive.Of(r).Get(s.Tree).Target == src.Name) {
+			resources = append(resources, string(r))
+		}
+	}
+	return resources
 }
 
 // IsCheck reports whether an event is the result of Check, and whether that has read the data.

@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"slices"
 	"strings"
+	"time"
 
 	"mars/cluster/internal/daemon/services"
 	"mars/cluster/internal/model/drill"
@@ -17,6 +18,7 @@ import (
 	"mars/internal/format/servicespec"
 	"mars/internal/format/volume"
 	"mars/internal/sys/sandbox"
+	"mars/internal/sys/wait"
 	"mars/symlinktree"
 )
 
@@ -44,6 +46,29 @@ func (h *host) Drill(ctx context.Context, r symlinktree.Resource, t drill.Trial)
 	return err
 }
 
+// btrfsDrillWait is how long a start waits for a drill, which yields within a second.
+const btrfsDrillWait = 10 * time.Second
+
+// noteBtrfs lets a start of the service wait for this drill until end is called. A snapshot has the UUID of its volume,
+// and btrfs has no option like nouuid.
+func (d *drillJob) noteBtrfs() (end func()) {
+	if !slices.Contains(slices.Collect(maps.Values(d.types)), servicespec.Btrfs) {
+		return func() {}
+	}
+	ended := make(chan struct{})
+	d.btrfsDrills.Store(d.res, ended)
+	return func() {
+		d.btrfsDrills.Delete(d.res)
+		close(ended)
+	}
+}
+
+func (m *machine) awaitBtrfsDrill() {
+	if ended, runs := m.btrfsDrills.Load(m.res); runs {
+		wait.AtMost(btrfsDrillWait, ended.(chan struct{}))
+	}
+}
+
 // drillJob is one drill. It has a machine of its own, so it shares no state with the steps of the service.
 type drillJob struct {
 	*machine
@@ -66,6 +91,7 @@ func (d *drillJob) run(ctx context.Context) error {
 	if err := d.addProgram(); err != nil {
 		return err
 	}
+	defer d.noteBtrfs()()
 	err := sandbox.Run(ctx, d.job(), d.output)
 	var failed *sandbox.StepError
 	switch {

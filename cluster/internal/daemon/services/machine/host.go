@@ -48,6 +48,8 @@ type host struct {
 
 	mu        sync.Mutex
 	installed map[string][]systemd.File // by resource
+
+	btrfsDrills sync.Map // by resource: a channel that is closed when the drill has unmounted its btrfs
 }
 
 func newHost(cfg services.Config, units systemd.Config) *host {

@@ -55,6 +55,7 @@ func (m *machine) Mount(ctx context.Context, t services.Target) (growDue []strin
 	if err := m.learnTypes(ctx, t); err != nil {
 		return nil, err
 	}
+	m.awaitBtrfsDrill()
 	for i, vol := range next.Mounts {
 		if err := checkNestedPoint(ctx, vol.Path, next.Mounts[:i]); err != nil {
 			return nil, err
