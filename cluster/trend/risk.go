@@ -31,6 +31,7 @@ type riskSampler struct {
 	previous, now time.Duration            // the last two steps
 	stale         map[string]time.Duration // by resource: the last step before a change that has no sample yet
 	sampled       map[string]bool          // the resources whose last sample is known
+	ids           map[string]int64         // of the resources that are measured
 	cpuSpent      time.Duration
 }
 
@@ -38,7 +39,7 @@ func newRiskSampler(src Source, clock func() time.Duration) *riskSampler {
 	now := clock()
 	meter := rpo.NewMeter(uptime.Boot(), now, eventlog.At(src.FS, src.Root, src.Node).Submit)
 	return &riskSampler{meter: meter, notify: src.OnRisk, uptime: clock, cpuTime: threadTime, now: now,
-		stale: make(map[string]time.Duration), sampled: make(map[string]bool)}
+		stale: make(map[string]time.Duration), sampled: make(map[string]bool), ids: make(map[string]int64)}
 }
 
 // begin begins a step, in which some resources, or all, may have changed.
@@ -74,10 +75,14 @@ func (s *riskSampler) sample(c *status.Context) {
 	isMember := status.IsMember(c.Tree, c.Res, c.Node)
 	isPrimary := isMember && schema.DesignatedOrLast(c.Tree, c.Resource()) == c.Node
 	s.markStale(c.Res)
+	id := schema.ResourceID.Of(c.Resource()).Get(c.Tree)
+	if !isPrimary || id != s.ids[c.Res] { // a resource can be deleted and created between two samples
+		s.meter.End(c.Res, s.now)
+		delete(s.ids, c.Res)
+	}
 	if isPrimary {
 		s.meter.Begin(c.Res, s.now, func() (time.Duration, bool) { return resourceAge(c) })
-	} else {
-		s.meter.End(c.Res, s.now)
+		s.ids[c.Res] = id
 	}
 	var risk status.DataAtRisk
 	if isPrimary || (isMember && s.notify != nil) {

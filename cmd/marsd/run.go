@@ -15,6 +15,7 @@ import (
 	"mars/cluster/status"
 	"mars/cluster/trend"
 	"mars/cmd/internal/settings"
+	"mars/internal/storage/eventlog"
 	"mars/internal/storage/rpo"
 	"mars/internal/sys/build"
 	"mars/internal/sys/wait"
@@ -150,6 +151,7 @@ func reloadOnSignal(ctx context.Context, hup <-chan os.Signal, node *cluster.Nod
 		}
 		if err != nil {
 			now.Node.Log.Error("settings not reloaded: the old ones stay", "err", err)
+			noteRefusedSettings(now.Node)
 			continue
 		}
 		warnOfSettings(now.Node.Log, next)
@@ -160,6 +162,15 @@ func reloadOnSignal(ctx context.Context, hup <-chan os.Signal, node *cluster.Nod
 			now.Node.Log.Warn("some changed settings need systemctl reload marsd, or marsd reload", "settings", strings.Join(waiting, " "))
 		}
 	}
+}
+
+// noteRefusedSettings leaves an event, because the sender of a signal gets no answer. The error can quote a secret, so it
+// stays in the journal.
+func noteRefusedSettings(c cluster.Config) {
+	const cause = "the new ones have an error, which marsd --check names"
+	e := eventlog.Event{Kind: eventlog.Action, Host: c.Node, Result: eventlog.Failed, Cause: cause,
+		Text: "keeping the old settings after SIGHUP, because " + cause}
+	_ = eventlog.At(c.FS, c.Root, c.Node).Submit(e) // a failure leaves a gap in the log
 }
 
 // lastRecordLimit is how long the end of marsd waits for the last figures of marsadm report.

@@ -156,7 +156,7 @@ func TestFollow(t *testing.T) {
 		go func() {
 			for lines.Scan() && !strings.Contains(lines.Text(), c.want) {
 			}
-			found <- strings.Contains(lines.Text(), c.want)
+			found <- lines.Err() == nil && strings.Contains(lines.Text(), c.want)
 		}()
 		testutil.WaitFor(t, rig.WaitLimit, "the new event with "+c.option, func() bool { return len(found) > 0 })
 		if !<-found {

@@ -329,7 +329,7 @@ func TestReportOfRecoveryTests(t *testing.T) {
 		t.Fatal(err)
 	}
 	rig.MustFail(b, time.Minute, "archive", "check", b.Path("archive"))
-	if text := b.Adm("report"); !strings.Contains(text, "without reading the data") {
+	if text := rig.OneLine(b.Adm("report")); !strings.Contains(text, "without reading the data") {
 		t.Errorf("the check of a deleted archive is not the last one:\n%s", text)
 	}
 	a.Stop()

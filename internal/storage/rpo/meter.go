@@ -34,6 +34,10 @@ const longestHole = 30 * time.Second
 // maxSplits limits the records of a flapping resource in one batch.
 const maxSplits = 2
 
+// firstSampleDelay is how long after its creation a resource can get its first sample. Its period begins only then, or no
+// report would ever be without unknown time.
+const firstSampleDelay = 5 * time.Second
+
 // newResource is the age up to which a record tells when its resource was created.
 const newResource = time.Hour
 
@@ -78,7 +82,10 @@ func (m *Meter) Begin(resource string, now time.Duration, age func() (time.Durat
 	}
 	t := &track{curve: curve{at: now.Truncate(resolution)}}
 	if d, known := age(); known && d < newResource {
-		t.created = t.at - d
+		t.created = t.at
+		if d > firstSampleDelay {
+			t.created -= d
+		}
 		t.isNew = true
 	}
 	m.tracks[resource] = t

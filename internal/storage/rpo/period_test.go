@@ -222,10 +222,10 @@ func TestRecreatedResourceBeginsAnew(t *testing.T) {
 	n.lag(time.Hour)
 	n.meter.End("r0", n.uptime())
 	w.elapsed += day
-	n.meter.Begin("r0", n.uptime(), func() (time.Duration, bool) { return 2 * time.Second, true })
+	n.meter.Begin("r0", n.uptime(), func() (time.Duration, bool) { return 20 * time.Second, true })
 	n.idle(time.Hour)
 	n.stop()
-	wantTimes(t, w.period("").Figures(), time.Hour, 0, 2*time.Second)
+	wantTimes(t, w.period("").Figures(), time.Hour, 0, 20*time.Second)
 }
 
 func TestOddSamples(t *testing.T) {

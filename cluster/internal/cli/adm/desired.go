@@ -92,7 +92,7 @@ func validate(ctx context.Context, s *session, args []string) error {
 	}
 	doubts, err := desiredrules.Validate(file)
 	for _, doubt := range doubts {
-		s.Warn("%v (a new cluster would refuse this)", doubt)
+		s.Warn("%v (in a new cluster this would fail)", doubt)
 	}
 	if err != nil {
 		return fileError{err}

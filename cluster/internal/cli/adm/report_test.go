@@ -63,7 +63,7 @@ r1             5 min  unknown   unknown     0.00 %      1 d     unknown         
 
 r0: RPO missed, 2026-11-22 12:00 to 2026-11-23 12:00
   RPO target     5 min
-  data at risk   worst: 10 min, shortly before 2026-11-22 13:10
+  data at risk   worst: 10 min, shortly before 2026-11-22 13:10:00
                  99th percentile: 0 s
   in target      95.48 % of the time; missed for 5 min
   unknown        1 h
@@ -80,7 +80,8 @@ r0: RPO missed, 2026-11-22 12:00 to 2026-11-23 12:00
 
 r1: RPO unknown, 2026-11-22 12:00 to 2026-11-23 12:00
   RPO target     5 min
-  data at risk   unknown: no primary has recorded anything in this period
+  data at risk   unknown: no primary has stored figures for this period; it does
+                 so about every 15 minutes
   in target      0.00 % of the time
   unknown        1 d
   no standby     unknown

@@ -65,7 +65,7 @@ func hideLinkValue(e eventlog.Event) {
 
 // Versions returns the versions of this program and of the machine.
 func Versions(context.Context) (string, error) {
-	text := fmt.Sprintf("marsadm %s, built with %s for %s\n", build.Version(), runtime.Version(), runtime.GOARCH)
+	text := fmt.Sprintf("version %s of marsadm, built with %s for %s\n", build.Version(), runtime.Version(), runtime.GOARCH)
 	for _, path := range []string{"/proc/version", "/etc/os-release"} {
 		content, _ := os.ReadFile(path) // a container can lack it
 		text += "\n" + string(content)

@@ -63,6 +63,9 @@ func (l Layout) Text(e eventlog.Event) string {
 	if e.Kind == eventlog.Problem && e.Severity != "" && e.Condition != "sync-running" { // status warns of a sync, but it is routine
 		text = e.Severity + " " + text
 	}
+	if e.Kind == eventlog.Drill {
+		text += " It took " + wording.SpanText(e.Seconds) + "."
+	}
 	if e.Kind == eventlog.Problem && e.Cause != "" {
 		text += ": " + e.Cause
 	}

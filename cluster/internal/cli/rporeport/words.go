@@ -172,11 +172,11 @@ func (r Resource) riskLines() []Line {
 	case r.Worst == nil && r.NoCopy > 0:
 		return []Line{{Text: "no other member had a usable copy", Bad: true}}
 	case r.Worst == nil:
-		return []Line{{Text: "unknown: no primary has recorded anything in this period"}}
+		return []Line{{Text: "unknown: no primary has stored figures for this period; it does so about every 15 minutes"}}
 	}
 	worst := "worst: " + Span(*r.Worst)
 	if *r.Worst > 0 {
-		worst += ", shortly before " + r.WorstBefore.Add(time.Minute-1).Format(TimeFormat)
+		worst += ", shortly before " + r.WorstBefore.Format(time.DateTime)
 	}
 	lines := []Line{{Text: worst}, {Text: "99th percentile: " + r.p99Text()}}
 	if r.NoCopy > 0 {

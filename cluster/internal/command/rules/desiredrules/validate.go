@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"mars/cluster/internal/model/desired"
+	"mars/cluster/internal/model/drill"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/status"
 	"mars/internal/format/volume"
@@ -21,7 +22,7 @@ func (noCluster) List(string) []symlinktree.Entry        { return nil }
 func (noCluster) Dirs(string) []string                   { return nil }
 
 // Validate checks cluster.yaml without a cluster, by the rules of NewPlan that need no tree. err has the mistakes that
-// each cluster refuses. A key that the file lacks keeps its value in the cluster, so what only a new cluster refuses is
+// each cluster refuses. A key that the file lacks keeps its value in the cluster, so what fails only in a new cluster is
 // in doubts.
 func Validate(file desired.State) (doubts []error, err error) {
 	p := &planner{Context: status.Context{Tree: noCluster{}}, file: file, services: NewServiceIndex(noCluster{})}
@@ -74,6 +75,9 @@ func (p *planner) validateValues(r symlinktree.Resource, prefix string, s desire
 	}
 	if r != "" && want.Failover.Enabled() && p.file.Voters == nil {
 		doubts = append(doubts, p.located(r, desired.AutoFailover.Name, refusal.Usage("it needs voters, and the file names none")))
+	}
+	if r != "" && want.Drills.Every > 0 && want.Drills.Check == "" && len(want.Service.Volumes) == 0 {
+		doubts = append(doubts, p.located(r, desired.Rehearse.Name, drill.ErrNothingToTest))
 	}
 	return doubts
 }
