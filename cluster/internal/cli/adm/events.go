@@ -83,7 +83,7 @@ func eventsVerb(ctx context.Context, s *session, args []string) error {
 		}
 		events = selection.Apply(events)
 		if first || len(events) > 0 || !slices.Equal(missing, told) {
-			if err := s.printEvents(events, missing, told); err != nil {
+			if err := s.printEvents(ctx, events, missing, told); err != nil {
 				return err
 			}
 		}
@@ -114,7 +114,7 @@ func (s *session) checkEventResources(ctx context.Context, names []string, event
 }
 
 // printEvents prints events, and warns of the missing ones unless it has done so before.
-func (s *session) printEvents(events []eventlog.Event, missing, told []eventview.Missing) error {
+func (s *session) printEvents(ctx context.Context, events []eventlog.Event, missing, told []eventview.Missing) error {
 	if s.opt.json {
 		doc := eventsDocument{s.jsonHead(), s.Node, append([]eventlog.Event{}, events...), append([]eventview.Missing{}, missing...)}
 		return s.printJSON(s.out.write, doc)
@@ -132,7 +132,7 @@ func (s *session) printEvents(events []eventlog.Event, missing, told []eventview
 	}
 	s.out.writeColoured(p.b.String())
 	for _, m := range missing {
-		if !slices.Contains(told, m) {
+		if !slices.Contains(told, m) && ctx.Err() == nil { // a closed pipe cancels the command
 			s.Warn("events of %s may be missing: %s", m.Node, m.Cause)
 		}
 	}

@@ -41,9 +41,7 @@ func overview() string {
 	for _, t := range mainTasks {
 		fmt.Fprintf(&b, "  %-28s %s\n", t.command+" "+t.args, t.purpose)
 	}
-	b.WriteString(`Options: --dry-run, --json, --timeout=SECONDS, --force
-marsadm help COMMAND explains a command; marsadm help --verbose lists them all.
-`)
+	b.WriteString("marsadm help COMMAND shows options like --dry-run; help --verbose lists all.\n")
 	return b.String()
 }
 

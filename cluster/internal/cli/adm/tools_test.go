@@ -87,8 +87,8 @@ func TestOverview(t *testing.T) {
 			}
 		}
 	}
-	want := strings.Fields("setup apply export status why drain failover failback evacuate leave-cluster " +
-		"timeline snapshot snapshot-delete rewind verify archive restore")
+	want := strings.Fields("setup apply export status why events report primary delete-resource drain failover failback " +
+		"evacuate leave-cluster timeline snapshot rewind verify archive restore")
 	if !slices.Equal(named, want) {
 		t.Errorf("the help names %q, want %q", named, want)
 	}
