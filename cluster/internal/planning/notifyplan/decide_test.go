@@ -308,3 +308,9 @@ func TestSpecialConditionsExist(t *testing.T) {
 		}
 	}
 }
+
+func TestClipKeepsWordsWhole(t *testing.T) {
+	if got, want := clip("back in service after 125 s", 26), "back in service after ..."; got != want {
+		t.Errorf("%q, want %q", got, want)
+	}
+}

@@ -203,5 +203,9 @@ func clip(text string, limit int) string {
 	if len(text) <= limit {
 		return text
 	}
-	return strings.ToValidUTF8(text[:limit-len(dots)], "") + dots
+	text = text[:limit-len(dots)]
+	if blank := strings.LastIndexByte(text, ' '); blank > limit/2 {
+		text = text[:blank+1] // a part of a word or a number could mislead
+	}
+	return strings.ToValidUTF8(text, "") + dots
 }
