@@ -53,13 +53,14 @@ func (c *Context) Amounts(host string) Amounts {
 	e := c.evaluation()
 	a, ok := e.amounts[host]
 	if !ok {
-		a = c.countLogs(host)
+		a = c.countLogs(host, c.is(schema.IsPrimary, host))
 		e.amounts[host] = a
 	}
 	return a
 }
 
-func (c *Context) countLogs(host string) Amounts {
+// countLogs counts only the own logs of a primary.
+func (c *Context) countLogs(host string, isPrimary bool) Amounts {
 	rep, ok := schema.Replay.Of(c.Resource(), host).Lookup(c.Tree)
 	if !ok {
 		return Amounts{}
@@ -78,7 +79,7 @@ func (c *Context) countLogs(host string) Amounts {
 	a.ReplayPos = older + rep.Min
 	a.FetchPos, a.WorkSize = a.ReplayPos, a.ReplayPos
 	fetched := true // all logs so far are complete here
-	for i, p := range h.Ahead(host, c.is(schema.IsPrimary, host)) {
+	for i, p := range h.Ahead(host, isPrimary) {
 		size := func(of func(logfile.Name) (int64, bool)) (int64, bool) {
 			n, ok := of(p.Log)
 			if p.End >= 0 {

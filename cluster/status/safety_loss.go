@@ -127,11 +127,19 @@ func (c safetyCheck) bestStandby(primary string, copies *CopiesReport, state poo
 // standby measures the logs of a member. Logs that it has fetched and not replayed are not lost.
 func (c safetyCheck) standby(host string) standby {
 	a, h := c.Amounts(host), c.history()
+	if c.is(schema.IsPrimary, host) { // the links of a dead primary still claim the role after a failover
+		a = c.countLogs(host, false)
+	}
 	s := standby{host, a.FetchRest(), positionIn(a.FetchNr, a.FetchOff)}
 	if host == c.Node { // Amounts has counted the files
 		return s
 	}
 	for _, part := range h.Ahead(host, false) {
+		if part.Log.Seq == a.FetchNr && part.Log.Host == host && part.End > a.FetchOff {
+			// It has written this log, so it has more of it than its last links show.
+			s.lacks = max(0, s.lacks-(part.End-a.FetchOff))
+			s.end = positionIn(part.Log.Seq, part.End)
+		}
 		if part.Log.Seq <= a.FetchNr {
 			continue
 		}

@@ -79,6 +79,9 @@ func TestSafetyOfTrees(t *testing.T) {
 	archive := ofR0(`actual-hostb/archive -> {"target":"/a","keep":900000,"oldest":740800000000000,"from":740800000000000,"to":999990000000000}`)
 	rotated := ofR0("maxnr -> 2", "replay-hosta -> log-000000002-hosta,4096,0", "version-000000002-hosta -> "+strings.Repeat("2", 32)+
 		",log-000000002-hosta,4096:"+strings.Repeat("1", 32)+",log-000000001-hosta,8388608")
+	failedOver := backupC + dead("hosta") + ofR0("primary -> hostb", "actual-hostb/is-primary -> 1", "maxnr -> 2",
+		"replay-hostb -> log-000000002-hostb,3145728,0", "version-000000002-hostb -> "+strings.Repeat("2", 32)+
+			",log-000000002-hostb,3145728:"+strings.Repeat("1", 32)+",log-000000001-hosta,8388608")
 	for _, c := range []struct{ name, links, want string }{
 		{"healthy", "", "fine: hosta | 3 of 3 | none known" + plain},
 		{"the best copy counts", holds("hostb", 2) + holds("hostc", 5), "fine: hosta | 3 of 3 | 3.0 MiB" + plain},
@@ -88,6 +91,8 @@ func TestSafetyOfTrees(t *testing.T) {
 		{"dead primary", dead("hosta"), "down: unknown | 2 of 3 | unknown" + plain},
 		{"dead replicas", dead("hostb") + dead("hostc"), "degraded: hosta | 1 of 3 | no standby" + plain},
 		{"writes since their death", dead("hostb") + dead("hostc") + rotated, "degraded: hosta | 1 of 3 | 4.0 KiB" + plain},
+		{"writes since a failover", failedOver, "degraded: hostb | 1 of 2 | 3.0 MiB" + plain},
+		{"the old primary has all of its log", failedOver + holds("hosta", 6), "degraded: hostb | 1 of 2 | 3.0 MiB" + plain},
 		{"dead during a full sync", backupC + dead("hostb") + rotated + ofR0("syncstatus-hostb -> 0"), "degraded: hosta | 1 of 2 | no standby" + plain},
 		{"short silence", "actual-hosta/time -> 999990.000000000", "warning: unknown | 2 of 3 | unknown" + plain},
 		{"emergency mode", ofR0("actual-hosta/has-emergency -> 1"), "critical: hosta | 3 of 3 | new writes" + plain},
