@@ -39,3 +39,15 @@ func TestCauseOfACondition(t *testing.T) {
 		t.Errorf("%+v", got)
 	}
 }
+
+func TestLostPrimaryDiffersFromALostReplica(t *testing.T) {
+	for name, cause := range map[string]string{"primary-silent": "it is the primary, so the resource may be down", "replica-silent": ""} {
+		o, now := newObserver(new(Trend)), time.Unix(1_800_000_000, 0)
+		lost := []status.Finding{{About: "a", Condition: status.Condition{Name: name, Severity: status.Warning}}}
+		o.problems("db", lost, now)
+		got := o.forEventLog(o.problems("db", lost, now.Add(confirmAfter)))
+		if len(got) != 1 || got[0].Text != "no contact with a" || got[0].Cause != cause {
+			t.Errorf("%s: %+v", name, got)
+		}
+	}
+}

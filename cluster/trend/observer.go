@@ -44,6 +44,9 @@ var conditionKinds = map[string]struct {
 	"emergency": {EmergencyBegun, "emergency mode on %s"},
 }
 
+// primaryLost has the conditions in which the host without contact is the primary.
+var primaryLost = []string{"primary-silent", "primary-silent-last"}
+
 // endTexts are the texts of events that end a condition; %s is the host.
 var endTexts = map[Kind]string{CaughtUp: "%s caught up", PeerReturned: "%s is back",
 	EmergencyEnded: "emergency mode on %s ended", SyncBegun: "%s began to sync", SyncEnded: "%s finished syncing"}
@@ -196,6 +199,9 @@ func (o *observer) problems(resource string, findings []status.Finding, now time
 			e.Kind, e.Text = k.kind, fmt.Sprintf(k.text, f.About)
 		} else if cause, ok := strings.CutPrefix(f.Problem, e.Text+": "); ok {
 			o.causes[p] = cause
+		}
+		if slices.Contains(primaryLost, f.Name) {
+			o.causes[p] = "it is the primary, so the resource may be down"
 		}
 		o.open[p] = e
 		o.severities[p] = f.Severity
