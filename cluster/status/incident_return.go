@@ -2,6 +2,7 @@ package status
 
 import (
 	"slices"
+	"strings"
 
 	"mars/cluster/internal/model/failover"
 	"mars/cluster/internal/model/service"
@@ -30,6 +31,18 @@ type failback struct {
 	disputed []string // resources whose split brain needs a decision of its own
 }
 
+// text counts the resources that can fail back as they are, and those that cannot.
+func (f failback) text() string {
+	var parts []string
+	if ready := f.roles - len(f.split); ready > 0 {
+		parts = append(parts, wording.Count(ready, "resource", "resources")+" can fail back")
+	}
+	if len(f.split) > 0 {
+		parts = append(parts, wording.Count(len(f.split), "resource has", "resources have")+" a split brain")
+	}
+	return strings.Join(parts, ", and ")
+}
+
 // returned returns the incident of the nodes whose resources have failed over, and that are reachable again.
 func (x incidentFinder) returned() *Incident {
 	var f failback
@@ -54,11 +67,8 @@ func (x incidentFinder) returned() *Incident {
 		}
 		return x.lacksOnly(p, f.nodes) && p.within(slices.Concat(f.split, f.disputed))
 	})
-	in.Text = x.nodesText(f.nodes, " is", " are") + " back: " + wording.Count(f.roles, "resource", "resources") + " can fail back"
+	in.Text = x.nodesText(f.nodes, " is", " are") + " back: " + f.text()
 	in.Command = "marsadm failback " + x.nodesWord(f.nodes)
-	if len(f.split) > 0 {
-		in.Text += ", and " + wording.Count(len(f.split), "resource has", "resources have") + " a split brain"
-	}
 	if f.lost > 0 {
 		in.Loss = "--force discards " + SizeText(f.lost) + " of " + wording.Names(f.split, maxNamed) +
 			", which the failover has left behind. It saves their logs first"
