@@ -119,9 +119,13 @@ func (p *page) reportDetails(r rporeport.Resource) {
 	fmt.Fprintf(&p.b, "\n%s: %s, %s\n", p.paint(bold, printable(r.Resource)), verdict, r.PeriodText())
 	lines := r.Lines()
 	for _, f := range r.Failovers {
-		text := fmt.Sprintf("%s, %s; cause: %s; lost: %s; RTO: %s", f.Time.Format(rporeport.TimeFormat), f.Move(), f.CauseText(),
-			f.LossText(), f.RTOText())
-		lines = append(lines, rporeport.Line{Label: "failover", Text: text})
+		move := fmt.Sprintf("%s, %s", f.Time.Format(rporeport.TimeFormat), f.Move())
+		lines = append(lines,
+			rporeport.Line{Label: "failover", Text: move},
+			rporeport.Line{Text: "cause: " + f.CauseText()},
+			rporeport.Line{Text: "lost: " + f.LossText()},
+			rporeport.Line{Text: "RTO: " + f.RTOText()},
+		)
 	}
 	if len(r.Failovers) == 0 {
 		lines = append(lines, rporeport.Line{Label: "failovers", Text: "none recorded"})

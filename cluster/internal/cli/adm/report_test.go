@@ -74,8 +74,9 @@ r0: RPO missed, 2026-11-22 12:00 to 2026-11-23 12:00
                  the data
   retention      none
   archive        none
-  failover       2026-11-22 15:00, automatic, from hostb to hosta; cause: hostb
-                 was <b>\x1b[31m; lost: at most 3 s of writes, at least 8.0 KiB;
+  failover       2026-11-22 15:00, automatic, from hostb to hosta
+                 cause: hostb was <b>\x1b[31m
+                 lost: at most 3 s of writes, at least 8.0 KiB
                  RTO: 1 min 15 s
 
 r1: RPO unknown, 2026-11-22 12:00 to 2026-11-23 12:00

@@ -1,6 +1,7 @@
 package rporeport
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -19,7 +20,7 @@ func TestPassHidesNoFailureOfAnotherMember(t *testing.T) {
 func TestWorstNamesTheTimeWithoutACopy(t *testing.T) {
 	r := Resource{Worst: new(2.0), WorstBefore: new(time.Unix(0, 0)), P99: new(2.0), NoCopy: 5 * 3600}
 	lines := r.riskLines()
-	if last := lines[len(lines)-1]; r.worstText() != "no copy; else 2 s" || !last.Bad {
+	if r.worstText() != "no copy; else 2 s" || !lines[0].Bad || !strings.HasPrefix(lines[0].Text, "worst: no copy for 5 h") {
 		t.Errorf("%q, %+v", r.worstText(), lines)
 	}
 }

@@ -174,15 +174,16 @@ func (r Resource) riskLines() []Line {
 	case r.Worst == nil:
 		return []Line{{Text: "unknown: no primary has stored figures for this period; it does so about every 15 minutes"}}
 	}
-	worst := "worst: " + Span(*r.Worst)
+	worst := Span(*r.Worst)
 	if *r.Worst > 0 {
 		worst += ", shortly before " + r.WorstBefore.Format(time.DateTime)
 	}
-	lines := []Line{{Text: worst}, {Text: "99th percentile: " + r.p99Text()}}
-	if r.NoCopy > 0 {
-		lines = append(lines, Line{Text: "these leave out " + Span(r.NoCopy) + " without another usable copy", Bad: true})
+	percentile := Line{Text: "99th percentile: " + r.p99Text()}
+	if r.NoCopy == 0 {
+		return []Line{{Text: "worst: " + worst}, percentile}
 	}
-	return lines
+	noCopy := "worst: no copy for " + Span(r.NoCopy) + ", as in a sync or a split brain"
+	return []Line{{Text: noCopy, Bad: true}, {Text: "else at most " + worst}, percentile}
 }
 
 func (r Resource) standbySentence() string {
