@@ -143,11 +143,13 @@ func (s *drillStory) failsUntil(damage, cause, repair string) {
 	s.await("hosta", "marsadm check db")
 }
 
-// overwrite returns the scripts that destroy a sector on the disk of the standby, and that restore it.
+// overwrite returns the scripts that destroy a sector on the disk of the standby, and that restore it. The damage is
+// repeated until then, because replay heals a sector that the primary writes, as XFS does with its superblock.
 func (s *drillStory) overwrite(sector string) (damage, repair string) {
 	write := "dd of=" + s.image + " seek=" + sector + " count=1 conv=notrunc"
-	damage = "dd if=" + s.image + " of=/root/sector skip=" + sector + " count=1 && yes | " + write
-	return damage, write + " </root/sector"
+	save := "dd if=" + s.image + " of=/root/sector skip=" + sector + " count=1"
+	damage = save + " && systemd-run --unit=damage sh -c 'while :; do yes | " + write + " status=none; sleep 0.2; done'"
+	return damage, "systemctl stop damage && " + write + " </root/sector"
 }
 
 func (s *drillStory) destroySuperblock() {
