@@ -310,6 +310,9 @@ func TestSpecialConditionsExist(t *testing.T) {
 }
 
 func TestClipKeepsWordsWhole(t *testing.T) {
+	if got, want := clip("a was unreachable. No loss is known, except for new writes", 45), "a was unreachable. ..."; got != want {
+		t.Errorf("%q, want %q", got, want)
+	}
 	if got, want := clip("back in service after 125 s", 26), "back in service after ..."; got != want {
 		t.Errorf("%q, want %q", got, want)
 	}

@@ -204,7 +204,9 @@ func clip(text string, limit int) string {
 		return text
 	}
 	text = text[:limit-len(dots)]
-	if blank := strings.LastIndexByte(text, ' '); blank > limit/2 {
+	if stop := strings.LastIndex(text, ". "); stop > limit/3 {
+		text = text[:stop+len(". ")] // a part of a sentence could mislead
+	} else if blank := strings.LastIndexByte(text, ' '); blank > limit/2 {
 		text = text[:blank+1] // a part of a word or a number could mislead
 	}
 	return strings.ToValidUTF8(text, "") + dots
