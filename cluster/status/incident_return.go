@@ -71,7 +71,7 @@ func (x incidentFinder) returned() *Incident {
 	in.Command = "marsadm failback " + x.nodesWord(f.nodes)
 	if f.lost > 0 {
 		in.Loss = "--force discards " + SizeText(f.lost) + " of " + wording.Names(f.split, maxNamed) +
-			", which the failover has left behind. It saves their logs first"
+			", which the failover has left behind. To keep these writes, first take a snapshot on " + x.nodesWord(f.nodes)
 	}
 	switch {
 	case len(f.disputed) > 0:

@@ -152,7 +152,8 @@ func (s *Step) checkRejoin(t status.Tree, node string, fork rejoin.Fork, in Inpu
 // AdviseForce sets the hints of the steps that need --force. The option applies to all resources, so it is not advised
 // while it would discard the only new writes of one of them, or resolve a split brain that no failover has caused.
 func AdviseForce(steps []Step, in Input) {
-	hint := fmt.Sprintf("marsadm failback --force %s saves them as a log, and discards them", strings.Join(in.Nodes, ","))
+	hint := fmt.Sprintf("to keep them, first take a snapshot on that node; marsadm failback --force %s discards them",
+		strings.Join(in.Nodes, ","))
 	if i := slices.IndexFunc(steps, func(s Step) bool { return s.disputed }); i >= 0 {
 		hint = fmt.Sprintf("first choose the side to keep: marsadm why %s. Then repeat the command", steps[i].Res)
 	}
