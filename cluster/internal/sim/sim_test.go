@@ -186,8 +186,9 @@ func replay(t *testing.T, seed uint64) {
 // depend on real time.
 type record struct{ testutil.Log }
 
-// tempName matches the part of the name of a temporary link that depends on the process.
-var tempName = regexp.MustCompile(`\.tmp\.\d+-\w*`)
+// tempName matches the part of a name that depends on the process: that of a temporary link, or of a file in the inbox
+// of the event log.
+var tempName = regexp.MustCompile(`\.tmp\.\d+-\w*|/inbox/[-.\w]+`)
 
 // fingerprint returns a digest of the record.
 func (r *record) fingerprint() [sha256.Size]byte {
