@@ -13,6 +13,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"sort"
 	"strings"
 	"syscall"
@@ -21,6 +22,7 @@ import (
 
 	"mars/e2e/internal/rig"
 	"mars/internal/format/nbdproto"
+	"mars/internal/storage/eventlog"
 	"mars/internal/sys/nbdclient"
 	"mars/internal/testkit/realnode"
 	"mars/internal/testkit/testutil"
@@ -30,7 +32,7 @@ import (
 // restless reports whether marsd changes a link by itself, without a command.
 func restless(path string) bool {
 	base := filepath.Base(path)
-	for _, suffix := range []string{"_rate", "rest-space", "log-room", "used-inodes", "if-flying", "open-count", "unflushed-boot"} {
+	for _, suffix := range []string{"_rate", "rest-space", "log-room", "used-inodes", "if-flying", "open-count", "unflushed-boot", "events"} {
 		if strings.HasSuffix(base, suffix) {
 			return true
 		}
@@ -121,12 +123,25 @@ func content(t testing.TB, n *rig.Node) [32]byte {
 	return sha256.Sum256(p)
 }
 
-// unchanged runs f, which must change neither the trees of the nodes nor the content of the device.
+// recordedCommands returns the events of the commands that have run on a node.
+func recordedCommands(t testing.TB, n *rig.Node) []eventlog.Event {
+	t.Helper()
+	events, err := eventlog.At(nil, n.Root(), n.Name).Read(eventlog.Filter{Kinds: []eventlog.Kind{eventlog.Command}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return slices.DeleteFunc(events, func(e eventlog.Event) bool { return e.Node != n.Name })
+}
+
+// unchanged runs f, which must change neither the trees of the nodes nor the content of the device, and must leave no
+// command in the event log.
 func unchanged(t *testing.T, nodes []*rig.Node, f func()) {
 	t.Helper()
 	var before []string
+	var commands []int
 	for _, n := range nodes {
 		before = append(before, quietTree(t, n))
+		commands = append(commands, len(recordedCommands(t, n)))
 	}
 	data := content(t, nodes[0])
 	f()
@@ -137,6 +152,9 @@ func unchanged(t *testing.T, nodes []*rig.Node, f func()) {
 			after = tree(t, n)
 			return after == before[i]
 		})
+		if events := recordedCommands(t, n); len(events) > commands[i] {
+			t.Errorf("%s has recorded %+v", n.Name, events[commands[i]:])
+		}
 	}
 	if content(t, nodes[0]) != data {
 		t.Error("the content of the device has changed")
