@@ -203,7 +203,8 @@ func (x *finder) fetchStalled(left string) {
 		l.hint = ""
 		l.command = "marsadm set-emergency-limit " + x.r.Resource + " 0"
 		l.commandHost = x.Host
-	case code == message.NoSpace, m.Text == "" && schema.SpaceLevel.Of(x.Host).Get(x.Tree) >= fetchStopLevel: // the message may not have been written
+	case code == message.NoSpace, schema.SpaceLevel.Of(x.Host).Get(x.Tree) >= fetchStopLevel:
+		// On a full file system, the message can be missing, or still be that of the write that has filled it.
 		full = true
 		l.hint, l.command, l.commandHost = x.c.spaceUse(x.Host)
 	case code == message.TimedOut:
