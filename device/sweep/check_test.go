@@ -46,6 +46,7 @@ type state struct {
 	told      replayPos
 	published logfile.Position
 	layout    volume.Layout // of the engine
+	reshaping bool          // the engine is changing that layout
 	taken     int64         // snapshots that TakeSnapshot has returned
 }
 
@@ -74,6 +75,7 @@ func (r *run) cut(parked []*parkedOp) {
 	give := func(s state) {
 		s.cut, s.op, s.tick, s.acks, s.told, s.published = r.cuts, next, tick, acks, told, published
 		s.taken, s.layout = r.taken.Load(), device.LayoutOf(r.n.e)
+		s.reshaping = r.reshaping.Load()
 		s.hash = persisted(s.fs)
 		r.keep(&s)
 	}
@@ -218,7 +220,7 @@ func (c *checker) checkPrefix(s *state) error {
 		return err
 	}
 	defer n.kill(fsys)
-	if err := errors.Join(c.checkSnapshots(s, n), c.checkEmpty(fsys, n), checkMapKept(s.fs, fsys)); err != nil {
+	if err := errors.Join(c.checkSnapshots(s, n), c.checkEmpty(fsys, n), checkMapKept(s, fsys)); err != nil {
 		return err
 	}
 	found, _ := n.promises()

@@ -3,10 +3,12 @@ package sweep
 import (
 	"fmt"
 	"strings"
+	"testing"
 
 	"mars/device"
 	"mars/internal/storage/extent"
 	"mars/internal/testkit/crashfs"
+	"mars/internal/testkit/testutil"
 )
 
 const emptyPath = resDir + "/local-" + host + "/empty"
@@ -24,9 +26,10 @@ func (c *checker) checkEmpty(fsys *crashfs.FS, n *node) error {
 	return err
 }
 
-// checkMapKept checks that a start has found no reason to drop the map of empty ranges.
-func checkMapKept(before, after *crashfs.FS) error {
-	if _, err := before.Lstat(emptyPath); err != nil {
+// checkMapKept checks that a start has found no reason to drop the map of empty ranges. A crash while a volume is
+// added is such a reason, because the map can name a disk that the layout lacks.
+func checkMapKept(before *state, after *crashfs.FS) error {
+	if _, err := before.fs.Lstat(emptyPath); err != nil || before.reshaping {
 		return nil
 	}
 	if _, err := after.Lstat(emptyPath); err != nil {
@@ -40,4 +43,10 @@ func skipEmptyMap(_ *mutant, f *mutantFile) error {
 		return nil
 	}
 	return f.File.Datasync()
+}
+
+// The map of empty ranges names the disk of a new volume before the layout does.
+func TestPowerCutWhileAVolumeIsAdded(t *testing.T) {
+	testutil.Long(t)
+	replayPoint(t, 1799143381506476657, "reshape/flush/unordered:241/keep-all/0")
 }

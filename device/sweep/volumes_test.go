@@ -97,6 +97,8 @@ func (r *run) drawReshape() []func() bool {
 		if err != nil {
 			return err
 		}
+		r.reshaping.Store(true)
+		defer r.reshaping.Store(false)
 		return device.Reshape(r.n.e, next, added)
 	})}
 }

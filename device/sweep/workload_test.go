@@ -110,7 +110,8 @@ type run struct {
 	cur  atomic.Int64 // number of the current log
 	next int          // number of the last log for which a rotation was drawn
 
-	segments int // of the layout, as far as tasks have been drawn
+	segments  int         // of the layout, as far as tasks have been drawn
+	reshaping atomic.Bool // device.Reshape runs
 
 	logs   map[int][]byte // content of all logs, also of deleted ones
 	source [][]byte       // the logs that a secondary fetches
