@@ -187,8 +187,9 @@ func losesMore(s, other member.State) bool {
 
 // isLastResort reports whether a degraded copy ranks before a healthy one. Status rightly advises the handover to the
 // healthy copy, because the primary then detaches its disk, and offers the failover to the other only without it.
+// A closed disk and unreadable sectors do not count: marsd opens the one, and repairs the others.
 func isLastResort(degraded, healthy member.State) bool {
-	return healthy.Flawless(member.Copy) && !degraded.Allows(member.Copy)
+	return healthy.Ignoring(member.Closed, member.Unreadable).Flawless(member.Copy) && !degraded.Allows(member.Copy)
 }
 
 // drawDefects returns up to two defects for each secondary.
@@ -208,23 +209,30 @@ func drawDefects(random *rand.Rand) map[string][]member.Defect {
 func (ch chooser) disagreements(seed uint64, rounds int) (faults []string, choices int) {
 	random := rand.New(rand.NewPCG(seed, 0))
 	for range rounds {
-		drawn := drawDefects(random)
-		build := func() cluster {
-			c := newCluster()
-			for _, host := range secondaries {
-				for _, d := range drawn[host] {
-					causes[d].write(c, host)
-				}
+		found, chosen := ch.judge(drawDefects(random))
+		faults = append(faults, found...)
+		choices += chosen
+	}
+	return faults, choices
+}
+
+// judge is disagreements for one cluster.
+func (ch chooser) judge(drawn map[string][]member.Defect) (faults []string, choices int) {
+	build := func() cluster {
+		c := newCluster()
+		for _, host := range secondaries {
+			for _, d := range drawn[host] {
+				causes[d].write(c, host)
 			}
-			return c
 		}
-		c := build()
-		ch.event(c)
-		for _, chosen := range slices.Compact(ch.choose(c)) {
-			choices++
-			if better := ch.passedOver(build, chosen); better != "" {
-				faults = append(faults, fmt.Sprintf("%s prefers %s to %s with the defects %v", ch.name, chosen, better, drawn))
-			}
+		return c
+	}
+	c := build()
+	ch.event(c)
+	for _, chosen := range slices.Compact(ch.choose(c)) {
+		choices++
+		if better := ch.passedOver(build, chosen); better != "" {
+			faults = append(faults, fmt.Sprintf("%s prefers %s to %s with the defects %v", ch.name, chosen, better, drawn))
 		}
 	}
 	return faults, choices
@@ -241,6 +249,20 @@ func TestChoosersAgree(t *testing.T) {
 		}
 		if choices < rounds/3 {
 			t.Errorf("%s has chosen only %d times in %d clusters", ch.name, choices, rounds)
+		}
+	}
+}
+
+// These clusters are drawn too rarely.
+func TestChoosersAgreeOnUnreadableSectors(t *testing.T) {
+	for _, drawn := range []map[string][]member.Defect{
+		{"b": {member.CannotOpen}, "c": {member.Detached, member.Unreadable}, "d": {member.DiskError}},
+		{"b": {member.ReplayStopped, member.CannotOpen}, "c": {member.DiskError}, "d": {member.Unreadable, member.Delayed}},
+	} {
+		for _, ch := range choosers {
+			if faults, _ := ch.judge(drawn); faults != nil {
+				t.Error(faults)
+			}
 		}
 	}
 }
