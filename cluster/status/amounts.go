@@ -59,7 +59,8 @@ func (c *Context) Amounts(host string) Amounts {
 	return a
 }
 
-// countLogs counts only the own logs of a primary.
+// countLogs computes the Amounts of a host. If isPrimary is true, it leaves out the logs that the host would have to
+// fetch from other members, because a primary does not replay them.
 func (c *Context) countLogs(host string, isPrimary bool) Amounts {
 	rep, ok := schema.Replay.Of(c.Resource(), host).Lookup(c.Tree)
 	if !ok {

@@ -216,7 +216,8 @@ func (ch chooser) disagreements(seed uint64, rounds int) (faults []string, choic
 	return faults, choices
 }
 
-// judge is disagreements for one cluster.
+// judge builds one cluster with the drawn defects. It returns the cases in which the chooser has passed over a better
+// member, and the number of its choices.
 func (ch chooser) judge(drawn map[string][]member.Defect) (faults []string, choices int) {
 	build := func() cluster {
 		c := newCluster()
@@ -253,7 +254,7 @@ func TestChoosersAgree(t *testing.T) {
 	}
 }
 
-// These clusters are drawn too rarely.
+// TestChoosersAgree rarely draws these combinations of defects, so this test always checks them.
 func TestChoosersAgreeOnUnreadableSectors(t *testing.T) {
 	for _, drawn := range []map[string][]member.Defect{
 		{"b": {member.CannotOpen}, "c": {member.Detached, member.Unreadable}, "d": {member.DiskError}},
