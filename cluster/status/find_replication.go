@@ -204,7 +204,7 @@ func (x *finder) fetchStalled(left string) {
 		l.command = "marsadm set-emergency-limit " + x.r.Resource + " 0"
 		l.commandHost = x.Host
 	case code == message.NoSpace, schema.SpaceLevel.Of(x.Host).Get(x.Tree) >= fetchStopLevel:
-		// On a full file system, the message can be missing, or still be that of the write that has filled it.
+		// On a full file system, marsd may fail to write the message, or the message reports the failed fetch.
 		full = true
 		l.hint, l.command, l.commandHost = x.c.spaceUse(x.Host)
 	case code == message.TimedOut:

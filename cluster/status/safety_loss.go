@@ -136,7 +136,7 @@ func (c safetyCheck) standby(host string) standby {
 	}
 	for _, part := range h.Ahead(host, false) {
 		if part.Log.Seq == a.FetchNr && part.Log.Host == host && part.End > a.FetchOff {
-			// It has written this log, so it has more of it than its last links show.
+			// The old primary wrote this log, so it has all of the log, even if its last links show less.
 			s.lacks = max(0, s.lacks-(part.End-a.FetchOff))
 			s.end = positionIn(part.Log.Seq, part.End)
 		}
