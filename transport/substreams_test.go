@@ -110,6 +110,9 @@ func TestNextLogTakesSubstream(t *testing.T) {
 				err := w.peer.Log(t.Context(), "r", testLog, 0, func(off int64, data []byte, durable int64, sealed bool) error {
 					err := got.deliver(off, data, durable, sealed)
 					if got.len() == size {
+						// The ends of the substreams arrive in the same instant as the last piece. A substream whose
+						// end is still unread when the subscription ends loses its connection.
+						synctest.Wait()
 						return errComplete
 					}
 					return err
