@@ -12,6 +12,9 @@ import (
 // costRelease is the version to which the goals of the cost rows refer.
 const costRelease = "f9df46d"
 
+// noCostBase, in the place of another version, lets the cost rows measure only these programs.
+const noCostBase = "none"
+
 // costRow is a load under which a primary and its replica are compared with those of another version.
 type costRow struct {
 	load
@@ -49,9 +52,13 @@ func costTables(ctx context.Context, o options, bin string, rep *report) error {
 	if len(rows) == 0 {
 		return nil
 	}
-	base, err := otherPrograms(o, "cost", o.costBase)
-	if err != nil || base == "" {
-		return err
+	programs := []string{bin}
+	if o.costBase != noCostBase {
+		base, err := otherPrograms(o, "cost", o.costBase)
+		if err != nil || base == "" {
+			return err
+		}
+		programs = append(programs, base)
 	}
 	o.size = o.costSize
 	o.runtime = o.costTime
@@ -64,7 +71,7 @@ func costTables(ctx context.Context, o options, bin string, rep *report) error {
 				continue
 			}
 		}
-		rounds, err := row.measureRounds(ctx, own, bin, base)
+		rounds, err := row.measureRounds(ctx, own, programs)
 		if err != nil {
 			return fmt.Errorf("%s: %w", row.name, err)
 		}
@@ -89,13 +96,13 @@ func otherPrograms(o options, rows, version string) (string, error) {
 
 // measureRounds measures all rounds of the row. Cold reads get new nodes in each round, because marsd remembers the
 // places that were read, and does not take them for cold again.
-func (r costRow) measureRounds(ctx context.Context, o options, bin, base string) ([]costRound, error) {
+func (r costRow) measureRounds(ctx context.Context, o options, programs []string) ([]costRound, error) {
 	if !r.cold {
-		return r.alternate(ctx, o, bin, base, 0, o.costRounds)
+		return r.alternate(ctx, o, programs, 0, o.costRounds)
 	}
 	var rounds []costRound
 	for round := range o.costRounds {
-		measured, err := r.alternate(ctx, o, bin, base, round, round+1)
+		measured, err := r.alternate(ctx, o, programs, round, round+1)
 		if err != nil {
 			return nil, err
 		}
@@ -104,31 +111,32 @@ func (r costRow) measureRounds(ctx context.Context, o options, bin, base string)
 	return rounds, nil
 }
 
-// alternate starts the programs in bin and in base, and lets them take turns from round first to the one before end.
-func (r costRow) alternate(ctx context.Context, o options, bin, base string, first, end int) ([]costRound, error) {
-	ours, err := startCostPair(ctx, o, bin)
-	if err != nil {
-		return nil, err
+// alternate starts a pair of nodes for each directory of programs, ours first, and lets the pairs take turns from round
+// first to the one before end.
+func (r costRow) alternate(ctx context.Context, o options, programs []string, first, end int) ([]costRound, error) {
+	var pairs []*costPair
+	for _, bin := range programs {
+		pair, err := startCostPair(ctx, o, bin)
+		if err != nil {
+			return nil, err
+		}
+		defer pair.close()
+		pairs = append(pairs, pair)
+		o.profile = "" // the other version is built without profiles
 	}
-	defer ours.close()
-	o.profile = "" // the other version is built without profiles
-	theirs, err := startCostPair(ctx, o, base)
-	if err != nil {
-		return nil, err
-	}
-	defer theirs.close()
 
-	pairs := [2]*costPair{ours, theirs}
 	var rounds []costRound
 	for round := first; round < end; round++ {
 		var samples [2]costSample
 		for turn := range pairs {
 			i := (round + turn) % len(pairs) // the first version changes with each round
-			if samples[i], err = pairs[i].measure(ctx, r); err != nil {
+			sample, err := pairs[i].measure(ctx, r)
+			if err != nil {
 				return nil, err
 			}
+			samples[i] = sample
 		}
 		rounds = append(rounds, costRound{ours: samples[0], base: samples[1]})
 	}
-	return rounds, ours.compareDisks(ctx)
+	return rounds, pairs[0].compareDisks(ctx)
 }

@@ -20,28 +20,44 @@ func (f costFigure) isCost() bool { return f != clientRate && f != settledRate }
 // costSample has the results of one run. A load without writes lacks those that concern the replica.
 type costSample map[costFigure]float64
 
-// costRound has two runs that have followed each other.
+// costRound has two runs that have followed each other. base is nil if no other version is measured.
 type costRound struct{ ours, base costSample }
 
-// table has the medians of both versions, and the ratios within the rounds.
+// table has a line for each figure that was measured.
 func (r costRow) table(o options, rounds []costRound) *table {
 	t := &table{Title: fmt.Sprintf("%s, with a replica: %d rounds of up to %v on %d MiB", r.name, len(rounds), o.costTime, o.costSize>>20),
-		Head: []string{"figure", "marsd", o.costBase, "ratio", "goal"}}
+		Head: []string{"figure", "marsd"}}
+	hasBase := o.costBase != noCostBase
+	if hasBase {
+		t.Head = append(t.Head, o.costBase, "ratio", "goal")
+	}
 	for _, f := range []costFigure{clientRate, settledRate, primaryTime, secondaryTime, p99Request, longestRequest} {
 		if _, measured := rounds[0].ours[f]; !measured {
 			continue
 		}
-		var ours, base, ratios []float64
+		var ours []float64
 		for _, round := range rounds {
 			ours = append(ours, round.ours[f])
-			base = append(base, round.base[f])
-			ratios = append(ratios, round.ours[f]/round.base[f])
 		}
-		goal := "-"
-		if target, ok := r.goals[f]; ok && o.costBase == costRelease {
-			goal = targetText(target, f.isCost()) + ", " + verdict(median(ratios), target, f.isCost())
+		cells := []string{string(f), ratioCell(ours)}
+		if hasBase {
+			cells = append(cells, r.comparison(o, f, rounds)...)
 		}
-		t.Rows = append(t.Rows, []string{string(f), figures(2, median(ours)), figures(2, median(base)), ratioCell(ratios), goal})
+		t.Rows = append(t.Rows, cells)
 	}
 	return t
+}
+
+// comparison returns the cells for the median of the other version, the ratios within the rounds, and the goal.
+func (r costRow) comparison(o options, f costFigure, rounds []costRound) []string {
+	var base, ratios []float64
+	for _, round := range rounds {
+		base = append(base, round.base[f])
+		ratios = append(ratios, round.ours[f]/round.base[f])
+	}
+	goal := "-"
+	if target, ok := r.goals[f]; ok && o.costBase == costRelease {
+		goal = targetText(target, f.isCost()) + ", " + verdict(median(ratios), target, f.isCost())
+	}
+	return []string{figures(2, median(base)), ratioCell(ratios), goal}
 }

@@ -14,14 +14,24 @@ func TestCostTable(t *testing.T) {
 		{costSample{clientRate: 600, primaryTime: 3}, costSample{clientRate: 300, primaryTime: 5}},
 	}
 	want := [][]string{
-		{"MB/s", "200.00", "200.00", "2.00 (1.00..2.00)", "at least 1.5, met"},
-		{"primary, CPU s/GB", "4.00", "5.00", "0.80 (0.60..0.80)", "at most 0.7, **missed**"},
+		{"MB/s", "200.00 (100.00..600.00)", "200.00", "2.00 (1.00..2.00)", "at least 1.5, met"},
+		{"primary, CPU s/GB", "4.00 (3.00..4.00)", "5.00", "0.80 (0.60..0.80)", "at most 0.7, **missed**"},
 	}
 	if got := row.table(options{costBase: costRelease}, rounds).Rows; !reflect.DeepEqual(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 	if goal := row.table(options{costBase: "HEAD~"}, rounds).Rows[0][4]; goal != "-" {
 		t.Errorf("another base has the goal %q", goal)
+	}
+}
+
+func TestCostTableWithoutBase(t *testing.T) {
+	row := costRow{goals: map[costFigure]float64{clientRate: 1.5}}
+	rounds := []costRound{{ours: costSample{clientRate: 100}}, {ours: costSample{clientRate: 600}}, {ours: costSample{clientRate: 200}}}
+	got := row.table(options{costBase: noCostBase}, rounds)
+	want := [][]string{{"MB/s", "200.00 (100.00..600.00)"}}
+	if !reflect.DeepEqual(got.Rows, want) || len(got.Head) != len(want[0]) {
+		t.Errorf("got %q above %q, want %q", got.Head, got.Rows, want)
 	}
 }
 

@@ -1,6 +1,6 @@
 // Command bench compares marsd with other NBD servers on the same machine and file system. The servers take turns in
 // several rounds; the tables show the median of each and the ratio. It prints the tables of
-// docs/reference/BENCHMARKS.md.
+// docs/reference/BENCHMARKS.md, and further ones with goals and with comparisons against earlier releases.
 package main
 
 import (
@@ -27,7 +27,8 @@ func main() {
 	flag.Int64Var(&o.backupSize, "backup-size", 1<<30, "bytes that are backed up and restored, and then four and ten times as many")
 	flag.Int64Var(&o.sustainedSize, "sustained-size", 2<<30, "device size of the sustained rows, in bytes; a multiple of 1 MiB")
 	flag.DurationVar(&o.sustainedTime, "sustained-time", 6*time.Second, "time of one sustained load; half of it on tmpfs")
-	flag.StringVar(&o.costBase, "cost-base", costRelease, "commit, or directory with marsd and marsadm, that the cost rows compare with")
+	flag.StringVar(&o.costBase, "cost-base", costRelease,
+		"commit, or directory with marsd and marsadm, that the cost rows compare with, or "+noCostBase)
 	flag.StringVar(&o.commitsBase, "commits-base", commitsRelease, "commit, or directory with marsd and marsadm, that the commits rows compare with")
 	flag.Int64Var(&o.costSize, "cost-size", 512<<20, "device size of the cost rows, in bytes; a multiple of 1 MiB")
 	flag.DurationVar(&o.costTime, "cost-time", 3*time.Second, "time of one load of the cost rows")

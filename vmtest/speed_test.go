@@ -195,7 +195,7 @@ func TestCosts(t *testing.T) {
 	t.Logf("processor %s:\n%s", processor(), v.Run("/bin/guest", "costs", "/dev/zero"))
 }
 
-// TestSpeed prints the table "Beside DRBD" of docs/reference/BENCHMARKS.md. It checks no figure.
+// TestSpeed prints the table "Compared with DRBD" of docs/reference/BENCHMARKS.md. It checks no figure.
 func TestSpeed(t *testing.T) {
 	speedOnly(t)
 	cells, err := regexp.Compile(*speedCells)
