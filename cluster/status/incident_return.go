@@ -25,20 +25,25 @@ func (x incidentFinder) serviceHasFailed(r ResourceSummary, node string) bool {
 // failback is what that command would do for the nodes that answer again.
 type failback struct {
 	nodes    []string
-	roles    int
+	roles    []string // resources that have failed over from the nodes
 	split    []string // resources with writes that it discards
 	lost     int64    // bytes of log
 	disputed []string // resources whose split brain needs a decision of its own
 }
 
+// withSplitBrain returns the resources that have a split brain, whether the command can resolve it or not.
+func (f failback) withSplitBrain() []string { return slices.Concat(f.split, f.disputed) }
+
 // text counts the resources that can fail back as they are, and those that cannot.
 func (f failback) text() string {
 	var parts []string
-	if ready := f.roles - len(f.split); ready > 0 {
-		parts = append(parts, wording.Count(ready, "resource", "resources")+" can fail back")
+	split := f.withSplitBrain()
+	ready := lists.Filter(f.roles, func(resource string) bool { return !slices.Contains(split, resource) })
+	if len(ready) > 0 {
+		parts = append(parts, wording.Count(len(ready), "resource", "resources")+" can fail back")
 	}
-	if len(f.split) > 0 {
-		parts = append(parts, wording.Count(len(f.split), "resource has", "resources have")+" a split brain")
+	if len(split) > 0 {
+		parts = append(parts, wording.Count(len(split), "resource has", "resources have")+" a split brain")
 	}
 	return strings.Join(parts, ", and ")
 }
@@ -51,10 +56,10 @@ func (x incidentFinder) returned() *Incident {
 		homeIsBack := node != "" && !x.c.Silent(node) && !failover.Drained(x.c.Tree, node)
 		if homeIsBack && r.Primary != nil && !x.c.Silent(*r.Primary) && !x.serviceHasFailed(r, node) {
 			f.nodes = append(f.nodes, node)
-			f.roles++
+			f.roles = append(f.roles, r.Resource)
 		}
 	}
-	if f.roles == 0 {
+	if len(f.roles) == 0 {
 		return nil
 	}
 	f.nodes = sortedSet(f.nodes)
@@ -65,7 +70,7 @@ func (x incidentFinder) returned() *Incident {
 		if p.Condition == "split-brain" {
 			return slices.Contains(f.nodes, p.On) && p.within(f.split)
 		}
-		return x.lacksOnly(p, f.nodes) && p.within(slices.Concat(f.split, f.disputed))
+		return x.lacksOnly(p, f.nodes) && p.within(f.withSplitBrain())
 	})
 	in.Text = x.nodesText(f.nodes, " is", " are") + " back: " + f.text()
 	in.Command = "marsadm failback " + x.nodesWord(f.nodes)

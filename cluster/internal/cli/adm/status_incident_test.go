@@ -150,7 +150,7 @@ func TestStatusOfIncidents(t *testing.T) {
 			"1 critical problem CRITICAL hosta is back: 1 resource has a split brain|1.0 MiB of r0|failback hosta --force NODE"},
 		{"back with the only new writes", eastWrote + westTookOver(0), 2, "The action makes hosta primary|failback hosta NODE"},
 		{"back and in use", eastWrote + westTookOver(4096) + "resource-r0/actual-hosta/is-primary -> 1\nresource-r0/actual-hosta/open-count -> 1", 2,
-			"before you add --force"},
+			"hosta is back: 1 resource has a split brain|before you add --force"},
 		{"drained and dead", drained + westTookOver(0) + silentFor(3000, "hosta"), 0, "no problems NOTE hosta is drained|failback hosta"},
 		{"drained and stopped", drained + westTookOver(0) + "actual-hosta/alive -> 0", 0, "no problems|drained, stopped"},
 		{"drained, perhaps refused", drained + westTookOver(0), 0, "only after marsadm drain hosta has succeeded"},
