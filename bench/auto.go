@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -140,6 +141,16 @@ func (c *trio) flushAll(ctx context.Context) error {
 	return together(ctx, steps...)
 }
 
+// awaitClientsGone waits until the primary has noted that this process has closed each device. A marsd that is killed
+// before that remembers the process, and rightly refuses it after a later failover.
+func (c *trio) awaitClientsGone(context.Context) error {
+	records := filepath.Join(filepath.Dir(c.primary.Socket("r0")), ".*.clients")
+	return c.primary.proc.Await(time.Minute, "has no clients", func() bool {
+		files, err := filepath.Glob(records)
+		return err == nil && len(files) == 0
+	})
+}
+
 // autoFailoverTable kills the primary in each round, and lets it rejoin for the next one.
 func autoFailoverTable(resources int, goal string) func(context.Context, options, string) (*table, error) {
 	return func(ctx context.Context, o options, bin string) (*table, error) {
@@ -151,6 +162,9 @@ func autoFailoverTable(resources int, goal string) func(context.Context, options
 		var took []float64
 		for prepare := []step{c.flushAll, c.awaitStandbys}; len(took) < o.rounds; {
 			if err := inOrder(ctx, prepare...); err != nil {
+				return nil, err
+			}
+			if err := c.awaitClientsGone(ctx); err != nil {
 				return nil, err
 			}
 			begin := time.Now()
