@@ -67,6 +67,7 @@ func (st slipStory) script(w *world) {
 		w.until(w.now() + 2*slipTolerance)
 		b.marsadm(commandTime, st.pause, string(res))
 		c.marsadm(commandTime, "set-replay-delay", string(res), fmt.Sprint(slipDelay.Seconds()))
+		w.until(w.now() + time.Second) // the commands only set links, which marsd applies in its next pass
 	})
 	observe := func(d, late time.Duration) {
 		for end := w.now() + d; w.now() < end && !w.failed(); {
