@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"mars/cluster/internal/model/membership"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/internal/storage/eventlog"
@@ -80,7 +81,7 @@ func (s *riskSampler) sample(c *status.Context) {
 		s.meter.End(c.Res, s.now)
 		delete(s.ids, c.Res)
 	}
-	if isPrimary {
+	if isPrimary && !isBeingCreated(c) {
 		s.meter.Begin(c.Res, s.now, func() (time.Duration, bool) { return resourceAge(c) })
 		s.ids[c.Res] = id
 	}
@@ -89,6 +90,13 @@ func (s *riskSampler) sample(c *status.Context) {
 		risk = c.DataAtRisk()
 	}
 	s.add(c.Res, s.now, risk)
+}
+
+// isBeingCreated reports whether create-resource on this node has not written all links, so that resourceAge cannot
+// date the resource yet.
+func isBeingCreated(c *status.Context) bool {
+	m, unfinished := membership.Beginning(c.Tree, c.Resource(), c.Node)
+	return unfinished && m.Command == schema.CreateCommand
 }
 
 // resourceAge returns how long ago this node has created the resource of the context. The creation marks the place before

@@ -48,3 +48,36 @@ func TestRiskIsRecordedWhileWatched(t *testing.T) {
 		}
 	}
 }
+
+// create-resource names the primary before it writes the link that dates the resource. A sample between the two must not
+// make the time before the creation a part of the report.
+func TestSampleDuringCreationKeepsItsTime(t *testing.T) {
+	r := newRecorded(t)
+	began := r.now
+	r.risk = newRiskSampler(r.src, func() time.Duration { return r.now.Sub(began) })
+	watch := func(seconds int) {
+		for range seconds {
+			r.now = r.now.Add(time.Second)
+			r.put("actual-a/time", symlinktree.Stamp(r.now.UnixNano()).String())
+			if err := r.Step(); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	r.put("resource-r0/actual-a/membership", `{"id":1,"resource":0,"command":"create-resource","log":1}`)
+	watch(2)
+	r.put("resource-r0/version-000000000-a", symlinktree.Version{Digest: symlinktree.ZeroDigest, Origin: "a"}.String())
+	r.put("resource-r0/actual-a/membership", `{"id":1,"resource":0}`)
+	watch(30)
+	if err := r.risk.close(r.now); err != nil {
+		t.Fatal(err)
+	}
+	events, err := eventlog.At(r.src.FS, r.src.Root, "a").Read(eventlog.Filter{Kinds: []eventlog.Kind{eventlog.Measurement}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	period := rpo.NewHistory(events, r.now).Period("r0", "", began.Add(-24*time.Hour), r.now)
+	if period.From.Before(began.Add(-time.Minute)) {
+		t.Errorf("the report begins at %v, but the resource was created at %v", period.From, began)
+	}
+}
