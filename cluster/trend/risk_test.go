@@ -9,6 +9,32 @@ import (
 	"mars/symlinktree"
 )
 
+// stepSeconds advances the clock by one second at a time. In each second, marsd writes its heartbeat and the recorder
+// takes a step.
+func (r *recorded) stepSeconds(seconds int) {
+	r.t.Helper()
+	for range seconds {
+		r.now = r.now.Add(time.Second)
+		r.put("actual-a/time", symlinktree.Stamp(r.now.UnixNano()).String())
+		if err := r.Step(); err != nil {
+			r.t.Fatal(err)
+		}
+	}
+}
+
+// finishRiskHistory closes the sampler, and reads its measurements back from the event log.
+func (r *recorded) finishRiskHistory() *rpo.History {
+	r.t.Helper()
+	if err := r.risk.close(r.now); err != nil {
+		r.t.Fatal(err)
+	}
+	events, err := eventlog.At(r.src.FS, r.src.Root, "a").Read(eventlog.Filter{Kinds: []eventlog.Kind{eventlog.Measurement}})
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	return rpo.NewHistory(events, r.now)
+}
+
 // Time counts as recorded only while marsd runs, and only on the primary. A resource that does not change costs no sample.
 func TestRiskIsRecordedWhileWatched(t *testing.T) {
 	r := newRecorded(t)
@@ -16,32 +42,16 @@ func TestRiskIsRecordedWhileWatched(t *testing.T) {
 	r.risk = newRiskSampler(r.src, func() time.Duration { return r.now.Sub(began) })
 	samples := 0
 	r.risk.cpuTime = func() time.Duration { samples++; return 0 }
-	watch := func(seconds int) {
-		for range seconds {
-			r.now = r.now.Add(time.Second)
-			r.put("actual-a/time", symlinktree.Stamp(r.now.UnixNano()).String())
-			if err := r.Step(); err != nil {
-				t.Fatal(err)
-			}
-		}
-	}
-	watch(101)
+	r.stepSeconds(101)
 	r.now = r.now.Add(time.Hour) // the machine is frozen
-	watch(51)
+	r.stepSeconds(51)
 	if samples > 0 {
 		t.Errorf("idle resources have cost %d samples apart from their checks", samples/2)
 	}
 	r.put("resource-r1/data-b", "/dev/x")
 	r.put("resource-r1/primary", "b")
-	watch(50)
-	if err := r.risk.close(r.now); err != nil {
-		t.Fatal(err)
-	}
-	events, err := eventlog.At(r.src.FS, r.src.Root, "a").Read(eventlog.Filter{Kinds: []eventlog.Kind{eventlog.Measurement}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	history := rpo.NewHistory(events, r.now)
+	r.stepSeconds(50)
+	history := r.finishRiskHistory()
 	for res, want := range map[string]time.Duration{"r0": 200 * time.Second, "r1": 151 * time.Second} {
 		if f := history.Period(res, "", began, r.now).Figures(); f.NoCopy != want || f.Within != 0 {
 			t.Errorf("%s, which has one copy: %+v, want %v without another copy", res, f, want)
@@ -55,28 +65,13 @@ func TestSampleDuringCreationKeepsItsTime(t *testing.T) {
 	r := newRecorded(t)
 	began := r.now
 	r.risk = newRiskSampler(r.src, func() time.Duration { return r.now.Sub(began) })
-	watch := func(seconds int) {
-		for range seconds {
-			r.now = r.now.Add(time.Second)
-			r.put("actual-a/time", symlinktree.Stamp(r.now.UnixNano()).String())
-			if err := r.Step(); err != nil {
-				t.Fatal(err)
-			}
-		}
-	}
 	r.put("resource-r0/actual-a/membership", `{"id":1,"resource":0,"command":"create-resource","log":1}`)
-	watch(2)
+	r.stepSeconds(2)
 	r.put("resource-r0/version-000000000-a", symlinktree.Version{Digest: symlinktree.ZeroDigest, Origin: "a"}.String())
 	r.put("resource-r0/actual-a/membership", `{"id":1,"resource":0}`)
-	watch(30)
-	if err := r.risk.close(r.now); err != nil {
-		t.Fatal(err)
-	}
-	events, err := eventlog.At(r.src.FS, r.src.Root, "a").Read(eventlog.Filter{Kinds: []eventlog.Kind{eventlog.Measurement}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	period := rpo.NewHistory(events, r.now).Period("r0", "", began.Add(-24*time.Hour), r.now)
+	r.stepSeconds(30)
+	history := r.finishRiskHistory()
+	period := history.Period("r0", "", began.Add(-24*time.Hour), r.now)
 	if period.From.Before(began.Add(-time.Minute)) {
 		t.Errorf("the report begins at %v, but the resource was created at %v", period.From, began)
 	}
