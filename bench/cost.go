@@ -12,7 +12,7 @@ import (
 // costRelease is the version to which the goals of the cost rows refer.
 const costRelease = "f9df46d"
 
-// noCostBase, in the place of another version, lets the cost rows measure only these programs.
+// noCostBase is the value of -cost-base with which the cost rows measure no baseline version.
 const noCostBase = "none"
 
 // costRow is a load under which a primary and its replica are compared with those of another version.
