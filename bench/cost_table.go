@@ -39,7 +39,7 @@ func (r costRow) table(o options, rounds []costRound) *table {
 		for _, round := range rounds {
 			ours = append(ours, round.ours[f])
 		}
-		cells := []string{string(f), ratioCell(ours)}
+		cells := []string{string(f), medianCell(ours)}
 		if hasBase {
 			cells = append(cells, r.comparison(o, f, rounds)...)
 		}
@@ -59,5 +59,5 @@ func (r costRow) comparison(o options, f costFigure, rounds []costRound) []strin
 	if target, ok := r.goals[f]; ok && o.costBase == costRelease {
 		goal = targetText(target, f.isCost()) + ", " + verdict(median(ratios), target, f.isCost())
 	}
-	return []string{figures(2, median(base)), ratioCell(ratios), goal}
+	return []string{figures(2, median(base)), medianCell(ratios), goal}
 }

@@ -73,7 +73,7 @@ func hugeSnapshotRows(ctx context.Context, o options, bin, dir string) (rows [][
 			took = append(took, seconds)
 		}
 		what := map[bool]string{false: "idle", true: "during 4 KiB random writes with a FLUSH after every 16"}[busy]
-		rows = append(rows, []string{"`marsadm snapshot` of 1 TiB, " + what + ", s", ratioCell(took), "-", "-", "0.2"})
+		rows = append(rows, []string{"`marsadm snapshot` of 1 TiB, " + what + ", s", medianCell(took), "-", "-", "0.2"})
 	}
 	const writes = 1 << 15
 	var resident [2]float64 // MiB, without and with a snapshot
@@ -216,5 +216,5 @@ func comparedRow(what string, with, without []float64, goal string) []string {
 	for i := range with {
 		ratios[i] = with[i] / without[i]
 	}
-	return []string{what, fmt.Sprintf("%.0f", median(with)), fmt.Sprintf("%.0f", median(without)), ratioCell(ratios), goal}
+	return []string{what, fmt.Sprintf("%.0f", median(with)), fmt.Sprintf("%.0f", median(without)), medianCell(ratios), goal}
 }

@@ -56,8 +56,8 @@ func userTable(ctx context.Context, o options, bin string, rep *report) error {
 			ofReference[i] = v / reference[i]
 		}
 		t.Rows = append(t.Rows, []string{l.name, fmt.Sprintf("%.0f", median(cells[0].IOPS)),
-			fmt.Sprintf("%.0f", median(cells[1].IOPS)), ratioCell(cells[1].Ratio),
-			fmt.Sprintf("%.0f", median(reference)), ratioCell(ofReference), fmt.Sprintf("%.2f", 1/median(cells[3].Ratio))})
+			fmt.Sprintf("%.0f", median(cells[1].IOPS)), medianCell(cells[1].Ratio),
+			fmt.Sprintf("%.0f", median(reference)), medianCell(ofReference), fmt.Sprintf("%.2f", 1/median(cells[3].Ratio))})
 	}
 	rep.add(t)
 	return nil
@@ -81,9 +81,10 @@ func flushTable(ctx context.Context, o options, bin string, rep *report) error {
 	return nil
 }
 
-func ratioCell(ratios []float64) string {
-	lo, hi := bounds(ratios)
-	return fmt.Sprintf("%.2f (%.2f..%.2f)", median(ratios), lo, hi)
+// medianCell formats the median of some figures, and their range.
+func medianCell(values []float64) string {
+	lo, hi := bounds(values)
+	return fmt.Sprintf("%.2f (%.2f..%.2f)", median(values), lo, hi)
 }
 
 // userReference returns what the machine allows a server that logs all writes, in IOPS for each round, and the cells of
