@@ -16,9 +16,11 @@ import (
 	"mars/symlinktree"
 )
 
-// longestPause is the most time between two steps that counts as watched. In a longer one, marsd or its machine was
-// frozen.
-const longestPause = 30 * time.Second
+// longestStep is the most time that a step takes, unless marsd or its machine is frozen.
+const longestStep = 30 * time.Second
+
+// longestPause is the most time from one step to the next that counts as watched.
+const longestPause = longestStep
 
 // riskSampler samples the data at risk: with each check of a resource, and after each change of its links. The latter
 // has a share of the processor of its own, because it costs a fraction of a check, and a late sample widens the peak.
@@ -71,7 +73,7 @@ func (s *riskSampler) markStale(res string) {
 	}
 }
 
-// sample takes a sample of the resource of the context.
+// sample takes a sample of the resource of the context, and dates it at the beginning of the step.
 func (s *riskSampler) sample(c *status.Context) {
 	isMember := status.IsMember(c.Tree, c.Res, c.Node)
 	isPrimary := isMember && schema.DesignatedOrLast(c.Tree, c.Resource()) == c.Node
@@ -88,6 +90,9 @@ func (s *riskSampler) sample(c *status.Context) {
 	var risk status.DataAtRisk
 	if isPrimary || (isMember && s.notify != nil) {
 		risk = c.DataAtRisk()
+	}
+	if s.uptime()-s.now > longestStep {
+		return // the ages may include the time of the freeze, so the next step takes the sample again
 	}
 	s.add(c.Res, s.now, risk)
 }

@@ -4,8 +4,10 @@ import (
 	"testing"
 	"time"
 
+	"mars/cluster/status"
 	"mars/internal/storage/eventlog"
 	"mars/internal/storage/rpo"
+	"mars/logfile"
 	"mars/symlinktree"
 )
 
@@ -75,4 +77,51 @@ func TestSampleDuringCreationKeepsItsTime(t *testing.T) {
 	if period.From.Before(began.Add(-time.Minute)) {
 		t.Errorf("the report begins at %v, but the resource was created at %v", period.From, began)
 	}
+}
+
+// An age that is read after a freeze must not count from the beginning of its step, which was before the freeze.
+func TestFreezeWithinAStepAddsNoAge(t *testing.T) {
+	r := newRecorded(t)
+	began := r.now
+	r.risk = newRiskSampler(r.src, func() time.Duration { return r.now.Sub(began) })
+	r.addLaggingCopy()
+	var freeze time.Duration
+	context := r.src.Context
+	r.src.Context = func() *status.Context {
+		c := context()
+		c.Logs = func(string) []logfile.Info {
+			return []logfile.Info{{Name: logfile.Name{Seq: 1, Host: "a"}, Size: 8192}}
+		}
+		c.LogAge = func(string, logfile.Position) (least, most time.Duration, ok bool) {
+			r.now = r.now.Add(freeze)
+			freeze = 0
+			return r.now.Sub(began), r.now.Sub(began), true
+		}
+		return c
+	}
+	r.stepSeconds(10)
+	freeze = time.Hour
+	r.put("resource-r0/replay-a", "log-000000001-a,8192,0")
+	r.stepSeconds(10)
+	f := r.finishRiskHistory().Period("r0", "", began, r.now).Figures()
+	if freeze != 0 || f.Worst < time.Hour {
+		t.Fatalf("the copy does not lag through the freeze: %+v", f)
+	}
+	if f.Within != 10*time.Second || f.Outside != 8*time.Second {
+		t.Errorf("%v are within the target and %v outside, want the 10 s before the freeze and the 8 s after it", f.Within, f.Outside)
+	}
+}
+
+// addLaggingCopy gives r0 a copy on the node b, which lacks the first log.
+func (r *recorded) addLaggingCopy() {
+	r.t.Helper()
+	r.put("ips/ip-b", "127.0.0.2")
+	r.put("actual-b/alive", "1")
+	r.put("actual-b/time", symlinktree.Stamp(r.now.Add(2*time.Hour).UnixNano()).String())
+	r.put("resource-r0/data-b", "/dev/x")
+	r.put("resource-r0/actual-b/is-attached", "1")
+	r.put("resource-r0/todo-b/attach", "1")
+	r.put("resource-r0/syncstatus-b", "4096")
+	r.put("resource-r0/replay-b", "log-000000001-a,0,0")
+	r.put("resource-r0/replay-a", "log-000000001-a,4096,0")
 }
