@@ -11,7 +11,7 @@ import (
 )
 
 // A Meter writes at usualInterval. After a resource has come or gone, or its trouble has begun or ended, it writes after
-// firstInterval, and then doubles the interval.
+// firstInterval, and then doubles the interval. It writes the first record of a new resource at once.
 const (
 	firstInterval = 10 * time.Second
 	usualInterval = 15 * time.Minute
@@ -56,6 +56,7 @@ type Meter struct {
 	early    time.Duration // it is due then if the credit allows it
 	credit   float64       // in bytes
 	size     float64       // of the last batch
+	quiet    time.Duration // until then, a new resource causes no batch of its own
 }
 
 // track is a resource that is being measured.
@@ -140,6 +141,7 @@ func (m *Meter) count(resource string, t *track, p piece) {
 		if t.isNew {
 			t.open.age = max(resolution, p.from-t.created)
 			t.isNew = false
+			m.announce(p.to)
 		}
 	}
 	t.open.add(p)
@@ -164,6 +166,17 @@ func (m *Meter) close(t *track) {
 func (m *Meter) hurry(now time.Duration) {
 	m.interval = firstInterval
 	m.early = min(m.early, now+firstInterval)
+}
+
+// announce asks for a batch at once, because only the first record of a resource tells when it was created. If a crash
+// lost that record, each report would count the time before the creation as unknown.
+func (m *Meter) announce(now time.Duration) {
+	if now < m.quiet {
+		return
+	}
+	m.quiet = now + firstInterval
+	m.interval = firstInterval / 2 // Tick doubles it
+	m.early = now
 }
 
 // rate returns how many bytes this node may write each second. Half of the budget is shared by nodes, because each event

@@ -90,6 +90,33 @@ func TestMissedTargetIsWrittenSoon(t *testing.T) {
 	}
 }
 
+// The report begins at the creation of a resource, also if its primary is killed right after the first sample.
+func TestCreationSurvivesEarlyCrash(t *testing.T) {
+	w := newWorld(t)
+	w.elapsed = 30 * day
+	created := w.now()
+	a := w.boot("a")
+	a.create("r1")
+	w.elapsed += time.Minute
+	if p := NewHistory(w.events, w.now()).Period("r1", "b", start, w.now()); p.From.Sub(created).Abs() > time.Second {
+		t.Errorf("the report begins at %v, but the resource was created at %v", p.From, created)
+	}
+}
+
+// Resources that are created one after the other share their batches, so that credit is left for a missed target.
+func TestManyCreationsShareBatches(t *testing.T) {
+	w := newWorld(t)
+	a := w.boot("a")
+	const seconds = 60
+	for i := range seconds {
+		a.create(fmt.Sprint("new", i))
+		w.elapsed += time.Second
+	}
+	if most := 2 * seconds * time.Second / firstInterval; len(w.events) > int(most) {
+		t.Errorf("%d creations have caused %d batches, want at most %d", seconds, len(w.events), most)
+	}
+}
+
 func TestFullFileSystemMakesTimeUnknown(t *testing.T) {
 	w := newWorld(t)
 	n := w.boot("a")

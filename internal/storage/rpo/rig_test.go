@@ -65,6 +65,13 @@ func (n *node) tick() {
 	}
 }
 
+// create adds a new resource, and its first sample.
+func (n *node) create(resource string) {
+	n.meter.Begin(resource, n.uptime(), func() (time.Duration, bool) { return 0, true })
+	n.meter.Add(resource, n.uptime(), Sample{Known: true, NoCopy: true, Target: testTarget})
+	n.tick()
+}
+
 // report adds a sample of r0 now.
 func (n *node) report(s Sample) {
 	s.Known, s.LogBytes = true, n.written
