@@ -154,7 +154,7 @@ func checkMayFailOver(c *status.Context, in FailoverInput, reach Reach) error {
 		}
 	}
 	ready := withoutStopAtDeletedLog(afterSyncEnd(t, r, host, in.Silent), r, host)
-	if err := checkPromotion(ready, r, host); err != nil {
+	if err := checkPromotion(ready, PrimaryInput{Res: r, Host: host, BypassesOld: true}); err != nil {
 		return err
 	}
 	if refused := checkClaim(t, r, host, reach.End); refused != nil && !in.Force {
@@ -206,7 +206,7 @@ func CheckDrill(t status.Tree, r symlinktree.Resource, host string) error {
 	if err := checkBranch(t, r, host, rules.OldPrimary(t, r)); err != nil || rules.CheckMayServe(t, r, host) != nil {
 		return err
 	}
-	return checkPromotion(t, r, host)
+	return checkPromotion(t, PrimaryInput{Res: r, Host: host})
 }
 
 // AsPrimary returns the changes of the tree by which host has become the only primary.
@@ -246,17 +246,20 @@ func checkBranch(t status.Tree, r symlinktree.Resource, host, old string) error 
 }
 
 // checkPromotion refuses a host that cannot serve the history of the resource. Paused fetch and replay are resumed.
-func checkPromotion(t status.Tree, r symlinktree.Resource, host string) error {
+func checkPromotion(t status.Tree, in PrimaryInput) error {
+	r, host := in.Res, in.Host
+	in.IgnoreSync = true
+	in.AcceptLack = true
 	resumed := change.After(t, PlanResume(t, r, host)...)
-	if err := CheckPrimary(resumed, PrimaryInput{Res: r, Host: host, IgnoreSync: true, AcceptLack: true}); err != nil {
+	if err := CheckPrimary(resumed, in); err != nil {
 		return err
 	}
 	if err := volumerules.CheckUsable(t, r, host, true); err != nil {
 		return err
 	}
 	if why := rules.ReplayError(t, r, host); why != "" {
-		return refusal.New(fmt.Sprintf("run it on another member; or, to go on without the rest of the log: %s", rules.ForceHint(r)),
-			"replay has stopped on %s with an error: %s", host, why)
+		in.BypassesOld = true // CheckPrimary has let this pass, so no other primary is left
+		return replayStopped(t, in, why)
 	}
 	return nil
 }

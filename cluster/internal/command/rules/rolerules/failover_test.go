@@ -95,6 +95,18 @@ func TestHandoverToOutdatedCopy(t *testing.T) {
 	}
 }
 
+// TestFailoverOverDamagedLog: without the old primary a resync has no source, so the refusal must not advise one.
+func TestFailoverOverDamagedLog(t *testing.T) {
+	tree := rulestest.ThreeMembers.With("actual-c/replay-code", "-74")
+	_, err := PlanFailover(failoverContext(tree, "c"), FailoverInput{Silent: []string{"a"}})
+	if hint := refusal.Hint(err); !strings.Contains(hint, "primary --force r") || strings.Contains(hint, "invalidate") {
+		t.Errorf("error %v with the hint %q, want the advice to force", err, hint)
+	}
+	if hint := refusal.Hint(CheckDrill(tree, "r", "c")); !strings.Contains(hint, "invalidate r") {
+		t.Errorf("a drill beside the primary has the hint %q, want the advice to resync", hint)
+	}
+}
+
 // TestUnknownWrites: a forced failover names each member of which the tree may not tell everything, and no other.
 func TestUnknownWrites(t *testing.T) {
 	steppedDown := rulestest.ThreeMembers.With("primary", symlinktree.NoHost, "actual-a/is-primary", "0", "actual-a/"+symlinktree.KnownOrder, "1000.000000000")

@@ -29,6 +29,7 @@ type PrimaryInput struct {
 	AcceptLack        bool              // the host may lack volumes, as with Force
 	FetchPaused       bool              // check as if fetch were paused
 	Live              bool              // devices stay open
+	BypassesOld       bool              // a forced failover: the old primary cannot be the source of a resync
 }
 
 // CheckPrimary checks everything that can be checked before a handover begins. Each change of the primary role calls
@@ -89,10 +90,20 @@ func checkNextPrimary(t status.Tree, in PrimaryInput) error {
 		if err := rules.CheckNotOutdated(t, r, h); err != nil {
 			return err
 		}
-		byHand := fmt.Sprintf("look at marsadm view %s; marsadm invalidate %s copies everything again", r, r)
-		return refusal.New(rules.SplitHint(t, r, byHand, h), "replay has stopped on %s with an error: %s", h, why)
+		return replayStopped(t, in, why)
 	}
 	return nil
+}
+
+// replayStopped is the refusal of a host whose replay has stopped with an error.
+func replayStopped(t status.Tree, in PrimaryInput, why string) error {
+	r := in.Res
+	hint := "run it on another member; or, to go on without the rest of the log: " + rules.ForceHint(r)
+	if !in.BypassesOld {
+		byHand := fmt.Sprintf("look at marsadm view %s; marsadm invalidate %s copies everything again", r, r)
+		hint = rules.SplitHint(t, r, byHand, in.Host)
+	}
+	return refusal.New(hint, "replay has stopped on %s with an error: %s", in.Host, why)
 }
 
 // checkOwnStorage refuses a host whose disk or log is faulty, unless force accepts that. Force for another purpose needs
