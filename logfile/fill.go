@@ -234,18 +234,32 @@ func Length(f io.ReaderAt, size int64) (int64, error) {
 
 // lengthInSteps finds the length of a log with reads of step bytes.
 func lengthInSteps(f io.ReaderAt, size int64, step int) (int64, error) {
+	from := max(0, size-maxFill)
+	last, err := startOfZeroes(f, from, size, step)
+	if err != nil {
+		return 0, err
+	}
+	if last == from {
+		return size, nil // not from a Writer, which fills only after a record
+	}
+	return recordEnd(f, last, size)
+}
+
+// startOfZeroes returns the offset after the last byte other than zero between from and end; from if there is none. It
+// reads step bytes at a time.
+func startOfZeroes(f io.ReaderAt, from, end int64, step int) (int64, error) {
 	buf := make([]byte, step)
-	for end := size; end > 0 && size-end < maxFill; {
-		buf = buf[:min(end, int64(cap(buf)))]
+	for end > from {
+		buf = buf[:min(end-from, int64(step))]
 		end -= int64(len(buf))
 		if _, err := f.ReadAt(buf, end); err != nil && !errors.Is(err, io.EOF) {
 			return 0, fmt.Errorf("look for the end of a log: %w", err)
 		}
 		if bytes.Count(buf, []byte{0}) < len(buf) { // much faster than TrimRight, which reads single bytes
-			return recordEnd(f, end+int64(len(bytes.TrimRight(buf, "\x00"))), size)
+			return end + int64(len(bytes.TrimRight(buf, "\x00"))), nil
 		}
 	}
-	return size, nil // not from a Writer, which fills only after a record
+	return from, nil
 }
 
 // recordEnd is the end of the last record, in a file whose last byte other than zero is before last. A digest may end

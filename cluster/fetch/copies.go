@@ -124,12 +124,7 @@ func (c *Copies) Vouched(log logfile.Name, size int64) int64 {
 	}
 	known := copyState{log: log, size: size, inherited: c.Inherited(log)}
 	if known.inherited > 0 {
-		s := c.r.Links()
-		if v, ok := schema.Version.Of(c.res, log.Seq, c.node).Lookup(s); ok && replicaplan.NameOf(v) == log {
-			known.published = v.Pos
-		} else if _, ok := schema.Fetched.Of(c.res, c.node).Lookup(s); ok {
-			known.published, _ = failover.Holds(s, c.res, c.r.History(), c.node, log)
-		}
+		known.published = c.published(log)
 	}
 	if _, eng := c.r.Storage(); eng != nil {
 		st := eng.Status()
@@ -139,6 +134,19 @@ func (c *Copies) Vouched(log logfile.Name, size int64) int64 {
 		known.replayed = position.Start(pos)
 	}
 	return known.verifiedLength()
+}
+
+// published returns the length of a copy in the links of this node. It was durable before they were written.
+func (c *Copies) published(log logfile.Name) int64 {
+	s := c.r.Links()
+	if v, ok := schema.Version.Of(c.res, log.Seq, c.node).Lookup(s); ok && replicaplan.NameOf(v) == log {
+		return v.Pos
+	}
+	if _, ok := schema.Fetched.Of(c.res, c.node).Lookup(s); !ok {
+		return 0
+	}
+	length, _ := failover.Holds(s, c.res, c.r.History(), c.node, log)
+	return length
 }
 
 // copyState is what is known about the copy of a log.
@@ -194,11 +202,16 @@ func (c *Copies) Doubt(log logfile.Name, size int64) {
 	delete(c.verified, log)
 }
 
-// Inherit records the lengths of all copies that exist at the start.
+// Inherit records the lengths of all copies that exist at the start, without the ends that were never written.
 func (c *Copies) Inherit(chain *logfile.Chain) error {
 	list, err := chain.List()
 	if err != nil {
 		return err
+	}
+	for _, l := range list {
+		if l.Name.Host != c.node {
+			c.cutUnwritten(chain, l.Name)
+		}
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -209,4 +222,16 @@ func (c *Copies) Inherit(chain *logfile.Chain) error {
 		}
 	}
 	return nil
+}
+
+// cutUnwritten removes the zeroes that a power failure has left at the end of a copy. Replay would stop at them with an
+// error, which prevents a failover if no other member can send that part again.
+func (c *Copies) cutUnwritten(chain *logfile.Chain, log logfile.Name) {
+	cut, err := chain.CutUnwritten(log, c.published(log))
+	switch {
+	case err != nil:
+		c.log.Warn("cannot check the end of the copy of a log", logkey.Log, log.String(), logkey.Err, err)
+	case cut > 0:
+		c.log.Info("removed the zeroes that a crash has left at the end of the copy of a log", logkey.Log, log.String(), "bytes", cut)
+	}
 }

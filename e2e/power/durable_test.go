@@ -2,6 +2,7 @@ package power
 
 import (
 	"bytes"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -113,4 +114,25 @@ func (s *sweep) failOverAfterCut(state *crashdisk.State, index int) (said string
 		s.T.Fatal(err)
 	}
 	return said, v.Err()
+}
+
+// TestFailoverWithUnwrittenEnd: a power failure can leave the new length of a log without its last blocks, which read as
+// zeroes. A failover needs no force for that, and keeps the flushed writes.
+func TestFailoverWithUnwrittenEnd(t *testing.T) {
+	testutil.Long(t)
+	t.Parallel()
+	c := rig.NewCluster(t, 2, rig.WithArgs(rig.FastArgs...))
+	a, b := c.Nodes[0], c.Nodes[1]
+	rig.Replicate(a, b, 4*rig.MiB)
+	rig.WriteAt(t, a, 0, 'f')
+	rig.Settle(a, b)
+	a.Kill()
+	b.Kill()
+	rig.Tool(t, "truncate", "--no-create", "--size=+100001", filepath.Join(b.Root(), "resource-r0", "log-000000001-"+a.Name))
+	b.Start()
+	b.WaitView("is-attach", "1")
+	b.Adm("failover", "r0")
+	if got := rig.Blocks(b.Content("r0"), 1); got != "f" {
+		t.Errorf("the first block has %q, want the flushed write", got)
+	}
 }
