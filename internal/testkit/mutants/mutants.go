@@ -26,7 +26,7 @@ func Check(t *testing.T, dir, pattern string, list []Mutant) {
 	t.Helper()
 	program := build(t, dir, list)
 	run := func(mutant string, tier testutil.Tier) ([]byte, error) {
-		cmd := exec.Command(program, "-test.run="+pattern, "-test.failfast", "-test.timeout="+testutil.Timeout.String())
+		cmd := exec.Command(program, "-test.run="+pattern, "-test.failfast", "-test.timeout="+testutil.TimeLeft(t).String())
 		cmd.Env = append(os.Environ(), "MARS_MUTANT="+mutant, "MARS_TESTS="+tier.String(), "MARS_SEED=1")
 		return cmd.CombinedOutput()
 	}

@@ -24,16 +24,16 @@ func DetectsIn(t *testing.T, tier Tier, mistake overlay.Patch, args ...string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	cmd := exec.Command("go", append([]string{"test", "-vet=off", "-timeout=" + timeLeft(t).String(), flag, "."}, args...)...)
+	cmd := exec.Command("go", append([]string{"test", "-vet=off", "-timeout=" + TimeLeft(t).String(), flag, "."}, args...)...)
 	cmd.Env = append(os.Environ(), "MARS_TESTS="+tier.String(), "MARS_SOAK=")
 	if out, err := cmd.CombinedOutput(); err == nil || !strings.Contains(string(out), "--- FAIL") {
 		t.Errorf("no test fails with this mutant: %v\n%s", err, out)
 	}
 }
 
-// timeLeft returns how long t may still run; 0 if it has no limit. The default limit of go test is too short for a busy
+// TimeLeft returns how long t may still run; 0 if it has no limit. The default limit of go test is too short for a busy
 // machine.
-func timeLeft(t *testing.T) time.Duration {
+func TimeLeft(t *testing.T) time.Duration {
 	deadline, limited := t.Deadline()
 	if !limited {
 		return 0
