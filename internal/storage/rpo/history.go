@@ -108,15 +108,18 @@ const deliveryTime = time.Minute
 func (h *History) Period(resource, primary string, since, now time.Time) Period {
 	all := h.byKey[keyOf(resource)]
 	p := Period{From: since, Until: now}
+	var firstSample time.Time // after the creation
 	for _, r := range all {
-		if r.age > 0 {
-			p.Created = later(p.Created, r.begin.Add(-r.age))
+		if created := r.begin.Add(-r.age); r.age > 0 && created.After(p.Created) {
+			p.Created, firstSample = created, r.begin
 		}
 	}
 	p.From = later(p.From, p.Created)
 	var newest dated
 	for _, r := range all {
-		if r.end.After(p.From) {
+		// The record of a deleted resource of that name lasts until the next sample, which can follow the creation.
+		isOfDeleted := r.begin.Before(p.Created) && !r.end.After(firstSample)
+		if r.end.After(p.From) && !isOfDeleted {
 			p.records = append(p.records, r)
 		}
 		if !r.end.Before(newest.end) {

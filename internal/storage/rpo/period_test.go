@@ -228,6 +228,18 @@ func TestRecreatedResourceBeginsAnew(t *testing.T) {
 	wantTimes(t, w.period("").Figures(), time.Hour, 0, 20*time.Second)
 }
 
+// If a resource is deleted and created between two samples, the last record of the old one ends after the creation.
+func TestRecreatedBetweenTwoSamples(t *testing.T) {
+	w := newWorld(t)
+	n := w.boot("a")
+	n.lag(10 * time.Minute)
+	n.meter.End("r0", n.uptime())
+	n.meter.Begin("r0", n.uptime(), func() (time.Duration, bool) { return 20 * time.Second, true })
+	n.idle(time.Hour)
+	n.stop()
+	wantTimes(t, w.period("").Figures(), time.Hour, 0, 20*time.Second)
+}
+
 func TestOddSamples(t *testing.T) {
 	for _, seconds := range []float64{-1, 1e300, math.Inf(1)} {
 		w := newWorld(t)
