@@ -64,7 +64,9 @@ func TestReleasedService(t *testing.T) {
 // lateUsers are drop-ins of app.service. Each makes a user of the mount after the start of the unit, and then the file
 // /run/used. The stop of the unit ends that user.
 var lateUsers = map[string]string{
-	"a bind mount": `ExecStart=
+	// Without KillMode=mixed, systemd can also terminate the umount that the trap has just started.
+	"a bind mount": `KillMode=mixed
+ExecStart=
 ExecStart=/bin/sh -c 'sleep 1; mount --bind /srv/app /mnt; trap "umount /mnt; exit 0" TERM; touch /run/used; sleep infinity & wait'`,
 	"another unit": `ExecStart=
 ExecStart=/bin/sh -c 'sleep 1; systemd-run --unit=helper --same-dir sleep infinity; touch /run/used; exec sleep infinity'
