@@ -366,6 +366,7 @@ func (r *rig) startDaemon(text string) *daemon {
 				if code == strconv.Itoa(control.ExchangeChanges) || code == strconv.Itoa(control.ExchangeTrees) {
 					publishAnswer()
 				}
+				_, _ = tree.Rescan() // the last scan can have found the trigger, but not a host that was added before it
 				beat()
 				acted = true
 			}
