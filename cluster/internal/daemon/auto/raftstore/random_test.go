@@ -161,27 +161,40 @@ func TestRandomFaults(t *testing.T) {
 	first := testutil.Seed(t)
 	for seed := first; seed < first+testutil.ByTier[uint64](1, 20, 500) && !t.Failed(); seed++ {
 		t.Log("seed", seed)
-		o := newOracle()
-		inWorld(t, seed, 6, o.client, func(w *world) {
-			for range 4 {
-				victim := w.pick(w.group.Nodes)
-				backup := w.nodes[victim].disk.KillState()
-				for range 10 {
-					w.disturb()
-					w.pass(time.Duration(w.rand.IntN(30)) * tick)
-				}
-				o.recover(w)
-				w.stop(victim)
-				w.install(victim)
-				if w.rand.IntN(2) == 0 {
-					w.nodes[victim].disk = backup
-				}
-				o.recover(w)
+		playRandomFaults(t, seed)
+	}
+}
+
+// In about a tenth of the runs of this seed, the leader waits for its disk while it adds a voter. It must not send the
+// snapshot without that voter again and again.
+func TestVoterJoinsBusyLeader(t *testing.T) {
+	for range testutil.ByTier(1, 30, 100) {
+		playRandomFaults(t, 1799167102882415297)
+	}
+}
+
+// playRandomFaults disturbs a group, and checks the answers to its clients.
+func playRandomFaults(t *testing.T, seed uint64) {
+	o := newOracle()
+	inWorld(t, seed, 6, o.client, func(w *world) {
+		for range 4 {
+			victim := w.pick(w.group.Nodes)
+			backup := w.nodes[victim].disk.KillState()
+			for range 10 {
+				w.disturb()
+				w.pass(time.Duration(w.rand.IntN(30)) * tick)
 			}
-		})
-		if len(o.faults) > 0 {
-			t.Error(o.faults[0])
+			o.recover(w)
+			w.stop(victim)
+			w.install(victim)
+			if w.rand.IntN(2) == 0 {
+				w.nodes[victim].disk = backup
+			}
+			o.recover(w)
 		}
+	})
+	if len(o.faults) > 0 {
+		t.Error(o.faults[0])
 	}
 }
 

@@ -266,7 +266,7 @@ func (v *voter) send(messages []*pb.Message) {
 	for _, m := range messages {
 		if m.GetTo() == v.id {
 			_ = v.node.Step(m) // it refuses the messages of removed voters
-		} else if !v.abstains(m) {
+		} else if !v.abstains(m) && !isEarlySnapshot(m) {
 			offer(v.a.queueTo(v.nodeOf(m.GetTo())), frame{raft: m})
 		}
 		switch m.GetType() {
@@ -276,6 +276,16 @@ func (v *voter) send(messages []*pb.Message) {
 			v.node.ReportSnapshot(m.GetTo(), raft.SnapshotFinish)
 		}
 	}
+}
+
+// isEarlySnapshot reports whether m is a snapshot from before its receiver was added. The leader has no newer one while
+// it waits for its disk. The receiver would ignore it, and each of its answers would cause the same snapshot again.
+func isEarlySnapshot(m *pb.Message) bool {
+	if m.GetType() != pb.MsgSnap {
+		return false
+	}
+	conf := m.GetSnapshot().GetMetadata().GetConfState()
+	return !slices.Contains(conf.GetVoters(), m.GetTo()) && !slices.Contains(conf.GetLearners(), m.GetTo())
 }
 
 // greet sends the greeting and the news to the other voters at once.

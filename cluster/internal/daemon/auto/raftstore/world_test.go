@@ -32,6 +32,7 @@ type world struct {
 
 	mu    sync.Mutex
 	calls []*call // all that were sent
+	burst burst
 }
 
 type node struct {
@@ -125,6 +126,7 @@ type recorder struct {
 }
 
 func (r recorder) Write(p []byte) (int, error) {
+	r.w.checkBurst()
 	if bytes.Contains(p, []byte(`"Call"`)) {
 		f, _, _ := readFrame(bytes.NewReader(p))
 		r.w.mu.Lock()
@@ -132,6 +134,28 @@ func (r recorder) Write(p []byte) (int, error) {
 		r.w.mu.Unlock()
 	}
 	return r.ReadWriteCloser.Write(p)
+}
+
+// burst counts the frames of one instant.
+type burst struct {
+	at     time.Time
+	frames int
+}
+
+// checkBurst fails the test if the nodes answer each other without end. The time of the bubble would never advance then.
+func (w *world) checkBurst() {
+	const mostFrames = 10_000
+	w.mu.Lock()
+	if now := time.Now(); !now.Equal(w.burst.at) {
+		w.burst = burst{at: now}
+	}
+	w.burst.frames++
+	isEndless := w.burst.frames > mostFrames
+	w.mu.Unlock()
+	if isEndless {
+		w.Errorf("the nodes have sent more than %d frames without a pause", mostFrames)
+		time.Sleep(time.Second)
+	}
 }
 
 // repeatCalls lets a voter receive the last calls again.
