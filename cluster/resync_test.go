@@ -567,7 +567,7 @@ func testVerifiedLengthOfDetachedCopy(t *testing.T) {
 	b.awaitLink(d0+"actual-b/is-attached", "0")
 	log := logfile.Name{Seq: 1, Host: "a"}
 	b.stop()
-	// After a power cut a file can have its full length without its content.
+	// After a power cut a file can have its full length, and lack blocks before its last one.
 	path := filepath.Join(b.cfg.Root, "resource-r0", log.String())
 	info, err := os.Stat(path)
 	if err != nil {
@@ -576,6 +576,7 @@ func testVerifiedLengthOfDetachedCopy(t *testing.T) {
 	if err := os.Truncate(path, info.Size()+4096); err != nil {
 		t.Fatal(err)
 	}
+	flip(t, path, info.Size()+4095) // marsd would remove an end of zeroes
 	b.start()
 	b.await("has read its logs", func() bool {
 		w := b.node.workers.Get("r0")
