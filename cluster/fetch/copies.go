@@ -11,6 +11,7 @@ import (
 
 	"mars/cluster/internal/model/failover"
 	"mars/cluster/internal/planning/replicaplan"
+	"mars/internal/format/logrecord"
 	"mars/internal/format/position"
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
@@ -210,7 +211,7 @@ func (c *Copies) Inherit(chain *logfile.Chain) error {
 	}
 	for _, l := range list {
 		if l.Name.Host != c.node {
-			c.cutUnwritten(chain, l.Name)
+			c.cutUnwritten(chain, l)
 		}
 	}
 	c.mu.Lock()
@@ -226,12 +227,24 @@ func (c *Copies) Inherit(chain *logfile.Chain) error {
 
 // cutUnwritten removes the zeroes that a power failure has left at the end of a copy. Replay would stop at them with an
 // error, which prevents a failover if no other member can send that part again.
-func (c *Copies) cutUnwritten(chain *logfile.Chain, log logfile.Name) {
-	cut, err := chain.CutUnwritten(log, c.published(log))
+func (c *Copies) cutUnwritten(chain *logfile.Chain, l logfile.Info) {
+	end, err := logrecord.WrittenEnd(copyReader{chain, l.Name}, c.published(l.Name), l.Size)
+	if err == nil && end < l.Size {
+		err = chain.Truncate(l.Name, end)
+	}
 	switch {
 	case err != nil:
-		c.log.Warn("cannot check the end of the copy of a log", logkey.Log, log.String(), logkey.Err, err)
-	case cut > 0:
-		c.log.Info("removed the zeroes that a crash has left at the end of the copy of a log", logkey.Log, log.String(), "bytes", cut)
+		c.log.Warn("cannot check the end of the copy of a log", logkey.Log, l.Name.String(), logkey.Err, err)
+	case end < l.Size:
+		c.log.Info("removed the zeroes that a crash has left at the end of the copy of a log",
+			logkey.Log, l.Name.String(), "bytes", l.Size-end)
 	}
 }
+
+// copyReader reads one log of a chain.
+type copyReader struct {
+	chain *logfile.Chain
+	log   logfile.Name
+}
+
+func (r copyReader) ReadAt(p []byte, off int64) (int, error) { return r.chain.ReadAt(r.log, p, off) }

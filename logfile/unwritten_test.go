@@ -3,10 +3,12 @@ package logfile
 import (
 	"bytes"
 	"testing"
+
+	"mars/internal/format/logrecord"
 )
 
-// CutUnwritten removes only zeroes, and none of a complete record or of the durable part.
-func TestCutUnwritten(t *testing.T) {
+// WrittenEnd leaves out only zeroes, and none of a complete record or of the durable part.
+func TestWrittenEnd(t *testing.T) {
 	rng := newRand(7)
 	first := encodeAll(t, sealed(1, 0, noise(rng, 100)))
 	second := encodeAll(t, sealed(2, 0, bytes.Repeat([]byte{7}, 4096)))
@@ -30,20 +32,11 @@ func TestCutUnwritten(t *testing.T) {
 		"zeroes in the durable part":        {unfinished, long, len(log), len(log)},
 		"all is durable":                    {unfinished, long, long, long},
 	} {
-		t.Run(name, func(t *testing.T) {
-			fsys := fillFS(t)
-			chain, err := OpenChain(fsys, fillDir)
-			must(t, err)
-			defer chain.Close()
-			copied := Name{Seq: 1, Host: "a"}
-			content := make([]byte, c.size)
-			copy(content, c.written)
-			must(t, chain.AppendRaw(copied, 0, content))
-			cut, err := chain.CutUnwritten(copied, int64(c.durable))
-			must(t, err)
-			if size := fileSize(t, fsys, copied); size != int64(c.want) || cut != int64(c.size-c.want) {
-				t.Errorf("the copy has %d bytes after a cut of %d, want %d", size, cut, c.want)
-			}
-		})
+		content := make([]byte, c.size)
+		copy(content, c.written)
+		got, err := logrecord.WrittenEnd(bytes.NewReader(content), int64(c.durable), int64(c.size))
+		if err != nil || got != int64(c.want) {
+			t.Errorf("%s: got %d (%v), want %d", name, got, err, c.want)
+		}
 	}
 }
