@@ -9,6 +9,7 @@ import (
 	"slices"
 	"sync"
 
+	"mars/cluster/history"
 	"mars/cluster/internal/model/failover"
 	"mars/cluster/internal/planning/replicaplan"
 	"mars/internal/format/logrecord"
@@ -125,7 +126,7 @@ func (c *Copies) Vouched(log logfile.Name, size int64) int64 {
 	}
 	known := copyState{log: log, size: size, inherited: c.Inherited(log)}
 	if known.inherited > 0 {
-		known.published = c.published(log)
+		known.published = c.published(c.r.Links(), c.r.History, log)
 	}
 	if _, eng := c.r.Storage(); eng != nil {
 		st := eng.Status()
@@ -138,15 +139,14 @@ func (c *Copies) Vouched(log logfile.Name, size int64) int64 {
 }
 
 // published returns the length of a copy in the links of this node. It was durable before they were written.
-func (c *Copies) published(log logfile.Name) int64 {
-	s := c.r.Links()
+func (c *Copies) published(s *symlinktree.Snapshot, readHistory func() *history.History, log logfile.Name) int64 {
 	if v, ok := schema.Version.Of(c.res, log.Seq, c.node).Lookup(s); ok && replicaplan.NameOf(v) == log {
 		return v.Pos
 	}
 	if _, ok := schema.Fetched.Of(c.res, c.node).Lookup(s); !ok {
 		return 0
 	}
-	length, _ := failover.Holds(s, c.res, c.r.History(), c.node, log)
+	length, _ := failover.Holds(s, c.res, readHistory(), c.node, log)
 	return length
 }
 
@@ -209,9 +209,11 @@ func (c *Copies) Inherit(chain *logfile.Chain) error {
 	if err != nil {
 		return err
 	}
+	links := c.r.Links()
+	readHistory := sync.OnceValue(c.r.History) // its cost grows with the number of logs
 	for _, l := range list {
 		if l.Name.Host != c.node {
-			c.cutUnwritten(chain, l)
+			c.cutUnwritten(chain, l, c.published(links, readHistory, l.Name))
 		}
 	}
 	c.mu.Lock()
@@ -227,8 +229,8 @@ func (c *Copies) Inherit(chain *logfile.Chain) error {
 
 // cutUnwritten removes the zeroes that a power failure has left at the end of a copy. Replay would stop at them with an
 // error, which prevents a failover if no other member can send that part again.
-func (c *Copies) cutUnwritten(chain *logfile.Chain, l logfile.Info) {
-	end, err := logrecord.WrittenEnd(copyReader{chain, l.Name}, c.published(l.Name), l.Size)
+func (c *Copies) cutUnwritten(chain *logfile.Chain, l logfile.Info, durable int64) {
+	end, err := logrecord.WrittenEnd(copyReader{chain, l.Name}, durable, l.Size)
 	if err == nil && end < l.Size {
 		err = chain.Truncate(l.Name, end)
 	}
