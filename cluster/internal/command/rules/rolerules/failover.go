@@ -258,8 +258,7 @@ func checkPromotion(t status.Tree, in PrimaryInput) error {
 		return err
 	}
 	if why := rules.ReplayError(t, r, host); why != "" {
-		in.BypassesOld = true // CheckPrimary has let this pass, so no other primary is left
-		return replayStopped(t, in, why)
+		return replayStopped(host, why, elsewhereOrForce(r)) // CheckPrimary has let this pass, so no other primary is left
 	}
 	return nil
 }

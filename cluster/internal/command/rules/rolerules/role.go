@@ -90,20 +90,23 @@ func checkNextPrimary(t status.Tree, in PrimaryInput) error {
 		if err := rules.CheckNotOutdated(t, r, h); err != nil {
 			return err
 		}
-		return replayStopped(t, in, why)
+		if in.BypassesOld {
+			return replayStopped(h, why, elsewhereOrForce(r))
+		}
+		byHand := fmt.Sprintf("look at marsadm view %s; marsadm invalidate %s copies everything again", r, r)
+		return replayStopped(h, why, rules.SplitHint(t, r, byHand, h))
 	}
 	return nil
 }
 
 // replayStopped is the refusal of a host whose replay has stopped with an error.
-func replayStopped(t status.Tree, in PrimaryInput, why string) error {
-	r := in.Res
-	hint := "run it on another member; or, to go on without the rest of the log: " + rules.ForceHint(r)
-	if !in.BypassesOld {
-		byHand := fmt.Sprintf("look at marsadm view %s; marsadm invalidate %s copies everything again", r, r)
-		hint = rules.SplitHint(t, r, byHand, in.Host)
-	}
-	return refusal.New(hint, "replay has stopped on %s with an error: %s", in.Host, why)
+func replayStopped(host, why, hint string) error {
+	return refusal.New(hint, "replay has stopped on %s with an error: %s", host, why)
+}
+
+// elsewhereOrForce is the hint for a host whose replay has stopped, if no primary is left to copy the data from.
+func elsewhereOrForce(r symlinktree.Resource) string {
+	return "run it on another member; or, to go on without the rest of the log: " + rules.ForceHint(r)
 }
 
 // checkOwnStorage refuses a host whose disk or log is faulty, unless force accepts that. Force for another purpose needs
