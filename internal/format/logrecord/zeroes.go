@@ -20,7 +20,28 @@ func WrittenEnd(f io.ReaderAt, durable, size int64) (int64, error) {
 	if err != nil || last == size {
 		return last, err
 	}
-	return RecordEnd(f, last, size)
+	end, err := RecordEnd(f, last, size)
+	if err != nil || end == last {
+		return end, err
+	}
+	if intact, err := endsWithRecord(f, end); err != nil || !intact {
+		return last, err // the zeroes begin within the digest
+	}
+	return end, nil
+}
+
+// endsWithRecord reports whether an intact record ends at an offset.
+func endsWithRecord(f io.ReaderAt, end int64) (bool, error) {
+	b := make([]byte, min(end, MaxTotal))
+	if _, err := f.ReadAt(b, end-int64(len(b))); err != nil && !errors.Is(err, io.EOF) {
+		return false, fmt.Errorf("read the last record of a log: %w", err)
+	}
+	for ; len(b) > Overhead; b = b[1:] {
+		if h := parseHeader(b); h.magic == StartMagic && h.total == len(b) && beginsWithRecord(b, Lenient) {
+			return true, nil
+		}
+	}
+	return false, nil
 }
 
 // StartOfZeroes returns the offset after the last byte other than zero between from and end; from if there is none. It
