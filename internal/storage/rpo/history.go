@@ -110,7 +110,8 @@ func (h *History) Period(resource, primary string, since, now time.Time) Period 
 	p := Period{From: since, Until: now}
 	var firstSample time.Time // after the creation
 	for _, r := range all {
-		if created := r.begin.Add(-r.age); r.age > 0 && created.After(p.Created) {
+		// A restart of marsd repeats the time of the creation, with some jitter.
+		if created := r.begin.Add(-r.age); r.age > 0 && created.Sub(p.Created) > clockJitter {
 			p.Created, firstSample = created, r.begin
 		}
 	}

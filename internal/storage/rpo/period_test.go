@@ -240,6 +240,23 @@ func TestRecreatedBetweenTwoSamples(t *testing.T) {
 	wantTimes(t, w.period("").Figures(), time.Hour, 0, 20*time.Second)
 }
 
+// A marsd that restarts soon after the creation tells its time again, by a clock that can differ a little.
+func TestRestartIsNoRecreation(t *testing.T) {
+	w := newWorld(t)
+	n := w.boot("a")
+	n.meter.End("r0", n.uptime())
+	n.create("r1") // so that the first record of r0 is not stored at once
+	n.create("r0")
+	n.lag(8 * time.Second)
+	n.meter.End("r0", n.uptime())
+	n.meter.Begin("r0", n.uptime(), func() (time.Duration, bool) { return 7900 * time.Millisecond, true })
+	n.idle(time.Hour)
+	n.stop()
+	if f := w.period("").Figures(); f.Worst != 8*time.Second {
+		t.Errorf("the worst is %v, want the 8s before the restart", f.Worst)
+	}
+}
+
 func TestOddSamples(t *testing.T) {
 	for _, seconds := range []float64{-1, 1e300, math.Inf(1)} {
 		w := newWorld(t)
