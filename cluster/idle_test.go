@@ -91,7 +91,7 @@ func testWorkerRestsAtOnce(t *testing.T) {
 	b.await("has r0", func() bool { return settled(a, b, "r0") })
 	for _, n := range []*testNode{a, b} {
 		w := n.node.workers.Get("r0")
-		time.Sleep(50 * n.cfg.Scan) // of fake time
+		n.outlastChanges(w.Dir(), 50*n.cfg.Scan)
 		n.await("is idle", w.Idle)
 		before := w.Rounds()
 		w.Wake()
@@ -99,5 +99,19 @@ func testWorkerRestsAtOnce(t *testing.T) {
 		if got := w.Rounds() - before; got != 1 {
 			t.Errorf("%s has had %d rounds", n.name, got)
 		}
+	}
+}
+
+// outlastChanges lets fake time pass until the last change of a directory is so long ago. Files carry the real time,
+// which on a busy machine is ahead, and a worker does not rest while its clock is near the time of its directory.
+func (n *testNode) outlastChanges(dir string, age time.Duration) {
+	n.t.Helper()
+	for pause := age; pause > 0; {
+		time.Sleep(pause)
+		info, err := os.Stat(dir)
+		if err != nil {
+			n.t.Fatal(err)
+		}
+		pause = age - time.Since(info.ModTime())
 	}
 }
