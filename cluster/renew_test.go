@@ -71,17 +71,42 @@ func testStatusLinksStayFresh(t *testing.T) {
 	a.awaitLink(actualA+"is-primary", "1")
 	a.put("resource-r0/primary", symlinktree.NoHost)
 	a.awaitLink(actualA+"is-primary", "0")
-	limits := map[string]time.Duration{"is-primary": 30 * time.Second, "open-count": time.Minute, "has-emergency": time.Minute}
 	for range 130 {
 		time.Sleep(time.Second)
-		for name, limit := range limits {
-			st, err := os.Lstat(filepath.Join(a.cfg.Root, actualA+name))
-			if err != nil {
-				t.Fatal(err)
-			}
-			if age := time.Since(st.ModTime()); age < 0 || age > limit {
-				t.Fatalf("%s is %v old, want at most %v", name, age, limit)
-			}
+		a.wantValidStatusLinks()
+	}
+}
+
+// A primary renews nothing. Its links are valid again before the new designation is 30 s old, which the original's
+// marsadm waits for, wherever the turns of the resource fall.
+func TestStatusLinksOfAFormerPrimary(t *testing.T) {
+	for _, serves := range []time.Duration{70 * time.Second, 70*time.Second + nodestatus.RenewInterval} {
+		runInFakeTime(t, serves.String(), func(t *testing.T) {
+			a := newTestNodes(t, "a")["a"]
+			a.cfg.Heartbeat, a.cfg.AliveWindow = time.Second, time.Minute
+			a.makeDisk('A')
+			a.start()
+			a.create("r0")
+			a.awaitLink(actualA+"is-primary", "1")
+			time.Sleep(serves)
+			a.put("resource-r0/primary", symlinktree.NoHost)
+			time.Sleep(29 * time.Second)
+			a.wantValidStatusLinks()
+		})
+	}
+}
+
+// wantValidStatusLinks checks the ages of the links as the original's marsadm does.
+func (n *testNode) wantValidStatusLinks() {
+	n.t.Helper()
+	limits := map[string]time.Duration{"is-primary": 30 * time.Second, "open-count": time.Minute, "has-emergency": time.Minute}
+	for name, limit := range limits {
+		st, err := os.Lstat(filepath.Join(n.cfg.Root, "resource-r0", "actual-"+n.name, name))
+		if err != nil {
+			n.t.Fatal(err)
+		}
+		if age := time.Since(st.ModTime()); age < 0 || age > limit {
+			n.t.Fatalf("%s is %v old, want at most %v", name, age, limit)
 		}
 	}
 }

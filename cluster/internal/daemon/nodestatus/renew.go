@@ -33,11 +33,14 @@ func (p *Publisher) RenewStatusLinks(from, to time.Duration) error {
 		if !due(interval) {
 			continue
 		}
-		if schema.Primary.Of(w.Res).Get(s) == p.cfg.Node {
+		primary := schema.Primary.Of(w.Res).Read(s)
+		if primary.V == p.cfg.Node {
 			continue // its time stays: marsadm why shows since when the node is, or is not yet, primary
 		}
 		paths = appendIfZero(paths, s, schema.IsPrimary.Of(w.Res, p.cfg.Node))
-		if due(SlowRenewals * interval) {
+		// A former primary may have skipped their last turn.
+		roleHasMoved := time.Duration(p.cfg.Tree.Clock().Now()-primary.Stamp) < SlowRenewals*interval
+		if due(SlowRenewals*interval) || roleHasMoved {
 			paths = appendIfZero(paths, s, schema.OpenCount.Of(w.Res, p.cfg.Node))
 			paths = appendIfZero(paths, s, schema.HasEmergency.Of(w.Res, p.cfg.Node))
 		}
