@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"mars/e2e/internal/rig"
+	"mars/internal/format/logrecord"
 	"mars/e2e/internal/scenario"
 	"mars/internal/testkit/realnode"
 	"mars/internal/testkit/testutil"
@@ -227,9 +228,14 @@ func (s *Sampler) Judge() {
 				complain(x, name, "%d is not between %d and %d", v, lo, hi)
 			}
 		}
-		within("occupied-size", x.Before.Logs, max(x.After.Logs, x.After.files))
-		within("fetch-pos", x.Before.Logs, max(x.After.Logs, x.After.files))
-		within("fetch-size", x.Before.Logs, x.After.Primary)
+		restarts := x.Phase == "killed" || x.Phase == "start again"
+		shortest := x.Before.Logs
+		if restarts {
+			shortest -= logrecord.MaxTotal // marsd removes the zeroes at the end of an unfinished record
+		}
+		within("occupied-size", shortest, max(x.After.Logs, x.After.files))
+		within("fetch-pos", shortest, max(x.After.Logs, x.After.files))
+		within("fetch-size", shortest, x.After.Primary)
 		within("replay-pos", 0, x.Num("fetch-pos"))
 		within("fetch-rest", x.Num("fetch-size")-x.Num("fetch-pos"), x.Num("fetch-size")-x.Num("fetch-pos"))
 		within("replay-rest", x.Num("fetch-pos")-x.Num("replay-pos"), x.Num("fetch-pos")-x.Num("replay-pos"))
@@ -237,7 +243,7 @@ func (s *Sampler) Judge() {
 		within("sync-rest", x.Num("sync-size")-x.Num("sync-pos"), x.Num("sync-size")-x.Num("sync-pos"))
 		within("is-split-brain", 0, 0)
 		// After kill -9 the socket and the links of marsd still exist.
-		if x.Before.socket == x.After.socket && x.Phase != "killed" && x.Phase != "start again" {
+		if x.Before.socket == x.After.socket && !restarts {
 			within("device-present", int64(B2i(x.After.socket)), int64(B2i(x.After.socket)))
 		}
 		for _, r := range []struct {
