@@ -17,8 +17,8 @@ import (
 	"time"
 
 	"mars/e2e/internal/rig"
-	"mars/internal/format/logrecord"
 	"mars/e2e/internal/scenario"
+	"mars/internal/format/logrecord"
 	"mars/internal/testkit/realnode"
 	"mars/internal/testkit/testutil"
 	"mars/symlinktree"
