@@ -213,7 +213,8 @@ func (c *Copies) Inherit(chain *logfile.Chain) error {
 	readHistory := sync.OnceValue(c.r.History) // its cost grows with the number of logs
 	for _, l := range list {
 		if l.Name.Host != c.node {
-			c.cutUnwritten(chain, l, c.published(links, readHistory, l.Name))
+			durable := c.published(links, readHistory, l.Name)
+			c.cutUnwritten(chain, l, durable)
 		}
 	}
 	c.mu.Lock()

@@ -38,8 +38,9 @@ func (p *Publisher) RenewStatusLinks(from, to time.Duration) error {
 			continue // its time stays: marsadm why shows since when the node is, or is not yet, primary
 		}
 		paths = appendIfZero(paths, s, schema.IsPrimary.Of(w.Res, p.cfg.Node))
-		// A former primary may have skipped their last turn.
-		roleHasMoved := time.Duration(p.cfg.Tree.Clock().Now()-primary.Stamp) < SlowRenewals*interval
+		// While this node was primary, it may have skipped the last renewal of open-count and has-emergency.
+		designationAge := time.Duration(p.cfg.Tree.Clock().Now() - primary.Stamp)
+		roleHasMoved := designationAge < SlowRenewals*interval
 		if due(SlowRenewals*interval) || roleHasMoved {
 			paths = appendIfZero(paths, s, schema.OpenCount.Of(w.Res, p.cfg.Node))
 			paths = appendIfZero(paths, s, schema.HasEmergency.Of(w.Res, p.cfg.Node))
