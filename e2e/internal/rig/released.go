@@ -13,7 +13,7 @@ import (
 
 // Released lists the versions with which today's version must stay compatible: it opens their trees, logs and disks,
 // and works with them in one cluster.
-var Released = []string{"9cf02c3", "a87efb3", "f0946ea", "45bfaed", "f9df46d", "e04bd93"}
+var Released = []string{"9cf02c3", "a87efb3", "f0946ea", "45bfaed", "f9df46d", "e04bd93", "ed89397"}
 
 // PreviousRelease is the version to which a node can go back without any loss.
 var PreviousRelease = Released[len(Released)-1]

@@ -7,7 +7,7 @@ import (
 )
 
 // release is the number of the next release. The Makefile reads this line.
-const release = "0.7"
+const release = "0.8"
 
 // version is set by the Makefile: the tag, or the commit.
 var version string
