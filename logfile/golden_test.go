@@ -115,7 +115,8 @@ func sealedEntries() []Entry {
 	return list
 }
 
-// The Writer still produces the bytes of the golden file.
+// TestGoldenSealed reads the golden file and a new log with the same entries. Their bytes are equal up to the last record,
+// which is compressed: the output of zlib differs between releases of Go.
 func TestGoldenSealed(t *testing.T) {
 	dir := t.TempDir()
 	sec := int64(1700000000)
@@ -146,8 +147,11 @@ func TestGoldenSealed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !bytes.Equal(log, now) {
-		t.Error("the Writer no longer produces the golden file")
+	golden := readSealed(t, log)
+	written := readSealed(t, now)
+	compressedAt := golden[len(golden)-1].Offset
+	if written[len(written)-1].Offset != compressedAt || !bytes.Equal(log[:compressedAt], now[:compressedAt]) {
+		t.Error("the Writer no longer produces the uncompressed records of the golden file")
 	}
 	// Records of uncompressed data must equal those of the independent encoder.
 	want := encodeAll(t, testRecord{seq: 1, sec: 1700000001, nsec: 42, pos: 0, code: 1, payload: entries[0].Data, digest: 4, seal: true},
@@ -157,8 +161,13 @@ func TestGoldenSealed(t *testing.T) {
 	if !bytes.HasPrefix(log, want) {
 		t.Error("the Writer and the independent encoder produce different bytes")
 	}
+}
+
+// readSealed returns the records of a log of sealedEntries. Each mode must find all of them, and the compressed zeroes.
+func readSealed(t *testing.T, log []byte) (got []Record) {
+	t.Helper()
 	for _, mode := range []Mode{Strict, Compat, Lenient} {
-		got := mustRead(t, log, ReaderOptions{Mode: mode, End: -1})
+		got = mustRead(t, log, ReaderOptions{Mode: mode, End: -1})
 		if len(got) != 7 {
 			t.Fatalf("%v: %d records, want 7", mode, len(got))
 		}
@@ -166,6 +175,7 @@ func TestGoldenSealed(t *testing.T) {
 			t.Errorf("%v: the last record has compression %v and %d bytes, want 2048 zeros with zlib", mode, last.Compression, len(last.Data))
 		}
 	}
+	return got
 }
 
 func TestDigestVectors(t *testing.T) {

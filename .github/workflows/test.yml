@@ -16,7 +16,7 @@ jobs:
     timeout-minutes: 75
     container:
       # The tests install Debian packages, and need root, FUSE, loop devices and a /tmp that is no overlay.
-      image: golang:1.26.8-bookworm
+      image: golang:1.27.5-bookworm
       options: --privileged --init
       volumes:
         - /dev:/dev

@@ -2,6 +2,6 @@
 // of its own, so that what it needs is no dependency of mars.
 module mars/bench/gonbd
 
-go 1.26.0
+go 1.27.0
 
 require github.com/pojntfx/go-nbd v0.3.2

@@ -37,8 +37,8 @@ func TestMain(m *testing.M) {
 		}
 		runtime.GOMAXPROCS(1)
 	}
-	// Post-quantum key exchange and garbage collection would take half of the time.
-	os.Setenv("GODEBUG", "tlsmlkem=0")
+	// Key exchanges other than X25519, and garbage collection, would take half of the time.
+	os.Setenv("GODEBUG", "tlsmlkem=0,tlsdemote256ecc=0")
 	testutil.CollectGarbageRarely()
 	dir, err := os.MkdirTemp("", "sim")
 	if err != nil {

@@ -2,7 +2,6 @@
 package mounttable
 
 import (
-	"bufio"
 	"bytes"
 	"os"
 	"path/filepath"
@@ -62,11 +61,8 @@ func readStable(path string) (text []byte, err error) {
 	return text, err
 }
 
-// parse first removes what the library would refuse in a valid line. An overlay can have more options than its scanner
-// takes, and some network file systems do not escape the backslashes of their source.
+// parse reads one line of a table.
 func parse(line string) (Mount, bool) {
-	line = escapeBackslashes(line)
-	line = line[:min(len(line), bufio.MaxScanTokenSize-1)]
 	list, err := mountinfo.GetMountsFromReader(strings.NewReader(line), nil)
 	if err != nil || len(list) == 0 || list[0].FSType == "" {
 		return Mount{}, false

@@ -48,7 +48,7 @@ func TestMistakesAreFound(t *testing.T) {
 	if err := os.Mkdir(filepath.Join(dir, "log"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	for name, text := range map[string]string{"go.mod": "module sample\n\ngo 1.26\n", "sample_test.go": source, "log/log.go": wrapper} {
+	for name, text := range map[string]string{"go.mod": "module sample\n\ngo 1.27\n", "sample_test.go": source, "log/log.go": wrapper} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}

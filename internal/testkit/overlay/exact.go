@@ -8,7 +8,7 @@ const NoDebugInfo = "-gcflags=all=-dwarf=false"
 
 // WriteExact is Write for a build in which a simulation runs the same way each time.
 func (tc Toolchain) WriteExact(dir string, more []Patch) (flag string, err error) {
-	exact := slices.Concat(runtimePatches, releases[tc.release])
+	exact := slices.Clone(runtimePatches)
 	for i := range exact {
 		exact[i].File = tc.source(exact[i].File)
 	}
@@ -32,6 +32,11 @@ var runtimePatches = []Patch{
 	{File: "internal/sync/hashtriemap.go", Old: "uintptr(runtime_rand())", New: "1"},
 	{File: "unique/canonmap.go", Old: "uintptr(runtime_rand())", New: "1"},
 
+	// The hash functions of maps have the same keys in each process.
+	{File: "internal/runtime/maps/runtime_alg.go", Old: "key[i] = bootstrapRand()", New: "key[i] = simmix(uint64(i + 1))"},
+	{File: "internal/runtime/maps/runtime_alg.go", Old: "hashkey[i] = uintptr(bootstrapRand())", New: "hashkey[i] = uintptr(simmix(uint64(i + 1)))"},
+	{File: "internal/runtime/maps/simmix.go", New: "package maps\n\n" + simmix},
+
 	// The order of a map of pointers depends on addresses. A context cancels its children in the order of their creation.
 	{File: "context/context.go", Old: "children map[canceler]struct{}", New: "children []canceler"},
 	{File: "context/context.go", Old: "delete(p.children, child)", New: "if i := slices.Index(p.children, child); i >= 0 { p.children = slices.Delete(p.children, i, i+1) }"},
@@ -51,14 +56,6 @@ var runtimePatches = []Patch{
 
 	// A mutex goes to its oldest waiter after a millisecond of real time.
 	{File: "runtime/sema.go", Old: "func internal_sync_nanotime() int64 {\n	return nanotime()", New: "func internal_sync_nanotime() int64 {\n	return 1"},
-}
-
-// fixedHashKeys gives the hash functions of maps the same keys in each process.
-func fixedHashKeys(file string) []Patch {
-	return []Patch{
-		{File: file, Old: "key[i] = bootstrapRand()", New: "key[i] = simmix(uint64(i + 1))"},
-		{File: file, Old: "hashkey[i] = uintptr(bootstrapRand())", New: "hashkey[i] = uintptr(simmix(uint64(i + 1)))"},
-	}
 }
 
 // productPatches make a server close its connections in the order of their addresses, not in that of a map of pointers.

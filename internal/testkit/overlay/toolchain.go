@@ -5,21 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"go/version"
-	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 )
 
-// releases has the releases of Go that the patches of the standard library must fit, each with those runtimePatches that
-// differ between releases.
-var releases = map[string][]Patch{
-	"go1.26": fixedHashKeys("runtime/alg.go"),
-	"go1.27": append(fixedHashKeys("internal/runtime/maps/runtime_alg.go"),
-		Patch{File: "internal/runtime/maps/simmix.go", New: "package maps\n\n" + simmix}),
-}
+// patchedRelease is the release of Go that the patches of the standard library fit.
+const patchedRelease = "go1.27"
 
 // ErrUnknownRelease means that the patches of the standard library have not been ported to this release of Go.
 var ErrUnknownRelease = errors.New("needs a release of Go whose standard library the tests can patch")
@@ -27,8 +20,8 @@ var ErrUnknownRelease = errors.New("needs a release of Go whose standard library
 // Toolchain is an installation of Go whose standard library can be patched.
 type Toolchain struct {
 	// Go is the command line that takes the place of "go" in a build with such patches.
-	Go            []string
-	root, release string
+	Go   []string
+	root string
 }
 
 // FindToolchain returns the toolchain that the go command selects, or ErrUnknownRelease. Go allows no overlay in the module
@@ -43,11 +36,10 @@ func FindToolchain() (Toolchain, error) {
 		return Toolchain{}, fmt.Errorf("go env: %w", err)
 	}
 	number, _, _ := strings.Cut(env.GOVERSION, " ") // vendors append their name
-	tc := Toolchain{Go: []string{"go"}, root: env.GOROOT, release: version.Lang(number)}
-	if releases[tc.release] == nil {
-		known := strings.Join(slices.Sorted(maps.Keys(releases)), ", ")
-		return Toolchain{}, fmt.Errorf("%w (%s), not %s", ErrUnknownRelease, known, env.GOVERSION)
+	if version.Lang(number) != patchedRelease {
+		return Toolchain{}, fmt.Errorf("%w (%s), not %s", ErrUnknownRelease, patchedRelease, env.GOVERSION)
 	}
+	tc := Toolchain{Go: []string{"go"}, root: env.GOROOT}
 	if below, err := filepath.Rel(env.GOMODCACHE, env.GOROOT); err == nil && filepath.IsLocal(below) {
 		if tc.root, err = copyToolchain(env.GOROOT); err != nil {
 			return Toolchain{}, fmt.Errorf("copy %s out of the module cache: %w", env.GOVERSION, err)

@@ -41,8 +41,8 @@ printf '{"GOVERSION": "%s", "GOROOT": "%s", "GOMODCACHE": "%s"}' "$VERSION" "${0
 func TestKnownReleases(t *testing.T) {
 	fakeDownload(t)
 	for version, want := range map[string]error{
-		"go1.26.0": nil, "go1.27.3-X:nodwarf5": nil, "go1.26.8 (Red Hat 1.26.8-1)": nil,
-		"go1.99.1": overlay.ErrUnknownRelease, "go1.260": overlay.ErrUnknownRelease, "devel +abcdef": overlay.ErrUnknownRelease,
+		"go1.27.0": nil, "go1.27.3-X:nodwarf5": nil, "go1.27.5 (Red Hat 1.27.5-1)": nil,
+		"go1.99.1": overlay.ErrUnknownRelease, "go1.270": overlay.ErrUnknownRelease, "devel +abcdef": overlay.ErrUnknownRelease,
 	} {
 		t.Setenv("VERSION", version)
 		if _, err := overlay.FindToolchain(); !errors.Is(err, want) {

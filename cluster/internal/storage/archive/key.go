@@ -29,6 +29,7 @@ const (
 
 // NewKey returns the texts of a new restore key and of its writer key.
 func NewKey() (restore, writer string, err error) {
+	//lint:ignore SA1019 The previous release cannot read a hybrid key, and a node must be able to go back to it.
 	identity, err := age.GenerateX25519Identity()
 	if err != nil {
 		return "", "", err
@@ -50,6 +51,7 @@ func ParseKey(file []byte) (k Key, err error) {
 		line = strings.TrimSpace(line)
 		if seed, err := hex.DecodeString(strings.TrimPrefix(line, signerPrefix)); err == nil && len(seed) == ed25519.SeedSize && k.signer == nil {
 			k.signer = ed25519.NewKeyFromSeed(seed)
+			//lint:ignore SA1019 All stored keys are X25519 keys.
 		} else if recipient, err := age.ParseX25519Recipient(line); err == nil {
 			k.recipients = append(k.recipients, recipient)
 		} else if identity, err := age.ParseX25519Identity(line); err == nil {

@@ -5,7 +5,7 @@ import (
 	"sort"
 	"sync"
 
-	"github.com/hashicorp/golang-lru/simplelru"
+	"github.com/hashicorp/golang-lru/v2/simplelru"
 
 	"mars/internal/storage/extent"
 )
@@ -37,8 +37,8 @@ func (p *Place) View(ctx context.Context) (*View, error) {
 		return nil, p.fault
 	}
 	v := &View{place: p, writes: extent.NewIndex(p.At, extent.Limits{})}
-	v.maps.entries, _ = simplelru.NewLRU(cachedMaps, nil) // the sizes are positive
-	v.runs.entries, _ = simplelru.NewLRU(cachedRuns, nil)
+	v.maps.init(cachedMaps)
+	v.runs.init(cachedRuns)
 	v.writes.BeginLog(&extent.Log{Name: p.At.Log})
 	count := int64(0)
 	addWrites := func(o *object) error {
@@ -161,7 +161,12 @@ func (v *View) readData(ctx context.Context, o *object, p []byte, off int64) err
 // cache keeps the values that were used last. Callers that need the same value wait for one load.
 type cache[K comparable, V any] struct {
 	mu      sync.Mutex
-	entries *simplelru.LRU
+	entries *simplelru.LRU[K, func() (V, error)]
+}
+
+// init makes room for size values. The size must be positive.
+func (c *cache[K, V]) init(size int) {
+	c.entries, _ = simplelru.NewLRU[K, func() (V, error)](size, nil)
 }
 
 func (c *cache[K, V]) has(key K) bool {
@@ -178,7 +183,7 @@ func (c *cache[K, V]) get(key K, load func() (V, error)) (V, error) {
 		c.entries.Add(key, once)
 	}
 	c.mu.Unlock()
-	value, err := once.(func() (V, error))()
+	value, err := once()
 	if err != nil {
 		c.mu.Lock()
 		c.entries.Remove(key)

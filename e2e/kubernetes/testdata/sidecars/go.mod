@@ -1,7 +1,7 @@
 // The official sidecars, in the versions of packaging/kubernetes. The tests build them, because they pull no images.
 module sidecars
 
-go 1.26.0
+go 1.27.0
 
 tool (
 	github.com/kubernetes-csi/external-provisioner/v6/cmd/csi-provisioner
