@@ -47,7 +47,7 @@ const (
 )
 
 func parseNodes(v string) (list []int, err error) {
-	for _, f := range strings.Split(v, ",") {
+	for f := range strings.SplitSeq(v, ",") {
 		n, err := strconv.Atoi(f)
 		if err != nil || n < 2 || n > 10000 {
 			return nil, fmt.Errorf("invalid number of nodes %q, want 2 to 10000", f)

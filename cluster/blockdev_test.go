@@ -242,9 +242,7 @@ func TestAbandonUnderLoad(t *testing.T) {
 	stop := make(chan struct{})
 	var wg sync.WaitGroup
 	for i := range 4 {
-		wg.Add(1)
-		go func() {
-			defer wg.Done()
+		wg.Go(func() {
 			for n := 0; ; n++ {
 				select {
 				case <-stop:
@@ -256,7 +254,7 @@ func TestAbandonUnderLoad(t *testing.T) {
 					return
 				}
 			}
-		}()
+		})
 	}
 	for range 8 {
 		a.kill()

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -39,8 +40,8 @@ func (h *history) prefix(image []byte) int {
 	sum := sha256.Sum256(image)
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	for k := len(h.states) - 1; k >= 0; k-- {
-		if h.states[k] == sum {
+	for k, state := range slices.Backward(h.states) {
+		if state == sum {
 			return k
 		}
 	}

@@ -55,8 +55,7 @@ func TestReplayDelay(t *testing.T) {
 		}
 		step := func(what string) {
 			t.Helper()
-			time.Sleep(time.Second)
-			synctest.Wait()
+			synctest.Sleep(time.Second)
 			if d := diff(b.diskContent(), was(time.Now().Add(-delay-time.Second))); d != nil && diff(b.diskContent(), was(time.Now().Add(-delay))) != nil {
 				t.Fatalf("%s, %v after the first write: the disk does not have the content of the primary %v ago: %v", what, time.Since(history[0].at), delay, d)
 			}
@@ -75,8 +74,7 @@ func TestReplayDelay(t *testing.T) {
 			t.Fatalf("the whole log is replayed before the delay ends: %v", end)
 		}
 		b.e.SetReplayDelay(0)
-		time.Sleep(time.Second)
-		synctest.Wait()
+		synctest.Sleep(time.Second)
 		if s := b.e.Status(); s.Applied != (logfile.Position{Log: log, Offset: int64(len(p))}) {
 			t.Fatalf("replay without a delay ends at %v, the log ends at %d", s.Applied, len(p))
 		}

@@ -268,8 +268,7 @@ func (c *Chain) Truncate(name Name, size int64) error {
 // Reader accepts. Restore never shortens a file.
 func (c *Chain) Restore(name Name, size int64) error {
 	if err := c.AppendRaw(name, 0, nil); err != nil {
-		var have *OffsetError
-		if !errors.As(err, &have) {
+		if _, ok := errors.AsType[*OffsetError](err); !ok {
 			return err
 		}
 	}

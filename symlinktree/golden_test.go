@@ -28,7 +28,7 @@ func readList(t *testing.T, name string) []listed {
 		t.Fatal(err)
 	}
 	var out []listed
-	for _, line := range strings.Split(strings.TrimSpace(string(text)), "\n") {
+	for line := range strings.SplitSeq(strings.TrimSpace(string(text)), "\n") {
 		left, value, ok := strings.Cut(line, " ->")
 		f := strings.Fields(left)
 		if !ok || (len(f) == 1 && strings.HasSuffix(name, ".list")) {

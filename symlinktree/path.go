@@ -136,8 +136,8 @@ func checkComponent(name string) error {
 
 // splitPath splits path into directory ("" = root) and name.
 func splitPath(path string) (dir, name string) {
-	if i := strings.LastIndexByte(path, '/'); i >= 0 {
-		return path[:i], path[i+1:]
+	if dir, name, found := strings.CutLast(path, "/"); found {
+		return dir, name
 	}
 	return "", path
 }

@@ -46,13 +46,12 @@ func encodeError(err error) (wireError, int) {
 	if len(msg) > maxErrorText {
 		msg = msg[:maxErrorText]
 	}
-	var remote *RemoteError
 	for _, c := range codes {
 		if errors.Is(err, c.err) {
 			return wireError{c.code, msg}, c.status
 		}
 	}
-	if errors.As(err, &remote) {
+	if remote, ok := errors.AsType[*RemoteError](err); ok {
 		return wireError{remote.Code, msg}, http.StatusInternalServerError
 	}
 	return wireError{"failed", msg}, http.StatusInternalServerError

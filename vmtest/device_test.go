@@ -148,7 +148,7 @@ func TestMemoryPressure(t *testing.T) {
 	testutil.Soak(t)
 	n := NewPrimary(t, gib, WithMemory(450))
 	const flusher = 0x180000 // PF_MEMALLOC_NOIO, PF_LOCAL_THROTTLE
-	for _, line := range strings.Fields(n.Sh("cat /proc/$(pidof marsd)/task/*/stat | awk '{print $9}'")) {
+	for line := range strings.FieldsSeq(n.Sh("cat /proc/$(pidof marsd)/task/*/stat | awk '{print $9}'")) {
 		if flags, err := strconv.ParseUint(line, 10, 64); err != nil || flags&flusher != flusher {
 			t.Errorf("a thread of marsd has the flags %#x: not PR_SET_IO_FLUSHER", flags)
 		}

@@ -233,7 +233,7 @@ func (a *apt) findKernel() string {
 		if err != nil {
 			continue
 		}
-		for _, f := range strings.Fields(out) {
+		for f := range strings.FieldsSeq(out) {
 			if strings.HasPrefix(f, "linux-image-") && f != meta {
 				return f
 			}

@@ -103,7 +103,7 @@ done`)
 	})
 	n.Sh("touch /tmp/zeroed")
 	var first, last, longest float64
-	for _, line := range strings.Fields(client.Wait(waitTimeout).Stdout) {
+	for line := range strings.FieldsSeq(client.Wait(waitTimeout).Stdout) {
 		now, err := strconv.ParseFloat(line, 64)
 		if err != nil {
 			t.Fatal(err)

@@ -78,7 +78,7 @@ func ExampleOptions() {
 	defer remove()
 	ctx, c := context.Background(), admin.New(config)
 
-	result, err := c.CreateCluster(ctx, admin.ClusterOptions{Options: admin.Options{DryRun: true}, Address: "192.0.2.1"})
+	result, err := c.CreateCluster(ctx, admin.ClusterOptions{DryRun: true, Address: "192.0.2.1"})
 	files, _ := os.ReadDir(config.Root)
 	fmt.Println(err, len(result.Changes) > 0, len(files))
 	// Output: <nil> true 0

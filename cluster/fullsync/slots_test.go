@@ -12,7 +12,7 @@ import (
 
 func TestTurns(t *testing.T) {
 	requests := func(s string) (w []Wish) { // r0 can run, r1! cannot, r2* is running
-		for _, f := range strings.Fields(s) {
+		for f := range strings.FieldsSeq(s) {
 			name := strings.TrimRight(f, "!*")
 			w = append(w, Wish{symlinktree.Resource(name), !strings.Contains(f, "!"), strings.Contains(f, "*")})
 		}

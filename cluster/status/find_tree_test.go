@@ -1,6 +1,7 @@
 package status
 
 import (
+	"maps"
 	"slices"
 	"syscall"
 	"testing"
@@ -16,9 +17,7 @@ import (
 func twoNodes(d *Daemon, more links) *Context {
 	l := links{"uuid": "a_1.000000000", "ips/ip-a": "10.0.0.1", "ips/ip-b": "10.0.0.2", "actual-a/time": "1000.000000000", "actual-a/alive": "1",
 		"resource-r0/size": "4096", "resource-r0/primary": "b", "resource-r0/data-a": "/dev/a", "resource-r0/data-b": "/dev/b"}
-	for path, value := range more {
-		l[path] = value
-	}
+	maps.Copy(l, more)
 	return &Context{Tree: memtree.Tree(l), Node: "a", Host: "a", Now: symlinktree.Stamp(1000e9), Real: time.Unix(1000, 0), Window: DefaultWindow, Daemon: d}
 }
 

@@ -39,7 +39,7 @@ var marsErrors = map[int64]string{
 // between them. Hexadecimal ones are data.
 func ErrnoText(codes string) string {
 	var b strings.Builder
-	for _, word := range strings.Split(codes, ",") {
+	for word := range strings.SplitSeq(codes, ",") {
 		word = strings.TrimSpace(word)
 		if strings.HasPrefix(word, "0x") {
 			b.WriteString(",HEXCODE=" + word)

@@ -426,7 +426,7 @@ func (f *files) InFlight(name string) int {
 		return 0
 	}
 	sum := 0
-	for _, s := range strings.Fields(string(b)) {
+	for s := range strings.FieldsSeq(string(b)) {
 		n, _ := strconv.Atoi(s)
 		sum += n
 	}

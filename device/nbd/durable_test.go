@@ -66,16 +66,14 @@ func lost(t testing.TB, d *volatileDisk, rounds int) []string {
 	var wg sync.WaitGroup
 	for i := range 2 {
 		c := ts.dial(nbdclient.Options{Export: "disk"})
-		wg.Add(1)
-		go func() {
-			defer wg.Done()
+		wg.Go(func() {
 			for noise.Err() == nil {
 				if err := c.Write(ctx, make([]byte, 512), int64(1000+i)*512); err != nil {
 					t.Error(err)
 					return
 				}
 			}
-		}()
+		})
 	}
 	var conns []*nbdclient.Client
 	for range 3 {

@@ -30,9 +30,7 @@ func hotLoad(t testing.TB, b Backend, rounds int) [hotSectors][]register.Access 
 	for i := range 4 {
 		c := ts.dial(nbdclient.Options{Export: "disk"})
 		for k := range 3 {
-			wg.Add(1)
-			go func() {
-				defer wg.Done()
+			wg.Go(func() {
 				rnd := rand.New(rand.NewPCG(seed, uint64(10*i+k)))
 				for range rounds {
 					n := 1 + rnd.IntN(8)
@@ -62,7 +60,7 @@ func hotLoad(t testing.TB, b Backend, rounds int) [hotSectors][]register.Access 
 					}
 					mu.Unlock()
 				}
-			}()
+			})
 		}
 	}
 	wg.Wait()

@@ -119,14 +119,12 @@ func TestManyInFlight(t *testing.T) {
 	for i := range conns {
 		c := ts.dial(nbdclient.Options{Export: "disk", Simple: i%2 == 0})
 		for k := range depth {
-			wg.Add(1)
-			go func() {
-				defer wg.Done()
+			wg.Go(func() {
 				rnd := rand.New(rand.NewPCG(seed, uint64(i*depth+k)))
 				if err := hammer(ctx, c, rnd, int64(i*depth+k)*slot, slot, rounds); err != nil {
 					t.Errorf("connection %d, worker %d: %v", i, k, err)
 				}
-			}()
+			})
 		}
 	}
 	wg.Wait()

@@ -114,16 +114,14 @@ func TestThousandConnects(t *testing.T) {
 	const workers, each = 4, 250
 	var wg sync.WaitGroup
 	for w := range workers {
-		wg.Add(1)
-		go func() {
-			defer wg.Done()
+		wg.Go(func() {
 			for i := range each {
 				if err := connectOnce(ts.sock, (w+i)%5); err != nil {
 					t.Errorf("connect %d: %v", i, err)
 					return
 				}
 			}
-		}()
+		})
 	}
 	wg.Wait()
 	ts.waitOpen("disk", 0)
@@ -312,9 +310,7 @@ func TestRemoveUnderLoad(t *testing.T) {
 		var count atomic.Int64
 		for i := range 8 {
 			c := ts.dial(nbdclient.Options{Export: "disk"})
-			wg.Add(1)
-			go func() {
-				defer wg.Done()
+			wg.Go(func() {
 				p := make([]byte, 4096)
 				for {
 					err := c.Write(context.Background(), p, int64(i)*4096, uint16(i%2))
@@ -326,7 +322,7 @@ func TestRemoveUnderLoad(t *testing.T) {
 					}
 					count.Add(1)
 				}
-			}()
+			})
 		}
 		testutil.WaitFor(t, timeout, "some load", func() bool { return count.Load() > 100 })
 		check(t, ts.Remove(testContext(t), "disk"))

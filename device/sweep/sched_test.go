@@ -53,12 +53,12 @@ func (s *sched) park(op crashfs.Op) {
 
 // stable returns a path without the random number in the name of a temporary link.
 func stable(path string) string {
-	i := strings.Index(path, "/.tmp.")
-	if i < 0 {
+	dir, temporary, found := strings.Cut(path, "/.tmp.")
+	if !found {
 		return path
 	}
-	_, name, _ := strings.Cut(path[i+len("/.tmp."):], ".")
-	return path[:i] + "/.tmp." + name
+	_, name, _ := strings.Cut(temporary, ".")
+	return dir + "/.tmp." + name
 }
 
 // settle waits until all goroutines are blocked. It returns the waiting operations in an order that does not depend on

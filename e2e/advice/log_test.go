@@ -129,7 +129,7 @@ func TestAdviceLogs(t *testing.T) {
 		{"log deleted that a member needs", func() {
 			b.PauseFetch()
 			rig.WriteAt(t, a, 0, '1')
-			lost := strings.Split(a.Res("replay-"+a.Name), ",")[0]
+			lost, _, _ := strings.Cut(a.Res("replay-"+a.Name), ",")
 			a.Adm("log-rotate", "r0")
 			rig.WriteAt(t, a, 0, '2')
 			a.WaitFor("has written the first log back to its disk", func() bool { return !strings.HasPrefix(a.Res("replay-"+a.Name), lost) })

@@ -92,10 +92,10 @@ func quietTree(t testing.TB, n *rig.Node) string {
 // diff returns the lines that only one of two trees has.
 func diff(before, after string) string {
 	have := map[string]int{}
-	for _, l := range strings.Split(before, "\n") {
+	for l := range strings.SplitSeq(before, "\n") {
 		have[l]--
 	}
-	for _, l := range strings.Split(after, "\n") {
+	for l := range strings.SplitSeq(after, "\n") {
 		have[l]++
 	}
 	var out []string

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -230,17 +231,13 @@ func TestSamplerSeesLies(t *testing.T) {
 		for _, name := range sampling.SampledNumbers {
 			x.Values[name] = "0"
 		}
-		for name, v := range map[string]string{"occupied-size": "50", "fetch-pos": "50", "fetch-size": "80", "fetch-rest": "30", "replay-pos": "40", "replay-rest": "10", "work-rest": "40"} {
-			x.Values[name] = v
-		}
+		maps.Copy(x.Values, map[string]string{"occupied-size": "50", "fetch-pos": "50", "fetch-size": "80", "fetch-rest": "30", "replay-pos": "40", "replay-rest": "10", "work-rest": "40"})
 		return x
 	}
 	judge := func(change map[string]string) int {
 		first, last := sound(), sound()
 		last.Before.At, last.After.At = time.Unix(200, 0), time.Unix(201, 0)
-		for k, v := range change {
-			last.Values[k] = v
-		}
+		maps.Copy(last.Values, change)
 		p := &rig.ErrorProbe{TB: t}
 		(&sampling.Sampler{T: p, N: &rig.Node{Node: realnode.Node{Name: "x"}}, Samples: []*sampling.Sample{first, last}}).Judge()
 		return p.N

@@ -122,9 +122,7 @@ func (s *standIn) serve(l net.Listener) {
 		if err != nil {
 			return
 		}
-		s.wg.Add(1)
-		go func() {
-			defer s.wg.Done()
+		s.wg.Go(func() {
 			defer c.Close()
 			var args []string
 			if err := json.NewDecoder(bufio.NewReader(c)).Decode(&args); err != nil {
@@ -132,7 +130,7 @@ func (s *standIn) serve(l net.Listener) {
 			}
 			code, text := s.systemctl(args)
 			_ = json.NewEncoder(c).Encode(map[string]any{"Code": code, "Text": text})
-		}()
+		})
 	}
 }
 

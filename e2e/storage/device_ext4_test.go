@@ -34,7 +34,7 @@ func newFiles(t testing.TB) *files {
 func data(seed uint64) []byte {
 	rnd := rand.New(rand.NewPCG(seed, 2))
 	p := make([]byte, 1+rnd.IntN(48<<10))
-	for i := 0; i < len(p); i++ {
+	for i := range p {
 		p[i] = byte(rnd.Uint32())
 	}
 	return p

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -106,8 +107,7 @@ func TestEmergencyLimits(t *testing.T) {
 	if _, said, code := b.Try("invalidate", "r1", "--timeout=1"); code == 0 || !strings.Contains(said, "emergency") {
 		t.Errorf("invalidate while the primary is in emergency mode: exit code %d, want an error that names it: %s", code, said)
 	}
-	for i := len(names) - 1; i >= 0; i-- {
-		r := names[i]
+	for i, r := range slices.Backward(names) {
 		for on(r) {
 			for _, earlier := range names[:i] {
 				if !on(earlier) {

@@ -62,8 +62,7 @@ func TestPruneLinks(t *testing.T) {
 			{2*window + pruneInterval, 1, false},
 			{2*window + pruneInterval, lastLog, true},
 		} {
-			time.Sleep(c.after - time.Since(began)) // on the clock of synctest
-			synctest.Wait()
+			synctest.Sleep(c.after - time.Since(began))
 			if _, exists := tree.Get(pruned.VersionPath(c.log, "a")); exists != c.stays {
 				t.Errorf("after %v the link of log %d exists: %v, want %v", c.after, c.log, exists, c.stays)
 			}

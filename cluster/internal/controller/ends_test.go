@@ -62,8 +62,7 @@ func TestKilledLeaveIsFinished(t *testing.T) {
 		go runner.Run(t.Context(), node.Tree, []*runner.Controller{finishEnds(node)})
 		expectAfter := func(d time.Duration, unfinished bool) {
 			t.Helper()
-			time.Sleep(d) // on the clock of synctest
-			synctest.Wait()
+			synctest.Sleep(d)
 			if _, exists := node.Tree.Get(leavingA.path); exists != unfinished {
 				t.Errorf("the leave is unfinished: %v, want %v", exists, unfinished)
 			}

@@ -110,14 +110,12 @@ func TestIdleResourcesGetNoPass(t *testing.T) {
 		}
 		go runner.Run(t.Context(), node.Tree, controllers)
 
-		time.Sleep(5 * time.Second) // on the clock of synctest
-		synctest.Wait()
+		synctest.Sleep(5 * time.Second)
 		if n := passes.Swap(0); n < resources {
 			t.Errorf("only %d passes at the start", n)
 		}
 		seq := node.Tree.Seq()
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		synctest.Sleep(time.Minute)
 		changes, _, _ := node.Tree.Since(seq)
 		changes = slices.DeleteFunc(changes, func(e symlinktree.Entry) bool { return schema.Find(e.Path).Res == "" })
 		if n := passes.Load(); n > 0 || len(changes) > 0 {

@@ -244,8 +244,8 @@ func allOn(n *node) bool {
 // appoint makes a member primary: the designated one, else the last one, else any.
 func (w *world) appoint(force bool) {
 	var list []*node
-	for i := len(w.sessions) - 1; i >= 0; i-- {
-		list = append(list, w.sessions[i].n)
+	for _, s := range slices.Backward(w.sessions) {
+		list = append(list, s.n)
 	}
 	list = append(list, w.nodes...)
 	for _, n := range list {

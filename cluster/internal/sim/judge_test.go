@@ -128,8 +128,8 @@ func (w *world) before(s *session) *session {
 		}
 	}
 	// Its links are deleted: take the last device of that host before.
-	for i := len(w.sessions) - 1; i >= 0; i-- {
-		if x := w.sessions[i]; x.log.Host == log.Host && x.log.Seq <= log.Seq && !x.hist.closed.Load() {
+	for _, x := range slices.Backward(w.sessions) {
+		if x.log.Host == log.Host && x.log.Seq <= log.Seq && !x.hist.closed.Load() {
 			return x
 		}
 	}

@@ -165,8 +165,7 @@ func (m *model) breakAt(stages int64, fault string, victim, on *node, args []str
 	last := m.stage()
 	c := m.start(on, 0, args)
 	for stages > 0 && !c.ended.Load() && !m.w.failed() {
-		time.Sleep(3 * time.Millisecond)
-		synctest.Wait()
+		synctest.Sleep(3 * time.Millisecond)
 		if now := m.stage(); !slices.Equal(now, last) {
 			stages, last = stages-1, now
 			m.writeOnce()

@@ -3,6 +3,7 @@ package sim
 import (
 	"bytes"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -198,9 +199,7 @@ func (x *crowd) noteSwitches() {
 	if x.switches == nil {
 		x.switches = map[string]symlinktree.Stamp{}
 	}
-	for path, stamp := range x.readSwitches() {
-		x.switches[path] = stamp
-	}
+	maps.Copy(x.switches, x.readSwitches())
 }
 
 // checkSwitches: only commands write the switches.

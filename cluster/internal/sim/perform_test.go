@@ -43,8 +43,7 @@ func (w *world) perform() {
 }
 
 func (w *world) until(t time.Duration) {
-	time.Sleep(max(0, t-w.now()))
-	synctest.Wait()
+	synctest.Sleep(max(0, t-w.now()))
 }
 
 // fault is a fault of the network or of a disk.

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -67,10 +68,8 @@ func (w *webhook) announced(want failover) (notification, bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, n := range w.received {
-		for _, f := range n.Failovers {
-			if f == want {
-				return n, true
-			}
+		if slices.Contains(n.Failovers, want) {
+			return n, true
 		}
 	}
 	return notification{}, false

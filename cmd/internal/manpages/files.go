@@ -145,7 +145,7 @@ func upperFirst(s string) string { return strings.ToUpper(s[:1]) + s[1:] }
 // wrap breaks a text into lines of at most width characters, if its words permit.
 func wrap(text string, width int) (lines []string) {
 	line := ""
-	for _, word := range strings.Fields(text) {
+	for word := range strings.FieldsSeq(text) {
 		if line != "" && len(line)+1+len(word) > width {
 			lines, line = append(lines, line), ""
 		}

@@ -201,8 +201,7 @@ func TestEndOfStop(t *testing.T) {
 			case "log fails":
 				unsynced.Store(0)
 			}
-			time.Sleep(within)
-			synctest.Wait()
+			synctest.Sleep(within)
 			if n := admitted.Load(); n != 3 {
 				t.Errorf("the %s: %d of 3 writers go on within %v", event, n, within)
 			}

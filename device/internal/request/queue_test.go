@@ -221,8 +221,7 @@ func TestHoldBack(t *testing.T) {
 		w.want("data", w.disk.data[0], 2)
 		time.Sleep(time.Second - 1)
 		w.want("during the delay", w.answered(), answers{})
-		time.Sleep(time.Nanosecond)
-		synctest.Wait()
+		synctest.Sleep(time.Nanosecond)
 		w.want("after the delay", w.answered(), answers{1: nil})
 		if len(w.disk.syncs) > 0 {
 			w.disk.endSync(nil)

@@ -170,8 +170,7 @@ func (c *Cluster) end() {
 	}
 	var wg sync.WaitGroup
 	for _, n := range c.Nodes {
-		wg.Add(1)
-		go func() { defer wg.Done(); n.End() }()
+		wg.Go(n.End)
 	}
 	wg.Wait()
 	for _, n := range c.Nodes {

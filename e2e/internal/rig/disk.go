@@ -215,7 +215,7 @@ func (d *SickDisk) signal(s syscall.Signal) (sent bool) {
 	lists, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", d.Cmd.Process.Pid))
 	for _, path := range lists {
 		children, _ := os.ReadFile(path) // the thread may have ended
-		for _, field := range strings.Fields(string(children)) {
+		for field := range strings.FieldsSeq(string(children)) {
 			pid, err := strconv.Atoi(field)
 			if err == nil && syscall.Kill(pid, s) == nil {
 				sent = true

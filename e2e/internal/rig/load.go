@@ -35,9 +35,7 @@ func StartLoadOn(n *Node, res string, image []byte, pause time.Duration) *Load {
 	l := &Load{t: n.T, image: image, stop: make(chan struct{})}
 	c := n.Dial(res)
 	rnd := Seeded(n.T)
-	l.wg.Add(1)
-	go func() {
-		defer l.wg.Done()
+	l.wg.Go(func() {
 		defer c.Close()
 		for i := 1; ; i++ {
 			select {
@@ -64,7 +62,7 @@ func StartLoadOn(n *Node, res string, image []byte, pause time.Duration) *Load {
 				return
 			}
 		}
-	}()
+	})
 	return l
 }
 

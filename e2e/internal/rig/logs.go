@@ -18,9 +18,9 @@ func NewestLog(n *Node) (name string, size int64) {
 	n.T.Helper()
 	logs, _ := filepath.Glob(filepath.Join(n.Root(), "resource-r0", "log-*"))
 	slices.Sort(logs)
-	for i := len(logs) - 1; i >= 0; i-- {
-		if size, err := LogLength(logs[i]); err == nil {
-			return filepath.Base(logs[i]), size
+	for _, log := range slices.Backward(logs) {
+		if size, err := LogLength(log); err == nil {
+			return filepath.Base(log), size
 		}
 	}
 	n.T.Fatalf("%s has no log", n.Name)

@@ -91,11 +91,9 @@ func Start(n, primary *rig.Node) *Sampler {
 	if err != nil {
 		n.T.Fatal(err)
 	}
-	s.wg.Add(1)
-	go func() {
-		defer s.wg.Done()
+	s.wg.Go(func() {
 		s.read(out)
-	}()
+	})
 	n.T.Cleanup(s.Stop)
 	return s
 }

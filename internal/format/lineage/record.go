@@ -41,9 +41,9 @@ func (m LogPoint) known() bool { return !m.Log.IsZero() }
 
 // ParseLogPoint is the inverse of LogPoint.String.
 func ParseLogPoint(s string) (m LogPoint, err error) {
-	i := strings.LastIndexByte(s, ',')
-	if m.Position, err = logrecord.ParsePosition(s[:max(i, 0)]); err == nil {
-		m.ID, err = parseID(s[i+1:])
+	position, id, _ := strings.CutLast(s, ",")
+	if m.Position, err = logrecord.ParsePosition(position); err == nil {
+		m.ID, err = parseID(id)
 	}
 	return m, err
 }

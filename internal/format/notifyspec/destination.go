@@ -150,7 +150,7 @@ var beginsDestination = input.Pattern(`^(mailto:|https?://|/|$|[^/=]*@)`)
 
 // Split returns the words of a value. Blanks and commas separate them, but a URL can contain a comma.
 func Split(value string) (words []string) {
-	for _, field := range strings.Fields(value) {
+	for field := range strings.FieldsSeq(value) {
 		inURL := false
 		for part := range strings.SplitSeq(field, ",") {
 			if inURL && !beginsDestination().MatchString(part) {

@@ -53,7 +53,7 @@ func (p *Page) Bullet(text string) { p.b.WriteString(".IP \\(bu 2\n" + inline(te
 // Example is text as it is typed.
 func (p *Page) Example(text string) {
 	p.b.WriteString(".PP\n.RS 4\n.nf\n")
-	for _, line := range strings.Split(strings.TrimSuffix(text, "\n"), "\n") {
+	for line := range strings.SplitSeq(strings.TrimSuffix(text, "\n"), "\n") {
 		p.b.WriteString(guard(escape(line)) + "\n")
 	}
 	p.b.WriteString(".fi\n.RE\n")
@@ -62,7 +62,7 @@ func (p *Page) Example(text string) {
 // Markdown takes headings (###), points (-) and paragraphs, nothing else.
 func (p *Page) Markdown(text string) {
 	text = strings.ReplaceAll(text, "\n  ", " ") // an indented line continues a bullet
-	for _, line := range strings.Split(text, "\n") {
+	for line := range strings.SplitSeq(text, "\n") {
 		switch {
 		case strings.TrimSpace(line) == "":
 		case strings.HasPrefix(line, "### "):

@@ -72,12 +72,12 @@ type Damage struct {
 func (d Damage) String() string { return fmt.Sprintf("%v,%d", d.At, d.Lost) }
 
 func parseDamage(v string) (Damage, error) {
-	i := strings.LastIndexByte(v, ',')
-	at, err := logrecord.ParsePosition(v[:max(i, 0)])
+	position, length, _ := strings.CutLast(v, ",")
+	at, err := logrecord.ParsePosition(position)
 	if err != nil {
 		return Damage{}, err
 	}
-	return Damage{at, value.LeadingInt(v[i+1:])}, nil
+	return Damage{at, value.LeadingInt(length)}, nil
 }
 
 // Difference tells how many of the sampled places of a disk differ from what was written to it up to At.

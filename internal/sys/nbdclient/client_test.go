@@ -195,9 +195,7 @@ func TestCancelledReadKeepsBuffer(t *testing.T) {
 		c := dial(t, nbdclient.Options{Network: "unix", Address: addr, Simple: simple})
 		var wg sync.WaitGroup
 		for k := range 8 {
-			wg.Add(1)
-			go func() {
-				defer wg.Done()
+			wg.Go(func() {
 				p := make([]byte, 1<<18)
 				for i := range 30 {
 					ctx, cancel := context.WithTimeout(context.Background(), time.Duration(i*k)*10*time.Microsecond)
@@ -214,7 +212,7 @@ func TestCancelledReadKeepsBuffer(t *testing.T) {
 						}
 					}
 				}
-			}()
+			})
 		}
 		wg.Wait()
 		check(t, c.Read(context.Background(), make([]byte, 1<<20), 0))

@@ -184,7 +184,7 @@ func checkMountName(unit, text string) error {
 	if ext != ".mount" && ext != ".automount" {
 		return nil
 	}
-	for _, line := range strings.Split(text, "\n") {
+	for line := range strings.SplitSeq(text, "\n") {
 		if where, ok := strings.CutPrefix(strings.TrimSpace(line), "Where="); ok && EscapePath(where)+ext != unit {
 			return fmt.Errorf("systemd refuses the unit %s: for Where=%s it has to be %s; "+
 				"in the name of the template write @escvar{VAR} instead of @{VAR}", unit, where, EscapePath(where)+ext)
@@ -200,7 +200,7 @@ func (e *Engine) expander(vars Vars) *expander {
 // references lists the units that a text names.
 func (e *Engine) references(text string) []string {
 	var out []string
-	for _, line := range strings.Split(text, "\n") {
+	for line := range strings.SplitSeq(text, "\n") {
 		key, value, ok := strings.Cut(strings.TrimSpace(line), "=")
 		if !ok {
 			continue
@@ -212,7 +212,7 @@ func (e *Engine) references(text string) []string {
 		if !namesUnits {
 			continue
 		}
-		for _, name := range strings.Fields(value) {
+		for name := range strings.FieldsSeq(value) {
 			if validUnit(name) == nil && !slices.Contains(out, name) {
 				out = append(out, name)
 			}

@@ -81,7 +81,7 @@ func loadTemplate(path string) (Template, error) {
 
 // marked reports whether a template has a comment line that consists of a marker.
 func (t Template) marked(marker string) bool {
-	for _, line := range strings.Split(t.Body, "\n") {
+	for line := range strings.SplitSeq(t.Body, "\n") {
 		if rest, ok := strings.CutPrefix(strings.TrimSpace(line), "#"); ok && strings.TrimSpace(rest) == marker {
 			return true
 		}

@@ -67,9 +67,9 @@ func checkTogether(t testing.TB, root string, cases []Case) {
 			if name != "mars_condition" && name != "mars_node_info" { // the rules use no other metrics of a reachable node
 				continue
 			}
-			i := strings.LastIndex(rest, "} ")
-			series = append(series, dict{"series": fmt.Sprintf("%s{job=%q,instance=%q,%s}", name, "mars", c.Name, rest[:i]),
-				"values": strings.TrimSpace(rest[i+2:]) + "x12"})
+			labels, value, _ := strings.CutLast(rest, "} ")
+			series = append(series, dict{"series": fmt.Sprintf("%s{job=%q,instance=%q,%s}", name, "mars", c.Name, labels),
+				"values": strings.TrimSpace(value) + "x12"})
 		}
 		for _, a := range c.Want {
 			labels := fmt.Sprintf("ALERTS{alertstate=%q,job=%q,instance=%q,alertname=%q,severity=%q,node=%q",

@@ -152,8 +152,7 @@ func (f *FS) addDirOp(changes ...change) {
 func (f *FS) commitDirs(mark uint64, want func(*dirOp) bool) {
 	var rest []*dirOp
 	newest := map[change]bool{} // key: dir and name only
-	for i := len(f.dirOps) - 1; i >= 0; i-- {
-		op := f.dirOps[i]
+	for _, op := range slices.Backward(f.dirOps) {
 		if op.seq > mark || !want(op) {
 			if kept := op.without(newest); kept != nil {
 				rest = append(rest, kept)

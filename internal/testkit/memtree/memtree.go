@@ -2,6 +2,7 @@
 package memtree
 
 import (
+	"maps"
 	"sort"
 	"strings"
 
@@ -59,9 +60,7 @@ func (m Tree) Dirs(dir string) []string {
 // With returns a copy with other links of resource r. pairs are a path below its directory and a value; "" removes the link.
 func (m Tree) With(pairs ...string) Tree {
 	out := Tree{}
-	for p, v := range m {
-		out[p] = v
-	}
+	maps.Copy(out, m)
 	for i := 0; i < len(pairs); i += 2 {
 		out["resource-r/"+pairs[i]] = pairs[i+1]
 		if pairs[i+1] == "" {

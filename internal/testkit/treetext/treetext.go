@@ -72,14 +72,15 @@ func At(off string) value.Stamp {
 func (p *Place) Put(t testing.TB, tree Tree, text string) {
 	t.Helper()
 	p.puts++ // so that later texts overwrite earlier ones
-	for _, line := range strings.Split(text, "\n") {
+	for line := range strings.SplitSeq(text, "\n") {
 		line = strings.TrimSpace(line)
 		if line == "" || strings.HasPrefix(line, "#") {
 			continue
 		}
 		stamp := At("-1800") + value.Stamp(p.puts)
-		if i := strings.LastIndex(line, " @"); i >= 0 {
-			stamp, line = At(line[i+2:]), line[:i]
+		line, when, dated := strings.CutLast(line, " @")
+		if dated {
+			stamp = At(when)
 		}
 		line = p.Expand(line)
 		switch path, target, isLink := strings.Cut(line, " -> "); {

@@ -45,7 +45,7 @@ func TestCheckOfManyResources(t *testing.T) {
 				t.Errorf("%d resources: the other problems are missing:\n%s", n, rest)
 			}
 			labels := make(map[string]string)
-			for _, d := range strings.Fields(data) {
+			for d := range strings.FieldsSeq(data) {
 				if !perfdatum.MatchString(d) {
 					t.Errorf("%d resources: %q is not valid performance data", n, d)
 				}

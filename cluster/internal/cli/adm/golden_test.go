@@ -84,7 +84,7 @@ func golden(t *testing.T, file string, instead func(r *rig, words []string, want
 			must(t, transport.WriteSecret(filepath.Join(r.dir, "secret"), transport.NewSecret()))
 		case "peers":
 			know := map[string]map[string]string{}
-			for _, line := range strings.Split(p.Body, "\n") {
+			for line := range strings.SplitSeq(p.Body, "\n") {
 				words := strings.Fields(line)
 				know[words[0]] = map[string]string{}
 				for _, w := range words[1:] {

@@ -68,7 +68,7 @@ func (c *column) made() string {
 	c.r.settle()
 	var out []string
 	changes := withoutHeartbeats(maps.Clone(c.start), c.r.state())
-	for _, line := range strings.Split(changes, "\n") {
+	for line := range strings.SplitSeq(changes, "\n") {
 		// The fake marsd can publish a flag just after its member was deleted. A real one then deletes that link.
 		if m := statusFlag.FindStringSubmatch(line); m != nil && strings.Contains(changes, "x resource-r0/data-"+m[1]) {
 			continue

@@ -37,7 +37,7 @@ func TestHelpFitsAScreen(t *testing.T) {
 func TestExamplesParse(t *testing.T) {
 	for _, d := range allVerbs() {
 		name := d.name
-		for _, line := range strings.Split(d.example, "&&") {
+		for line := range strings.SplitSeq(d.example, "&&") {
 			_, line, ok := strings.Cut(line, "marsadm ")
 			if !ok || strings.ContainsAny(line, "'()") {
 				continue

@@ -93,7 +93,7 @@ var (
 // resourceLines returns the lines about resources, without numbers that were changing.
 func resourceLines(text string, exact bool) string {
 	var out []string
-	for _, line := range strings.Split(text, "\n") {
+	for line := range strings.SplitSeq(text, "\n") {
 		if !strings.HasPrefix(line, " ") {
 			continue
 		}
@@ -111,7 +111,7 @@ func (r *rig) loadList(file string) {
 	r.t.Helper()
 	data, err := os.ReadFile(file)
 	must(r.t, err)
-	for _, line := range strings.Split(strings.TrimSpace(string(data)), "\n") {
+	for line := range strings.SplitSeq(strings.TrimSpace(string(data)), "\n") {
 		left, value, _ := strings.Cut(line, " -> ")
 		f := strings.Fields(left)
 		path := strings.TrimPrefix(f[4], "./")

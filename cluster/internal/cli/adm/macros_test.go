@@ -102,7 +102,7 @@ type macroRow struct {
 func readMacros(t *testing.T) (rows []macroRow) {
 	data, err := os.ReadFile("testdata/macros.txt")
 	must(t, err)
-	for _, line := range strings.Split(string(data), "\n") {
+	for line := range strings.SplitSeq(string(data), "\n") {
 		if line == "" || line[0] == '#' {
 			continue
 		}

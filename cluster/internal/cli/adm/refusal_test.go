@@ -34,7 +34,7 @@ func (r matrixRow) commands() (out [][]string) {
 			words[i] = ""
 		}
 	}
-	for _, name := range strings.Split(words[0], ",") {
+	for name := range strings.SplitSeq(words[0], ",") {
 		out = append(out, append([]string{name}, words[1:]...))
 	}
 	return out
@@ -42,7 +42,7 @@ func (r matrixRow) commands() (out [][]string) {
 
 func matrixRows(t testing.TB) []matrixRow {
 	var out []matrixRow
-	for _, line := range strings.Split(strings.TrimSpace(matrix), "\n") {
+	for line := range strings.SplitSeq(strings.TrimSpace(matrix), "\n") {
 		command, verdicts, ok := strings.Cut(line, "|")
 		verdicts = strings.ReplaceAll(verdicts, " ", "")
 		if !*printMatrix && (!ok || len(verdicts) != len(situations)) {
@@ -80,9 +80,9 @@ func readDiffs(t testing.TB) map[[2]string]string {
 	_, parts := treetext.ReadParts(t, matrixDiffs)
 	out := map[[2]string]string{}
 	for _, p := range parts {
-		for _, block := range strings.Split(p.Body, "\n\n") {
+		for block := range strings.SplitSeq(p.Body, "\n\n") {
 			names, diff, _ := strings.Cut(block, ":\n")
-			for _, name := range strings.Split(names, ", ") {
+			for name := range strings.SplitSeq(names, ", ") {
 				out[[2]string{p.Head, name}] = diff
 			}
 		}
@@ -308,7 +308,7 @@ func (c *column) ofCommand(diff string) string {
 		answers[u.thenPath] = true
 	}
 	var out []string
-	for _, line := range strings.Split(diff, "\n") {
+	for line := range strings.SplitSeq(diff, "\n") {
 		path, _, _ := strings.Cut(line[2:], " ")
 		if line[0] == 'x' || !answers[path] {
 			out = append(out, line)

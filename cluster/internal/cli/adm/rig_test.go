@@ -285,7 +285,7 @@ type rule struct{ ifPath, ifValue, thenPath, thenValue string }
 // parseRules reads "dead HOST" and "PATH=VALUE => PATH=VALUE" lines.
 func parseRules(t testing.TB, text string) (rules []rule, dead map[string]bool) {
 	dead = map[string]bool{}
-	for _, line := range strings.Split(text, "\n") {
+	for line := range strings.SplitSeq(text, "\n") {
 		line = strings.TrimSpace(line)
 		if h, ok := strings.CutPrefix(line, "dead "); ok {
 			dead[h] = true

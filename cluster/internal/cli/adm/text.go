@@ -25,7 +25,7 @@ func wrapAt(first, text, rest string, width int) string {
 	var b strings.Builder
 	indent := first
 	line := indent
-	for _, w := range strings.Fields(text) {
+	for w := range strings.FieldsSeq(text) {
 		if len(line) > len(indent) && utf8.RuneCountInString(line)+1+utf8.RuneCountInString(w) > width {
 			b.WriteString(line + "\n")
 			indent = rest

@@ -207,8 +207,7 @@ func TestJSONDocument(t *testing.T) {
 			return
 		}
 		seen[typ] = true
-		for i := range typ.NumField() {
-			f := typ.Field(i)
+		for f := range typ.Fields() {
 			if f.Anonymous || f.IsExported() {
 				keys(f.Type)
 			}

@@ -38,7 +38,7 @@ const referenceNames = `is-attach is-sync is-fetch is-replay is-primary is-secon
 
 func TestReferenceNames(t *testing.T) {
 	var missing []string
-	for _, n := range strings.Fields(referenceNames) {
+	for n := range strings.FieldsSeq(referenceNames) {
 		if _, ok := Lookup(n); !ok {
 			missing = append(missing, n)
 		}

@@ -1,6 +1,7 @@
 package macro
 
 import (
+	"maps"
 	"strings"
 	"testing"
 
@@ -147,7 +148,7 @@ func TestBehindHole(t *testing.T) {
 // TestBehindHoleWords: the views show a replica before a gap as consistent, but out of date.
 func TestBehindHoleWords(t *testing.T) {
 	tree := chain(t, "a 12a5: 12a5<11a0#0 11a0#0 1a100", "b 1a100: 1a100")
-	for path, v := range parseTree(t, `resource-r/primary -> a
+	maps.Copy(tree, parseTree(t, `resource-r/primary -> a
 		resource-r/size -> 4096
 		resource-r/syncstatus-b -> 4096
 		resource-r/todo-b/attach -> 1
@@ -156,9 +157,7 @@ func TestBehindHoleWords(t *testing.T) {
 		resource-r/actual-b/is-attached -> 1
 		resource-r/actual-b/is-replaying -> 1
 		actual-a/time -> 10000.000000000
-		actual-b/time -> 10000.000000000`) {
-		tree[path] = v
-	}
+		actual-b/time -> 10000.000000000`))
 	c := testContext(tree, "b")
 	look := func() string {
 		var out []string
@@ -178,9 +177,7 @@ func TestBehindHoleWords(t *testing.T) {
 		t.Errorf("the report must have the gap and no split brain: %+v", r)
 	}
 	tree["resource-r/replay-b"] = parseTree(t, "x -> log-000000012-a,5,0")["x"]
-	for path, v := range chain(t, "b: 12a5<11a0#0 11a0#0") {
-		tree[path] = v
-	}
+	maps.Copy(tree, chain(t, "b: 12a5<11a0#0 11a0#0"))
 	if got, want := look(), "UpToDate Replaying 1 0 0 1 1 1 dCASFR Uptodate"; got != want {
 		t.Errorf("after a new sync: %q, want %q", got, want)
 	}

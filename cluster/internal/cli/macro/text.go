@@ -167,7 +167,7 @@ func sprintf(raw string, args []string) (string, error) {
 }
 
 func tooWide(width string) bool {
-	for _, w := range strings.Split(width, ".") {
+	for w := range strings.SplitSeq(width, ".") {
 		if n, err := strconv.Atoi(w); w != "" && (err != nil || n > 1000) {
 			return true
 		}

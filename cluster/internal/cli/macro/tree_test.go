@@ -19,7 +19,7 @@ type memTree map[string]symlinktree.Entry
 func parseTree(t testing.TB, text string) memTree {
 	t.Helper()
 	m := memTree{}
-	for _, line := range strings.Split(text, "\n") {
+	for line := range strings.SplitSeq(text, "\n") {
 		line = strings.TrimSpace(line)
 		if line == "" {
 			continue
@@ -122,7 +122,7 @@ func chain(t testing.TB, lines ...string) memTree {
 			seq, origin, pos, _ := shorthand(t, w[1])
 			fmt.Fprintf(&b, "resource-r/replay-%s -> log-%09d-%s,%d,0\nresource-r/data-%s -> /d\n", host, seq, origin, pos, host)
 		}
-		for _, v := range strings.Fields(right) {
+		for v := range strings.FieldsSeq(right) {
 			head, prev, hasPrev := strings.Cut(v, "<")
 			seq, origin, pos, digest := shorthand(t, head)
 			value := fmt.Sprintf("%s,log-%09d-%s,%d:", digest, seq, origin, pos)

@@ -156,7 +156,7 @@ func (s *Session) perform(o change.Op) error {
 // that.
 func (s *Session) MakeDir(rel string) error {
 	abs := s.Tree.Root()
-	for _, part := range strings.Split(rel, "/") {
+	for part := range strings.SplitSeq(rel, "/") {
 		abs = filepath.Join(abs, part)
 		st, err := s.Env.FS.Lstat(abs)
 		if err == nil && st.Mode()&fs.ModeSymlink != 0 {

@@ -70,7 +70,7 @@ func (v logicalVolume) inspect(ctx context.Context) (volumeState, int64, error) 
 		return missing, 0, fmt.Errorf("read the free space of %s: %w", v.group, err)
 	}
 	text, err = v.output(ctx, "lvm", "lvs", "--noheadings", "--separator=,", "-o", "lv_name,lv_tags", v.group)
-	for _, line := range strings.Fields(text) {
+	for line := range strings.FieldsSeq(text) {
 		switch words := strings.Split(line, ","); {
 		case words[0] != "mars":
 		case !slices.Contains(words, mark):

@@ -109,8 +109,7 @@ func (r *rig) set(path, value string) {
 
 // at advances the clock to a time after the start.
 func (r *rig) at(d time.Duration) {
-	time.Sleep(d - time.Since(r.began))
-	synctest.Wait()
+	synctest.Sleep(d - time.Since(r.began))
 }
 
 func (r *rig) passesOf(id string) []time.Duration {

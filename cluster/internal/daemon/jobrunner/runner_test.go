@@ -58,8 +58,7 @@ func (r *rig) renew() { r.must(r.tree.Touch(r.call.Path, r.call.Text)); r.Wake()
 // want lets a third of the lease pass on the fake clock, and compares the state.
 func (r *rig) want(starts, running int32, state string) {
 	r.t.Helper()
-	time.Sleep(r.cfg.Lease / 3)
-	synctest.Wait()
+	synctest.Sleep(r.cfg.Lease / 3)
 	if a := r.call.Reply.Get(r.tree); r.starts.Load() != starts || r.running.Load() != running || string(a.State) != state {
 		r.t.Fatalf("%d starts, %d running, answer %q; want %d, %d, %q", r.starts.Load(), r.running.Load(), a, starts, running, state)
 	}

@@ -31,8 +31,7 @@ func (m *shownState) Look(context.Context, Target) (planning.ServiceState, error
 // showFor lets a span pass in a state.
 func (m *shownState) showFor(d time.Duration, s *planning.ServiceState) {
 	m.Store(s)
-	time.Sleep(d)
-	synctest.Wait()
+	synctest.Sleep(d)
 }
 
 func withRunner(t *testing.T, test func(*testing.T, *runner, *shownState)) {

@@ -1,6 +1,7 @@
 package replicaplan
 
 import (
+	"maps"
 	"testing"
 
 	"mars/cluster/internal/planning"
@@ -18,9 +19,7 @@ func TestFollowsTheSideItWasCopiedFrom(t *testing.T) {
 	}
 	with := func(extra ...string) map[string]string {
 		m := make(map[string]string)
-		for k, v := range tree {
-			m[k] = v
-		}
+		maps.Copy(m, tree)
 		for i := 0; i < len(extra); i += 2 {
 			m[extra[i]] = extra[i+1]
 		}

@@ -2,6 +2,7 @@ package replicaplan
 
 import (
 	"fmt"
+	"maps"
 	"testing"
 
 	"mars/cluster/internal/planning"
@@ -11,9 +12,7 @@ import (
 // lagging returns links and facts of b in the first of n logs of a, with copies of all of them.
 func lagging(t testing.TB, n int) (links map[string]string, f planning.Input) {
 	links = make(map[string]string)
-	for k, v := range base {
-		links[k] = v
-	}
+	maps.Copy(links, base)
 	f = caughtUpFacts()
 	f.Fetch, f.Logs = nil, nil
 	prev := ""

@@ -88,12 +88,8 @@ type row struct {
 
 func (r row) run(t *testing.T) {
 	links := make(map[string]string)
-	for k, v := range base {
-		links[k] = v
-	}
-	for k, v := range r.tree {
-		links[k] = v
-	}
+	maps.Copy(links, base)
+	maps.Copy(links, r.tree)
 	f := caughtUpFacts()
 	if r.facts != nil {
 		r.facts(&f)
@@ -177,9 +173,7 @@ func TestDecide(t *testing.T) {
 		"version-000000002-b": version(2, "b", 50, v1)}
 	with := func(extra ...string) map[string]string {
 		m := make(map[string]string)
-		for k, v := range ownTree {
-			m[k] = v
-		}
+		maps.Copy(m, ownTree)
 		for i := 0; i < len(extra); i += 2 {
 			m[extra[i]] = extra[i+1]
 		}

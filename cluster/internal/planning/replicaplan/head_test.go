@@ -1,6 +1,7 @@
 package replicaplan
 
 import (
+	"maps"
 	"testing"
 
 	"mars/cluster/internal/planning"
@@ -42,9 +43,7 @@ func TestDecideFollowsTheHead(t *testing.T) {
 		t.Run(r.name, func(t *testing.T) {
 			r.run(t)
 			links := with(base)
-			for k, v := range r.tree {
-				links[k] = v
-			}
+			maps.Copy(links, r.tree)
 			f := caughtUpFacts()
 			r.facts(&f)
 			if end, left := newDecision(snapshot(t, links), "r0", f).replayLimit(); end != r.end || left != r.left {

@@ -1,6 +1,7 @@
 package replicaplan
 
 import (
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -88,9 +89,7 @@ func TestLeftovers(t *testing.T) {
 	} {
 		links := map[string]string{}
 		for _, m := range []map[string]string{base, status, k.change} {
-			for path, v := range m {
-				links[path] = v
-			}
+			maps.Copy(links, m)
 		}
 		var got []string
 		for _, path := range Leftovers(snapshot(t, links), "r0", "b") {

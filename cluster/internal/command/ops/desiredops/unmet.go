@@ -89,8 +89,7 @@ func AwaitPolicies(ctx context.Context, s *control.Session, text []byte) (unmet 
 		}
 		return len(unmet) == 0 || s.Env.Clock().Sub(lastHopeful) > blockedTimeout, describePolicies(unmet)
 	})
-	var timeout *refusal.TimeoutError
-	if errors.As(err, &timeout) {
+	if timeout, ok := errors.AsType[*refusal.TimeoutError](err); ok {
 		timeout.What = "the desired state" // the condition of the wait would contradict the list that follows it
 	}
 	switch {

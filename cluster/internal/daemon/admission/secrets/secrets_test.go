@@ -20,7 +20,7 @@ func TestUseOfSecrets(t *testing.T) {
 		{"a,b", "b b,a", "b"},
 	} {
 		var others [][]string
-		for _, o := range strings.Fields(tc.others) {
+		for o := range strings.FieldsSeq(tc.others) {
 			others = append(others, strings.Split(strings.Trim(o, "-"), ","))
 		}
 		if got := secretsToUse(strings.Split(tc.have, ","), others); !slices.Equal(got, strings.Split(tc.want, ",")) {
@@ -44,7 +44,7 @@ func TestSecretsChangeWithoutOutage(t *testing.T) {
 		visited[key] = true
 		for i := range nodes {
 			for j := range nodes {
-				if shown := strings.Split(uses[i], ",")[0]; !strings.Contains(uses[j], shown) {
+				if shown, _, _ := strings.Cut(uses[i], ","); !strings.Contains(uses[j], shown) {
 					t.Fatalf("node %d presents %s, but node %d admits only %s (files %v)", i, shown, j, uses[j], files)
 				}
 			}

@@ -192,8 +192,7 @@ func (o *Recovery) PublishClosedEnd(ctx context.Context) error {
 // setDamage stores why this node's logs cannot be recovered.
 func (o *Recovery) setDamage(err error, forced bool) {
 	o.Reset()
-	var d *device.DamageError
-	if errors.As(err, &d) {
+	if d, ok := errors.AsType[*device.DamageError](err); ok {
 		o.damage, o.damageErr = &planning.Damage{At: d.At, Lost: d.Lost, Reason: d.Err.Error(), Forced: forced}, d.Err
 	} else if forced {
 		o.damage = &planning.Damage{Reason: err.Error(), Forced: true}

@@ -166,11 +166,11 @@ func identify(pid int) (name, start string) {
 	const state, startTime = 0, 19 // fields after the name, see proc(5)
 	stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	_, rest, _ := strings.Cut(string(stat), "(")
-	end := strings.LastIndexByte(rest, ')')
-	fields := strings.Fields(rest[end+1:])
-	if end < 0 || len(fields) <= startTime || fields[state] == "Z" {
+	command, afterCommand, _ := strings.CutLast(rest, ")")
+	fields := strings.Fields(afterCommand)
+	if len(fields) <= startTime || fields[state] == "Z" {
 		return "", ""
 	}
-	quoted := strconv.QuoteToASCII(rest[:end])
+	quoted := strconv.QuoteToASCII(command)
 	return quoted[1 : len(quoted)-1], fields[startTime] + "," + uptime.Boot()
 }

@@ -173,8 +173,7 @@ func (m *model) faults() {
 			m.replacePrimary(max(1, all-m.rnd.IntN(5)), m.engine.epoch+m.rnd.Int64N(2))
 		}
 		m.writer.Steer(m.primary)
-		time.Sleep(time.Duration(m.rnd.IntN(3)) * minRetry)
-		synctest.Wait()
+		synctest.Sleep(time.Duration(m.rnd.IntN(3)) * minRetry)
 	}
 }
 
