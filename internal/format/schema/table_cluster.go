@@ -74,9 +74,9 @@ var (
 		"the software of H: `marsd-userspace[v0.3.0]`, with no digit directly before `(` or at the end. Older releases all write "+
 			"`marsd-userspace-v0.1.x`")
 	Capability = ofHost("actual-H/capability", jsonType[Capable]("JSON object"), marsd, Ours,
-		"`level` is one number for all features of a release: 6 for version 0.6, 7 for 0.7. It is valid while `tag` equals `buildtag`. "+
-			"The stamp tells since when no other release has run on H. `era`, from version 0.7 on, is the stamp in nanoseconds since which "+
-			"only releases with a level have run; missing: the stamp of the link")
+		"`level` is one number for all features of a release: 6 for version 0.6, 7 for 0.7, 8 for 0.8. It is valid while `tag` equals "+
+			"`buildtag`. The stamp tells since when no other release has run on H. `era`, from version 0.7 on, is the stamp in "+
+			"nanoseconds since which only releases with a level have run; missing: the stamp of the link")
 	CompatAlivelinks = ofHost("actual-H/compat-alivelinks", onOff, marsd, 0,
 		"0: the links of old versions in the root may be removed")
 	SpaceLevel = ofHost("actual-H/emergency", count, marsd, 0, "how full the file system of the tree is, 0 to 4; 4 begins emergency mode")

@@ -16,9 +16,11 @@ const (
 	Level06 Level = 6
 	// Level07 stands for the features of version 0.7.
 	Level07 Level = 7
+	// Level08 stands for the features of version 0.8.
+	Level08 Level = 8
 
 	// currentLevel is the level of this program.
-	currentLevel = Level07
+	currentLevel = Level08
 )
 
 // Announce publishes the level of this program, which has tag. It must succeed before the link buildtag gets that tag,
