@@ -16,6 +16,9 @@ var (
 	ReplayCode   = ofMember("resource-R/actual-H/replay-code", replayCode, marsd, 0, "0 running, 1 finished, 2 incomplete, < 0 -errno")
 	ReplayPaused = ofMember("resource-R/actual-H/replay-paused", stampOrZero, marsd, Ours,
 		"the stamp of the link `allow-replay` that has stopped replay; the disk of H equals one log position and stays there")
+	DiskClosed = ofMember("resource-R/actual-H/disk-closed", stamp, marsd, Ours,
+		"the stamp of the last link `attach` with the value 0 that H has followed: the disk is closed, and stays so until that link "+
+			"changes; since version 0.8")
 	ReplicaSize = ofMember("resource-R/actual-H/replica-size", layoutSize, marsd, Ours,
 		"the largest size with which H has opened its disk, durable before H writes there. It is ignored if it is older than "+
 			"`skip-check-H`, or after an older release has run on H")

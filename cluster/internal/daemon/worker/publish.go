@@ -57,6 +57,7 @@ func (w *Worker) publish(s *symlinktree.Snapshot, f planning.Input, msgs message
 	show(w, schema.IsAttached, eng != nil || w.preResync.UsesDisk())
 	w.publishActivity(s, f, st, exported)
 	w.publishDevice(s, msgs, st, exported)
+	w.publishDiskClosed(s)
 	if exported && eng != nil && w.Devices.Exported() {
 		w.publishExport(eng, st)
 	}
@@ -79,6 +80,17 @@ func (w *Worker) publish(s *symlinktree.Snapshot, f planning.Input, msgs message
 		}
 	}
 	w.publishMessages(msgs, st)
+}
+
+// publishDiskClosed confirms a switch attach that is off in s, once the disk is closed. It waits for the end of any
+// transition, because one that began under an earlier switch can still open the disk.
+func (w *Worker) publishDiskClosed(s *symlinktree.Snapshot) {
+	attach := schema.Attach.Of(w.Res, w.Node).Read(s)
+	isMember := schema.Disk.Of(w.Res, w.Node).Exists(s)
+	isOff := !attach.V && attach.Stamp > 0
+	if isMember && isOff && w.step.name == "" && w.openDisk == nil {
+		show(w, schema.DiskClosed, attach.Stamp)
+	}
 }
 
 // roleHasDevice reports whether the links of the member have to show a device. The device of a remote attachment counts

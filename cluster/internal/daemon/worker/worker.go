@@ -216,6 +216,7 @@ func (w *Worker) closeParts() {
 func (w *Worker) round() {
 	if err := w.logs.OpenChain(); err != nil {
 		w.Log.Error("cannot open the logfiles", logkey.Path, w.Dir(), logkey.Err, err)
+		w.publishDiskClosed(w.ownLinks()) // a repair begins with marsadm detach
 		return
 	}
 	w.schedule.rounds.Add(1)

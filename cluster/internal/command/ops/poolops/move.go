@@ -234,22 +234,6 @@ func finishMove(ctx context.Context, s *control.Session, m poolrules.Move, keepe
 	return nil
 }
 
-// leaveWhenClosed ends the membership of a host whose switches are off. If a move is cancelled while its new member opens
-// its disk, that member looks closed at first, and then has its disk open for a moment.
-func leaveWhenClosed(ctx context.Context, s *control.Session) error {
-	attached := schema.IsAttached.Of(s.Res, s.Host)
-	before := attached.Read(s.Tree)
-	err := replicaops.LeaveResource(ctx, s)
-	hasOpened := before.V || attached.Read(s.Tree).Stamp != before.Stamp
-	if err == nil || !hasOpened || s.Force || s.DryRun || schema.Attach.Of(s.Res, s.Host).Get(s.Tree) {
-		return err
-	}
-	if err := s.AwaitLinks(ctx, "the disk is closed", control.Reads(attached, false)); err != nil {
-		return err
-	}
-	return replicaops.LeaveResource(ctx, s)
-}
-
 // endMove takes host out of the resource and of the placement. released: its node deletes its pool disks. Force applies
 // only to an unreachable host.
 func endMove(ctx context.Context, s *control.Session, host string, silent bool) (released bool, err error) {
@@ -258,7 +242,7 @@ func endMove(ctx context.Context, s *control.Session, host string, silent bool) 
 	if member {
 		from := s.On(host)
 		from.Force = silent
-		if err := leaveWhenClosed(ctx, from); err != nil {
+		if err := replicaops.LeaveResource(ctx, from); err != nil {
 			return false, err
 		}
 	}

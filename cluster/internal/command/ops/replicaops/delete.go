@@ -151,8 +151,9 @@ func detach(ctx context.Context, s *control.Session, members []string) error {
 		if attached := schema.IsAttached.Of(s.Res, m); attached.Get(s.Tree) {
 			closed = append(closed, control.Reads(attached, false), control.Reads(schema.DeviceOn.Of(s.Res, m), false))
 		}
+		closed = append(closed, s.DiskClosed(m))
 	}
-	if err := s.Apply(off); err != nil || len(closed) == 0 {
+	if err := s.Apply(off); err != nil || control.Unmet(s.Tree, closed) == "" {
 		return err
 	}
 	short, cancel := s.Within(ctx, closeTimeout)

@@ -232,9 +232,10 @@ func awaitDetached(ctx context.Context, s *control.Session) error {
 	return nil
 }
 
-// awaitOff waits until the states that show an open disk are off.
+// awaitOff waits until marsd has followed the switch attach, and the states that show an open disk are off.
 func awaitOff(ctx context.Context, s *control.Session, states ...schema.Flag) error {
-	return s.WhileSwitched(false, schema.Attach).AwaitLinks(ctx, "the disk is closed", statesOff(s, states)...)
+	closed := append(statesOff(s, states), s.DiskClosed(s.Host))
+	return s.WhileSwitched(false, schema.Attach).AwaitLinks(ctx, "the disk is closed", closed...)
 }
 
 func statesOff(s *control.Session, states []schema.Flag) []control.LinkIs {

@@ -126,7 +126,7 @@ func (x *absorption) closeOther(ctx context.Context) error {
 	var detached []control.LinkIs
 	for _, m := range status.Members(s.Tree, string(s.Res)) {
 		off = append(off, change.Set(schema.Attach.Of(s.Res, m).To(false)))
-		detached = append(detached, control.Reads(schema.IsAttached.Of(s.Res, m), false))
+		detached = append(detached, control.Reads(schema.IsAttached.Of(s.Res, m), false), s.DiskClosed(m))
 	}
 	if err := s.Apply(off); err != nil {
 		return err
