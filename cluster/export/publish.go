@@ -15,7 +15,7 @@ import (
 
 // Keys of messages.
 const (
-	MsgBlock      = "err-block-device"
+	MsgBlock      = message.KeyBlockDevice
 	MsgDeadDevice = message.KeyDeadDevice
 	MsgPaused     = "wrn-device-paused"
 	MsgSlow       = "wrn-device-slow"

@@ -147,8 +147,8 @@ func (s *postgresStory) drainInVain() {
 }
 
 func (s *postgresStory) resize() {
-	s.run("hosta", "sed -i 's/size: 512M/size: 768M/' cluster.yaml && marsadm apply cluster.yaml")
-	s.await(s.primary, "findmnt --noheadings --output SIZE "+postgresDir+" | grep -E '^ *7[0-9.]+M'")
+	s.run("hosta", "sed -i 's/size: 512M/size: 768M/' cluster.yaml && marsadm apply --wait cluster.yaml")
+	s.run(s.primary, "findmnt --noheadings --output SIZE "+postgresDir+" | grep -E '^ *7[0-9.]+M'")
 }
 
 func (s *postgresStory) rewind() {

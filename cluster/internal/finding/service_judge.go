@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"mars/cluster/internal/model/desired"
+	"mars/cluster/internal/model/message"
 	"mars/cluster/internal/model/service"
 	"mars/cluster/internal/model/setting"
 	"mars/cluster/internal/model/trust"
@@ -48,9 +49,22 @@ func (j Judge) service(k *desired.Key) setting.Judgment {
 		return j.unless("service-check-missing")
 	}
 	if k == desired.Filesystem {
-		return j.unless("service-filesystem")
+		return j.filesystems()
 	}
 	return met
+}
+
+// filesystems judges whether the file systems of a running service have the sizes of their volumes.
+func (j Judge) filesystems() setting.Judgment {
+	primary := j.Service.Host
+	if verdict := j.unless("service-filesystem"); verdict != met || !service.AwaitsGrowth(j.Tree, j.Res, primary) {
+		return verdict
+	}
+	// An old ublk driver cannot resize its device, and marsd says so in this message.
+	if fault := schema.Message.Of(j.Res, primary, message.KeyBlockDevice).Get(j.Tree).Text; fault != "" {
+		return setting.Failing(fault)
+	}
+	return setting.Pending(primary + " has not enlarged the file system to the size of its volume yet")
 }
 
 // serviceObstacles names the failure of the primary and all unfit members, with each cause once.

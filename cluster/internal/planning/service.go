@@ -64,6 +64,10 @@ type ServiceState struct {
 	Unproven     []string // volumes without a mount that have not shown a file system since the start
 	GrowDue      []string // volumes whose file system can be smaller than their device
 	ShutsDown    bool     // the machine stops
+
+	// Grown has the size of the device, in bytes, to which each file system has grown since the start; 0 before its first
+	// growth. It lacks the volumes that marsd does not grow, because they have no writable mount.
+	Grown map[string]int64
 }
 
 // ServiceHealth has the results of the health tests.

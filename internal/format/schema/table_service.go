@@ -91,6 +91,9 @@ type ServiceReport struct {
 	Failure     string       `json:"failure,omitempty"`     // why it has failed here for good, until it runs here or the keys change
 	Designation value.Stamp  `json:"designation,omitempty"` // of the link primary that the report answers
 
+	// GrownTo is the sum of the volume sizes, in bytes, to which the file systems of a running service have grown; since version 0.8.
+	GrownTo int64 `json:"grown_to,omitempty"`
+
 	// Wish does not cover the health check, because version 0.6 computes that digest, too.
 	Check         string `json:"check,omitempty"`          // name of the health check that the member has looked for
 	CheckObstacle string `json:"check_obstacle,omitempty"` // why it cannot run that

@@ -7,8 +7,10 @@ import (
 	"strings"
 	"testing"
 
+	"mars/cluster/internal/model/message"
 	"mars/cluster/internal/model/service"
 	"mars/cluster/status"
+	"mars/internal/format/schema"
 	"mars/internal/testkit/treetext"
 )
 
@@ -133,6 +135,29 @@ func TestJudgmentOfService(t *testing.T) {
 		r.put(r.serviceReport("hosta", c.primary) + "\n" + r.serviceReport("hostb", c.secondary))
 		if _, wanted := r.judged(c.key); wanted.State != c.want || wanted.NeedsCommand != c.needsCommand {
 			t.Errorf("%s: %+v, want %s, and the need of a command: %v", name, wanted, c.want, c.needsCommand)
+		}
+	}
+}
+
+func TestFilesystemAwaitsGrowth(t *testing.T) {
+	const fixedSize = "resource-r0/actual-hosta/msg-" + message.KeyBlockDevice + " -> 1.000000000 1.000000000 it works with its old size"
+	for name, c := range map[string]struct {
+		level              int
+		lacks              int64 // bytes
+		links, want, cause string
+	}{
+		"it has grown":           {8, 0, "", "met", ""},
+		"it has the old size":    {8, 4096, "", "on its way", "hosta has not enlarged"},
+		"the device cannot grow": {8, 4096, fixedSize, "not met", "old size"},
+		"a primary of 0.7":       {7, 4096, "", "met", ""},
+	} {
+		r := currentPair(t, "hosta")
+		r.announce("hosta", c.level)
+		r.put(service.FilesystemLink("r0", "").Path + " -> ext4\n" + c.links)
+		running := fmt.Sprintf(`"state":"running","grown_to":%d`, schema.Size.Of("r0").Get(r.tree())-c.lacks)
+		r.put(r.serviceReport("hosta", running) + "\n" + r.serviceReport("hostb", `"state":"stopped"`))
+		if _, wanted := r.judged("filesystem"); wanted.State != c.want || !strings.Contains(wanted.Cause, c.cause) {
+			t.Errorf("%s: %+v, want %s because of %q", name, wanted, c.want, c.cause)
 		}
 	}
 }

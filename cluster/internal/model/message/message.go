@@ -26,6 +26,7 @@ const (
 	KeyDisk              = "err-disk"
 	KeyDiskState         = "err-disk-state"
 	KeyDiskReserve       = "inf-disk-reserve"
+	KeyBlockDevice       = "err-block-device"
 	KeyDeadDevice        = "err-dead-device"
 	KeyEmergency         = "err-emergency"
 	KeyFetch             = "inf-fetch"

@@ -1,6 +1,7 @@
 package replicaplan
 
 import (
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -75,6 +76,40 @@ func TestServiceShowsDeviceThatCouldNotGrow(t *testing.T) {
 	steps, report := planService(t, allUp, func(c *serviceCase) { c.StillSmall = []string{""} })
 	if steps != "" || !strings.HasPrefix(report.Problem, "r0 has kept its size") {
 		t.Errorf("got %q and %+v, want no step and a problem", steps, report)
+	}
+}
+
+func TestServiceShowsForeignMountOnSmallDevice(t *testing.T) {
+	steps, report := planService(t, allUp, func(c *serviceCase) {
+		c.Spec.Volumes = []service.Volume{{Filesystem: "ext4"}}
+		c.Outgrown = []string{""}
+		c.Grown = map[string]int64{"": 4096}
+	})
+	if steps != "" || !strings.HasPrefix(report.Problem, "r0 has kept its size") {
+		t.Errorf("got %q and %+v, want no step and a problem", steps, report)
+	}
+}
+
+func TestServiceReportsSizeOfFilesystems(t *testing.T) {
+	const size = 1 << 20
+	for name, row := range map[string]struct {
+		grown map[string]int64
+		want  int64
+	}{
+		"before the first growth":  {map[string]int64{"": 0}, 0},
+		"the volume has grown":     {map[string]int64{"": size / 2}, size / 2},
+		"the file system follows":  {map[string]int64{"": size}, size},
+		"a partial block":          {map[string]int64{"": size + 512}, size},
+		"it has no writable mount": {nil, size},
+	} {
+		_, report := planService(t, allUp, func(c *serviceCase) {
+			c.links["size"] = strconv.Itoa(size)
+			c.Spec.Volumes = []service.Volume{{Filesystem: "ext4"}}
+			c.Grown = row.grown
+		})
+		if report.GrownTo != row.want {
+			t.Errorf("%s: the report has %d bytes, want %d", name, report.GrownTo, row.want)
+		}
 	}
 }
 

@@ -3,8 +3,10 @@ package serviceplan
 import (
 	"slices"
 
+	"mars/cluster/internal/model/service"
 	"mars/cluster/internal/planning"
 	"mars/internal/format/volume"
+	"mars/internal/sys/lists"
 )
 
 // This file makes, checks and grows the file systems.
@@ -43,13 +45,14 @@ func (p *planner) followVolumes() {
 // filesystemProblem tells which file system of a running service is missing or too small; "" if none is.
 func (p *planner) filesystemProblem() string {
 	unformatted := slices.Concat(p.Reserved, p.FormatDue)
+	small := slices.Concat(p.StillSmall, lists.Filter(p.Outgrown, p.hasForeignMount))
 	switch {
 	case p.Failure.Step == planning.StepGrow && len(p.GrowDue) > 0,
 		p.Failure.Step == planning.StepProbe && len(p.Unproven) > 0,
 		p.Failure.Step == planning.StepFormat:
 		return p.Failure.Text
-	case len(p.StillSmall) > 0:
-		return volume.DeviceName(p.Res, p.StillSmall[0]) +
+	case len(small) > 0:
+		return volume.DeviceName(p.Res, small[0]) +
 			" has kept its size, because a program had it open. Stop that program, and hand the resource over or restart marsd"
 	case len(unformatted) == 0:
 		return ""
@@ -58,4 +61,10 @@ func (p *planner) filesystemProblem() string {
 		return why
 	}
 	return volume.DeviceName(p.Res, unformatted[0]) + " is not formatted yet"
+}
+
+// hasForeignMount reports whether another program has mounted a volume, so that no restart of the service frees its device.
+func (p *planner) hasForeignMount(name string) bool {
+	_, isMounted := p.Grown[name]
+	return isMounted && slices.ContainsFunc(p.Spec.Volumes, func(v service.Volume) bool { return v.Name == name && v.Path == "" })
 }

@@ -146,5 +146,6 @@ func (p *planner) keepRunning() {
 		p.setState(schema.ServiceStarting, cmp.Or(p.Health.Fault(), p.Failure.Text))
 	} else {
 		p.setState(schema.ServiceRunning, p.filesystemProblem())
+		p.report.GrownTo = service.GrownTo(p.Tree, p.Res, p.Spec.Volumes, p.Grown)
 	}
 }

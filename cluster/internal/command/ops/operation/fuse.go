@@ -14,6 +14,7 @@ import (
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/command/rules/volumerules"
 	"mars/cluster/internal/model/growth"
+	"mars/cluster/internal/model/message"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/internal/model/service"
 	"mars/internal/format/schema"
@@ -53,9 +54,7 @@ func BlockDevice(t schema.Getter, r symlinktree.Resource, host, name string) str
 }
 
 // DeviceKeys are the keys of the messages in which marsd tells why it cannot make or remove a block device.
-var DeviceKeys = []string{"err-transition", keyBlockDevice}
-
-const keyBlockDevice = "err-block-device"
+var DeviceKeys = []string{"err-transition", message.KeyBlockDevice}
 
 // AwaitBlockDevice waits until the block devices of all volumes can be opened on this node. marsd repeats a failed
 // attempt, so its first error is only a warning.
@@ -85,7 +84,7 @@ func AwaitBlockDevice(ctx context.Context, s *control.Session) error {
 
 // warnOfFailedAttempt warns if marsd has failed to make a block device, and reports whether it has.
 func warnOfFailedAttempt(s *control.Session, t *symlinktree.Snapshot) bool {
-	reasons := s.Reasons(t, []string{keyBlockDevice})
+	reasons := s.Reasons(t, []string{message.KeyBlockDevice})
 	for _, reason := range reasons {
 		s.Warn("%s; marsd tries it again", reason)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"strconv"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -57,11 +58,24 @@ func filesystemOf(t services.Target, volume string) string {
 func (m *machine) growDue(t services.Target, mounts mountTable) (volumes []string) {
 	for _, v := range t.Wish.Volumes {
 		device := t.Devices[v.Name]
-		if v.Filesystem != "" && mounts.writableOf(device).exists() && m.grown[v.Name] != sectorsOf(device) {
+		if v.Filesystem != "" && mounts.writableOf(device).exists() && m.grown[v.Name] != sizeOf(device) {
 			volumes = append(volumes, v.Name)
 		}
 	}
 	return volumes
+}
+
+// grownSizes returns the value for planning.ServiceState.Grown. It includes a volume whose device is being replaced.
+func (m *machine) grownSizes(t services.Target, mounts mountTable) map[string]int64 {
+	sizes := map[string]int64{}
+	for _, v := range t.Wish.Volumes {
+		device, hasDevice := t.Devices[v.Name]
+		canGrow := mounts.writableOf(device).exists() && sizeOf(device) > 0
+		if v.Filesystem != "" && (canGrow || !hasDevice) {
+			sizes[v.Name] = m.grown[v.Name]
+		}
+	}
+	return sizes
 }
 
 // Grow enlarges a mounted file system to the size of its device.
@@ -75,7 +89,7 @@ func (m *machine) Grow(ctx context.Context, t services.Target, volume string) er
 	if err != nil || !mount.exists() {
 		return err
 	}
-	size, blocks := sectorsOf(device), blocksOf(mount.Point)
+	size, blocks := sizeOf(device), blocksOf(mount.Point)
 	if filesystemOf(t, volume) == servicespec.XFS {
 		_, err = runOnVolume(ctx, "xfs_growfs", "-d", mount.Point)
 	} else {
@@ -100,9 +114,11 @@ func blocksOf(point string) uint64 {
 	return st.Blocks
 }
 
-// sectorsOf returns the size of a block device as the kernel prints it.
-func sectorsOf(device string) string {
+// sizeOf returns the size of a block device in bytes; 0 if that is unknown.
+func sizeOf(device string) int64 {
+	const sectorSize = 512 // sysfs uses this unit for any device
 	number := deviceNumber(device)
 	text, _ := os.ReadFile(fmt.Sprintf("/sys/dev/block/%d:%d/size", unix.Major(number), unix.Minor(number)))
-	return string(text)
+	sectors, _ := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64)
+	return sectors * sectorSize
 }

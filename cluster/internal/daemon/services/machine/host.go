@@ -83,7 +83,7 @@ func (h *host) For(r symlinktree.Resource) services.Machine { return h.newMachin
 func (h *host) newMachine(r symlinktree.Resource) *machine {
 	dir := filepath.Join(h.bootDir(), string(r))
 	return &machine{
-		host: h, res: r, dir: dir, grown: map[string]string{}, proven: map[string]bool{}, owners: map[string]bool{},
+		host: h, res: r, dir: dir, grown: map[string]int64{}, proven: map[string]bool{}, owners: map[string]bool{},
 		network:   &network{allowed: h.Allowed, record: record[ipaddr.Address](filepath.Join(dir, "address"))},
 		started:   record[start](filepath.Join(dir, "started")),
 		mountTest: make(slot, 1), freezeTest: make(slot, 1),
@@ -104,7 +104,7 @@ type machine struct {
 
 	stopped  map[string]bool   // the units that are known to be down because of a stop job
 	unloaded bool              // systemd may not have read the installed files
-	grown    map[string]string // by volume: the size of the device at the last growth since the start
+	grown    map[string]int64  // by volume: the size of the device at the last growth since the start
 	proven   map[string]bool   // the volumes on which Probe has found a signature since the start
 	owners   map[string]bool   // those that are known to exist
 	types    map[string]string // by volume: the file system that it had when it was last mounted

@@ -67,6 +67,7 @@ func (m *machine) lookAtService(ctx context.Context, t services.Target) (plannin
 	m.lookBeforeStop(ctx, t, v, &s)
 	s.Unproven = m.unproven(t)
 	s.GrowDue = m.growDue(t, v.mounts)
+	s.Grown = m.grownSizes(t, v.mounts)
 	return s, nil
 }
 
