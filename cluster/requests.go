@@ -2,8 +2,10 @@ package cluster
 
 import (
 	"context"
+	"fmt"
 
 	"mars/internal/format/schema"
+	"mars/internal/storage/disksample"
 	"mars/internal/sys/logkey"
 	"mars/symlinktree"
 )
@@ -35,6 +37,8 @@ func (n *Node) handleRequests(ctx context.Context) {
 			n.wg.Go(func() { n.peers.Probe(ctx, schema.ProbeRequest.Of(at.Host).Parse(e.Value).V) })
 		case schema.RedeemRequest.Row:
 			n.wg.Go(func() { n.redeem(ctx, schema.RedeemRequest.Of(at.Host).Parse(e.Value).V) })
+		case schema.CompareRequest.Row:
+			n.wg.Go(func() { n.compareDisk(ctx, at.Res, schema.CompareRequest.Of(at.Host, at.Res).Parse(e.Value).V) })
 		case schema.Merge.Row:
 			// The request is valid as long as its link exists.
 			n.peers.Visit(ctx, e.Value)
@@ -74,6 +78,29 @@ func (n *Node) answerRequest(ctx context.Context, path string) {
 	n.removeRequest(path) // first, so that a request that is written during the answer stays
 	n.peers.NudgeAll(ctx) // their answers travel while this node publishes its own
 	n.status.AnswerNudge()
+}
+
+// compareDisk answers whether a disk of this node was seeded from the primary of a resource.
+func (n *Node) compareDisk(ctx context.Context, r symlinktree.Resource, question schema.DiskQuestion) {
+	seeded, err := n.isSeeded(ctx, r, question)
+	answer := schema.DiskAnswer{Token: question.Token, Seeded: seeded}
+	if err != nil {
+		answer = answer.WithError(err)
+	}
+	n.put(schema.CompareAnswer.Of(n.cfg.Node, r).To(answer))
+}
+
+func (n *Node) isSeeded(ctx context.Context, r symlinktree.Resource, question schema.DiskQuestion) (bool, error) {
+	sample, err := disksample.Take(n.cfg.FS, question.Path)
+	if err != nil {
+		return false, err
+	}
+	primary := schema.Primary.Of(r).Get(n.tree)
+	peer := n.peers.Client(primary)
+	if peer == nil {
+		return false, fmt.Errorf("there is no connection to the primary %s", primary)
+	}
+	return peer.CompareSample(ctx, string(r), question.Volume, sample)
 }
 
 func (n *Node) removeRequest(path string) {

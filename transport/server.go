@@ -237,6 +237,7 @@ func (s *Server) routes() http.Handler {
 	handle("GET /v1/zeros/{resource}", ClassSync, true, (*call).zeros)
 	handle("GET /v1/changes/{resource}", ClassSync, true, (*call).changes)
 	handle("GET /v1/verify/{resource}", ClassSync, true, (*call).digestFile)
+	handle("POST /v1/sample/{resource}", ClassSync, true, (*call).compareSample)
 	handle("GET /v1/past/{resource}", ClassSync, true, (*call).pitr)
 	handle("POST /v1/device/{resource}", ClassLog, false, (*call).device)
 	handle("POST /v1/channel/{resource}", ClassLog, false, (*call).channel)

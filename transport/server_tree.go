@@ -26,7 +26,8 @@ func (c *call) index() error {
 			"GET /v1/log/RESOURCE/LOG?offset=", "GET /v1/range/RESOURCE?offset=&length=", "GET /v1/digests/RESOURCE?offset=&length=&chunk=",
 			"GET /v1/replica/RESOURCE?offset=&length=&log=&at=", "GET /v1/zeros/RESOURCE?offset=&length=", "POST /v1/query/RESOURCE",
 			"GET /v1/changes/RESOURCE?size=&log=&at=", "POST /v1/received/RESOURCE/LOG?length=",
-			"GET /v1/verify/RESOURCE?token=&offset=&length=", "POST /v1/device/RESOURCE", "GET /v1/rescue/RESOURCE?offset=&length=",
+			"GET /v1/verify/RESOURCE?token=&offset=&length=", "POST /v1/sample/RESOURCE",
+			"POST /v1/device/RESOURCE", "GET /v1/rescue/RESOURCE?offset=&length=",
 			"GET /v1/lane/BUNDLE",
 		},
 	})

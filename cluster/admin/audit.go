@@ -18,6 +18,8 @@ func (c *Client) beginRecord(s *control.Session, a rules.Access) (end func(resul
 	command := audit.Command{Name: s.Command, Program: filepath.Base(os.Args[0]), IsCall: true, Getenv: s.Env.Getenv, Now: s.Env.Now}
 	if s.Force {
 		command.Arguments = append(command.Arguments, "--force")
+	} else if s.Yes {
+		command.Arguments = append(command.Arguments, "--yes")
 	}
 	if s.HostNamed {
 		command.Arguments = append(command.Arguments, "--host="+s.Host)

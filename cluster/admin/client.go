@@ -37,7 +37,8 @@ func init() { control.NewClient = func(s *control.Session) any { return &Client{
 // Options are the options that all operations have.
 type Options struct {
 	Host    string        // act on behalf of this host, for example to remove a dead one; default: this node
-	Force   bool          // skip the checks that may be skipped
+	Force   bool          // skip the checks that may be skipped; it implies Yes
+	Yes     bool          // consent to a loss that the operation would cause as a side effect, and to a stale result
 	DryRun  bool          // change nothing, and wait for no change
 	NoWait  bool          // do not wait until marsd has carried out the request
 	Timeout time.Duration // default: ten minutes
@@ -53,7 +54,9 @@ type Result struct {
 func (c *Client) open(name string, a rules.Access, o Options) (*control.Session, error) {
 	if c.session != nil {
 		s := *c.session
-		s.Force, s.NoWait = o.Force, o.NoWait
+		s.Force = o.Force
+		s.Yes = o.Yes || o.Force
+		s.NoWait = o.NoWait
 		return &s, nil
 	}
 	opt := control.DefaultOptions()
@@ -63,6 +66,7 @@ func (c *Client) open(name string, a rules.Access, o Options) (*control.Session,
 	opt.Window = cmp.Or(c.config.Window, opt.Window)
 	opt.Host = o.Host
 	opt.Force = o.Force
+	opt.Yes = o.Yes
 	opt.DryRun = o.DryRun
 	opt.NoWait = o.NoWait
 	opt.Timeout = cmp.Or(o.Timeout, opt.Timeout)

@@ -17,10 +17,10 @@ const (
 	CodeInUse         Code = "in-use"          // a client, a member or another resource uses it
 	CodePrecondition  Code = "precondition"    // the present state does not allow the operation
 	CodeTimeout       Code = "timeout"         // the request may still be carried out
-	CodeWouldLoseData Code = "would-lose-data" // the operation could discard writes that the caller has not agreed to lose
+	CodeWouldLoseData Code = "would-lose-data" // the operation could lose data, and the caller has not agreed to that; see Options.Yes
 	CodeDifferent     Code = "different"       // Verify has found a copy that differs or cannot be read
-	CodeIncomplete    Code = "incomplete"      // Verify has not compared all copies
-	CodeSalvaged      Code = "salvaged"        // the copy is finished, but lacks the sectors that its source has lost
+	CodeIncomplete    Code = "incomplete"      // the result is stale or incomplete, as if Verify has not compared all copies
+	CodeSalvaged      Code = "salvaged"        // the copy is finished, but its source has lost sectors, or can have wrong ones
 	CodeNoSpace       Code = "no-space"        // too few pools have room for the disks
 	CodeInvalid       Code = "invalid"         // an argument is wrong
 	CodeFailed        Code = "failed"          // any other error, for example of I/O, or a cancelled context

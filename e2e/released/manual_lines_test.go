@@ -49,9 +49,8 @@ func manualLines(t testing.TB, version string) (lines []string) {
 
 // scriptLines are calls that a version has accepted, in forms that its manual does not show.
 var scriptLines = map[string][]string{"f0946ea": {
-	"set-replay-delay r0 5M", "set-verify-interval r0 90M", "set-sync-mode r0 near 1 1M", "set-retention r0 30M", "invite hostx --valid 5M",
-	"view-role r0 --host=hostb --host=hosta --timeout=1M",
-	"create-resource db --size 4M --size 8M --on hosta,hostb", "create-resource spare --size 4M --copies 2",
+	"view-role r0 --host=hostb --host=hosta",
+	"create-resource spare --size 4M --copies 2",
 	"rehearse r0 --timeout=100 -- true",
 }, "f9df46d": {
 	"set-voters hosta hostb hostc",

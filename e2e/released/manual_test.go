@@ -80,7 +80,7 @@ func TestReleasedManualsNotice(t *testing.T) {
 	t.Parallel()
 	old, today := twoStages(t, "f0946ea", single+marked)
 	for _, c := range [][3]string{
-		{"set-verify-interval r0 90M", "set-verify-interval r0 90d", "verify-interval"},
+		{"set-verify-interval r0 90m", "set-verify-interval r0 90d", "verify-interval"},
 		{"get-verify-interval r0", "get-verify-interval r0", "output"},
 		{"rewind r0 --to before-upgrade", "version", "data of r0"},
 		{"mark r0 before-upgrade --delete", "version", "before-upgrade"},

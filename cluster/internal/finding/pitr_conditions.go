@@ -11,13 +11,13 @@ var PITRConditions = []Row{
 		"", ""},
 	{"last-copy", Warning, "", "the resource was deleted on the other nodes, and {host} protects its last copy",
 		"{host} gets no new data, and its recovery points do not expire. The action lists them. " +
-			"Copy what you need from marsadm snapshot; marsadm set-protection {res} off completes the deletion",
+			"Copy what you need from marsadm snapshot; marsadm set-protection {res} off deletes this copy and its recovery points",
 		"marsadm timeline {res}", "{host}"},
 	{"protected-removed", Warning, "",
 		"another node has removed {host} from the resource, and {host} protects its recovery window",
 		"{host} gets no new data, and its recovery points do not expire. The action lists them. " +
 			"marsadm join-resource --force with the same disk makes it a member again; marsadm set-protection {res} off " +
-			"completes the removal",
+			"deletes its snapshots and its recovery points",
 		"marsadm timeline {res}", "{host}"},
 	{"snapshot-ended", Warning, "", "snapshot {name} on {member} is no longer usable: {cause}{others}",
 		"its content is lost, and its readers got I/O errors. Replication is not affected",

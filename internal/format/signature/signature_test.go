@@ -41,7 +41,13 @@ func TestReadsWhatProgramsWrite(t *testing.T) {
 			if out, err := cmd.CombinedOutput(); err != nil {
 				t.Fatalf("%v: %s", err, out)
 			}
-			if got := Read(f); got != want {
+			got := Read(f)
+			isFormatted := want.Kind != "" && !want.Image
+			if hasID := strings.Trim(got.ID, "0") != ""; hasID != isFormatted {
+				t.Errorf("the ID is %q", got.ID)
+			}
+			want.ID = got.ID // it is random
+			if got != want {
 				t.Errorf("got %#v, want %#v", got, want)
 			}
 		})

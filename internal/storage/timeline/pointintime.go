@@ -85,11 +85,6 @@ func ParsePointInTime(text string, now time.Time) (PointInTime, error) {
 	return PointInTime{Time: t}, err
 }
 
-// ParseScriptPointInTime parses a point in time that no person can correct; see input.MinutesForM.
-func ParseScriptPointInTime(text string, now time.Time) (m PointInTime, warning string, err error) {
-	return input.MinutesForM(text, func(text string) (PointInTime, error) { return ParsePointInTime(text, now) })
-}
-
 // parseAge reads a duration before now. typed is for errors.
 func parseAge(typed, text string, now time.Time) (PointInTime, error) {
 	span, err := input.Span(strings.TrimPrefix(text, "-"))

@@ -67,9 +67,15 @@ func dataVerbs() []verb {
 }
 
 func invalidate(ctx context.Context, j *job) error {
-	if j.ofAll && !replicaops.ConfirmHealthy(j.Session) {
-		j.Inform("the replica of %s on %s stays as it is", j.Res, j.Host)
-		return nil
+	if j.ofAll {
+		err := replicaops.ConfirmHealthy(j.Session)
+		if err != nil && j.Prompt != nil { // a person has chosen to skip this resource
+			j.Inform("the replica of %s on %s stays as it is", j.Res, j.Host)
+			return nil
+		}
+		if err != nil {
+			return err
+		}
 	}
 	if optSkipLog.of(j) && !optFull.of(j) {
 		return replicaops.SkipLog(ctx, j.Session)

@@ -38,7 +38,7 @@ func TestQuestionHoldsNoTurn(t *testing.T) {
 	s.Tree = r.tree()
 	s.Timeout = control.DefaultOptions().Timeout
 	questions := 0
-	s.Consent = func(string) bool {
+	s.Prompt = func(string) bool {
 		questions++
 		if schema.Turn.Of("hosta").Exists(r.tree()) {
 			t.Fatal("the command has the turn during its question")

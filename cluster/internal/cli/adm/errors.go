@@ -14,10 +14,11 @@ const (
 	ExitFailed  = 1
 	ExitUsage   = 2
 	ExitTimeout = 3
-	// Results of verify.
-	ExitDifferent  = 4
+	// ExitDifferent is that of a scrub that has found wrong data.
+	ExitDifferent = 4
+	// ExitIncomplete is that of a command whose result is stale or incomplete.
 	ExitIncomplete = 5
-	// ExitSalvaged is that of a backup, clone or restore that has left out lost ranges.
+	// ExitSalvaged is that of a backup, clone, restore or rollback whose source has lost ranges, or can have wrong ones.
 	ExitSalvaged = 6
 	// ExitPipe is the exit code that shells use for a program killed by SIGPIPE.
 	ExitPipe = 128 + int(syscall.SIGPIPE)

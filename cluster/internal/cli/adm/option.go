@@ -13,7 +13,7 @@ import (
 type repetition int
 
 const (
-	once     repetition = iota // it is ambiguous; see resolve
+	once     repetition = iota // it is ambiguous; see checkRepeated
 	replaces                   // an alias or a wrapper script has set the first one
 	addsUp                     // the values form a comma list
 )

@@ -7,6 +7,7 @@ import (
 
 	"mars/cluster/internal/command/control"
 	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/model/refusal"
 	"mars/internal/format/input"
 )
 
@@ -24,7 +25,9 @@ var (
 		complete: offer("10", "60", "600"), help: "how long a command may wait (600)"})
 	optWindow = spanOption(defaults.Window, time.Second, option{name: "window", value: "SECONDS", repeated: replaces,
 		complete: offer("10", "60"), help: "a node counts as unreachable after this long without contact (60)"})
-	optForce  = levelOption(option{name: "force", short: "f", help: "skip the checks that may be skipped (-f)"})
+	optForce = levelOption(option{name: "force", short: "f", help: "skip the checks that may be skipped; implies --yes (-f)"})
+	optYes   = switchOption(option{name: "yes", short: "y",
+		help: "consent to a loss of data that the command would cause as a side effect, and to a stale result (-y, MARS_YES=1)"})
 	optDryRun = switchOption(option{name: "dry-run", short: "d",
 		help: "report effects and data loss, but change nothing; in a script or with --verbose, also print each link (-d)"})
 	optVerbose = levelOption(option{name: "verbose", short: "v", value: "N", implied: "+1", repeated: replaces,
@@ -37,8 +40,8 @@ var (
 )
 
 // globalOptions set up the session in which any command runs.
-var globalOptions = uses(optRoot, optNode, optSecret, optHost, optTimeout, optWindow, optForce, optDryRun, optVerbose, optNoWait,
-	optSinglestep, optSystemd, optJSON,
+var globalOptions = uses(optRoot, optNode, optSecret, optHost, optTimeout, optWindow, optForce, optYes, optDryRun, optVerbose,
+	optNoWait, optSinglestep, optSystemd, optJSON,
 	switchOption(option{name: "help", short: "h", help: "help for a command (-h)"}),
 	switchOption(option{name: "version", help: "version of this program"}))
 
@@ -59,7 +62,7 @@ type options struct {
 	root, node, secret, host string
 	timeout, window          time.Duration
 	force, verbose           int
-	dryRun, noWait           bool
+	yes, dryRun, noWait      bool
 	singlestep, json         bool
 	systemd                  int // 0: off, 1: where it is set up
 
@@ -72,9 +75,23 @@ func newOptions(v optionValues) *options {
 	return &options{
 		root: optRoot.of(v), node: optNode.of(v), secret: optSecret.of(v), host: optHost.of(v),
 		timeout: optTimeout.of(v), window: optWindow.of(v), force: optForce.of(v), verbose: optVerbose.of(v),
-		dryRun: optDryRun.of(v), noWait: optNoWait.of(v), singlestep: optSinglestep.of(v), json: optJSON.of(v),
+		yes: optYes.of(v), dryRun: optDryRun.of(v), noWait: optNoWait.of(v), singlestep: optSinglestep.of(v), json: optJSON.of(v),
 		systemd: optSystemd.of(v), given: v, watch: watchInterval(v),
 	}
+}
+
+// readConsent lets the variable MARS_YES count as --yes. Earlier releases ignore it, whereas they refuse the option.
+func (o *options) readConsent(getenv func(string) string) error {
+	text := getenv("MARS_YES")
+	if text == "" {
+		return nil
+	}
+	consents, err := input.Switch(text)
+	if err != nil {
+		return refusal.Usage("MARS_YES: %v", err)
+	}
+	o.yes = o.yes || consents
+	return nil
 }
 
 // common returns the options that all operations have.
@@ -85,6 +102,7 @@ func (o *options) common() control.Options {
 	c.Host = o.host
 	c.Secret = o.secret
 	c.Force = o.force > 0
+	c.Yes = o.yes
 	c.DryRun = o.dryRun
 	c.NoWait = o.noWait
 	c.NoServices = o.systemd == 0

@@ -93,9 +93,6 @@ func setRetention(ctx context.Context, j *job, p schema.RetentionPolicy) error {
 	if err != nil {
 		return err
 	}
-	if err := j.checkRetentionReadings(schema.RetentionPolicy{Keep: r.Keep, Daily: r.Daily, MaxSize: r.MaxSize}); err != nil {
-		return err
-	}
 	return errorOf(j.client().SetRetention(ctx, string(j.Res), r, j.options()))
 }
 

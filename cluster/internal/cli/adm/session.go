@@ -23,7 +23,6 @@ type session struct {
 	*control.Session
 	env            Env
 	opt            *options
-	readings       readings
 	out, err       *lineWriter
 	result         *jsonOutput   // nil without --json
 	volume         string        // NAME of the word RES.NAME
@@ -44,7 +43,7 @@ func (s *session) client() *admin.Client { return control.NewClient(s.Session).(
 
 // options returns the global options in the form of the library.
 func (s *session) options() admin.Options {
-	return admin.Options{Host: s.opt.host, Force: s.Force, DryRun: s.DryRun, NoWait: s.NoWait, Timeout: s.Timeout}
+	return admin.Options{Host: s.opt.host, Force: s.Force, Yes: s.Yes, DryRun: s.DryRun, NoWait: s.NoWait, Timeout: s.Timeout}
 }
 
 // errorOf returns the error of an operation. marsadm has printed its changes while they were made.
@@ -205,9 +204,6 @@ func (j *job) run(ctx context.Context, v *verb) error {
 		defer cancel()
 	}
 	if proceed, err := j.Admit(v.access()); !proceed {
-		return j.named(err)
-	}
-	if err := j.checkReadings(); err != nil {
 		return j.named(err)
 	}
 	if !v.newResource && !v.explains {

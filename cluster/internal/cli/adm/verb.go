@@ -249,8 +249,7 @@ func report(w *lineWriter, err error) {
 
 // execute parses a normalised command line and runs its command. result is nil without --json.
 func execute(ctx context.Context, n normalised, result *jsonOutput, out, errOut *lineWriter, env Env) error {
-	person := env.Person && result == nil
-	read, err := n.resolve(person)
+	repeated, err := n.checkRepeated()
 	if err != nil {
 		return err
 	}
@@ -266,22 +265,26 @@ func execute(ctx context.Context, n normalised, result *jsonOutput, out, errOut 
 	if err != nil {
 		return err
 	}
-	s := newSession(v.name, env, newOptions(values), out, errOut)
-	s.opt.afterDashes, s.readings = n.afterDashes, read
+	opt := newOptions(values)
+	opt.afterDashes = n.afterDashes
+	if err := opt.readConsent(env.Getenv); err != nil {
+		return err
+	}
+	s := newSession(v.name, env, opt, out, errOut)
 	s.Record = newRecord(v, n, env)
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	if person {
-		s.Consent = func(question string) bool { return s.ask(ctx, question) }
+	if env.Person && result == nil {
+		s.Prompt = func(question string) bool { return s.ask(ctx, question) }
 	}
-	s.Script = s.Consent == nil
+	s.Script = s.Prompt == nil
 	if !v.changes() {
 		out.stopOnError(stop)
 	}
 	if result != nil {
 		result.capture(s, v)
 	}
-	for _, text := range append(read.warnings, warnings...) {
+	for _, text := range append(repeated, warnings...) {
 		s.Warn("%s", text)
 	}
 	err = s.start(ctx, v, n.words)

@@ -3,8 +3,6 @@ package control
 import (
 	"context"
 	"fmt"
-
-	"mars/cluster/internal/model/refusal"
 )
 
 // Kind is the kind of a message to an Observer.
@@ -77,15 +75,6 @@ func (s *Session) PlanStep(format string, args ...any) { s.notify(PlannedStep, f
 // continues the word "would".
 func (s *Session) Summarize(format string, args ...any) {
 	s.ChangeSet.Summarize(s.Res, fmt.Sprintf(format, args...))
-}
-
-// Caution warns of a probable mistake, and refuses if a person does not answer the question with yes. A script goes on.
-func (s *Session) Caution(question, format string, args ...any) error {
-	s.Warn(format, args...)
-	if s.Consent == nil || s.Force || s.DryRun || s.Consent(question) {
-		return nil
-	}
-	return refusal.New("answer yes to go on", "the command was not confirmed")
 }
 
 // Units controls the systemd units of resources on this machine. Without it the units follow the tree shortly

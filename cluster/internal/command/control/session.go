@@ -22,7 +22,8 @@ type Options struct {
 	Host   string // the host that the operation is about; "": Node
 	Secret string // file of the cluster secret; "": MARS_SECRET, the settings, else the default file
 
-	Force      bool // skip the checks that may be skipped
+	Force      bool // skip the checks that may be skipped; it implies Yes
+	Yes        bool // consent to each Hazard
 	DryRun     bool // change nothing, and do not wait
 	NoWait     bool // do not wait for marsd to carry out a request
 	NoServices bool // services do not follow the primary
@@ -57,9 +58,9 @@ type Session struct {
 	Watch func() error
 	// Measure finds the work that a wait depends on, for its progress; nil: CatchUp of Host.
 	Measure Measure
-	// Consent asks a question, and reports whether the answer is yes. It is set only for a person (package person). A
-	// script or a program gets a warning where a person gets a question, or the refusal of an ambiguous value.
-	Consent func(question string) bool
+	// Prompt asks a question, and reports whether the answer is yes. It is set only for a person (package person). A
+	// script or a program gets a refusal instead; see RequireConsent.
+	Prompt func(question string) bool
 	// Script is set if a script runs marsadm, and not for other programs like the CSI driver.
 	Script bool
 	// ChangeSet, if set, collects the changes.
@@ -81,6 +82,7 @@ type Session struct {
 // New returns a session without a tree. env must have its defaults.
 func New(command string, opt Options, env Env, observer Observer) *Session {
 	opt.applySettings(env)
+	opt.Yes = opt.Yes || opt.Force // it stays with the steps that run without Force
 	return &Session{Options: opt, Env: env, Observer: observer, Units: noUnits{}, Command: command, begin: env.Clock()}
 }
 

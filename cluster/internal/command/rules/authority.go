@@ -85,8 +85,11 @@ func CheckUnprotected(t status.Tree, r symlinktree.Resource, host, what string) 
 	if !member.Read(t, r, host).Has(member.Protected) {
 		return nil
 	}
-	return refusal.New(fmt.Sprintf("on %s: marsadm set-protection %s off", host, r),
-		"%s protects its recovery window of %s, so it does not %s", host, r, what)
+	hint := fmt.Sprintf("on %s: marsadm set-protection %s off", host, r)
+	if trust.KeepsDeleted(t, r, host) || trust.KeepsRemoved(t, r, host) { // without the protection, the replica would be deleted
+		hint = fmt.Sprintf("another node has deleted this replica, and only the protection keeps it; marsadm why %s tells how to get its data", r)
+	}
+	return refusal.New(hint, "%s protects its recovery window of %s, so it does not %s", host, r, what)
 }
 
 // CheckMayServe refuses a host that marsd would not promote. It runs before the old primary is demoted.

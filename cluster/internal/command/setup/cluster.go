@@ -82,7 +82,7 @@ func (r *run) createCluster(ctx context.Context, address string) error {
 	if err := admissionops.CreateCluster(ctx, r.s, address); err != nil {
 		return err
 	}
-	if r.out.Consent == nil {
+	if r.out.Prompt == nil {
 		return nil
 	}
 	return remoteops.SetReadOnlyDevices(r.s, true)

@@ -100,7 +100,7 @@ func (h *host) newRun(o Options) (*run, error) {
 	options := control.DefaultOptions()
 	options.DryRun, options.Timeout, o.Valid, h.said = h.dryRun, testutil.Extended(time.Minute), time.Hour, nil
 	s := control.New("setup", options, h.env, h)
-	s.Consent = h.consent
+	s.Prompt = h.consent
 	return newRun(s, o, machine{output: h.output, synchronised: func() bool { return true }, fstab: h.path("fstab"), modules: h.dir,
 		peerTimeout: testutil.Extended(time.Second)})
 }

@@ -172,7 +172,7 @@ func (r *run) showPlan(ctx context.Context, steps []step) error {
 	if len(plan) == 0 || slices.Equal(plan, []string{peerCheck}) {
 		return nil
 	}
-	if s := r.out; s.Consent != nil && !s.Force && !s.DryRun && !s.Consent("Set up "+r.node+" in this way?") {
+	if s := r.out; s.Prompt != nil && !s.Consents() && !s.DryRun && !s.Prompt("Set up "+r.node+" in this way?") {
 		return refusal.New("answer yes to go on", "the plan was not confirmed")
 	}
 	r.out.NoteChange()

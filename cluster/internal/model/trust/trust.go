@@ -66,8 +66,13 @@ func CanSign(t schema.Getter, host string) bool {
 
 // MayRead reports whether a host gets logs and data of a resource.
 func MayRead(t readonly.Tree, r symlinktree.Resource, host string) bool {
+	return schema.Disk.Of(r, host).Exists(t) && MayJoin(t, r, host)
+}
+
+// MayJoin reports whether a host has the right to hold a replica of a resource.
+func MayJoin(t readonly.Tree, r symlinktree.Resource, host string) bool {
 	s := StandingOf(t, host)
-	return schema.Disk.Of(r, host).Exists(t) && (s == Member || (s == Backup && wasGiven(t, r, host)))
+	return s == Member || (s == Backup && wasGiven(t, r, host))
 }
 
 // MaySupply reports whether other nodes copy logs and data of a resource from a host. A backup node could change them

@@ -142,8 +142,10 @@ func TestWarningsAboutTime(t *testing.T) {
 		t.Helper()
 		said := ""
 		q := Query{PointInTime: timeline.PointInTime{Time: first.Time.Add(after)}, Earlier: true, Warn: func(s string) { said += s }}
-		if _, err := w.open().Search(t.Context(), q); err != nil {
+		if p, err := w.open().Search(t.Context(), q); err != nil {
 			said = err.Error()
+		} else if p.EndsEarly() {
+			said += "it ends early"
 		}
 		if !strings.Contains(said, text) || (text == "" && said != "") {
 			t.Errorf("after %v: %q, want %q", after, said, text)
@@ -152,7 +154,7 @@ func TestWarningsAboutTime(t *testing.T) {
 	want(time.Hour, "the last one before it")
 	want(3*time.Hour, "does not have")
 	want(5*time.Hour, "")
-	want(9*time.Hour, "the last one before it")
+	want(9*time.Hour, "it ends early")
 	must(t, os.Chtimes(w.files("*.log.*")[0], time.Time{}, first.Time.Add(4*time.Hour)))
 	want(5*time.Hour, "a clock was wrong")
 }

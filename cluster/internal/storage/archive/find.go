@@ -137,7 +137,8 @@ func (s *search) locate(ctx context.Context, a *Archive) (err error) {
 	}
 	if found == nil && s.Earlier {
 		found = lastBefore(chains, m.Time)
-		if found != nil {
+		s.endsEarly = found != nil && !slices.ContainsFunc(found, (*Place).isBackup)
+		if found != nil && !s.endsEarly {
 			s.warn("the backup target has no recovery point at %s; the last one before it lacks any writes after %s", m.Text(), timeline.ExactText(found[0].Time.Local()))
 		}
 	}
@@ -221,11 +222,13 @@ func lastBefore(chains []*Chain, at time.Time) []*Place {
 		return nil
 	}
 	ends = newest(ends)
-	if goesOn && !slices.ContainsFunc(ends, func(p *Place) bool { return p.state.entry().Kind == Backup }) {
+	if goesOn && !slices.ContainsFunc(ends, (*Place).isBackup) {
 		return nil
 	}
 	return ends
 }
+
+func (p *Place) isBackup() bool { return p.state.entry().Kind == Backup }
 
 // unreadLog is a state whose log contains the wanted point in time, and is faulty.
 type unreadLog struct {

@@ -42,3 +42,27 @@ func (c *Chain) endsAfter(places []*Place) bool {
 	spans := c.Spans()
 	return len(spans) > 0 && !slices.ContainsFunc(places, func(p *Place) bool { return !p.Time.Before(spans[len(spans)-1].To.Time) })
 }
+
+// LaterWithOtherKey returns the name of a chain of another key that has a later recovery point than p; "" if none has.
+func (a *Archive) LaterWithOtherKey(p *Place) string {
+	for _, c := range a.others {
+		if c.endsAfter([]*Place{p}) {
+			return c.Name
+		}
+	}
+	return ""
+}
+
+// SplitOtherKeys divides OtherKeys into the chains that a chain of this key has continued after a change of the key, and
+// the rest.
+func (a *Archive) SplitOtherKeys(ctx context.Context) (continued, foreign []string) {
+	notes := a.allFacts(ctx)
+	for _, name := range a.OtherKeys {
+		if slices.ContainsFunc(notes, func(n noted) bool { return slices.Contains(n.facts.Former, name) }) {
+			continued = append(continued, name)
+		} else {
+			foreign = append(foreign, name)
+		}
+	}
+	return continued, foreign
+}

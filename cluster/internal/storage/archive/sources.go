@@ -23,7 +23,18 @@ type search struct {
 	found  []*Place // the places that match the query, the preferred one first
 	faults faultSet // the faults that it has met
 	warned []string
+
+	endsEarly bool   // see Place.EndsEarly
+	doubt     string // see Place.Doubt
 }
+
+// EndsEarly reports whether the place is the end of a continuous archive, which lies before the wanted time. Only
+// Query.Earlier finds such a place.
+func (p *Place) EndsEarly() bool { return p.search.endsEarly }
+
+// Doubt tells why a scrub has cast doubt on the content of the place; "" if none has. A restore that has to change to
+// another source can raise a doubt.
+func (p *Place) Doubt() string { return p.search.doubt }
 
 // warn passes each warning on once.
 func (s *search) warn(format string, args ...any) {
@@ -95,6 +106,8 @@ func (s *search) adopt(ctx context.Context, p *Place) *Place {
 	if p.Chain != s.found[0].Chain {
 		s.warn("the branch %s is not intact at this position, so %s is read instead", s.found[0].Chain.Name, p.Chain.Name)
 	}
+	facts, _ := p.Chain.Facts(ctx) // warnings reports the error
+	s.doubt = cmp.Or(s.doubt, p.doubt(facts))
 	for _, text := range p.warnings(ctx, s.Time) {
 		s.warn("%s", text)
 	}
@@ -174,7 +187,8 @@ func (p *Place) doubt(facts Facts) string {
 	return ""
 }
 
-// warnings returns what the user of the recovery point has to know. asked is the time by which it was found, if any.
+// warnings returns what the user of the recovery point has to know beside its Doubt.
+// asked is the time by which it was found, if any.
 func (p *Place) warnings(ctx context.Context, asked time.Time) (list []string) {
 	facts, factsErr := p.Chain.Facts(ctx)
 	expired, _, err := p.Chain.notices(ctx)
@@ -186,9 +200,6 @@ func (p *Place) warnings(ctx context.Context, asked time.Time) (list []string) {
 			list = append(list, "this recovery point is on a discarded branch: the resource has discarded the writes after "+
 				timeline.ExactText(span[0].Local()))
 		}
-	}
-	if text := p.doubt(facts); text != "" {
-		list = append(list, text)
 	}
 	if e := p.Chain.postdated(asked); e != nil {
 		list = append(list, fmt.Sprintf("a clock was wrong, so this recovery point can lack writes: those up to %v have the time %s, but were stored at %s. "+

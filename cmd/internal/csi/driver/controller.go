@@ -176,7 +176,7 @@ func (c *controller) deadNodes(ctx context.Context, volume string) []string {
 
 // deleteResource deletes the resource of a volume, also if its primary is dead. Other members have to leave first.
 func (c *controller) deleteResource(ctx context.Context, volume string) error {
-	_, err := c.Admin.DeleteResource(ctx, volume, admin.DeleteOptions{})
+	_, err := c.Admin.DeleteResource(ctx, volume, admin.DeleteOptions{Yes: true}) // the caller has ordered this loss
 	if ignoreMissing(err) == nil {
 		return nil
 	}
@@ -184,7 +184,7 @@ func (c *controller) deleteResource(ctx context.Context, volume string) error {
 	placement, _ := c.Admin.Placement(ctx, volume)
 	foreign := slices.ContainsFunc(st.Members, func(host string) bool { return !slices.Contains(placement.Nodes, host) })
 	if !foreign && slices.Contains(c.deadNodes(ctx, volume), st.Primary) {
-		o := admin.DeleteOptions{Options: admin.Options{Force: true}, EvenIfOpen: true}
+		o := admin.DeleteOptions{Force: true, EvenIfOpen: true}
 		_, err = c.Admin.DeleteResource(ctx, volume, o)
 	}
 	return err

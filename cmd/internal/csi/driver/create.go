@@ -11,8 +11,6 @@ import (
 
 	"mars/cluster/admin"
 	"mars/cmd/internal/csi/kube"
-	"mars/internal/format/input"
-	"mars/internal/sys/logkey"
 )
 
 func (c *controller) CreateVolume(ctx context.Context, req *csi.CreateVolumeRequest) (*csi.CreateVolumeResponse, error) {
@@ -85,9 +83,6 @@ func (c *controller) record(ctx context.Context, id string, req *csi.CreateVolum
 	params, err := c.parameters(ctx, req.Parameters)
 	if err != nil {
 		return volumeRecord{}, err
-	}
-	if _, warning, _ := parseRetention(input.Lookup(req.Parameters, keyRetention)); warning != "" {
-		c.Log.Warn("the retention of the StorageClass is ambiguous", logkey.Resource, id, "reading", warning)
 	}
 	from := source{
 		Snapshot: req.VolumeContentSource.GetSnapshot().GetSnapshotId(),

@@ -140,7 +140,7 @@ func (p *parameters) set(key, text string) (err error) {
 	case "syncmode":
 		p.SyncMode, err = input.SyncMode(text)
 	case keyRetention:
-		p.Retention.Keep, _, err = parseRetention(text)
+		p.Retention.Keep, err = input.Span(text)
 	case "retentionsize":
 		p.Retention.MaxSize, err = input.Size(text, input.Binary)
 	case keyAccess:
@@ -160,12 +160,6 @@ func (p *parameters) set(key, text string) (err error) {
 		}
 	}
 	return err
-}
-
-// parseRetention accepts 30M with a warning, because a StorageClass cannot be changed. That shortens no recovery
-// window, because the driver sets a retention only when it creates a volume.
-func parseRetention(text string) (keep time.Duration, warning string, err error) {
-	return input.MinutesForM(text, input.Span)
 }
 
 // lossLimit tells which forced failovers a volume allows.

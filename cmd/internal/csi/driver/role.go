@@ -179,7 +179,7 @@ func (d *Driver) checkNotStaged(ctx context.Context, volume string, hosts ...str
 
 // failOver promotes this node while a member is unreachable.
 func (d *Driver) failOver(ctx context.Context, volume string, loss lossLimit) error {
-	plan, err := d.Admin.Failover(ctx, []string{volume}, admin.FailoverOptions{Options: admin.Options{DryRun: true}})
+	plan, err := d.Admin.Failover(ctx, []string{volume}, admin.FailoverOptions{DryRun: true, Yes: true})
 	if err != nil && len(plan.Resources) > 0 && plan.Resources[0].Method == admin.MethodHandover {
 		return explainDivergence(volume, err)
 	}
@@ -200,7 +200,8 @@ func (d *Driver) failOver(ctx context.Context, volume string, loss lossLimit) er
 	if plan.Resources[0].KeepsConfirmed { // no flushed write is lost
 		loss.limit = nil
 	}
-	done, err := d.Admin.Failover(ctx, []string{volume}, admin.FailoverOptions{MaxLoss: loss.limit})
+	// Without a limit, the parameter maxLoss has accepted any loss.
+	done, err := d.Admin.Failover(ctx, []string{volume}, admin.FailoverOptions{MaxLoss: loss.limit, Yes: true})
 	if admin.CodeOf(err) == admin.CodeWouldLoseData {
 		return refused("%v. Bring %s back, or accept the loss: %s", err, kube.NodeName(old), d.manualFailover(volume))
 	}

@@ -61,6 +61,10 @@ func checkEach(ctx context.Context, s *control.Session, src Source, read bool, o
 			s.Warn("the archive does not have these restore points: %s", strings.Join(restorePoints, ", "))
 		}
 		lostBytes := a.BadBlocksInNewest(ctx).Bytes()
+		continued, foreign := a.SplitOtherKeys(ctx)
+		for _, name := range continued {
+			s.Inform("%s: the branch %s has ended with a change of the key; --branch with the former key checks it", a.Resource(), name)
+		}
 		switch doubt := a.Doubt(ctx); {
 		case err != nil || faults != nil:
 			const hint = "the next backup, or the running archive, stores the affected blocks again. " +
@@ -74,9 +78,9 @@ func checkEach(ctx context.Context, s *control.Session, src Source, read bool, o
 		case lostBytes > 0:
 			return refusal.New("the next image has them if they are repaired or written; restore --salvage gives the rest",
 				"the newest image lacks %s that no member could read", status.SizeText(lostBytes))
-		case len(a.OtherKeys) > 0:
+		case len(foreign) > 0:
 			return refusal.Incomplete.New("check each --branch with its own key",
-				"%d objects have no fault, but these branches were not checked: %s", checked.Objects, strings.Join(a.OtherKeys, ", "))
+				"%d objects have no fault, but these branches were not checked: %s", checked.Objects, strings.Join(foreign, ", "))
 		case !read:
 			s.Inform("%s: all %d objects are present and have intact headers; --read checks their data, too", a.Resource(), checked.Objects)
 		case !a.Decrypts():

@@ -88,7 +88,8 @@ func parsePointInTime(s *control.Session, text string) (m timeline.PointInTime, 
 	return m, nil
 }
 
-// WithPlace finds the recovery point, and calls use while the backup target is open.
+// WithPlace finds the recovery point, and calls use while the backup target is open. A point that is not the wanted one,
+// or on which a scrub has cast doubt, needs consent. Even then, such a doubt is an error with the code Salvaged.
 func (src Source) WithPlace(ctx context.Context, s *control.Session, use func(*archive.Place) error) error {
 	m, err := parsePointInTime(s, src.At)
 	if err != nil {
@@ -102,8 +103,31 @@ func (src Source) WithPlace(ctx context.Context, s *control.Session, use func(*a
 		} else if err != nil {
 			return refusal.NotFound.New("marsadm archive list shows the recovery points; without --at, the newest one is taken", "%v", err)
 		}
-		return use(p)
+		if err := src.confirmPlace(s, a, p, m); err != nil {
+			return err
+		}
+		if err := use(p); err != nil || s.DryRun || p.Doubt() == "" {
+			return err
+		}
+		return refusal.Salvaged.New("check the data before you use it", "%s", p.Doubt())
 	})
+}
+
+// confirmPlace needs consent to a place that can lack writes from before the wanted time, or can have wrong blocks.
+func (src Source) confirmPlace(s *control.Session, a *archive.Archive, p *archive.Place, wanted timeline.PointInTime) error {
+	hazard := control.Hazard{Question: "Use this recovery point?", Remedy: "marsadm archive list shows the recovery points",
+		Code: refusal.Precondition}
+	if p.EndsEarly() {
+		hazard.Effects = control.Effect("the archive ends before %s, and lacks any writes after %s", wanted.Text(), timeText(s, p.Time))
+	}
+	wantsNewest := wanted.IsZero() && src.Branch == ""
+	if later := a.LaterWithOtherKey(p); later != "" && wantsNewest {
+		hazard.Effects = append(hazard.Effects, fmt.Sprintf("the key does not fit the branch %s, which has later recovery points", later))
+	}
+	if doubt := p.Doubt(); doubt != "" && !src.Salvage {
+		hazard.Effects = append(hazard.Effects, doubt)
+	}
+	return s.RequireConsent(hazard)
 }
 
 // Describe names a recovery point.

@@ -109,10 +109,6 @@ func Backup(ctx context.Context, s *control.Session, t Target, maxAge *time.Dura
 		return err
 	}
 	s.Summarize("store a backup of %s in %s", s.Res, name)
-	operation.WarnChangedSource(s)
-	if stored.Stale != "" {
-		s.Warn("the backup has the position of %s, and can lack later writes: %s", s.Node, stored.Stale)
-	}
 	s.Reached(stored.At)
 	s.Done("%s has %s at %s, %s", name, s.Res, stored.At, timeText(s, stored.Time))
 	if stored.Full != "" {
@@ -123,11 +119,26 @@ func Backup(ctx context.Context, s *control.Session, t Target, maxAge *time.Dura
 	if t.Full && stored.Full == "" && !s.DryRun {
 		return refusal.New("systemctl reload marsd, or give --force", "marsd on %s is of a release without --full", s.Node)
 	}
+	errs := []error{operation.ReportChangedSource(s), reportStale(s, stored)}
 	if stored.LostBytes > 0 {
-		return refusal.Salvaged.New("marsadm why lists the lost ranges; keep the older backups, which can have them",
-			"the backup lacks %s that no member can read, so its restore needs --salvage", status.SizeText(stored.LostBytes))
+		errs = append(errs, refusal.Salvaged.New("marsadm why lists the lost ranges; keep the older backups, which can have them",
+			"the backup lacks %s that no member can read, so its restore needs --salvage", status.SizeText(stored.LostBytes)))
 	}
-	return nil
+	return refusal.Join(errs)
+}
+
+// reportStale returns an error if a backup can lack writes from before its start, unless a replay delay intends that.
+func reportStale(s *control.Session, stored archive.Stored) error {
+	if stored.Stale == "" {
+		return nil
+	}
+	stale := fmt.Sprintf("the backup has the position of %s, and can lack later writes: %s", s.Node, stored.Stale)
+	isIntended := operation.DelaysReplay(s) && !s.Status().Silent(s.Status().Designated())
+	if isIntended || !operation.MayLackWrites(s) {
+		s.Warn("%s", stale)
+		return nil
+	}
+	return s.ReportIncomplete(whyHint(s), "%s", stale)
 }
 
 // Set begins or changes the continuous archive of this member.
@@ -226,8 +237,6 @@ func Off(ctx context.Context, s *control.Session, target string) (err error) {
 	stored, err := ask(ctx, s, "marsd has stopped the archive", archive.Order{Action: archive.Off, Target: target}, archive.Access{})
 	if err != nil {
 		return err
-	} else if stored.Stale != "" {
-		s.Warn("the archive can lack the last writes; its state was: %s", stored.Stale)
 	}
 	s.Done("%s does not write %s to %s any more; the stored recovery points stay", s.Node, s.Res, cmp.Or(target, "any target"))
 	if continuous {
@@ -236,7 +245,11 @@ func Off(ctx context.Context, s *control.Session, target string) (err error) {
 	if others := archivers(s); len(others) > 0 {
 		s.Done("an archive continues on %s", rules.Words(others))
 	}
-	return err
+	if err != nil || stored.Stale == "" {
+		return err
+	}
+	return s.ReportIncomplete("marsadm backup stores the present content",
+		"the archive is off, but can lack the last writes; its state was: %s", stored.Stale)
 }
 
 func archivers(s *control.Session) []string {

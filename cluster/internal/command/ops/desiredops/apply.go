@@ -100,11 +100,11 @@ func (w worker) planInTurn(ctx context.Context) (desiredrules.Plan, *turn, error
 // guard runs the guards on the goals of a plan. Their first question ends the turn.
 func (w worker) guard(ctx context.Context, plan desiredrules.Plan, t *turn) (asked bool) {
 	asker := w.on("")
-	if consent := w.command.Consent; consent != nil {
-		asker.command.Consent = func(question string) bool {
+	if prompt := w.command.Prompt; prompt != nil {
+		asker.command.Prompt = func(question string) bool {
 			asked = true
 			t.end()
-			return consent(question)
+			return prompt(question)
 		}
 	}
 	asker.guardCreations(ctx, plan.Resources)

@@ -118,7 +118,7 @@ func (f family) heir() heir {
 	case len(others) == 0 || chosen.Err != nil:
 	case slices.ContainsFunc(others, overlaps):
 		chosen.Err = refuseChoice(chosen.Stored, others)
-	default: // the clusters have followed each other, so a script gets the later one, as in version 0.5
+	default: // the clusters have followed each other, so consent suffices to take the later one
 		chosen.earlier = others.dirs()
 		chosen.forked = f.haveForked(branches)
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"mars/cluster/internal/command/control"
 	"mars/cluster/internal/command/ops/archiveops"
 	"mars/cluster/internal/command/ops/poolops"
 	"mars/cluster/internal/command/rules/desiredrules"
@@ -77,7 +78,7 @@ func (p placeholder) leftOut(stored desired.Spec) (keys []string) {
 	return keys
 }
 
-// confirmEndOfSettings names the settings of the placeholder that no restore sets, and asks a person.
+// confirmEndOfSettings names the settings of the placeholder that no restore sets, and needs consent to end them.
 func (w worker) confirmEndOfSettings() error {
 	var ending []string
 	for _, v := range setting.ResourceValues(w.Tree, w.Res) {
@@ -93,8 +94,11 @@ func (w worker) confirmEndOfSettings() error {
 	if len(ending) == 0 {
 		return nil
 	}
-	return w.command.Caution("Fill it?", "%s loses these settings when it gets its data, so set them again afterwards: %s",
-		w.Res, strings.Join(ending, "; "))
+	return w.command.RequireConsent(control.Hazard{
+		Effects: control.Effect("%s loses these settings when it gets its data, so set them again afterwards: %s",
+			w.Res, strings.Join(ending, "; ")),
+		Question: "Fill it?",
+	})
 }
 
 // followsFromKey reports whether a value has a key in cluster.yaml, or was taken from a policy.
@@ -155,6 +159,9 @@ func (w worker) removePlaceholder(ctx context.Context, src archiveops.Source, st
 		}
 		return nil
 	})
+	if refusal.CodeOf(err) == refusal.Salvaged {
+		err = nil // the restore itself reports the doubt about its data
+	}
 	if err != nil || w.DryRun {
 		return old, err
 	}

@@ -7,6 +7,7 @@ import (
 
 	"mars/cluster/internal/command/ops/archiveops"
 	"mars/cluster/internal/model/desired"
+	"mars/cluster/internal/model/refusal"
 	"mars/internal/format/schema"
 	"mars/internal/testkit/memtree"
 )
@@ -42,8 +43,10 @@ func TestSourcesToFill(t *testing.T) {
 		"two branches":         {family{data, deletedFork}, true, true},
 		"two deleted branches": {family{deleted, deletedFork}, false, false},
 	} {
-		if c, due := w.chooseIn(tt.family, false); due != tt.due || (c.Err != nil) != tt.fails {
-			t.Errorf("%s: it takes %q: %v", name, c.Dir, c.Err)
+		c, left := w.chooseIn(tt.family, false)
+		fails := c != nil && c.Err != nil
+		if (c != nil) != tt.due || fails != tt.fails || left != nil {
+			t.Errorf("%s: it takes %+v: %v", name, c, left)
 		}
 	}
 }
@@ -71,7 +74,7 @@ func TestFilledResourceKeepsItsCopies(t *testing.T) {
 
 func TestFillAsksBeforeSettingsEnd(t *testing.T) {
 	w, said := withPlaceholder(t, "defaults/retention", "3600,0,0")
-	w.command.Consent = func(string) bool { return false }
+	w.command.Prompt = func(string) bool { return false }
 	asksAfter := func(path, text string) bool {
 		if err := w.Tree.Set(path, text); err != nil {
 			t.Fatal(err)
@@ -95,8 +98,9 @@ func TestDrillEndsOnlyWithForce(t *testing.T) {
 	w, said := withPlaceholder(t, "defaults/origin", `{"creator":"aaaaaaaa","dir":"r.1","rehearsal":true}`)
 	for _, force := range []bool{false, true} {
 		w.command.Force = force
-		if err := w.endDrills([]archiveops.Stored{{Resource: "r"}}); err != nil {
-			t.Fatal(err)
+		left, err := w.endDrills([]archiveops.Stored{{Resource: "r"}})
+		if err != nil || (len(left) == 0) != force {
+			t.Fatalf("force %v: it leaves %v: %v", force, left, err)
 		}
 		stored, err := desired.ParseDocument(desired.Document(w.Tree, w.Res))
 		if err != nil || stored.Origin.Dir != "r.1" || stored.Origin.Rehearsal == force {
@@ -127,8 +131,9 @@ func TestUnfilledResourceHasWayBack(t *testing.T) {
 		w, said := withPlaceholder(t)
 		w.silent = []string{"a"}
 		want := "marsadm secondary r; marsadm delete-resource r --force; then repeat the restore with --all --resource " + dir
-		if _, due := w.chooseIn(f, false); due || !strings.Contains(said.text, want) {
-			t.Errorf("due: %v, after\n%s", due, said.text)
+		due, err := w.chooseIn(f, false)
+		if due != nil || refusal.CodeOf(err) != refusal.Incomplete || !strings.Contains(said.text, want) {
+			t.Errorf("due: %v, error %v, after\n%s", due, err, said.text)
 		}
 	}
 }

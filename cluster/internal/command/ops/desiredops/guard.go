@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"mars/cluster/internal/command/control"
 	"mars/cluster/internal/command/ops/archiveops"
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/command/rules/desiredrules"
@@ -18,8 +19,7 @@ import (
 )
 
 // A name that this node does not know can still have data: on an unreachable node, or in the backup target of its
-// archive. This file has the questions that apply asks before it makes an empty resource of such a name. A script gets
-// them as warnings.
+// archive. This file has the guards by which apply needs consent to make an empty resource of such a name.
 
 const createQuestion = "Create them empty?"
 
@@ -79,8 +79,13 @@ func (w worker) guardAgainstTwins(goals []*desiredrules.Goal) {
 	if !gap.CutOff {
 		return
 	}
-	declined := w.command.Caution(createQuestion, "%s has no contact with %s, where these resources can exist already: %s. "+
-		"If one does, it keeps the primary role, and writes to the new one cause a split brain", w.Node, rules.Words(gap.Hosts), rules.Words(namesOf(goals)))
+	declined := w.command.RequireConsent(control.Hazard{
+		Effects: control.Effect("%s has no contact with %s, where these resources can exist already: %s. "+
+			"If one does, it keeps the primary role, and writes to the new one cause a split brain",
+			w.Node, rules.Words(gap.Hosts), rules.Words(namesOf(goals))),
+		Question: createQuestion,
+		Remedy:   "repeat the command with contact",
+	})
 	for _, g := range goals {
 		g.Err = declined
 		if gap.NoMajority && w.couldRunService(g) && !w.command.Force {
@@ -94,15 +99,18 @@ func (w worker) guardAgainstTwins(goals []*desiredrules.Goal) {
 func (w worker) guardArchived(ctx context.Context, target string, goals []*desiredrules.Goal) {
 	stored, err := archiveops.WithData(ctx, w.Session, target, namesOf(goals))
 	hold := w.holdFor(target)
+	hazard := control.Hazard{Question: createQuestion}
 	restore := finding.RestoreCommandFor(hold)
-	var declined error
 	if err != nil {
-		declined = w.command.Caution(createQuestion, "the target %s cannot be read (%v), and can have data of these new resources: %s. "+
+		hazard.Effects = control.Effect("the target %s cannot be read (%v), and can have data of these new resources: %s. "+
 			"To get that data, run before the first write: %s", target, err, rules.Words(namesOf(goals)), restore)
+		hazard.Remedy = "repeat the command on a node that can read the target"
 	} else if len(stored) > 0 {
-		declined = w.command.Caution(createQuestion, "the target %s has data of these new resources, which begin empty: %s. "+
+		hazard.Effects = control.Effect("the target %s has data of these new resources, which begin empty: %s. "+
 			"To get that data, run before the first write: %s", target, rules.Words(stored), restore)
+		hazard.Remedy = "restore first, and apply the file afterwards"
 	}
+	declined := w.command.RequireConsent(hazard)
 	for _, g := range goals {
 		if err != nil || slices.Contains(stored, string(g.Name)) {
 			g.Archived = hold

@@ -30,7 +30,7 @@ const noRoomHint = "repeat the command on another node, or with more nodes; mars
 // RestoreAll restores the resources of a backup target that the cluster lacks or has never written, with their
 // settings. A cluster without defaults or voters also gets these. With src.Resource it restores that one, even if it
 // was deleted.
-func RestoreAll(ctx context.Context, s *control.Session, src archiveops.Source, startServices bool) (outcomes []Outcome, err error) {
+func RestoreAll(ctx context.Context, s *control.Session, src archiveops.Source, startServices bool) ([]Outcome, error) {
 	w, err := begin(ctx, s)
 	if err != nil {
 		return nil, err
@@ -40,24 +40,31 @@ func RestoreAll(ctx context.Context, s *control.Session, src archiveops.Source, 
 	if err != nil {
 		return nil, err
 	}
+	var drills []Outcome
 	if !src.Drill {
-		if err := w.endDrills(all); err != nil {
+		if drills, err = w.endDrills(all); err != nil {
 			return nil, err
 		}
 	}
+	due, left := w.choose(all, src.Resource != "")
+	outcomes := slices.Concat(w.restoreDue(ctx, src, all, due), drills, left)
+	w.end(ctx, errorOf(outcomes))
+	return outcomes, errorOf(outcomes)
+}
+
+// restoreDue restores the settings of the cluster, and the chosen directories of all.
+func (w worker) restoreDue(ctx context.Context, src archiveops.Source, all, due []archiveops.Stored) (outcomes []Outcome) {
 	defer debug.SetGCPercent(debug.SetGCPercent(50)) // each restore does that, and they end in any order
-	due, roles := w.choose(all, src.Resource != ""), countRoles(w.Tree)
+	roles := countRoles(w.Tree)
 	endRecord := w.recordRestore(ctx, src, all, due)
 	defer func() { endRecord(outcomes) }()
 	if o := w.restoreCluster(ctx, all); o.Err != nil || len(o.Differences) > 0 {
 		outcomes = []Outcome{o}
 	}
-	outcomes = append(outcomes, inParallel(due, parallelRestores, func(c archiveops.Stored) Outcome {
+	return append(outcomes, inParallel(due, parallelRestores, func(c archiveops.Stored) Outcome {
 		one := w.on(symlinktree.Resource(c.Resource))
 		return Outcome{c.Resource, []desiredrules.Difference{{Key: "content", To: c.Dir}}, one.failure(one.restore(ctx, src, c, roles))}
 	})...)
-	w.end(ctx, errorOf(outcomes))
-	return outcomes, errorOf(outcomes)
 }
 
 // restoreCluster takes defaults and voters from the resource with the newest recovery point.

@@ -89,7 +89,7 @@ func TestRefusedChoiceNamesDeletedResource(t *testing.T) {
 	w, said := withPlaceholder(t)
 	own := ofOtherKey(w.ownDir("db"), 2)
 	own.Resource = "db"
-	due := w.choose([]archiveops.Stored{{Resource: "db", Dir: "db.old", Newest: time.Unix(1, 0)}, own}, false)
+	due, _ := w.choose([]archiveops.Stored{{Resource: "db", Dir: "db.old", Newest: time.Unix(1, 0)}, own}, false)
 	if len(due) != 1 || !strings.Contains(refusal.Hint(due[0].Err), "--resource db.old") {
 		t.Errorf("it restores %v", due)
 	}
@@ -98,21 +98,44 @@ func TestRefusedChoiceNamesDeletedResource(t *testing.T) {
 	}
 }
 
-// A cluster was set up again with new data. A script gets the later directory, as from version 0.5, and a person is
-// asked.
+// A cluster was set up again with new data. The later directory is restored only with consent.
 func TestLaterClusterIsRestored(t *testing.T) {
 	all := []archiveops.Stored{
 		{Resource: "db", Dir: "db.old", Oldest: time.Unix(1, 0), Newest: time.Unix(2, 0)},
 		{Resource: "db", Dir: "db.new", Oldest: time.Unix(3, 0), Newest: time.Unix(4, 0), Origin: new(schema.ContentOrigin)},
 	}
 	w, said := withPlaceholder(t)
-	due := w.choose(all, false)
-	if len(due) != 1 || due[0].Dir != "db.new" || due[0].Err != nil || !strings.Contains(said.text, "does not continue that data") {
-		t.Errorf("a script restores %v, after\n%s", due, said.text)
+	if due, _ := w.choose(all, false); refusal.CodeOf(due[0].Err) != refusal.WouldLoseData {
+		t.Errorf("a script restores %v", due)
 	}
-	w.command.Consent = func(string) bool { return false }
-	if due := w.choose(all, false); due[0].Err == nil {
+	w.command.Prompt = func(string) bool { return false }
+	if due, _ := w.choose(all, false); due[0].Err == nil {
 		t.Error("it restores although the person has said no")
+	}
+	w.command.Yes = true
+	due, _ := w.choose(all, false)
+	if len(due) != 1 || due[0].Dir != "db.new" || due[0].Err != nil || !strings.Contains(said.text, "does not continue that data") {
+		t.Errorf("with consent it restores %v, after\n%s", due, said.text)
+	}
+}
+
+// restore --all is incomplete if it leaves out a resource that was not deleted.
+func TestLeftOutResource(t *testing.T) {
+	for name, tt := range map[string]struct {
+		stored              archiveops.Stored
+		consent, incomplete bool
+	}{
+		"deleted":                      {stored: archiveops.Stored{Deleted: true}},
+		"archive stopped":              {stored: archiveops.Stored{Off: true}, incomplete: true},
+		"archive stopped, and consent": {stored: archiveops.Stored{Off: true}, consent: true},
+	} {
+		w, _ := withPlaceholder(t)
+		w.command.Yes = tt.consent
+		tt.stored.Resource, tt.stored.Dir, tt.stored.Newest = "db", "db.old", time.Unix(1, 0)
+		due, left := w.choose([]archiveops.Stored{tt.stored}, false)
+		if len(due) > 0 || (refusal.CodeOf(errorOf(left)) == refusal.Incomplete) != tt.incomplete {
+			t.Errorf("%s: it restores %v, and leaves %v", name, due, left)
+		}
 	}
 }
 
@@ -174,12 +197,12 @@ func TestRestoreNamesEndedArchive(t *testing.T) {
 func TestRestoreNamesOlderDirectory(t *testing.T) {
 	said := new(transcript)
 	s, _ := halfCreated(t, said)
-	due := newWorker(s).choose([]archiveops.Stored{
+	due, left := newWorker(s).choose([]archiveops.Stored{
 		{Resource: "db", Dir: "db.old", Oldest: time.Unix(1, 0), Newest: time.Unix(2, 0)},
 		{Resource: "db", Dir: "db.new", Oldest: time.Unix(3, 0), Newest: time.Unix(4, 0), Deleted: true},
 	}, false)
-	if len(due) > 0 || !strings.Contains(said.text, "--resource db.old") {
-		t.Errorf("restores %v, after\n%s", due, said.text)
+	if len(due) > 0 || !strings.Contains(refusal.Hint(errorOf(left)), "--resource db.old") {
+		t.Errorf("restores %v, and leaves %v, after\n%s", due, left, said.text)
 	}
 }
 

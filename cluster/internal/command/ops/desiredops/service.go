@@ -35,7 +35,7 @@ func SetService(s *control.Session, k *desired.Key, to desired.Service) error {
 		}
 	}
 	settings := want.Settings(k)
-	if err := cautionLostMounts(s, settings); err != nil {
+	if err := confirmLostMounts(s, settings); err != nil {
 		return err
 	}
 	if err := storeService(s, settings); err != nil {
@@ -71,23 +71,27 @@ func warnUnknownSites(s *control.Session, r symlinktree.Resource, settings desir
 	}
 }
 
-// cautionLostMounts asks for confirmation if the settings remove a mount while the units keep running.
-func cautionLostMounts(s *control.Session, settings desired.Settings) error {
+// confirmLostMounts needs consent if the settings remove a mount while the units keep running.
+func confirmLostMounts(s *control.Session, settings desired.Settings) error {
 	now := desired.SpecOf(s.Tree, s.Res)
 	points := desiredrules.LostMounts(now.Service, now.With(settings).Service)
 	if len(points) == 0 {
 		return nil
 	}
-	return s.Caution("Remove the mount?", "the units of %s go on without %s, and nothing that they write there is replicated",
-		s.Res, rules.Words(points))
+	return s.RequireConsent(control.Hazard{
+		Effects: control.Effect("the units of %s go on without %s, and nothing that they write there is replicated",
+			s.Res, rules.Words(points)),
+		Question: "Remove the mount?",
+		Remedy:   "turn the units off, too",
+	})
 }
 
-// guardMounts sets Err in the goals in which a person declines to remove a mount. It asks before the parallel work
+// guardMounts sets Err in the goals that remove a mount without consent. It asks before the parallel work
 // begins.
 func (w worker) guardMounts(goals []desiredrules.Goal) {
 	for i, g := range goals {
 		if g.Err == nil && len(g.Differences) > 0 {
-			goals[i].Err = cautionLostMounts(w.on(g.Name).command, g.Settings)
+			goals[i].Err = confirmLostMounts(w.on(g.Name).command, g.Settings)
 		}
 	}
 }
@@ -149,7 +153,11 @@ func StartService(s *control.Session) error {
 		s.Inform("nothing of %s waits for this command; marsadm why %[1]s shows its state", s.Res)
 		return nil
 	case spec.Hold.Reason == schema.HoldArchive:
-		err := s.Caution("Start without that data?", "%s begins without the data that the target %s can have of that name", s.Res, spec.Hold.Target)
+		err := s.RequireConsent(control.Hazard{
+			Effects:  control.Effect("%s begins without the data that the target %s can have of that name", s.Res, spec.Hold.Target),
+			Question: "Start without that data?",
+			Remedy:   "to get that data: " + finding.RestoreCommandFor(spec.Hold),
+		})
 		if err != nil {
 			return err
 		}

@@ -60,7 +60,7 @@ func TestApplyAsksBeforeUnitsLoseMount(t *testing.T) {
 			t.Fatal(err)
 		}
 		asked := false
-		s.Consent = func(string) bool {
+		s.Prompt = func(string) bool {
 			asked = true
 			return false
 		}

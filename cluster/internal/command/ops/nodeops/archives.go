@@ -4,9 +4,9 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
+	"mars/cluster/internal/command/control"
 	"mars/cluster/internal/command/ops/archiveops"
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/model/failover"
@@ -33,7 +33,7 @@ func reliefTimeout(ctx context.Context, timeout time.Duration) time.Duration {
 }
 
 // relieveArchives waits for a while until other members have taken on the archives that the desired state puts on the
-// nodes. Then it asks a person, or warns a script.
+// nodes. An archive that stalls then needs consent.
 func (r *Run) relieveArchives(ctx context.Context) error {
 	if slices.ContainsFunc(r.Rows, func(row Row) bool { return row.Err != nil }) {
 		return nil // the nodes have to stay anyway
@@ -72,7 +72,8 @@ func (r *Run) relieveArchives(ctx context.Context) error {
 		warnings = append(warnings, fmt.Sprintf("the archive of %s does not continue on another member yet: %s", wording.Names(stopping, maxNamed), cause))
 	}
 	if len(warnings) > 0 {
-		return r.s.Caution("Go on, although the archive stalls?", "%s", strings.Join(warnings, "; "))
+		return r.s.RequireConsent(control.Hazard{Effects: warnings, Question: "Go on, although the archive stalls?",
+			Remedy: "the primary roles have moved. Remove the cause, and repeat the command", Code: refusal.Incomplete})
 	}
 	if len(wanted) > 0 {
 		r.s.Done("the archive of %s continues on another member. After the failback both write it; marsadm why tells how to stop one",

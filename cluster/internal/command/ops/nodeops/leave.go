@@ -24,11 +24,21 @@ func (r *Run) Failover(ctx context.Context) error {
 	if err := r.ask(ctx, noderules.Served(r.s.Tree, r.Input)); err != nil {
 		return err
 	}
-	r.run(ctx, noderules.PlanFailover(r.s.Status(), r.Input), r.failOver)
+	steps := noderules.PlanFailover(r.s.Status(), r.Input)
+	for i, step := range steps { // before the steps run in parallel
+		if step.Err == nil && roleops.NeedsConsent(step.Failover, r.Silent) && !r.s.Consents() {
+			steps[i].Err = roleops.ConfirmStale(r.s.For(string(step.Res)), step.Failover)
+		}
+	}
+	r.run(ctx, steps, r.failOver)
 	return r.end()
 }
 
 func (r *Run) failOver(ctx context.Context, s *control.Session, step *noderules.Step) error {
+	s.Prompt = nil // a person would not see the messages of this step before its question
+	if roleops.NeedsConsent(step.Failover, r.Silent) {
+		s = s.Consenting() // Failover has got the consent
+	}
 	x, err := roleops.FailOverForNode(ctx, whileHeard(s, s.Host), r.Silent, r.options.FailoverOptions)
 	p := schema.Primary.Of(s.Res).Get(s.Tree)
 	if err != nil && p != s.Host && !slices.Contains(r.Nodes, p) && rules.Serves(s.Tree, s.Res, p) && !s.Status().Silent(p) {

@@ -35,18 +35,18 @@ func WarnIfNotCalled(ctx context.Context, s *control.Session, peer string) {
 	}
 }
 
-// ConfirmCallable cautions against a new replica on a node to which the primary cannot connect.
-func ConfirmCallable(s *control.Session) error {
+// WarnIfNotCallable warns of a new replica on a node to which the primary cannot connect.
+func WarnIfNotCallable(s *control.Session) {
 	primary := schema.Primary.Of(s.Res).Get(s.Tree)
 	c := s.Status()
 	if message.OfNode(primary).Get(s.Tree, message.KeyConnection+s.Host).Text == "" || c.Silent(primary) {
-		return nil
+		return
 	}
 	justStarted := c.Age(schema.Alive.Of(s.Host).Read(s.Tree).Stamp) < callTimeout
 	if justStarted && schema.Called.Of(s.Host).Get(s.Tree) {
-		return nil // the failure is probably from the time before
+		return // the failure is probably from the time before
 	}
-	return s.Caution("Join nevertheless?", "%s", notCalled(s, primary))
+	s.Warn("%s", notCalled(s, primary))
 }
 
 func notCalled(s *control.Session, peer string) string {

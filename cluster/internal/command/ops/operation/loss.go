@@ -21,6 +21,7 @@ import (
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
+	"mars/internal/sys/lists"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -37,10 +38,15 @@ func DeletionLoss(s *control.Session) loss.Account {
 	return append(LossOn(s, loss.Content, pooled...), LossOn(s, loss.Snapshots|loss.RecoveryWindow, hosts...)...)
 }
 
+// LossSentences returns a sentence for each item of a loss.
+func LossSentences(s *control.Session, lost loss.Account) []string {
+	return lists.Map(lost, func(item loss.Item) string { return fmt.Sprintf("%s loses %s", s.Res, item.Text) })
+}
+
 // WarnLoss states a loss that the command is meant to cause, or that was accepted.
 func WarnLoss(s *control.Session, lost loss.Account) {
-	for _, item := range lost {
-		s.WarnOfLoss("%s loses %s", s.Res, item.Text)
+	for _, sentence := range LossSentences(s, lost) {
+		s.WarnOfLoss("%s", sentence)
 	}
 }
 
@@ -50,8 +56,8 @@ func RefuseLoss(s *control.Session, lost loss.Account, obstacle error) error {
 	if len(lost) == 0 || s.Force {
 		return nil
 	}
-	for _, item := range lost {
-		s.Observer.Notify(s, control.AvoidedLoss, fmt.Sprintf("%s loses %s", s.Res, item.Text))
+	for _, sentence := range LossSentences(s, lost) {
+		s.Observer.Notify(s, control.AvoidedLoss, sentence)
 	}
 	if lost.Has(loss.Blocks) {
 		return refusal.WouldLoseData.New(fmt.Sprintf("marsadm verify --repair %s; --force accepts the loss", s.Res), "it would lose %v", lost)
@@ -86,28 +92,29 @@ func HasWritesOnlyHere(s *control.Session) bool {
 	return x.logged.Bytes > 0 || x.unlogged || x.createdTwice || isLastMember
 }
 
-// WarnOnlyHere warns of writes that no other member has, before the replica of this host is discarded. disk is the disk
-// that keeps its content, empty if it is overwritten.
-func WarnOnlyHere(s *control.Session, others, disk string) {
+// LossOnlyHere describes the writes that the resource loses with the replica of this host, because no other member has
+// them. disk is the disk that keeps its content, empty if it is overwritten.
+func LossOnlyHere(s *control.Session, disk string) (sentences []string) {
+	add := func(format string, args ...any) { sentences = append(sentences, fmt.Sprintf(format, args...)) }
 	found := findOnlyHere(s)
-	l, unlogged := found.logged, found.unlogged
-	if unlogged {
-		s.WarnOfLoss("%s may have unlogged writes of unknown size that no other member has: the resource goes on without them", s.Host)
+	l := found.logged
+	if found.unlogged {
+		add("%s may have unlogged writes of unknown size that no other member has: the resource goes on without them", s.Host)
 	}
-	switch {
+	staysOnDisk := disk != "" && s.Status().Amounts(s.Host).ReplayRest() == 0
+	switch others := rules.OthersOf(s.Tree, s.Res, s.Host); {
 	case found.createdTwice:
-		s.WarnOfLoss("%s has created %s from its own disk: no other member has a copy of its %s",
+		add("%s has created %s from its own disk: no other member has a copy of its %s",
 			s.Host, s.Res, status.HumanNumber(float64(volumerules.DataSize(s.Tree, s.Res))))
-	case l.Bytes > 0 && disk != "" && s.Status().Amounts(s.Host).ReplayRest() == 0:
-		s.WarnOfLoss("no other member has %s that %s has: %s. They stay on its disk %s", l, s.Host, strings.Join(l.Logs, " "), disk)
+	case l.Bytes > 0 && !staysOnDisk:
+		add("%s that only %s has will be lost: %s", l, s.Host, strings.Join(l.Logs, " "))
+	case others == "": // the resource does not go on without them
 	case l.Bytes > 0:
-		s.WarnOfLoss("%s that only %s has will be lost: %s", l, s.Host, strings.Join(l.Logs, " "))
-	case others == "":
-		s.WarnOfLoss("%s is the last member: all %d bytes of the resource are discarded (its disk stays as it is)",
-			s.Host, volumerules.DataSize(s.Tree, s.Res))
-	case !unlogged:
+		add("no other member has %s that %s has: %s. They stay on its disk %s", l, s.Host, strings.Join(l.Logs, " "), disk)
+	case !found.unlogged:
 		s.Detail("nothing is lost: all that is known of the log of %s is at %s, too", s.Host, others)
 	}
+	return sentences
 }
 
 // WarnForced warns of the writes that a forced handover discards, and tells how old that knowledge is.
@@ -209,11 +216,36 @@ func WarnCopiesDefect(s *control.Session) {
 	warnDefect(s, schema.Primary.Of(s.Res).Get(s.Tree), "a full resync copies wrong content")
 }
 
-// WarnChangedSource warns after a clone or a backup if the copy of this node contradicts its scrub checksums.
-func WarnChangedSource(s *control.Session) {
+// ReportChangedSource follows a clone or a backup. If the copy of this node contradicts its scrub checksums, the result
+// has these blocks, unless another member has supplied them. It returns an error if none could.
+func ReportChangedSource(s *control.Session) error {
 	_, _ = s.Tree.Rescan(schema.StatusDir.Of(s.Res, s.Node).Path) // after an error, only marsadm status tells it
-	if change := verifystate.Changed(s.Tree, s.Res, s.Node); change.Kind != "" {
-		s.Warn("%s of %s have changed on %s without a write; they were copied as they are unless another member had them right. "+
-			"marsadm verify --repair %[2]s corrects or accepts the change", status.SizeText(change.Bytes), s.Res, s.Node)
+	change := verifystate.Changed(s.Tree, s.Res, s.Node)
+	if change.Kind == "" {
+		return nil
 	}
+	changed := fmt.Sprintf("%s of %s have changed on %s without a write", status.SizeText(change.Bytes), s.Res, s.Node)
+	remedy := fmt.Sprintf("marsadm why %s tells how to correct or accept the change", s.Res)
+	c := s.Status()
+	hasIntactCopy := func(m string) bool {
+		isUnchanged := verifystate.Changed(c.Tree, s.Res, m).Kind == ""
+		return isUnchanged && !c.Silent(m) && member.Read(c.Tree, s.Res, m).Allows(member.Supply)
+	}
+	if !slices.ContainsFunc(status.Members(c.Tree, c.Res), hasIntactCopy) {
+		return refusal.Salvaged.New(remedy, "%s, and were copied as they are", changed)
+	}
+	s.Warn("%s; they were copied as they are unless another member had them right. %s", changed, remedy)
+	return nil
+}
+
+// MayLackWrites reports whether this node can lack writes although no primary has given its position. Without a
+// designated primary, nothing is written, and the links tell what it lacks.
+func MayLackWrites(s *control.Session) bool {
+	c := s.Status()
+	return c.Designated() != "" || c.Amounts(s.Node).WorkRest() > 0
+}
+
+// DelaysReplay reports whether a setting keeps the copy of this node behind, so that its age is intended.
+func DelaysReplay(s *control.Session) bool {
+	return schema.ReplayDelay.Of(s.Res, s.Node).Get(s.Tree) > 0
 }

@@ -9,6 +9,7 @@ import (
 
 	"mars/cluster/internal/command/change"
 	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/command/ops/operation"
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/model/job"
 	"mars/cluster/internal/model/policy"
@@ -148,15 +149,6 @@ func parsePointInTime(s *control.Session, text string) (timeline.PointInTime, er
 	return m, nil
 }
 
-// readPointInTime parses a point in time, and accepts the ambiguous age 6M from a script, with a warning.
-func readPointInTime(s *control.Session, text string) (timeline.PointInTime, error) {
-	if m, warning, _ := timeline.ParseScriptPointInTime(text, s.Env.Now()); warning != "" && s.Consent == nil {
-		s.Warn("%s", warning)
-		return m, nil
-	}
-	return parsePointInTime(s, text)
-}
-
 // lagTolerance is by how much a time may lie after what a member has replayed.
 const lagTolerance = 5 * time.Second
 
@@ -176,7 +168,7 @@ func LocalPointInTime(s *control.Session, text string) (timeline.PointInTime, er
 
 // keptPointInTime reads a point in time in the recovery window of this node that is not a snapshot.
 func keptPointInTime(s *control.Session, text string) (timeline.PointInTime, error) {
-	m, err := readPointInTime(s, text)
+	m, err := parsePointInTime(s, text)
 	if err == nil {
 		err = NeedRetention(s)
 	}
@@ -233,7 +225,10 @@ func SetRestorePoint(ctx context.Context, s *control.Session, name string) error
 	if err != nil {
 		return err
 	}
-	at := restorePointTime(s, m)
+	at, err := restorePointTime(s, m)
+	if err != nil {
+		return err
+	}
 	if err := s.Apply([]change.Op{change.Set(link.To(schema.MarkedPosition{Time: symlinktree.Stamp(at.UnixNano()), At: m.At.Position}))}); err != nil {
 		return err
 	}
@@ -242,19 +237,26 @@ func SetRestorePoint(ctx context.Context, s *control.Session, name string) error
 	return nil
 }
 
-// restorePointTime returns the time whose content a new restore point has. It warns if that is not the present.
-func restorePointTime(s *control.Session, m job.RestorePointResult) time.Time {
-	now := s.Env.Now()
-	const local = "no primary has given its position, so the restore point has the position of %s, "
-	switch {
-	case !m.Local || (m.At.Log.Host == s.Host && rules.Serves(s.Tree, s.Res, s.Host)): // an older marsd does not tell
-	case m.Until.IsZero():
-		s.Warn(local+"which can lag by an unknown time", s.Host)
-	default:
-		s.Warn(local+"which is up to %s old", s.Host, status.SpanText(max(0, now.Sub(m.Until).Seconds())))
-		return m.Until.In(now.Location())
+// restorePointTime returns the time whose content a new restore point has. If a primary may have written since, that
+// needs consent.
+func restorePointTime(s *control.Session, m job.RestorePointResult) (time.Time, error) {
+	at := s.Env.Now()
+	isPrimary := m.At.Log.Host == s.Host && rules.Serves(s.Tree, s.Res, s.Host)
+	if !m.Local || isPrimary {
+		return at, nil
 	}
-	return now
+	age := "can lag by an unknown time"
+	if !m.Until.IsZero() {
+		age = "is up to " + status.SpanText(max(0, at.Sub(m.Until).Seconds())) + " old"
+		at = m.Until.In(at.Location())
+	}
+	stale := fmt.Sprintf("no primary has given its position, so the restore point has the position of %s, which %s", s.Host, age)
+	if !operation.MayLackWrites(s) {
+		s.Warn("%s", stale)
+		return at, nil
+	}
+	return at, s.RequireConsent(control.Hazard{Effects: []string{stale}, Question: "Name that position?",
+		Remedy: "repeat the command when the primary answers", Code: refusal.Precondition})
 }
 
 // DeleteRestorePoint deletes the name of a restore point on all members, and its content on this node.

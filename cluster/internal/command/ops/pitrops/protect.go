@@ -9,6 +9,7 @@ import (
 	"mars/cluster/internal/command/control"
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/command/rules/replicarules"
+	"mars/cluster/internal/model/message"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/internal/model/setting"
 	"mars/cluster/internal/model/trust"
@@ -24,6 +25,9 @@ func SetProtection(ctx context.Context, s *control.Session, on bool) error {
 	}
 	switch retention := setting.Retention.InForce(s.Tree, s.Res, s.Host); {
 	case !on:
+		if err := confirmUnprotect(s); err != nil {
+			return err
+		}
 	case replicarules.CheckNotPrimary(s.Tree, s.Res, s.Host, false) != nil:
 		return refusal.New("protect the recovery window on a secondary",
 			"%s is primary, and a primary deletes its recovery window when its log needs the space", s.Host)
@@ -55,6 +59,27 @@ func SetProtection(ctx context.Context, s *control.Session, on bool) error {
 		s.Done("%s accepts all requests of other nodes for %s", s.Host, s.Res)
 	}
 	return nil
+}
+
+// confirmUnprotect needs consent if the protection holds back a request of another node, which takes effect without it.
+func confirmUnprotect(s *control.Session) error {
+	hazard := control.Hazard{
+		Question: "End the protection?",
+		Remedy:   fmt.Sprintf("copy what you need first: marsadm timeline %s lists the recovery points, and marsadm snapshot opens them", s.Res),
+	}
+	threat := message.Of(s.Res, s.Host).Get(s.Tree, message.KeyProtected)
+	switch {
+	case trust.KeepsDeleted(s.Tree, s.Res, s.Host):
+		hazard.Effects = control.Effect("%s was deleted on the other nodes, so %s deletes its last copy, with its snapshots, "+
+			"its recovery window and its disks in pools", s.Res, s.Host)
+	case trust.KeepsRemoved(s.Tree, s.Res, s.Host):
+		hazard.Effects = control.Effect("another node has removed %s from %s, so it deletes its snapshots and its recovery window",
+			s.Host, s.Res)
+	case threat.Text != "":
+		hazard.Effects = control.Effect("%s can lose recovery points of %s, because %s",
+			s.Host, s.Res, threat.Reason.Arg(message.Cause))
+	}
+	return s.RequireConsent(hazard)
 }
 
 // CheckNotDeleted refuses to change the protected last copy of a deleted resource.

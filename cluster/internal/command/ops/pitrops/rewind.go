@@ -77,10 +77,6 @@ func Rewind(ctx context.Context, s *control.Session, to string) (result schema.R
 		s.Warn("the data came from %s instead of %s, whose recovery window differs from the majority or was not available", result.Source, planned)
 		warnWrongRecoveryWindow(s, result.Source, at)
 	}
-	if result.Lacking > 0 {
-		s.Warn("the rollback has left out %s that %s lacks of that point in time; the log of marsd there lists the ranges",
-			status.SizeText(result.Lacking), result.Source)
-	}
 	s.Done("%s has the content of %s again; %s have differed", s.Res, result.At, status.SizeText(result.Written))
 	if result.Undo != "" {
 		s.Inform("to undo this: marsadm rewind %s --to %s", s.Res, input.ShellWord(result.Undo))
@@ -88,7 +84,11 @@ func Rewind(ctx context.Context, s *control.Session, to string) (result schema.R
 	} else if result.Before != "" {
 		s.Inform("to undo this: marsadm rewind %s --to %s", s.Res, input.ShellWord(result.Before))
 	}
-	return result, awaitRewound(ctx, s)
+	if err := awaitRewound(ctx, s); err != nil || result.Lacking == 0 {
+		return result, err
+	}
+	return result, refusal.Salvaged.New("the log of marsd on "+result.Source+" lists the ranges; check the file system before you use it",
+		"the rollback has left out %s that %s lacks of that point in time", status.SizeText(result.Lacking), result.Source)
 }
 
 // measureRewind asks marsd for the amount of a rollback. That changes nothing, so a dry run asks, too.

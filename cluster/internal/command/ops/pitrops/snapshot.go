@@ -304,10 +304,20 @@ func CheckSnapshotsUnused(ctx context.Context, s *control.Session) error {
 	return refusal.InUse.New("umount it and disconnect its clients; with --force they get I/O errors", "%s", used)
 }
 
-// TellSnapshots says what an operation does to the snapshots of the host, if it has any. tell is Inform or Warn.
-func TellSnapshots(s *control.Session, tell func(string, ...any), fate string) {
-	if names, _ := rules.LiveSnapshots(s.Tree, s.Res, s.Host); len(names) > 0 {
-		tell("the snapshots of %s on %s %s: %s", s.Res, s.Host, fate, rules.Words(names))
+// FateOfSnapshots returns the sentence that says what an operation does to the snapshots of the host; none if the host
+// has no snapshots.
+func FateOfSnapshots(s *control.Session, fate string) []string {
+	names, _ := rules.LiveSnapshots(s.Tree, s.Res, s.Host)
+	if len(names) == 0 {
+		return nil
+	}
+	return control.Effect("the snapshots of %s on %s %s: %s", s.Res, s.Host, fate, rules.Words(names))
+}
+
+// TellSnapshots reports a fate of the snapshots that loses nothing.
+func TellSnapshots(s *control.Session, fate string) {
+	for _, sentence := range FateOfSnapshots(s, fate) {
+		s.Inform("%s", sentence)
 	}
 }
 

@@ -115,7 +115,7 @@ func anyPointInTime(ctx context.Context, s *control.Session, text string) (strin
 		}
 		return pointInTimeOf(s, x)
 	case unreadable != nil:
-		m, unreadable = readPointInTime(s, text)
+		m, unreadable = parsePointInTime(s, text)
 	}
 	if unreadable == nil && len(keepers(s)) == 0 {
 		return "", noPointInTime(s, m)

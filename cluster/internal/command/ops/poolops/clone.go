@@ -14,11 +14,13 @@ import (
 	"mars/cluster/internal/command/rules/poolrules"
 	"mars/cluster/internal/model/pool"
 	"mars/cluster/internal/model/refusal"
+	"mars/cluster/internal/model/verifystate"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
 	"mars/internal/storage/timeline"
 	"mars/internal/sys/lists"
+	"mars/logfile"
 	"mars/symlinktree"
 )
 
@@ -52,7 +54,7 @@ func Clone(ctx context.Context, s *control.Session, name, at string, q pool.Requ
 		if complete {
 			s.Done("%s has the content of %s on %s at %s", name, s.Res, s.Node, snap.Position)
 			tellUncloned(s, target.Res)
-			operation.WarnChangedSource(s)
+			failed = refusal.Join([]error{failed, reportWrongSource(s, snap)})
 		}
 	})
 	switch {
@@ -109,10 +111,45 @@ func checkClone(s, target *control.Session, at string, q pool.Request) error {
 	if err := rules.CheckComplete(s.Tree, s.Res); err != nil || at != "" {
 		return err
 	}
-	if lag := s.Status().Report(s.Node).Replay.Lag; lag != nil && *lag >= 1 && !rules.Serves(s.Tree, s.Res, s.Node) {
-		s.Warn("%s lags by %s, so the clone lacks the latest writes", s.Node, status.SpanText(*lag))
+	if err := rules.CheckDiskHasPosition(s.Tree, s.Res, s.Node); err != nil { // a snapshot could lack a volume
+		return err
 	}
-	return rules.CheckDiskHasPosition(s.Tree, s.Res, s.Node) // a snapshot could lack a volume
+	if order.Source != "" { // an earlier command has chosen the content
+		return nil
+	}
+	return confirmLag(s)
+}
+
+// confirmLag needs consent to clone the present content of a member that lacks the latest writes.
+func confirmLag(s *control.Session) error {
+	c := s.Status()
+	lag, primary := c.Report(s.Node).Replay.Lag, c.Designated()
+	var stale string
+	switch {
+	case rules.Serves(s.Tree, s.Res, s.Node):
+		return nil
+	case lag != nil && *lag >= 1:
+		stale = fmt.Sprintf("%s lags by %s, so the clone lacks the latest writes", s.Node, status.SpanText(*lag))
+	case primary != "" && c.Silent(primary):
+		stale = fmt.Sprintf("the primary %s is unreachable, so the clone can lack the latest writes", primary)
+	default:
+		return nil
+	}
+	if operation.DelaysReplay(s) {
+		s.Warn("%s", stale)
+		return nil
+	}
+	return s.RequireConsent(control.Hazard{Effects: []string{stale}, Question: "Clone that content?",
+		Remedy: "run the command on the primary, or choose a point in time with --at", Code: refusal.Precondition})
+}
+
+// reportWrongSource returns an error if a scrub has cast doubt on the snapshot that a clone has copied.
+func reportWrongSource(s *control.Session, snap status.SnapshotReport) error {
+	at, _ := logfile.ParsePosition(snap.Position) // marsd has written it
+	if err := verifystate.CheckRecoveryWindow(s.Tree.Snapshot(), s.Res, s.Node, at); err != nil {
+		return refusal.Salvaged.New("check the data of the clone, or clone on another member", "the clone can have wrong blocks: %v", err)
+	}
+	return operation.ReportChangedSource(s)
 }
 
 // warnOmitted warns of the volumes of the source that a clone of a snapshot does not get.
@@ -130,7 +167,7 @@ func cloneExists(target *control.Session) error {
 
 // repeatable returns a typed point in time in a form that means the same later.
 func repeatable(s *control.Session, at string, snap status.SnapshotReport) string {
-	m, _, err := timeline.ParseScriptPointInTime(at, s.Env.Now())
+	m, err := timeline.ParsePointInTime(at, s.Env.Now())
 	if err == nil && !m.Time.IsZero() && !schema.Snapshot.Of(s.Res, s.Node, at).Exists(s.Tree) {
 		return snap.Position
 	}

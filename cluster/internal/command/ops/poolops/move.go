@@ -240,7 +240,7 @@ func endMove(ctx context.Context, s *control.Session, host string, silent bool) 
 	old, _ := schema.Placed.Of(s.Res).Get(s.Tree).On(host)
 	member := schema.Disk.Of(s.Res, host).Exists(s.Tree) || membership.Leave(s.Tree, s.Res, host).State == membership.Decided
 	if member {
-		from := s.On(host)
+		from := s.On(host).Consenting() // the move has refused each loss that was not accepted
 		from.Force = silent
 		if err := replicaops.LeaveResource(ctx, from); err != nil {
 			return false, err

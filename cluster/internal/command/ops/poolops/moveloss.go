@@ -161,7 +161,7 @@ func passProtection(ctx context.Context, s *control.Session, m poolrules.Move) e
 			return err
 		}
 	}
-	return pitrops.SetProtection(ctx, s.On(m.From), false)
+	return pitrops.SetProtection(ctx, s.On(m.From).Consenting(), false) // the new replica has the recovery window
 }
 
 // awaitProtection waits until a new replica has taken the protection over, and then withdraws that request.

@@ -46,12 +46,12 @@ func DeleteResource(ctx context.Context, s *control.Session, inUse bool) error {
 			return err
 		}
 	}
-	lost := operation.DeletionLoss(s)
-	operation.WarnLoss(s, lost)
-	warnMixedDisks(s, members)
-	asks := s.Consent != nil && !s.Force && !s.DryRun
-	if len(lost) > 0 && asks && !s.Consent(fmt.Sprintf("Delete %s on all nodes?", s.Res)) {
-		return refusal.WouldLoseData.New("answer yes to delete it", "the deletion was not confirmed")
+	err := s.RequireConsent(control.Hazard{
+		Effects:  append(operation.LossSentences(s, operation.DeletionLoss(s)), lossOfMixedDisks(s, members)...),
+		Question: fmt.Sprintf("Delete %s on all nodes?", s.Res),
+	})
+	if err != nil {
+		return err
 	}
 	if err := replicaops.CloseForDeletion(ctx, s, func() error { return askDeviceClosed(ctx, s, inUse) }); err != nil {
 		return err
@@ -59,14 +59,15 @@ func DeleteResource(ctx context.Context, s *control.Session, inUse bool) error {
 	return deleteClosed(ctx, s)
 }
 
-// warnMixedDisks names the pool disks of a resource that also has other disks. These stay, but can be behind.
-func warnMixedDisks(s *control.Session, members []string) {
+// lossOfMixedDisks names the pool disks of a resource that also has other disks. These stay, but can be behind.
+func lossOfMixedDisks(s *control.Session, members []string) []string {
 	stays := func(m string) bool {
 		return !pool.IsMember(s.Tree, s.Res, m) || schema.Protected.Of(s.Res, m).Get(s.Tree)
 	}
 	if deleted, kept := slices.DeleteFunc(slices.Clone(members), stays), lists.Filter(members, stays); len(deleted) > 0 && len(kept) > 0 {
-		s.WarnOfLoss("%s loses its pool disks on %s, with all writes that the disks on %s lack", s.Res, rules.Words(deleted), rules.Words(kept))
+		return control.Effect("%s loses its pool disks on %s, with all writes that the disks on %s lack", s.Res, rules.Words(deleted), rules.Words(kept))
 	}
+	return nil
 }
 
 // deleteClosed deletes a resource whose deletion is announced, and waits until its pool disks are deleted.

@@ -52,9 +52,7 @@ func JoinInPool(ctx context.Context, s *control.Session, poolName string) error 
 		return refusal.Exists.New(fmt.Sprintf("marsadm move %s %s NODE moves the replica to a pool of another node, and can move it back", s.Res, s.Host),
 			"%s is a member already, with the disk %s", s.Host, schema.Disk.Of(s.Res, s.Host).Get(s.Tree))
 	}
-	if err := operation.ConfirmCallable(s); err != nil {
-		return err
-	}
+	operation.WarnIfNotCallable(s)
 	err := s.Alone(ctx, func() (err error) {
 		if !slices.Contains(poolrules.HostsOf(pool.Replicas(s.Tree, s.Res)), s.Host) {
 			_, err = beginMove(s, poolrules.Move{To: s.Host, Pool: poolName})

@@ -1,6 +1,8 @@
 package replicaops
 
 import (
+	"fmt"
+
 	"mars/cluster/internal/command/change"
 	"mars/cluster/internal/command/control"
 	"mars/cluster/internal/command/rules"
@@ -32,14 +34,17 @@ func stopSparing(s *control.Session, global bool) error {
 	if global {
 		hosts = symlinktree.Members(s.Tree, s.Res)
 	}
+	hazard := control.Hazard{Question: "Resume the resync?", Remedy: "make room for the snapshot, and the resync continues by itself"}
+	var batch []change.Op
 	for _, host := range hosts {
-		if !absence.SyncPauses(s.Tree, s.Res, host) {
-			continue
-		}
-		s.Warn("the resync of %s on %s goes on, and can delete its snapshots and its pre-resync snapshot", s.Res, host)
-		if err := s.Apply(rules.DeleteAll(s.Tree, schema.SpareKeptState.Of(s.Res, host).Path)); err != nil {
-			return err
+		if absence.SyncPauses(s.Tree, s.Res, host) {
+			hazard.Effects = append(hazard.Effects,
+				fmt.Sprintf("the resync of %s on %s goes on, and can delete its snapshots and its pre-resync snapshot", s.Res, host))
+			batch = append(batch, rules.DeleteAll(s.Tree, schema.SpareKeptState.Of(s.Res, host).Path)...)
 		}
 	}
-	return nil
+	if err := s.RequireConsent(hazard); err != nil || len(batch) == 0 {
+		return err
+	}
+	return s.Apply(batch)
 }

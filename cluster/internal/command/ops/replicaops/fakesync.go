@@ -3,6 +3,7 @@ package replicaops
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"mars/cluster/internal/command/change"
 	"mars/cluster/internal/command/control"
@@ -35,8 +36,16 @@ func fakeSync(ctx context.Context, s *control.Session) error {
 	if schema.KeptStateOrder.Of(s.Res, s.Host).Is(s.Tree, schema.RestoreState) {
 		return refusal.InUse.New("wait until that has ended", "%s restores its pre-resync snapshot", s.Host)
 	}
-	pitrops.TellSnapshots(s, s.Warn, "can end when the disk is attached the next time")
-	warnEndsPreResyncSnapshot(s)
+	hazard := control.Hazard{
+		Effects: slices.Concat(
+			pitrops.FateOfSnapshots(s, "can end when the disk is attached the next time"),
+			lossOfPreResyncSnapshot(s),
+		),
+		Question: "Declare the disk equal?",
+	}
+	if err := s.RequireConsent(hazard); err != nil {
+		return err
+	}
 	todo := schema.AllowSync.Of(s.Res, s.Host)
 	before := todo.Read(s.Tree)
 	if err := s.Apply([]change.Op{change.Set(todo.To(false))}); err != nil {

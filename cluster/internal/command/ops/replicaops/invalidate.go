@@ -36,11 +36,17 @@ func SkipLog(ctx context.Context, s *control.Session) error {
 	return s.Alone(ctx, func() error { return invalidate(ctx, s, scope{skipLog: true}, Unattended{}) })
 }
 
-// ConfirmHealthy cautions against Invalidate of a replica that does not need it, and reports whether to go on.
-func ConfirmHealthy(s *control.Session) bool {
-	return !replicarules.IsHealthySecondary(s.Status()) || s.Caution(fmt.Sprintf("Invalidate %s, too?", s.Res),
-		"the replica of %s on %s has no known fault: invalidate makes it inconsistent until its resync has finished, and can delete its snapshots",
-		s.Res, s.Host) == nil
+// ConfirmHealthy needs consent to Invalidate a replica that does not need it.
+func ConfirmHealthy(s *control.Session) error {
+	if !replicarules.IsHealthySecondary(s.Status()) {
+		return nil
+	}
+	return s.RequireConsent(control.Hazard{
+		Effects: control.Effect("the replica of %s on %s has no known fault: invalidate makes it inconsistent until its resync "+
+			"has finished, and can delete its snapshots", s.Res, s.Host),
+		Question: fmt.Sprintf("Invalidate %s, too?", s.Res),
+		Remedy:   "name only the resources that need it",
+	})
 }
 
 // Unattended has what differs for an invalidation that marsd runs by itself.
@@ -49,7 +55,7 @@ type Unattended struct {
 	// caller has to open the disk again.
 	Close func() error
 	Begun symlinktree.Stamp // when the interrupted invalidation has begun that this one completes; 0: there is none
-	// Lossless makes the invalidation fail with ErrLossy where marsadm would only warn of a loss.
+	// Lossless makes the invalidation fail with ErrLossy where marsadm would need consent to a loss.
 	Lossless bool
 	// NeedsKept reports whether it is a loss if the replica cannot keep a pre-resync snapshot. Lossless requires it.
 	NeedsKept func() bool
@@ -81,6 +87,7 @@ func (u Unattended) resync(ctx context.Context, s *control.Session, full, lacks 
 
 // Invalidate discards the replica and copies what differs.
 func (u Unattended) Invalidate(ctx context.Context, s *control.Session) error {
+	s = s.Consenting() // Lossless refuses each loss, unless this completes a discard that has happened already
 	return s.Alone(ctx, func() error { return invalidate(ctx, s, scope{}, u) })
 }
 
@@ -108,7 +115,9 @@ func invalidate(ctx context.Context, s *control.Session, asked scope, u Unattend
 	if err := u.refuseLossOfContent(s); err != nil {
 		return err
 	}
-	u.warnOfLoss(s)
+	if err := u.confirmLoss(s); err != nil {
+		return err
+	}
 	until := []schema.Flag{schema.IsSyncing, schema.IsCopying, schema.IsReplaying, schema.IsAttached}
 	if s.Force {
 		// a running resync would publish how much it has copied, and replay its position
@@ -171,14 +180,25 @@ func checkInvalidate(s *control.Session) error {
 	return replicarules.CheckInvalidate(s.Tree, s.Res, s.Host, s.Force)
 }
 
-// warnOfLoss tells what the invalidation discards or puts at risk.
-func (u Unattended) warnOfLoss(s *control.Session) {
-	operation.WarnLoss(s, operation.LossOn(s, loss.RightBlocks|loss.TiedBlocks|loss.OutnumberedBlocks, s.Host))
+// confirmLoss needs consent if the invalidation discards data that no other member has. It also tells what is at risk.
+func (u Unattended) confirmLoss(s *control.Session) error {
+	blocks := operation.LossOn(s, loss.RightBlocks|loss.TiedBlocks|loss.OutnumberedBlocks, s.Host)
+	hazard := control.Hazard{Effects: operation.LossSentences(s, blocks), Question: invalidateQuestion(s)}
 	if u.SaveLost == nil {
-		operation.WarnOnlyHere(s, rules.OthersOf(s.Tree, s.Res, s.Host), "")
+		hazard.Effects = append(hazard.Effects, operation.LossOnlyHere(s, "")...)
+	}
+	if err := s.RequireConsent(hazard); err != nil {
+		return err
+	}
+	if u.SaveLost == nil {
 		roleops.WarnStopsConfirming(s, []change.Op{change.Set(schema.SyncStatus.Of(s.Res, s.Host).To(0))})
 	}
 	operation.WarnCopiesDefect(s)
+	return nil
+}
+
+func invalidateQuestion(s *control.Session) string {
+	return fmt.Sprintf("Discard the replica of %s on %s?", s.Res, s.Host)
 }
 
 // secureReplica takes the last steps before the closed replica is discarded. It takes the pre-resync snapshot, confirms

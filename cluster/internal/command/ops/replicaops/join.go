@@ -15,6 +15,7 @@ import (
 	"mars/cluster/internal/command/rules/volumerules"
 	"mars/cluster/internal/model/membership"
 	"mars/cluster/internal/model/refusal"
+	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
 	"mars/symlinktree"
@@ -76,10 +77,8 @@ func joinWithDisk(ctx context.Context, s *control.Session, a rules.Disk) error {
 	if err := replicarules.CheckJoin(s.Tree, in); err != nil {
 		return err
 	}
-	if err := operation.ConfirmCallable(s); err != nil {
-		return err
-	}
-	if err := confirmDisks(s, a); err != nil {
+	operation.WarnIfNotCallable(s)
+	if err := confirmDisks(ctx, s, a); err != nil {
 		return err
 	}
 	operation.WarnCopiesDefect(s)
@@ -115,18 +114,19 @@ func joinWithDisk(ctx context.Context, s *control.Session, a rules.Disk) error {
 	return fmt.Errorf("%w, %d times; try again: marsadm invalidate %s", errRace, joinRounds, s.Res)
 }
 
-// confirmDisks states what a join overwrites, and cautions against disks that are not those of the replica yet.
-func confirmDisks(s *control.Session, a rules.Disk) error {
+// confirmDisks states what a join overwrites, and needs consent to overwrite other data than that of the resource.
+func confirmDisks(ctx context.Context, s *control.Session, a rules.Disk) error {
 	for _, d := range append([]rules.Disk{a}, a.Further...) {
 		s.Summarize("overwrite %s on %s with a replica of %s, copied from %s",
 			d.Path, s.Host, volume.DeviceName(s.Res, d.Volume), schema.Primary.Of(s.Res).Get(s.Tree))
-		if volumerules.HasDisk(s.Tree, s.Res, s.Host, d) {
+		isKnown := volumerules.HasDisk(s.Tree, s.Res, s.Host, d)
+		if isKnown && !status.Unconfirmed(s.Tree, string(s.Res), s.Host) { // a reinstalled machine can have another disk at that path
 			continue
 		}
-		if err := operation.ConfirmSparse(s, d, "--pool"); err != nil {
-			return err
+		if !isKnown {
+			operation.WarnSparse(s, d, "--pool")
 		}
-		if err := operation.ConfirmOverwrite(s, d); err != nil {
+		if err := operation.ConfirmOverwrite(ctx, s, d); err != nil {
 			return err
 		}
 	}

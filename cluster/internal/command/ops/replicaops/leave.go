@@ -13,6 +13,7 @@ import (
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/command/rules/poolrules"
 	"mars/cluster/internal/command/rules/replicarules"
+	"mars/cluster/internal/command/rules/volumerules"
 	"mars/cluster/internal/model/loss"
 	"mars/cluster/internal/model/membership"
 	"mars/cluster/internal/model/policy"
@@ -63,9 +64,11 @@ func leaveResource(ctx context.Context, s *control.Session) error {
 	if err := CheckSilent(s, asked); err != nil {
 		return err
 	}
+	disks := operation.DisksOfReplica(s)
 	if err := RemoveMember(ctx, s); err != nil {
 		return err
 	}
+	operation.RememberFormerDisks(s, disks)
 	if len(status.Members(s.Tree, string(s.Res))) == 0 || s.DryRun {
 		return nil
 	}
@@ -83,10 +86,10 @@ func RemoveMember(ctx context.Context, s *control.Session) error {
 	if err := rules.CheckUnprotected(s.Tree, s.Res, s.Host, "leave it"); err != nil && s.Host == s.Node {
 		return err
 	}
-	disk := rules.DiskWords(s.Tree, s.Res, s.Host)
-	operation.WarnOnlyHere(s, rules.OthersOf(s.Tree, s.Res, s.Host), disk)
-	warnLossOfMember(s)
-	warnEndsPreResyncSnapshot(s)
+	if err := confirmLossOfMember(s); err != nil {
+		return err
+	}
+	warnEndOfDuties(s)
 	roleops.WarnStopsConfirming(s, planLeave(s))
 	end := schema.Ending{ID: schema.MemberID.Of(s.Res, s.Host).Get(s.Tree).ID, Node: s.Node}
 	if err := s.Quietly().Apply(append(rules.PlanEndedSettings(s.Status(), s.Host), change.Set(schema.Leaving.Of(s.Res, s.Host).To(end)))); err != nil {
@@ -96,15 +99,31 @@ func RemoveMember(ctx context.Context, s *control.Session) error {
 	return deleteMember(ctx, s)
 }
 
-// warnLossOfMember states what the resource loses with the session's host, apart from its writes.
-func warnLossOfMember(s *control.Session) {
-	kinds := (loss.Everything | loss.OutnumberedBlocks) &^ loss.Volumes // WarnOnlyHere has named the last replica
+// confirmLossOfMember needs consent if the session's host has data that no other member has. The last member keeps the
+// content on its disk.
+func confirmLossOfMember(s *control.Session) error {
+	kinds := (loss.Everything | loss.OutnumberedBlocks) &^ (loss.Volumes | loss.Retention)
+	return s.RequireConsent(control.Hazard{
+		Effects: slices.Concat(
+			operation.LossOnlyHere(s, rules.DiskWords(s.Tree, s.Res, s.Host)),
+			operation.LossSentences(s, operation.LossOn(s, kinds, s.Host)),
+			lossOfPreResyncSnapshot(s),
+		),
+		Question: fmt.Sprintf("Take %s out of %s?", s.Host, s.Res),
+	})
+}
+
+// warnEndOfDuties states what no member does after the session's host has left.
+func warnEndOfDuties(s *control.Session) {
+	if rules.OthersOf(s.Tree, s.Res, s.Host) == "" {
+		s.WarnOfLoss("%s is the last member: all %d bytes of the resource are discarded (its disk stays as it is)",
+			s.Host, volumerules.DataSize(s.Tree, s.Res))
+	}
 	policies := rules.ReadPolicies(s.Status())
 	next, continues := rules.NextArchiveWriter(policies, s.Host)
-	if continues && next.Covers(policy.Retention, policies.Member(s.Host).Settings) {
-		kinds &^= loss.Retention
+	if !continues || !next.Covers(policy.Retention, policies.Member(s.Host).Settings) {
+		operation.WarnLoss(s, operation.LossOn(s, loss.Retention, s.Host))
 	}
-	operation.WarnLoss(s, operation.LossOn(s, kinds, s.Host))
 	if continues && !policies.Member(next.Host).Has(policy.Archive) {
 		s.WarnOfLoss("the archive of %s has a gap until %s continues it with a full image", s.Res, next.Host)
 	}

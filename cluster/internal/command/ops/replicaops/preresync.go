@@ -42,8 +42,7 @@ func (u Unattended) keepState(ctx context.Context, s *control.Session) error {
 	case able && state.Phase == schema.StateLost:
 		s.Warn(unusable, s.Host, state.Why)
 	}
-	tellFateOfRecoveryWindow(s, kept, own.Reads(next))
-	return nil
+	return confirmFateOfRecoveryWindow(s, kept, own.Reads(next))
 }
 
 // orderKeep waits until marsd has taken the pre-resync snapshot, or has published why it cannot.
@@ -64,25 +63,29 @@ func orderKeep(ctx context.Context, s *control.Session) error {
 	return errors.Join(err, scanErr, s.Undoing().Apply(rules.DeleteAll(s.Tree, order.Path)))
 }
 
-// tellFateOfRecoveryWindow says whether the snapshots and the recovery window of the replica outlast its full resync.
-func tellFateOfRecoveryWindow(s *control.Session, kept, sameVolumes bool) {
+// confirmFateOfRecoveryWindow says whether the snapshots and the recovery window of the replica outlast its full resync,
+// and needs consent if they do not.
+func confirmFateOfRecoveryWindow(s *control.Session, kept, sameVolumes bool) error {
+	hazard := control.Hazard{Question: invalidateQuestion(s)}
 	switch retains := schema.Retained.Of(s.Res, s.Host).Exists(s.Tree); {
 	case !retains && kept && sameVolumes:
-		pitrops.TellSnapshots(s, s.Inform, "stay")
+		pitrops.TellSnapshots(s, "stay")
 	case !retains:
-		pitrops.TellSnapshots(s, s.WarnOfLoss, "are deleted with the replica")
+		hazard.Effects = pitrops.FateOfSnapshots(s, "are deleted with the replica")
 	case !sameVolumes:
 		s.Warn("the resync deletes the recovery window and the snapshots on %s, because the primary has other volumes", s.Host)
-		operation.WarnLoss(s, operation.LossOn(s, loss.Snapshots|loss.RecoveryWindow, s.Host))
+		hazard.Effects = operation.LossSentences(s, operation.LossOn(s, loss.Snapshots|loss.RecoveryWindow, s.Host))
 	default:
 		s.Inform("%s keeps its recovery window and its snapshots, unless its disk was exchanged or changed; "+
 			"marsadm timeline %s shows the present content before a gap", s.Host, s.Res)
 	}
+	return s.RequireConsent(hazard)
 }
 
-// warnEndsPreResyncSnapshot warns before a command deletes the pre-resync snapshot of an inconsistent replica.
-func warnEndsPreResyncSnapshot(s *control.Session) {
+// lossOfPreResyncSnapshot describes what an inconsistent replica loses with its pre-resync snapshot, if it has one.
+func lossOfPreResyncSnapshot(s *control.Session) []string {
 	if buildtag.PreResyncSnapshot(s.Tree, s.Res, s.Host).Restorable() && status.Unsynced(s.Tree, s.Res, s.Host) != nil {
-		s.WarnOfLoss("%s loses its pre-resync snapshot, which is its last consistent state", s.Host)
+		return control.Effect("%s loses its pre-resync snapshot, which is its last consistent state", s.Host)
 	}
+	return nil
 }

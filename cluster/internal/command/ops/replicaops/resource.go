@@ -56,9 +56,7 @@ func confirmNew(s *control.Session, a rules.Disk) error {
 	if !s.Force && replicarules.CheckNew(s.Tree, s.Res) != nil {
 		return nil
 	}
-	if err := operation.ConfirmSparse(s, a, "--size"); err != nil {
-		return err
-	}
+	operation.WarnSparse(s, a, "--size")
 	return operation.ConfirmContent(s, a)
 }
 

@@ -149,7 +149,7 @@ func closeDevice(ctx context.Context, s *control.Session, batch []change.Op) err
 	if err := pitrops.CheckSnapshotsUnused(ctx, s); err != nil {
 		return err
 	}
-	pitrops.TellSnapshots(s, s.Inform, "stay, and can be read again after attach")
+	pitrops.TellSnapshots(s, "stay, and can be read again after attach")
 	roleops.WarnStopsConfirming(s, batch)
 	act := func(moving bool) error {
 		if !(s.DryRun && moving) {

@@ -43,6 +43,8 @@ type Outcome struct {
 	fenced   bool                         // the old primary has confirmed its fence
 	hasLog   bool                         // ... and its whole durable log is here
 	ended    bool                         // its last step has run
+
+	confirmed bool // the caller has been asked for consent
 }
 
 // failoverRun holds the state that the attempts of one failover share.
@@ -140,6 +142,10 @@ func (f *failoverRun) plan(ctx context.Context, x *Outcome) (err error) {
 			"%s has become unreachable, with %s that %s still lacks",
 			strings.Join(before.Sources, " or "), status.SizeText(x.WithSilent), s.Host)
 	}
+	if err == nil && !x.confirmed && NeedsConsent(x.Failover, f.silent) {
+		x.confirmed = true
+		return ConfirmStale(s, x.Failover)
+	}
 	if err != nil || x.Method != rolerules.Handover {
 		return err
 	}
@@ -161,6 +167,21 @@ func (f *failoverRun) plan(ctx context.Context, x *Outcome) (err error) {
 		return err
 	}
 	return s.AwaitChecked(ctx, "a handover is possible", possible)
+}
+
+// NeedsConsent reports whether a planned failover can lose more than the lag. An old primary that answers sends the rest
+// of its log, even if it has to be fenced.
+func NeedsConsent(f rolerules.Failover, silent []string) bool {
+	return f.Stale != "" && slices.Contains(silent, f.Old)
+}
+
+// ConfirmStale needs consent to such a failover.
+func ConfirmStale(s *control.Session, f rolerules.Failover) error {
+	return s.RequireConsent(control.Hazard{
+		Effects:  []string{f.Stale},
+		Question: fmt.Sprintf("Fail %s over nevertheless?", s.Res),
+		Remedy:   fmt.Sprintf("bring %s back, or state the loss that you accept with --max-loss", f.Old),
+	})
 }
 
 // unforced returns a copy of a session in which force has no meaning.

@@ -46,7 +46,7 @@ func (w *hiddenUserWatch) check() error {
 	if w.seen.Sub(w.since) < hiddenTimeout {
 		return nil
 	}
-	if s.Consent != nil {
+	if s.Prompt != nil {
 		return rules.CheckUnused(t, s.Res, w.old, false)
 	}
 	if !w.warned {

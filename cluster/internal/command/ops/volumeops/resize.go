@@ -61,6 +61,11 @@ func Resize(ctx context.Context, s *control.Session, name string, wanted int64, 
 	if err != nil {
 		return err
 	}
+	if !keepContent {
+		if err := operation.ConfirmZeroing(s, name, size); err != nil {
+			return err
+		}
+	}
 	if !schema.Layout.Of(s.Res).Get(s.Tree).IsPlain() {
 		return resizeVolume(ctx, s, name, size, keepContent)
 	}

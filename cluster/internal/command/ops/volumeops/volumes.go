@@ -291,7 +291,7 @@ func giveDisk(ctx context.Context, s *control.Session, v volume.Volume, a rules.
 	if err := volumerules.CheckDiskSize(s.Tree, s.Res, a, have); err != nil {
 		return err
 	}
-	if err := operation.ConfirmOverwrite(s, a); err != nil {
+	if err := operation.ConfirmOverwrite(ctx, s, a); err != nil {
 		return err
 	}
 	s.Summarize("overwrite %s on %s with a replica of %s", a.Path, s.Host, device)

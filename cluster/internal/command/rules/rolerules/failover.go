@@ -68,6 +68,11 @@ type Failover struct {
 	// SyncMode is set if the old primary was in synchronous mode. KeepsConfirmed is set if that guarantees that no
 	// write is lost that a FLUSH has confirmed.
 	SyncMode, KeepsConfirmed bool
+	// Stale tells why the failover can lose more than the lag of a running replica; "" if it cannot, or if a limit or
+	// synchronous mode bounds the loss. It needs consent.
+	Stale string
+	// modeInDoubt is set if only synchronous mode bounds the loss, and no member was running to learn of a change of it.
+	modeInDoubt bool
 	// unwitnessed is set if marsd of this node was not running at the last contact with the old primary, which may have
 	// written for a long time since.
 	unwitnessed bool
@@ -132,6 +137,7 @@ func PlanFailover(c *status.Context, in FailoverInput) (Failover, error) {
 	f.Lacks = growth.Lacks(t, r, host)
 	f.forced = in.Force
 	f.describeUnknown(c, in.Silent)
+	f.describeStale(c, in)
 	f.describeAttachments(c)
 	return f, checkLossAccepted(t, r, host, f, in)
 }

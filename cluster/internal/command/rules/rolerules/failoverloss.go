@@ -41,7 +41,7 @@ func (f *Failover) describeUnknown(c *status.Context, silent []string) {
 	f.res = r
 	f.idleClients = schema.FlushedAt.Of(r, f.Old).Exists(t)
 	f.idleLease = failover.LeaseExpiry(t, r, f.Old, c.Host).Sub(c.Real)
-	restarted := c.Daemon != nil && c.Daemon.Measured != nil && c.Daemon.Measured.Silent[f.Old].AtLeast
+	restarted := hasRestartedSince(c, f.Old)
 	f.cacheInDoubt = restarted && !schema.ConfirmsDurably.Of(r, c.Host).Get(t)
 	if f.KeepsConfirmed || SteppedDown(t, r, f.Old) {
 		return
@@ -252,6 +252,9 @@ func (f Failover) Statement() []string {
 		lines = append(lines, fmt.Sprintf("this node is a standby: all lost writes, also unknown ones, span at most %s", bound))
 	} else if f.SyncMode {
 		lines = append(lines, "synchronous mode: writes that a FLUSH has confirmed can be lost, because a member that confirms is missing")
+	}
+	if f.modeInDoubt {
+		lines = append(lines, "that holds only if "+f.Old+" has stayed in synchronous mode, which cannot be checked, because marsd here was down")
 	}
 	if f.KeepsConfirmed && f.cacheInDoubt {
 		lines = append(lines, "that does not hold if this node has lost power together with "+f.Old+", because sync-durable is off")
