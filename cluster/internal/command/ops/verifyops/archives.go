@@ -26,12 +26,16 @@ func comparingArchives(c *status.Context) []string {
 	})
 }
 
+// comparesTargets reports whether a member has published that a scrub compares its archive or its backups.
+func comparesTargets(s *control.Session, m string) bool {
+	return schema.Archived.Of(s.Res, m).Get(s.Tree).Comparable || schema.BackedUp.Of(s.Res, m).Get(s.Tree).Comparable
+}
+
 // awaitArchives waits until the members that have taken part in a scrub have compared their backup targets, too.
 func awaitArchives(ctx context.Context, s *control.Session, token schema.VerifyToken) error {
 	writers := lists.Filter(status.Members(s.Tree, string(s.Res)), func(m string) bool {
 		v := member.Read(s.Tree, s.Res, m).OwnVerdict()
-		return v.Order >= token && v.Outcome != schema.CopySkipped &&
-			(schema.Archived.Of(s.Res, m).Get(s.Tree).Comparable || schema.BackedUp.Of(s.Res, m).Get(s.Tree).Comparable)
+		return v.Order >= token && v.Outcome != schema.CopySkipped && comparesTargets(s, m)
 	})
 	if len(writers) == 0 {
 		return nil
@@ -51,7 +55,8 @@ func awaitArchives(ctx context.Context, s *control.Session, token schema.VerifyT
 }
 
 // reportArchives tells the result for each backup target of each member. It returns an error for a backup that is not
-// intact, and for a target that differs, unless a repair was requested and marsd stores the right content by itself.
+// intact, for a comparison that has failed, and for a target that differs, unless a repair was requested and marsd
+// stores the right content by itself.
 func reportArchives(s *control.Session, order schema.VerifyOrder) (err error) {
 	c := s.Status()
 	for _, a := range c.Archives(status.Members(c.Tree, c.Res)...) {
@@ -91,6 +96,9 @@ func reportArchives(s *control.Session, order schema.VerifyOrder) (err error) {
 			s.Inform("%s: not proven, because it has no scrub checksums of a healthy copy; --full gives it some", what)
 		default:
 			s.Warn("%s was not compared; the log of marsd on %s has the cause", what, a.Host)
+			if comparesTargets(s, a.Host) {
+				err = cmp.Or(err, refusal.Incomplete.New("remove the cause, and repeat the command", "%s was not compared", what))
+			}
 		}
 	}
 	return err
