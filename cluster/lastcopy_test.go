@@ -36,7 +36,37 @@ func (v verified) wantByte(off int64, want byte) {
 	}
 }
 
-// Without a majority the log decides each sector, also an earlier log. The primary wins the other sectors.
+// undecided are the verdicts of two members after a repair that has left a tie.
+const undecided = "a different tie not-repaired, b different tie not-repaired"
+
+// lastRepair returns the number of the last repair of which n keeps sectors.
+func (n *testNode) lastRepair() string {
+	return schema.RepairUndoable.Of("r0", n.name).Get(n.node.tree).Order.String()
+}
+
+// Without evidence a repair changes no copy, also if an earlier scrub has found one of them wrong elsewhere.
+func TestRepairDoesNotGuess(t *testing.T) {
+	fakeTime(t, func(t *testing.T) {
+		const tie = 6 << 20
+		v := newVerified(t, nil, "a", "b")
+		a, b := v.nodes[0], v.nodes[1]
+		v.agree("a equal, b equal")
+		v.writeBlock(tie+4096, 'X') // so no scrub checksum decides
+		a.flip(tie)
+		b.flip(oldData)
+		a.verify(schema.VerifyCompare, "a different tie, b different changed")
+		a.verify(schema.VerifyRepair, undecided)
+		if b.byteAt(oldData) != 'A' {
+			t.Error("the sector that the scrub checksum decides is not repaired")
+		}
+		if a.byteAt(tie) != 'A'^1 || b.byteAt(tie) != 'A' {
+			t.Error("the repair has changed an undecided sector")
+		}
+	})
+}
+
+// Without a majority the log decides each sector, also an earlier log. The other sectors stay as they are on
+// each copy, also in the same chunk.
 func TestRepairByLog(t *testing.T) {
 	fakeTime(t, func(t *testing.T) {
 		const off = 5 << 20
@@ -49,12 +79,15 @@ func TestRepairByLog(t *testing.T) {
 		v.writeBlock(0, 'Z')
 		a.flip(off)
 		b.flip(off + 512)
-		b.flip(off + 8192)
-		a.verify(schema.VerifyRepair, "a repaired, b repaired")
-		v.wantByte(off, 'Y')
-		v.wantByte(off+512, 'Y')
-		v.wantByte(off+8192, 'A')
-		a.order("restore-kept,a,ro,at="+a.get(schema.RepairKept.Of("r0", "a").Path), "done,3 of 3 kept sectors")
+		a.flip(off + 8192)
+		a.verify(schema.VerifyRepair, undecided)
+		for _, n := range v.nodes {
+			n.await("has the sectors of the log", func() bool { return n.byteAt(off) == 'Y' && n.byteAt(off+512) == 'Y' })
+		}
+		if a.byteAt(off+8192) != 'A'^1 || b.byteAt(off+8192) != 'A' {
+			t.Error("the repair has changed an undecided sector")
+		}
+		a.order("restore-kept,a,ro,at="+a.lastRepair(), "done,2 of 2 kept sectors")
 	})
 }
 
@@ -98,11 +131,11 @@ func TestRepairKeepsOverwritten(t *testing.T) {
 		a := v.nodes[0]
 		a.flip(off)
 		a.flip(later)
-		a.verify(schema.VerifyRepair, "a repaired, b repaired")
+		a.verify(schema.VerifyForce, "a repaired, b repaired")
 		v.wantByte(off, 'A'^1)
 		v.writeBlock(later, 'N')
 		for i, member := range []string{"b", "a"} {
-			a.order("restore-kept,"+member+",ro,at="+a.get(schema.RepairKept.Of("r0", "a").Path), "done,1 of 2 kept sectors")
+			a.order("restore-kept,"+member+",ro,at="+a.lastRepair(), "done,1 of 2 kept sectors")
 			v.writeBlock(0, 'Z')
 			v.wantByte(off, 'A'^byte(i))
 			v.wantByte(later, 'N')
@@ -223,7 +256,8 @@ func TestRewindKeepsItsTarget(t *testing.T) {
 func TestLastCopyMutants(t *testing.T) {
 	testutil.Soak(t)
 	for test, p := range map[string]overlay.Patch{
-		"TestRepairByLog":         {File: "cluster/internal/storage/lastwrite/lastwrite.go", Old: "copy(p[at:], sector)", New: ""},
+		"TestRepairByLog":         {File: "cluster/internal/daemon/verifier/contested.go", Old: "return p.from, true", New: "return members[:1], true"},
+		"TestRepairDoesNotGuess":  {File: "cluster/internal/daemon/verifier/judge.go", Old: "return d.Most", New: "return []string{node}"},
 		"TestKeptLogDecides":      {File: "cluster/internal/daemon/verifier/logged.go", Old: "maps.Copy(sums, kept)", New: "maps.Copy(kept, sums)"},
 		"TestCopyIsNoSecondVote":  {File: "cluster/internal/daemon/verifier/judge.go", Old: "stays && verifystate", New: "!stays && verifystate"},
 		"TestRewindAsksWitnesses": {File: "cluster/internal/daemon/pitr/crosscheck.go", Old: "sum.Write(then[at:end])", New: ""},

@@ -53,8 +53,7 @@ func (n *testNode) hasChanged() bool {
 // undoRepair writes the only sector that the last repair has kept of a member.
 func (v verified) undoRepair(member string) {
 	a := v.nodes[0]
-	undo := schema.RepairUndoable.Of("r0", a.name).Get(a.node.tree)
-	a.order("restore-kept,"+member+",ro,at="+undo.Order.String(), "done,1 of 1 kept sectors")
+	a.order("restore-kept,"+member+",ro,at="+a.lastRepair(), "done,1 of 1 kept sectors")
 }
 
 // Two copies know the right one, also after writes, another log and a restart. A write voids the digest of its chunk.
@@ -138,25 +137,25 @@ func TestRepairWithoutUndo(t *testing.T) {
 	})
 }
 
-// The only copy reports its corruption until a repair accepts it.
+// The only copy reports its corruption until a forced repair accepts it.
 func TestDigestOfSingleCopy(t *testing.T) {
 	fakeTime(t, func(t *testing.T) {
 		v := newVerified(t, nil, "a")
 		a := v.nodes[0]
 		v.agree("a unproven alone")
 		a.flip(oldData)
-		for i, mode := range []schema.VerifyMode{schema.VerifyCompare, schema.VerifyCompare, schema.VerifyRepair, schema.VerifyCompare} {
+		for i, mode := range []schema.VerifyMode{schema.VerifyCompare, schema.VerifyRepair, schema.VerifyCompare, schema.VerifyForce, schema.VerifyCompare} {
 			a.verify(mode, "a unproven alone")
 			warns := schema.VerifyAgreed.Of("r0").Get(a.node.tree).Unmatched != nil
-			if a.hasChanged() != (i < 2) || warns != (i < 3) {
+			if a.hasChanged() != (i < 3) || warns != (i < 4) {
 				t.Errorf("after verify %d the copy counts as changed: %v, and the command warns: %v", i, a.hasChanged(), warns)
 			}
 		}
 	})
 }
 
-// After an offline fsck the primary wins, although the other member has the remembered content.
-func TestEditedPrimaryWins(t *testing.T) {
+// After an offline fsck the other member does not win, although it has the remembered content.
+func TestEditedPrimaryIsNotReverted(t *testing.T) {
 	fakeTime(t, func(t *testing.T) {
 		v := newVerified(t, nil, "a", "b")
 		a := v.nodes[0]
@@ -170,7 +169,8 @@ func TestEditedPrimaryWins(t *testing.T) {
 		a.flip(oldData)
 		a.start()
 		v.writeBlock(mib, 'X')
-		a.verify(schema.VerifyRepair, "a repaired, b repaired")
+		a.verify(schema.VerifyRepair, undecided)
+		a.verify(schema.VerifyForce, "a repaired, b repaired")
 		v.wantByte(oldData, 'A'^1)
 	})
 }
@@ -274,11 +274,11 @@ func TestScrubSumsMutants(t *testing.T) {
 	testutil.Soak(t)
 	const daemon = "cluster/internal/daemon/"
 	for test, p := range map[string]overlay.Patch{
-		"TestSingleFaults":       {File: daemon + "verifier/steps.go", Old: "if e.digestsDecide(", New: "if !e.digestsDecide("},
-		"TestEditedPrimaryWins":  {File: daemon + "verifier/remember.go", Old: " && !e.cfg.ScrubSums.Edited()", New: ""},
-		"TestEditedImageWins":    {File: "internal/storage/scrubsums/store.go", Old: ", l.imagesEdited():", New: ":"},
-		"TestBackupChecksSource": {File: daemon + "archiver/image.go", Old: "w.cfg.ScrubSums.CheckSnapshot(ctx, snap)", New: "snap"},
-		"TestCloneChecksSource":  {File: "internal/storage/snapshot/shared.go", Old: "shared := false", New: "shared := true"},
+		"TestSingleFaults":               {File: daemon + "verifier/steps.go", Old: "if e.digestsDecide(", New: "if !e.digestsDecide("},
+		"TestEditedPrimaryIsNotReverted": {File: daemon + "verifier/remember.go", Old: " && !e.cfg.ScrubSums.Edited()", New: ""},
+		"TestEditedImageWins":            {File: "internal/storage/scrubsums/store.go", Old: ", l.imagesEdited():", New: ":"},
+		"TestBackupChecksSource":         {File: daemon + "archiver/image.go", Old: "w.cfg.ScrubSums.CheckSnapshot(ctx, snap)", New: "snap"},
+		"TestCloneChecksSource":          {File: "internal/storage/snapshot/shared.go", Old: "shared := false", New: "shared := true"},
 	} {
 		t.Run(test, func(t *testing.T) { testutil.DetectsIn(t, testutil.TierAll, p, "-run=^"+test+"$") })
 	}

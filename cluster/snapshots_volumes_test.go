@@ -147,7 +147,7 @@ func TestVerifyVolumes(t *testing.T) {
 	if spans := a.verdicts()["b"].Defect.Spans; len(spans) != 1 || spans[0].Off != size+mib {
 		t.Errorf("the difference is at %v", spans)
 	}
-	a.awaitOutcomes(a.orderVerify(schema.VerifyRepair), "a repaired, b repaired")
+	a.awaitOutcomes(a.orderVerify(schema.VerifyForce), "a repaired, b repaired")
 	b.awaitOnDisk(".wal", 0, filled('W', walSize))
 	damage()
 	a.orderLayout(a.layout().Remove("wal"))

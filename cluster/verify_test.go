@@ -250,7 +250,7 @@ func TestVerifyHandoverInRepair(t *testing.T) {
 	})
 }
 
-// Two copies have no majority. A repair keeps the content of the primary; a full sync ends the difference, too.
+// Two copies have no majority. A forced repair keeps the content of the primary; a full sync ends the difference, too.
 func TestVerifyTie(t *testing.T) {
 	testutil.Long(t)
 	fakeTime(t, func(t *testing.T) {
@@ -258,7 +258,8 @@ func TestVerifyTie(t *testing.T) {
 		a, b := v.nodes[0], v.nodes[1]
 		b.flip(5 << 20)
 		a.verify(schema.VerifyCompare, "a different tie, b different tie")
-		a.verify(schema.VerifyRepair, "a repaired, b repaired")
+		a.verify(schema.VerifyRepair, undecided)
+		a.verify(schema.VerifyForce, "a repaired, b repaired")
 		if a.byteAt(5<<20) != 'A' || b.byteAt(5<<20) != 'A' {
 			t.Error("the primary has not won")
 		}

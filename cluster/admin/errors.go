@@ -18,8 +18,8 @@ const (
 	CodePrecondition  Code = "precondition"    // the present state does not allow the operation
 	CodeTimeout       Code = "timeout"         // the request may still be carried out
 	CodeWouldLoseData Code = "would-lose-data" // the operation could lose data, and the caller has not agreed to that; see Options.Yes
-	CodeDifferent     Code = "different"       // Verify has found a copy that differs or cannot be read
-	CodeIncomplete    Code = "incomplete"      // the result is stale or incomplete, as if Verify has not compared all copies
+	CodeDifferent     Code = "different"       // Verify has found a copy that differs, cannot be read, or has changed without a write
+	CodeIncomplete    Code = "incomplete"      // the result is stale or incomplete; for example, Verify has not compared all copies
 	CodeSalvaged      Code = "salvaged"        // the copy is finished, but its source has lost sectors, or can have wrong ones
 	CodeNoSpace       Code = "no-space"        // too few pools have room for the disks
 	CodeInvalid       Code = "invalid"         // an argument is wrong

@@ -14,10 +14,10 @@ import (
 // VerifyOptions are the options of Verify. A large disk needs a longer Timeout than the default.
 type VerifyOptions struct {
 	Options
-	// Repair writes the content of the majority to the ranges that differ. Without a majority the copy that agrees with
-	// the log wins, or else the primary. With Force the content of the primary always wins.
+	// Repair corrects the sectors for which a scrub checksum, the majority or the log tells the right content. It changes
+	// no other sector, and Verify then fails with CodeDifferent. With Force the content of the primary always wins.
 	Repair bool
-	// From names the member whose content always wins in a repair.
+	// From names the member whose content always wins in a repair. Only From and Force accept a change of all copies.
 	From string
 }
 
@@ -48,8 +48,9 @@ type Range struct {
 }
 
 // Verify runs a scrub: it compares the disks of all members at one log position while the device is in use. If a scrub
-// is running, it waits for that one. The error has CodeDifferent if a copy differs or cannot be read, else
-// CodeIncomplete if a member has not taken part. After CodeTimeout the scrub goes on.
+// is running, it waits for that one. The error has CodeDifferent if a copy differs or cannot be read, or
+// if all copies have changed without a write. Otherwise it has CodeIncomplete if a member has not taken part. After
+// CodeTimeout the scrub goes on.
 func (c *Client) Verify(ctx context.Context, res string, o VerifyOptions) (r VerifyResult, err error) {
 	r.Result, err = c.onResource(ctx, "verify", res, rules.Access{}, o.Options, func(ctx context.Context, s *control.Session) error {
 		copies, err := verifyops.Verify(ctx, s, o.Repair, o.From)

@@ -44,20 +44,13 @@ func TestAdviceVerify(t *testing.T) {
 			compare()
 		}, b, []string{"copy-changed"}},
 		{"no majority and no digest", func() {
-			a.QemuWrite(image, 7, 4096)
+			a.QemuWrite(image, 7, 0) // so the log decides
 			rig.Settle(a, b)
 			rig.Settle(a, third)
 			rig.FlipBit(t, disks[b], 78)
 			rig.FlipBit(t, disks[third], 79)
 			compare()
 		}, b, []string{"copies-differ"}},
-		{"all copies have changed", func() {
-			for _, disk := range disks {
-				rig.FlipBit(t, disk, size-1)
-			}
-			image[size-1] = rig.ReadFile(t, disks[a])[size-1]
-			rig.WantSaid(a, 0, "has changed without a write", "verify", "r0")
-		}, a, []string{"content-changed"}},
 		{"each verify is stopped", func() {
 			a.WaitFor("finds the copies overdue", func() bool {
 				a.SpoilLink("resource-r0/verify", fmt.Sprint(time.Now().UnixNano(), ",stop,"))
@@ -66,5 +59,18 @@ func TestAdviceVerify(t *testing.T) {
 			})
 		}, a, []string{"verify-overdue"}},
 	})
+
+	// The advice does not accept a change of all copies; only --from does.
+	a.Adm("set-verify-interval", "r0", "0")
+	a.Adm("verify", "r0")
+	for _, disk := range disks {
+		rig.FlipBit(t, disk, size-1)
+	}
+	image[size-1] = rig.ReadFile(t, disks[a])[size-1]
+	rig.WantSaid(a, rig.VerifyDifferent, "has changed without a write", "verify", "r0")
+	rig.WantSaid(a, rig.VerifyDifferent, "--from HOST", "verify", "r0", "--repair")
+	operator.Tells(a, "content-changed")
+	rig.WantSaid(a, 0, "has accepted", "verify", "r0", "--repair", "--from=hosta")
+	operator.IsFine(c)
 	rig.EqualDisks(t, image, a, disks)
 }

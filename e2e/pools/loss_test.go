@@ -25,7 +25,7 @@ func TestPoolMoveKeepsData(t *testing.T) {
 		t.Error("the failed rehearsal is not recorded")
 	}
 	rig.WantSaid(a, 1, "is no member", "verify", "r0", "--repair", "--from=hostx")
-	_, choice, _ := strings.Cut(a.Adm("verify", "r0", "--repair"), "to choose those of hostb, on hosta: marsadm ")
+	_, choice, _ := strings.Cut(a.Adm("verify", "r0", "--repair", "--from=hosta"), "to choose those of hostb, on hosta: marsadm ")
 	choice, _, _ = strings.Cut(choice, "\n")
 	rig.WantSaid(b, 1, "only the primary", strings.Fields(choice)...)
 	rig.WantSaid(a, 0, "1 of 1 kept sectors", strings.Fields(choice)...)

@@ -136,7 +136,7 @@ func TestReleasedScrubChecksums(t *testing.T) {
 			reloadTo(a, version)
 			a.Primary()
 		}
-		// Without checksums the primary's content would win.
+		// Without checksums this release would repair nothing, and an earlier one would keep the flipped bit.
 		repairsPrimary := func(off int64) {
 			rig.FlipBit(t, disks[a], off)
 			a.Adm("verify", "r0", "--repair")

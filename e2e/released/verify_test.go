@@ -106,3 +106,23 @@ func TestReleasedGoBackInVerify(t *testing.T) {
 		})
 	}
 }
+
+// TestReleasedPrimaryLeavesTie: a primary of version 0.7 does not win a tie in a repair that today's marsadm requests.
+// Today's programs restore the sectors that a repair of 0.7 has overwritten in a tie.
+func TestReleasedPrimaryLeavesTie(t *testing.T) {
+	testutil.Long(t)
+	t.Parallel()
+	a, b, disks := pairOfVersion(t, "ed89397", 2*rig.MiB)
+	image := rig.ReadFile(t, disks[a])
+	reloadTo(b, current)
+	rig.FlipBit(t, disks[a], rig.MiB)
+	rig.WantSaid(b, rig.VerifyDifferent, "--from HOST", "verify", "r0", "--repair")
+	rig.Same(t, "the disk of the secondary", rig.ReadFile(t, disks[b]), image)
+
+	_, choice, _ := strings.Cut(a.Adm("verify", "r0", "--repair"), "to choose those of hostb, on hosta: marsadm ")
+	choice, _, _ = strings.Cut(choice, "\n")
+	reloadTo(a, current)
+	a.Primary()
+	rig.WantSaid(a, 0, "1 of 1 kept sectors", strings.Fields(choice)...)
+	rig.EqualDisks(t, image, a, disks)
+}

@@ -223,8 +223,8 @@ func TestVerifyUnreadableSector(t *testing.T) {
 	rig.EqualDisks(t, image, b, disks)
 }
 
-// TestVerifyTwoMembers: two members have no majority. At first both are reported, and a repair keeps the content of the
-// primary. Afterwards the remembered digests tell the right copy.
+// TestVerifyTwoMembers: two members have no majority. At first both are reported, and a repair needs
+// --from. Afterwards the remembered digests tell the right copy.
 func TestVerifyTwoMembers(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
@@ -235,7 +235,8 @@ func TestVerifyTwoMembers(t *testing.T) {
 	rig.FlipBit(t, disks[b], 40*rig.MiB) // in a hole of the primary
 	runVerify(b, rig.VerifyDifferent, differentAt(40*rig.MiB)+", "+differentAt(40*rig.MiB))
 	operator.Tells(a, "copies-differ")
-	runVerify(b, rig.VerifyEqual, "repaired, repaired", "--repair")
+	rig.WantSaid(b, rig.VerifyDifferent, "--from HOST", "verify", "r0", "--repair")
+	runVerify(b, rig.VerifyEqual, "repaired, repaired", "--repair", "--from=hosta")
 	runVerify(b, rig.VerifyEqual, "equal, equal")
 	rig.FlipBit(t, disks[a], 41*rig.MiB)
 	runVerify(b, rig.VerifyDifferent, differentAt(41*rig.MiB)+", equal")
@@ -266,7 +267,7 @@ func TestRewindAfterRepair(t *testing.T) {
 	b.Adm("set-retention", "r0", "1h")
 	b.Adm("mark", "r0", "before")
 	rig.FlipBit(t, disks[b], 5*rig.MiB)
-	runVerify(b, rig.VerifyEqual, "repaired, repaired", "--repair")
+	runVerify(b, rig.VerifyEqual, "repaired, repaired", "--repair", "--from=hosta")
 	for _, step := range []struct {
 		node *rig.Node
 		args string

@@ -16,13 +16,13 @@ var VerifyConditions = []Row{
 	{"content-changed", Warning, "", "the copy of {member} has changed without a write in {ranges}",
 		"its disk has corrupted these data, or another program has written there. " +
 			"The action restores the content that the last scrub has confirmed. " +
-			"If all members take part and none has that content, the action accepts the change",
+			"If no member has that content, it changes nothing: check these data, and write them again or accept them with --from {member}",
 		"marsadm verify --repair {res}", "{host}"},
 	{"copies-differ", Critical, "",
 		"the copies of {members} differ in {ranges}, and no majority tells which one is right",
 		"after a handover, applications would read different data there. " +
-			"The action keeps the copy that agrees with the log, or else that of the primary {primary}. " +
-			"To keep that of another member, add --from HOST",
+			"The action repairs the sectors that the log decides, and changes no other. " +
+			"If a difference remains, add --from HOST, which overwrites the other copies with that of HOST",
 		"marsadm verify --repair {res}", "{host}"},
 	{"copy-unreadable", Critical, "", "the copy of {member} {defect}",
 		"as primary, {member} would depend on a replica to read these ranges. " +

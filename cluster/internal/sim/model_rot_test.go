@@ -104,7 +104,7 @@ func (m *model) checkRightCopy() {
 	}
 }
 
-// repair runs a repair. If that chooses the wrong copy, the command that it prints has to bring the right one back.
+// repair runs a repair, which must keep a right copy. If it cannot tell which one that is, the administrator names it.
 func (m *model) repair() {
 	m.await(20*time.Second, func() bool { return m.corruption == nil || m.unhealthy() == "" })
 	m.checkRightCopy()
@@ -120,8 +120,9 @@ func (m *model) repair() {
 		m.checkUndo(c, right)
 	}
 	repaired := func() bool { return len(m.rightCopies()) == len(m.members()) }
-	if choice := regexp.MustCompile("verify r --from " + right.name + " --kept [0-9]+").FindString(c.text); choice != "" && !repaired() {
-		m.run(c.on, 0, strings.Fields(choice)...)
+	m.checkRightCopy()
+	if c.code == adm.ExitDifferent && strings.Contains(c.text, "--from HOST") {
+		c = m.run(c.on, 0, "verify", string(res), "--repair", "--from", right.name)
 	}
 	if ok := m.await(5*time.Second, repaired); !ok && c.code == adm.ExitDone && len(m.rightCopies()) > 0 {
 		m.w.violation("verify", "%q has not repaired the block at %d: %s", c, m.corruption.addr, c.text)

@@ -75,12 +75,9 @@ func (w *world) verifyAtEnd() {
 	}
 }
 
-// repairFlippedBit changes one bit of a disk. Of two members it chooses the secondary, because the primary wins a tie.
+// repairFlippedBit changes one bit of a disk. The scrub before it has stored the checksums that tell the intact copy.
 func (w *world) repairFlippedBit(members []*node) {
 	r, primary := w.rng(0x666c6970), w.primary()
-	if len(members) == 2 {
-		members = slices.DeleteFunc(members, func(n *node) bool { return n == primary })
-	}
 	odd := members[r.IntN(len(members))]
 	want, err := w.readDisks(odd.files())
 	if err != nil {

@@ -3,8 +3,8 @@ package schema
 // Scrubs, which compare the copies of a resource.
 var (
 	Verify = ofResource("resource-R/verify", verifyOrder, marsdAnd("verify, verify-stop"), Ours,
-		"the last request for a scrub of R. The primary carries it out if TOKEN is higher than that in `verify-run`. A repair "+
-			"prefers the content of HOST")
+		"the last request for a scrub of R. The primary carries it out if TOKEN is higher than that in `verify-run`. In the mode `force` "+
+			"the content of HOST wins. Versions before 0.8 also let it win a tie, so the mode `repair` names no HOST")
 	VerifyInterval = ofResource("resource-R/verify-interval", setting, by("set-verify-interval"), Ours,
 		"the primary starts a scrub so many seconds after the last request; 0 or missing: never")
 	VerifyRunning = ofResource("resource-R/verify-run", verifyRun, marsd, Ours,
@@ -21,7 +21,7 @@ var (
 	VerifyOnly = ofMember("resource-R/actual-H/verify-only", jsonType[LogLengths]("JSON object"), marsd, Ours,
 		"logs of H that begin with so many bytes of scrub barriers. These count as no writes in a split brain")
 	RepairKept = ofMember("resource-R/actual-H/repair-kept", text, marsdAnd("cron"), Ours,
-		"the token of the last repair for which H has kept sectors whose correct content is undecided")
+		"the token of the last repair for which H has kept sectors whose correct content is undecided; only versions before 0.8 write it")
 	RepairUndoable = ofMember("resource-R/actual-H/repair-undo", jsonType[RepairUndo]("JSON object"), marsdAnd("cron"), Ours,
 		"whose overwritten sectors H has kept in its last repair, and why not all of them; since version 0.6")
 	RepairWaits = ofMember("resource-R/actual-H/repair-waits", text, marsd, Ours,

@@ -25,8 +25,8 @@ type VerifyMode string
 // The modes.
 const (
 	VerifyCompare VerifyMode = "compare"
-	VerifyRepair  VerifyMode = "repair" // compare, then write the content of the majority to the ranges that differ
-	VerifyForce   VerifyMode = "force"  // as VerifyRepair, but the content of the host of the request wins against a majority
+	VerifyRepair  VerifyMode = "repair" // compare, then repair the sectors whose right content is known
+	VerifyForce   VerifyMode = "force"  // as VerifyRepair, but the content of the host of the request always wins
 	VerifyStop    VerifyMode = "stop"   // stop the scrub that runs
 )
 
@@ -37,7 +37,7 @@ func (m VerifyMode) Repairs() bool { return m == VerifyRepair || m == VerifyForc
 type VerifyOrder struct {
 	Token VerifyToken
 	Mode  VerifyMode
-	Host  string // the primary at the time of the request, or the member that it names; its content wins a tie, also after a handover
+	Host  string // with VerifyForce: the member whose content wins, also after a handover; empty with VerifyRepair
 }
 
 func (o VerifyOrder) String() string { return joinFields(o.Token, o.Mode, o.Host) }

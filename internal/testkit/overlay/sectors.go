@@ -63,8 +63,8 @@ func sectorPatches() []Patch {
 			New: `|| mistaken("short-scan-counts", false, d.scanIsOutdated())`},
 		{File: daemon + "verifier/steps.go", Old: "if e.digestsDecide(", New: `if mistaken("digests-do-not-decide", false, true) && e.digestsDecide(`},
 		{File: daemon + "verifier/supplier.go", Old: "if x.pauses() {", New: `if mistaken("source-not-checked", true, x.pauses()) {`},
-		{File: daemon + "verifier/repair.go", Old: "r.kept.keepDecided(decided)",
-			New: `if mistaken("repair-without-undo", false, true) { r.kept.keepDecided(decided) }`},
+		{File: daemon + "verifier/repair.go", Old: "r.kept.keep(old.overwrittenBy(data))",
+			New: `if mistaken("repair-without-undo", false, true) { r.kept.keep(old.overwrittenBy(data)) }`},
 	}
 	for _, p := range patches {
 		dir := path.Dir(p.File)

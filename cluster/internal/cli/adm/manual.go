@@ -76,7 +76,7 @@ var exitMeanings = []struct {
 	{ExitDone, "Done."}, {ExitFailed, "Refused or failed. The error gives the cause, and the hint says what to do."},
 	{ExitUsage, "The command line is invalid."},
 	{ExitTimeout, "The awaited state was not reached within --timeout. A timeout is never reported as success."},
-	{ExitDifferent, "verify has found a copy that differs or is unreadable."},
+	{ExitDifferent, "verify has found a copy that differs, is unreadable, or has changed without a write."},
 	{ExitIncomplete, "verify has not compared all copies, or archive check has left out a branch."},
 	{ExitSalvaged, "backup, clone or restore has left out lost ranges."},
 }

@@ -13,7 +13,7 @@ import (
 )
 
 var (
-	optRepair   = switchOption(option{name: "repair", strict: true, help: "write the content of the majority to the ranges that differ"})
+	optRepair   = switchOption(option{name: "repair", strict: true, help: "correct the sectors whose right content is known"})
 	optFromHost = textOption(option{name: "from", value: "HOST", nonEmpty: true, strict: true, complete: hostNames,
 		help: "with --repair: the member with the right copy"})
 	optKept = textOption(option{name: "kept", value: "NUMBER", nonEmpty: true, strict: true,
@@ -26,12 +26,13 @@ func verifyVerbs() []verb {
 		help: "scrub: compare the disks of all members while the device is in use; --repair corrects them",
 		about: "Each member reads its disk at the same log position. The command waits for the result without a time " +
 			"limit unless --timeout is given; --watch shows the progress, --no-wait only starts it. Exit code 0: all " +
-			"copies are equal; 4: a copy differs or is unreadable; 5: a member was not compared. --repair writes the " +
-			"right content to the ranges that differ, also on the primary. That is the content that the last scrub " +
-			"found if the range was not written since, or else that of the majority. Without a majority, as with two " +
-			"members, the copy that agrees with the log wins, or else the primary. The repair keeps the overwritten " +
-			"sectors, and prints the command with --kept that chooses them instead. With --repair --force the " +
-			"primary always wins, and with --repair --from HOST that member.",
+			"copies are equal; 4: a copy differs or is unreadable, or all copies have changed without a write; 5: a " +
+			"member or a backup target was not compared. --repair writes the right content, also on the primary: that " +
+			"of the last scrub if the range was not written since, or else that of the majority, or else that of the " +
+			"copy that agrees with the log. If none of these decides, no copy changes, and the exit code is 4. With " +
+			"--repair --from HOST that member always wins, and with --repair --force the primary. Only these accept " +
+			"a change of all copies. The repair keeps the overwritten sectors, and prints the command with --kept " +
+			"that chooses them instead.",
 		example: "marsadm verify r0 --watch",
 		options: uses(optRepair, optFromHost, optKept, optWatch.withHelp("show the progress (2)")),
 		res:     oneRes, json: true, unlimited: true, each: verify,

@@ -28,6 +28,11 @@ func verifyRig(t *testing.T, verdicts map[string]schema.VerifyVerdict) *rig {
 			v.Order = state.Order.Token
 			_ = tree.Set(schema.Verified.Of("r0", host).To(v))
 		}
+		if agreed, ok := schema.VerifyAgreed.Of("r0").Lookup(tree); ok {
+			agreed.Order = state.Order.Token
+			agreed.Accepts = state.Order.Mode == schema.VerifyForce
+			_ = tree.Set(schema.VerifyAgreed.Of("r0").To(agreed))
+		}
 		_ = tree.Set(schema.VerifyRunning.Of("r0").To(schema.VerifyRun{Order: state.Order, Phase: schema.PhaseDone}))
 		return true
 	}
@@ -66,6 +71,37 @@ func TestVerifyResults(t *testing.T) {
 		}
 		if got := doc.Verify[0].Copies[2]; got.Outcome != string(c.c.Outcome) || got.Different != c.c.Defect.Bytes || len(got.Ranges) != len(c.c.Defect.Spans) {
 			t.Errorf("%+v is reported as %+v", c.c, got)
+		}
+	}
+}
+
+// A plain repair names no host whose content could win a tie. If a tie remains, it fails and asks for the right copy.
+func TestRepairOfTie(t *testing.T) {
+	t.Parallel()
+	defect := schema.Defect{Kind: schema.DefectTie, Bytes: 65536, Count: 1, Spans: schema.Spans{{Len: 65536}}}
+	tie := schema.VerifyVerdict{Outcome: schema.CopyDifferent, Defect: defect, Reason: schema.ReasonNotRepaired}
+	r := verifyRig(t, map[string]schema.VerifyVerdict{"hosta": tie, "hostb": tie, "hostc": tie})
+	res := r.run("verify", "r0", "--repair")
+	if res.code != ExitDifferent || !strings.Contains(res.err, "--from HOST") || r.verifyOrder().Host != "" {
+		t.Errorf("the request %v gives %+v", r.verifyOrder(), res)
+	}
+}
+
+// Equal copies that contradict their scrub checksum are no success, unless the command accepts the change.
+func TestVerifyOfChangedData(t *testing.T) {
+	t.Parallel()
+	equal := schema.VerifyVerdict{Outcome: schema.CopyEqual}
+	r := verifyRig(t, map[string]schema.VerifyVerdict{"hosta": equal, "hostb": equal, "hostc": equal})
+	must(t, r.tree().Set(schema.VerifyAgreed.Of("r0").To(schema.Agreement{Unmatched: schema.Spans{{Len: 65536}}})))
+	for args, exit := range map[string]int{
+		"verify r0":                  ExitDifferent,
+		"verify r0 --repair":         ExitDifferent,
+		"verify r0 --repair --force": ExitDone,
+	} {
+		res := r.run(strings.Fields(args)...)
+		saysEqual := strings.Contains(res.out, "copies of r0 are equal")
+		if res.code != exit || saysEqual != (exit == ExitDone) || !strings.Contains(res.err, "changed without a write") {
+			t.Errorf("%s: want exit %d, got %+v", args, exit, res)
 		}
 	}
 }

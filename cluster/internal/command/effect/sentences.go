@@ -98,7 +98,7 @@ var wordings = map[*schema.Row]struct{ on, off string }{
 
 var verifyWordings = map[schema.VerifyMode]string{
 	schema.VerifyCompare: "compare the copies of %s",
-	schema.VerifyRepair:  "compare the copies of %s, and overwrite what differs from the majority",
+	schema.VerifyRepair:  "compare the copies of %s, and overwrite what is proven wrong",
 	schema.VerifyForce:   "compare the copies of %s, and overwrite what differs from the chosen one",
 	schema.VerifyStop:    "stop the scrub of %s",
 }

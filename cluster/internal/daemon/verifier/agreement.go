@@ -6,6 +6,7 @@ import (
 
 	"mars/cluster/internal/storage/verify"
 	"mars/internal/format/schema"
+	"mars/internal/storage/extent"
 )
 
 // comparison is the result of one barrier.
@@ -23,18 +24,18 @@ func (c comparison) agreement(last schema.Agreement) schema.Agreement {
 	if c.hasAllCopies() {
 		a.Members = c.names()
 		a.Disputed = cover(c.diffs)
-		a.Accepts = c.run.Order.Mode.Repairs()
-	}
-	for _, m := range c.names() {
-		if a.Accepts || c.found[m].Outcome == schema.CopyRepaired {
-			a.Settled = append(a.Settled, m)
-		}
+		a.Accepts = c.run.Order.Mode == schema.VerifyForce
 	}
 	switch {
 	case c.run.Phase != schema.PhaseRecheck:
 		a.Unmatched = c.unmatched()
 	case last.Order == a.Order:
 		a.Unmatched = last.Unmatched
+	}
+	for _, m := range c.names() {
+		if a.Accepts || (c.found[m].Outcome == schema.CopyRepaired && len(a.Unmatched) == 0) {
+			a.Settled = append(a.Settled, m)
+		}
 	}
 	return a
 }
@@ -45,14 +46,29 @@ func (c census) hasAllCopies() bool {
 	return !slices.ContainsFunc(c.absent, func(a absentee) bool { return a.reason != schema.ReasonDelayed || len(c.participants) < 2 })
 }
 
-// unmatched returns ranges in which a copy has changed, although no other one was found right.
+// unmatched returns the first ranges in which a copy has changed, although no other one was found right.
 func (c comparison) unmatched() schema.Spans {
 	for _, m := range c.names() {
-		kind := c.found[m].Defect.Kind
-		isOverruled := kind != "" && kind != schema.DefectTie
-		if change := c.changes[m]; change.Kind != "" && !isOverruled {
-			return change.Spans
+		changed := extent.Ranges(c.changes[m].Spans)
+		for d := range c.diffs {
+			if changed.Overlaps(d.Range) && c.mayCorrect(m, d) {
+				changed = changed.Subtract(extent.Ranges{d.Range})
+				changed = changed[:min(len(changed), schema.MaxDefectSpans)]
+			}
+		}
+		if len(changed) > 0 {
+			return schema.Spans(changed)
 		}
 	}
 	return nil
+}
+
+// mayCorrect reports whether other copies overrule m in a difference, or a repair asks the log for it. A tie that the
+// log does not decide stays a difference.
+func (c comparison) mayCorrect(m string, d verify.Difference) bool {
+	winners := slices.Concat(d.Good, d.Most)
+	if len(winners) == 0 {
+		return c.run.Order.Mode == schema.VerifyRepair
+	}
+	return !slices.Contains(winners, m)
 }

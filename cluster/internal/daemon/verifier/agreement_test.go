@@ -19,11 +19,15 @@ func TestAgreement(t *testing.T) {
 		diffs  []verify.Difference
 		want   string // the defect of a; members; disputed; accepts; settled; unmatched
 	}{
-		"both have changed":   {schema.VerifyCompare, "", nil, ";[a b];;false;[];0+100"},
-		"a repair accepts":    {schema.VerifyRepair, "", nil, ";[a b];;true;[a b];0+100"},
-		"a copy is absent":    {schema.VerifyRepair, schema.ReasonUnreachable, nil, ";[];;false;[];0+100"},
-		"a copy is delayed":   {schema.VerifyCompare, schema.ReasonDelayed, nil, ";[a b];;false;[];0+100"},
-		"the other one is ok": {schema.VerifyCompare, "", []verify.Difference{byDigest}, "changed;[a b];0+100;false;[];"},
+		"both have changed":    {schema.VerifyCompare, "", nil, ";[a b];;false;[];0+100"},
+		"a plain repair":       {schema.VerifyRepair, "", nil, ";[a b];;false;[];0+100"},
+		"a forced one accepts": {schema.VerifyForce, "", nil, ";[a b];;true;[a b];0+100"},
+		"a tie":                {schema.VerifyCompare, "", []verify.Difference{chunk(0, "", "")}, "tie;[a b];0+100;false;[];0+100"},
+		"a tie is repaired":    {schema.VerifyRepair, "", []verify.Difference{chunk(0, "", "")}, "tie;[a b];0+100;false;[];"},
+		"wrong elsewhere, too": {schema.VerifyRepair, "", []verify.Difference{chunk(3, "b", "")}, "odd;[a b];300+100;false;[];0+100"},
+		"a copy is absent":     {schema.VerifyForce, schema.ReasonUnreachable, nil, ";[];;false;[];0+100"},
+		"a copy is delayed":    {schema.VerifyCompare, schema.ReasonDelayed, nil, ";[a b];;false;[];0+100"},
+		"the other one is ok":  {schema.VerifyCompare, "", []verify.Difference{byDigest}, "changed;[a b];0+100;false;[];"},
 	} {
 		x := comparison{run: running().Run, diffs: slices.Values(c.diffs)}
 		x.run.Order.Mode = c.mode

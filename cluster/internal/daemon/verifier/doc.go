@@ -15,7 +15,9 @@
 //     primary continues the run, with another barrier if the first one is not in its history.
 //   - No member delays a run for longer than Config.Timeout without making progress.
 //   - A repair writes the content that matches the scrub checksum, or else that of the majority, unless the request
-//     forces another. If there is neither, the copy that agrees with the log of the primary wins.
+//     forces another. If there is neither, the copy that agrees with the log of the primary wins. A sector
+//     that the log does not decide either is changed on no copy.
+//   - Only a forced repair accepts content that contradicts the scrub checksum on all copies.
 //   - A repair stores what it overwrites before it logs that range, or publishes that it has not.
 //   - A copy that was found wrong, and the copies that were made from it, never outvote an intact one.
 //   - A removed volume is never a difference. If it is removed while members read it, they read again at another

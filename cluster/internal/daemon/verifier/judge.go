@@ -175,9 +175,8 @@ func (d *defectBuilder) add(kind schema.DefectKind, found schema.VerifyToken, r 
 }
 
 // sources returns the members whose content repairs a range, in the order in which node, the primary, asks them. They
-// all have the same content. The list is empty if the request does not tell which content is right. absent: a member
-// was not compared, and could make a majority against the primary.
-func sources(order schema.VerifyOrder, node string, participants []string, d verify.Difference, absent bool) []string {
+// all have the same content. The list is empty if neither the request nor the comparison tells which content is right.
+func sources(order schema.VerifyOrder, node string, participants []string, d verify.Difference) []string {
 	preferred := slices.Contains(participants, order.Host) && !slices.Contains(d.Unreadable, order.Host)
 	switch {
 	case preferred && order.Mode == schema.VerifyForce && !slices.Contains(d.Good, order.Host):
@@ -188,14 +187,8 @@ func sources(order schema.VerifyOrder, node string, participants []string, d ver
 		return append([]string{node}, slices.DeleteFunc(slices.Clone(d.Good), func(m string) bool { return m == node })...)
 	case len(d.Good) > 0:
 		return d.Good
-	case len(d.Most) > 0:
-		return d.Most
-	case absent:
-		return nil
-	case preferred:
-		return []string{order.Host}
 	}
-	return nil
+	return d.Most
 }
 
 // cover returns at most schema.MaxSpans parts that contain all differences. It leaves out the widest gaps.
@@ -219,6 +212,21 @@ func cover(diffs verify.Differences) (list schema.Spans) {
 
 // A verdict belongs to the content. It passes to each copy that is made from that content, and counts in the next
 // scrub.
+
+// votesOf returns how the copy of m counts among the participants. A verdict has one kind for all its ranges, also for
+// its ties. So no copy counts as wrong in a range in which all participants have differed.
+func votesOf(m string, participants []string, before verdicts, copied bool) func(extent.Range) verify.Vote {
+	vote := voteOf(before[m], copied)
+	return func(r extent.Range) verify.Vote {
+		wasRight := func(other string) bool {
+			return !verifystate.HasWrongContent(before[other]) || !verifystate.Touches(before[other].Defect, r)
+		}
+		if !slices.ContainsFunc(participants, wasRight) {
+			return verify.Shared
+		}
+		return vote(r)
+	}
+}
 
 // voteOf returns how a copy with a verdict counts. copied: a move has just made it from another copy, or the reverse.
 func voteOf(before schema.VerifyVerdict, copied bool) func(extent.Range) verify.Vote {

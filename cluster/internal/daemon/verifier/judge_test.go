@@ -123,11 +123,9 @@ func TestSources(t *testing.T) {
 		"odd primary":              {repair, "a", "abc", "bc", "", "bc"},
 		"odd primary, forced":      {force, "a", "abc", "bc", "", "a"},
 		"unreadable, forced":       {force, "a", "abc", "bc", "a", "bc"},
-		"tie":                      {repair, "a", "ab", "", "", "a"},
-		"tie, a member is absent":  {repair, "a", "ab", "", "", ""},
-		"forced, one is absent":    {force, "a", "ab", "", "", "a"},
-		"majority, one is absent":  {repair, "a", "abc", "bc", "", "bc"},
-		"tie after a handover":     {repair, "b", "ab", "", "", "a"},
+		"tie":                      {repair, "a", "ab", "", "", ""},
+		"forced tie":               {force, "a", "ab", "", "", "a"},
+		"tie after a handover":     {repair, "b", "ab", "", "", ""},
 		"forced after a handover":  {force, "b", "abc", "bc", "", "a"},
 		"majority, new primary":    {repair, "c", "abc", "bc", "", "cb"},
 		"forced host is absent":    {force, "b", "bcd", "cd", "", ""},
@@ -135,10 +133,21 @@ func TestSources(t *testing.T) {
 		"no member can read":       {force, "a", "ab", "", "ab", ""},
 		"only the secondary reads": {repair, "a", "ab", "b", "a", "b"},
 	} {
-		got := sources(schema.VerifyOrder{Mode: c.mode, Host: "a"}, c.primary, letters(c.members), chunk(0, c.good, c.unreadable), strings.Contains(name, "absent"))
+		got := sources(schema.VerifyOrder{Mode: c.mode, Host: "a"}, c.primary, letters(c.members), chunk(0, c.good, c.unreadable))
 		if strings.Join(got, "") != c.want {
 			t.Errorf("%s: got %v, want %q", name, got, c.want)
 		}
+	}
+}
+
+// A copy that is wrong in one range keeps its vote in another range, in which it was part of a tie.
+func TestVoteInFormerTie(t *testing.T) {
+	wrong, tie := chunk(0, "a", ""), chunk(5, "", "")
+	c := census{participants: []participant{{name: "a"}, {name: "b"}}}
+	before := judge(running().Run, c, slices.Values([]verify.Difference{wrong, tie}), nil)
+	vote := votesOf("b", c.names(), before, false)
+	if vote(wrong.Range) != verify.Suspect || vote(tie.Range) != verify.Shared {
+		t.Errorf("the votes are %v where b is wrong, and %v in the tie", vote(wrong.Range), vote(tie.Range))
 	}
 }
 
@@ -157,7 +166,7 @@ func TestRepairOfManyRanges(t *testing.T) {
 	c := census{participants: []participant{{name: "a"}, {name: "b"}, {name: "c"}}}
 	pieces := planRepair(schema.VerifyOrder{Mode: schema.VerifyRepair, Host: "a"}, "a", nil, c, slices.Values(diffs))
 	if !slices.EqualFunc(slices.Collect(pieces), diffs, func(p piece, d verify.Difference) bool {
-		return p.Range == d.Range && (slices.Equal(p.from, d.Good) || (len(d.Good) == 0 && len(p.rivals) == 2))
+		return p.Range == d.Range && slices.Equal(p.from, d.Good) && p.contested == (len(d.Good) == 0)
 	}) {
 		t.Error("the pieces are not the differences")
 	}

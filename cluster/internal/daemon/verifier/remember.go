@@ -62,7 +62,7 @@ func (e *env) warnOfScrubSums(err error) {
 func publishChange(r *local.Replica, change schema.Defect) {
 	link := owned.By(r, schema.ContentChanged.Of(r.Res, r.Node))
 	if change.Kind != "" {
-		r.Log.Warn("this copy has changed without a write; marsadm verify --repair corrects or accepts that",
+		r.Log.Warn("this copy has changed without a write; marsadm status tells what to do",
 			"bytes", change.Bytes, "ranges", change.Spans.String())
 		link.Put(change)
 	} else if link.Read().State != schema.Missing {

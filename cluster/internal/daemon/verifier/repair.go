@@ -33,23 +33,20 @@ const (
 // piece is a part of a difference.
 type piece struct {
 	extent.Range
-	from    []string       // see sources
-	others  []string       // the other members that can read it
-	guesses bool           // from wins only because it is the primary
-	rivals  []string       // without a majority: the other members, which win where they agree with the log
-	logged  lastwrite.Sums // with rivals: the last writes, from the start of its repair on
+	from      []string       // see sources
+	others    []string       // the other members that can read it
+	contested bool           // it has no majority of verified copies, so the log decides first; see divide
+	damaged   bool           // a member cannot read all of it
+	logged    lastwrite.Sums // if it is contested: the last writes, from the start of its repair on
 }
 
 // planRepair divides the differences into pieces. node is the primary, and l its layout.
 func planRepair(order schema.VerifyOrder, node string, l volume.Layout, c census, diffs verify.Differences) iter.Seq[piece] {
 	return func(yield func(piece) bool) {
 		for d := range diffs {
-			p := piece{from: sources(order, node, c.names(), d, len(c.absent) > 0)}
+			p := piece{from: sources(order, node, c.names(), d), damaged: len(d.Unreadable) > 0}
 			p.others = slices.DeleteFunc(c.names(), func(m string) bool { return slices.Contains(p.from, m) || slices.Contains(d.Unreadable, m) })
-			if len(d.Good) == 0 && len(p.from) > 0 && order.Mode != schema.VerifyForce {
-				p.rivals = p.others
-				p.guesses = len(d.Most) == 0
-			}
+			p.contested = len(d.Good) == 0 && order.Mode != schema.VerifyForce
 			for _, s := range withoutHoles(l, d.Range) { // a member can still have a disk there
 				for off := s.Off; off < s.End(); off += repairPiece {
 					p.Range = extent.Between(off, min(off+repairPiece, s.End()))
@@ -62,13 +59,13 @@ func planRepair(order schema.VerifyOrder, node string, l volume.Layout, c census
 	}
 }
 
-// contested yields the ranges of the pieces with rivals, in groups of up to lastwrite.MaxBytes.
+// contested yields the ranges of the contested pieces, in groups of up to lastwrite.MaxBytes.
 func contested(pieces iter.Seq[piece]) iter.Seq[[]extent.Range] {
 	return func(yield func([]extent.Range) bool) {
 		var group []extent.Range
 		var bytes int64
 		for p := range pieces {
-			if len(p.rivals) == 0 {
+			if !p.contested {
 				continue
 			}
 			bytes += p.Len
@@ -121,7 +118,7 @@ func (e *env) repair(ctx context.Context, run schema.VerifyRun, c census, diffs 
 	var logged lastwrite.Sums
 	var loggedEnd int64 // of the group that logged is about
 	for p := range pieces {
-		if len(p.rivals) > 0 && p.Off >= loggedEnd {
+		if p.contested && p.Off >= loggedEnd {
 			group, _ := nextGroup() // it begins with p
 			logged, loggedEnd = r.lastWrites(ctx, c.names(), group), group[len(group)-1].End()
 		}
@@ -136,13 +133,14 @@ func (e *env) repair(ctx context.Context, run schema.VerifyRun, c census, diffs 
 
 // startJobs starts the jobs of a piece, at the rate of a scrub.
 func (r *repairer) startJobs(ctx context.Context, jobs *window.Window, p piece) error {
+	dependsOnSector := p.dependsOnSector()
 	for off, end := p.Off, p.End(); off < end; off = p.End() {
 		p.Range = extent.Between(off, min(end, off+repairJob-off%repairJob))
 		begin := time.Now()
 		if err := r.cfg.Room(); err != nil {
 			return err
 		}
-		hasSource := slices.ContainsFunc(p.from, func(m string) bool { return r.members.Failure(m) == nil })
+		hasSource := dependsOnSector || slices.ContainsFunc(p.from, func(m string) bool { return r.members.Failure(m) == nil })
 		if err := jobs.Go(r.job(p)); err != nil || !hasSource { // then one job reports the error for the whole piece
 			return err
 		}
@@ -157,17 +155,17 @@ func (r *repairer) startJobs(ctx context.Context, jobs *window.Window, p piece) 
 
 // job returns the job that repairs a piece of at most repairJob bytes.
 func (r *repairer) job(p piece) window.Job {
-	copies := 3 + len(p.others) // the new content, and those of readCopies
+	copies := 3 + len(p.others) // the new content, and those of divide or readCopies
 	var failure error
 	run := func(ctx context.Context) error {
 		if !device.LayoutOf(r.eng).HasVolumeIn(p.Off, p.Len) {
 			return nil // its volume was removed meanwhile
 		}
-		err := r.rewrite(ctx, p)
-		r.kept.noteLogged(p.Len)
-		if errors.Is(err, errCannotKeep) {
-			return err
+		parts, err := r.divide(ctx, p)
+		for _, part := range parts {
+			err = cmp.Or(err, r.rewrite(ctx, part))
 		}
+		r.kept.noteLogged(p.Len)
 		if err != nil {
 			failure = fmt.Errorf("repair offset %d: %w", p.Off, err)
 		}
@@ -176,10 +174,12 @@ func (r *repairer) job(p piece) window.Job {
 	return window.Job{Bytes: int64(copies) * p.Len, Run: run, Commit: func() error { r.first = cmp.Or(r.first, failure); return nil }}
 }
 
+// errUndecided is the result for a piece without a source. No copy is changed there.
+var errUndecided = errors.New("no majority, scrub checksum or log tells which copy is right")
+
 // rewrite logs a piece with the content of the first source that can deliver it.
 func (r *repairer) rewrite(ctx context.Context, p piece) error {
-	err := errors.New("no majority tells the right content; if a member was not compared, bring it back, " +
-		"or name the right member with --from")
+	err := errUndecided
 	for source := range p.from {
 		err = r.eng.Rewrite(ctx, p.Off, p.Len, func(ctx context.Context, data []byte, off int64, since logfile.Position) error {
 			return r.prepare(ctx, p, source, data, off, since)
@@ -193,42 +193,14 @@ func (r *repairer) rewrite(ctx context.Context, p piece) error {
 
 // prepare fills data with the new content from the source with an index, and keeps what that overwrites.
 func (r *repairer) prepare(ctx context.Context, p piece, source int, data []byte, off int64, since logfile.Position) error {
-	keeps := p.guesses || (len(p.others) > 0 && !r.kept.isFull())
-	if !keeps {
-		if err := r.read(ctx, p.from[source], p.from[source+1:], data, off, since); err != nil {
-			return err
-		}
-		return r.correct(ctx, p, data, off, since)
+	if len(p.others) == 0 || r.kept.isFull() {
+		return r.read(ctx, p.from[source], p.from[source+1:], data, off, since)
 	}
 	old, err := r.readCopies(ctx, p, source, off, len(data))
 	if err != nil {
 		return err
 	}
 	copy(data, old.copies[p.from[source]])
-	if err := r.correct(ctx, p, data, off, since); err != nil {
-		return err
-	}
-	guessed, decided := old.overwrittenBy(data, p)
-	r.kept.keepDecided(decided)
-	return r.kept.keepGuessed(guessed)
-}
-
-// correct replaces the sectors of data that the log contradicts by those of a rival that agrees with the log.
-func (r *repairer) correct(ctx context.Context, p piece, data []byte, off int64, since logfile.Position) error {
-	for _, m := range p.rivals {
-		contradicted := p.logged.Contradicted(data, off)
-		if contradicted == nil {
-			break
-		}
-		other := make([]byte, len(data))
-		if err := r.read(ctx, m, nil, other, off, since); err != nil {
-			return err
-		}
-		p.logged.Correct(data, other, off)
-		corrected := len(p.logged.Contradicted(data, off)) < len(contradicted)
-		if corrected && !p.guesses {
-			r.overruled.Store(true)
-		}
-	}
+	r.kept.keep(old.overwrittenBy(data))
 	return nil
 }

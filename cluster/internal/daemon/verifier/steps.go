@@ -229,7 +229,7 @@ func (e *env) compare(ctx context.Context, barrier schema.VerifyToken, c census)
 			return nil, &fetchError{p.source, err}
 		}
 		m := verify.Member{Name: p.name, Digests: digestStream{digests, p.source, &failed},
-			Vote: voteOf(before[p.name], copiedByMove(placement, p.name, e.r.Node)), Origin: e.origin(p.name, before[p.name])}
+			Vote: votesOf(p.name, c.names(), before, copiedByMove(placement, p.name, e.r.Node)), Origin: e.origin(p.name, before[p.name])}
 		if e.digestsDecide(before[e.r.Node]) {
 			m.Remembered = e.fetchTable(ctx, p, barrier, scrubsums.Remembered, &failed)
 			m.Scanned = e.fetchTable(ctx, p, barrier, scrubsums.Scanned, &failed)

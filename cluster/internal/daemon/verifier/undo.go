@@ -16,12 +16,9 @@ import (
 )
 
 // A repair can choose the wrong copy. So the primary first saves the sectors that differ, as each member has them. It
-// must save those for which it only guesses the right content. Of the others it saves what fits, and continues.
+// saves what fits, and continues.
 
-// errCannotKeep ends a repair.
-var errCannotKeep = errors.New("keep the content that the repair overwrites (--from HOST does without that)")
-
-// undoRoom decides how much a repair keeps of the sectors that it need not keep. All amounts are bytes.
+// undoRoom decides how much a repair keeps of the sectors that it overwrites. All amounts are bytes.
 type undoRoom struct {
 	spare    func(bytes int64) error // see Config.Spare
 	unlogged int64                   // what the repair has yet to log
@@ -53,7 +50,7 @@ type keeper struct {
 	mu      wait.Mutex
 	note    schema.RepairUndo
 	room    undoRoom
-	full    bool // only guesses are kept from now on
+	full    bool // nothing is kept from now on
 	created bool // the name of the file is durable
 }
 
@@ -99,22 +96,8 @@ func (k *keeper) missLocked(why error) {
 	k.r.Put(schema.RepairUndoable.Of(k.r.Res, k.r.Node).To(k.note))
 }
 
-// keepGuessed stores sectors durably.
-func (k *keeper) keepGuessed(o overwritten) error {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if len(o.Offsets) == 0 {
-		return nil
-	}
-	if err := k.store(o.encode(), o.losers); err != nil {
-		return fmt.Errorf("%w: %w", errCannotKeep, err)
-	}
-	k.r.Put(schema.RepairKept.Of(k.r.Res, k.r.Node).To(k.note.Order.String()))
-	return nil
-}
-
-// keepDecided stores sectors durably if they fit.
-func (k *keeper) keepDecided(o overwritten) {
+// keep stores sectors durably if they fit.
+func (k *keeper) keep(o overwritten) {
 	line := o.encode()
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -160,9 +143,6 @@ func (k *keeper) appendLine(path string, line []byte) (err error) {
 	if err != nil {
 		return err
 	}
-	if end-k.room.used > maxKeptFile {
-		return fmt.Errorf("%s has reached its limit of 1 GiB", path)
-	}
 	if _, err := f.WriteAt(line, end); err != nil {
 		return errors.Join(err, f.Truncate(end))
 	}
@@ -183,9 +163,8 @@ type contents struct {
 	before, after []byte
 }
 
-// overwrittenBy returns the sectors in which the copies of a piece differ from its new content: those for which the
-// repair only guesses, and the others.
-func (c contents) overwrittenBy(right []byte, p piece) (guessed, decided overwritten) {
+// overwrittenBy returns the sectors in which the copies differ from their new content.
+func (c contents) overwrittenBy(right []byte) (o overwritten) {
 	for at := 0; at+sectorSize <= len(right); at += sectorSize {
 		sector := func(content []byte) []byte { return content[at:][:sectorSize] }
 		var losers []string
@@ -197,13 +176,9 @@ func (c contents) overwrittenBy(right []byte, p piece) (guessed, decided overwri
 		if losers == nil || !bytes.Equal(sector(c.before), sector(c.after)) {
 			continue
 		}
-		if p.guesses && !p.logged.Confirms(sector(right), c.off+int64(at)) {
-			guessed.add(c, at, losers)
-		} else {
-			decided.add(c, at, losers)
-		}
+		o.add(c, at, losers)
 	}
-	return guessed, decided
+	return o
 }
 
 // add adds the sector at an index of the contents.
@@ -260,23 +235,16 @@ func (r *repairer) readCopies(ctx context.Context, p piece, source int, off int6
 	return c, err
 }
 
-// readOther adds the copy of a member that differs from the source. Only a guess fails without it. It reads no untrusted
-// backup node.
+// readOther adds the copy of a member that differs from the source. It reads no untrusted backup node.
 func (r *repairer) readOther(p piece, m string, to contents, read func(m string, spare []string) ([]byte, error)) error {
 	if !trust.MaySupply(r.r.Tree, r.r.Res, m) {
 		r.kept.miss(fmt.Errorf("%s is a backup node", m))
 		return nil
 	}
-	spare := p.from // they shorten the wait for m
-	if p.guesses {
-		spare = nil
-	}
-	data, err := read(m, spare)
+	data, err := read(m, p.from) // the sources shorten the wait for m
 	switch {
 	case err == nil:
 		to.copies[m] = data
-	case p.guesses:
-		return fmt.Errorf("%w: %w", errCannotKeep, err)
 	case errors.Is(err, context.Canceled):
 		return err
 	default:

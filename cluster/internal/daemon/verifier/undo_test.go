@@ -32,24 +32,21 @@ func TestUndoRoom(t *testing.T) {
 	}
 }
 
+// sectors returns one sector for each letter, filled with that letter.
+func sectors(fills string) (content []byte) {
+	for _, fill := range []byte(fills) {
+		content = append(content, bytes.Repeat([]byte{fill}, sectorSize)...)
+	}
+	return content
+}
+
 // Only sectors that differ are kept, and not those that a client has written while the copies were read.
 func TestOverwrittenSectors(t *testing.T) {
-	sectors := func(fills string) (content []byte) {
-		for _, fill := range []byte(fills) {
-			content = append(content, bytes.Repeat([]byte{fill}, sectorSize)...)
-		}
-		return content
-	}
 	right := sectors("rrr")
 	c := contents{off: 4096, copies: map[string][]byte{"a": right, "b": sectors("rxw")}, before: right, after: sectors("rrw")}
-	for _, guesses := range []bool{false, true} {
-		none, kept := c.overwrittenBy(right, piece{guesses: guesses})
-		if guesses {
-			none, kept = kept, none
-		}
-		isExact := slices.Equal(kept.Offsets, []int64{4096 + sectorSize}) && bytes.Equal(kept.Copies["b"], sectors("x"))
-		if none.Offsets != nil || !isExact || !slices.Equal(kept.losers, letters("b")) {
-			t.Errorf("guesses %v: the offsets %v and %v are kept of %v", guesses, kept.Offsets, none.Offsets, kept.losers)
-		}
+	kept := c.overwrittenBy(right)
+	isExact := slices.Equal(kept.Offsets, []int64{4096 + sectorSize}) && bytes.Equal(kept.Copies["b"], sectors("x"))
+	if !isExact || !slices.Equal(kept.losers, letters("b")) {
+		t.Errorf("the offsets %v are kept of %v", kept.Offsets, kept.losers)
 	}
 }

@@ -69,21 +69,12 @@ func (s Sums) Confirms(sector []byte, off int64) bool {
 	return known && sum == checksum(sector)
 }
 
-// Contradicted returns the offsets in p of the sectors that differ from their last write. p is the content at off.
-func (s Sums) Contradicted(p []byte, off int64) (list []int) {
-	for at := 0; at+SectorSize <= len(p); at += SectorSize {
-		if sum, known := s[off+int64(at)]; known && sum != checksum(p[at:][:SectorSize]) {
-			list = append(list, at)
+// KnowsAny reports whether the last write to any sector of a range is known.
+func (s Sums) KnowsAny(r extent.Range) bool {
+	for off := r.Off; len(s) > 0 && off < r.End(); off += SectorSize {
+		if _, known := s[off]; known {
+			return true
 		}
 	}
-	return list
-}
-
-// Correct replaces the sectors of p that the log contradicts, if other has their last write.
-func (s Sums) Correct(p, other []byte, off int64) {
-	for _, at := range s.Contradicted(p, off) {
-		if sector := other[at:][:SectorSize]; s.Confirms(sector, off+int64(at)) {
-			copy(p[at:], sector)
-		}
-	}
+	return false
 }

@@ -33,15 +33,11 @@ func tellKept(s *control.Session, order schema.VerifyOrder, copies []verifyrepor
 		if undo.Partial != "" {
 			s.Warn("%s has not kept all that the repair has overwritten: %s", keeper.Host, status.Printable(undo.Partial))
 		}
-		guessed := schema.RepairKept.Of(s.Res, keeper.Host).Is(s.Tree, order.Token.String())
-		if guessed {
-			s.Inform("no majority and no log has decided some sectors, so %s has won; %s keeps what was overwritten", order.Host, keeper.Host)
-		} else if len(undo.Members) > 0 {
+		if len(undo.Members) > 0 {
 			s.Inform("%s keeps the sectors that were overwritten", keeper.Host)
 		}
 		for _, c := range copies {
-			lostGuess := guessed && c.Host != order.Host && c.Outcome != schema.CopySkipped
-			if lostGuess || slices.Contains(undo.Members, c.Host) {
+			if slices.Contains(undo.Members, c.Host) {
 				s.Inform("to choose those of %s, on %s: marsadm verify %s --from %[1]s --kept %[4]v", c.Host, keeper.Host, s.Res, order.Token)
 			}
 		}

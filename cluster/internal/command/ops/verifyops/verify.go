@@ -28,8 +28,8 @@ import (
 )
 
 // Verify requests a scrub of all copies, or joins the one that runs, and waits for its result. It returns an error with
-// the code Different or Incomplete unless all copies are equal. The copies are nil if it has not waited. from is the
-// member whose content a repair keeps; "": the majority.
+// the code Different or Incomplete unless all copies are equal and match their scrub checksums. The copies are nil if it
+// has not waited. from is the member whose content a repair keeps; "": a repair follows only evidence.
 func Verify(ctx context.Context, s *control.Session, repair bool, from string) ([]verifyreport.Copy, error) {
 	mode := schema.VerifyCompare
 	switch {
@@ -81,7 +81,10 @@ func OrderVerify(ctx context.Context, s *control.Session, mode schema.VerifyMode
 		return order, err
 	}
 	state := verifystate.Read(c.Tree, s.Res)
-	order = schema.VerifyOrder{Token: state.NextToken(c.Now), Mode: mode, Host: cmp.Or(from, c.Designated())}
+	order = schema.VerifyOrder{Token: state.NextToken(c.Now), Mode: mode}
+	if mode != schema.VerifyRepair { // a plain repair prefers no copy
+		order.Host = cmp.Or(from, c.Designated())
+	}
 	if mode == schema.VerifyForce {
 		s.Warn("where the copies differ, the content of %s replaces that of the others, even if they are the majority", order.Host)
 	}
@@ -187,7 +190,7 @@ func reportVerify(s *control.Session, order schema.VerifyOrder) ([]verifyreport.
 		}
 		s.Inform("%s: %s", one.Host, status.Printable(one.Text))
 	}
-	warnUnmatched(s, order)
+	unmatchedErr := reportUnmatched(s, order)
 	tellKept(s, order, copies)
 	switch {
 	case len(different) > 0:
@@ -196,17 +199,24 @@ func reportVerify(s *control.Session, order schema.VerifyOrder) ([]verifyreport.
 		if !slices.ContainsFunc(different, hasSource) {
 			hint = fmt.Sprintf("no reachable member has these sectors; bring absent members back, or see marsadm why %s for the lost ranges", s.Res)
 		} else if tie && len(uncompared) > 0 {
-			hint = fmt.Sprintf("there is no majority without %s; repeat the scrub when all members take part", strings.Join(uncompared, ", "))
+			hint = fmt.Sprintf("there is no majority without %s; repeat the scrub when all members take part, or %s",
+				strings.Join(uncompared, ", "), choiceHint(s))
+		} else if tie && order.Mode == schema.VerifyRepair {
+			hint = "the repair has changed no copy where it could not tell the right one; " + choiceHint(s)
 		} else if order.Mode.Repairs() {
 			hint = "look for errors of the disk with dmesg on that host; a disk that fails again needs to be replaced"
 		} else if tie {
-			hint = fmt.Sprintf("there is no majority; marsadm verify --repair %s keeps the copy that agrees with the log, "+
-				"or else the content of the primary %s; --from HOST names the right copy",
-				s.Res, c.Designated())
+			hint = fmt.Sprintf("there is no majority; marsadm verify --repair %s repairs the sectors that the log decides, "+
+				"and leaves the others until --from HOST names the right copy", s.Res)
 		} else if slices.ContainsFunc(copies, hasChanged) {
 			hint = fmt.Sprintf("marsadm verify --repair %s restores the content that was verified last; --from HOST chooses another copy", s.Res)
 		}
+		if unmatchedErr != nil {
+			s.Warn("%v", unmatchedErr)
+		}
 		return copies, refusal.Different.New(hint, "copies differ or are unreadable: %s", strings.Join(different, ", "))
+	case unmatchedErr != nil:
+		return copies, unmatchedErr
 	case len(uncompared) > 0:
 		return copies, refusal.Incomplete.New(fmt.Sprintf("marsadm status %s shows the state of the members", s.Res),
 			"copies were not compared: %s", strings.Join(uncompared, ", "))
@@ -219,14 +229,26 @@ func hasChanged(c verifyreport.Copy) bool {
 	return c.Defect != nil && c.Defect.Kind == schema.DefectChanged
 }
 
-// warnUnmatched warns if a finished scrub has found no copy with the scrub checksum of a range.
-func warnUnmatched(s *control.Session, order schema.VerifyOrder) {
+// choiceHint tells how to decide a tie.
+func choiceHint(s *control.Session) string {
+	return fmt.Sprintf("find out which copy is right, and overwrite the others with marsadm verify --repair %s --from HOST", s.Res)
+}
+
+// reportUnmatched returns an error if a finished scrub has found no copy with the scrub checksum of a range. It only
+// warns if the request has accepted that change.
+func reportUnmatched(s *control.Session, order schema.VerifyOrder) error {
 	a := schema.VerifyAgreed.Of(s.Res).Get(s.Tree)
-	if a.Order != order.Token || len(a.Unmatched) == 0 {
-		return
+	if a.Order < order.Token || len(a.Unmatched) == 0 {
+		return nil
 	}
-	s.Warn("%s has changed without a write in %s, and no compared copy has the content that was verified last; check these data",
-		s.Res, finding.SpansText(s.Tree, s.Res, a.Unmatched))
+	ranges := finding.SpansText(s.Tree, s.Res, a.Unmatched)
+	if a.Accepts && order.Mode == schema.VerifyForce {
+		s.Warn("%s has changed without a write in %s; the repair has accepted the content of %s", s.Res, ranges, order.Host)
+		return nil
+	}
+	hint := fmt.Sprintf("check these data, and write them again from a backup. To accept them as they are, "+
+		"run marsadm verify --repair %s --from HOST while all members take part", s.Res)
+	return refusal.Different.New(hint, "its data has changed without a write in %s, and no compared copy has the content that was verified last", ranges)
 }
 
 // StopVerify stops the scrub that is pending or running. What it has found or repaired stays.
