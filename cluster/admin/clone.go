@@ -24,7 +24,7 @@ type CloneOptions struct {
 // Clone makes an independent resource in pools, with all volumes as of a recovery point that this node has. This node
 // needs a pool, and becomes the primary. The clone has no device until all its replicas have the data. A repetition
 // continues an interrupted call, and refuses a complete clone with CodeExists. With CodeSalvaged the clone exists, and
-// has lost sectors.
+// has lost sectors, or can have wrong blocks. The present content of a member that lags needs Yes.
 func (c *Client) Clone(ctx context.Context, res, clone string, o CloneOptions) (Result, error) {
 	q := pool.Request{Copies: cmp.Or(o.Copies, len(o.Nodes), 2), Pool: o.Pool, Spread: o.Spread, Nodes: o.Nodes}
 	return c.onResource(ctx, "clone", res, rules.Access{Mounted: true}, o.Options, func(ctx context.Context, s *control.Session) error {

@@ -26,9 +26,12 @@ type Difference struct {
 }
 
 // Apply creates, enlarges and sets what a cluster.yaml describes: voters, defaults and resources. It runs on any node,
-// checks the whole file first, and deletes nothing. Force only allows a shorter retention or archive. The timeout
+// checks the whole file first, and deletes nothing. Force allows a shorter retention or archive. The timeout
 // counts for each resource, and a failure of one does not stop the others. Several goroutines call the observer, one at
 // a time.
+//
+// A new resource that may have data in a backup target or on an unreachable node needs Yes, and so does the removal of
+// a mount below units.
 func (c *Client) Apply(ctx context.Context, file []byte, o Options) (ApplyResult, error) {
 	return c.converge(ctx, "apply", o, func(s *control.Session) ([]desiredops.Outcome, error) { return desiredops.Apply(ctx, s, file) })
 }
@@ -88,6 +91,8 @@ type RestoreAllOptions struct {
 // RestoreAll makes each resource of a backup target that the cluster lacks, with its settings and a replica on this
 // node. It also fills those that were never written, and leaves out those that were deleted. A cluster that has never
 // had defaults or voters also gets these. Failures and the observer are as for Apply.
+//
+// An unproven choice among directories needs Yes. Without Yes, data that stays unrestored gives CodeIncomplete.
 func (c *Client) RestoreAll(ctx context.Context, target string, o RestoreAllOptions) (ApplyResult, error) {
 	src := archiveops.Source{Target: archiveops.Target{Name: target, KeyFile: o.KeyFile, CredentialsFile: o.CredentialsFile},
 		Resource: o.Resource, At: o.At, StoredBefore: o.StoredBefore, Drill: o.Rehearsal}

@@ -9,6 +9,8 @@
 //   - Every error is an [*Error] with a [Code]. An operation that its checks refuse has changed nothing.
 //   - An operation that would destroy data as a side effect, or make it unreachable, is refused with
 //     [CodeWouldLoseData] unless [Options.Yes] is set. That lifts no limit, such as [FailoverOptions.MaxLoss].
+//   - A result that is known to be stale or incomplete is an error unless [Options.Yes] is set: [CodePrecondition] before
+//     the work, [CodeIncomplete] after it. One that lacks blocks, or can have wrong ones, is always [CodeSalvaged].
 //   - An operation that has been carried out succeeds when it is repeated in the state that it has left. One that was
 //     interrupted is finished by repeating it. [Client.Invalidate], a finished [Client.Verify] and the operations
 //     with a temporary snapshot start over each time, and [Client.TakeSnapshot] and [Client.Clone] refuse a name that exists.

@@ -56,6 +56,8 @@ func (c *Client) FailoverFrom(ctx context.Context, nodes string, o NodeOptions) 
 
 // Drain hands over all primary roles of nodes, and returns an error unless they may be switched off. Until Failback,
 // also after an error, they get no new replica, and their copies are not replaced.
+//
+// Without Yes, a desired archive that would stall gives CodeIncomplete.
 func (c *Client) Drain(ctx context.Context, nodes string, o NodeOptions) (NodeResult, error) {
 	return c.onNodes(ctx, "drain", nodes, o, (*nodeops.Run).Drain)
 }

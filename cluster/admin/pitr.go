@@ -27,7 +27,8 @@ func (c *Client) SetRetention(ctx context.Context, res string, r Retention, o Op
 }
 
 // SetProtection sets whether this node protects its recovery window and its snapshots against all requests of other
-// nodes. It needs a retention without MaxSize, on a secondary.
+// nodes. It needs a retention without MaxSize, on a secondary. Ending a protection that holds back such a request needs
+// Yes.
 func (c *Client) SetProtection(ctx context.Context, res string, on bool, o Options) (Result, error) {
 	return c.set(ctx, setting.Protection.Row, res, o, func(ctx context.Context, s *control.Session) error {
 		return pitrops.SetProtection(ctx, s, on)
@@ -35,7 +36,7 @@ func (c *Client) SetProtection(ctx context.Context, res string, on bool, o Optio
 }
 
 // Mark creates a named restore point, which all members know, at the present position of this node. It always waits for
-// marsd.
+// marsd. While the designated primary does not answer, it needs Yes.
 func (c *Client) Mark(ctx context.Context, res, name string, o Options) (Result, error) {
 	return c.onResource(ctx, "mark", res, rules.Access{DisklessClients: true}, o, func(ctx context.Context, s *control.Session) error {
 		return pitrops.SetRestorePoint(ctx, s, name)
@@ -62,6 +63,8 @@ type Rewound struct {
 
 // Rewind rolls a resource back to a point in time; see SnapshotOptions.At. This node has to be the primary, and its
 // device closed. The recovery point can be on any member. If ctx or the timeout ends first, marsd undoes the rollback.
+//
+// With CodeSalvaged the rollback is done, but has left out lost ranges.
 func (c *Client) Rewind(ctx context.Context, res, to string, o Options) (r Rewound, err error) {
 	r.Result, err = c.onResource(ctx, "rewind", res, rules.Access{}, o, func(ctx context.Context, s *control.Session) error {
 		done, err := pitrops.Rewind(ctx, s, to)

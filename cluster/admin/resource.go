@@ -54,17 +54,23 @@ func (c *Client) withDisk(ctx context.Context, name, res string, o DiskOptions,
 
 // CreateResource makes a new resource of a disk, with its present content. This node becomes the primary. The device
 // appears shortly afterwards: see Wait. The resource gets the defaults of the cluster that one copy allows: see Apply.
+//
+// A size that truncates the file system, an image such as qcow2, or an unfinished restore needs Yes.
 func (c *Client) CreateResource(ctx context.Context, res string, o DiskOptions) (Result, error) {
 	return c.withDisk(ctx, "create-resource", res, o, desiredops.CreateResource)
 }
 
 // JoinResource makes a disk of this node a replica. The content of the disk is lost. It returns when the initial sync
 // has been requested: see Wait.
+//
+// A disk with data needs Yes, unless it is the former disk of this replica, or was seeded from the primary.
 func (c *Client) JoinResource(ctx context.Context, res string, o DiskOptions) (Result, error) {
 	return c.withDisk(ctx, "join-resource", res, o, replicaops.JoinResource)
 }
 
 // LeaveResource removes a host from a resource. The host has to be down: see Down. Its disk stays as it is.
+//
+// It needs Yes if snapshots would be lost, or recovery points, writes or intact blocks that no other member has.
 func (c *Client) LeaveResource(ctx context.Context, res string, o Options) (Result, error) {
 	return c.onResource(ctx, "leave-resource", res, rules.Access{Ends: true}, o, replicaops.LeaveResource)
 }
@@ -77,8 +83,8 @@ type DeleteOptions struct {
 
 // DeleteResource deletes the links and logs of a resource without members. With Force it may have members.
 //
-// Members with replicas in pools need no Force, and their disks are deleted. An unreachable one deletes them when it is
-// back.
+// Members with replicas in pools need no Force, and their disks are deleted. The loss of their data needs Yes. An
+// unreachable one deletes them when it is back.
 func (c *Client) DeleteResource(ctx context.Context, res string, o DeleteOptions) (Result, error) {
 	return c.onResource(ctx, "delete-resource", res, rules.Access{AnyResource: true, Ends: true, Deletes: true},
 		o.Options, func(ctx context.Context, s *control.Session) error {
@@ -94,6 +100,8 @@ type InvalidateOptions struct {
 
 // Invalidate discards the replica of a secondary, and copies from the primary what differs. It returns when the full
 // resync has been requested. Each call starts a new one.
+//
+// It needs Yes to discard snapshots, the recovery window, or data that no other member has, as in a split brain.
 func (c *Client) Invalidate(ctx context.Context, res string, o InvalidateOptions) (Result, error) {
 	return c.onResource(ctx, "invalidate", res, rules.Access{}, o.Options, func(ctx context.Context, s *control.Session) error {
 		return replicaops.Invalidate(ctx, s, o.Full)
@@ -110,7 +118,8 @@ type ResizeOptions struct {
 	KeepContent bool
 }
 
-// Resize enlarges a resource, or one of its volumes, whose disks have grown. It runs on the primary.
+// Resize enlarges a resource, or one of its volumes, whose disks have grown. It runs on the primary. It needs Yes to
+// zero a part that the file system on the disk claims.
 //
 // With replicas in pools it runs on any member of the cluster, and enlarges their disks first. It needs a primary.
 func (c *Client) Resize(ctx context.Context, res string, o ResizeOptions) (Result, error) {

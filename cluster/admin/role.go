@@ -113,6 +113,7 @@ type FailoverReport struct {
 // The caller has to make sure that an unreachable primary does not serve clients any more, or accept a split brain.
 //
 // No role changes before all resources are checked. A replica on a branch that has lost an earlier failover is refused.
+// If no answering member has followed the primary up to its failure, it needs MaxLoss or Yes.
 // A dry run waits until it knows which members answer.
 func (c *Client) Failover(ctx context.Context, resources []string, o FailoverOptions) (result FailoverResult, err error) {
 	var a rules.Access

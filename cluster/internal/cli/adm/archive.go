@@ -59,22 +59,22 @@ func archiveVerbs() []verb {
 	return []verb{{
 		name: "backup", args: "RES TARGET", suggestFor: "send backup-create",
 		help: "back up the current content to a directory or s3://BUCKET/PREFIX",
-		about: "The backup covers all volumes at one point in time, and clients keep running. Later backups from " +
-			"this host to the same backup target are incremental. To find the changes, the host keeps a hidden " +
-			"snapshot, which set-archive RES TARGET off deletes. A bucket needs --key or --no-encryption, and " +
-			"--credentials or the AWS_* variables. Backups are kept until you run archive prune TARGET SPAN. --force " +
-			"implies --full and --create, and accepts a host that lags.",
+		about: "The backup covers all volumes at one point in time, and clients keep running. Later backups from this host " +
+			"to the same backup target are incremental. To find the changes, the host keeps a hidden snapshot, which " +
+			"set-archive RES TARGET off deletes. A bucket needs --key or --no-encryption, and --credentials or the " +
+			"AWS_* variables. Backups are kept until you run archive prune TARGET SPAN. If the backup can lack flushed " +
+			"writes, the exit code is 5 unless you give --yes. --force implies --full, --create and --yes.",
 		example:  "marsadm backup r0 /backup",
 		options:  uses(targetOptions, optMaxAge),
 		complete: files,
 		res:      oneRes, min: 1, max: 1, unlimited: true, json: true, each: backup,
 	}, setVerb(setting.Archive, setArchive, verb{
 		help: "archive every write to a backup target, with a retention such as 7d",
-		about: "This host uploads a full image, and then the new writes after each --interval. Choose a secondary. " +
-			"While the backup target is unavailable, the writes queue in the recovery window of this host, so a host " +
-			"without retention gets a window of one hour. Named restore points are kept beyond the retention. " +
-			"--force implies --full, --create and --shorten. The value off uploads the last writes and stops " +
-			"archiving, but deletes nothing in the target.",
+		about: "This host uploads a full image, and then the new writes after each --interval. Choose a secondary. While " +
+			"the backup target is unavailable, the writes queue in the recovery window of this host, so a host without " +
+			"retention gets a window of one hour. Named restore points are kept beyond the retention. --force implies " +
+			"--full, --create and --shorten. The value off uploads the last writes and stops archiving, but deletes " +
+			"nothing in the target. It exits with 5 if the last writes can be missing.",
 		example:  "marsadm set-archive r0 s3://backups/mars 7d --daily 90 --key writer.key",
 		options:  uses(targetOptions, optDaily, optLock, optInterval, optShorten),
 		complete: files,
@@ -82,12 +82,14 @@ func archiveVerbs() []verb {
 	}), {
 		name: "restore", args: "TARGET DISK [NAME=DISK ...] | TARGET --as RES|--all", suggestFor: "receive recv recover backup-restore",
 		help: "restore from a backup target to disks, or to a new resource",
-		about: "A restore to disks needs neither marsd nor a cluster. Without --at it restores the newest recovery " +
-			"point. A file that does not exist is created, and a disk with data needs --force. --salvage lists the " +
-			"lost ranges, with exit code 6. After an interruption, repeat the command to resume. --as creates a " +
+		about: "A restore to disks needs neither marsd nor a cluster. Without --at it restores the newest recovery point. " +
+			"A file that does not exist is created, and a disk with data needs --force. --salvage lists the lost " +
+			"ranges, with exit code 6. A time after the end of an archive, or a recovery point that a scrub has " +
+			"flagged, needs consent (--yes). After an interruption, repeat the command to resume. --as creates a " +
 			"resource in the pools, with this node as its primary. RES has no device until all its replicas have the " +
 			"data, and delete-resource cancels the restore. For disaster recovery, --all does the same for each " +
-			"resource that the cluster lacks or has never written, and restores its settings.",
+			"resource that the cluster lacks or has never written, and restores its settings. It exits with 5 if it " +
+			"leaves data unrestored.",
 		example:  "marsadm restore /backup --at 10:42 r0.img",
 		options:  uses(sourceOptions, optAs, optAll, optRehearsal, optStartServices, placeOptions),
 		complete: files,

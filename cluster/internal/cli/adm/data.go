@@ -25,15 +25,15 @@ func dataVerbs() []verb {
 	return []verb{{
 		name: "invalidate", args: "RES", suggestFor: "resync resilver",
 		help: "discard this replica and resync it",
-		about: "Use it for the losing side of a split brain, or for a broken replica. Refused on the primary. It " +
-			"prints the writes that only this host has and will lose, and how much it will compare. After a split " +
-			"brain, that is what this host has written since the fork, because it replays the primary's log. After " +
-			"emergency mode or the loss of a log, it is what either side has written since. Otherwise it is the " +
-			"whole disk. Use --full to compare the whole disk after you have replaced it, or if another program has " +
-			"written to it. Use --skip-log when marsadm why advises it. The resync runs in the background, and " +
-			"--watch follows it. Meanwhile a replica that was consistent keeps a pre-resync snapshot and its other " +
-			"snapshots, if space allows, so failover --force still works if the primary is lost. With all, it asks " +
-			"before it discards a healthy replica; a script gets a warning.",
+		about: "Use it for the losing side of a split brain, or for a broken replica. Refused on the primary. It needs " +
+			"consent (--yes) to lose snapshots, or data that only this host has. It prints how much it will compare. " +
+			"After a split brain, that is what this host has written since the fork, because it replays the primary's " +
+			"log. After emergency mode or the loss of a log, it is what either side has written since. Otherwise it is " +
+			"the whole disk. Use --full to compare the whole disk after you have replaced it, or if another program has " +
+			"written to it. Use --skip-log when marsadm why advises it. The resync runs in the background, and --watch " +
+			"follows it. Meanwhile a replica that was consistent keeps a pre-resync snapshot and its other snapshots, " +
+			"if space allows, so failover --force still works if the primary is lost. With all, a healthy replica needs " +
+			"consent.",
 		example: "marsadm invalidate r0",
 		options: uses(optFull, optSkipLog, watchCopy),
 		res:     oneRes, each: invalidate,
@@ -41,7 +41,8 @@ func dataVerbs() []verb {
 		name: "fake-sync", args: "RES",
 		help: "skip the initial sync: declare the disk equal to the primary's (only for fresh disks)",
 		about: "Use it only if you create the file system after all members have joined. Nothing is compared, so the " +
-			"replica is wrong unless the disks are equal. invalidate --full repairs it.",
+			"replica is wrong unless the disks are equal. invalidate --full repairs it. If the replica has snapshots, " +
+			"the command needs consent (--yes).",
 		example: "marsadm fake-sync r0",
 		res:     oneRes, each: expert(replicaops.FakeSync),
 	}, setVerb(setting.Replay, setReplay, verb{
@@ -53,13 +54,14 @@ func dataVerbs() []verb {
 	}), {
 		name: "resize", args: "RES[.NAME] [[+]SIZE]", suggestFor: "grow extend expand lvextend lvresize resource-resize volume-resize",
 		help: "enlarge a resource or a volume whose disks have grown",
-		about: "Run it on the primary, after the disks of all members have grown. Without SIZE the resource grows to " +
-			"the size of the smallest disk. It never shrinks. +SIZE adds to the current size each time that the " +
-			"command runs. RES.NAME enlarges an additional volume, and RES the first one; both are refused while a " +
-			"member lacks a volume. Each member zeroes the new part of its disk, and its replica stays consistent. " +
-			"With --keep-content the members copy the new part from the primary instead, and cannot be promoted " +
-			"meanwhile. A device of attach-fuse keeps its size until you detach and attach it again. With replicas " +
-			"in pools, the command runs on any node and first enlarges their disks to SIZE.",
+		about: "Run it on the primary, after the disks of all members have grown. Without SIZE the resource grows to the " +
+			"size of the smallest disk. It never shrinks. +SIZE adds to the current size each time that the command " +
+			"runs. RES.NAME enlarges an additional volume, and RES the first one; both are refused while a member lacks " +
+			"a volume. Each member zeroes the new part of its disk, and its replica stays consistent. If a file system " +
+			"claims that part, the command needs consent (--yes). With --keep-content the members copy the new part " +
+			"from the primary instead, and cannot be promoted meanwhile. A device of attach-fuse keeps its size until " +
+			"you detach and attach it again. With replicas in pools, the command runs on any node and first enlarges " +
+			"their disks to SIZE.",
 		example: "lvextend -L +10G /dev/vg/r0 && marsadm resize r0",
 		options: uses(optKeepContent),
 		res:     oneRes, ofVolume: true, placed: true, max: 1, each: resize,

@@ -24,11 +24,12 @@ func desiredVerbs() []verb {
 	return []verb{{
 		name: "apply", args: "FILE|-", suggestFor: "import diff",
 		help: "bring the cluster to the desired state that cluster.yaml describes",
-		about: "It validates all of FILE first, and then creates and enlarges resources and changes settings. " +
-			"--dry-run shows the differences. A setting that neither the resource nor the defaults have stays as it " +
-			"is. The command deletes nothing, and shortens a retention or an archive only with --force. Repeat it to " +
-			"complete what is left. It lists the settings that are not satisfied yet, which affect the exit code " +
-			"only with --wait.",
+		about: "It validates all of FILE first, and then creates and enlarges resources and changes settings. --dry-run " +
+			"shows the differences. A setting that neither the resource nor the defaults have stays as it is. The " +
+			"command deletes nothing, and shortens a retention or an archive only with --force. A new resource that may " +
+			"have data in a backup target or on an unreachable node needs consent (--yes), and so does the removal of a " +
+			"mount below units. Repeat the command to complete what is left. It lists the settings that are not " +
+			"satisfied yet, which affect the exit code only with --wait.",
 		example: "marsadm apply cluster.yaml",
 		options: uses(optWait), complete: files,
 		min: 1, max: 1, mounted: true, unlimited: true, run: apply,

@@ -25,15 +25,15 @@ func failoverVerbs() []verb {
 	return []verb{{
 		name: "failover", args: "RES", suggestFor: "takeover take-over promote fail-over switchover handover",
 		help: "promote this node with the least data loss, whether or not the old primary is reachable",
-		about: "If the old primary is reachable, even through another member, this is a planned handover, or is " +
-			"refused. If it has been unreachable for 10 seconds, this node fetches all that the other members have, " +
-			"reports the data loss, and is promoted; the others follow it. Make sure that the old primary serves no " +
-			"clients. Several resources (a comma list, or all) are all checked before any changes. --dry-run only " +
-			"reports the data at risk. --force overrides a reachable primary; during a resync it reverts to the " +
-			"pre-resync snapshot. If writes can be lost, the NBD clients of the old primary are refused; once you " +
-			"have stopped them, add --admit-clients. Separate resources have no common write order: see add-volume. " +
-			"Volumes that this node lacks leave the resource; that is refused with --max-loss, and needs --force if " +
-			"a reachable member has them. --from runs on any node, and chooses the best copies.",
+		about: "If the old primary is reachable, even through another member, this is a planned handover, or is refused. " +
+			"If it has been unreachable for 10 seconds, this node fetches all that the other members have, reports the " +
+			"data loss, and is promoted; the others follow it. Make sure that the old primary serves no clients. If all " +
+			"replicas were paused, outdated or down, it needs --max-loss or consent (--yes). All named resources are " +
+			"checked first. --force overrides a reachable primary; during a resync it reverts to the pre-resync " +
+			"snapshot. If writes can be lost, the NBD clients of the old primary are refused; once you have stopped " +
+			"them, add --admit-clients. Resources have no common write order. Volumes that this node lacks leave the " +
+			"resource; that is refused with --max-loss, and needs --force if a reachable member has them. --from runs " +
+			"on any node, and chooses the best copies.",
 		example: "marsadm failover r0 --max-loss=10s",
 		options: uses(optFromNodes, optMaxLoss, optAdmitClients), noResWith: uses(optFromNodes),
 		res: oneRes, json: true, check: checkFailoverWords, run: failover,

@@ -77,8 +77,9 @@ var exitMeanings = []struct {
 	{ExitUsage, "The command line is invalid."},
 	{ExitTimeout, "The awaited state was not reached within --timeout. A timeout is never reported as success."},
 	{ExitDifferent, "verify has found a copy that differs, is unreadable, or has changed without a write."},
-	{ExitIncomplete, "verify has not compared all copies, or archive check has left out a branch."},
-	{ExitSalvaged, "backup, clone or restore has left out lost ranges."},
+	{ExitIncomplete, "The work is done, but the result is stale or incomplete: a backup or an archive can lack writes, " +
+		"restore --all has left data unrestored, or verify or archive check has left something out."},
+	{ExitSalvaged, "The result of backup, clone, restore, archive open or rewind lacks lost ranges, or can have wrong blocks."},
 }
 
 func manualEnd(p *roff.Page) {
@@ -87,10 +88,13 @@ func manualEnd(p *roff.Page) {
 		p.Item(fmt.Sprint(c.code), c.text)
 	}
 	p.Para("With several resources, marsadm tries each one, and a failure of one does not stop the others.")
+	p.Para("A command that would lose data as a side effect, or give a stale result, needs consent. A person is asked. " +
+		"A script is refused with the exit code 1, unless it gives --yes.")
 	p.Section("ENVIRONMENT")
 	for _, e := range [][2]string{
 		{"MARS_ROOT", "Root of the tree, /mars if unset."}, {"MARS_NODE", "Name of this node, the host name if unset."},
 		{"MARS_SECRET", "The file with the cluster secret, or the secret itself."},
+		{"MARS_YES", "With the value 1, each command runs as with --yes. Releases before 0.8 ignore it."},
 		{"MARS_CONFIG", "The settings of marsd, /etc/mars/marsd.conf if unset. Its root, node and secret apply if no " +
 			"option or variable sets them, unless another root is named."},
 		{"MARS_PATH", "Directories with hooks, macros and templates, separated by colons; " +

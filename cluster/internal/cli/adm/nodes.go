@@ -20,10 +20,11 @@ func nodeVerbs() []verb {
 	return []verb{{
 		name: "drain", args: "NODES", suggestFor: "cordon standby",
 		help: "hand over all primary roles of nodes; exit code 0 means that you can switch them off",
-		about: "Runs on any node. NODES is a,b or a label of pools, such as site=east. The command fails while a " +
-			"device is in use on these nodes (even after --live), while they have the only healthy copy, or while a " +
-			"sync mode or the quorum needs them. It waits until other members write the archives that the desired " +
-			"state requires. Until failback, drained nodes get no new replica, and their copies are not replaced.",
+		about: "Runs on any node. NODES is a,b or a label of pools, such as site=east. The command fails while a device is " +
+			"in use on these nodes (even after --live), while they have the only healthy copy, or while a sync mode or " +
+			"the quorum needs them. It waits until other members write the archives that the desired state requires, " +
+			"and exits with 5 if one would stall, unless you consent (--yes). Until failback, drained nodes get no new " +
+			"replica, and their copies are not replaced.",
 		example: "marsadm drain hosta",
 		options: uses(optLive, optMaxPause), complete: hostNames,
 		min: 1, max: 1, json: true, check: checkMaxPause, run: drain,

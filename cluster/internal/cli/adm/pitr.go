@@ -38,17 +38,18 @@ func pitrVerbs() []verb {
 		options: uses(optDaily, optMaxSize),
 	}), setVerb(setting.Protection.Setting, setProtection, verb{
 		help: "protect the recovery window and snapshots of this host from requests of other nodes",
-		about: "It needs a secondary with a retention and without --max-size. The host keeps its replica when other " +
-			"nodes delete the resource or remove the host from it. The replica stalls instead of being promoted, " +
-			"removing a volume, or dropping recovery points for lack of space.",
+		about: "It needs a secondary with a retention and without --max-size. The host keeps its replica when other nodes " +
+			"delete the resource or remove the host from it. The replica stalls instead of being promoted, removing a " +
+			"volume, or dropping recovery points for lack of space. While it holds back such a request, off needs " +
+			"consent (--yes).",
 		example: "marsadm set-protection r0 on",
 	}), timelineVerb(), {
 		name: "mark", args: "RES NAME", suggestFor: "bookmark tag mark-create",
 		help: "create a named restore point at the current position, on all members",
-		about: "The restore point covers all writes so far, on whichever member you run the command. If no primary " +
-			"is reachable, it gets the position of this host, and a warning says how old that is. Members with a " +
-			"retention keep a restore point beyond that retention. --delete deletes the name on all members, but the " +
-			"content only on this host.",
+		about: "The restore point covers all writes so far, on whichever member you run the command. If no primary is " +
+			"reachable, it gets the position of this host, which needs consent (--yes) if that can lack writes. Members " +
+			"with a retention keep a restore point beyond that retention. --delete deletes the name on all members, but " +
+			"the content only on this host.",
 		example: "marsadm mark r0 before-upgrade",
 		undo:    "mark --delete",
 		forms:   []form{{word: "--delete", suggestFor: "unmark"}},

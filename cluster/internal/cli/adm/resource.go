@@ -19,14 +19,13 @@ func resourceVerbs() []verb {
 	return []verb{{
 		name: "create-resource", args: "RES DISK [DEVICE [SIZE]]", suggestFor: "create lvcreate",
 		help: "create a resource from a disk, with this node as its primary",
-		about: "The data on DISK is preserved. A size instead of DISK creates a sparse file below /mars, for tests. " +
-			"SIZE defaults to the size of the disk, and must be a multiple of 4096 (suffixes k m g t for powers of " +
-			"1000, K M G T for 1024). DEVICE is the name of the device, by default RES. The command does not wait: " +
-			"see wait-resource. With --size instead of DISK, --copies nodes create zeroed disks in their pools, and " +
-			"the command waits for all replicas: marsadm create-resource r0 --size 20G --copies 2. --pool, --on and " +
-			"--spread choose the pools, and the resource gets the defaults of apply. The command asks before it uses " +
-			"an image such as qcow2, a SIZE that truncates a file system, or a sparse file although pools exist; a " +
-			"script gets a warning.",
+		about: "The data on DISK is preserved. A size instead of DISK creates a sparse file below /mars, for tests. SIZE " +
+			"defaults to the size of the disk, and must be a multiple of 4096 (suffixes k m g t for powers of 1000, K M " +
+			"G T for 1024). DEVICE is the name of the device, by default RES. The command does not wait: see " +
+			"wait-resource. With --size instead of DISK, --copies nodes create zeroed disks in their pools, and the " +
+			"command waits for all replicas: marsadm create-resource r0 --size 20G --copies 2. --pool, --on and " +
+			"--spread choose the pools, and the resource gets the defaults of apply. An image such as qcow2, a SIZE " +
+			"that truncates a file system, or an unfinished restore needs consent (--yes).",
 		example:     "marsadm create-resource r0 /dev/vg/r0 && marsadm wait-resource r0 is-device",
 		options:     uses(optSize, placeOptions, optReplaceAfter),
 		noWordsWith: uses(optSize, placeOptions, optReplaceAfter),
@@ -36,9 +35,9 @@ func resourceVerbs() []verb {
 		name: "join-resource", args: "RES DISK [DEVICE [SIZE]] [NAME=DISK...]",
 		help: "add a disk of this node as a replica, and overwrite its content",
 		about: "DISK must be at least as big as the resource, and loses its content. Each additional volume needs an " +
-			"argument NAME=DISK. The command asks before it overwrites a file system or the like; a script gets a " +
-			"warning. With --pool instead of disks, marsd creates the disks in that pool. The initial sync starts at " +
-			"once and runs in the background, and --watch follows it to its end.",
+			"argument NAME=DISK. A disk with data needs consent (--yes), unless it is the former disk of this replica, " +
+			"or was seeded from the primary. With --pool instead of disks, marsd creates the disks in that pool. The " +
+			"initial sync starts at once and runs in the background, and --watch follows it to its end.",
 		example:     "marsadm join-resource r0 /dev/vg/r0",
 		options:     uses(optPool, watchCopy),
 		noWordsWith: uses(optPool),
@@ -55,17 +54,19 @@ func resourceVerbs() []verb {
 	}), {
 		name: "leave-resource", args: "RES",
 		help: "remove this node from a resource; its disk stays as it is",
-		about: "Only for a secondary that is down; its logs are deleted, and its disk is not touched. --force leaves " +
-			"anyway and reports what is lost; with --host=NAME it removes a host that does not answer any more.",
+		about: "Only for a secondary that is down; its logs are deleted, and its disk is not touched. It needs consent " +
+			"(--yes) if snapshots would be lost, or recovery points, writes or intact blocks that no other member has. " +
+			"--force leaves anyway and reports what is lost; with --host=NAME it removes a host that does not answer " +
+			"any more.",
 		example: "marsadm down r0 && marsadm leave-resource r0",
 		res:     oneRes, ends: true, each: call((*admin.Client).LeaveResource),
 	}, {
 		name: "delete-resource", args: "RES", suggestFor: "delete lvremove",
 		help: "delete a resource in pools, or what is left of one without members",
-		about: "Deletes all replicas in pools with their disks and data, unless the device is open. It reports the " +
-			"data loss first, and asks unless a script runs it. Refused while a node stores the resource on a disk " +
-			"outside of pools. --force deletes the resource even then, after the members have replayed their logs, " +
-			"and reports what each of them loses. Given twice, --force deletes it even while a device is open.",
+		about: "Deletes all replicas in pools with their disks and data, unless the device is open. It reports the data " +
+			"loss first, and needs consent to it (--yes). Refused while a node stores the resource on a disk outside of " +
+			"pools. --force deletes the resource even then, after the members have replayed their logs, and reports " +
+			"what each of them loses. Given twice, --force deletes it even while a device is open.",
 		example: "marsadm delete-resource r0",
 		options: uses(optKeepContent.withHelp("refuse a resource in pools, whose disks would be deleted; other disks always stay")),
 		res:     oneRes, anyResource: true, ends: true, deletes: true, each: deleteResource,

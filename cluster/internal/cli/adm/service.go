@@ -70,8 +70,8 @@ func serviceVerbs() []verb {
 	}), {
 		name: "start-service", args: "RES",
 		help: "start a service that apply or restore --all has held back",
-		about: "After restore --all, the units and virtual IPs wait for this command. A new resource that has the " +
-			"name of an archived one also waits: either restore it, or run this command to start it empty.",
+		about: "After restore --all, the units and virtual IPs wait for this command. A new resource that has the name of " +
+			"an archived one also waits: either restore it, or run this command and consent (--yes) to start it empty.",
 		example: "marsadm start-service r0",
 		res:     oneRes, anyResource: true, each: startService,
 	}}

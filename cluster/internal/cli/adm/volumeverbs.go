@@ -23,13 +23,13 @@ func volumeVerbs() []verb {
 	return []verb{{
 		name: "add-volume", args: "RES NAME DISK [SIZE]",
 		help: "add a disk that shares the write order and the primary role of a resource",
-		about: "Run it first on the primary: the data on DISK is preserved, and the device RES.NAME appears while " +
-			"RES is in use. Then run it on each other member: its DISK loses its content, and only the new volume is " +
-			"copied. DISK and SIZE are as in create-resource. Refused while a member runs an older release; while a " +
-			"member is unreachable, the command needs --force. With --size instead of DISK, one command on any node " +
-			"adds a volume of zeroes to all replicas in pools. With --from-resource=OTHER instead of DISK, the " +
-			"resource OTHER becomes the volume without a copy, and is deleted. Both must have the same members and " +
-			"primary, and be closed and consistent. After an interruption, repeat the command.",
+		about: "Run it first on the primary: the data on DISK is preserved, and the device RES.NAME appears while RES is " +
+			"in use. Then run it on each other member: its DISK loses its content, as in join-resource, and only the " +
+			"new volume is copied. DISK and SIZE are as in create-resource. Refused while a member runs an older " +
+			"release; while a member is unreachable, the command needs --force. With --size instead of DISK, one " +
+			"command on any node adds a volume of zeroes to all replicas in pools. With --from-resource=OTHER instead " +
+			"of DISK, the resource OTHER becomes the volume without a copy, and is deleted. Both must have the same " +
+			"members and primary, and be closed and consistent. After an interruption, repeat the command.",
 		example:  "marsadm add-volume db wal /dev/vg/wal",
 		options:  uses(optSize, optFromResource, watchCopy),
 		complete: byPlace(volumeNames, files, nil),
