@@ -63,6 +63,7 @@ func newMarsNode(bin, dir, node, ip, secret string) (*marsNode, error) {
 	machine, err := realnode.New(bin, dir, node, addr)
 	n := &marsNode{Node: machine, disk: machine.Path("disk")}
 	n.Secret = secret
+	n.Env = append(n.Env, "MARS_YES=1") // a resync is measured onto disks with other data
 	n.name = "marsd"
 	n.export = "r0"
 	n.socket = n.Socket("r0")

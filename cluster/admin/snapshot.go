@@ -70,25 +70,33 @@ func (o SnapshotOptions) spec() pitrops.SnapshotOptions {
 
 // TakeSnapshot takes a snapshot on this node, which has to have a consistent disk. It returns when the snapshot can be
 // used. A name that exists is refused with CodeExists, because that snapshot has an older content.
+// If a scrub has cast doubt on its content, it exists, and the error has the code CodeSalvaged.
 func (c *Client) TakeSnapshot(ctx context.Context, res, name string, o SnapshotOptions) (snap Snapshot, result Result, err error) {
 	result, err = c.onResource(ctx, "snapshot", res, rules.Access{}, o.Options, func(ctx context.Context, s *control.Session) error {
 		taken, err := pitrops.TakeSnapshot(ctx, s, name, o.spec())
 		snap = snapshotOf(taken)
-		return err
+		if err != nil {
+			return err
+		}
+		return pitrops.ReportDoubt(s, taken)
 	})
 	return snap, result, err
 }
 
 // WithSnapshot calls use with a temporary snapshot, and deletes that afterwards. marsd deletes it if this process ends.
 // The timeout does not limit use. The error wraps that of use, unless the snapshot has ended meanwhile: then what use
-// has read is worthless, and the error says why.
+// has read is worthless, and the error says why. As for TakeSnapshot, the code is CodeSalvaged if a scrub has cast doubt
+// on the content.
 func (c *Client) WithSnapshot(
 	ctx context.Context, res string, o SnapshotOptions, use func(context.Context, Snapshot) error,
 ) (Result, error) {
 	return c.onResource(ctx, "snapshot", res, rules.Access{}, o.Options, func(limited context.Context, s *control.Session) error {
-		var failed error
-		err := pitrops.WithSnapshot(limited, s, o.spec(), func(r status.SnapshotReport) { failed = use(ctx, snapshotOf(r)) })
-		return cmp.Or(err, failed)
+		var failed, doubt error
+		err := pitrops.WithSnapshot(limited, s, o.spec(), func(r status.SnapshotReport) {
+			doubt = pitrops.ReportDoubt(s, r)
+			failed = use(ctx, snapshotOf(r))
+		})
+		return cmp.Or(err, failed, doubt)
 	})
 }
 

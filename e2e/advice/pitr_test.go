@@ -149,7 +149,7 @@ func TestAdviceLastCopy(t *testing.T) {
 	b.Adm("snapshot", "r0", "rescue")
 	rig.Same(t, "the last copy", b.Content("r0@rescue"), data)
 
-	b.Adm("set-protection", "r0", "off")
+	b.Adm("set-protection", "r0", "off", "--yes")
 	c.HasPoolDisks(1, 0)
 	b.WaitFor("knows the new resource", func() bool { return b.Res("size") == "2097152" })
 	data = a.FillDevice("r0", 2*rig.MiB, 'C')

@@ -107,7 +107,7 @@ func TestAdviceClone(t *testing.T) {
 	a.Adm("wait-cluster")
 	a.Adm("add-volume", "source", "wal", "--size=1M")
 	rig.WantSaid(a, 0, "lacks the volume source.wal", "clone", "source", "r1", "--at=s1", "--on=hosta")
-	a.Adm("delete-resource", "r1")
+	a.Adm("delete-resource", "r1", "--yes")
 	operator.Follow(a, "clone-incomplete")
 	rig.Tool(t, "qemu-img", "compare", "-f", "raw", "-F", "raw", image, a.URI("r0"))
 	b.StoresInPool(rig.ReadFile(t, image))

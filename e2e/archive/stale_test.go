@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -12,7 +13,6 @@ import (
 func TestStaleResults(t *testing.T) {
 	t.Parallel()
 	c, dir := rig.NewCluster(t, 2, rig.WithArgs(rig.FastArgs...)), rig.WorkDir(t)
-	c.Form()
 	a, b := c.Nodes[0], c.Nodes[1]
 	backups, archive, out := dir+"/backups", dir+"/archive", dir+"/r0.img"
 	image, _ := rig.Replicate(a, b, 4*rig.MiB)
@@ -36,4 +36,54 @@ func TestStaleResults(t *testing.T) {
 	}
 	alone(t, []string{"MARS_YES=1"}, 0, "the archive ends before", "restore", archive, out, "--at", at)
 	rig.Same(t, "the earlier recovery point", rig.ReadFile(t, out), image)
+}
+
+// TestChangeOfKey: after an ordinary change of the key the archive is healthy. The former key no longer gives the newest
+// recovery point, and a restore with it says so.
+func TestChangeOfKey(t *testing.T) {
+	t.Parallel()
+	a, dir := rig.NewCluster(t, 1, rig.WithArgs(rig.FastArgs...)).Nodes[0], rig.WorkDir(t)
+	target, out := dir+"/archive", dir+"/r0.img"
+	a.CreateResource(a.Disk("disk", 2*rig.MiB))
+	archiveWith := func(keys string, content byte) []byte {
+		alone(t, nil, 0, "restore.key", "archive", "key", keys)
+		a.Adm("set-archive", "r0", target, "1h", "--interval=1s", "--key="+keys+"/writer.key")
+		image := a.FillDevice("r0", 2*rig.MiB, content)
+		a.Adm("archive", "wait", "r0")
+		return image
+	}
+	former, present := t.TempDir(), t.TempDir()
+	earlier := archiveWith(former, 'a')
+	archiveWith(present, 'b')
+	a.Kill()
+
+	alone(t, nil, 0, "has ended with a change of the key", "archive", "check", target, "--key="+present+"/restore.key")
+	alone(t, nil, 5, "were not checked", "archive", "check", target, "--key="+former+"/restore.key")
+	alone(t, nil, 1, "has later recovery points", "restore", target, out, "--key="+former+"/restore.key")
+	alone(t, nil, 0, "has later recovery points", "restore", target, out, "--key="+former+"/restore.key", "--yes")
+	rig.Same(t, "the last recovery point of the former key", rig.ReadFile(t, out), earlier)
+}
+
+// TestFlaggedRecoveryPoint: a scrub has found the disk of the archiving member corrupt. A restore of what that member has
+// archived before needs consent, and is no success even then.
+func TestFlaggedRecoveryPoint(t *testing.T) {
+	t.Parallel()
+	c, dir := rig.NewCluster(t, 2, rig.WithArgs(rig.FastArgs...)), rig.WorkDir(t)
+	a, b := c.Nodes[0], c.Nodes[1]
+	archive, out := dir+"/archive", dir+"/r0.img"
+	_, disks := rig.Replicate(a, b, 4*rig.MiB)
+	rig.FlipBit(t, disks[b], rig.MiB)
+	b.Adm("set-archive", "r0", archive, "1h", "--interval=1s")
+	b.Adm("mark", "r0", "corrupt")
+	b.Adm("archive", "wait", "r0")
+	a.Adm("verify", "r0", "--repair", "--from=hosta")
+	b.WaitFor("has flagged the recovery point in its archive", func() bool {
+		_, errs, _ := b.Try("restore", archive, out, "--at=corrupt", "--dry-run")
+		return strings.Contains(errs, "can have wrong blocks")
+	})
+	alone(t, nil, 1, "add --yes", "restore", archive, out, "--at=corrupt")
+	if rig.Exists(out) {
+		t.Error("the refused restore has made a file")
+	}
+	alone(t, nil, 6, "can have wrong blocks", "restore", archive, out, "--at=corrupt", "--yes")
 }

@@ -23,7 +23,6 @@ func TestJoinOverwritesOnlyOwnData(t *testing.T) {
 	mkfs := testutil.Program(t, "mkfs.ext4")
 	const size = 16 * rig.MiB
 	c := rig.NewCluster(t, 2, rig.WithArgs(rig.FastArgs...))
-	c.Form()
 	a, b := c.Nodes[0], c.Nodes[1]
 	disk, seeded, foreign := a.Disk("disk", size), b.Path("seeded"), b.Disk("foreign", size)
 	rig.Tool(t, mkfs, "-q", disk)
@@ -70,8 +69,6 @@ func TestResizeSparesFileSystem(t *testing.T) {
 	disk := a.RandomDisk("disk", 16*rig.MiB)
 	rig.Tool(t, testutil.Program(t, "mkfs.ext4"), "-q", "-E", "nodiscard", disk)
 	content := rig.ReadFile(t, disk)
-	a.Adm("create-cluster", "--ip="+a.Addr)
-	a.Start()
 	rig.WantSaid(a, 1, "cuts its end off", "create-resource", "r0", disk, "r0", "8M")
 	a.Adm("create-resource", "r0", disk, "r0", "8M", "--yes")
 	a.Adm("wait-resource", "r0", "is-device")
@@ -84,7 +81,6 @@ func TestResizeSparesFileSystem(t *testing.T) {
 func TestFailoverToPausedMember(t *testing.T) {
 	t.Parallel()
 	c := rig.NewCluster(t, 2, rig.WithArgs(rig.FastArgs...))
-	c.Form()
 	a, b := c.Nodes[0], c.Nodes[1]
 	image, _ := rig.Replicate(a, b, 4*rig.MiB)
 	b.PauseFetch()

@@ -19,7 +19,7 @@ func TestPoolMoveKeepsData(t *testing.T) {
 	rig.FlipBit(t, a.PoolDisks()[0], 500_000)
 	rig.WantSaid(a, 1, "the copy on hostb of ranges that differ", "move", "r0", "hostb", "hostc")
 	b.WaitView("diskstate", "Differs")
-	rig.WantSaid(b, 0, "can have wrong content", "snapshot", "r0", "--", "true")
+	rig.WantSaid(b, 6, "can have wrong content", "snapshot", "r0", "--", "true")
 	rig.WantSaid(b, 1, "has found the copy of hostb different", "rehearse", "r0", "--", "true")
 	if b.Res("actual-hostb/rehearsed") == "" {
 		t.Error("the failed rehearsal is not recorded")
@@ -97,4 +97,24 @@ func TestPoolMoveKeepsLostVolume(t *testing.T) {
 	b.Adm("evacuate", "hosta")
 	cl.HasPoolDisks(1, 0, 1)
 	a.StoresInPool(wal)
+}
+
+// TestCloneOfCutOffMember: a member that cannot reach its primary clones its present content only with consent.
+func TestCloneOfCutOffMember(t *testing.T) {
+	testutil.Long(t)
+	t.Parallel()
+	cl := rig.PoolCluster(t, []string{"limit=16M", "limit=16M"}, rig.FastArgs...)
+	a, b := cl.Nodes[0], cl.Nodes[1]
+	a.Adm("create-resource", "r0", "--size=1M", "--on=hosta,hostb")
+	image := a.FillDevice("r0", rig.MiB, 'a')
+	rig.Settle(a, b)
+	a.Kill()
+	b.WaitFor("misses its primary", func() bool {
+		_, errs, _ := b.Try("clone", "r0", "r1", "--on=hostb", "--dry-run")
+		return strings.Contains(errs, "is unreachable, so the clone can lack the latest writes")
+	})
+	rig.WantSaid(b, 1, "add --yes", "clone", "r0", "r1", "--on=hostb")
+	cl.HasPoolDisks(1, 1)
+	b.Adm("clone", "r0", "r1", "--on=hostb", "--yes")
+	rig.WantDevice(b, "r1", image)
 }

@@ -399,7 +399,7 @@ func TestOCFFailover(t *testing.T) {
 	b.holds("3")
 	b.WaitView("todo-fetch", "1")
 
-	a.Adm("invalidate", "r0")
+	a.Adm("invalidate", "r0", "--yes")
 	a.waitScore([]string{"100"})
 	b.want("demote", ocfSuccess)
 	a.want("promote", ocfSuccess)

@@ -273,7 +273,7 @@ func TestRewindAfterRepair(t *testing.T) {
 		args string
 		code int
 	}{
-		{b, "snapshot r0 old --at before", 0},
+		{b, "snapshot r0 old --at before", 6},
 		{a, "rewind r0 --to before --dry-run", 1},
 		{a, "rewind r0 --to before", 1},
 		{a, "rewind r0 --to before --dry-run --force", 0},

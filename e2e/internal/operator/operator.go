@@ -193,7 +193,7 @@ func onlyLooks(w []string) bool {
 	return false
 }
 
-// runMarsadm runs an advised command of marsadm on node n. It only logs a failure.
+// runMarsadm runs an advised command of marsadm on node n, and consents if it is asked to. It only logs a failure.
 func runMarsadm(c *rig.Cluster, n *rig.Node, command string) {
 	n.T.Helper()
 	w := strings.Fields(command)
@@ -207,7 +207,12 @@ func runMarsadm(c *rig.Cluster, n *rig.Node, command string) {
 		w = append(w, "--ip="+n.Addr)
 	}
 	fillPlaceholders(c, n, w)
-	if _, errs, code := n.Try(w[1:]...); code != 0 {
+	_, errs, code := n.Try(w[1:]...)
+	if code != 0 && strings.Contains(errs, "add --yes") {
+		n.T.Logf("%s on %s needs consent, and gets it: %s", command, n.Name, errs)
+		_, errs, code = n.Try(append(w[1:], "--yes")...)
+	}
+	if code != 0 {
 		n.T.Logf("%s on %s: exit code %d: %s", command, n.Name, code, errs)
 	}
 }

@@ -1,7 +1,6 @@
 package adm
 
 import (
-	"maps"
 	"strings"
 	"testing"
 )
@@ -34,8 +33,9 @@ func TestAmbiguousValues(t *testing.T) {
 			r.env.Person = person
 			before := r.state()
 			got := r.run(strings.Fields("--yes --force " + line)...)
-			if got.code != ExitUsage || !strings.Contains(got.err, want) || !maps.Equal(before, r.state()) {
-				t.Errorf("%s, person %v: got %+v, want a refusal with %q", line, person, got, want)
+			changed := withoutHeartbeats(before, r.state())
+			if got.code != ExitUsage || !strings.Contains(got.err, want) || changed != "" {
+				t.Errorf("%s, person %v: got %+v, want a refusal with %q\n%s", line, person, got, want, changed)
 			}
 		}
 	}

@@ -112,6 +112,10 @@ func (j *job) testPlace(ctx context.Context, name string, at timeline.Place, lab
 			code, err = j.runCommand(ctx, name, snapshotEnv(s)...)
 			return err
 		})
+	if admin.CodeOf(err) == admin.CodeSalvaged { // the search is for damaged data
+		j.Warn("%v", err)
+		err = nil
+	}
 	verdict, word := timeline.Bad, "bad"
 	switch {
 	case err != nil || ctx.Err() != nil:

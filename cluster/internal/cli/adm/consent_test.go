@@ -27,6 +27,8 @@ const (
 		resource-r0/actual-hostb/is-attached -> 0
 		resource-r0/actual-hostb/is-copying -> 0
 		`
+	exchangedB = `resource-r0/data-hostb -> $DIR/new
+		resource-r0/actual-hostb/disk-differs -> 3,8,log-000000001-hosta,900`
 	snapshotOnB = `resource-r0/actual-hostb/snapshot-monday -> {"at":"log-000000001-hosta,4096","time":1,"size":67108864}`
 )
 
@@ -41,6 +43,8 @@ var hazardCases = []hazardCase{
 	{"all healthy replicas", "hostb", "", "", "invalidate all", "has no known fault"},
 	{"all faulty replicas", "hostb", "resource-r0/syncstatus-hostb -> 4096", "", "invalidate all", ""},
 	{"one replica", "hostb", "", "", "invalidate r0", ""},
+	{"exchanged disk with data", "hostb", exchangedB, xfsOf64M, "invalidate r0", "has an XFS file system"},
+	{"exchanged empty disk", "hostb", exchangedB, "", "invalidate r0", ""},
 	{"member with a snapshot", "hostb", detachedB + snapshotOnB, "", "leave-resource r0", "the snapshots on hostb: monday"},
 	{"plain member", "hostb", detachedB, "", "leave-resource r0", ""},
 	{"last copy", "hostb", protectedB + "resource-r0/local-hostb/last-copy -> 1", "", "set-protection r0 off --no-wait", "deletes its last copy"},

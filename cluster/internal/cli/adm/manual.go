@@ -79,7 +79,7 @@ var exitMeanings = []struct {
 	{ExitDifferent, "verify has found a copy that differs, is unreadable, or has changed without a write."},
 	{ExitIncomplete, "The work is done, but the result is stale or incomplete: a backup or an archive can lack writes, " +
 		"restore --all has left data unrestored, or verify or archive check has left something out."},
-	{ExitSalvaged, "The result of backup, clone, restore, archive open or rewind lacks lost ranges, or can have wrong blocks."},
+	{ExitSalvaged, "The result of backup, snapshot, clone, restore, archive open or rewind lacks lost ranges, or can have wrong blocks."},
 }
 
 func manualEnd(p *roff.Page) {

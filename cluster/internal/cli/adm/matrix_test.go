@@ -153,7 +153,8 @@ close-device r0                                                    | R n n n n n
 set-follow r0 on                                                   | R D D D D D D D D D D D D D
 secondary r0                                                       | R R n n D R n n n n n D D n
 secondary r0 --force                                               | R R D D D D D D D D D D D D
-invalidate r0                                                      | R R D D R R D D R R R R R D
+invalidate r0                                                      | R R D D R R D R R R R R R D
+invalidate r0 --yes                                                | R R D D R R D D R R R R R D
 invalidate r0 --force                                              | R R D D R R D D R D R R R D
 fake-sync r0                                                       | R R D D n n D D D D D n n D
 set-replay r0 1                                                    | R R R R R R D R R R R R R R

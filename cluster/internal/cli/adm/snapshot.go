@@ -83,7 +83,7 @@ func snapshotVerb(ctx context.Context, j *job) error {
 		return refusal.Usage("snapshot takes either one name, or -- and a command; a time that contains a space needs quotes")
 	}
 	snap, _, err := j.client().TakeSnapshot(ctx, string(j.Res), j.args[0], o)
-	if err != nil || j.DryRun {
+	if !refusal.IsFinished(err) || j.DryRun {
 		return err
 	}
 	for _, v := range append([]admin.SnapshotVolume{{Device: snap.Device, URI: snap.URI}}, snap.Volumes...) {
@@ -102,7 +102,7 @@ func snapshotVerb(ctx context.Context, j *job) error {
 			j.result.Snapshot = &s
 		}
 	}
-	return nil
+	return err
 }
 
 func rehearse(ctx context.Context, j *job) error {

@@ -39,7 +39,7 @@ const (
 	KeptSectors    // the sectors that a repair without a majority has overwritten
 	BadBlocks      // the blocks that all remaining copies have lost
 
-	// OutnumberedBlocks can be right, although most copies differ. They only cause a warning, so Everything lacks them.
+	// OutnumberedBlocks can be right, although most copies differ. They do not stop a move, so Everything lacks them.
 	OutnumberedBlocks
 
 	// Only Resync counts these.

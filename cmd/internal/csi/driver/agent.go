@@ -160,8 +160,12 @@ func (a *agent) takeSnapshot(ctx context.Context, t task) (s admin.Snapshot, err
 		}
 	}
 	s, _, err = a.Admin.TakeSnapshot(ctx, t.Volume, t.Snapshot, admin.SnapshotOptions{At: t.At})
-	if admin.CodeOf(err) == admin.CodeExists {
+	switch code := admin.CodeOf(err); {
+	case code == admin.CodeExists:
 		return a.usableSnapshot(ctx, t)
+	case code == admin.CodeSalvaged && t.At == "": // the snapshot has exactly what the application reads from the volume
+		a.Log.Warn("a scrub has cast doubt on the volume of this snapshot", logkey.Resource, t.Volume, logkey.Err, err)
+		return s, nil
 	}
 	return s, err
 }

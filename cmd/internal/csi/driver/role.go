@@ -197,11 +197,11 @@ func (d *Driver) failOver(ctx context.Context, volume string, loss lossLimit) er
 	if err := d.checkFailover(ctx, volume, kube.NodeName(old), loss); err != nil {
 		return err
 	}
-	if plan.Resources[0].KeepsConfirmed { // no flushed write is lost
-		loss.limit = nil
+	options := admin.FailoverOptions{MaxLoss: loss.limit, Yes: loss.limit == nil} // without a limit, maxLoss accepts any loss
+	if plan.Resources[0].KeepsConfirmed {
+		options.MaxLoss = nil // no flushed write is lost
 	}
-	// Without a limit, the parameter maxLoss has accepted any loss.
-	done, err := d.Admin.Failover(ctx, []string{volume}, admin.FailoverOptions{MaxLoss: loss.limit, Yes: true})
+	done, err := d.Admin.Failover(ctx, []string{volume}, options)
 	if admin.CodeOf(err) == admin.CodeWouldLoseData {
 		return refused("%v. Bring %s back, or accept the loss: %s", err, kube.NodeName(old), d.manualFailover(volume))
 	}

@@ -24,6 +24,7 @@ type Source struct {
 	Salvage          bool // a recovery point with lost objects counts, too
 	WithLoss         bool // a recovery point with lost sectors counts, too
 	Drill            bool // a resource that is made of it is only a test
+	Confirmed        bool // the caller has already consented to what is wrong with the recovery point
 
 	chain string // in which an interrupted restore has found its recovery point
 }
@@ -115,8 +116,14 @@ func (src Source) WithPlace(ctx context.Context, s *control.Session, use func(*a
 
 // confirmPlace needs consent to a place that can lack writes from before the wanted time, or can have wrong blocks.
 func (src Source) confirmPlace(s *control.Session, a *archive.Archive, p *archive.Place, wanted timeline.PointInTime) error {
-	hazard := control.Hazard{Question: "Use this recovery point?", Remedy: "marsadm archive list shows the recovery points",
-		Code: refusal.Precondition}
+	if src.Confirmed {
+		return nil
+	}
+	hazard := control.Hazard{
+		Question: fmt.Sprintf("Use this recovery point of %s?", a.Resource()),
+		Remedy:   "marsadm archive list shows the recovery points",
+		Code:     refusal.Precondition,
+	}
 	if p.EndsEarly() {
 		hazard.Effects = control.Effect("the archive ends before %s, and lacks any writes after %s", wanted.Text(), timeText(s, p.Time))
 	}

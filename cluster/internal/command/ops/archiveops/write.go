@@ -119,12 +119,16 @@ func Backup(ctx context.Context, s *control.Session, t Target, maxAge *time.Dura
 	if t.Full && stored.Full == "" && !s.DryRun {
 		return refusal.New("systemctl reload marsd, or give --force", "marsd on %s is of a release without --full", s.Node)
 	}
-	errs := []error{operation.ReportChangedSource(s), reportStale(s, stored)}
+	errs := []error{operation.ReportChangedSource(s)}
 	if stored.LostBytes > 0 {
 		errs = append(errs, refusal.Salvaged.New("marsadm why lists the lost ranges; keep the older backups, which can have them",
 			"the backup lacks %s that no member can read, so its restore needs --salvage", status.SizeText(stored.LostBytes)))
 	}
-	return refusal.Join(errs)
+	if damaged := refusal.Join(errs); damaged != nil {
+		_ = reportStale(s.Consenting(), stored) // it only warns, so that the damage decides the exit code
+		return damaged
+	}
+	return reportStale(s, stored)
 }
 
 // reportStale returns an error if a backup can lack writes from before its start, unless a replay delay intends that.
@@ -133,8 +137,7 @@ func reportStale(s *control.Session, stored archive.Stored) error {
 		return nil
 	}
 	stale := fmt.Sprintf("the backup has the position of %s, and can lack later writes: %s", s.Node, stored.Stale)
-	isIntended := operation.DelaysReplay(s) && !s.Status().Silent(s.Status().Designated())
-	if isIntended || !operation.MayLackWrites(s) {
+	if operation.LagsAsIntended(s) || !operation.MayLackWrites(s) {
 		s.Warn("%s", stale)
 		return nil
 	}

@@ -113,6 +113,7 @@ func (w worker) restore(ctx context.Context, src archiveops.Source, c archiveops
 		if replaced, err = w.removePlaceholder(ctx, src, want); err != nil || w.DryRun {
 			return err
 		}
+		src.Confirmed = true // a refusal would now come after the deletion
 	}
 	want = replaced.over(want)
 	dataErr := w.restoreData(ctx, src, want, poolrules.HostsOf(replaced.replicas), roles)

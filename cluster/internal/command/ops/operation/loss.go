@@ -245,7 +245,13 @@ func MayLackWrites(s *control.Session) bool {
 	return c.Designated() != "" || c.Amounts(s.Node).WorkRest() > 0
 }
 
-// DelaysReplay reports whether a setting keeps the copy of this node behind, so that its age is intended.
-func DelaysReplay(s *control.Session) bool {
-	return schema.ReplayDelay.Of(s.Res, s.Node).Get(s.Tree) > 0
+// delayMargin is the lag, in seconds, that replay may add to its delay.
+const delayMargin = 60
+
+// LagsAsIntended reports whether only its replay delay keeps the copy of this node behind.
+func LagsAsIntended(s *control.Session) bool {
+	c := s.Status()
+	delay := schema.ReplayDelay.Of(s.Res, s.Node).Get(s.Tree)
+	lag := c.Report(s.Node).Replay.Lag
+	return delay > 0 && !c.Silent(c.Designated()) && lag != nil && *lag <= float64(delay)+delayMargin
 }

@@ -43,7 +43,7 @@ func SetRetention(ctx context.Context, s *control.Session, p schema.RetentionPol
 			return err
 		}
 	}
-	if lost, err := RetentionLoss(s, p); err == nil && lost != "" {
+	if lost, err := retentionLoss(s, p); err == nil && lost != "" {
 		if !s.Force {
 			return refusal.WouldLoseData.New("--force sets it anyway; --daily and --max-size that are left out are reset",
 				"this retention deletes %s", lost)
@@ -68,8 +68,8 @@ func SetRetention(ctx context.Context, s *control.Session, p schema.RetentionPol
 	return nil
 }
 
-// RetentionLoss returns in words which part of the recovery window of this node a policy deletes at once; "" if none.
-func RetentionLoss(s *control.Session, p schema.RetentionPolicy) (string, error) {
+// retentionLoss returns in words which part of the recovery window of this node a policy deletes at once; "" if none.
+func retentionLoss(s *control.Session, p schema.RetentionPolicy) (string, error) {
 	line, err := ReadTimeline(s)
 	if err != nil {
 		return "", err

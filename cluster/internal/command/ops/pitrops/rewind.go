@@ -1,6 +1,7 @@
 package pitrops
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -75,8 +76,8 @@ func Rewind(ctx context.Context, s *control.Session, to string) (result schema.R
 	}
 	if result.Source != planned {
 		s.Warn("the data came from %s instead of %s, whose recovery window differs from the majority or was not available", result.Source, planned)
-		warnWrongRecoveryWindow(s, result.Source, at)
 	}
+	doubt := reportWrongRecoveryWindow(s, result.Source, at)
 	s.Done("%s has the content of %s again; %s have differed", s.Res, result.At, status.SizeText(result.Written))
 	if result.Undo != "" {
 		s.Inform("to undo this: marsadm rewind %s --to %s", s.Res, input.ShellWord(result.Undo))
@@ -85,7 +86,7 @@ func Rewind(ctx context.Context, s *control.Session, to string) (result schema.R
 		s.Inform("to undo this: marsadm rewind %s --to %s", s.Res, input.ShellWord(result.Before))
 	}
 	if err := awaitRewound(ctx, s); err != nil || result.Lacking == 0 {
-		return result, err
+		return result, cmp.Or(err, doubt)
 	}
 	return result, refusal.Salvaged.New("the log of marsd on "+result.Source+" lists the ranges; check the file system before you use it",
 		"the rollback has left out %s that %s lacks of that point in time", status.SizeText(result.Lacking), result.Source)

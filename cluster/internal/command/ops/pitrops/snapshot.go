@@ -111,27 +111,29 @@ func takeSnapshot(
 	case i < 0 || list[i].EndCause != "":
 		err = refusal.New(hint, "the snapshot has ended at once")
 	default:
-		if at, err := logfile.ParsePosition(list[i].Position); err == nil {
-			warnWrongRecoveryWindow(s, s.Host, at)
-		}
 		if order.PointInTime == "" {
-			warnMissingVolumes(s, list[i], lacked)
+			err = confirmMissingVolumes(s, list[i], lacked)
 		}
-		return r, list[i], nil
+		if err == nil {
+			return r, list[i], nil
+		}
 	}
 	r.Withdraw()
 	return nil, taken, err
 }
 
-// warnMissingVolumes warns if a new snapshot lacks volumes that this node had not copied. lacked are those from before
-// the request.
-func warnMissingVolumes(s *control.Session, taken status.SnapshotReport, lacked []volume.Volume) {
+// confirmMissingVolumes needs consent to keep a new snapshot that lacks volumes which this node had not copied. lacked are
+// those from before the request.
+func confirmMissingVolumes(s *control.Session, taken status.SnapshotReport, lacked []volume.Volume) error {
+	hazard := control.Hazard{Question: "Keep that snapshot?", Remedy: "run the command on a member with all volumes", Code: refusal.Precondition}
 	lacked = append(lacked, growth.LacksAtPosition(s.Tree, s.Res, s.Host)...)
 	for i, v := range lacked {
 		if slices.Index(lacked, v) == i && !slices.ContainsFunc(taken.Volumes, func(x status.SnapshotVolumeReport) bool { return x.Name == v.Name }) {
-			s.Warn("%s lacks the volume %s, so the snapshot has only the other volumes", s.Host, volume.DeviceName(s.Res, v.Name))
+			effect := fmt.Sprintf("%s lacks the volume %s, so the snapshot has only the other volumes", s.Host, volume.DeviceName(s.Res, v.Name))
+			hazard.Effects = append(hazard.Effects, effect)
 		}
 	}
+	return s.RequireConsent(hazard)
 }
 
 // releaseTimeout limits the wait for the deletion of a temporary snapshot, which also follows an interruption.
@@ -321,9 +323,19 @@ func TellSnapshots(s *control.Session, fate string) {
 	}
 }
 
-// warnWrongRecoveryWindow warns if a recovery point can have wrong content on a host.
-func warnWrongRecoveryWindow(s *control.Session, host string, at logfile.Position) {
-	if err := verifystate.CheckRecoveryWindow(s.Tree.Snapshot(), s.Res, host, at); err != nil {
-		s.Warn("%v", err)
+// ReportDoubt returns an error with the code Salvaged if a scrub has cast doubt on the content of a snapshot of this node.
+func ReportDoubt(s *control.Session, snap status.SnapshotReport) error {
+	at, err := logfile.ParsePosition(snap.Position)
+	if err != nil {
+		return nil // a dry run has no snapshot
 	}
+	return reportWrongRecoveryWindow(s, s.Host, at)
+}
+
+// reportWrongRecoveryWindow returns such an error if a recovery point can have wrong content on a host.
+func reportWrongRecoveryWindow(s *control.Session, host string, at logfile.Position) error {
+	if err := verifystate.CheckRecoveryWindow(s.Tree.Snapshot(), s.Res, host, at); err != nil {
+		return refusal.Salvaged.New("check the data before you use it", "%v", err)
+	}
+	return nil
 }

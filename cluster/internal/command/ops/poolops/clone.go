@@ -14,13 +14,11 @@ import (
 	"mars/cluster/internal/command/rules/poolrules"
 	"mars/cluster/internal/model/pool"
 	"mars/cluster/internal/model/refusal"
-	"mars/cluster/internal/model/verifystate"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
 	"mars/internal/storage/timeline"
 	"mars/internal/sys/lists"
-	"mars/logfile"
 	"mars/symlinktree"
 )
 
@@ -54,7 +52,7 @@ func Clone(ctx context.Context, s *control.Session, name, at string, q pool.Requ
 		if complete {
 			s.Done("%s has the content of %s on %s at %s", name, s.Res, s.Node, snap.Position)
 			tellUncloned(s, target.Res)
-			failed = refusal.Join([]error{failed, reportWrongSource(s, snap)})
+			failed = refusal.Join([]error{failed, pitrops.ReportDoubt(s, snap), operation.ReportChangedSource(s)})
 		}
 	})
 	switch {
@@ -135,21 +133,12 @@ func confirmLag(s *control.Session) error {
 	default:
 		return nil
 	}
-	if operation.DelaysReplay(s) {
+	if operation.LagsAsIntended(s) {
 		s.Warn("%s", stale)
 		return nil
 	}
 	return s.RequireConsent(control.Hazard{Effects: []string{stale}, Question: "Clone that content?",
 		Remedy: "run the command on the primary, or choose a point in time with --at", Code: refusal.Precondition})
-}
-
-// reportWrongSource returns an error if a scrub has cast doubt on the snapshot that a clone has copied.
-func reportWrongSource(s *control.Session, snap status.SnapshotReport) error {
-	at, _ := logfile.ParsePosition(snap.Position) // marsd has written it
-	if err := verifystate.CheckRecoveryWindow(s.Tree.Snapshot(), s.Res, s.Node, at); err != nil {
-		return refusal.Salvaged.New("check the data of the clone, or clone on another member", "the clone can have wrong blocks: %v", err)
-	}
-	return operation.ReportChangedSource(s)
 }
 
 // warnOmitted warns of the volumes of the source that a clone of a snapshot does not get.

@@ -193,5 +193,9 @@ func planOldDisks(s *control.Session, m poolrules.Move) []change.Op {
 		s.Warn("%s keeps its disks of %s, because no scrub has proven the copy of %s equal to them", m.From, s.Res, m.To)
 		return poolrules.PlanKeepMoved(s.Tree, s.Res, m.From)
 	}
+	if len(operation.LossOn(s, loss.OutnumberedBlocks, m.From)) > 0 {
+		s.Warn("%s keeps its disks of %s, because only an unverified copy has outvoted them", m.From, s.Res)
+		return poolrules.PlanKeepMoved(s.Tree, s.Res, m.From)
+	}
 	return poolrules.PlanReleaseMoved(s.Tree, s.Res, m.From)
 }

@@ -46,17 +46,24 @@ func DeleteResource(ctx context.Context, s *control.Session, inUse bool) error {
 			return err
 		}
 	}
-	err := s.RequireConsent(control.Hazard{
-		Effects:  append(operation.LossSentences(s, operation.DeletionLoss(s)), lossOfMixedDisks(s, members)...),
-		Question: fmt.Sprintf("Delete %s on all nodes?", s.Res),
-	})
-	if err != nil {
+	if err := confirmDeletion(s, members); err != nil {
 		return err
 	}
 	if err := replicaops.CloseForDeletion(ctx, s, func() error { return askDeviceClosed(ctx, s, inUse) }); err != nil {
 		return err
 	}
 	return deleteClosed(ctx, s)
+}
+
+// confirmDeletion needs consent to lose the data of a resource. An incomplete clone or restore has none of its own.
+func confirmDeletion(s *control.Session, members []string) error {
+	if _, incomplete := schema.CloneOf(s.Tree, s.Res); incomplete {
+		return nil
+	}
+	return s.RequireConsent(control.Hazard{
+		Effects:  append(operation.LossSentences(s, operation.DeletionLoss(s)), lossOfMixedDisks(s, members)...),
+		Question: fmt.Sprintf("Delete %s on all nodes?", s.Res),
+	})
 }
 
 // lossOfMixedDisks names the pool disks of a resource that also has other disks. These stay, but can be behind.

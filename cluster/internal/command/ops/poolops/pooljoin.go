@@ -94,7 +94,7 @@ func leaveWithLostDisk(ctx context.Context, s *control.Session, poolName string)
 	if only := rules.LogsOnlyAt(t, s.Res, s.Host); only.Bytes > 0 && !rules.OnlyUnpublished(s.Status(), only, s.Host) && !s.Force {
 		return refusal.WouldLoseData.New("--force accepts the loss", "%s has writes that no other member has", s.Host)
 	}
-	if lost := operation.LossOn(s, loss.Everything, s.Host); len(lost) > 0 && !s.Force {
+	if lost := operation.LossOn(s, loss.Everything|loss.OutnumberedBlocks, s.Host); len(lost) > 0 && !s.Force {
 		return refusal.WouldLoseData.New("--force accepts the loss", "it would lose %v", lost)
 	}
 	if s.DryRun {
@@ -105,7 +105,7 @@ func leaveWithLostDisk(ctx context.Context, s *control.Session, poolName string)
 	if err := replicaops.Down(ctx, s); err != nil {
 		return err
 	}
-	return replicaops.LeaveResource(ctx, s)
+	return replicaops.LeaveResource(ctx, s.Consenting()) // the checks above have refused each loss
 }
 
 // isInPool reports whether the host has a replica in a pool; in any pool if poolName is empty.

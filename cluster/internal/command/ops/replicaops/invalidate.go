@@ -16,6 +16,7 @@ import (
 	"mars/cluster/internal/command/rules/volumerules"
 	"mars/cluster/internal/model/exclusion"
 	"mars/cluster/internal/model/loss"
+	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/refusal"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
@@ -118,6 +119,9 @@ func invalidate(ctx context.Context, s *control.Session, asked scope, u Unattend
 	if err := u.confirmLoss(s); err != nil {
 		return err
 	}
+	if err := confirmOtherDisk(ctx, s); err != nil {
+		return err
+	}
 	until := []schema.Flag{schema.IsSyncing, schema.IsCopying, schema.IsReplaying, schema.IsAttached}
 	if s.Force {
 		// a running resync would publish how much it has copied, and replay its position
@@ -194,6 +198,26 @@ func (u Unattended) confirmLoss(s *control.Session) error {
 		roleops.WarnStopsConfirming(s, []change.Op{change.Set(schema.SyncStatus.Of(s.Res, s.Host).To(0))})
 	}
 	operation.WarnCopiesDefect(s)
+	return nil
+}
+
+// confirmOtherDisk needs consent if the replica has got another disk, with other data than that of the resource.
+func confirmOtherDisk(ctx context.Context, s *control.Session) error {
+	if !member.Read(s.Tree, s.Res, s.Host).Has(member.OtherDisk) {
+		return nil
+	}
+	if s.Host != s.Node {
+		return s.RequireConsent(control.Hazard{
+			Effects:  control.Effect("%s has another disk than that of its replica, and the resync overwrites it", s.Host),
+			Question: invalidateQuestion(s),
+			Remedy:   "run the command on " + s.Host + ", which checks the content of that disk",
+		})
+	}
+	for _, disk := range operation.DisksOfReplica(s) {
+		if err := operation.ConfirmOverwrite(ctx, s, disk); err != nil {
+			return err
+		}
+	}
 	return nil
 }
 

@@ -27,8 +27,8 @@ func setReplay(ctx context.Context, s *control.Session, n int) error {
 		if err := replicarules.CheckDetached(s.Tree, s.Res, s.Host); err != nil {
 			return err
 		}
-		if err := s.WhileSwitched(false, schema.Attach).AwaitLinks(ctx,
-			"replay has stopped", control.Reads(schema.IsReplaying.Of(s.Res, s.Host), false)); err != nil {
+		if err := s.WhileSwitched(false, schema.Attach).AwaitLinks(ctx, "replay has stopped",
+			control.Reads(schema.IsReplaying.Of(s.Res, s.Host), false), s.DiskClosed(s.Host)); err != nil {
 			return err
 		}
 	}

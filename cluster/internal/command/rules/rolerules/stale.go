@@ -18,25 +18,34 @@ func (f *Failover) describeStale(c *status.Context, in FailoverInput) {
 	if !slices.Contains(in.Silent, f.Old) || hasAllWrites || f.standbyOf.Active() {
 		return
 	}
-	cause := f.whyBehind(c, c.Host)
+	cause := f.whyStale(c, in)
+	switch {
+	case cause == "":
+	case f.KeepsConfirmed:
+		f.modeInDoubt = wasDown(c, c.Host, f.Old)
+	case in.MaxLoss == nil:
+		f.Stale = fmt.Sprintf("%s can lack more of the writes of %s than an ordinary lag, because %s", c.Host, f.Old, cause)
+		if known := f.lossText(); known != "" {
+			f.Stale += ". Known to be lost: " + known
+		}
+	}
+}
+
+// whyStale tells why the host of c cannot get the writes of the old primary up to its failure; "" if it can.
+func (f *Failover) whyStale(c *status.Context, in FailoverInput) string {
 	hasFollowed := func(m string) bool {
 		supplies := member.Read(c.Tree, c.Resource(), m).Allows(member.Supply)
 		return m != f.Old && in.answers(c, m) && supplies && f.whyBehind(c, m) == ""
 	}
-	if cause == "" || slices.ContainsFunc(status.Members(c.Tree, c.Res), hasFollowed) {
-		return
+	switch {
+	case len(f.Lacks) > 0:
+		return "it lacks a volume"
+	case f.Unlogged:
+		return f.Old + " may have written without a log"
+	case slices.ContainsFunc(status.Members(c.Tree, c.Res), hasFollowed):
+		return ""
 	}
-	if f.KeepsConfirmed {
-		f.modeInDoubt = wasDown(c, c.Host, f.Old)
-		return
-	}
-	if in.MaxLoss != nil {
-		return
-	}
-	f.Stale = fmt.Sprintf("%s can lack more of the writes of %s than an ordinary lag, because %s", c.Host, f.Old, cause)
-	if known := f.lossText(); known != "" {
-		f.Stale += ". Known to be lost: " + known
-	}
+	return f.whyBehind(c, c.Host)
 }
 
 // whyBehind tells why a member has not fetched the log of the old primary up to its failure; "" if it has.
