@@ -52,12 +52,16 @@ func (f *Failover) whyStale(c *status.Context, in FailoverInput) string {
 func (f *Failover) whyBehind(c *status.Context, m string) string {
 	t, r := c.Tree, c.Resource()
 	fetches := schema.Connect.Of(r, m).Read(t)
-	pausedAfterwards := fetches.Stamp > schema.Time.Of(f.Old).Get(t) && f.Lost == 0
+	lastHeartbeat, heard := schema.Time.Of(f.Old).Lookup(t)
+	switchedAfterwards := fetches.Stamp > lastHeartbeat
+	pausedAfterwards := switchedAfterwards && f.Lost == 0
 	switch {
 	case member.Read(t, r, m).Has(member.Outdated):
 		return "it needs a resync"
 	case !fetches.V && !pausedAfterwards:
 		return "its fetching is paused"
+	case heard && switchedAfterwards && f.Lost > 0:
+		return "its fetching was resumed only after the last heartbeat of " + f.Old
 	case wasDown(c, m, f.Old):
 		return "its marsd was down while " + f.Old + " may have written"
 	}
