@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"mars/cluster/internal/command/control"
@@ -21,35 +22,46 @@ import (
 // A new replica overwrites its disk. This file tells the disks with other data from those that are empty, were the disk
 // of this replica before, or were seeded from the primary.
 
-// ConfirmOverwrite needs consent to make a disk a replica if it has other data than that of the volume.
-func ConfirmOverwrite(ctx context.Context, s *control.Session, a rules.Disk) error {
+// ConfirmOverwrite needs consent to make disks a replica if they have other data than that of their volumes. It names all
+// such disks at once, because --yes accepts them all.
+func ConfirmOverwrite(ctx context.Context, s *control.Session, disks ...rules.Disk) error {
+	var effects, paths []string
+	for _, d := range disks {
+		if effect := describeOverwrite(ctx, s, d); effect != "" {
+			effects = append(effects, effect)
+			paths = append(paths, d.Path)
+		}
+	}
+	question := "Overwrite " + strings.Join(paths, " and ") + "?"
+	return s.RequireConsent(control.Hazard{Effects: effects, Question: question, Remedy: "name an empty disk"})
+}
+
+// describeOverwrite tells which data a replica on a disk would destroy; "" if that needs no consent.
+func describeOverwrite(ctx context.Context, s *control.Session, a rules.Disk) string {
 	if s.Host != s.Node || !s.Env.DiskPresent(a.Path) {
-		return nil // MeasureDisk reports that, unless a dry run has not made the file
+		return "" // MeasureDisk reports that, unless a dry run has not made the file
 	}
 	device := volume.DeviceName(s.Res, a.Volume)
-	hazard := control.Hazard{Question: "Overwrite " + a.Path + "?", Remedy: "name an empty disk"}
 	sample, err := disksample.Take(s.Env.FS, a.Path)
 	if err != nil {
-		hazard.Effects = control.Effect("%s can have data, which the copy of %s overwrites: %v", a.Path, device, err)
-		return s.RequireConsent(hazard)
+		return fmt.Sprintf("%s can have data, which the copy of %s overwrites: %v", a.Path, device, err)
 	}
 	if sample.IsEmpty() || slices.Contains(schema.FormerDisks.Of(s.Node, s.Res).Get(s.Tree), formerDiskMark(s, a.Volume, sample)) {
-		return nil
+		return ""
 	}
 	effect := fmt.Sprintf("%s has %s, which the copy of %s overwrites", a.Path, sample.Describe(), device)
 	if s.DryRun {
 		s.Warn("%s. Unless the disk was seeded from the primary, which a dry run does not check, that needs consent", effect)
-		return nil
+		return ""
 	}
 	switch seeded, err := isSeeded(ctx, s, a); {
 	case seeded:
 		s.Detail("%s has an earlier content of %s", a.Path, device)
-		return nil
+		return ""
 	case err != nil:
 		effect += fmt.Sprintf(". It cannot be compared with the primary: %v", err)
 	}
-	hazard.Effects = []string{effect}
-	return s.RequireConsent(hazard)
+	return effect
 }
 
 // compareTimeout is how long marsd may take to read the samples of both disks.

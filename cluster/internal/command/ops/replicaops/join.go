@@ -116,6 +116,7 @@ func joinWithDisk(ctx context.Context, s *control.Session, a rules.Disk) error {
 
 // confirmDisks states what a join overwrites, and needs consent to overwrite other data than that of the resource.
 func confirmDisks(ctx context.Context, s *control.Session, a rules.Disk) error {
+	var unchecked []rules.Disk
 	for _, d := range append([]rules.Disk{a}, a.Further...) {
 		s.Summarize("overwrite %s on %s with a replica of %s, copied from %s",
 			d.Path, s.Host, volume.DeviceName(s.Res, d.Volume), schema.Primary.Of(s.Res).Get(s.Tree))
@@ -126,11 +127,9 @@ func confirmDisks(ctx context.Context, s *control.Session, a rules.Disk) error {
 		if !isKnown {
 			operation.WarnSparse(s, d, "--pool")
 		}
-		if err := operation.ConfirmOverwrite(ctx, s, d); err != nil {
-			return err
-		}
+		unchecked = append(unchecked, d)
 	}
-	return nil
+	return operation.ConfirmOverwrite(ctx, s, unchecked...)
 }
 
 // removeGuest deletes the guest links of a join that has failed, unless another marsadm has made this host a member
