@@ -24,24 +24,58 @@ import (
 )
 
 // marsadm runs the real command on a node, like another process on that machine. The words after "<" are its input.
+// If the command asks for consent, it is repeated with --yes.
 func (n *node) marsadm(timeout time.Duration, args ...string) (code int, text string) {
 	return n.marsadmWatched(timeout, func(string, string) {}, args...)
 }
 
 // marsadmWatched is marsadm, and calls watch before the command writes a link, with its output so far.
 func (n *node) marsadmWatched(timeout time.Duration, watch func(link, output string), args ...string) (code int, text string) {
-	w := n.w
+	a := invocation{on: n, timeout: timeout, watch: watch}.administer(args)
+	return a.code, a.text
+}
+
+// invocation tells where and how the administrator runs a command.
+type invocation struct {
+	on       *node
+	timeout  time.Duration
+	watch    func(link, output string) // see marsadmWatched
+	declines bool                      // the administrator gives no consent
+
+	// administer sets these.
+	inc    *incarnation
+	killAt int64 // see adminFS.left
+}
+
+// administer runs a command after the earlier ones of its node have ended.
+func (r invocation) administer(args []string) answer {
+	n := r.on
 	n.admin <- struct{}{}
 	defer func() {
-		n.commandAt.Store(int64(w.now()))
+		n.commandAt.Store(int64(n.w.now()))
 		<-n.admin
 	}()
-	inc := cmp.Or(n.life(), n.idle.Load())
-	line := strings.Join(args, " ")
-	if inc == nil || inc.isDead() {
-		w.note("%s is down: no %s", n.name, line)
-		return 1, "down"
+	r.inc = cmp.Or(n.life(), n.idle.Load())
+	if r.inc == nil || r.inc.isDead() {
+		n.w.note("%s is down: no %s", n.name, strings.Join(args, " "))
+		return answer{code: adm.ExitFailed, text: "down"}
 	}
+	r.killAt = n.doomed.Swap(0)
+	return r.runWithConsent(args)
+}
+
+// run starts marsadm once, or the mutant that replaces it.
+func (r invocation) run(args []string) (code int, text string) {
+	if m := r.on.w.model; m != nil && m.misanswer != nil {
+		return m.misanswer(args, r.runReal)
+	}
+	return r.runReal(args)
+}
+
+// runReal starts the real marsadm once.
+func (r invocation) runReal(args []string) (code int, text string) {
+	n, w, inc := r.on, r.on.w, r.inc
+	line := strings.Join(args, " ")
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	w.work.Go(func() {
@@ -58,7 +92,7 @@ func (n *node) marsadmWatched(timeout time.Duration, watch func(link, output str
 		n.joining.Add(1)
 		defer n.joining.Add(-1)
 	}
-	afs := &adminFS{FS: inc.fs, inc: inc, left: n.doomed.Swap(0), end: cancel}
+	afs := &adminFS{FS: inc.fs, inc: inc, left: r.killAt, end: cancel}
 	if w.model != nil {
 		afs.FS = modelFS{inc.fs, n}
 	}
@@ -71,10 +105,10 @@ func (n *node) marsadmWatched(timeout time.Duration, watch func(link, output str
 	audited := n.beginAudit(args[0])
 	afs.watch = func(link string) {
 		audited.noteWrite(link)
-		watch(link, out.String()+errs.String())
+		r.watch(link, out.String()+errs.String())
 	}
 	began := w.now()
-	code = adm.Run(ctx, append([]string{fmt.Sprintf("--timeout=%g", timeout.Seconds()), "--window=10"}, args...), &out, &errs, env)
+	code = adm.Run(ctx, append([]string{fmt.Sprintf("--timeout=%g", r.timeout.Seconds()), "--window=10"}, args...), &out, &errs, env)
 	audited.end(code)
 	w.stat(func(s *stats) {
 		s.commands++
@@ -230,8 +264,12 @@ var errKilled = errors.New("the command has been killed")
 func (a *adminFS) step(what, name string) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if !a.dead && schema.Find(strings.TrimPrefix(name, root+"/")).Row == schema.WakeRequest.Row {
+	row := schema.Find(strings.TrimPrefix(name, root+"/")).Row
+	if !a.dead && row == schema.WakeRequest.Row {
 		return nil // recorded scenarios count one step for it and the request that follows
+	}
+	if !a.dead && (row == schema.CompareRequest.Row || row == schema.CompareAnswer.Row) {
+		return nil // recorded scenarios count the steps of a join from after the comparison of its disks
 	}
 	if !a.dead && isEventFile(name) {
 		return nil // package eventlog tests a kill at each of these steps

@@ -41,15 +41,25 @@ type command struct {
 	takesOver   bool       // a device can lose writes by it, and has not appeared yet
 	keeps       *version   // the takeover must not lose it
 	scope
+	stakes
 
-	ended   atomic.Bool // code, text and changed are set
-	code    int
-	text    string
+	ended atomic.Bool // answer and changed are set
+	answer
 	changed map[string]string // the former values of the links that it has written
 	judged  bool
 }
 
 func (c *command) String() string { return c.on.name + ": " + strings.Join(c.args, " ") }
+
+// hasWorked reports whether the command has had its effect. A rollback also has if it has left out lost ranges, and a
+// backup if it has copied corrupted blocks.
+func (c *command) hasWorked() bool {
+	isComplete := c.args[0] == "rewind" || (c.args[0] == "backup" && !strings.Contains(c.text, "--salvage"))
+	return c.code == adm.ExitDone || (c.code == adm.ExitSalvaged && isComplete)
+}
+
+// declined reports whether the command has asked for consent, and has got none.
+func (c *command) declined() bool { return c.request != "" && !c.consented }
 
 func (c *command) has(word string) bool { return slices.Contains(c.args, word) }
 
@@ -128,6 +138,8 @@ func (m *model) start(n *node, killAt int, args []string) *command {
 		}
 		c.targets = m.versionsOf(pointInTime, n)
 	}
+	n.provideDisks(args)
+	m.noteStakes(c)
 	m.noteValid(c)
 	m.disturb()
 	for _, other := range m.commands {
@@ -141,20 +153,21 @@ func (m *model) start(n *node, killAt int, args []string) *command {
 	m.notePromises(c)
 	m.noteOverruling(c)
 	m.pointsInTime.begin(c)
-	n.provideDisks(args)
+	declines := m.declines
 	n.doomed.Store(int64(killAt))
 	m.w.work.Go(func() {
 		defer c.ended.Store(true)
 		var watching sync.Mutex // a command can work on several resources at a time
-		run := func(line ...string) (code int) {
-			code, c.text = n.marsadmWatched(scenarioTimeout, func(link, _ string) {
-				watching.Lock()
-				defer watching.Unlock()
-				if _, known := c.changed[link]; !known {
-					c.changed[link], _ = n.storedLink(link)
-				}
-			}, line...)
-			return code
+		watch := func(link, _ string) {
+			watching.Lock()
+			defer watching.Unlock()
+			if _, known := c.changed[link]; !known {
+				c.changed[link], _ = n.storedLink(link)
+			}
+		}
+		run := func(line ...string) int {
+			c.answer = invocation{on: n, timeout: scenarioTimeout, watch: watch, declines: declines}.administer(line)
+			return c.code
 		}
 		if m.misrun != nil {
 			c.code = m.misrun(line, run)
@@ -194,11 +207,12 @@ func (m *model) judge(c *command) {
 	if c.code == adm.ExitFailed && clean && c.args[0] != "open-device" && !m.inUse() {
 		m.hint = hintOf(c)
 	}
-	if strings.Contains(c.text, "deletes the recovery window and the snapshots on "+c.on.name) { // the command has named the loss
+	if !c.declined() && strings.Contains(c.text, "deletes the recovery window and the snapshots on "+c.on.name) { // it has named the loss
 		m.machines[c.on].mayLoseRecoveryWindow = true
 	}
 	m.noteNamedLosses(c)
-	if namesLostBlocks.MatchString(c.text) {
+	m.checkConsent(c)
+	if !c.declined() && namesLostBlocks.MatchString(c.text) {
 		m.corruption = nil
 	}
 	if c.args[0] == "clone" {
@@ -214,7 +228,9 @@ func (m *model) judge(c *command) {
 	m.checkLostWrites(c)
 	m.checkKeeping()
 	switch {
-	case c.code == adm.ExitDone:
+	case c.code == adm.ExitSalvaged && len(m.rotten) == 0 && !m.lostBlocks():
+		m.w.violation("done", "%q reports lost or wrong blocks, and no disk has had any: %s", c, c.text)
+	case c.hasWorked():
 		m.succeeded[c.args[0]]++
 		m.checkServiceMoved(c)
 		if op.done != nil {
@@ -243,14 +259,18 @@ func isIntent(link, resource string) bool {
 	return string(at.Res) == resource && at.Row != schema.DiskSize.Row && at.Row != schema.WakeRequest.Row && !strings.Contains(link, "/local-")
 }
 
+// changedIntent returns the value of a link, and reports whether that is an intent which differs from was.
+func (n *node) changedIntent(link, resource, was string) (now string, changed bool) {
+	value := func(text string) string { return strings.TrimPrefix(text, ".deleted") }
+	now, _ = n.storedLink(link)
+	withdrawn := schema.Find(link).Row == schema.LiveOrder.Row && value(now) == "" // a refusal can withdraw the order of a killed command
+	return now, value(now) != value(was) && isIntent(link, resource) && !withdrawn
+}
+
 // checkUnchanged: a refusal has changed no intent.
 func (m *model) checkUnchanged(c *command) {
-	value := func(text string) string { return strings.TrimPrefix(text, ".deleted") }
 	for link, was := range c.changed {
-		now, _ := c.on.storedLink(link)
-		at := schema.Find(link)
-		if value(now) != value(was) && isIntent(link, string(res)) &&
-			(at.Row != schema.LiveOrder.Row || value(now) != "") { // it can withdraw the order of a killed command
+		if now, changed := c.on.changedIntent(link, string(res), was); changed {
 			m.w.violation("refusal", "%q was refused, and has changed %s from %q to %q: %s", c, link, was, now, c.text)
 		}
 	}

@@ -118,7 +118,9 @@ func (m *model) restoreByCommand(n *node, target, pointInTime string, versions [
 	for _, v := range p.Layout.Volumes() {
 		line = append(line, strings.TrimPrefix(v.Name+"="+file(v.Name), "="))
 	}
-	if code, text := n.marsadmWatched(scenarioTimeout, func(_, _ string) {}, line...); code != adm.ExitDone {
+	code, text := n.marsadm(scenarioTimeout, line...)
+	inDoubt := code == adm.ExitSalvaged && len(m.rotten) > 0 // a scrub has found the source of the archive different
+	if code != adm.ExitDone && !inDoubt {
 		m.w.violation("P24", "%s offers %s in %s, and the restore fails: %s", n.name, pointInTime, target, text)
 		return
 	}

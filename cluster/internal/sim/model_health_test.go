@@ -34,12 +34,14 @@ const (
 
 // health is what the model knows about the cluster as a whole.
 type health struct {
-	condition condition
-	last      *command      // that has started last
-	faults    int           // model.faults at faultAt
-	faultAt   time.Duration // when the model has last seen a fault
-	common    int           // index of the newest version that all replicas have had
-	toDraw    int           // commands that follow a drawn step "heal"
+	condition  condition
+	last       *command      // that has started last
+	faults     int           // model.faults at faultAt
+	faultAt    time.Duration // when the model has last seen a fault
+	common     int           // index of the newest version that all replicas have had
+	restFaults int           // model.faults when the cluster was at rest last
+	restLast   *command      // last at that time
+	toDraw     int           // commands that follow a drawn step "heal"
 }
 
 // noteHealth updates the condition, and returns why the cluster is not at rest; "" if it is.
@@ -62,6 +64,7 @@ func (m *model) noteHealth() string {
 		}
 	}
 	h.condition, h.common = healthy, m.heads[m.primary()].id
+	h.restFaults, h.restLast = m.faults, h.last
 	return ""
 }
 

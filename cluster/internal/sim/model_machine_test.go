@@ -276,8 +276,15 @@ func (n *node) provideDisks(args []string) {
 	n.w.model.reuseDisks(n, args)
 	for _, arg := range args {
 		if _, name, ok := strings.Cut(arg, "/dev/"); ok {
-			data := blocksOf(n.name+"-"+name, scenarioDisk/blockSize)
-			_ = n.files().AddDisk("/dev/"+name, scenarioDisk, strings.NewReader(string(data))) // it can exist
+			_ = n.files().AddDisk("/dev/"+name, scenarioDisk, strings.NewReader(n.newDisk(name))) // it can exist
 		}
 	}
+}
+
+// newDisk returns the first content of a disk below /dev: foreign data, unless its name begins with "empty".
+func (n *node) newDisk(name string) string {
+	if strings.HasPrefix(name, "empty") {
+		return string(make([]byte, scenarioDisk))
+	}
+	return string(blocksOf(n.name+"-"+name, scenarioDisk/blockSize))
 }

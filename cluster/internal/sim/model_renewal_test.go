@@ -62,6 +62,7 @@ func (m *model) order(n *node, killAt int, args ...string) (c *command) {
 		disks := disksOf(n.storedTree(), n)
 		if c = m.run(n, killAt, args...); c.code == adm.ExitDone && c.host() == n.name && n.life() != nil {
 			m.retireDisks(n, disks)
+			m.noteFormerDisks(n, disks)
 		}
 	default:
 		c = m.run(n, killAt, args...)

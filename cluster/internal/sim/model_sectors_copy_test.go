@@ -94,7 +94,7 @@ func (x *wornResource) rewindToLoss(block extent.Range) {
 		}
 		x.awaitCopies()
 		code, text := x.try(x.leader, "rewind", "--to", name, "--force")
-		if code != adm.ExitDone || !strings.Contains(text, "the rollback has left out") {
+		if code != adm.ExitSalvaged || !strings.Contains(text, "the rollback has left out") {
 			x.w.violation("P31-silent", "a forced rewind of %s over the lost block at %d ends with %d: %s", x.name, block.Off, code, text)
 		}
 	}

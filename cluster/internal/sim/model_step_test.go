@@ -63,6 +63,14 @@ func (m *model) perform(line string) {
 		if c := m.run(on(1), 0, f[2:]...); c.code != adm.ExitFailed {
 			m.w.violation("must", "%q is not refused: %s", c, c.text)
 		}
+	case "decline":
+		m.declines = true
+		m.order(on(1), 0, f[2:]...)
+		m.declines = false
+	case "asks":
+		if c := m.order(on(1), 0, f[2:]...); c.request == "" || c.code != adm.ExitDone {
+			m.w.violation("must", "%q does not ask for consent, or fails with it: %s", c, c.text)
+		}
 	case "write":
 		m.write(f[1], number(2), number(3))
 	case "read":
@@ -185,6 +193,7 @@ func (m *model) perform(line string) {
 	m.checkRightCopy()
 	m.checkKeptSnapshots()
 	m.noteSound()
+	m.noteFetching()
 	m.noteHealth()
 	m.arm()
 }

@@ -30,6 +30,8 @@ type model struct {
 
 	// misrun replaces marsadm in a mutant. It gets the command line and the real marsadm, and returns the exit code.
 	misrun func(line []string, run func(...string) int) int
+	// misanswer does the same for each single run, so it comes before the administrator's consent.
+	misanswer func(line []string, run func([]string) (int, string)) (int, string)
 
 	resourceState
 	renewal    *renewal // nil: the resource exists
@@ -43,6 +45,7 @@ type model struct {
 	hint       string      // the command that the last command has advised with its refusal, as a step; "": none
 	server     *crashfs.FS // has the targets
 	mendServer func()
+	declines   bool // the administrator gives no consent in this step
 	stored     []storedPointInTime
 	spoiled    []string // targets with a lost or damaged object
 	mendNet    []func()
@@ -117,6 +120,8 @@ type replicaState struct {
 	holdings              holdings
 	keeping               keeping
 	exposure              exposure
+	fetching              fetching
+	formerDisks           map[string]string // the content with which it has left the resource, by argument of join-resource
 }
 
 func newModel(s *scenario) *model {
@@ -136,7 +141,7 @@ func (m *model) play() {
 	m.pass(2 * time.Second)
 	for i := 0; !w.failed(); i++ {
 		if i == len(m.scenario.steps) && i < m.scenario.length {
-			m.scenario.steps = append(m.scenario.steps, m.draw()...)
+			m.scenario.steps = append(m.scenario.steps, m.varyConsent(m.draw())...)
 		}
 		if i == len(m.scenario.steps) {
 			m.end()

@@ -113,7 +113,8 @@ func (m *model) checkValid(c *command) {
 			m.owe(c.args[2])
 		}
 	case c.killed, c.pointInTime() != "" && !m.hasPointInTime(c): // the moment has expired meanwhile, or checkPointsInTime misses it
-	case m.needsLostBlock(c):
+	case m.needsLostBlock(c), c.declined(): // checkConsent judges the request
+	case c.code == adm.ExitSalvaged: // judge demands a cause
 	default:
 		m.w.violation("valid", "%q is valid, and fails in a healthy cluster: %s", c, c.text)
 	}
