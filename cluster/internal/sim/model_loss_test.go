@@ -374,7 +374,7 @@ func (m *model) checkConsent(c *command) {
 			fmt.Sprintf("only %s has will be lost|no other member has .* that %[1]s has|%[1]s may have unlogged writes", c.on.name))
 	}
 	if c.missed != nil && m.device(c.on) != nil && m.heads[c.on] != nil && m.difference(c.missed.state, m.heads[c.on].state) != "" {
-		m.demandConsent(c, c.missed.String(), "can lack more of the writes of "+c.primary.name)
+		m.demandConsent(c, c.missed.String(), "reverts to a pre-resync snapshot|can lack more of the writes of "+c.primary.name)
 	}
 }
 
