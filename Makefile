@@ -78,7 +78,7 @@ install: build install-doc ## programs, manuals, completion, units, settings, al
 
 ARCHES  ?= amd64 arm64
 FORMATS ?= deb rpm tar
-NFPM := $(GO) run github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.49.2
+NFPM := $(GO) run github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.49.1
 
 packages: ## dist/*.deb, *.rpm and *.tar.gz for amd64 and arm64; the same sources give the same files
 	@set -e; rm -rf dist; mkdir dist; export SOURCE_DATE_EPOCH=$$(git log -1 --format=%ct); \

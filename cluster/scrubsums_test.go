@@ -277,7 +277,7 @@ func TestScrubSumsMutants(t *testing.T) {
 		"TestSingleFaults":               {File: daemon + "verifier/steps.go", Old: "if e.digestsDecide(", New: "if !e.digestsDecide("},
 		"TestEditedPrimaryIsNotReverted": {File: daemon + "verifier/remember.go", Old: " && !e.cfg.ScrubSums.Edited()", New: ""},
 		"TestEditedImageWins":            {File: "internal/storage/scrubsums/store.go", Old: ", l.imagesEdited():", New: ":"},
-		"TestBackupChecksSource":         {File: daemon + "archiver/image.go", Old: "w.cfg.ScrubSums.CheckSnapshot(ctx, snap)", New: "snap"},
+		"TestBackupChecksSource":         {File: daemon + "archiver/image.go", Old: "w.cfg.ScrubSums.CheckSnapshot(ctx, snap, w.noteWrong)", New: "snap"},
 		"TestCloneChecksSource":          {File: "internal/storage/snapshot/shared.go", Old: "shared := false", New: "shared := true"},
 	} {
 		t.Run(test, func(t *testing.T) { testutil.DetectsIn(t, testutil.TierAll, p, "-run=^"+test+"$") })

@@ -147,6 +147,6 @@ func TestSnapshotIsChecked(t *testing.T) {
 	w.verify()
 	w.flip(agreedSize - 1)
 	got := make([]byte, agreedSize)
-	must(t, w.scrubSums.CheckSnapshot(t.Context(), snap).ReadAt(got, 0))
+	must(t, w.scrubSums.CheckSnapshot(t.Context(), snap, nil).ReadAt(got, 0))
 	must(t, diff(got, want))
 }

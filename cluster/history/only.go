@@ -8,17 +8,20 @@ import (
 	"mars/logfile"
 )
 
-// Only lists the parts of logs that host has and no other host with a position has, oldest first. Another host for
-// which synced is true has the whole history up to its position, even if its version links for it were deleted.
+// Only lists the parts of logs that host has and no other host with a position has, oldest first. Only a host counts for
+// which synced is true. It has the whole history up to its position, even if its version links for it were deleted.
 func (h *History) Only(host string, synced func(host string) bool) (list []Stretch) {
 	var common logfile.Position
+	canReplay := make(map[string]bool) // the logs of host that it has fetched
 	for _, other := range h.Hosts() {
 		if other == host || !synced(other) {
 			continue
 		}
-		if at := h.Relate(host, other).Common; position.Passed(at, common) {
-			common = at
+		rel := h.Relate(host, other)
+		if position.Passed(rel.Common, common) {
+			common = rel.Common
 		}
+		canReplay[other] = rel.Kind != Diverged // a writer keeps the version link of a log that it has discarded
 	}
 	for by, mine := range h.links.from(common.Log.Seq) {
 		if by != host {
@@ -29,7 +32,7 @@ func (h *History) Only(host string, synced func(host string) bool) (list []Stret
 			have = common.Offset
 		}
 		for other, v := range h.links.numbered(mine.Seq) {
-			if _, stands := h.positions[other]; stands && other != host && nameOf(v) == nameOf(mine) {
+			if canReplay[other] && nameOf(v) == nameOf(mine) {
 				have = max(have, v.Pos)
 			}
 		}

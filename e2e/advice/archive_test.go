@@ -72,7 +72,7 @@ func TestAdviceArchivePaused(t *testing.T) {
 	b.Adm("archive", "wait", "r0")
 	a.Adm("set-target", "t", target)
 	a.Adm("wait-cluster")
-	a.Adm("drain", b.Name)
+	rig.WantSaid(a, 5, "archiving pauses until hostb is back", "drain", b.Name)
 	b.Stop()
 	var action string
 	operator.Finds(a, "archive-paused", func(p operator.Advice) bool {

@@ -63,7 +63,7 @@ func TestAdviceBadBlocks(t *testing.T) {
 	rig.WriteAt(t, a, bad, 'x')
 	operator.Do(c, a, finds(a, "copy-lacks-sectors"))
 	rig.Settle(a, b)
-	a.Adm("verify", "r0")
+	rig.WantSaid(a, rig.VerifyIncomplete, "on hostb: marsadm backup r0", "verify", "r0")
 	b.Adm("backup", "r0", target)
 	b.Adm("restore", target, restored, "--force")
 	rig.Same(t, "the restored disk", rig.ReadFile(t, restored), a.Content("r0"))

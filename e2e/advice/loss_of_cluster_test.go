@@ -31,7 +31,7 @@ func TestAdviceAfterLoss(t *testing.T) {
 		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		n.Adm("apply", file)
+		n.Adm("apply", file, "--yes") // the resource begins empty beside the archive of the former cluster
 	}
 	const wholeService = "units: [app], address: 192.0.2.10/24"
 	replaceCluster("first", wholeService)

@@ -87,3 +87,37 @@ func TestFlaggedRecoveryPoint(t *testing.T) {
 	}
 	alone(t, nil, 6, "can have wrong blocks", "restore", archive, out, "--at=corrupt", "--yes")
 }
+
+// TestBackupOfCorruptData: all copies have changed without a write. Each backup and its restore say so, until the data
+// is written again. The earlier backup stays in good standing.
+func TestBackupOfCorruptData(t *testing.T) {
+	t.Parallel()
+	c, dir := rig.NewCluster(t, 2, rig.WithArgs(rig.FastArgs...)), rig.WorkDir(t)
+	a, b := c.Nodes[0], c.Nodes[1]
+	backups := dir + "/backups"
+	_, disks := rig.Replicate(a, b, 4*rig.MiB)
+	image := a.FillDevice("r0", 4*rig.MiB, 'a')
+	a.Adm("verify", "r0")
+	a.Adm("mark", "r0", "intact")
+	a.Adm("backup", "r0", backups)
+	a.WriteBack()
+	rig.Settle(a, b)
+
+	rig.FlipBit(t, disks[a], rig.MiB)
+	rig.WantSaid(a, 0, "have changed on hosta", "backup", "r0", backups, "--full") // hostb supplies the chunk
+	rig.FlipBit(t, disks[b], rig.MiB)
+	const wrong = "contradict their scrub checksums"
+	rig.WantSaid(a, 6, wrong, "backup", "r0", backups, "--full")
+	rig.WriteAt(t, a, 0, 'x')
+	rig.WantSaid(a, 6, wrong, "backup", "r0", backups)
+	alone(t, nil, 1, "can have wrong blocks", "archive", "check", backups)
+	alone(t, nil, 1, "add --yes", "restore", backups, dir+"/newest")
+	alone(t, nil, 6, "can have wrong blocks", "restore", backups, dir+"/newest", "--yes")
+	alone(t, nil, 0, "", "restore", backups, dir+"/intact", "--at=intact")
+	rig.Same(t, "the earlier backup", rig.ReadFile(t, dir+"/intact"), image)
+
+	image = a.FillDevice("r0", 4*rig.MiB, 'b')
+	a.Adm("backup", "r0", backups)
+	alone(t, nil, 0, "", "restore", backups, dir+"/renewed")
+	rig.Same(t, "the backup of the new data", rig.ReadFile(t, dir+"/renewed"), image)
+}

@@ -97,3 +97,25 @@ func TestFailoverToPausedMember(t *testing.T) {
 	rig.WantSaid(b, 0, "its fetching is paused", "failover", "r0", "--window=2", "--yes")
 	rig.Same(t, "the device of the new primary", b.Content("r0"), image)
 }
+
+// TestInvalidateSparesExchangedDisk: marsd has not seen the disk since it was exchanged for one with other data.
+func TestInvalidateSparesExchangedDisk(t *testing.T) {
+	t.Parallel()
+	c := rig.NewCluster(t, 2, rig.WithArgs(rig.FastArgs...))
+	a, b := c.Nodes[0], c.Nodes[1]
+	_, disks := rig.Replicate(a, b, 4*rig.MiB)
+	image := a.FillDevice("r0", 4*rig.MiB, 'a')
+	rig.Settle(a, b)
+	b.Adm("down", "r0")
+	if err := os.Rename(b.RandomDisk("other", 4*rig.MiB), disks[b]); err != nil {
+		t.Fatal(err)
+	}
+	before := rig.ReadFile(t, disks[b])
+	rig.WantSaid(b, 1, "has data of an unknown kind", "invalidate", "r0")
+	rig.Same(t, "the refused disk", rig.ReadFile(t, disks[b]), before)
+
+	b.Adm("invalidate", "r0", "--yes")
+	b.Adm("wait-resource", "r0", "is-consistent")
+	takeOut(b)
+	rig.Same(t, "the disk of the replica", rig.ReadFile(t, disks[b]), image)
+}

@@ -60,6 +60,8 @@ var scriptLines = map[string][]string{"f0946ea": {
 var notRun = regexp.MustCompile(strings.Join([]string{
 	`-fuse |systemd-|^setup`,       // they change /dev, /etc or systemd of the machine
 	`s3://|^join-cluster hosta$`,   // they need a server
+	`^notify-test`,                 // it needs a destination
+	` alpha$`,                      // they name a node of the demo
 	`^set-backup`,                  // it needs a backup node
 	`^top|^status --watch`,         // they do not end
 	`^bisect|^reset-pool|^set-key`, // they need a history of faults
@@ -97,6 +99,7 @@ var situations = []situation{
 	{`join-cluster.*3$`, "c", alone + "c START", ""},
 	{`join-cluster`, "b", alone + "b START", ""},
 	{`merge-cluster(-check)? `, "a", alone + "x SECRET; x create-cluster --ip=10.0.0.4; x START", ""},
+	{`validate`, "a", "a PLAIN", same},
 	{`apply .*--wait`, "a", joined + "a PLAIN", same},
 	{`apply`, "a", joined + third + offsite + "a EXAMPLE", same},
 	{`export|get-voters|get-auto-failover`, "a", pair + third + voters + "a set-auto-failover r0 on --max-loss=5s", same},

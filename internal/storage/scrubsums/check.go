@@ -36,12 +36,13 @@ func (l *Store) CheckDevice(ctx context.Context, device Content) Content {
 }
 
 // CheckSnapshot returns the content of a snapshot as the source of a clone or a backup, with the checks of CheckDevice.
-func (l *Store) CheckSnapshot(ctx context.Context, snap *snapshot.Snapshot) Content {
+// A read calls onWrong for each chunk that stays as it is, although it contradicts its digest.
+func (l *Store) CheckSnapshot(ctx context.Context, snap *snapshot.Snapshot, onWrong func(chunk extent.Range)) Content {
 	if l == nil {
 		return snap
 	}
 	sharesDisk := func(chunk extent.Range) bool { return snapshot.SharesDisk(ctx, snap, chunk) }
-	return checked{Store: l, ctx: ctx, source: snap, sharesDisk: sharesDisk}
+	return checked{Store: l, ctx: ctx, source: snap, sharesDisk: sharesDisk, onWrong: onWrong}
 }
 
 // checked is a Content that compares its source with the scrub checksums.
@@ -51,6 +52,7 @@ type checked struct {
 	source     Content
 	sharesDisk func(extent.Range) bool // the source has no content of its own there
 	forSync    bool
+	onWrong    func(chunk extent.Range) // nil for a resync
 }
 
 // digests yields those that hold for the chunks that a range touches. See nextDigest for onlyData.
@@ -115,6 +117,9 @@ func (c checked) rightContent(d digest) []byte {
 	}
 	c.checks.noteWrong(d.Range)
 	if !c.cfg.Cluster.Replace(c.ctx, chunk, d.Off, isRight) {
+		if c.onWrong != nil {
+			c.onWrong(d.Range)
+		}
 		return nil
 	}
 	return chunk

@@ -199,7 +199,7 @@ func (c Cluster) fencedNodeReturns() {
 	c.RunsOn(c.B)
 	c.holds(c.B, sum, "the return of hosta")
 
-	c.Run(c.A, "marsadm invalidate r0")
+	c.Run(c.A, "marsadm invalidate r0 --yes")
 	c.canBePromoted(c.A)
 	c.standby(c.B, "on")
 	c.RunsOn(c.A)

@@ -42,6 +42,7 @@ func (p *Controller) fill(ctx context.Context, token string, report func(string)
 	f.to = newApplier(eng, func(int64) {})
 	if err = f.copyVolumes(ctx); err == nil {
 		result.BadBlocks = f.badBlocks
+		result.HasWrongBlocks = f.hasWrongBlocks
 		result.End, err = p.awaitWriteBack(ctx, eng)
 	}
 	p.rewinder.finish()
@@ -69,6 +70,8 @@ type filler struct {
 	read      readFunc // of from
 	to        *applier
 	badBlocks extent.Ranges // of the clone
+
+	hasWrongBlocks bool // see job.Filled
 
 	meter       progress.Meter
 	done, total int64 // bytes
@@ -103,7 +106,7 @@ func (f *filler) copyVolumes(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	f.from = source.cfg.ScrubSums.CheckSnapshot(ctx, snap)
+	f.from = source.cfg.ScrubSums.CheckSnapshot(ctx, snap, func(extent.Range) { f.hasWrongBlocks = true })
 	f.read = source.readerOf(ctx, f.from)
 	if err := f.skipCopy(); err != nil {
 		return err

@@ -170,10 +170,11 @@ func (x *counter) blocks(m string) {
 		for _, span := range verdicts[other].Defect.Spans {
 			sound := func(m string) bool { return x.hasCopied(m, span.Off) && !verifystate.Touches(verdicts[m].Defect, span) }
 			onlyLost := !verifystate.HasWrongContent(verdicts[other]) && badblockstate.Of(x.t, x.r, other).First.Overlaps(span)
+			isTie := verdicts[other].Defect.Kind == schema.DefectTie // a copy without a defect was not compared then
 			switch {
 			case onlyLost: // badBlocks counts it
-			case slices.ContainsFunc(x.rest, sound) || !schema.Layout.Of(x.r).Get(x.t).HasVolumeIn(span.Off, span.Len):
-			case sound(m):
+			case (!isTie && slices.ContainsFunc(x.rest, sound)) || !schema.Layout.Of(x.r).Get(x.t).HasVolumeIn(span.Off, span.Len):
+			case !isTie && sound(m):
 				kind := RightBlocks
 				if verdicts[other].Defect.Kind == schema.DefectChanged { // the administrator can overrule a scrub checksum
 					kind = TiedBlocks

@@ -53,6 +53,7 @@ func TestOf(t *testing.T) {
 		"in different ranges":          {[]string{"verified-a", odd, "verified-c", defect(schema.DefectOdd, 8192)}, 0},
 		"b is wrong":                   {[]string{"verified-b", odd}, 0},
 		"no majority":                  {[]string{"verified-a", tie, "verified-b", tie, "verified-c", tie}, TiedBlocks},
+		"no majority without c":        {[]string{"verified-a", tie, "verified-b", tie}, TiedBlocks},
 		"b is outnumbered":             {[]string{"verified-b", defect(schema.DefectOutnumbered, 0)}, OutnumberedBlocks},
 		"both have lost a sector":      {[]string{"actual-a/lost", sector, "actual-c/lost", sector}, BadBlocks},
 		"one has lost it":              {[]string{"actual-a/lost", sector}, 0},

@@ -103,16 +103,23 @@ func (e *entry) hasBadBlocks(ctx context.Context) bool {
 // BadBlocksInNewest returns the ranges that the newest image of the archive lacks.
 func (a *Archive) BadBlocksInNewest(ctx context.Context) (lost extent.Ranges) {
 	for _, end := range a.newestEnds() {
-		path, _ := end.Chain.path(end.state.entry().State) // Check reports the errors
-		images := slices.DeleteFunc(path, func(e *entry) bool { return e.Kind == Log })
-		if len(images) == 0 {
-			continue
-		}
-		if o, err := images[len(images)-1].open(ctx); err == nil {
-			lost = lost.Union(o.Lost)
-		}
+		lost = lost.Union(end.imageHeader(ctx).Lost)
 	}
 	return lost
+}
+
+// imageHeader returns the header of the last image up to a place. It is empty if that cannot be read; Check reports why.
+func (p *Place) imageHeader(ctx context.Context) *Header {
+	path, _ := p.Chain.path(p.state.entry().State)
+	images := slices.DeleteFunc(path, func(e *entry) bool { return e.Kind == Log })
+	if len(images) == 0 {
+		return &Header{}
+	}
+	o, err := images[len(images)-1].open(ctx)
+	if err != nil {
+		return &Header{}
+	}
+	return &o.Header
 }
 
 // keepBadBlocks keeps the recovery points that have a part of the ranges which the newest image lacks.

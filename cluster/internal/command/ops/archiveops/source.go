@@ -121,7 +121,7 @@ func (src Source) confirmPlace(s *control.Session, a *archive.Archive, p *archiv
 	}
 	hazard := control.Hazard{
 		Question: fmt.Sprintf("Use this recovery point of %s?", a.Resource()),
-		Remedy:   "marsadm archive list shows the recovery points",
+		Remedy:   "marsadm archive list shows the recovery points; without --at, the newest one is taken",
 		Code:     refusal.Precondition,
 	}
 	if p.EndsEarly() {

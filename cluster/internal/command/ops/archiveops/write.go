@@ -119,7 +119,11 @@ func Backup(ctx context.Context, s *control.Session, t Target, maxAge *time.Dura
 	if t.Full && stored.Full == "" && !s.DryRun {
 		return refusal.New("systemctl reload marsd, or give --force", "marsd on %s is of a release without --full", s.Node)
 	}
-	errs := []error{operation.ReportChangedSource(s)}
+	operation.WarnChangedSource(s)
+	var errs []error
+	if stored.HasWrongBlocks {
+		errs = append(errs, operation.WrongBlocksError("the backup"))
+	}
 	if stored.LostBytes > 0 {
 		errs = append(errs, refusal.Salvaged.New("marsadm why lists the lost ranges; keep the older backups, which can have them",
 			"the backup lacks %s that no member can read, so its restore needs --salvage", status.SizeText(stored.LostBytes)))

@@ -216,26 +216,19 @@ func WarnCopiesDefect(s *control.Session) {
 	warnDefect(s, schema.Primary.Of(s.Res).Get(s.Tree), "a full resync copies wrong content")
 }
 
-// ReportChangedSource follows a clone or a backup. If the copy of this node contradicts its scrub checksums, the result
-// has these blocks, unless another member has supplied them. It returns an error if none could.
-func ReportChangedSource(s *control.Session) error {
+// WarnChangedSource follows a clone or a backup. It warns if the copy of this node contradicts its scrub checksums.
+func WarnChangedSource(s *control.Session) {
 	_, _ = s.Tree.Rescan(schema.StatusDir.Of(s.Res, s.Node).Path) // after an error, only marsadm status tells it
-	change := verifystate.Changed(s.Tree, s.Res, s.Node)
-	if change.Kind == "" {
-		return nil
+	if change := verifystate.Changed(s.Tree, s.Res, s.Node); change.Kind != "" {
+		s.Warn("%s of %s have changed on %s without a write. marsadm why %[2]s tells how to correct or accept the change",
+			status.SizeText(change.Bytes), s.Res, s.Node)
 	}
-	changed := fmt.Sprintf("%s of %s have changed on %s without a write", status.SizeText(change.Bytes), s.Res, s.Node)
-	remedy := fmt.Sprintf("marsadm why %s tells how to correct or accept the change", s.Res)
-	c := s.Status()
-	hasIntactCopy := func(m string) bool {
-		isUnchanged := verifystate.Changed(c.Tree, s.Res, m).Kind == ""
-		return isUnchanged && !c.Silent(m) && member.Read(c.Tree, s.Res, m).Allows(member.Supply)
-	}
-	if !slices.ContainsFunc(status.Members(c.Tree, c.Res), hasIntactCopy) {
-		return refusal.Salvaged.New(remedy, "%s, and were copied as they are", changed)
-	}
-	s.Warn("%s; they were copied as they are unless another member had them right. %s", changed, remedy)
-	return nil
+}
+
+// WrongBlocksError returns the error of a clone or a backup that has such chunks, because no member had them right.
+func WrongBlocksError(result string) error {
+	return refusal.Salvaged.New("check its data before you use it",
+		"%s has blocks that contradict their scrub checksums, because no reachable member has the verified content", result)
 }
 
 // MayLackWrites reports whether this node can lack writes although no primary has given its position. Without a

@@ -33,7 +33,7 @@ func ConfirmOverwrite(ctx context.Context, s *control.Session, disks ...rules.Di
 		}
 	}
 	question := "Overwrite " + strings.Join(paths, " and ") + "?"
-	return s.RequireConsent(control.Hazard{Effects: effects, Question: question, Remedy: "name an empty disk"})
+	return s.RequireConsent(control.Hazard{Effects: effects, Question: question, Remedy: "use an empty disk"})
 }
 
 // describeOverwrite tells which data a replica on a disk would destroy; "" if that needs no consent.

@@ -52,7 +52,8 @@ func Clone(ctx context.Context, s *control.Session, name, at string, q pool.Requ
 		if complete {
 			s.Done("%s has the content of %s on %s at %s", name, s.Res, s.Node, snap.Position)
 			tellUncloned(s, target.Res)
-			failed = refusal.Join([]error{failed, pitrops.ReportDoubt(s, snap), operation.ReportChangedSource(s)})
+			operation.WarnChangedSource(s)
+			failed = refusal.Join([]error{failed, pitrops.ReportDoubt(s, snap)})
 		}
 	})
 	switch {

@@ -69,6 +69,8 @@ type copying struct {
 	designated symlinktree.Stamp // of the link primary; a failover can lose a part of the copy
 	end        logfile.Position
 	lost       extent.Ranges // the ranges that the source lacks
+
+	hasWrongBlocks bool // see job.Filled
 }
 
 func newCopying(s *control.Session) *copying {
@@ -97,6 +99,7 @@ func (c *copying) run(ctx context.Context, order schema.CloneOrder, overwrite bo
 		control.Advice{job.Failed: why, job.Untold: why, job.NotPrimary: why})
 	c.end = filled.End
 	c.lost = filled.BadBlocks
+	c.hasWrongBlocks = filled.HasWrongBlocks
 	return err
 }
 
@@ -124,6 +127,9 @@ func (c *copying) finish(ctx context.Context) error {
 	}
 	if err := c.AwaitLinks(ctx, "the device is present", control.Reads(schema.DeviceOn.Of(c.Res, c.Node), true)); err != nil {
 		return err
+	}
+	if c.hasWrongBlocks {
+		return refusal.Join([]error{LossError(c.Res, c.lost.Bytes()), operation.WrongBlocksError(string(c.Res))})
 	}
 	return LossError(c.Res, c.lost.Bytes())
 }

@@ -119,9 +119,13 @@ func invalidate(ctx context.Context, s *control.Session, asked scope, u Unattend
 	if err := u.confirmLoss(s); err != nil {
 		return err
 	}
-	if err := confirmOtherDisk(ctx, s); err != nil {
-		return err
+	hasOtherDisk := member.Read(s.Tree, s.Res, s.Host).Has(member.OtherDisk)
+	if hasOtherDisk {
+		if err := confirmUnknownDisks(ctx, s); err != nil {
+			return err
+		}
 	}
+	mayBeExchanged := !hasOtherDisk && !schema.IsAttached.Of(s.Res, s.Host).Get(s.Tree)
 	until := []schema.Flag{schema.IsSyncing, schema.IsCopying, schema.IsReplaying, schema.IsAttached}
 	if s.Force {
 		// a running resync would publish how much it has copied, and replay its position
@@ -135,6 +139,9 @@ func invalidate(ctx context.Context, s *control.Session, asked scope, u Unattend
 	x, err := u.resync(ctx, s, asked.full || volumesDiffer, skipsLog || replicarules.LacksLog(now))
 	if err == nil {
 		err = u.secureReplica(ctx, s, src.Host)
+	}
+	if err == nil && mayBeExchanged && lacksPreResyncSnapshot(s) { // marsd keeps one only of a disk that it recognises
+		err = confirmUnknownDisks(ctx, s)
 	}
 	if err != nil {
 		return errors.Join(err, s.Apply(reopen)) // the replica is still intact
@@ -201,24 +208,17 @@ func (u Unattended) confirmLoss(s *control.Session) error {
 	return nil
 }
 
-// confirmOtherDisk needs consent if the replica has got another disk, with other data than that of the resource.
-func confirmOtherDisk(ctx context.Context, s *control.Session) error {
-	if !member.Read(s.Tree, s.Res, s.Host).Has(member.OtherDisk) {
-		return nil
+// confirmUnknownDisks needs consent to overwrite disks that marsd does not recognise, unless they are empty, or have the
+// data of the resource.
+func confirmUnknownDisks(ctx context.Context, s *control.Session) error {
+	if s.Host == s.Node {
+		return operation.ConfirmOverwrite(ctx, s, operation.DisksOfReplica(s)...)
 	}
-	if s.Host != s.Node {
-		return s.RequireConsent(control.Hazard{
-			Effects:  control.Effect("%s has another disk than that of its replica, and the resync overwrites it", s.Host),
-			Question: invalidateQuestion(s),
-			Remedy:   "run the command on " + s.Host + ", which checks the content of that disk",
-		})
-	}
-	for _, disk := range operation.DisksOfReplica(s) {
-		if err := operation.ConfirmOverwrite(ctx, s, disk); err != nil {
-			return err
-		}
-	}
-	return nil
+	return s.RequireConsent(control.Hazard{
+		Effects:  control.Effect("%s can have another disk than that of its replica, and the resync overwrites it", s.Host),
+		Question: invalidateQuestion(s),
+		Remedy:   "run the command on " + s.Host + ", which checks the content of that disk",
+	})
 }
 
 func invalidateQuestion(s *control.Session) string {

@@ -89,3 +89,8 @@ func lossOfPreResyncSnapshot(s *control.Session) []string {
 	}
 	return nil
 }
+
+// lacksPreResyncSnapshot reports whether marsd has failed to take the pre-resync snapshot of a consistent replica.
+func lacksPreResyncSnapshot(s *control.Session) bool {
+	return buildtag.PreResyncSnapshot(s.Tree, s.Res, s.Host).Phase == schema.StateLost && status.Unsynced(s.Tree, s.Res, s.Host) == nil
+}

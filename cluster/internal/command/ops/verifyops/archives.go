@@ -92,6 +92,9 @@ func reportArchives(s *control.Session, order schema.VerifyOrder) (err error) {
 			}
 		case verifystate.HasWrongContent(v) || v.Outcome == schema.CopyRepaired:
 			s.Warn("%s was made from a copy that has differed, so its recovery points before the repair can have wrong blocks", what)
+		case backup.LostBytes > 0:
+			s.Inform("%s: not intact, because %s", what, archivestate.LacksSectors)
+			err = cmp.Or(err, refusal.Incomplete.New(fmt.Sprintf("on %s: %s", a.Host, cure), "%s is not intact", what))
 		case outcome == schema.CopyUnproven:
 			s.Inform("%s: not proven, because it has no scrub checksums of a healthy copy; --full gives it some", what)
 		default:
