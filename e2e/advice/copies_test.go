@@ -55,6 +55,7 @@ func TestAdviceCopyStopped(t *testing.T) {
 	cl, a, b, _ := rig.ThreePools(t)
 	mountPool(b, "16M")
 	b.Adm("create-resource", "other", "--size=2M", "--on=hostb")
+	b.WaitFor("has published the space that its disk still needs", func() bool { return strings.Contains(b.Link("actual-hostb/pool-fast"), `"reserve"`) })
 	a.CreateResource(a.RandomDisk("disk", 24*rig.MiB))
 	b.Adm("join-resource", "r0", "--pool=fast")
 	operator.Finds(a, "pool-copy-stopped", nil)

@@ -34,7 +34,7 @@ func TestNodeThatCannotBeCalled(t *testing.T) {
 	for _, n := range cl.Nodes {
 		n.WaitFor("reports the connection", func() bool { return namesPort(n.Adm("status")) })
 	}
-	join("join-resource", "r0", b.RandomDisk("disk", rig.MiB))
+	join("join-resource", "r0", b.Disk("disk", rig.MiB))
 	if text := a.Adm("status"); strings.Contains(text, "has never run") {
 		t.Errorf("the primary blames marsd:\n%s", text)
 	}

@@ -167,6 +167,7 @@ func TestRemovedNodeReturns(t *testing.T) {
 	z.Start()
 	z.Adm("join-cluster", a.Name, a.Addr, "--ip="+z.Addr)
 	z.WaitFor("knows the resource", func() bool { return z.Res("primary") == a.Name })
+	z.AlwaysConsent() // the node has no record of its disk, and the load has rewritten most of the device
 	z.JoinResource(w.Disks[z])
 	a.WaitFor("knows the new member", func() bool { return a.Link("ips/ip-"+z.Name) != "" && a.Link("resource-r0/data-"+z.Name) != "" })
 	w.More(a, 20)
@@ -278,6 +279,7 @@ func TestRemovedNodeHasWritten(t *testing.T) {
 	w.More(b, 10)
 
 	z.Adm("log-purge-all", "r0")
+	z.AlwaysConsent() // the disk has the writes of the removed member
 	z.JoinResource(w.Disks[z])
 	w.More(b, 10)
 	w.Finish()

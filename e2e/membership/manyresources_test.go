@@ -232,7 +232,7 @@ func (f *fleet) rebuild(a, b *rig.Node) {
 	a.Start()
 	for _, r := range f.names {
 		a.WaitFor("knows "+b.Name+" as primary of "+r, func() bool { return a.Link("resource-"+r+"/primary") == b.Name })
-		a.WaitFor("can join "+r, func() bool { _, _, code := a.Try("join-resource", r, a.Path(r)); return code == 0 })
+		a.WaitFor("can join "+r, func() bool { _, _, code := a.Try("join-resource", r, a.Path(r), "--yes"); return code == 0 })
 	}
 	look()
 	mark("joined")

@@ -43,7 +43,7 @@ func TestPrimaryRestored(t *testing.T) {
 		n.WaitFor("reports the split brain", func() bool { return n.View("is-split-brain", "r0") == "1" })
 		operator.Explains(n, "split brain", "marsadm invalidate r0")
 	}
-	b.Adm("invalidate", "r0")
+	b.Adm("invalidate", "r0", "--yes")
 	b.WaitView("is-consistent", "1")
 	rig.Settle(a, b)
 	want := a.Content("r0")

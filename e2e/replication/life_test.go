@@ -48,6 +48,7 @@ func TestLifeCycle(t *testing.T) {
 	}
 	w.Start(a)
 	w.More(a, 300)
+	b.AlwaysConsent() // its disk has other data
 	b.JoinResource(w.Disks[b])
 	w.More(a, 300)
 	w.Finish()

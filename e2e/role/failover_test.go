@@ -82,7 +82,7 @@ func TestFailoverWithLoss(t *testing.T) {
 			t.Errorf("--max-loss=%s: the report is %+v, want a loss of 1 MiB", limit, r)
 		}
 	}
-	said := c.Adm("failover", "r0", "--dry-run")
+	said := c.Adm("failover", "r0", "--dry-run", "--yes")
 	if !strings.Contains(said, "known loss: 105") || !strings.Contains(said, "unknown: what hosta has written") {
 		t.Errorf("the dry run does not state the loss:\n%s", said)
 	}
@@ -100,7 +100,7 @@ func TestFailoverWithLoss(t *testing.T) {
 	a.WaitView("get-primary", c.Name)
 	a.Failover("would-lose-data", "r0")
 	a.Failover("would-lose-data", "r0", "--force")
-	a.Adm("invalidate", "r0")
+	a.Adm("invalidate", "r0", "--yes")
 	a.WaitView("is-consistent", "1")
 	if r := a.Failover("", "r0").Failover[0]; r.Method != "handover" || !r.Done {
 		t.Errorf("the way back is %+v, want a handover", r)

@@ -236,7 +236,7 @@ func forcedFailover(t *testing.T, oldWins bool) {
 	}
 
 	kept.More(win, 20)
-	lose.Adm("invalidate", "r0")
+	lose.Adm("invalidate", "r0", "--yes")
 	win.Adm("resume-fetch", "r0")
 	lose.WaitView("is-consistent", "1")
 	kept.More(win, 20)

@@ -45,6 +45,7 @@ func forkAndRepair(c *rig.Cluster, image []byte) {
 	a.TakeOver()
 	for _, n := range []*rig.Node{wrong, b} {
 		n.WaitFor("knows that the role is back", func() bool { return n.Res("primary") == a.Name && n.Res("actual-"+n.Name+"/is-primary") == "0" })
+		n.AlwaysConsent()
 		n.Adm("invalidate", "r0")
 		n.WaitView("is-consistent", "1")
 	}
@@ -266,7 +267,7 @@ func TestIdlePrimaryTakesRoleBack(t *testing.T) {
 	}
 	client.Close()
 	b.WaitView("is-primary", "0")
-	b.Adm("invalidate", "r0")
+	b.Adm("invalidate", "r0", "--yes")
 	b.WaitView("is-consistent", "1")
 	rig.EqualDisks(t, image, a, disks)
 }

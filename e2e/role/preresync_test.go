@@ -43,7 +43,7 @@ func TestFailoverDuringSync(t *testing.T) {
 	a.WaitView("get-primary", b.Name)
 	a.WaitView("is-primary", "0") // it stays until a has recovered its log
 	a.WaitView("is-split-brain", "1")
-	a.Adm("invalidate", "r0")
+	a.Adm("invalidate", "r0", "--yes")
 	a.Adm("wait-resource", "r0", "is-consistent")
 	rig.EqualDisks(t, kept, b, disks)
 }

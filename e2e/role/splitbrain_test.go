@@ -75,7 +75,7 @@ func TestLongSplitBrain(t *testing.T) {
 
 	w.Finish()
 	a.WaitView("is-primary", "0")
-	a.Adm("invalidate", "r0")
+	a.Adm("invalidate", "r0", "--yes")
 	a.WaitView("is-consistent", "1")
 	d.Adm("resume-replay", "r0")
 	side.More(b, 10)

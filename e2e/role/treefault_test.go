@@ -101,7 +101,7 @@ func TestFailoverFromFailedRoot(t *testing.T) {
 			}
 			client.Close()
 			a.WaitFor("is demoted", func() bool { return a.Res("actual-hosta/is-primary") == "0" })
-			a.Adm("invalidate", "r0")
+			a.Adm("invalidate", "r0", "--yes")
 			operator.IsFine(a.Cluster)
 			a.Serves("AB")
 		})

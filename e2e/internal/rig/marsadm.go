@@ -135,6 +135,9 @@ func (n *Node) Adm(args ...string) string {
 	return stdout
 }
 
+// AlwaysConsent lets each later marsadm of this node accept losses. Unlike --yes, that works with every release.
+func (n *Node) AlwaysConsent() { n.Env = append(n.Env, "MARS_YES=1") }
+
 // View returns the value of a macro.
 func (n *Node) View(macro, res string) string {
 	n.T.Helper()

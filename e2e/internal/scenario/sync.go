@@ -25,7 +25,7 @@ func StartSlowSync(c *rig.Cluster, w *World, b *rig.Node) {
 		c.T.Fatal(err)
 	}
 	c.Rate(b, "10mbit")
-	b.Adm("invalidate", "r0")
+	b.Adm("invalidate", "r0", "--yes")
 }
 
 // Syncing reports whether the full sync is incomplete.
