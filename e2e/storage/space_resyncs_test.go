@@ -107,6 +107,6 @@ func TestPausedResyncBlocksNobody(t *testing.T) {
 	p.awaitEqual("small")
 	p.wantRoomForLogs()
 
-	p.b.Adm("resume-sync", "large")
+	p.b.Adm("resume-sync", "large", "--yes")
 	p.awaitEqual("large")
 }

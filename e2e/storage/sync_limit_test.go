@@ -59,7 +59,7 @@ func TestSyncLimit(t *testing.T) {
 		want[r] = junk(a.Disk(r, size))
 		a.Adm("create-resource", r, a.Path(r))
 		junk(b.Disk(r, size))
-		b.Adm("join-resource", r, b.Path(r))
+		b.Adm("join-resource", r, b.Path(r), "--yes")
 	}
 	done := func() bool { return syncsOn(b, names).needing == 0 }
 	b.WaitFor("all resources are synced", done)

@@ -82,7 +82,7 @@ func TestIncrementalSync(t *testing.T) {
 	a.Adm("primary", "r0", "--force") // a's data is kept
 	a.Adm("resume-fetch", "r0")
 	b.WaitView("is-primary", "0")
-	said := b.Adm("invalidate", "r0")
+	said := b.Adm("invalidate", "r0", "--yes")
 	if !strings.Contains(said, "at most") || !strings.Contains(said, "only these are compared") {
 		t.Errorf("invalidate does not report how much it compares:\n%s", said)
 	}

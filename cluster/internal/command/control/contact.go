@@ -25,6 +25,8 @@ type Unreachable struct {
 	// CutOff is set if the cluster may have continued without this node: the node hears no majority, or has not heard
 	// one of the hosts since its start. Such a host may have run while all others were down, unless it is drained.
 	CutOff bool
+	// SeenStopping is set if this node has seen each of the hosts stop in order, and so has all that they have written.
+	SeenStopping bool
 }
 
 // Unreachable returns the nodes whose changes this node may have missed.
@@ -45,6 +47,8 @@ func unreachableOf(t status.Tree, peers, silent, unheard []string) Unreachable {
 	heard := 1 + len(peers) - len(silent)
 	gap := Unreachable{Hosts: silent, Since: slices.Min(lists.Map(silent, lastBeat)), NoMajority: heard <= len(silent)}
 	gap.CutOff = gap.NoMajority || slices.ContainsFunc(unheard, canHaveRunAlone)
+	mayRun := func(host string) bool { return !schema.Alive.Of(host).Is(t, false) }
+	gap.SeenStopping = len(unheard) == 0 && !slices.ContainsFunc(silent, mayRun)
 	return gap
 }
 

@@ -79,13 +79,13 @@ func (w worker) guardAgainstTwins(goals []*desiredrules.Goal) {
 	if !gap.CutOff {
 		return
 	}
-	declined := w.command.RequireConsent(control.Hazard{
-		Effects: control.Effect("%s has no contact with %s, where these resources can exist already: %s. "+
+	hazard := control.Hazard{Question: createQuestion, Remedy: "repeat the command with contact"}
+	if !gap.SeenStopping { // such a host can start again without contact, but then this guard stops its own apply
+		hazard.Effects = control.Effect("%s has no contact with %s, where these resources can exist already: %s. "+
 			"If one does, it keeps the primary role, and writes to the new one cause a split brain",
-			w.Node, rules.Words(gap.Hosts), rules.Words(namesOf(goals))),
-		Question: createQuestion,
-		Remedy:   "repeat the command with contact",
-	})
+			w.Node, rules.Words(gap.Hosts), rules.Words(namesOf(goals)))
+	}
+	declined := w.command.RequireConsent(hazard)
 	for _, g := range goals {
 		g.Err = declined
 		if gap.NoMajority && w.couldRunService(g) && !w.command.Force {
