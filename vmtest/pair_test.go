@@ -219,7 +219,7 @@ func TestFailover(t *testing.T) {
 			a.StartMarsd()
 			b.Adm("up", "r0")
 			a.WaitView("get-primary", "hostb") // it knows the new primary
-			a.Adm("invalidate", "r0")
+			a.Adm("invalidate", "r0", "--yes")
 			a.WaitSynced()
 			a.WaitView("is-split-brain", "0")
 			second.More(20)

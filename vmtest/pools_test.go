@@ -31,7 +31,7 @@ lvm vgcreate vg $pv; lvm lvcreate -y -L 4m -n mars.r0.aaaaaaaa vg; lvm lvcreate 
 		n.Adm("resize", "r0", "6M")
 		long(n, "head -c 6291456 /dev/zero | cmp - "+device+"; dd if=/tmp/old of="+device+" bs=1M conv=fsync")
 		t.Log(n.Adm("status"))
-		t.Log(n.Adm("delete-resource", "r0"))
+		t.Log(n.Adm("delete-resource", "r0", "--yes"))
 		if left := strings.Fields(n.Sh("lvm lvs --noheadings -o lv_name vg")); len(left) != 2 {
 			t.Errorf("%s: the group has %q", pool, left)
 		}

@@ -284,7 +284,7 @@ func TestRestoreFromBackupNode(t *testing.T) {
 	a.Kill()
 	b.Start()
 	operator.Finds(b, "primary-silent", func(p operator.Advice) bool { return strings.Contains(p.Effect, "fail over on hostb") })
-	rig.WantSaid(b, 0, "marsadm set-connect-pref-list r0 hostc", "failover", "r0", "--dry-run")
+	rig.WantSaid(b, 1, "marsadm set-connect-pref-list r0 hostc", "failover", "r0")
 	b.Adm("set-connect-pref-list", "r0", "hostc")
 	b.Adm("failover", "r0")
 	b.Serves("GL")

@@ -24,6 +24,7 @@ func TestStaleResults(t *testing.T) {
 	rig.WriteAt(t, a, 0, 'x')
 	a.Kill()
 	rig.WantSaid(b, 5, "can lack later writes", "backup", "r0", backups)
+	rig.WantSaid(b, 5, `"changed": true`, "backup", "r0", backups, "--json")
 	rig.WantSaid(b, 0, "can lack later writes", "backup", "r0", backups, "--yes")
 	rig.WantSaid(b, 1, "no primary has given its position", "mark", "r0", "now-and-here")
 	b.Adm("mark", "r0", "now-and-here", "--yes")

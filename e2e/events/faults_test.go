@@ -48,7 +48,7 @@ func forceFailover(t *testing.T, prepare func(a, b *rig.Node), writeMore func(pr
 	killed := time.Now()
 	b.WaitFor("misses hosta", func() bool { return missing(b) == "hosta: it is unreachable." })
 	began := time.Now()
-	b.Adm("failover", "r0")
+	b.Adm("failover", "r0", "--yes")
 
 	e := awaitOne(b, "the failover", ofKind("failover"))
 	t.Log(e.Text)

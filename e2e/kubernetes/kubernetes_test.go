@@ -235,7 +235,7 @@ func (l *lab) bringBack() {
 	l.run(outOfService + "-")
 	volume := l.volumeOf("db")
 	l.await(marsadm(a)+"view-get-primary "+volume, "b_lab")
-	l.await(marsadm(a)+"invalidate "+volume, "")
+	l.await(marsadm(a)+"invalidate --yes "+volume, "")
 	l.run(marsadm(a) + "wait-resource " + volume + " is-consistent")
 	l.await("kubectl get -o jsonpath='<{.spec.taints}>' node/"+a, "<>")
 	l.run("kubectl delete pod db-0")

@@ -70,7 +70,7 @@ func TestDiscardedWritesAreKept(t *testing.T) {
 	rig.WriteAt(t, a, 0, 'L')
 	b.Adm("primary", "r0", "--force")
 	a.WaitView("is-primary", "0")
-	a.Adm("invalidate", "r0")
+	a.Adm("invalidate", "r0", "--yes")
 	a.StoresInPool(data)
 	b.Adm("cron")
 	a.Adm("cron")

@@ -42,7 +42,7 @@ func TestCloneAndRewind(t *testing.T) {
 	a.Adm("rewind", "r0", "--to=before-rewind-1")
 	has(a, "r0", present)
 
-	a.Adm("delete-resource", "r0")
+	a.Adm("delete-resource", "r0", "--yes")
 	a.Adm("primary", "then")
 	has(a, "then", old)
 }

@@ -127,7 +127,7 @@ resources:
   web: {size: 1M, copies: 3, verify-interval: 7d}`)
 	first := primaryOf("db").FillDevice("db.wal", 1<<20, 1)
 	a.Adm("archive", "wait", "db,gone,web")
-	a.Adm("delete-resource", "gone")
+	a.Adm("delete-resource", "gone", "--yes")
 	a.WaitFor("has marked the deletion", func() bool { return !changes(a, "restore", "offsite", "--all", key, "--dry-run") })
 	file := a.Adm("export")
 	old, _ := filepath.Glob(target + "/db.*")

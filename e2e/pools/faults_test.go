@@ -38,13 +38,13 @@ func TestPoolInterrupted(t *testing.T) {
 
 	t.Log("a member is down while the resource is deleted and created again")
 	c.Stop()
-	rig.WantSaid(a, 0, "hostc deletes its disk of r0 later", "delete-resource", "r0")
+	rig.WantSaid(a, 0, "hostc deletes its disk of r0 later", "delete-resource", "r0", "--yes")
 	a.Adm("create-resource", "r0", "--size=2M")
 	c.Start()
 	cl.HasPoolDisks(1, 1, 0)
 	b.StoresInPool(a.FillDevice("r0", 2*rig.MiB, 'B'))
 	operator.IsFine(cl)
-	a.Adm("delete-resource", "r0")
+	a.Adm("delete-resource", "r0", "--yes")
 
 	t.Log("an unfinished creation is cancelled while its first node is down")
 	c.Kill()
@@ -98,7 +98,7 @@ func TestPoolKilledWhileJoining(t *testing.T) {
 		data := a.FillDevice(res, rig.MiB, byte('A'+i))
 		b.StoresInPool(data)
 		c.StoresInPool(data)
-		c.Adm("delete-resource", res)
+		c.Adm("delete-resource", res, "--yes")
 		cl.HasPoolDisks(0, 0, 0)
 	}
 }
@@ -127,7 +127,7 @@ func TestPoolKeepsOtherDisks(t *testing.T) {
 	rig.Tool(t, "ln", "-s", b.PoolDisks()[0], b.Path("alias"))
 	b.Adm("create-resource", "r1", b.Path("alias"))
 	b.Adm("down", "r1")
-	rig.WantSaid(a, 0, "the resource r1 has the disk", "delete-resource", "r0")
+	rig.WantSaid(a, 0, "the resource r1 has the disk", "delete-resource", "r0", "--yes")
 	cl.HasPoolDisks(0, 1, 0)
 
 	t.Log("a lost tree")
@@ -182,7 +182,7 @@ func TestPoolSparesProtected(t *testing.T) {
 	rig.WantSaid(a, 0, "later: hostb protects its recovery window", "delete-resource", "r0", "--force")
 	cl.HasPoolDisks(0, 1, 0)
 	b.StoresInPool(data)
-	b.Adm("set-protection", "r0", "off")
+	b.Adm("set-protection", "r0", "off", "--yes")
 	cl.HasPoolDisks(0, 0, 0)
 }
 
@@ -230,7 +230,7 @@ func TestPoolManyResources(t *testing.T) {
 	a.Adm("set-retention", "r0", "1h")
 	cl.Nodes[1].StoresInPool(a.FillDevice("r0", rig.MiB, 'A'))
 	a.Adm("snapshot", "r0", "s")
-	timed("delete-resource")
+	timed("delete-resource", "--yes")
 	cl.HasPoolDisks(0, 0)
 	for _, n := range cl.Nodes {
 		if strings.Contains(n.Log(), "level=ERROR") {

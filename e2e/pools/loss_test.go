@@ -52,7 +52,7 @@ func TestPoolMoveTakesRecoveryWindowAlong(t *testing.T) {
 	a.FillDevice("r0", rig.MiB, 'C')
 	c.Adm("set-replay-delay", "r0", "1")
 	a.Adm("wait-cluster")
-	rig.WantSaid(a, 0, `"text": "r0 loses the snapshots on hostc: yearend"`, "delete-resource", "r0", "--dry-run", "--json")
+	rig.WantSaid(a, 0, `"text": "r0 loses the snapshots on hostc: yearend"`, "delete-resource", "r0", "--dry-run", "--json", "--yes")
 	rig.WantSaid(a, 0, `"DRY_RUN: would copy the snapshots and the recovery window of hostc to hostb"`, "evacuate", "hostc", "--dry-run", "--json")
 	c.Adm("down", "r0")
 	rig.WantSaid(a, 1, "the snapshots on hostc: yearend; the recovery window on hostc", "evacuate", "hostc")
@@ -91,7 +91,7 @@ func TestPoolMoveKeepsLostVolume(t *testing.T) {
 		return strings.HasSuffix(at, ",0") && b.Res("replay-hostb") == at
 	})
 	a.Stop()
-	b.Adm("failover", "r0")
+	b.Adm("failover", "r0", "--yes")
 	a.Start()
 	a.WaitFor("follows hostb", func() bool { return strings.Contains(a.Res("replay-hosta"), "hostb") })
 	b.Adm("evacuate", "hosta")

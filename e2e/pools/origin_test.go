@@ -39,20 +39,20 @@ func TestRestoreFollowsDescent(t *testing.T) {
 	n.FillDevice("db.wal", rig.MiB, 2)
 
 	replaceCluster()
-	rig.WantSaid(n, 0, "marsadm restore offsite --all", "apply", file("2M"))
+	rig.WantSaid(n, 0, "marsadm restore offsite --all", "apply", file("2M"), "--yes")
 	other := n.FillDevice("web", rig.MiB, 3)
 	n.Adm("archive", "wait", "all")
-	rig.WantSaid(n, 0, "would replace", "restore", "offsite", "--all", key, "--dry-run")
-	rig.WantSaid(n, 0, "web exists, and stays as it is, but", "restore", "offsite", "--all", key)
+	rig.WantSaid(n, 5, "would replace", "restore", "offsite", "--all", key, "--dry-run")
+	rig.WantSaid(n, 5, "web exists, and stays as it is, but", "restore", "offsite", "--all", key)
 	rig.WantDevice(n, "db.wal", production)
 	rig.WantDevice(n, "web", other)
-	if changes(n, "apply", file("2M")) || changes(n, "restore", "offsite", "--all", key) {
+	if changes(n, "apply", file("2M")) || changes(n, "restore", "offsite", "--all", key, "--yes") {
 		t.Error("the filled resource differs from the file, or is filled again")
 	}
 	production = n.FillDevice("db.wal", rig.MiB, 4)
 
 	replaceCluster()
-	rig.WantSaid(n, 0, "does not continue that data", "restore", "offsite", "--all", key) // web has two branches
+	rig.WantSaid(n, 0, "does not continue that data", "restore", "offsite", "--all", key, "--yes") // web has two branches
 	rig.WantDevice(n, "db.wal", production)
 	rig.WantDevice(n, "web", other)
 }

@@ -47,7 +47,7 @@ func TestPoolLife(t *testing.T) {
 	}
 
 	open := a.Client()
-	rig.WantSaid(c, 1, "is open", "delete-resource", "r0")
+	rig.WantSaid(c, 1, "is open", "delete-resource", "r0", "--yes")
 	rig.WantSaid(b, 1, "in use", "evacuate", "hosta")
 	cl.HasPoolDisks(2, 2, 2)
 	open.Close()
@@ -66,7 +66,7 @@ func TestPoolLife(t *testing.T) {
 	a.Adm("remove-volume", "r0", "wal")
 	cl.HasPoolDisks(0, 1, 1)
 	for range 2 {
-		a.Adm("delete-resource", "r0")
+		a.Adm("delete-resource", "r0", "--yes")
 	}
 	cl.HasPoolDisks(0, 0, 0)
 

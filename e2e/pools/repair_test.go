@@ -55,7 +55,7 @@ func TestPoolLostDisks(t *testing.T) {
 	operator.IsFine(cl)
 	b.Adm("primary", "r0")
 	c.StoresInPool(b.FillDevice("r0", rig.MiB, 'B'))
-	a.Adm("delete-resource", "r0")
+	a.Adm("delete-resource", "r0", "--yes")
 	cl.HasPoolDisks(0, 0, 0)
 }
 
@@ -115,7 +115,7 @@ func TestPoolNotMounted(t *testing.T) {
 	unmount()
 	rig.WantSaid(b, 1, "not mounted", "create-resource", "r2", "--size=1M", "--on=hostb")
 	rig.WantSaid(b, 1, "not mounted", "join-resource", "r0", "--pool=fast")
-	rig.WantSaid(a, 0, "later", "delete-resource", "r1")
+	rig.WantSaid(a, 0, "later", "delete-resource", "r1", "--yes")
 	rig.Tool(t, "mv", "-T", b.Path("away"), b.Path("pool")) // fails unless the mount point is empty
 	cl.HasPoolDisks(1, 1, 0)
 	operator.IsFine(cl)
@@ -161,6 +161,6 @@ func TestPoolPlacementOverwritten(t *testing.T) {
 	c.StoresInPool(data)
 	a.Hand("ln -sfn '%s' resource-r0/placement", placement)
 	a.WaitFor("has the entry again", func() bool { return strings.Contains(a.Res("placement"), "hostc") })
-	a.Adm("delete-resource", "r0")
+	a.Adm("delete-resource", "r0", "--yes")
 	cl.HasPoolDisks(0, 0, 0)
 }

@@ -49,7 +49,7 @@ func TestOnlyCreationOrdersFormat(t *testing.T) {
 	wantServiceLink(a, "format-raw", "")
 
 	rig.WantSaid(a, 1, "set-mount db.wal off", "remove-volume", "db", "wal")
-	a.Adm("set-mount", "db.wal", "off")
+	a.Adm("set-mount", "db.wal", "off", "--yes")
 	a.Adm("remove-volume", "db", "wal")
 	wantServiceLink(a, "format-wal", "")
 	wantServiceLink(a, "filesystem-wal", "")
@@ -116,7 +116,7 @@ func TestRestoreHoldsService(t *testing.T) {
 
 			a = threeSites(t, target).Nodes[0]
 			if options != nil { // the new nodes apply the file first
-				rig.WantSaid(a, 0, "neither formatted nor started", "apply", fileOn(a, serviceFile))
+				rig.WantSaid(a, 0, "neither formatted nor started", "apply", fileOn(a, serviceFile), "--yes")
 				a.Adm("apply", fileOn(a, serviceFile))
 				wantServiceLink(a, "hold", "archive")
 			}

@@ -131,7 +131,7 @@ func TestFailoverWithUnwrittenEnd(t *testing.T) {
 	rig.Tool(t, "truncate", "--no-create", "--size=+100001", filepath.Join(b.Root(), "resource-r0", "log-000000001-"+a.Name))
 	b.Start()
 	b.WaitView("is-attach", "1")
-	b.Adm("failover", "r0")
+	b.Adm("failover", "r0", "--yes")
 	if got := rig.Blocks(b.Content("r0"), 1); got != "f" {
 		t.Errorf("the first block has %q, want the flushed write", got)
 	}

@@ -94,7 +94,7 @@ func TestReleasedDrainKeepsArchive(t *testing.T) {
 	t.Run("the target was sized for version 0.5", func(t *testing.T) {
 		x := newCrampedArchive(t, "f9df46d")
 		x.upgrade()
-		rig.WantSaid(x.a, 0, "archiving pauses until hostb is back", "drain", "hostb")
+		rig.WantSaid(x.a, 5, "archiving pauses until hostb is back", "drain", "hostb")
 		x.a.Adm("archive", "wait", "r0") // the drained node still writes it
 		x.b.Stop()
 		operator.Finds(x.a, "archive-paused", nil)

@@ -29,7 +29,7 @@ func TestReleasedJobs(t *testing.T) {
 				wantPatterns(a, map[string]byte{"r0": 2})
 				a.Adm("mark", "r0", "one", "--delete")
 				outside := "outside the recovery window"
-				if bin.marsd == released {
+				if bin.marsd == released && version != "ed89397" {
 					outside = "outside the timeline"
 				}
 				rig.WantSaid(a, 1, outside, "rewind", "r0", "--to=2001-01-01 00:00")

@@ -253,6 +253,9 @@ func (s *stage) run(letter, line string) outcome {
 	n := s.node(letter)
 	o := outcome{before: s.links(n)}
 	cmd := n.Marsadm(s.T.Context(), s.arguments(n, line)...)
+	if needsConsent.MatchString(line) {
+		cmd.Env = append(cmd.Env, "MARS_YES=1")
+	}
 	var said strings.Builder
 	cmd.Dir, cmd.Stderr = n.Dir, &said
 	out, err := cmd.Output()

@@ -99,7 +99,7 @@ func TestReleasedLostSectors(t *testing.T) {
 
 		writeBlock(b, image, bad, 'x')
 		rig.Settle(b, a)
-		b.Adm("verify", "r0")
+		rig.WantSaid(b, rig.VerifyIncomplete, "all 2 copies of r0 are equal", "verify", "r0") // the backup still lacks the sector
 		crashTo(b, release)
 		b.Primary()
 		rig.WantDevice(b, "r0", image)

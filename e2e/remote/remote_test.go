@@ -88,7 +88,7 @@ func TestStaleDisklessClient(t *testing.T) {
 	b.PauseFetch()
 	vm.Works(c, "write -f -P 2 0 4k")
 	a.Kill()
-	b.Failover("", "r0")
+	b.Failover("", "r0", "--yes")
 	vm.IsRefused(c)
 	vm.Quit()
 	if out, err := rig.TryTool(t, "qemu-io", "-f", "raw", "-c", "read 0 4k", c.URI("r0")); err == nil {

@@ -72,7 +72,7 @@ func (p distantPair) failOver(lost, missed int) {
 // rejoin invalidates a over the long line, and returns the traffic from the end of the command until a has all writes.
 func (p distantPair) rejoin() faultnet.Traffic {
 	return p.OverDistance(0, func() {
-		p.a.Adm("invalidate", "r0")
+		p.a.Adm("invalidate", "r0", "--yes")
 		p.Line.Reset()
 		rig.Settle(p.b, p.a)
 		p.a.WaitView("is-consistent", "1")

@@ -47,7 +47,7 @@ func TestDistantPostgreSQL(t *testing.T) {
 	a.Start()
 	a.WaitView("get-primary", b.Name)
 	a.WaitView("is-primary", "0")
-	a.Adm("invalidate", "r0")
+	a.Adm("invalidate", "r0", "--yes")
 	follows(b, a)
 	b.Adm("verify", "r0")
 	p.Commit(20)

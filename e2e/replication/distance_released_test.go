@@ -23,6 +23,7 @@ func TestDistantReleasedPeer(t *testing.T) {
 			p.wantEqual(p.a, p.b)
 			p.failOver(8, 16)
 			p.Packets.Reset()
+			p.a.AlwaysConsent()
 			p.a.Adm("invalidate", "r0")
 			rig.Settle(p.b, p.a)
 			p.a.WaitView("is-consistent", "1")

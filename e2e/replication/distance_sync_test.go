@@ -37,6 +37,7 @@ func TestDistantSyncOfSparseTerabytes(t *testing.T) {
 	p.a.Adm("consistent", "r0", "--", "true")
 	target := p.b.Disk("disk", size)
 	rig.FlipBit(t, target, size/3)
+	p.b.AlwaysConsent()
 	wantAtMost(t, p.join(target), blocks/2, blocks*128<<10)
 	p.wantEqual(p.a, p.b)
 }

@@ -92,7 +92,7 @@ func TestPage(t *testing.T) {
 	b.Picture("split-brain-phone")
 	b.Size(1280, 900, "light")
 	a.Adm("invalidate", "r0")
-	d.Adm("invalidate", "r0")
+	d.Adm("invalidate", "r0", "--yes")
 	b.Shows("No problems", "hostb → hosta, hostc")
 
 	a.Primary()

@@ -178,7 +178,7 @@ func TestReportOfAMonth(t *testing.T) {
 	m.awaitLasting(b, "no standby")
 	m.skip(b, 2*time.Hour)
 	a.Start()
-	a.Adm("invalidate", "r0")
+	a.Adm("invalidate", "r0", "--yes")
 	b.Adm("resume-fetch", "r0")
 	rig.Settle(b, a)
 	alone := now().Sub(recovered)

@@ -68,7 +68,7 @@ func TestPageCacheInFullSync(t *testing.T) {
 				t.Fatal(err)
 			}
 			a.CreateResource(source)
-			b.Adm("join-resource", "r0", target)
+			b.Adm("join-resource", "r0", target, "--yes")
 			var peak int64
 			b.WaitFor("has synced its disk", func() bool {
 				peak = max(peak, testutil.Cached(t, target))

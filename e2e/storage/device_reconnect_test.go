@@ -80,11 +80,11 @@ func TestClientAfterFailover(t *testing.T) {
 			a.Kill()
 			b.ServeAt(a)
 			if mode == "admit" {
-				b.Adm("failover", "r0", "--admit-clients")
+				b.Adm("failover", "r0", "--admit-clients", "--yes")
 				rig.OpenQemuIO(t, options).Works(b, "read 0 4k")
 				return
 			}
-			if _, errs, code := b.Try("failover", "r0"); code != 0 || !strings.Contains(errs, "admit-clients") {
+			if _, errs, code := b.Try("failover", "r0", "--yes"); code != 0 || !strings.Contains(errs, "admit-clients") {
 				t.Fatalf("failover: exit code %d, %s", code, errs)
 			}
 			if mode == "sync" {
@@ -100,7 +100,7 @@ func TestClientAfterFailover(t *testing.T) {
 			a.Args = plain
 			a.Start()
 			a.Adm("wait-cluster")
-			a.Adm("invalidate", "r0")
+			a.Adm("invalidate", "r0", "--yes")
 			a.Adm("wait-resource", "r0", "is-consistent")
 			a.Primary()
 			a.Adm("admit-clients", "r0")

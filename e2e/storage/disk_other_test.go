@@ -57,7 +57,7 @@ func TestDiskExchanged(t *testing.T) {
 	p.B.WaitView("is-primary", "0")
 	p.B.Adm("down", "r0")
 	p.Put(p.Disk[p.B], p.Random())
-	if said := p.B.Adm("invalidate", "r0"); !strings.Contains(said, "sampled places differ") {
+	if said := p.B.Adm("invalidate", "r0", "--yes"); !strings.Contains(said, "sampled places differ") {
 		t.Errorf("invalidate does not name the differing samples as the reason for a full comparison:\n%s", said)
 	}
 	p.Equal(p.A, p.B)

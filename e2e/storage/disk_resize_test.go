@@ -164,7 +164,7 @@ func TestResizeBothWaysInSplitBrain(t *testing.T) {
 	x.A.Start()
 	x.B.WaitFor("knows of the zeroes", func() bool { return x.B.Res("grown-by-zeroes") != "" })
 	x.C.Start()
-	x.A.Adm("invalidate", "r0")
+	x.A.Adm("invalidate", "r0", "--yes")
 	for _, n := range []*rig.Node{x.A, x.C} {
 		n.WaitFor("has the new part", func() bool { return bytes.Equal(rig.ReadFile(t, x.Disks[n]), x.Image) })
 		n.WaitView("is-consistent", "1")

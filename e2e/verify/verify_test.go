@@ -244,7 +244,7 @@ func TestVerifyTwoMembers(t *testing.T) {
 	runVerify(b, rig.VerifyEqual, "repaired, equal", "--repair")
 
 	// The administrator overrules the digests without --force.
-	for i, order := range []string{"verify r0 --repair --from hosta", "invalidate r0 --full --watch"} {
+	for i, order := range []string{"verify r0 --repair --from hosta", "invalidate r0 --full --watch --yes"} {
 		off := int64(42+i) * rig.MiB
 		rig.FlipBit(t, disks[a], off)
 		image[off] = rig.ReadFile(t, disks[a])[off]

@@ -30,7 +30,7 @@ func TestVolumeLife(t *testing.T) {
 	rig.WantSaid(a, 0, "exists already", "add-volume", "r0", "wal", wals[a])
 	rig.FillDevice(a, "r0.wal", wal, 0, 1)
 	rig.WantSaid(a, 1, "hostb has no disk for the volume wal", "resize", "r0.wal")
-	rig.WantSaid(b, 0, "hostb lacks the volume r0.wal", "snapshot", "r0", "--", "sh", "-c", `test -z "$MARS_VOLUMES" && nbdcopy "$MARS_URI" null:`)
+	rig.WantSaid(b, 0, "hostb lacks the volume r0.wal", "snapshot", "r0", "--yes", "--", "sh", "-c", `test -z "$MARS_VOLUMES" && nbdcopy "$MARS_URI" null:`)
 	rig.WantSaid(b, 0, "r0 is complete on hostb", "add-volume", "--watch", "r0", "wal", wals[b])
 	disks[c] = c.Disk("disk", 4*rig.MiB)
 	rig.WantSaid(c, 1, "no disk is named for its volume wal", "join-resource", "r0", disks[c])

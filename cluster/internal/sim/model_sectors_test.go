@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/cli/adm"
+	"mars/cluster/internal/model/archivestate"
 	"mars/cluster/internal/model/badblockstate"
 	growlinks "mars/cluster/internal/model/growth"
 	"mars/cluster/status"
@@ -109,7 +110,11 @@ func (m *model) playSectors(acts []string) {
 
 // try runs a command on the resource. The table of operations would take it for one on r.
 func (x *wornResource) try(n *node, verb string, args ...string) (code int, text string) {
-	return n.marsadm(5*scenarioTimeout, append([]string{verb, string(x.name)}, args...)...)
+	code, text = n.marsadm(5*scenarioTimeout, append([]string{verb, string(x.name)}, args...)...)
+	if verb == "verify" && code == adm.ExitIncomplete && strings.Contains(text, archivestate.LacksSectors) {
+		return adm.ExitDone, text // the copies are equal, but an earlier backup still lacks what they have got back
+	}
+	return code, text
 }
 
 func (x *wornResource) must(n *node, verb string, args ...string) {

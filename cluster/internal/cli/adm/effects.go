@@ -1,6 +1,9 @@
 package adm
 
-import "mars/cluster/internal/command/effect"
+import (
+	"mars/cluster/internal/command/effect"
+	"mars/cluster/internal/model/refusal"
+)
 
 // withEffects runs a command. Then it records whether that has changed something, and prints the effects of a dry run.
 func (s *session) withEffects(v *verb, run func() error) error {
@@ -17,8 +20,9 @@ func (s *session) withEffects(v *verb, run func() error) error {
 			s.Plan("would %s", text)
 		}
 	}
-	changed := s.ChangeSet.Changed(err == nil)
-	if s.ChangeSet.IsEvent(err == nil) {
+	didItsWork := refusal.IsFinished(err) || refusal.CodeOf(err) == refusal.Incomplete
+	changed := s.ChangeSet.Changed(didItsWork)
+	if s.ChangeSet.IsEvent(didItsWork) {
 		s.Record.NoteChange(string(s.Res))
 	}
 	s.record(func(d *resultDocument) {

@@ -25,3 +25,19 @@ func TestCutOff(t *testing.T) {
 		}
 	}
 }
+
+func TestSeenStopping(t *testing.T) {
+	for name, tt := range map[string]struct {
+		alive, unheard string
+		want           bool
+	}{
+		"c has shut down":              {"0", "", true},
+		"c has vanished":               {"1", "", false},
+		"c can have run again, unseen": {"0", "c", false},
+	} {
+		tree := memtree.Tree{schema.Alive.Of("c").Path: tt.alive}
+		if gap := unreachableOf(tree, []string{"c"}, []string{"c"}, strings.Fields(tt.unheard)); gap.SeenStopping != tt.want {
+			t.Errorf("%s: %+v", name, gap)
+		}
+	}
+}

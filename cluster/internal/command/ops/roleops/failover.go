@@ -177,14 +177,10 @@ func NeedsConsent(f rolerules.Failover, silent []string) bool {
 
 // ConfirmStale needs consent to such a failover.
 func ConfirmStale(s *control.Session, f rolerules.Failover) error {
-	remedy := "bring " + f.Old + " back"
-	if len(f.Lacks) == 0 && !f.Unlogged { // no limit allows those losses
-		remedy += ", or state the loss that you accept with --max-loss"
-	}
 	return s.RequireConsent(control.Hazard{
 		Effects:  []string{f.Stale},
 		Question: fmt.Sprintf("Fail %s over nevertheless?", s.Res),
-		Remedy:   remedy,
+		Remedy:   f.StaleRemedy(),
 	})
 }
 

@@ -31,6 +31,17 @@ func (f *Failover) describeStale(c *status.Context, in FailoverInput) {
 	}
 }
 
+// StaleRemedy tells how to avoid the loss that Stale describes, or how to limit it.
+func (f Failover) StaleRemedy() string {
+	switch {
+	case f.backupHint != "":
+		return f.backupHint
+	case len(f.Lacks) > 0 || f.Unlogged: // no limit allows those losses
+		return "bring " + f.Old + " back"
+	}
+	return "bring " + f.Old + " back, or state the loss that you accept with --max-loss"
+}
+
 // whyStale tells why the host of c cannot get the writes of the old primary up to its failure; "" if it can.
 func (f *Failover) whyStale(c *status.Context, in FailoverInput) string {
 	hasFollowed := func(m string) bool {
