@@ -107,7 +107,10 @@ func (s *search) adopt(ctx context.Context, p *Place) *Place {
 		s.warn("the branch %s is not intact at this position, so %s is read instead", s.found[0].Chain.Name, p.Chain.Name)
 	}
 	facts, _ := p.Chain.Facts(ctx) // warnings reports the error
-	s.doubt = cmp.Or(s.doubt, p.doubt(facts), p.newestImage().doubt())
+	s.doubt = cmp.Or(s.doubt, p.doubt(facts))
+	if len(p.images) > 0 { // a place that is only salvaged has not loaded its images
+		s.doubt = cmp.Or(s.doubt, p.newestImage().doubt())
+	}
 	for _, text := range p.warnings(ctx, s.Time) {
 		s.warn("%s", text)
 	}

@@ -1,7 +1,6 @@
 package driver
 
 import (
-	"maps"
 	"testing"
 	"time"
 
@@ -20,6 +19,7 @@ func parameterOf[T any](key string, field func(parameters) T) func(string) (T, e
 
 func TestSpellings(t *testing.T) {
 	for key, field := range map[string]func(parameters) time.Duration{
+		"retention":    func(p parameters) time.Duration { return p.Retention.Keep },
 		"replaceafter": func(p parameters) time.Duration { return p.ReplaceAfter },
 		"MaxLoss": func(p parameters) time.Duration {
 			limit, _ := time.ParseDuration(p.volumeContext()[keyMaxLoss]) // as older drivers do
@@ -28,10 +28,6 @@ func TestSpellings(t *testing.T) {
 	} {
 		spellings.Spans.Check(t, key, parameterOf(key, field))
 	}
-	released := spellings.Table[time.Duration]{Accepted: maps.Clone(spellings.Spans.Accepted), Refused: maps.Clone(spellings.Spans.Refused)}
-	released.Accepted[6*time.Minute] = []string{"6M"}
-	delete(released.Refused, "6M")
-	released.Check(t, "retention", parameterOf("retention", func(p parameters) time.Duration { return p.Retention.Keep }))
 	spellings.Sizes.Check(t, "retentionSize", parameterOf("retentionSize", func(p parameters) int64 { return p.Retention.MaxSize }))
 	spellings.Counts.Check(t, "copies", parameterOf("Copies", func(p parameters) int { return p.Copies }))
 	if p, err := parse("Copies=2 COPIES=3"); err == nil {
