@@ -15,9 +15,9 @@ type sampleComparer interface {
 	CompareSample(ctx context.Context, peer, resource, volume string, sample disksample.Sample) (seeded bool, err error)
 }
 
-type sampleRequest struct {
+type sampleRequest[S any] struct {
 	Volume string `json:"volume"`
-	disksample.Sample
+	Sample S      `json:"sample"`
 }
 
 type sampleReply struct {
@@ -30,11 +30,11 @@ func (c *call) compareSample() error {
 	if err != nil {
 		return err
 	}
-	var in sampleRequest
+	var in sampleRequest[disksample.Sample]
 	if err := c.body(maxSmallBody, &in); err != nil {
 		return err
 	}
-	if err := in.Check(); err != nil {
+	if err := in.Sample.Check(); err != nil {
 		return fmt.Errorf("%w: %v", ErrRefused, err)
 	}
 	h, ok := c.s.h.(sampleComparer)
@@ -48,10 +48,11 @@ func (c *call) compareSample() error {
 	return c.reply(sampleReply{seeded})
 }
 
-// CompareSample asks the primary of a resource whether a sampled disk has an earlier content of a volume.
-func (p *Peer) CompareSample(ctx context.Context, resource, volume string, sample disksample.Sample) (seeded bool, err error) {
+// CompareSample asks the primary of a resource whether a sampled disk has an earlier content of a volume. The
+// type of the sample is internal, so this package does not name it.
+func (p *Peer) CompareSample(ctx context.Context, resource, volume string, sample any) (seeded bool, err error) {
 	var out sampleReply
-	q := request{class: ClassSync, method: http.MethodPost, path: "/v1/sample/" + resource, body: sampleRequest{volume, sample}}
+	q := request{class: ClassSync, method: http.MethodPost, path: "/v1/sample/" + resource, body: sampleRequest[any]{volume, sample}}
 	err = p.json(ctx, q, maxSmallBody, &out)
 	return out.Seeded, p.wrapError(ctx, Error{Op: "compare a disk", Resource: resource}, err)
 }

@@ -67,7 +67,7 @@ func TestFailover(t *testing.T) {
 	wantRefusal(t, c.b.mount(lagging), codes.FailedPrecondition, "it would lose")
 	wantRefusal(t, c.b.mount(strict), codes.FailedPrecondition, "set-sync-mode strict async")
 	wantRefusal(t, c.b.mount(strict), codes.FailedPrecondition, "set-sync-mode strict async")
-	must(t, errorOf(c.b.admin.Failover(ctx, []string{"manual", "lagging"}, admin.FailoverOptions{})))
+	must(t, errorOf(c.b.admin.Failover(ctx, []string{"manual", "lagging"}, admin.FailoverOptions{Yes: true})))
 	must(t, errorOf(c.b.admin.SetSyncMode(ctx, "strict", admin.SyncModeOptions{})))
 	all := []*volume{current, manual, strict, lagging, tolerant}
 	for _, v := range all {
