@@ -99,7 +99,7 @@ func TestFailover(t *testing.T) {
 	c.repeat(func() error { return c.b.mount(lagging) }) // the old stage of a does not keep the volume
 	must(t, c.b.unmount(lagging))
 	wantRefusal(t, c.a.mount(lagging), codes.FailedPrecondition, "split brain")
-	must(t, errorOf(c.a.admin.Invalidate(ctx, lagging.Name, admin.InvalidateOptions{})))
+	must(t, errorOf(c.a.admin.Invalidate(ctx, lagging.Name, admin.InvalidateOptions{Yes: true})))
 	must(t, c.a.admin.Wait(ctx, lagging.Name, "is-consistent", admin.Options{}))
 	c.repeat(func() error { return c.a.mount(lagging) })
 	c.a.wantContent(lagging, "after the takeover")
