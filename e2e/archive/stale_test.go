@@ -65,7 +65,7 @@ func TestChangeOfKey(t *testing.T) {
 	rig.Same(t, "the last recovery point of the former key", rig.ReadFile(t, out), earlier)
 }
 
-// TestFlaggedRecoveryPoint: a scrub has found the disk of the archiving member corrupt. A restore of what that member has
+// TestFlaggedRecoveryPoint: a scrub has found the disk of the archiving member different. A restore of what that member has
 // archived before needs consent, and is no success even then.
 func TestFlaggedRecoveryPoint(t *testing.T) {
 	t.Parallel()
@@ -77,7 +77,7 @@ func TestFlaggedRecoveryPoint(t *testing.T) {
 	b.Adm("set-archive", "r0", archive, "1h", "--interval=1s")
 	b.Adm("mark", "r0", "corrupt")
 	b.Adm("archive", "wait", "r0")
-	a.Adm("verify", "r0", "--repair", "--from=hosta")
+	rig.WantSaid(a, rig.VerifyDifferent, "differs", "verify", "r0")
 	b.WaitFor("has flagged the recovery point in its archive", func() bool {
 		_, errs, _ := b.Try("restore", archive, out, "--at=corrupt", "--dry-run")
 		return strings.Contains(errs, "can have wrong blocks")
