@@ -89,8 +89,8 @@ func (d restoredImage) ReadAt(p []byte, off int64) (int, error)  { return copy(p
 func (d restoredImage) WriteAt(p []byte, off int64) (int, error) { return copy(d[off:], p), nil }
 func (d restoredImage) Zero(off, length int64) error             { clear(d[off:][:length]); return nil }
 
-// has reports whether the archive has a position. That has to have exactly the blocks 1 to last.
-func (x archived) has(at logfile.Position, last byte) bool {
+// find returns the recovery point of the archive at a position.
+func (x archived) find(at logfile.Position) (*archive.Place, error) {
 	x.t.Helper()
 	ctx := x.t.Context()
 	s, key, _ := archive.Access{}.Open(x.target, vfs.OS, time.Now)
@@ -99,7 +99,14 @@ func (x archived) has(at logfile.Position, last byte) bool {
 		x.t.Fatal(err)
 	}
 	pointInTime, _ := timeline.ParsePointInTime(at.String(), time.Now())
-	p, err := a.Find(ctx, pointInTime, "")
+	return a.Find(ctx, pointInTime, "")
+}
+
+// has reports whether the archive has a position. That has to have exactly the blocks 1 to last.
+func (x archived) has(at logfile.Position, last byte) bool {
+	x.t.Helper()
+	ctx := x.t.Context()
+	p, err := x.find(at)
 	if err != nil {
 		x.t.Log(err)
 		return false
@@ -217,6 +224,28 @@ func TestArchiveOfWrongCopy(t *testing.T) {
 		x.order(order, "done")
 		if !x.has(at, 2) || !backup.has(at, 2) {
 			t.Error("a moment after the repair is missing")
+		}
+	})
+}
+
+// TestArchiveOfRepairedCopy: a scrub finds and repairs a difference in one run, so the writer never sees a verdict
+// against its copy. The recovery points between its last image and the repair are flagged, and later ones are not.
+func TestArchiveOfRepairedCopy(t *testing.T) {
+	fakeTime(t, func(t *testing.T) {
+		x := newArchived(t, archive.Policy{Keep: time.Hour}, "a", "b", "c")
+		x.agree("a equal, b equal, c equal") // so each copy has a vote
+		x.writer.flip(5 << 20)
+		before := x.store(1)
+		x.nodes[0].verify(schema.VerifyRepair, "a equal, b equal, c repaired")
+		after := x.store(2)
+		for at, wantDoubt := range map[logfile.Position]bool{before: true, after: false} {
+			p, err := x.find(at)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if hasDoubt := p.Doubt() != ""; hasDoubt != wantDoubt {
+				t.Errorf("the doubt about %v is %q, want one: %v", at, p.Doubt(), wantDoubt)
+			}
 		}
 	})
 }

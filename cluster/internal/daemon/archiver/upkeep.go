@@ -68,7 +68,7 @@ func (w *writer) presentFacts(ctx context.Context) archive.Facts {
 	line := branch.Current(ctx, w.timeline(), t, r, w.r.Node)
 	facts := archive.Facts{Policy: w.Policy, Former: w.Former, Marks: make(map[string]string),
 		Discarded: slices.Clone(w.facts.Discarded), Differed: w.facts.Differed, Outdated: max(w.facts.Outdated, w.Outdated),
-		Resource: cmp.Or(w.facts.Resource, int64(schema.ResourceID.Of(r).Get(t)))}
+		WrongBefore: w.facts.WrongBefore, Resource: cmp.Or(w.facts.Resource, int64(schema.ResourceID.Of(r).Get(t)))}
 	// Another node can delete the link of a restore point, but not the data that this member keeps for it.
 	maps.Copy(facts.Marks, w.facts.Marks)
 	maps.DeleteFunc(facts.Marks, func(name, _ string) bool { return w.r.Member() && !schema.Mark.Of(r, name).Exists(t) })
@@ -90,6 +90,9 @@ func (w *writer) presentFacts(ctx context.Context) archive.Facts {
 		if s.ID != "" && verifystate.CheckRecoveryWindow(t, r, w.r.Node, s.At) != nil {
 			facts.Differed = timeline.Later(facts.Differed, s.Time.UTC())
 		}
+	}
+	if end := schema.Differed.Of(r, w.r.Node).Get(t); !end.Log.IsZero() && !facts.IsWrongAt(end) {
+		facts.WrongBefore = end.String()
 	}
 	return facts
 }

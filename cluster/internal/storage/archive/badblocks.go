@@ -108,8 +108,12 @@ func (a *Archive) BadBlocksInNewest(ctx context.Context) (lost extent.Ranges) {
 	return lost
 }
 
-// imageHeader returns the header of the last image up to a place. It is empty if that cannot be read; Check reports why.
+// imageHeader returns the header of the image on which a place lies. If the place is not loaded, that is the last image
+// up to it. The header is empty if it cannot be read; Check reports why.
 func (p *Place) imageHeader(ctx context.Context) *Header {
+	if len(p.images) > 0 {
+		return &p.newestImage().Header
+	}
 	path, _ := p.Chain.path(p.state.entry().State)
 	images := slices.DeleteFunc(path, func(e *entry) bool { return e.Kind == Log })
 	if len(images) == 0 {

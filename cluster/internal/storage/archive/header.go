@@ -8,6 +8,7 @@ import (
 	"mars/cluster/internal/storage/archive/store"
 	"mars/internal/format/volume"
 	"mars/internal/storage/extent"
+	"mars/logfile"
 )
 
 // An object has the lowest version whose readers can restore it.
@@ -87,6 +88,9 @@ type Facts struct {
 	Former []string `json:"former,omitempty"`
 	// Differed is the time at which the writer's copy was last known to be wrong. Earlier images can have wrong blocks.
 	Differed time.Time `json:"differed,omitzero"`
+	// WrongBefore is the position from which on the writer's copy was right again. It covers the recovery points that
+	// were stored before the writer learnt of a difference and its repair.
+	WrongBefore string `json:"wrong_before,omitempty"`
 	// Outdated is the ID up to which states can lack a change that the disk has got outside of the log.
 	Outdated string `json:"outdated,omitempty"`
 	// Resource tells the resource from an earlier one of its name, whose positions have other content; 0: it is not known.
@@ -94,6 +98,12 @@ type Facts struct {
 
 	Settings Sealed `json:"settings,omitzero"` // of the resource and its cluster
 	End      End    `json:"end,omitempty"`
+}
+
+// IsWrongAt reports whether a position lies before WrongBefore.
+func (f Facts) IsWrongAt(at logfile.Position) bool {
+	end, err := logfile.ParsePosition(f.WrongBefore)
+	return err == nil && extent.After(end, at)
 }
 
 func (f Facts) sameResource(other Facts) bool {

@@ -107,10 +107,7 @@ func (s *search) adopt(ctx context.Context, p *Place) *Place {
 		s.warn("the branch %s is not intact at this position, so %s is read instead", s.found[0].Chain.Name, p.Chain.Name)
 	}
 	facts, _ := p.Chain.Facts(ctx) // warnings reports the error
-	s.doubt = cmp.Or(s.doubt, p.doubt(facts))
-	if len(p.images) > 0 { // a place that is only salvaged has not loaded its images
-		s.doubt = cmp.Or(s.doubt, p.newestImage().doubt())
-	}
+	s.doubt = cmp.Or(s.doubt, p.doubt(facts), p.imageHeader(ctx).doubt())
 	for _, text := range p.warnings(ctx, s.Time) {
 		s.warn("%s", text)
 	}
@@ -184,6 +181,9 @@ func (p *Place) doubt(facts Facts) string {
 	case !p.Time.After(facts.Differed):
 		return fmt.Sprintf("a scrub has found the copy of %s different, so recovery points up to %s can have wrong blocks",
 			p.Chain.Host, timeline.TimeText(facts.Differed.Local()))
+	case facts.IsWrongAt(p.At):
+		return fmt.Sprintf("a scrub has found the copy of %s different, so recovery points before %s can have wrong blocks",
+			p.Chain.Host, facts.WrongBefore)
 	case p.state.entry().State <= facts.Outdated:
 		return fmt.Sprintf("a scrub has found that the disk of %s has changed outside of the log, so this recovery point can lack that change", p.Chain.Host)
 	}
