@@ -114,13 +114,16 @@ func DisksOfReplica(s *control.Session) (disks []rules.Disk) {
 // RememberFormerDisks records the content of the closed disks of a replica that has left, so that they can join again
 // without consent. It also forgets those of deleted resources. A failure only costs that consent.
 func RememberFormerDisks(s *control.Session, disks []rules.Disk) {
+	if s.DryRun {
+		return
+	}
 	var marks []string
 	for _, d := range disks {
 		if sample, err := disksample.Take(s.Env.FS, d.Path); err == nil && !sample.IsEmpty() {
 			marks = append(marks, formerDiskMark(s, d.Volume, sample))
 		}
 	}
-	if len(marks) == 0 || s.DryRun {
+	if len(marks) == 0 {
 		return
 	}
 	var errs []error

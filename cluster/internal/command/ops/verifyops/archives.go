@@ -75,12 +75,15 @@ func reportArchives(s *control.Session, order schema.VerifyOrder) (err error) {
 		}
 		what = fmt.Sprintf("the %s of %s in %s", what, a.Host, status.Printable(a.Target))
 		v := member.Read(c.Tree, s.Res, a.Host).OwnVerdict()
+		notIntact := func(cause string) {
+			s.Inform("%s: not intact, because %s", what, cause)
+			err = cmp.Or(err, refusal.Incomplete.New(fmt.Sprintf("on %s: %s", a.Host, cure), "%s is not intact", what))
+		}
 		switch {
 		case outcome != schema.CopyDifferent && backup.Problem == archivestate.Away: // as a disk that is kept in a safe
 			s.Warn("%s was not compared: %s", what, backup.Problem)
 		case outcome != schema.CopyDifferent && backup.Problem != "":
-			s.Inform("%s: not intact, because %s", what, status.Printable(backup.Problem))
-			err = cmp.Or(err, refusal.Incomplete.New(fmt.Sprintf("on %s: %s", a.Host, cure), "%s is not intact", what))
+			notIntact(status.Printable(backup.Problem))
 		case outcome == schema.CopyEqual && backup.Unlisted:
 			s.Inform("%s: was stored from the same content; only archive check has the secrets to look at its objects", what)
 		case outcome == schema.CopyEqual:
@@ -93,8 +96,7 @@ func reportArchives(s *control.Session, order schema.VerifyOrder) (err error) {
 		case verifystate.HasWrongContent(v) || v.Outcome == schema.CopyRepaired:
 			s.Warn("%s was made from a copy that has differed, so its recovery points before the repair can have wrong blocks", what)
 		case backup.LostBytes > 0:
-			s.Inform("%s: not intact, because %s", what, archivestate.LacksSectors)
-			err = cmp.Or(err, refusal.Incomplete.New(fmt.Sprintf("on %s: %s", a.Host, cure), "%s is not intact", what))
+			notIntact(archivestate.LacksSectors)
 		case outcome == schema.CopyUnproven:
 			s.Inform("%s: not proven, because it has no scrub checksums of a healthy copy; --full gives it some", what)
 		default:
