@@ -228,17 +228,16 @@ func TestArchiveOfWrongCopy(t *testing.T) {
 	})
 }
 
-// TestArchiveOfRepairedCopy: a scrub finds and repairs a difference in one run, so the writer never sees a verdict
-// against its copy. The recovery points between its last image and the repair are flagged, and later ones are not.
+// TestArchiveOfRepairedCopy: the writer learns of a difference only when it has stored the writes of the repair. The
+// recovery points between its last image and the repair are flagged, and later ones are not.
 func TestArchiveOfRepairedCopy(t *testing.T) {
 	fakeTime(t, func(t *testing.T) {
-		x := newArchived(t, archive.Policy{Keep: time.Hour}, "a", "b", "c")
-		x.agree("a equal, b equal, c equal") // so each copy has a vote
-		x.writer.flip(5 << 20)
-		before := x.store(1)
-		x.nodes[0].verify(schema.VerifyRepair, "a equal, b equal, c repaired")
-		after := x.store(2)
-		for at, wantDoubt := range map[logfile.Position]bool{before: true, after: false} {
+		x := newArchived(t, archive.Policy{Keep: time.Hour}, "a", "b")
+		wrong := x.store(1)
+		repaired := x.store(2)
+		x.writer.put(schema.Differed.Of("r0", "b").To(repaired))
+		later := x.store(3)
+		for at, wantDoubt := range map[logfile.Position]bool{wrong: true, repaired: false, later: false} {
 			p, err := x.find(at)
 			if err != nil {
 				t.Fatal(err)
