@@ -1,6 +1,7 @@
 package finding
 
 import (
+	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/desired"
 	"mars/cluster/internal/model/failover"
 	"mars/cluster/internal/model/setting"
@@ -20,7 +21,7 @@ var SyncDurableConditions = []Row{
 // FindSyncDurable reports the secondaries that ignore sync-durable while a FLUSH waits for members.
 func FindSyncDurable(x *Finder) {
 	link := schema.SyncDurable.Of(x.Res)
-	if !link.Get(x.Tree) || schema.SyncMode.Of(x.Res).Get(x.Tree).Members == 0 {
+	if !link.Is(x.Tree, true) || schema.SyncMode.Of(x.Res).Get(x.Tree).Members == 0 {
 		return
 	}
 	for _, m := range failover.IgnoreSyncDurable(x.Tree, x.secondaries()) {
@@ -35,17 +36,16 @@ func (x *Finder) secondaries() []string {
 
 // durability judges the key sync-durable. An unreachable member confirms nothing, and reads the setting when it is back.
 func (j Judge) durability(*desired.Key) setting.Judgment {
-	if !schema.SyncDurable.Of(j.Res).Get(j.Tree) {
+	link := schema.SyncDurable.Of(j.Res)
+	if !link.Get(j.Tree) || schema.SyncMode.Of(j.Res).Get(j.Tree).Members == 0 {
 		return met
-	}
-	if schema.SyncMode.Of(j.Res).Get(j.Tree).Members == 0 {
-		return setting.Blocked("it is not in force, because in asynchronous mode no FLUSH waits for another member")
 	}
 	if f := j.found("sync-durable-ignored"); f != nil {
 		return setting.Failing(f.Problem)
 	}
 	for _, m := range j.secondaries() {
-		if !j.Silent(m) && !schema.ConfirmsDurably.Of(j.Res, m).Get(j.Tree) {
+		follows := link.Exists(j.Tree) || buildtag.Has(j.Tree, m, buildtag.Level08) // the default comes with its upgrade
+		if follows && !j.Silent(m) && !schema.ConfirmsDurably.Of(j.Res, m).Get(j.Tree) {
 			return setting.Pending("it is not in force on " + m + " yet")
 		}
 	}

@@ -2,8 +2,9 @@ package schema
 
 // A member that is offline for long, and its resync. The primary publishes its decision in Overdue.
 var (
-	AutoResync = ofResource("resource-R/defaults/auto-resync", onOff, by("set-auto-resync"), Ours,
-		"1: a member that cannot follow the log any more resyncs automatically ([ABSENCE](../operate/ABSENCE.md)); since version 0.6")
+	AutoResync = ofResource("resource-R/defaults/auto-resync", onUnlessOff, by("set-auto-resync"), Ours,
+		"1: a member that cannot follow the log any more resyncs automatically ([ABSENCE](../operate/ABSENCE.md)); since version 0.6. "+
+			"Up to version 0.7, a missing link means off")
 	Trailing = ofMember("resource-R/actual-H/trailing", jsonType[TrailingMembers]("JSON object"), marsd, Ours,
 		"what H has found about the members that are far behind it; since version 0.6")
 	SpareKeptState = ofMember("resource-R/todo-H/spare-kept-state", onOff, marsdAnd("invalidate, resume-sync"), Ours,

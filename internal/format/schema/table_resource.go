@@ -33,8 +33,8 @@ var (
 			"deletion")
 	SyncMode = ofResource("resource-R/sync-mode", syncMode, by("set-sync-mode"), Ours,
 		"a FLUSH or FUA waits until so many other members have received all writes before it, at most so long; missing: `async`")
-	SyncDurable = ofResource("resource-R/defaults/sync-durable", onOff, by("set-sync-durable"), Ours,
-		"1: the members confirm only writes that are durable on them; since version 0.7")
+	SyncDurable = ofResource("resource-R/defaults/sync-durable", onUnlessOff, by("set-sync-durable"), Ours,
+		"1: the members confirm only writes that are durable on them; since version 0.7, which takes a missing link as off")
 	CheckLimits = ofResource("resource-R/defaults/check-limits", text, by("set-check-limits"), Ours,
 		"NAME=WARN:CRIT[,...]: the thresholds from which `why` and `check` report R")
 	BlockSize = ofResource("resource-R/defaults/block-size", blockSize, by("create-resource, set-block-size"), Ours,

@@ -109,18 +109,19 @@ var (
 
 // Numbers and switches.
 var (
-	count      = number(Format{Syntax: "number"}, checkInt)
-	bytes      = number(Format{Syntax: "bytes", Unit: Bytes}, checkInt)
-	throughput = number(Format{Syntax: "KiB/s", Unit: KiBPerSecond}, checkInt)
-	setting    = number(Format{Syntax: "number, then any text"}, checkLeadingInt)
-	errno      = number(Format{Syntax: "-errno, or 0", Unit: Errno}, checkLeadingInt)
-	exitCode   = number(Format{Syntax: "exit code", tolerant: true}, checkLeadingInt)
-	percent    = number(Format{Syntax: "0 to 100"}, checkPercent)
-	blockSize  = newType(Format{Syntax: "512, 1024, 2048 or 4096"}, value.ParseBlockSize, count.format)
-	mask       = newType(Format{Syntax: "`0x%08x`, bits as in [LOG-FORMAT](LOG-FORMAT.md)"}, value.ParseMask, value.FormatMask)
-	boolean    = newType(Format{Syntax: "0 or 1"}, parseBool, value.SwitchValue)
-	onOff      = newType(Format{Syntax: "number, then any text; 0 or missing: off"}, parseSwitch, value.SwitchValue)
-	seconds    = newType(Format{Syntax: "seconds: `1.250`", tolerant: true}, parseSeconds, func(d time.Duration) string {
+	count       = number(Format{Syntax: "number"}, checkInt)
+	bytes       = number(Format{Syntax: "bytes", Unit: Bytes}, checkInt)
+	throughput  = number(Format{Syntax: "KiB/s", Unit: KiBPerSecond}, checkInt)
+	setting     = number(Format{Syntax: "number, then any text"}, checkLeadingInt)
+	errno       = number(Format{Syntax: "-errno, or 0", Unit: Errno}, checkLeadingInt)
+	exitCode    = number(Format{Syntax: "exit code", tolerant: true}, checkLeadingInt)
+	percent     = number(Format{Syntax: "0 to 100"}, checkPercent)
+	blockSize   = newType(Format{Syntax: "512, 1024, 2048 or 4096"}, value.ParseBlockSize, count.format)
+	mask        = newType(Format{Syntax: "`0x%08x`, bits as in [LOG-FORMAT](LOG-FORMAT.md)"}, value.ParseMask, value.FormatMask)
+	boolean     = newType(Format{Syntax: "0 or 1"}, parseBool, value.SwitchValue)
+	onOff       = newType(Format{Syntax: "number, then any text; 0 or missing: off"}, parseSwitch, value.SwitchValue)
+	onUnlessOff = onUnlessOffType()
+	seconds     = newType(Format{Syntax: "seconds: `1.250`", tolerant: true}, parseSeconds, func(d time.Duration) string {
 		return strconv.FormatFloat(d.Seconds(), 'f', 3, 64)
 	})
 )
@@ -207,6 +208,12 @@ func parseVersion(v string, log logrecord.Name) (value.Version, error) {
 }
 
 func formatList(names []string) string { return cmp.Or(strings.Join(names, ","), value.NoHost) }
+
+func onUnlessOffType() *valueType[bool] {
+	t := newType(Format{Syntax: "number, then any text; 0: off; missing: on"}, parseSwitch, value.SwitchValue)
+	t.missing = true
+	return t
+}
 
 func fakedType() *valueType[value.Faked] {
 	t := record(Format{Syntax: "`1`, `grown,OFFSET` or `1,grown,OFFSET`"}, func(v string) (value.Faked, error) {

@@ -35,10 +35,10 @@ func linkVerbs() []verb {
 		example: "marsadm get-sync-mode r0",
 	}), setVerb(setting.SyncDurable, setSyncDurable, verb{
 		help: "set whether members confirm a write only when it is on their disk",
-		about: "By default, a member confirms a write as soon as it is in its page cache. With on, the synchronous and " +
-			"semi-synchronous modes also cover a power failure of all nodes after which the primary is lost, like " +
-			"protocol C of DRBD. Each FLUSH then also waits for a sync on the member. All members need version 0.7.",
-		example: "marsadm set-sync-durable r0 on",
+		about: "The default is on: in synchronous and semi-synchronous mode each FLUSH waits for a sync on the member, like " +
+			"protocol C of DRBD. With off, a member confirms a write as soon as it is in its page cache. That is faster, " +
+			"but a power failure of all nodes after which the primary is lost can lose flushed writes.",
+		example: "marsadm set-sync-durable r0 off",
 	}), setVerb(setting.BlockSize, setBlockSize, verb{
 		help: "set the logical block size of a resource or volume, on every member",
 		about: "create-resource uses the block size of the disk, or 512 for a file. A partition table and most file " +

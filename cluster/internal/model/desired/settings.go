@@ -33,7 +33,9 @@ type Spec struct {
 }
 
 // Initial returns the values of a new resource in pools, without defaults.
-func Initial() Spec { return Spec{Copies: schema.CopyPolicy{Copies: 2}} }
+func Initial() Spec {
+	return Spec{Copies: schema.CopyPolicy{Copies: 2}, SyncDurable: true, AutoResync: true}
+}
 
 // SpecOf reads the values of a resource.
 func SpecOf(t schema.Getter, r symlinktree.Resource) Spec {

@@ -78,6 +78,10 @@ type Stored struct {
 	Defaults Settings `json:"defaults,omitempty"`
 	Voters   []string `json:"voters,omitempty"`
 
+	// SafeDefaults is false in documents of the versions up to 0.7. They have off for sync-durable and auto-resync also
+	// if nobody has chosen that.
+	SafeDefaults bool `json:"safe_defaults,omitempty"`
+
 	Origin *schema.ContentOrigin `json:"origin,omitempty"` // nil: it is not known
 }
 
@@ -88,6 +92,7 @@ const storedVersion = 1
 func Document(t readonly.Tree, r symlinktree.Resource) []byte {
 	spec := SpecOf(t, r)
 	d := Stored{Version: storedVersion, Settings: spec.Settings(spec.StoredKeys()...), Defaults: Defaults(t), Voters: schema.Voters.Get(t).Nodes}
+	d.SafeDefaults = true
 	d.Origin = schema.OriginOf(t, r)
 	if spec.Copies.Copies == 0 {
 		d.Members = len(symlinktree.Members(t, r))
@@ -106,6 +111,10 @@ func ParseDocument(text []byte) (d Stored, err error) {
 	}
 	if err := d.Settings.Check(); err != nil {
 		return d, err
+	}
+	if !d.SafeDefaults {
+		delete(d.Settings, SyncDurable.Name)
+		delete(d.Settings, AutoResync.Name)
 	}
 	return d, d.Defaults.Check()
 }

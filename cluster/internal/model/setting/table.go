@@ -84,7 +84,7 @@ var (
 	})
 	SyncDurable = add(parseSwitch("set-sync-durable"), Row{
 		Key: "sync-durable", Command: "set-sync-durable", Syntax: oneWord("on|off"),
-		Scope: OfResourceByAnyNode, Default: "off", Fates: withResource, Evidence: ByDurability,
+		Scope: OfResourceByAnyNode, Default: "on", Fates: withResource, Evidence: ByDurability,
 		Links: []Link{{schema.SyncDurable.Row, asSwitch}},
 	})
 	AutoFailover = add(parseFailoverSwitch, Row{
@@ -134,7 +134,7 @@ var (
 	})
 	AutoResync = add(parseSwitch("set-auto-resync"), Row{
 		Key: "auto-resync", Command: "set-auto-resync", Syntax: oneWord("on|off"),
-		Scope: OfResourceByAnyNode, Default: "off", Fates: withResource, Evidence: ByLink,
+		Scope: OfResourceByAnyNode, Default: "on", Fates: withResource, Evidence: ByLink,
 		Links: []Link{{schema.AutoResync.Row, asSwitch}},
 	})
 	WantedRetention = add(parseRetention, Row{

@@ -71,7 +71,9 @@ func (w worker) configure(ctx context.Context, settings desired.Settings) error 
 	for _, k := range order(now, want) {
 		// With force an unchanged policy also shortens what this member has.
 		forced := w.shorten && (k == desired.Retention || k == desired.Archive) && settings.Has(k)
-		if forced || slices.ContainsFunc(differing, func(d *desired.Key) bool { return d.Link == k.Link }) {
+		// A member of version 0.7 follows sync-durable only if it is stored.
+		unstored := k == desired.SyncDurable && settings.Has(k) && want.SyncMode.Members > 0 && !schema.SyncDurable.Of(w.Res).Exists(w.Tree)
+		if forced || unstored || slices.ContainsFunc(differing, func(d *desired.Key) bool { return d.Link == k.Link }) {
 			if ctx.Err() != nil && refusal.Join(errs) != nil {
 				break
 			}

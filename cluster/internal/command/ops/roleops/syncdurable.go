@@ -18,9 +18,6 @@ func SetSyncDurable(s *control.Session, on bool) error {
 			return refusal.New("upgrade marsd there first",
 				"sync-durable needs version 0.7 on each member, and marsd is older or has not run on %s", rules.Words(older))
 		}
-		if schema.SyncMode.Of(s.Res).Get(s.Tree).Members == 0 {
-			s.Warn("no FLUSH of %s waits for another member yet. For that, run: marsadm set-sync-mode %[1]s sync", s.Res)
-		}
 	}
 	return s.Apply([]change.Op{change.Set(schema.SyncDurable.Of(s.Res).To(on))})
 }
