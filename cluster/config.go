@@ -86,9 +86,12 @@ type Config struct {
 	RetryMax    time.Duration // ... up to this
 	// a starting node waits this long for unreachable members before it becomes primary, and at least 2 x RetryMax; 0 =
 	// not at all. It also limits the wait for the links that follow the designation of a failover
-	FirstContact  time.Duration
-	SyncInterval  time.Duration // the log is synced this often in the background; peers can fetch only what is synced
-	SpaceInterval time.Duration // free space is checked this often
+	FirstContact time.Duration
+	// StartAloneAfter limits the further wait of a primary for members that can have been promoted while it was down; 0 =
+	// no limit
+	StartAloneAfter time.Duration
+	SyncInterval    time.Duration // the log is synced this often in the background; peers can fetch only what is synced
+	SpaceInterval   time.Duration // free space is checked this often
 	// EmergencyHold is the shortest duration of emergency mode. With a quota, a file system can report free space that
 	// logs do not get.
 	EmergencyHold time.Duration

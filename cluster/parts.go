@@ -23,7 +23,7 @@ func (n *Node) workerConfig() worker.Config {
 	return worker.Config{
 		Node: c.Node, Root: c.Root, FS: c.FS, Now: c.Now, Log: n.log,
 		Heartbeat: c.Heartbeat, AliveWindow: c.AliveWindow, Publish: c.Publish, Scan: c.Scan,
-		RetryMin: c.RetryMin, RetryMax: c.RetryMax, FirstContact: c.FirstContact,
+		RetryMin: c.RetryMin, RetryMax: c.RetryMax, FirstContact: c.FirstContact, StartAloneAfter: c.StartAloneAfter,
 		SyncInterval: c.SyncInterval, EmergencyHold: c.EmergencyHold, WritebackAge: c.WritebackAge,
 		DiskPatience: c.DiskPatience, DiskDeadline: c.DiskDeadline, NBDDeadTimeout: c.NBDDeadTimeout,
 		BatchProgress: c.Publish == defaultPublish,

@@ -23,6 +23,11 @@ var RoleConditions = []Row{
 		"{host} is designated as primary, but its disk is not synced: {left} left",
 		"the resource is down, and {host} has no source from which to sync{hint}",
 		"{command}", "{at}"},
+	{"primary-awaits-contact", Critical, "replication",
+		"{host} does not serve, because it has not heard from {members} since its start, which can have been promoted meanwhile",
+		"the resource is down until there is contact. If you know that no other member was promoted, end the wait with the " +
+			"action. It needs consent, because otherwise {host} serves old data, and its writes cause a split brain",
+		"marsadm primary {res}", "{host}"},
 	{"primary-recovering", Warning, "replication", "{host} is designated as primary, and is not ready yet{reason}",
 		"the resource is down until then",
 		"marsadm wait-resource {res} is-device", "{host}"},

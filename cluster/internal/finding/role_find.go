@@ -122,6 +122,11 @@ func (x *RoleFinder) NotYetPrimary() {
 		x.Add("primary-retires", schema.IsPrimary.Of(x.Res, other).Path, "other", other)
 		return
 	}
+	if why := x.Message(message.KeyPrimary).Reason; why.Code == message.AwaitsContact {
+		x.Add("primary-awaits-contact", x.Source().Link(message.KeyPrimary), "members", why.Arg(message.Members))
+		x.Explained = true
+		return
+	}
 	if FindPartialPrimary(x.Finder) {
 		x.Explained = true
 		return

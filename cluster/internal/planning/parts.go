@@ -39,6 +39,10 @@ type PartFacts struct {
 	// DamagedEnd is the end of the valid records in a copy that a fetch could not continue; zero: there is none.
 	DamagedEnd logfile.Position
 
+	// UnheardSuccessors has the members that can have been promoted while this node was down, and of which it has no
+	// fresh news.
+	UnheardSuccessors []string
+
 	// RecentDesignation is set if this node has just learned of its designation, so that more links can follow.
 	RecentDesignation bool
 

@@ -175,6 +175,9 @@ func (s *Settings) logFlags(f *pflag.FlagSet) {
 	f.Var(duration(&c.WritebackAge), "writeback-age",
 		"dirty data older than this goes to the disk; under load a primary waits up to ten times as long")
 	f.Var(duration(&c.DiskDeadline), "disk-deadline", "timeout after which a disk that does not respond counts as failed")
+	f.Var(duration(&c.StartAloneAfter), "start-alone-after",
+		"a primary that starts serves after this time without contact to a member that can have been promoted, "+
+			"at the risk of a split brain; 0: it waits for contact or for marsadm primary")
 	f.Var(wordList(&c.DiscardZeroes, checkDiskPattern), "discard-zeroes",
 		"disks that read zeroes after a discard although the kernel does not say so, as patterns like /dev/ssd/*; "+
 			"TRIM frees their space. Thin volumes and disks with an efficient command for zeroes need none")

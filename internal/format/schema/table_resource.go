@@ -128,6 +128,9 @@ var (
 		"H replays what is at least so many seconds old; it fetches the log at once")
 	DiskErrorSeen = ofMember("resource-R/todo-H/disk-error-seen", onOff, by("clear-disk-error"), Ours,
 		"errors of the disk of H from before the stamp of this link are not shown any more")
+	StartAlone = ofMember("resource-R/todo-H/start-alone", onOff, by("primary, failover"), Ours,
+		"1: H becomes primary without news of the members that can have been promoted while it was down. It counts if it is newer "+
+			"than the start of marsd on H; since version 0.8")
 	AcceptLoss = ofMember("resource-R/todo-H/accept-loss", position, by("failover, primary --force"), Ours,
 		"once H has replayed up to there, it becomes primary with the logs that it has, and the rest is lost. It counts if it is newer "+
 			"than the link `primary` that names H, until H has begun a log. "+

@@ -111,8 +111,8 @@ func (p *waitProgress) activity(now time.Time) string {
 		return ""
 	}
 	for _, f := range c.Findings(c.Report(c.Host)) {
-		if hasAnyPrefix(f.Name, "primary-in-use", "primary-retires", "primary-syncing", "primary-recovering", "sync-",
-			"not-consistent", "fetch-", "replay-running", "replay-stalled", "detaching") {
+		if hasAnyPrefix(f.Name, "primary-in-use", "primary-retires", "primary-syncing", "primary-recovering",
+			"primary-awaits-contact", "sync-", "not-consistent", "fetch-", "replay-running", "replay-stalled", "detaching") {
 			return f.Problem
 		}
 	}

@@ -18,7 +18,7 @@ var plainSettings = strings.Fields(`
 	nbd-tls nbd-max-clients nbd-client-memory block-device kernel-nbd dev-dir nbd-timeout nbd-dead-timeout
 	nbd-block-size nbd-connections durability log-rotate-size log-format space-reserve snapshot-dir max-links
 	emergency emergency-hold write-throttle-start-percent write-throttle-end-percent write-throttle-ratelimit-kb
-	writeback-age disk-deadline discard-zeroes page-cache verify-rate index-memory pools allow-services cron
+	writeback-age disk-deadline start-alone-after discard-zeroes page-cache verify-rate index-memory pools allow-services cron
 	heartbeat alive-window publish-interval retry-max notify-delay events-age http http-names log-level`)
 
 // fileSettings name files with keys. By mistake, they can have the key itself.

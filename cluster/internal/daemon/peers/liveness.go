@@ -6,6 +6,7 @@ import (
 	"mars/cluster/internal/model/elapsed"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
+	"mars/symlinktree"
 )
 
 // NoteHeartbeat notes a sign of life: the time link of the peer has changed.
@@ -94,6 +95,34 @@ func (s *Set) FirstContactDone(members []string) bool {
 		}
 	}
 	return true
+}
+
+// HasFreshNews reports whether the tree has what a peer has done up to a moment after the start of this node, and
+// whether that peer is still alive. Another node can pass such news on. But it can also pass on an old heartbeat that
+// it has stored, so a heartbeat counts only if it is newer than all connections of this node.
+func (s *Set) HasFreshNews(name string) bool {
+	p := s.get(name)
+	if p == nil {
+		return true // it has left the cluster
+	}
+	p.mu.Lock()
+	exchanged := p.exchanged
+	p.mu.Unlock()
+	if !p.heardWithin(s.cfg.AliveWindow) {
+		return false
+	}
+	connected := s.lastConnection()
+	return exchanged || (connected > 0 && schema.Time.Of(name).Get(s.tree) > connected)
+}
+
+// lastConnection returns the stamp at which the latest connection to a peer was made; 0 if none was.
+func (s *Set) lastConnection() (last symlinktree.Stamp) {
+	for _, p := range s.all() {
+		p.mu.Lock()
+		last = max(last, p.connectedStamp)
+		p.mu.Unlock()
+	}
+	return last
 }
 
 // ContactRetries x RetryMax is the least time that a starting node waits for members that do not answer. A member with

@@ -36,19 +36,20 @@ type Config struct {
 	Now  func() time.Time
 	Log  *slog.Logger
 
-	Heartbeat      time.Duration
-	AliveWindow    time.Duration
-	Publish        time.Duration
-	Scan           time.Duration
-	RetryMin       time.Duration
-	RetryMax       time.Duration
-	FirstContact   time.Duration
-	SyncInterval   time.Duration
-	EmergencyHold  time.Duration
-	WritebackAge   time.Duration
-	DiskPatience   time.Duration
-	DiskDeadline   time.Duration
-	NBDDeadTimeout time.Duration
+	Heartbeat       time.Duration
+	AliveWindow     time.Duration
+	Publish         time.Duration
+	Scan            time.Duration
+	RetryMin        time.Duration
+	RetryMax        time.Duration
+	FirstContact    time.Duration
+	StartAloneAfter time.Duration
+	SyncInterval    time.Duration
+	EmergencyHold   time.Duration
+	WritebackAge    time.Duration
+	DiskPatience    time.Duration
+	DiskDeadline    time.Duration
+	NBDDeadTimeout  time.Duration
 
 	BatchProgress bool // Publish is the default, so the progress of a trickle may be published less often
 	Durability    device.Durability
@@ -82,6 +83,8 @@ type Shared struct {
 	SnapshotRoom *snapshots.Room
 	LogSaver     *logfiles.Saver
 	Node         Node
+
+	started symlinktree.Stamp // newer than all links of earlier runs of marsd
 }
 
 // Node is what a worker asks of the node itself. The methods can be called from any goroutine.

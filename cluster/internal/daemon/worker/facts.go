@@ -26,6 +26,7 @@ func (w *Worker) facts(s *symlinktree.Snapshot) planning.Input {
 	}
 	f.Parts.Step = planning.StepFacts{Promotes: w.step.becomingPrimary, Bypasses: w.step.bypassing, Failed: w.step.failed}
 	f.Parts.OwnLog = w.own.Facts()
+	f.Parts.UnheardSuccessors = w.startWait.unheard
 	f.SyncQueued = !w.syncTurn(s, f.Alive)
 	f.Protected = w.Snapshots.Protected()
 	if f.Protected {

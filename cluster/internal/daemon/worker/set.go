@@ -36,7 +36,10 @@ func NewSet(cfg Config) *Set {
 }
 
 // Attach gives the Set the parts that exist only after the node has opened its tree and its ports.
-func (set *Set) Attach(shared Shared) { set.shared = shared }
+func (set *Set) Attach(shared Shared) {
+	set.shared = shared
+	set.shared.started = shared.Tree.Clock().Now()
+}
 
 // SetRotateSize sets the size at which a primary starts its next log at the latest; 0 means no limit.
 func (set *Set) SetRotateSize(bytes int64) { set.limits.rotateSize.Store(bytes) }

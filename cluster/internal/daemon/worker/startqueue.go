@@ -132,14 +132,19 @@ func (w *Worker) freePlace() { w.start.ticket.Load().leave() }
 func (w *Worker) noteStart(s *symlinktree.Snapshot, f *planning.Input) {
 	if w.step.name == "" {
 		w.freePlace()
-		w.start.awaitsContact = !f.Heard && f.Mode != planning.ModeLogging && schema.Primary.Of(w.Res).Is(s, w.Node)
+		lacksNews := !f.Heard || len(f.Parts.UnheardSuccessors) > 0
+		w.start.awaitsContact = lacksNews && f.Mode != planning.ModeLogging && schema.Primary.Of(w.Res).Is(s, w.Node)
 	}
 }
 
 // queueAfterContact waits for another turn when the first contact with the members ends the wait of a primary. That
 // happens to all resources at the same time.
 func (w *Worker) queueAfterContact() {
-	if w.start.awaitsContact && w.step.name == "" && w.shared.Peers.FirstContactDone(symlinktree.Members(w.Tree, w.Res)) {
+	if !w.start.awaitsContact || w.step.name != "" {
+		return
+	}
+	w.updateStartWait()
+	if len(w.startWait.unheard) == 0 && w.shared.Peers.FirstContactDone(symlinktree.Members(w.Tree, w.Res)) {
 		w.start.awaitsContact = false
 		w.start.ticket.Store(w.limits.starts.join())
 		w.awaitTurn()

@@ -59,6 +59,7 @@ type Worker struct {
 
 	held        heldMember
 	start       startState
+	startWait   startWait
 	step        step
 	schedule    schedule
 	designation designation
@@ -154,6 +155,7 @@ func newWorker(r symlinktree.Resource, cfg *Config, shared *Shared, limits *limi
 	}
 	w.ctx, w.cancel = context.WithCancel(context.Background())
 	w.start.ticket.Store(limits.starts.join())
+	w.beginStartWait()
 	w.buildParts()
 	w.parts = w.listParts()
 	return w
@@ -228,6 +230,7 @@ func (w *Worker) round() {
 		w.own.PublishEnds()
 	}
 	w.heard = w.shared.Peers.FirstContactDone(symlinktree.Members(w.Links(), w.Res))
+	w.updateStartWait()
 	s := w.ownLinks()
 	if w.step.name == "" {
 		w.Devices.Update()
@@ -239,6 +242,7 @@ func (w *Worker) round() {
 		p.Prepare(s)
 	}
 	f, planned := w.decide(s)
+	w.noteRole(&f)
 	w.ages.noteLogEnd(s, f)
 	w.limitReplay(planned)
 	msgs := make(message.Set)

@@ -46,6 +46,8 @@ const (
 	NoSpace        Code = "no-space"        // the file system of the logs is too full for fetching
 	NoSource       Code = "no-source"       // no live member has the log
 	Queued         Code = "queued"          // the resync waits because of sync-limit
+
+	AwaitsContact Code = "awaits-contact" // a primary that has started waits for news of Members, which can have been promoted
 )
 
 // Names of arguments.
@@ -59,6 +61,7 @@ const (
 	Index   = "index"
 	Order   = "order"
 	End     = "end"
+	Members = "members"
 	Fences  = "fences" // of all codes of KeyTree: the node obeys a designation that it cannot store
 )
 

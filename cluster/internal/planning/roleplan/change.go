@@ -8,6 +8,7 @@ import (
 
 	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/message"
+	"mars/cluster/internal/model/wording"
 	"mars/cluster/internal/planning"
 	"mars/cluster/internal/planning/volumeplan"
 	"mars/logfile"
@@ -96,12 +97,24 @@ func awaitsNews(d *planning.Decision) bool {
 		d.Say(message.KeyPrimary, "waiting to hear from the other members before %s becomes primary of %s", d.Facts.Node, d.Res)
 		return true
 	}
+	if unheard := d.Parts.UnheardSuccessors; len(unheard) > 0 && careful && !needsLease(d) {
+		names := wording.List(unheard)
+		d.Explain(message.KeyPrimary, message.AwaitsContact.With(message.Members, names),
+			"%s waits before it becomes primary of %s: it has not heard from %s, which can have been promoted meanwhile",
+			d.Facts.Node, d.Res, names)
+		return true
+	}
 	if d.Peers.Unheard != "" && careful {
 		d.Say(message.KeyPrimary, "%s has just started and may have become primary of %s again: %s waits for its state",
 			d.Peers.Unheard, d.Res, d.Facts.Node)
 		return true
 	}
 	return false
+}
+
+// needsLease reports whether this node becomes primary only with a lease, which proves that no other member was promoted.
+func needsLease(d *planning.Decision) bool {
+	return d.Parts.Failover != nil && d.Parts.Failover.Record.Active()
 }
 
 // reportInconsistent lets an inconsistent replica catch up, and tells if that cannot make it consistent.

@@ -80,6 +80,9 @@ func takeRole(ctx context.Context, s *control.Session, ignoreSync, failover bool
 	if err := awaitOldUnused(ctx, s, old); err != nil {
 		return err
 	}
+	if err := endStartWait(s); err != nil {
+		return err
+	}
 	services := schema.SystemdWant.Of(s.Res).Get(s.Tree)
 	designated := schema.Primary.Of(s.Res).Get(s.Tree)
 	if old != "" && !status.IsMember(s.Tree, string(s.Res), designated) && designated != symlinktree.NoHost {

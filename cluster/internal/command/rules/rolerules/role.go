@@ -110,7 +110,7 @@ func elsewhereOrForce(r symlinktree.Resource) string {
 }
 
 // checkOwnStorage refuses a host whose disk or log is faulty, unless force accepts that. Force for another purpose needs
-// a paused fetch.
+// a paused fetch, unless it ends the wait at a start.
 func checkOwnStorage(t status.Tree, in PrimaryInput, old string) error {
 	r, h := in.Res, in.Host
 	at, _ := status.OwnDamage(t, r, h)
@@ -120,7 +120,7 @@ func checkOwnStorage(t status.Tree, in PrimaryInput, old string) error {
 	}
 	intact := at == "" && !other
 	fetches := !in.FetchPaused && schema.Connect.Of(r, h).Get(t)
-	if in.Force && intact && fetches {
+	if in.Force && intact && fetches && AwaitedMembers(t, r, h) == "" {
 		byHand := fmt.Sprintf("marsadm failover %s loses least; "+
 			"to go on with only the logs that are here: marsadm pause-fetch %s; marsadm primary --force %s", r, r, r)
 		return refusal.WouldLoseData.New(rules.SplitHint(t, r, byHand, h),

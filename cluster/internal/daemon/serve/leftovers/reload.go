@@ -69,6 +69,16 @@ func (d *Devices) Inherit(tree *symlinktree.Tree, handed export.Handed) {
 	}
 }
 
+// ServedUntilReload reports whether the previous marsd has handed over the sockets of a volume of r.
+func (d *Devices) ServedUntilReload(r symlinktree.Resource) bool {
+	for name, dev := range d.inherited {
+		if res, part := snapshots.PartOf(string(name)); res == r && part.Snapshot == "" && dev.Exists() {
+			return true
+		}
+	}
+	return false
+}
+
 // ReleaseInherited passes the devices that this marsd has inherited and never served on to the next one, or closes
 // them if there is none.
 func (d *Devices) ReleaseInherited() {

@@ -1,0 +1,64 @@
+package worker
+
+import (
+	"slices"
+	"time"
+
+	"mars/cluster/internal/model/failover"
+	"mars/cluster/internal/planning"
+	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
+	"mars/internal/sys/logkey"
+	"mars/symlinktree"
+)
+
+// startWait keeps a node that was the designated primary when marsd started from serving old data: another member can
+// have been promoted while this node was down. Once the wait has ended, it does not begin again.
+type startWait struct {
+	successors []string // the members that can have been promoted; nil: the wait has ended, or never applied
+	unheard    []string // those of them of which this node has no fresh news
+	began      time.Time
+}
+
+// beginStartWait begins the wait, unless this node was designated after the start of marsd, or has served the resource
+// until a reload.
+func (w *Worker) beginStartWait() {
+	s := w.Tree.Snapshot()
+	designation := schema.Primary.Of(w.Res).Read(s)
+	fromEarlierRun := designation.V == w.Node && designation.Stamp < w.shared.started
+	if fromEarlierRun && w.cfg.FirstContact > 0 && !w.shared.Leftovers.ServedUntilReload(w.Res) {
+		w.startWait = startWait{successors: failover.PossibleSuccessors(s, w.Res, w.Node), began: time.Now()}
+	}
+}
+
+// updateStartWait finds the members that are still awaited. A round calls it before it reads its links, so that these
+// include what the members have told.
+func (w *Worker) updateStartWait() {
+	if len(w.startWait.successors) == 0 {
+		return
+	}
+	s := w.Tree.Snapshot()
+	members := symlinktree.Members(s, w.Res)
+	w.startWait.unheard = lists.Filter(w.startWait.successors, func(m string) bool {
+		return slices.Contains(members, m) && !w.shared.Peers.HasFreshNews(m)
+	})
+	consent := schema.StartAlone.Of(w.Res, w.Node).Read(s)
+	limit := w.cfg.StartAloneAfter
+	switch {
+	case len(w.startWait.unheard) == 0, !schema.Primary.Of(w.Res).Is(s, w.Node):
+	case consent.V && consent.Stamp > w.shared.started:
+	case limit > 0 && time.Since(w.startWait.began) >= limit:
+		w.Log.Warn("start-alone-after has passed: this node becomes primary, although another member can have been promoted",
+			logkey.Peer, w.startWait.unheard)
+	default:
+		return
+	}
+	w.startWait = startWait{}
+}
+
+// noteRole ends the wait when this node is primary anyway: by a lease, by force, or because its device has stayed in use.
+func (w *Worker) noteRole(f *planning.Input) {
+	if f.Mode == planning.ModeLogging {
+		w.startWait = startWait{}
+	}
+}

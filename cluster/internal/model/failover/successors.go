@@ -1,0 +1,26 @@
+package failover
+
+import (
+	"mars/cluster/internal/model/trust"
+	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
+	"mars/symlinktree"
+)
+
+// PossibleSuccessors returns the members that can have been promoted while the primary was down. s is the tree with
+// which the marsd of the primary starts.
+func PossibleSuccessors(s *symlinktree.Snapshot, r symlinktree.Resource, primary string) []string {
+	return lists.Filter(symlinktree.Members(s, r), func(m string) bool {
+		return m != primary && !trust.IsBackup(s, m) && !needsConsent(s, r, m)
+	})
+}
+
+// needsConsent reports whether a failover to a member is refused without consent. That holds if its marsd was stopped,
+// unless the last mode that it knows is synchronous. It does not know of a mode that was set after its stop.
+func needsConsent(s *symlinktree.Snapshot, r symlinktree.Resource, member string) bool {
+	alive := schema.Alive.Of(member).Read(s)
+	mode := schema.SyncMode.Of(r).Read(s)
+	stopped := alive.State == schema.Present && !alive.V
+	synchronous := mode.V.Members > 0 && mode.V.Patience == 0
+	return stopped && !synchronous && mode.Stamp < alive.Stamp
+}
