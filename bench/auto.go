@@ -93,7 +93,7 @@ func (c *trio) setVoters(ctx context.Context) (last error) {
 
 // switchOn resets the count of failovers, and returns when each resource has a standby.
 func (c *trio) switchOn(ctx context.Context) error {
-	return inOrder(ctx, c.primary.command("set-auto-failover", "all", "on", "--max-loss=10s"), c.awaitStandbys)
+	return inOrder(ctx, c.primary.command("set-auto-failover", "all", "on", "--max-loss=10s", "--min-copies=1"), c.awaitStandbys)
 }
 
 func (c *trio) switchOff(ctx context.Context) error {

@@ -36,6 +36,9 @@ func commitsTable(ctx context.Context, o options, bin string, rep *report) error
 		return err
 	}
 	defer ours.stop()
+	if err := ours.command("set-sync-durable", "r0", "off")(ctx); err != nil { // as the other programs confirm
+		return err
+	}
 	theirs, err := startSynchronous(ctx, o, base)
 	if err != nil {
 		return err

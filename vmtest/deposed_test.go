@@ -38,7 +38,7 @@ func TestDeposed(t *testing.T) {
 	b.WaitSynced()
 	a.Adm("set-sync-mode", "r0", "sync", "1")
 	a.Adm("set-voters", "hosta", "hostb", "hostc")
-	a.Adm("set-auto-failover", "r0", "on", "--after=20s") // emulated machines are slow
+	a.Adm("set-auto-failover", "r0", "on", "--after=20s", "--min-copies=1") // emulated machines are slow
 	a.waitStandby(b)
 
 	depose := func(old, next *Node, fail, resume func()) {

@@ -17,7 +17,7 @@ type AutoFailoverOptions struct {
 	MaxLoss   *time.Duration // RPO limit: the time of writes that a failover may lose; the modes async and near need it
 	After     *time.Duration // how long the primary must be unreachable before a failover; initially five seconds
 	To        []string       // the members that may be promoted; empty, but not nil: all
-	MinCopies *int           // in synchronous mode a FLUSH waits for this many copies, including that of the primary; initially 1
+	MinCopies *int           // in synchronous mode a FLUSH waits for this many copies, including that of the primary; initially one more than the members of the mode
 
 	// DropAfter is how long a standby may be unreachable, or stall in synchronous mode, before the primary drops it.
 	// Initially it is zero, which stands for two fifths of After.

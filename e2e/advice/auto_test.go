@@ -18,7 +18,7 @@ func advisedStandby(t *testing.T, mode string, options ...string) (cl *rig.Clust
 	rig.Replicate(a, b, 4*rig.MiB)
 	a.Adm("set-sync-mode", "r0", mode)
 	a.Adm("set-voters", a.Name, b.Name, witness.Name)
-	a.Adm(append([]string{"set-auto-failover", "r0", "on"}, options...)...)
+	a.Adm(append([]string{"set-auto-failover", "r0", "on", "--min-copies=1"}, options...)...)
 	operator.Explains(b, "would fail over to hostb")
 	return cl, a, b, witness
 }

@@ -28,7 +28,7 @@ func (n *node) marsadm(args ...string) string {
 }
 
 func automatic(name, kind string, parameters ...string) *volume {
-	return newVolume(name, kind, mib, append(parameters, "autoFailover=on", "failoverAfter=15s")...)
+	return newVolume(name, kind, mib, append(parameters, "autoFailover=on", "failoverAfter=15s", "minCopies=1")...)
 }
 
 // newVoters returns a cluster whose nodes are voters.

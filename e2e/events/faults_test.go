@@ -83,7 +83,7 @@ func TestAutomaticFailoverAndRejoin(t *testing.T) {
 	rig.Replicate(a, b, rig.MiB)
 	a.Adm("set-voters", "hosta", "hostb", "hostc")
 	a.Adm("set-sync-mode", "r0", "sync")
-	a.Adm("set-auto-failover", "r0", "on")
+	a.Adm("set-auto-failover", "r0", "on", "--min-copies=1")
 	b.WaitFor("is a standby", func() bool {
 		var sum status.Summary
 		out, _, _ := b.Try("status", "--json")

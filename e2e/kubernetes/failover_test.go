@@ -1,6 +1,7 @@
 package kubernetes_test
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -12,7 +13,7 @@ func TestAutoFailover(t *testing.T) {
 	testutil.Soak(t)
 	l := newLab(t, a, b, c)
 	l.run("kubectl cordon " + b + " " + c + "; kubectl apply -k overlay")
-	l.apply(l.manual("mars-failover"))
+	l.apply(strings.Replace(l.manual("mars-failover"), `copies: "3"`, `minCopies: "1"`, 1))
 	l.awaitCapacity()
 	l.run("kubectl uncordon " + b) // c is only a voter
 	l.apply(claim("db", "storageClassName: mars-failover"), statefulSet("db", podSpec("db", a)))

@@ -25,7 +25,7 @@ func autoCluster(t *testing.T, resources int, settings string) *rig.Cluster {
 	awaitHealth(a)
 	a.Adm("set-voters", "hosta", "hostb", "hostc")
 	a.Adm("set-sync-mode", "all", "sync")
-	a.Adm("set-auto-failover", "all", "on")
+	a.Adm("set-auto-failover", "all", "on", "--min-copies=1")
 	testutil.WaitFor(t, 5*time.Minute, "all resources can fail over", func() bool {
 		list := summary(b).Resources
 		return len(list) == resources && !slices.ContainsFunc(list, func(r status.ResourceSummary) bool {

@@ -122,7 +122,7 @@ func TestRestoreAll(t *testing.T) {
 	converge(a, `voters: 3
 defaults: {spread: site, retention: 2h, archive: {target: offsite, keep: 7d, interval: 1s}}
 resources:
-  db: {size: 2M, volumes: {wal: 1M}, block-size: 4096, sync-mode: sync, auto-failover: {after: 1m}}
+  db: {size: 2M, volumes: {wal: 1M}, block-size: 4096, sync-mode: sync, auto-failover: {after: 1m, min-copies: 1}}
   gone: {size: 1M}
   web: {size: 1M, copies: 3, verify-interval: 7d}`)
 	first := primaryOf("db").FillDevice("db.wal", 1<<20, 1)

@@ -33,9 +33,10 @@ func newReplicated(t *testing.T, nodes int, options ...rig.Option) *rig.Cluster 
 	return c
 }
 
-// enableAuto makes the last three nodes voters, and returns when r0 has a standby.
+// enableAuto makes the last three nodes voters, and returns when r0 has a standby. Its primary may continue alone.
 func enableAuto(c *rig.Cluster, mode string, options ...string) *autoPair {
 	c.T.Helper()
+	options = append([]string{"--min-copies=1"}, options...)
 	p, voters := &autoPair{Cluster: c, primary: c.Nodes[0], standby: c.Nodes[1], options: options}, c.Nodes[len(c.Nodes)-3:]
 	p.primary.Adm("set-sync-mode", "r0", mode)
 	p.primary.Adm("wait-cluster")

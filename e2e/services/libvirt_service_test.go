@@ -26,7 +26,7 @@ func TestLibvirtService(t *testing.T) {
 			h.do(s.command)
 		}
 	}
-	rig.WriteFile(t, a.Path("/root/cluster.yaml"), 0o600, r.files["yaml"])
+	rig.WriteFile(t, a.Path("/root/cluster.yaml"), 0o600, ofPair(r).files["yaml"])
 	a.do("marsadm attach-fuse r0 && marsadm apply --wait /root/cluster.yaml")
 	a.awaitBoots(data, 1)
 

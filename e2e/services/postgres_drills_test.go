@@ -64,7 +64,7 @@ func (s *drillStory) outputFile() string {
 }
 
 func (s *drillStory) install() {
-	s.follow(readRecipe(s.t, databasesPage, "PostgreSQL"))
+	s.follow(ofPair(readRecipe(s.t, databasesPage, "PostgreSQL")))
 	s.standby = s.awaitStandby("hosta")
 	s.image = s.run(s.standby, "readlink /mars/resource-db/data-"+s.standby)
 	s.mustQuery("create table orders as select 'an order' as what")

@@ -68,7 +68,7 @@ func TestPostgresFaults(t *testing.T) {
 func (s *faultStory) install() {
 	s.addClientNetwork()
 	s.address = clientAddress
-	r := readRecipe(s.t, databasesPage, "PostgreSQL")
+	r := ofPair(readRecipe(s.t, databasesPage, "PostgreSQL"))
 	twoNetworks := strings.NewReplacer(postgresAddress, clientAddress, "--site east", "--site east --ip 10.0.0.1")
 	r.files["yaml"] = twoNetworks.Replace(r.files["yaml"])
 	for i, c := range r.commands {

@@ -33,7 +33,7 @@ func TestPostgresIsCheckedBeforeStop(t *testing.T) {
 	t.Parallel()
 	needPostgres(t)
 	l := bootPostgresLab(t, rig.WorkDir(t))
-	l.follow(readRecipe(t, databasesPage, "PostgreSQL"))
+	l.follow(ofPair(readRecipe(t, databasesPage, "PostgreSQL")))
 	standby := l.awaitStandby("hosta")
 	expectRefusal := func(host, command, want string) {
 		t.Helper()

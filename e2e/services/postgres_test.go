@@ -66,7 +66,7 @@ func (s *postgresStory) expectService() {
 func (s *postgresStory) swapRoles() { s.primary, s.standby = s.standby, s.primary }
 
 func (s *postgresStory) install() {
-	r := readRecipe(s.t, databasesPage, "PostgreSQL")
+	r := ofPair(readRecipe(s.t, databasesPage, "PostgreSQL"))
 	if len(r.commands) != 10 {
 		s.t.Fatalf("%s needs %d commands", databasesPage, len(r.commands))
 	}

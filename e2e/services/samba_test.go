@@ -42,15 +42,15 @@ func TestManualSamba(t *testing.T) {
 	var client ledger
 	client.write(l)
 	client.expectOn(l, "hosta")
-	standby := l.awaitStandby("hosta")
+	l.awaitStandby("hosta")
 	identity := l.run("hosta", "net getlocalsid")
 
 	l.run("hosta", "marsadm drain hosta")
-	client.expectOn(l, standby)
+	client.expectOn(l, l.run("hosta", "readlink /mars/resource-files/primary"))
 	l.awaitStopped("hosta")
 	l.run("hosta", "marsadm failback hosta")
 	client.expectOn(l, "hosta")
-	l.awaitStandby("hosta")
+	standby := l.awaitStandby("hosta")
 
 	l.powerOff("hosta")
 	client.expectOn(l, standby)

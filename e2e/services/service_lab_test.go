@@ -22,6 +22,14 @@ type recipe struct {
 	files    map[string]string // by the language of their block
 }
 
+// ofPair changes a recipe for three copies as the manual advises for two, so that a test knows the standby, and has a
+// spare node.
+func ofPair(r recipe) recipe {
+	r.files["yaml"] = strings.NewReplacer("copies: 3", "copies: 2", "auto-failover: on", "auto-failover: {min-copies: 1}",
+		"auto-failover: {", "auto-failover: {min-copies: 1, ").Replace(r.files["yaml"])
+	return r
+}
+
 func readRecipe(t testing.TB, page, heading string) recipe {
 	_, text, _ := strings.Cut(string(rig.ReadFile(t, filepath.Join(rig.Repository, page))), "\n## "+heading+"\n")
 	text, _, _ = strings.Cut(text, "\n## ")

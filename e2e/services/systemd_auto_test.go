@@ -42,7 +42,7 @@ func TestSystemdAutoFailover(t *testing.T) {
 	}
 	arm := func(primary, standby *rig.Node, setting string) {
 		t.Helper()
-		primary.Adm("set-auto-failover", "r0", setting)
+		primary.Adm("set-auto-failover", "r0", setting, "--min-copies=1")
 		primary.WaitFor("has a standby", func() bool {
 			return strings.Contains(primary.Res("actual-"+primary.Name+"/role-record"), `"node":"`+standby.Name)
 		})

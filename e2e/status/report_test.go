@@ -269,7 +269,7 @@ func TestReportInModeSync(t *testing.T) {
 	rig.Replicate(a, b, 4*rig.MiB)
 	a.Adm("set-sync-mode", "r0", "sync")
 	a.Adm("set-voters", a.Name, b.Name, c.Name)
-	a.Adm("set-auto-failover", "r0", "on", "--after=15s")
+	a.Adm("set-auto-failover", "r0", "on", "--after=15s", "--min-copies=1")
 	a.WaitFor("has a standby", func() bool { out, _, _ := a.Try("status", "--json"); return strings.Contains(out, `"ready": true`) })
 	before := awaitFigures(a, time.Now().Add(2*time.Second))
 	var f figures

@@ -28,6 +28,6 @@ resources:
   # mail:
   #   size: 200G
   #   volumes: {index: 20G}
-  #   copies: 3
+  #   copies: 3                  # commits go on while one is down
   #   sync-mode: sync 1          # a failover loses no flushed write
   #   auto-failover: {after: 30s}

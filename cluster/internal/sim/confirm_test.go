@@ -119,8 +119,8 @@ func (w *world) checkShown(n *node, s *symlinktree.Snapshot, when string) {
 	}
 }
 
-// received reports whether the node has, or had, the log up to that position. A node that has lost power since then
-// counts, because a member acknowledges what it has received, not what is durable there.
+// received reports whether the node has, or had, the log up to that position. A node that has lost confirmed data since
+// then counts.
 func (n *node) received(p promise) bool {
 	n.w.mu.Lock()
 	lost := n.lostAt >= p.wrote && n.lostAt > 0

@@ -31,6 +31,7 @@ var (
 
 var failoverStories = []failoverStory{
 	laggingTaker, laggingInSync, indirectPrimary, returnedLoser,
+	{"both nodes fail in mode sync, and only b returns", 2, onlySecondaryReturns()},
 	{"b lags and takes over in mode near", 3, survivorTakesOver("b", "near", "1", "100")},
 	{"c has more and takes over in mode async", 3, survivorTakesOver("c", "async")},
 	{"c has more and takes over in mode near", 3, survivorTakesOver("c", "near", "1", "100")},
@@ -105,6 +106,42 @@ func TestFailoverMutants(t *testing.T) {
 			}
 		})
 	}
+}
+
+// onlySecondaryReturns cuts the power of b during commits in mode sync, after some commands. The primary never returns.
+func onlySecondaryReturns(commands ...[]string) func(w *world) {
+	return func(w *world) {
+		a, b := w.nodes[0], w.nodes[1]
+		for _, args := range append(commands, []string{"set-sync-mode", string(res), "sync", "1"}) {
+			code, text := a.marsadm(commandTime, args...)
+			w.expect(code == 0, "%v: %s", args, text)
+		}
+		w.await("a FLUSH has waited for b", func() bool {
+			w.mu.Lock()
+			defer w.mu.Unlock()
+			return w.confirmed > 8
+		})
+		before := b.life()
+		startB := w.fail(b, powerCut, 0)
+		w.await("b has lost power", before.isDead)
+		defer w.fail(a, kill, 0)()
+		startB()
+		w.wait(settling)
+		b.mustFailOver()
+	}
+}
+
+// TestConfirmationFromCacheIsFound: without sync-durable, some power cut of the secondary loses a confirmed write.
+func TestConfirmationFromCacheIsFound(t *testing.T) {
+	story := failoverStory{"sync-durable is off", 2, onlySecondaryReturns([]string{"set-sync-durable", string(res), "off"})}
+	for seed := range uint64(8) {
+		found := story.play(t, seed+1, options{}).found
+		if len(found) > 0 && (found[0].rule == "sync-mode" || found[0].rule == "P18-sync") {
+			t.Logf("seed %d: %.300v", seed+1, found[0])
+			return
+		}
+	}
+	t.Error("no seed has lost a confirmed write")
 }
 
 // expect reports a story that has not gone as it should.

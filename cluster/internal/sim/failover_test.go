@@ -216,7 +216,7 @@ func (f *failoverRun) checkKept(device *session) {
 }
 
 // checkConfirmed: in mode sync the new device has every write before the last FLUSH, if a member that has confirmed it is
-// a witness, or if the command says so. A member confirms what it has received, and can lose that with its power.
+// a witness, or if the command says so. A power cut is no excuse.
 func (f *failoverRun) checkConfirmed(device *session) {
 	w := f.n.w
 	w.mu.Lock()

@@ -66,7 +66,7 @@ func (d drawer) autoAttachment() string {
 		steps = append(steps, d.clockRate(n.name))
 	}
 	steps = append(steps, "must a: set-voters "+d.voters(), "must a: set-sync-mode r "+d.pick("sync 1", allSync, "near 1 200", "async", "async"),
-		"must a: set-auto-failover r on"+d.failoverLimits(), "sleep 2s")
+		"must a: set-auto-failover r on"+d.failoverLimits()+" --min-copies=1", "sleep 2s")
 	d.scenario.length += len(steps)
 	if d.scenario.drawsStrains() {
 		steps = append(steps, d.firstStrains())
@@ -101,7 +101,7 @@ func (d drawer) autoSteps() string {
 		return d.vary(d.member() + ": set-voters " + d.pick(d.voters(), d.voters(), d.voters(), d.voters()+" --force", "none"))
 	case p.failoverSettings().Switch != schema.FailoverOn && x < 10, x == 1:
 		return d.vary(d.member() + ": set-auto-failover r on" + d.failoverLimits() +
-			d.pick("", "", "", " --min-copies=2", " --after=3s", " --to="+d.secondary()))
+			d.pick("", " --min-copies=1", " --min-copies=1", " --min-copies=2", " --after=3s", " --to="+d.secondary()))
 	case x == 2:
 		return d.vary(d.member() + ": set-auto-failover r " + d.pick("pause", "off"))
 	case x == 3:

@@ -112,7 +112,7 @@ func (d drawer) apply() string {
 		"archive: " + d.pick("{target: offsite, keep: 7d}", "{target: offsite, keep: 3d}", "off"),
 	}
 	if d.hasVoters {
-		keys = append(keys, "auto-failover: {switch: on, max-loss: "+d.pick("2s", "5s")+"}")
+		keys = append(keys, "auto-failover: {switch: on, min-copies: 1, max-loss: "+d.pick("2s", "5s")+"}")
 	}
 	d.rng.Shuffle(len(keys), func(i, j int) { keys[i], keys[j] = keys[j], keys[i] })
 	return fmt.Sprintf("%s: apply -%s < {%sresources: {r: { %s }}}", d.runningNode(), d.pick("", " --force"),

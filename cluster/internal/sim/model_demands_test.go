@@ -31,7 +31,7 @@ b: detach r;heal;b: pause-fetch r;heal;b: pause-sync r;heal;b: pause-replay r;he
 a: set-resource-traffic-limit r log 16;heal;a: secondary r;a: primary r;heal;c: join-resource r /dev/new;heal
 c: down r;c: leave-resource r;heal;b: move r b c;heal;c: evacuate c;heal;a: set-copies r 2;heal
 c: drain a;heal;b: failback a;heal;c: set-retention-wish r 1h;a: set-target t /server/archive;a: set-archive-wish r t 7d
-a: set-voters a b c;heal;a: set-auto-failover r on --max-loss=2s`
+a: set-voters a b c;heal;a: set-auto-failover r on --max-loss=2s --min-copies=1`
 	s, log := &scenario{seed: 1, nodes: 3, members: 2, steps: strings.Split(strings.ReplaceAll(session, "\n", ";"), ";")}, &record{}
 	names := append([]string{"leave-resource"}, pointInTimeDemands...)
 	for _, x := range contracts {

@@ -233,7 +233,8 @@ func canAddVolume(m *model, c *command) bool {
 func canSetVoters(m *model, c *command) bool { return !m.anyRemoved() && !c.has("none") }
 
 func canSetAutoFailover(m *model, c *command) bool {
-	return byMember(m, c) && len(c.on.voters().Nodes) > 0 && !m.anyRemoved() && !c.has("--min-copies=2")
+	needsNoSpare := c.has("--min-copies=1") || c.has("off") || !c.on.inModeSync() || c.on.failoverSettings().Enabled()
+	return byMember(m, c) && len(c.on.voters().Nodes) > 0 && !m.anyRemoved() && !c.has("--min-copies=2") && needsNoSpare
 }
 
 func (m *model) anyRemoved() bool {

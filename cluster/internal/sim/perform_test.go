@@ -296,6 +296,8 @@ func (w *world) reboot(n *node, img *crashfs.FS, after time.Duration, power bool
 	n.live(nil, img)
 	if power {
 		n.noteCopyLengths(img)
+	}
+	if power && w.model != nil { // only its administrator turns sync-durable off
 		n.lost()
 	}
 	if w.model == nil {

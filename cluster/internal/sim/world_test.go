@@ -240,7 +240,7 @@ type node struct {
 	forcedAt time.Duration
 	stale    string        // why its replica may need a new sync; "" if it must not
 	gaveUp   bool          // its replica was discarded since its device last appeared
-	lostAt   time.Duration // when it last lost received data, by a power cut or with its replica
+	lostAt   time.Duration // when it last lost confirmed data: with its replica, or by a power cut without sync-durable
 	admin    chan struct{} // one command at a time, except in a scenario
 	doomed   atomic.Int64  // the next command is killed at this step; 0: it is not killed
 	kills    atomic.Int64  // of commands

@@ -50,8 +50,11 @@ type FailoverSettings struct {
 	After     time.Duration  `json:"after,omitempty"`
 	DropAfter time.Duration  `json:"drop_after,omitempty"` // only the holder needs it, so it is not among the RoleLimits
 	To        []string       `json:"to,omitempty"`         // none: all members
-	MinCopies int            `json:"min_copies,omitempty"`
-	Flapped   bool           `json:"flapped,omitempty"` // marsd has set FailoverPause
+	MinCopies int            `json:"min_copies,omitempty"` // 0 counts as 1
+	Flapped   bool           `json:"flapped,omitempty"`    // marsd has set FailoverPause
+
+	// MinCopiesIsDefault is set if nobody has chosen MinCopies, so that it follows the sync mode.
+	MinCopiesIsDefault bool `json:"min_copies_is_default,omitempty"`
 }
 
 // Enabled reports whether the resource should have a role record.

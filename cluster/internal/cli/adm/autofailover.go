@@ -19,15 +19,15 @@ var (
 	optStandbys = textOption(option{name: "to", value: "HOST,...", nonEmpty: true, strict: true, complete: hostNames,
 		help: "the members that may be promoted (all)"})
 	optMinCopies = newOption(0, input.Count, option{name: "min-copies", value: "N", strict: true, complete: offer("1", "2"),
-		help: "in synchronous mode a FLUSH waits for N copies, including that of the primary (1)"})
+		help: "with automatic failover, a FLUSH in mode sync MEMBERS waits for N copies, including that of the primary (MEMBERS+1)"})
 )
 
 func autoFailoverVerbs() []verb {
 	return []verb{setVerb(setting.AutoFailover, setAutoFailover, verb{
 		suggestFor: "auto-failover auto-promote",
 		help:       "set up automatic failover to a standby, for high availability",
-		about: "Run set-voters first. Synchronous mode loses no flushed write, but the primary continues alone while " +
-			"it has no standby. A primary that reaches neither its standbys nor the voters fences itself: it stops " +
+		about: "Run set-voters first. Synchronous mode loses no flushed write. If it has no spare copy, you have to " +
+			"state --min-copies. A primary that reaches neither its standbys nor the voters fences itself: it stops " +
 			"answering requests. The value pause keeps this fencing, but starts no failover. Options that you leave " +
 			"out keep their values. view-standbys lists the members that can be promoted now.",
 		example:  "marsadm set-auto-failover r0 on --max-loss=5s",

@@ -26,10 +26,11 @@ func linkVerbs() []verb {
 	}), setVerb(setting.SyncMode, setSyncMode, verb{
 		help: "choose asynchronous, semi-synchronous or synchronous replication",
 		about: "In asynchronous mode (async), a FLUSH waits only for the log of the primary. In synchronous mode " +
-			"(sync), it also waits until MEMBERS (1) other members have received the log, so a failover loses no " +
+			"(sync), it also waits until MEMBERS (1) other members have the log on their disks, so a failover loses no " +
 			"confirmed write (RPO 0). In semi-synchronous mode (near), it waits at most MILLISECONDS (100). After a " +
 			"timeout the resource is degraded, and replicates asynchronously until the members have caught up.",
 		example: "marsadm set-sync-mode r0 near 1 50",
+		options: uses(optMinCopies),
 	}), getVerb(setting.SyncMode.Row, verb{
 		help:    "print the sync mode",
 		example: "marsadm get-sync-mode r0",

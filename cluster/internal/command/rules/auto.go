@@ -67,8 +67,6 @@ func (c FailoverChange) ApplyTo(set schema.FailoverSettings) (schema.FailoverSet
 		set.MinCopies = *c.MinCopies
 		if set.MinCopies < 1 {
 			return set, refusal.Usage("--min-copies counts the primary, so it must be at least 1")
-		} else if set.MinCopies == 1 {
-			set.MinCopies = 0 // one form of the default, because the holder drops its standbys for new limits
 		}
 	}
 	if c.To != nil {

@@ -47,6 +47,19 @@ func Limits(t schema.Getter, r symlinktree.Resource) schema.RoleLimits {
 	return l
 }
 
+// ChosenMinCopies returns the value of min-copies that a resource keeps; 0 if the default applies. A resource that has
+// got both synchronous mode and automatic failover without a value, from a version up to 0.7, keeps 1.
+func ChosenMinCopies(t schema.Getter, r symlinktree.Resource) int {
+	set := schema.AutoFailover.Of(r).Get(t)
+	switch {
+	case set.MinCopiesIsDefault:
+		return 0
+	case set.Enabled() && Limits(t, r).Sync > 0:
+		return max(1, set.MinCopies)
+	}
+	return set.MinCopies
+}
+
 // WithMargin shortens a duration that another node relies on, so that each clock can be 5 % too fast or too slow.
 func WithMargin(span time.Duration) time.Duration { return span / 10 * 9 }
 

@@ -55,7 +55,7 @@ var (
 		field("to", func(s *Spec) *[]string { return &s.Failover.To }, parseHosts,
 			func(hosts []string) string { return cmp.Or(strings.Join(hosts, " "), "all") }),
 		field("min-copies", func(s *Spec) *int { return &s.Failover.MinCopies }, parseMinCopies,
-			func(n int) string { return strconv.Itoa(max(n, 1)) }))
+			formatMinCopies))
 	AutoResync     = switchOf(setting.AutoResync, func(s *Spec) *bool { return &s.AutoResync })
 	Follow         = switchOf(setting.Follow, func(s *Spec) *bool { return &s.Follow })
 	Activation     = switchOf(setting.Activation, func(s *Spec) *bool { return &s.Activation })
@@ -90,6 +90,9 @@ var (
 
 // Off is the value that turns off a setting.
 const Off = "off"
+
+// MinCopiesSyntax is the format in which cluster.yaml states a value of min-copies.
+const MinCopiesSyntax = "auto-failover: {min-copies: %d}"
 
 // Path returns the name of a field in Settings.
 func (k *Key) Path(f Field) string {
@@ -190,10 +193,20 @@ func positive(text string) (int, error) {
 }
 
 func parseMinCopies(text string) (int, error) {
-	if setting.IsOff(text) {
+	switch {
+	case input.Key(text) == "default":
 		return 0, nil
+	case setting.IsOff(text):
+		return 1, nil
 	}
 	return positive(text)
+}
+
+func formatMinCopies(n int) string {
+	if n == 0 {
+		return "default"
+	}
+	return strconv.Itoa(n)
 }
 
 func parseLimits(text string) (setting.Text, error) {

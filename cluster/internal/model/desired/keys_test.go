@@ -49,9 +49,10 @@ func TestDocumentOfVersion1(t *testing.T) {
 	tree := memtree.Tree{"defaults/voters": `{"nodes":["a","b","c"],"id":"1"}`, "defaults/new-resources": `{"copies":"3"}`}.With(
 		"data-a", "/dev/x", "sync-mode", "near,1,50", "defaults/archive", `{"target":"t","keep":604800}`,
 		"defaults/auto-failover", `{"switch":"pause","flapped":true,"max_loss":5000000000}`)
-	withLaterKeys := bytes.Replace(stored, []byte(`"block-size"`), []byte(`"auto-resync":"off","block-size"`), 1)
-	withLaterKeys = bytes.Replace(withLaterKeys, []byte(`"sync-mode"`), []byte(`"sync-durable":"off","sync-mode"`), 1)
+	withLaterKeys := bytes.Replace(stored, []byte(`"block-size"`), []byte(`"auto-resync":"on","block-size"`), 1)
+	withLaterKeys = bytes.Replace(withLaterKeys, []byte(`"sync-mode"`), []byte(`"sync-durable":"on","sync-mode"`), 1)
 	withLaterKeys = bytes.Replace(withLaterKeys, []byte(`"replace-after"`), []byte(`"rehearse":"off","replace-after"`), 1)
+	withLaterKeys = bytes.Replace(withLaterKeys, []byte(`]}`), []byte(`],"safe_defaults":true}`), 1)
 	if got := Document(tree, "r"); !bytes.Equal(got, withLaterKeys) {
 		t.Errorf("the document is %s", got)
 	}
@@ -61,6 +62,19 @@ func TestDocumentOfVersion1(t *testing.T) {
 	for right, wrong := range map[string]string{`"version":1`: `"version":2`, "7d": "long", `"3"`: `"-3"`, "]}": ""} {
 		if _, err := ParseDocument(bytes.Replace(stored, []byte(right), []byte(wrong), 1)); err == nil {
 			t.Errorf("%q passes in the place of %q", wrong, right)
+		}
+	}
+}
+
+// Version 0.7 has stored its defaults as if they were chosen. A restore must not take the unsafe ones for a choice, and must
+// not let the new default of min-copies block commits.
+func TestDefaultsOfOlderDocument(t *testing.T) {
+	const settings = `{"version":1,"settings":{"auto-failover":"on","auto-resync":"off","sync-durable":"off","sync-mode":"sync 1"}`
+	for end, isOlder := range map[string]bool{`}`: true, `,"safe_defaults":true}`: false} {
+		d, err := ParseDocument([]byte(settings + end))
+		s := Initial().With(d.Settings)
+		if err != nil || s.SyncDurable != isOlder || s.AutoResync != isOlder || s.TakesDefaultMinCopies() == isOlder {
+			t.Errorf("the document that ends with %s gives %+v, %v", end, s, err)
 		}
 	}
 }

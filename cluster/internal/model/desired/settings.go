@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"mars/cluster/internal/model/auto"
 	"mars/cluster/internal/model/drill"
 	"mars/cluster/internal/model/policy"
 	"mars/cluster/internal/model/pool"
@@ -50,6 +51,7 @@ func SpecOf(t schema.Getter, r symlinktree.Resource) Spec {
 	if s.BlockSize == 0 {
 		s.BlockSize = schema.Placed.Of(r).Get(t).Block
 	}
+	s.Failover.MinCopies, s.Failover.MinCopiesIsDefault = auto.ChosenMinCopies(t, r), false
 	if s.Failover.Flapped { // the pause is not desired state, and a scheduled apply must not cancel it
 		s.Failover.Switch = schema.FailoverOn
 	} else if !s.Failover.Enabled() {
@@ -60,6 +62,11 @@ func SpecOf(t schema.Getter, r symlinktree.Resource) Spec {
 
 // Synchronous reports whether the sync mode is sync.
 func (s Spec) Synchronous() bool { return s.SyncMode.Members > 0 && s.SyncMode.Patience == 0 }
+
+// TakesDefaultMinCopies reports whether min-copies applies, and has no chosen value.
+func (s Spec) TakesDefaultMinCopies() bool {
+	return s.Synchronous() && s.Failover.Enabled() && s.Failover.MinCopies == 0
+}
 
 // Settings has the texts of some keys, by Key.Path. An option that is missing beside its key is unset.
 type Settings map[string]string

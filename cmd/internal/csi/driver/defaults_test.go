@@ -24,12 +24,24 @@ func TestClassWinsOverDefaults(t *testing.T) {
 }
 
 func TestDropAfterFollowsDefaultAfter(t *testing.T) {
-	defaults := map[string]string{"sync-mode": "sync", "auto-failover": "on", "auto-failover.after": "30s", "auto-failover.drop-after": "15s"}
+	defaults := map[string]string{"sync-mode": "sync", "auto-failover": "on", "auto-failover.after": "30s", "auto-failover.drop-after": "15s",
+		"copies": "3"}
 	for class, want := range map[string]float64{"access=local": 15, "failoverAfter=5s": 0, "autoFailover=off": 0} {
 		key, text, _ := strings.Cut(class, "=")
 		got, err := withDefaults(map[string]string{key: text}, defaults)
 		if got.DropAfter.Seconds() != want || err != nil {
 			t.Errorf("%s: %v, %v; want %g s", class, got.DropAfter, err, want)
+		}
+	}
+}
+
+// Synchronous mode with automatic failover is refused without a spare copy, also if a default of the cluster asks for it.
+func TestSpareCopy(t *testing.T) {
+	defaults := map[string]string{"sync-mode": "sync", "auto-failover": "on"}
+	for class, refused := range map[string]bool{"copies=2": true, "copies=3": false, "minCopies=1": false, "minCopies=2": false, "autoFailover=off": false} {
+		key, text, _ := strings.Cut(class, "=")
+		if _, err := withDefaults(map[string]string{key: text}, defaults); (err != nil) != refused {
+			t.Errorf("%s: the error is %v, want one: %v", class, err, refused)
 		}
 	}
 }

@@ -125,6 +125,17 @@ func (p parameters) checkFailover() error {
 	return nil
 }
 
+// checkSpareCopy refuses the default of minCopies if the failure of one copy would block commits.
+func (p parameters) checkSpareCopy() error {
+	needed := p.SyncMode.Members + 1
+	if !p.AutoFailover || !p.synchronous() || p.MinCopies > 0 || p.Copies > needed {
+		return nil
+	}
+	return invalid("with %[1]d copies, one failure blocks all commits in spite of autoFailover. Set copies to %[2]d, or choose: "+
+		"with minCopies %[1]d commits wait while a copy is down, also after a failover; "+
+		"with minCopies %[3]d they go on with fewer copies, and a further failure can lose them", needed, needed+1, needed-1)
+}
+
 func (p *parameters) set(key, text string) (err error) {
 	switch input.Key(key) {
 	case "copies":

@@ -2,6 +2,7 @@
 package autoops
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -11,7 +12,6 @@ import (
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/model/auto"
 	"mars/cluster/internal/model/refusal"
-	"mars/cluster/internal/model/trust"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
@@ -20,7 +20,9 @@ import (
 // SetAutoFailover changes the settings of a resource, and waits until the holder of the primary role has applied them.
 // It always writes the link, because only later failovers count as flapping.
 func SetAutoFailover(ctx context.Context, s *control.Session, c rules.FailoverChange) error {
-	return store(ctx, s, c, schema.AutoFailover.Of(s.Res).Get(s.Tree), func() ([]string, error) {
+	old := schema.AutoFailover.Of(s.Res).Get(s.Tree)
+	old.MinCopies = auto.ChosenMinCopies(s.Tree, s.Res)
+	return store(ctx, s, c, old, func() ([]string, error) {
 		return s.WaitCluster(ctx, string(s.Res), control.ExchangeChanges)
 	})
 }
@@ -36,13 +38,14 @@ func store(ctx context.Context, s *control.Session, c rules.FailoverChange, old 
 	if err != nil {
 		return err
 	}
+	set, noSpare := rules.SettleMinCopies(s.Tree, s.Res, schema.SyncMode.Of(s.Res).Get(s.Tree), set)
 	batch := []change.Op{change.Set(link.To(set))}
 	limits := auto.Limits(change.After(s.Tree, batch...), s.Res)
 	if set.Enabled() {
 		if err := checkEnabling(s, findSilent); err != nil {
 			return err
 		}
-		if err := checkLimits(s, c, limits); err != nil {
+		if err := cmp.Or(noSpare, checkLimits(s, c, limits)); err != nil {
 			return err
 		}
 	}
@@ -78,7 +81,7 @@ func checkEnabling(s *control.Session, findSilent func() ([]string, error)) erro
 
 // checkLimits refuses options that do not fit the members or the sync mode.
 func checkLimits(s *control.Session, c rules.FailoverChange, l schema.RoleLimits) error {
-	members := slices.DeleteFunc(symlinktree.Members(s.Tree, s.Res), func(m string) bool { return trust.IsBackup(s.Tree, m) })
+	members := rules.FullMembers(s.Tree, s.Res)
 	for _, m := range c.To {
 		if !slices.Contains(members, m) {
 			return refusal.NotFound.New("choose from: "+rules.Words(members), "--to names %q, which is no member that can be primary", m)
@@ -92,9 +95,10 @@ func checkLimits(s *control.Session, c rules.FailoverChange, l schema.RoleLimits
 	case c.MinCopies == nil || *c.MinCopies == 1:
 	case l.Sync == 0:
 		return refusal.New(toSync, "--min-copies needs synchronous mode")
-	case l.MinCopies > len(members):
-		return refusal.New("marsadm join-resource on another node first",
-			"no FLUSH would be answered: --min-copies is %d, but the members are %s", l.MinCopies, rules.Words(members))
+	default:
+		if err := rules.CheckMinCopies(s.Tree, s.Res, l.MinCopies); err != nil {
+			return err
+		}
 	}
 	if l.Sync > 0 && c.MaxLoss != nil {
 		s.Warn("%s is in synchronous mode: --max-loss applies only in asynchronous and semi-synchronous mode", s.Res)

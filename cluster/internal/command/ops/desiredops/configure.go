@@ -90,7 +90,8 @@ func order(now, want desired.Spec) []*desired.Key {
 	if want.Archive.Target == "" {
 		slices.Reverse(policies)
 	}
-	if now.Failover.Enabled() && !want.Synchronous() { // the other modes need max-loss first
+	// The other modes need max-loss first, and synchronous mode needs no min-copies once automatic failover is off.
+	if now.Failover.Enabled() && (!want.Synchronous() || !want.Failover.Enabled()) {
 		slices.Reverse(modes)
 	}
 	first := []*desired.Key{desired.Copies, desired.AutoResync, desired.Follow, desired.Activation, desired.VerifyInterval, desired.CheckLimits}
@@ -101,7 +102,8 @@ func order(now, want desired.Spec) []*desired.Key {
 func (w worker) set(ctx context.Context, k *desired.Key, want desired.Spec) error {
 	s := w.Quietly()
 	modeNeedsCopies := k == desired.SyncMode && want.SyncMode.Members > 0
-	failoverNeedsCopies := k == desired.AutoFailover && (len(want.Failover.To) > 0 || want.Failover.MinCopies > 1)
+	awaitsOtherCopies := want.Failover.MinCopies > 1 || want.TakesDefaultMinCopies()
+	failoverNeedsCopies := k == desired.AutoFailover && (len(want.Failover.To) > 0 || awaitsOtherCopies)
 	if modeNeedsCopies || failoverNeedsCopies {
 		if err := w.awaitCopies(ctx); err != nil {
 			return err
@@ -111,7 +113,11 @@ func (w worker) set(ctx context.Context, k *desired.Key, want desired.Spec) erro
 	case desired.Copies:
 		return poolops.SetCopies(ctx, s, func(policy *schema.CopyPolicy) { *policy = want.Copies })
 	case desired.SyncMode:
-		return roleops.SetSyncMode(s, want.SyncMode)
+		minCopies := 0
+		if want.Synchronous() && schema.AutoFailover.Of(w.Res).Get(w.Tree).Enabled() {
+			minCopies = want.Failover.MinCopies
+		}
+		return roleops.SetSyncMode(s, want.SyncMode, minCopies)
 	case desired.SyncDurable:
 		return roleops.SetSyncDurable(s, want.SyncDurable)
 	case desired.AutoFailover:

@@ -36,6 +36,11 @@ func Provision(ctx context.Context, s *control.Session, q pool.Request, defaults
 	q.Copies, q.Block = cmp.Or(q.Copies, len(q.Nodes), spec.Copies.Copies, desired.Initial().Copies.Copies), cmp.Or(q.Block, spec.BlockSize)
 	q.Pool, q.Spread = or(q.Pool, desired.Pool, spec.Copies.Pool), or(q.Spread, desired.Spread, spec.Copies.Spread)
 	q.ReplaceAfter = max(0, cmp.Or(q.ReplaceAfter, spec.Copies.ReplaceAfter))
+	if !exists && spec.TakesDefaultMinCopies() && q.Copies >= copiesForModes(spec) {
+		if err := rules.CheckSpareCopy(spec.SyncMode, q.Copies, "the default "+desired.MinCopiesSyntax); err != nil {
+			return err
+		}
+	}
 	if len(defaults.Without(isOfDisks)) > 0 && (!exists || desiredrules.IsUnconfigured(s.Tree, s.Res)) {
 		s = s.For(string(s.Res))
 		s.NoWait, q.Unconfigured = false, s.Command

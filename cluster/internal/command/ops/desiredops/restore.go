@@ -137,6 +137,9 @@ func (w worker) restore(ctx context.Context, src archiveops.Source, c archiveops
 	if !want.Synchronous() {
 		want.Failover.MinCopies = 0 // it has not counted
 	}
+	if want.TakesDefaultMinCopies() && len(w.placedHosts()) <= want.SyncMode.Members+1 {
+		want.Failover.MinCopies = want.SyncMode.Members + 1 // the value that it had, although there is no spare copy now
+	}
 	if err := w.configureRestored(ctx, want); err != nil {
 		w.Warn("%s has its data, but lacks some settings; a repetition sets them", w.Res)
 		return refusal.Join([]error{err, dataErr})

@@ -1,10 +1,12 @@
 package roleops
 
 import (
+	"cmp"
 	"fmt"
 
 	"mars/cluster/internal/command/change"
 	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/command/rules/rolerules"
 	"mars/cluster/internal/model/auto"
 	"mars/cluster/internal/model/refusal"
@@ -31,10 +33,12 @@ func WarnStopsConfirming(s *control.Session, batch []change.Op) {
 }
 
 // SetSyncMode sets what a FLUSH of the primary waits for. It refuses a mode that needs more members, unless forced.
-func SetSyncMode(s *control.Session, m symlinktree.SyncMode) error {
+// minCopies is for a resource with automatic failover; 0 keeps its value, or takes the default.
+func SetSyncMode(s *control.Session, m symlinktree.SyncMode, minCopies int) error {
 	if others := len(symlinktree.Members(s.Tree, s.Res)) - 1; m.Members > others {
 		what := "every FLUSH will wait the whole time without gaining a copy"
-		if m.Patience == 0 && auto.Enabled(s.Tree, s.Res) {
+		chosen := cmp.Or(minCopies, auto.ChosenMinCopies(s.Tree, s.Res))
+		if m.Patience == 0 && auto.Enabled(s.Tree, s.Res) && chosen > 0 {
 			what = "a FLUSH will be answered with fewer copies"
 		} else if m.Patience == 0 {
 			what = "no FLUSH will be answered"
@@ -45,12 +49,42 @@ func SetSyncMode(s *control.Session, m symlinktree.SyncMode) error {
 		}
 		s.Warn("%s has %d members beside the primary, %d are asked for: %s", s.Res, others, m.Members, what)
 	}
-	batch := []change.Op{change.Set(schema.SyncMode.Of(s.Res).To(m))}
+	batch, err := planSyncMode(s, m, minCopies)
+	if err != nil {
+		return err
+	}
 	if err := checkBound(s, auto.Limits(change.After(s.Tree, batch...), s.Res)); err != nil {
 		return err
 	}
 	warnIdleClients(s, m)
 	return s.Apply(batch)
+}
+
+// planSyncMode returns the changes that set a mode, and the value of min-copies that goes with it.
+func planSyncMode(s *control.Session, m symlinktree.SyncMode, minCopies int) ([]change.Op, error) {
+	setMode := change.Set(schema.SyncMode.Of(s.Res).To(m))
+	link := schema.AutoFailover.Of(s.Res)
+	stored := link.Get(s.Tree)
+	synchronous := m.Members > 0 && m.Patience == 0
+	if minCopies > 0 && (!synchronous || !stored.Enabled()) {
+		return nil, refusal.Usage("--min-copies needs synchronous mode and automatic failover")
+	}
+	if err := rules.CheckMinCopies(s.Tree, s.Res, minCopies); err != nil {
+		return nil, err
+	}
+	set := stored
+	set.MinCopies = cmp.Or(minCopies, auto.ChosenMinCopies(s.Tree, s.Res))
+	set, err := rules.SettleMinCopies(s.Tree, s.Res, m, set)
+	if err != nil {
+		return nil, err
+	}
+	switch {
+	case set.MinCopies == stored.MinCopies && set.MinCopiesIsDefault == stored.MinCopiesIsDefault:
+		return []change.Op{setMode}, nil
+	case synchronous: // the mode must never be in force with too low a value
+		return []change.Op{change.Set(link.To(set)), setMode}, nil
+	}
+	return []change.Op{setMode, change.Set(link.To(set))}, nil
 }
 
 // checkBound refuses, unless forced, a mode in which automatic failover has no RPO limit.
@@ -61,7 +95,7 @@ func checkBound(s *control.Session, next schema.RoleLimits) error {
 	case !auto.Enabled(s.Tree, s.Res):
 	case next.MaxLoss > 0:
 		s.Inform("%s: an automatic failover can lose the writes of %s, also flushed ones", s.Res, next.MaxLoss)
-		if schema.AutoFailover.Of(s.Res).Get(s.Tree).MinCopies > 1 {
+		if auto.ChosenMinCopies(s.Tree, s.Res) > 1 {
 			s.Warn("--min-copies of %s applies only in synchronous mode", s.Res)
 		}
 	case next.Sync == 0 && !s.Force:

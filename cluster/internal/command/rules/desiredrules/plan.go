@@ -206,10 +206,14 @@ func IsUnconfigured(t schema.Getter, r symlinktree.Resource) bool {
 }
 
 // Wanted returns the values of a resource with settings. The keys about pools do not count without a number of copies.
+// An omitted min-copies keeps its value, so that a file from before its default neither blocks commits nor is refused.
 func Wanted(now desired.Spec, s desired.Settings) desired.Spec {
 	want := now.With(s)
 	if want.Copies.Copies == 0 && now.Copies.Copies == 0 {
 		want.Copies = now.Copies
+	}
+	if want.TakesDefaultMinCopies() {
+		want.Failover.MinCopies = now.Failover.MinCopies
 	}
 	return want
 }

@@ -216,7 +216,11 @@ func TestWordsThatEndOptions(t *testing.T) {
 	}
 	for _, option := range desired.AutoFailover.Fields[1:] {
 		for _, word := range []string{"off", "no", "None", "false"} {
-			if got := valueOf(option.Name, word); got != "on" {
+			want := "on"
+			if option.Name == "min-copies" {
+				want = "{switch: on, min-copies: 1}"
+			}
+			if got := valueOf(option.Name, word); got != want {
 				t.Errorf("%s: %s gives %s", option.Name, word, got)
 			}
 		}
@@ -224,5 +228,28 @@ func TestWordsThatEndOptions(t *testing.T) {
 	tree[schema.Address.Of("no").Path] = "192.0.2.1"
 	if got := valueOf("to", "no"); !strings.Contains(got, "to: no") {
 		t.Errorf("the name of a node is read as off: %s", got)
+	}
+}
+
+func TestPlanOfMinCopies(t *testing.T) {
+	const keys = "sync-mode: sync, auto-failover: "
+	const none, ofOlderVersion, byDefault = `{"switch":"off"}`, `{"switch":"on"}`, `{"switch":"on","min_copies":2,"min_copies_is_default":true}`
+	for _, tt := range []struct{ stored, resource, want string }{
+		{none, "n: {size: 1M, " + keys + "on}", "with 2 copies one failure blocks all commits"},
+		{none, "n: {size: 1M, copies: 3, " + keys + "on}", "auto-failover on"},
+		{none, "n: {size: 1M, " + keys + "{min-copies: 1}}", "min-copies: 1"},
+		{none, "n: {size: 1M, " + keys + "{min-copies: 2}}", "min-copies: 2"},
+		{none, "r: {" + keys + "on}", "one failure blocks all commits"},
+		{ofOlderVersion, "r: {" + keys + "on}", "[]"},
+		{ofOlderVersion, "r: {" + keys + "{after: 9s}}", "-> {switch: on, after: 9s, min-copies: 1}"},
+		{ofOlderVersion, "r: {" + keys + "{min-copies: 2}}", "-> {switch: on, min-copies: 2}"},
+		{byDefault, "r: {" + keys + "on}", "[]"},
+		{byDefault, "r: {copies: 3, sync-mode: sync 2}", "with 3 copies one failure blocks all commits"},
+	} {
+		tree := twoSites().With("sync-mode", "sync,1", "defaults/auto-failover", tt.stored)
+		tree[schema.Voters.Path] = `{"nodes":["a","b","c"],"id":"7"}`
+		if _, got := planOf(t, tree, "resources: {"+tt.resource+"}", false); !strings.Contains(got, tt.want) {
+			t.Errorf("%s with %s stored gives %s, want %s", tt.resource, tt.stored, got, tt.want)
+		}
 	}
 }

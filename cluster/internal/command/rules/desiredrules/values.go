@@ -30,6 +30,10 @@ func (p *planner) checkChange(k *desired.Key, now, want desired.Spec) error {
 // checkValues checks the keys of a resource that change, for the members that it will have.
 func (p *planner) checkValues(now, want desired.Spec, members []string) {
 	keys, r := now.Differing(want), p.Resource()
+	sparesStay := now.TakesDefaultMinCopies() && now.SyncMode == want.SyncMode && now.Copies.Copies <= want.Copies.Copies
+	if want.TakesDefaultMinCopies() && !sparesStay && want.SyncMode.Members < len(members) {
+		p.check(r, desired.AutoFailover.Name, rules.CheckSpareCopy(want.SyncMode, len(members), desired.MinCopiesSyntax))
+	}
 	if slices.Contains(keys, desired.SyncMode) && !slices.Contains(keys, desired.AutoFailover) {
 		keys = append(keys, desired.AutoFailover)
 	}
