@@ -9,6 +9,7 @@ import (
 
 	"mars/cluster/internal/cli/adm"
 	"mars/internal/format/schema"
+	"mars/symlinktree"
 )
 
 // The administrator of all simulations is a script that never consents in advance. It adds --yes only after a hint has
@@ -84,6 +85,9 @@ func (n *node) checkRefusal(args []string, text string, before map[string]string
 			n.w.violation("consent", "%q on %s asks for consent, and names no loss: %s", args, n.name, text)
 		}
 		named = append(named, strings.FieldsFunc(refusal[1], func(c rune) bool { return strings.ContainsRune(" ,.:;", c) })...)
+	}
+	if leaving := before[schema.Leaving.Of(res, n.name).Path]; leaving != "" && leaving != symlinktree.Deleted {
+		return // the command has first completed an interrupted leave-resource, whose changes these are
 	}
 	concernsSeveral := args[0] == "apply" || slices.Contains(args, "--from") || slices.Contains(args, "--all")
 	for _, link := range slices.Sorted(maps.Keys(before)) {

@@ -24,6 +24,7 @@ import (
 	"mars/internal/format/volume"
 	"mars/internal/storage/snapshot"
 	"mars/internal/storage/timeline"
+	"mars/internal/sys/lists"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -91,6 +92,13 @@ func takeSnapshot(
 		}
 		hint = pointInTimeHint(s)
 	}
+	var accepted []volume.Volume
+	if order.PointInTime == "" {
+		accepted = growth.LacksAtPosition(s.Tree, s.Res, s.Host)
+	}
+	if err := confirmMissingVolumes(s, accepted); err != nil {
+		return nil, taken, err
+	}
 	what := "take snapshot " + order.Name
 	if order.Order == schema.OrderBorrow {
 		what = "take a temporary snapshot"
@@ -99,7 +107,6 @@ func takeSnapshot(
 	if r == nil {
 		return nil, taken, err
 	}
-	lacked := growth.LacksAtPosition(s.Tree, s.Res, s.Host)
 	a, err := r.Await(ctx, "the snapshot is ready", "")
 	list := s.Status().Snapshots(s.Host)
 	switch i := slices.IndexFunc(list, func(x status.SnapshotReport) bool { return x.Name == order.Name }); {
@@ -112,28 +119,36 @@ func takeSnapshot(
 		err = refusal.New(hint, "the snapshot has ended at once")
 	default:
 		if order.PointInTime == "" {
-			err = confirmMissingVolumes(s, list[i], lacked)
+			err = confirmMissingVolumes(s, addedMeanwhile(s, list[i], accepted))
 		}
 		if err == nil {
 			return r, list[i], nil
+		}
+		if order.Order == schema.OrderTake { // a temporary snapshot ends with its request
+			r.Withdraw()
+			return nil, taken, errors.Join(err, DeleteSnapshot(ctx, s.Quietly(), order.Name))
 		}
 	}
 	r.Withdraw()
 	return nil, taken, err
 }
 
-// confirmMissingVolumes needs consent to keep a new snapshot that lacks volumes which this node had not copied. lacked are
-// those from before the request.
-func confirmMissingVolumes(s *control.Session, taken status.SnapshotReport, lacked []volume.Volume) error {
-	hazard := control.Hazard{Question: "Keep that snapshot?", Remedy: "run the command on a member with all volumes", Code: refusal.Precondition}
-	lacked = append(lacked, growth.LacksAtPosition(s.Tree, s.Res, s.Host)...)
-	for i, v := range lacked {
-		if slices.Index(lacked, v) == i && !slices.ContainsFunc(taken.Volumes, func(x status.SnapshotVolumeReport) bool { return x.Name == v.Name }) {
-			effect := fmt.Sprintf("%s lacks the volume %s, so the snapshot has only the other volumes", s.Host, volume.DeviceName(s.Res, v.Name))
-			hazard.Effects = append(hazard.Effects, effect)
-		}
+// confirmMissingVolumes needs consent to a snapshot without volumes that this node has not copied.
+func confirmMissingVolumes(s *control.Session, missing []volume.Volume) error {
+	hazard := control.Hazard{Question: "Take that snapshot?", Remedy: "run the command on a member with all volumes", Code: refusal.Precondition}
+	for _, v := range missing {
+		effect := fmt.Sprintf("%s lacks the volume %s, so the snapshot has only the other volumes", s.Host, volume.DeviceName(s.Res, v.Name))
+		hazard.Effects = append(hazard.Effects, effect)
 	}
 	return s.RequireConsent(hazard)
+}
+
+// addedMeanwhile returns the volumes that a new snapshot lacks, apart from those whose lack the caller has accepted.
+func addedMeanwhile(s *control.Session, taken status.SnapshotReport, accepted []volume.Volume) []volume.Volume {
+	return lists.Filter(growth.LacksAtPosition(s.Tree, s.Res, s.Host), func(v volume.Volume) bool {
+		isTaken := slices.ContainsFunc(taken.Volumes, func(x status.SnapshotVolumeReport) bool { return x.Name == v.Name })
+		return !isTaken && !slices.Contains(accepted, v)
+	})
 }
 
 // releaseTimeout limits the wait for the deletion of a temporary snapshot, which also follows an interruption.
