@@ -29,6 +29,7 @@ func testGrownInTwoPlaces(t *testing.T) {
 	a.put(d0+"syncstatus-a", fmt.Sprint(larger), d0+"size", fmt.Sprint(larger))
 	b.put(d0+"primary", "b")
 	b.start()
+	b.consentToStart()
 	b.device("r0").Close()
 	a.start()
 	b.awaitLink(d0+"syncstatus-b", fmt.Sprint(larger))

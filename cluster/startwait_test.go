@@ -36,6 +36,11 @@ func (n *testNode) keepsWaitingFor(members string) {
 	}
 }
 
+// consentToStart writes the link of marsadm primary --yes.
+func (n *testNode) consentToStart() {
+	n.edit(func(tr *symlinktree.Tree) error { return tr.Touch(schema.StartAlone.Of("r0", n.name).To(true)) })
+}
+
 func (n *testNode) awaitServing() {
 	n.t.Helper()
 	n.await("serves", func() bool { return serves(n) })
@@ -59,7 +64,7 @@ func TestReplacedPrimaryWaits(t *testing.T) {
 func TestEndOfStartWait(t *testing.T) {
 	for name, end := range map[string]func(a, b *testNode){
 		"contact":               func(_, b *testNode) { b.start() },
-		"consent":               func(a, _ *testNode) { a.put(schema.StartAlone.Of("r0", "a").To(true)) },
+		"consent":               func(a, _ *testNode) { a.consentToStart() },
 		"the member is removed": func(a, _ *testNode) { a.put(schema.Disk.Of("r0", "b").Path, symlinktree.Deleted) },
 		"the time limit": func(a, _ *testNode) {
 			a.stop()
@@ -72,7 +77,7 @@ func TestEndOfStartWait(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			fakeTime(t, func(t *testing.T) {
 				a, b := newReplicatedPair(t)
-				a.put(schema.StartAlone.Of("r0", "a").To(true)) // it does not count for a later start
+				a.consentToStart() // it does not count for a later start
 				a.stop()
 				b.stop()
 				a.start()

@@ -24,7 +24,7 @@ var RoleConditions = []Row{
 		"the resource is down, and {host} has no source from which to sync{hint}",
 		"{command}", "{at}"},
 	{"primary-awaits-contact", Critical, "replication",
-		"{host} does not serve, because it has not heard from {members} since its start, which can have been promoted meanwhile",
+		"{host} does not serve: it has not heard from {members}, which can have been promoted while it was down",
 		"the resource is down until there is contact. If you know that no other member was promoted, end the wait with the " +
 			"action. It needs consent, because otherwise {host} serves old data, and its writes cause a split brain",
 		"marsadm primary {res}", "{host}"},

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"mars/internal/testkit/crashfs"
 	"mars/internal/testkit/oracle"
 	"mars/internal/testkit/oracle/logoracle"
 )
@@ -108,7 +109,8 @@ func TestFailoverMutants(t *testing.T) {
 	}
 }
 
-// onlySecondaryReturns cuts the power of b during commits in mode sync, after some commands. The primary never returns.
+// onlySecondaryReturns cuts the power of b during commits in mode sync, after some commands. Its syncs are slow, so
+// that the result does not depend on luck. The primary never returns.
 func onlySecondaryReturns(commands ...[]string) func(w *world) {
 	return func(w *world) {
 		a, b := w.nodes[0], w.nodes[1]
@@ -116,6 +118,7 @@ func onlySecondaryReturns(commands ...[]string) func(w *world) {
 			code, text := a.marsadm(commandTime, args...)
 			w.expect(code == 0, "%v: %s", args, text)
 		}
+		b.files().Inject(crashfs.Fault{Ops: crashfs.OpDatasync, Path: "log-*", Delay: func(crashfs.Op) { time.Sleep(time.Second) }})
 		w.await("a FLUSH has waited for b", func() bool {
 			w.mu.Lock()
 			defer w.mu.Unlock()
@@ -133,6 +136,7 @@ func onlySecondaryReturns(commands ...[]string) func(w *world) {
 
 // TestConfirmationFromCacheIsFound: without sync-durable, some power cut of the secondary loses a confirmed write.
 func TestConfirmationFromCacheIsFound(t *testing.T) {
+	once(t)
 	story := failoverStory{"sync-durable is off", 2, onlySecondaryReturns([]string{"set-sync-durable", string(res), "off"})}
 	for seed := range uint64(8) {
 		found := story.play(t, seed+1, options{}).found
