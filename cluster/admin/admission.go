@@ -37,7 +37,8 @@ func (c *Client) SetKey(ctx context.Context, node, key string, o Options) (Resul
 	})
 }
 
-// RevokeKey excludes a node, also while it runs: it gets no more data, and its changes are ignored.
+// RevokeKey excludes a node, also while it runs: it gets no more data, and its changes are ignored. From then on
+// a new node needs a token, unless RequireToken has turned that off.
 func (c *Client) RevokeKey(ctx context.Context, node string, o Options) (Result, error) {
 	return c.set(ctx, setting.Key.Row, "", o, func(_ context.Context, s *control.Session) error {
 		return admissionops.RevokeKey(s, node)

@@ -24,7 +24,7 @@ type ClusterOptions struct {
 func (c *Client) CreateCluster(ctx context.Context, o ClusterOptions) (Result, error) {
 	return c.onCluster(ctx, "create-cluster", rules.Access{NoCluster: true, Mounted: true}, o.Options,
 		func(ctx context.Context, s *control.Session) error {
-			return admissionops.CreateCluster(ctx, s, o.Address)
+			return admissionops.CreateCluster(ctx, s, o.Address, false)
 		})
 }
 
@@ -37,7 +37,7 @@ func (c *Client) JoinCluster(ctx context.Context, peer string, o ClusterOptions)
 }
 
 // LeaveCluster takes a host without resources out of the cluster, or cancels a JoinCluster that has not finished. With
-// Force the host leaves its resources first.
+// Force the host leaves its resources first. The removal of another host changes the admission as RevokeKey does.
 func (c *Client) LeaveCluster(ctx context.Context, o Options) (Result, error) {
 	return c.onCluster(ctx, "leave-cluster", rules.Access{Joining: true}, o, admissionops.LeaveCluster)
 }
@@ -67,6 +67,8 @@ type NodeStatus struct {
 	Running bool // its marsd runs
 
 	HasVoters bool // its cluster has the voters that SetAutoFailover needs
+
+	HasAdmission bool // its cluster has a setting as of RequireToken, which RevokeKey then leaves as it is
 }
 
 // NodeStatus returns the state of this node. It changes nothing, and needs neither a cluster nor marsd.
@@ -74,6 +76,7 @@ func (c *Client) NodeStatus(ctx context.Context) (st NodeStatus, err error) {
 	_, err = c.onCluster(ctx, "status", rules.Access{ReadOnly: true}, Options{}, func(_ context.Context, s *control.Session) error {
 		st = NodeStatus{Joined: schema.UUID.Exists(s.Tree) && !admissionrules.JoinPending(s.Tree), Running: s.DaemonRuns()}
 		st.HasVoters = len(schema.Voters.Get(s.Tree).Nodes) > 0
+		st.HasAdmission = schema.TokenRequired.Exists(s.Tree)
 		return nil
 	})
 	return st, err

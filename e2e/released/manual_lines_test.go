@@ -160,5 +160,8 @@ var situations = []situation{
 // refused matches the lines that the released version refuses in their situation. All others have to succeed.
 var refused = regexp.MustCompile(`^(up r9|set-replay r0 12|set-voters a b c|check)|--at (11m|10:42)`)
 
+// excludesNode matches the lines after which the cluster admits only invited nodes. The changelog has their upgrade step.
+var excludesNode = regexp.MustCompile(`^leave-cluster --host`)
+
 // needsConsent matches the lines that lose data in their situation. The changelog has their upgrade step.
 var needsConsent = regexp.MustCompile(`^delete-resource db`)

@@ -265,6 +265,9 @@ func (s *stage) run(letter, line string) outcome {
 	}
 	o.state = func() map[string]string {
 		state := s.links(n)
+		if excludesNode.MatchString(line) {
+			delete(state, "todo-global/token-required")
+		}
 		for _, device := range []string{"r0", "r0.wal", "r0@rescue", "r1", "db", "db.wal"} {
 			state["data of "+device] = deviceStart(n, device)
 		}

@@ -212,6 +212,11 @@ func runMarsadm(c *rig.Cluster, n *rig.Node, command string) {
 		n.T.Logf("%s on %s needs consent, and gets it: %s", command, n.Name, errs)
 		_, errs, code = n.Try(append(w[1:], "--yes")...)
 	}
+	if code != 0 && strings.Contains(errs, "admits only invited nodes") {
+		n.T.Logf("%s on %s needs an invitation, and gets it: %s", command, n.Name, errs)
+		peer := c.Nodes[slices.IndexFunc(c.Nodes, func(p *rig.Node) bool { return p.Name == w[2] })]
+		_, errs, code = n.Try(peer.Invite(n)...)
+	}
 	if code != 0 {
 		n.T.Logf("%s on %s: exit code %d: %s", command, n.Name, code, errs)
 	}

@@ -13,7 +13,7 @@ var (
 		"the public key of H. marsd pins it when H joins, or first runs this release")
 	Backup = ofHost("todo-global/backup-H", list, marsdAnd("set-backup"), Ours,
 		"H is a backup node, and may store replicas of these resources")
-	TokenRequired = single("todo-global/token-required", onOff, by("set-admission"), Ours,
+	TokenRequired = single("todo-global/token-required", onOff, by("set-admission, setup, set-key, leave-cluster"), Ours,
 		"a node joins only with an invitation; the cluster secret alone admits no new node")
 	LinkOrder = ofMember("resource-R/todo-H/links", linkValues,
 		by("invalidate, fake-sync and set-replay with --host, add-volume --from-resource"), Ours,

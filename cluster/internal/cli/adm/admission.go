@@ -32,7 +32,8 @@ func admissionVerbs() []verb {
 		help: "replace or revoke the key of a node",
 		about: "The key of a node is pinned when it joins. A reinstalled machine has a new key, which join-cluster " +
 			"and why show. The value none revokes the key: the node gets no more data and its changes are ignored, " +
-			"even while it is running.",
+			"even while it is running. From then on the cluster admits only invited nodes, unless you have run " +
+			"set-admission secret.",
 		example: "marsadm set-key hostb none",
 	}), setVerb(setting.Backup, setBackup, verb{
 		help:    "set the resources that a backup node may store",
@@ -41,7 +42,9 @@ func admissionVerbs() []verb {
 	}), setVerb(setting.Admission, setAdmission, verb{
 		help: "set whether a new node needs a token, or only the cluster secret",
 		about: "With the value token, the cluster secret alone lets a machine neither join nor read the tree, even " +
-			"if it was a member. merge-cluster needs the value secret in both clusters.",
+			"if it was a member. A cluster from setup has that value. One from create-cluster gets it when you revoke the " +
+			"key of a node or remove another node, unless you have set the value secret. merge-cluster needs the value " +
+			"secret in both clusters.",
 		example: "marsadm set-admission token",
 	})}
 }

@@ -32,7 +32,8 @@ func clusterVerbs() []verb {
 		name: "join-cluster", args: "PEER [IP[:PORT]]",
 		help: "make this node a member of PEER's cluster",
 		about: "Needs an empty root, a running marsd, and either a token from marsadm invite on PEER or the secret " +
-			"of PEER's cluster. marsd fetches the tree from PEER. With --no-wait the command only writes the " +
+			"of PEER's cluster. The secret is not enough for a cluster that admits only invited nodes, as one from setup " +
+			"does. marsd fetches the tree from PEER. With --no-wait the command only writes the " +
 			"request, and marsd carries it out when it starts. While the request is pending, for example because of " +
 			"a wrong address or peer, you can repeat the command with the right arguments, or cancel it with " +
 			"leave-cluster.",
@@ -44,8 +45,9 @@ func clusterVerbs() []verb {
 		name: "leave-cluster", suggestFor: "node-delete",
 		help: "leave the cluster, or cancel a pending join-cluster",
 		about: "Refused while this node stores resources. A pending join-cluster is cancelled. --host=NAME --force " +
-			"removes a node that is unreachable and gone for good, from both the cluster and its resources. You can " +
-			"stop marsd afterwards.",
+			"removes a node that is unreachable and gone for good, from both the cluster and its resources. From then " +
+			"on the cluster admits only invited nodes, unless you have run set-admission secret. You can stop marsd on a " +
+			"node that has left.",
 		example: "marsadm leave-cluster",
 		joining: true, run: leaveCluster,
 	}, {

@@ -77,9 +77,10 @@ func (r *run) enterCluster(ctx context.Context) error {
 	return refusal.New(r.inviteAgain(), "%v", err)
 }
 
-// createCluster also turns read-only devices on for a person. A script can start clients that need the default.
+// createCluster makes a cluster that admits only invited nodes. It also turns read-only devices on for a person. A script
+// can start clients that need the default.
 func (r *run) createCluster(ctx context.Context, address string) error {
-	if err := admissionops.CreateCluster(ctx, r.s, address); err != nil {
+	if err := admissionops.CreateCluster(ctx, r.s, address, true); err != nil {
 		return err
 	}
 	if r.out.Prompt == nil {

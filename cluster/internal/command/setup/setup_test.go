@@ -105,6 +105,22 @@ func TestOnlyNewClusterGetsReadOnlyDevices(t *testing.T) {
 	}
 }
 
+func TestNewClusterAdmitsOnlyInvitedNodes(t *testing.T) {
+	a, b, join := invited(t)
+	link := a.path("mars/" + schema.TokenRequired.Path)
+	if value, err := os.Readlink(link); value != "1" {
+		t.Fatalf("a new cluster has token-required %q: %v", value, err)
+	}
+	must(t, b.setup(join))
+	b.stopDaemon()
+	a.stopDaemon()
+	must(t, os.Remove(link)) // as in a cluster of version 0.7
+	must(t, a.setup(Options{}))
+	if value, err := os.Readlink(link); err == nil {
+		t.Errorf("an existing cluster has got token-required %q", value)
+	}
+}
+
 func TestScriptGetsNoReadOnlyDevices(t *testing.T) {
 	t.Parallel()
 	h := newHost(t, "hosta")

@@ -7,6 +7,7 @@
 //
 //   - Only one node creates a cluster. A founder that has lost its disk joins like any other node.
 //   - A node that was killed at any step continues when it starts again.
+//   - The cluster admits nodes by its secret also after one was removed, unless an administrator requires tokens.
 //   - A member starts although the Kubernetes API does not answer.
 package bootstrap
 
@@ -77,6 +78,9 @@ func (n *Node) Enter(ctx context.Context) error {
 		if err := n.updateSecret(ctx); err != nil {
 			n.Log.Warn("cannot check the Secret that new nodes need", logkey.Err, err)
 		}
+		if !st.HasAdmission {
+			n.keepAdmittingBySecret(ctx)
+		}
 		return nil
 	}
 	for ; ctx.Err() == nil; wait.Sleep(ctx, 2*time.Second) {
@@ -86,6 +90,14 @@ func (n *Node) Enter(ctx context.Context) error {
 		n.Log.Info("this node is not in the cluster yet", logkey.Err, err)
 	}
 	return context.Cause(ctx)
+}
+
+// keepAdmittingBySecret sets the admission of a cluster that has no such setting. Otherwise the removal of a node would
+// make it require tokens, which new nodes do not have. A failure does not stop marsd, and the next start tries again.
+func (n *Node) keepAdmittingBySecret(ctx context.Context) {
+	if _, err := n.Admin.RequireToken(ctx, false, admin.Options{}); err != nil {
+		n.Log.Warn("cannot let new nodes join by the Secret: run marsadm set-admission secret", logkey.Err, err)
+	}
 }
 
 // updateSecret runs on a node that is already a member. It removes the name of the founder from the Secret, because the
@@ -138,8 +150,11 @@ func (n *Node) createOrJoin(ctx context.Context) error {
 	if string(shared.Data[keyFounder]) != n.Name || string(shared.Data[keySecret]) != own.Hex() {
 		return errors.New("no member has a marsd that is ready")
 	}
-	_, err = n.Admin.CreateCluster(ctx, admin.ClusterOptions{Address: n.Address})
-	return err
+	if _, err := n.Admin.CreateCluster(ctx, admin.ClusterOptions{Address: n.Address}); err != nil {
+		return err
+	}
+	n.keepAdmittingBySecret(ctx)
+	return nil
 }
 
 // ownSecret returns the secret in the file of this node, which it creates if it is missing.

@@ -13,6 +13,7 @@ import (
 
 	"mars/cluster/admin"
 	"mars/cmd/internal/csi/kube"
+	"mars/internal/format/schema"
 )
 
 // fakeAPI has one Secret with a version.
@@ -111,6 +112,30 @@ func TestMemberStarts(t *testing.T) {
 		t.Error("the member has not filled the empty Secret")
 	}
 	attempt(t, newNode(t, api, "b"), "waits")
+}
+
+func TestClusterAdmitsBySecret(t *testing.T) {
+	a, root := newNode(t, new(fakeAPI), "a"), t.TempDir()
+	a.Admin = admin.New(admin.Config{Root: root, Node: a.Name, SecretFile: a.SecretFile})
+	link := filepath.Join(root, schema.TokenRequired.Path)
+	start := func(situation, want string) {
+		t.Helper()
+		if err := a.Enter(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if got, err := os.Readlink(link); got != want {
+			t.Fatalf("%s: token-required is %q, want %q: %v", situation, got, want, err)
+		}
+	}
+	start("a new cluster", "0")
+	if err := os.Remove(link); err != nil {
+		t.Fatal(err)
+	}
+	start("a cluster without the setting", "0")
+	if err := errors.Join(os.Remove(link), os.Symlink("1", link)); err != nil {
+		t.Fatal(err)
+	}
+	start("an administrator requires tokens", "1")
 }
 
 func TestWriteSettings(t *testing.T) {

@@ -77,5 +77,5 @@ func DeleteHost(_ context.Context, s *control.Session, h string) error {
 		return refusal.InUse.New(fmt.Sprintf("marsadm leave-resource --host=%s --force for each, or --force", h),
 			"%s is a member of resources: %s", h, rules.Words(stores))
 	}
-	return s.Apply(append(admissionrules.PlanRevoke(s.Tree, h), change.Delete(schema.Address.Of(h).Path)))
+	return exclude(s, h, change.Delete(schema.Address.Of(h).Path))
 }

@@ -206,12 +206,29 @@ func RevokeKey(s *control.Session, host string) error {
 		member.Host = host
 		roleops.WarnStopsConfirming(member, batch)
 	}
-	if err := s.Apply(batch); err != nil {
+	if err := exclude(s, host); err != nil {
 		return err
 	}
 	s.Done("%s gets no more data, and its changes are ignored. Next: marsadm leave-cluster --host=%s --force", host, host)
 	if old := trust.Unpinned(s.Tree); len(old) > 0 {
 		s.Warn("nodes of an older release still trust it: %s", rules.Words(old))
+	}
+	required, isSet := schema.TokenRequired.Lookup(s.Tree)
+	if isSet && !required && !trust.IsBackup(s.Tree, host) {
+		s.Warn("the admission is set to secret, so %s can join under a new name until you run marsadm rotate-secret", host)
+	}
+	return nil
+}
+
+// exclude applies admissionrules.PlanExclude, followed by further changes. It tells if that has changed the admission.
+func exclude(s *control.Session, host string, further ...change.Op) error {
+	wasRequired := schema.TokenRequired.Get(s.Tree)
+	batch := admissionrules.PlanExclude(s.Tree, host, s.Node)
+	if err := s.Apply(append(batch, further...)); err != nil {
+		return err
+	}
+	if !wasRequired && schema.TokenRequired.Get(s.Tree) {
+		s.Done("from now on, a node joins only with a token of marsadm invite")
 	}
 	return nil
 }

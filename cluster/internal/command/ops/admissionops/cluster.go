@@ -25,8 +25,9 @@ import (
 	"mars/transport"
 )
 
-// CreateCluster makes a new cluster of this one node. address may be empty.
-func CreateCluster(ctx context.Context, s *control.Session, address string) error {
+// CreateCluster makes a new cluster of this one node. address may be empty. With invitedOnly, each further node needs a
+// token.
+func CreateCluster(ctx context.Context, s *control.Session, address string, invitedOnly bool) error {
 	if replicarules.CreatedCluster(s.Tree, s.Host, address) && !s.Force {
 		s.Done("the cluster of %s exists already", s.Host)
 		return nil
@@ -49,10 +50,14 @@ func CreateCluster(ctx context.Context, s *control.Session, address string) erro
 	if err := ensureSecret(s); err != nil {
 		return err
 	}
-	if err := s.Apply(admissionrules.PlanCreateCluster(s.Host, ip, s.Tree.Clock().Now())); err != nil {
+	if err := s.Apply(admissionrules.PlanCreateCluster(s.Host, ip, invitedOnly, s.Tree.Clock().Now())); err != nil {
 		return err
 	}
 	s.Summarize("create a cluster with the node %s at %s", s.Host, ip)
+	if invitedOnly {
+		s.Done("cluster created: %s at %s. It admits only invited nodes", s.Host, ip)
+		return nil
+	}
 	s.Done("cluster created: %s at %s. Next: start marsd here; on other nodes, with a copy of the secret: marsadm join-cluster %s %s",
 		s.Host, ip, s.Host, input.ShellWord(ip))
 	return nil
@@ -250,7 +255,7 @@ func LeaveCluster(ctx context.Context, s *control.Session) error {
 	}
 	if replicarules.LeftCluster(s.Tree, s.Host, s.Node) {
 		s.Done("%s is not a member of the cluster any more", s.Host)
-		return s.Apply(admissionrules.PlanRevoke(s.Tree, s.Host)) // it may have deleted only its address
+		return exclude(s, s.Host) // it may have deleted only its address
 	}
 	if err := admissionrules.CheckLeaveCluster(s.Tree, s.Host, s.Force); err != nil {
 		return err
@@ -273,7 +278,7 @@ func LeaveCluster(ctx context.Context, s *control.Session) error {
 		s.Warn("%s is a voter, and its vote is missing until marsadm apply FILE or marsadm set-voters replaces it", s.Host)
 	}
 	if s.Host != s.Node { // first, so that the host cannot set its links again
-		if err := s.Apply(admissionrules.PlanRevoke(s.Tree, s.Host)); err != nil {
+		if err := exclude(s, s.Host); err != nil {
 			return err
 		}
 	}

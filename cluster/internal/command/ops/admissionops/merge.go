@@ -101,7 +101,7 @@ func probeCluster(ctx context.Context, s *control.Session, peer, addr string) (a
 	}
 	if why, ok := failed.Lookup(s.Tree); ok {
 		return admissionrules.OtherCluster{}, refusal.New(
-			"address, firewall, and the secret, which must be the same in both clusters",
+			"address, firewall, and the secret, which must be the same in both clusters; both need marsadm set-admission secret",
 			"%s at %s cannot be asked: %s", peer, addr, why)
 	}
 	f := admissionrules.ReadProbe(s.Tree.Snapshot(), s.Node)

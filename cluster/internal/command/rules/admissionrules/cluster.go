@@ -45,11 +45,14 @@ func HostDefaults(host string) []change.Op {
 	}
 }
 
-// PlanCreateCluster makes a cluster of one host.
-func PlanCreateCluster(host, ip string, now symlinktree.Stamp) []change.Op {
+// PlanCreateCluster makes a cluster of one host. With invitedOnly, the cluster secret alone admits no further node.
+func PlanCreateCluster(host, ip string, invitedOnly bool, now symlinktree.Stamp) []change.Op {
 	batch := append(clusterDirs(host),
 		change.Set(schema.AdmVersion.Of(host).To(Version)),
 		change.Set(schema.UUID.To(host+"_"+now.String())))
+	if invitedOnly {
+		batch = append(batch, change.Set(schema.TokenRequired.To(true)))
+	}
 	batch = append(batch, HostDefaults(host)...)
 	return append(batch, change.Set(schema.Address.Of(host).To(ip)))
 }
@@ -222,6 +225,18 @@ func PlanRevoke(t status.Tree, host string) []change.Op {
 		return []change.Op{change.Set(link.To(schema.NodeKey{Key: key.Key, Revoked: true}))}
 	}
 	return nil
+}
+
+// PlanExclude revokes the key of host by a command on node. An excluded host still has the cluster secret, with which it
+// could join under a new name. So the cluster admits only invited nodes from then on, unless an administrator has set the
+// admission. A node that revokes its own key leaves of its own accord, which changes no setting.
+func PlanExclude(t status.Tree, host, node string) []change.Op {
+	var batch []change.Op
+	isExcluded := host != node && schema.Key.Of(host).Exists(t)
+	if isExcluded && !schema.TokenRequired.Exists(t) {
+		batch = append(batch, change.Set(schema.TokenRequired.To(true)))
+	}
+	return append(batch, PlanRevoke(t, host)...)
 }
 
 // CheckPinned refuses what depends on the keys of all nodes while a node has none.
