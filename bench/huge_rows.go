@@ -126,7 +126,7 @@ func (n *agedNode) merge(ctx context.Context, w *realnode.Work) error {
 }
 
 func (n *agedNode) secondBackup(ctx context.Context, w *realnode.Work) error {
-	backup := n.command("backup", "r0", n.Path("target"))
+	backup := n.command("backup", "r0", n.Path("target"), "--no-encryption")
 	return inOrder(ctx, backup, n.change(changeSize), n.counted(w, backup))
 }
 

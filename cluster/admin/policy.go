@@ -45,9 +45,9 @@ type TargetOptions struct {
 	Options
 	KeyFile         string // only its writer key is stored
 	CredentialsFile string // of a bucket; "": the environment has them
-	NoEncryption    bool
-	Create          bool // accept an empty or another directory as a replacement for the known one
-	Unshared        bool // other nodes have other directories on purpose; that lasts until Create or a new address
+	NoEncryption    bool   // a new target needs this or KeyFile; for a directory, Yes is enough
+	Create          bool   // accept an empty or another directory as a replacement for the known one
+	Unshared        bool   // other nodes have other directories on purpose; that lasts until Create or a new address
 
 	MaxLock *time.Duration // the longest lock that a policy can set; nil: it stays, and is 0 for a new address
 }

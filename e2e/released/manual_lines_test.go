@@ -163,5 +163,6 @@ var refused = regexp.MustCompile(`^(up r9|set-replay r0 12|set-voters a b c|chec
 // excludesNode matches the lines after which the cluster admits only invited nodes. The changelog has their upgrade step.
 var excludesNode = regexp.MustCompile(`^leave-cluster --host`)
 
-// needsConsent matches the lines that lose data in their situation. The changelog has their upgrade step.
-var needsConsent = regexp.MustCompile(`^delete-resource db`)
+// needsConsent matches the lines that lose data in their situation, or begin a directory target without a key. The
+// changelog has their upgrade step.
+var needsConsent = regexp.MustCompile(`^(delete-resource db|backup |set-archive |set-target )`)

@@ -72,6 +72,16 @@ func (r invocation) run(args []string) (code int, text string) {
 	return r.runReal(args)
 }
 
+// withoutEncryption adds the choice of plain text to a command that can begin a backup target. The simulations have no
+// keys, and consent would also accept a stale backup.
+func withoutEncryption(args []string) []string {
+	canBegin := slices.Contains([]string{"backup", "set-archive", "set-target"}, args[0])
+	if !canBegin || slices.Contains(args, "off") {
+		return args
+	}
+	return append(slices.Clone(args), "--no-encryption")
+}
+
 // runReal starts the real marsadm once.
 func (r invocation) runReal(args []string) (code int, text string) {
 	n, w, inc := r.on, r.on.w, r.inc
@@ -108,7 +118,7 @@ func (r invocation) runReal(args []string) (code int, text string) {
 		r.watch(link, out.String()+errs.String())
 	}
 	began := w.now()
-	code = adm.Run(ctx, append([]string{fmt.Sprintf("--timeout=%g", r.timeout.Seconds()), "--window=10"}, args...), &out, &errs, env)
+	code = adm.Run(ctx, append([]string{fmt.Sprintf("--timeout=%g", r.timeout.Seconds()), "--window=10"}, withoutEncryption(args)...), &out, &errs, env)
 	audited.end(code)
 	w.stat(func(s *stats) {
 		s.commands++

@@ -101,8 +101,21 @@ func (n *Node) Failover(code string, args ...string) (r failoverResult) {
 // admLimit is the time limit for one marsadm.
 const admLimit = 90 * time.Second
 
-// Try runs marsadm and returns its output and its exit code.
+// keyHint is how marsadm asks for a key for a new directory target.
+const keyHint = "HINT: give --key FILE, which marsadm archive key DIR makes"
+
+// Try runs marsadm and returns its output and its exit code. If marsadm asks for the key of a new directory target, Try
+// chooses plain text. It gives that option only then, because it would also turn off the encryption of a known target.
 func (n *Node) Try(args ...string) (stdout, stderr string, code int) {
+	n.T.Helper()
+	stdout, stderr, code = n.tryOnce(args)
+	if code == 1 && strings.Contains(stderr, keyHint) {
+		return n.tryOnce(append([]string{"--no-encryption"}, args...))
+	}
+	return stdout, stderr, code
+}
+
+func (n *Node) tryOnce(args []string) (stdout, stderr string, code int) {
 	n.T.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), testutil.Extended(admLimit))
 	defer cancel()

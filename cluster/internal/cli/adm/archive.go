@@ -30,7 +30,7 @@ var (
 		help: "a writer key or restore key, as created by archive key"})
 	optCredentials = textOption(option{name: "credentials", value: "FILE", nonEmpty: true, complete: files,
 		help: "file with AWS_* variables or profiles for a bucket (the environment)"})
-	optNoEncryption = switchOption(option{name: "no-encryption", help: "write to a bucket without encryption"})
+	optNoEncryption = switchOption(option{name: "no-encryption", help: "write to the backup target without encryption"})
 	optLock         = newOption(0, input.Span, option{name: "lock", value: "SPAN", strict: true, complete: offer("30d"),
 		help: "protect each recovery point in the bucket from deletion for this long"})
 	optInterval = newOption(policy.DefaultInterval, input.Span, option{name: "interval", value: "SPAN", complete: offer("10s", "1m"),
@@ -61,10 +61,10 @@ func archiveVerbs() []verb {
 		help: "back up the current content to a directory or s3://BUCKET/PREFIX",
 		about: "The backup covers all volumes at one point in time, and clients keep running. Later backups from this host " +
 			"to the same backup target are incremental. To find the changes, the host keeps a hidden snapshot, which " +
-			"set-archive RES TARGET off deletes. A bucket needs --key or --no-encryption, and --credentials or the " +
-			"AWS_* variables. Backups are kept until you run archive prune TARGET SPAN. If the backup can lack flushed " +
+			"set-archive RES TARGET off deletes. A new target needs --key or --no-encryption; for a directory, --yes " +
+			"is enough. A bucket also needs --credentials or the AWS_* variables. Backups are kept until you run archive prune TARGET SPAN. If the backup can lack flushed " +
 			"writes, the exit code is 5 unless you give --yes. --force implies --full, --create and --yes.",
-		example:  "marsadm backup r0 /backup",
+		example:  "marsadm backup r0 /backup --key writer.key",
 		options:  uses(targetOptions, optMaxAge),
 		complete: files,
 		res:      oneRes, min: 1, max: 1, unlimited: true, json: true, each: backup,

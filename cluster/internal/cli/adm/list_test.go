@@ -139,7 +139,7 @@ resource-r0/actual-hostb/protected -> 1`)
 			}
 		}
 	}
-	if out := r.run("--dry-run", "set-archive", "r0", r.dir+"/archive", "7d"); strings.Contains(out.out+out.err, "retention") {
+	if out := r.run("--dry-run", "set-archive", "r0", r.dir+"/archive", "7d", "--no-encryption"); strings.Contains(out.out+out.err, "retention") {
 		t.Errorf("set-archive replaces the retention:\n%s%s", out.out, out.err)
 	}
 	r.put("resource-r0/local-hostb/retention -> 0,0,0\nresource-r0/local-hostb/protected -> 0")

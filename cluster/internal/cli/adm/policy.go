@@ -29,7 +29,8 @@ func policyVerbs() []verb {
 	return []verb{setVerb(setting.Target, setTarget, verb{
 		help: "define a directory or bucket as a named backup target on this host",
 		about: "The name stands for the address, the writer key and the credentials, which are stored in a file next " +
-			"to the cluster secret. Running archives follow a change. A different address or key needs --force.",
+			"to the cluster secret. Running archives follow a change. A different address or key needs --force. A new " +
+			"target needs --key or --no-encryption; for a directory, --yes is enough.",
 		example:  "marsadm set-target offsite s3://backups/mars --key writer.key",
 		options:  uses(optKey, optCredentials, optNoEncryption, optMaxLock, optCreate, optUnshared),
 		complete: files,

@@ -146,7 +146,8 @@ func TestRepeatAfterEachFailure(t *testing.T) {
 	t.Parallel()
 	a, b := newHost(t, "hosta"), newHost(t, "hostb")
 	a.startDaemon() // as the package does
-	first := Options{Group: "vg0", Site: "east", Invite: []string{"hostb=west"}, Archive: archiveops.Target{Name: a.path("archive")}}
+	first := Options{Group: "vg0", Site: "east", Invite: []string{"hostb=west"},
+		Archive: archiveops.Target{Name: a.path("archive"), NoEncryption: true}}
 	points := a.failEverywhere(first)
 	second := Options{Dir: b.path("srv/pool"), LogSize: minRootSize, Site: "west", Join: a.token()}
 	points += b.failEverywhere(second)
@@ -202,6 +203,7 @@ func TestRefusalsChangeNothing(t *testing.T) {
 		"vg0/home is no thin":    func(_ *host, o *Options) { o.Group = "vg0/home" },
 		"vg0/none is no thin":    func(_ *host, o *Options) { o.Group = "vg0/none" },
 		"is for a bucket":        func(h *host, o *Options) { o.Archive = archiveops.Target{Name: h.path("t"), MaxLock: new(time.Hour)} },
+		"without encryption":     func(h *host, o *Options) { o.Archive = archiveops.Target{Name: h.path("t")} },
 		"are free":               func(_ *host, o *Options) { o.LogSize = 1 << 40 },
 		"one place":              func(_ *host, o *Options) { o.Group = "" },
 		"must be outside":        func(h *host, o *Options) { o.Group, o.Dir = "", h.path("mars/pool") },

@@ -40,8 +40,10 @@ func (r *run) readArchive(ctx context.Context) (_ string, err error) {
 	if err := symlinktree.ValidName(r.targetName); err != nil {
 		return "", refusal.Usage("--archive: %v", err)
 	}
-	r.target, err = t.Writable(ctx, r.s)
-	return "", err
+	if r.target, err = t.Writable(ctx, r.s); err != nil {
+		return "", err
+	}
+	return "", r.out.RequireConsent(t.PlainTextHazard(ctx, r.s, r.target))
 }
 
 // missingTargets returns the addresses of the backup targets to store, by name. A target that the node has stays as it

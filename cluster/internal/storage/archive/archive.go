@@ -45,6 +45,32 @@ func DirsOf(dirs []string, resource string) []string {
 	})
 }
 
+// IsPlainText reports whether a target has chains, and none of them is encrypted. It lists only their names.
+func IsPlainText(ctx context.Context, s store.Store) (bool, error) {
+	dirs, err := s.Dirs(ctx)
+	if err != nil {
+		return false, err
+	}
+	found := false
+	for _, dir := range DirsOf(dirs, "") {
+		chains, _, err := s.Select(ctx, store.Query{Prefix: dir + "/", Shallow: true})
+		if err != nil {
+			return false, err
+		}
+		for _, chain := range chains {
+			words := strings.Split(strings.TrimPrefix(chain.Name, dir+"/"), ".")
+			if len(words) != 3 {
+				continue
+			}
+			if words[1] != unencrypted {
+				return false, nil
+			}
+			found = true
+		}
+	}
+	return found, nil
+}
+
 // Resources returns the directories of a target that belong to a resource; with "" those of all resources.
 func Resources(ctx context.Context, s store.Store, resource string) ([]string, error) {
 	dirs, err := s.Dirs(ctx)

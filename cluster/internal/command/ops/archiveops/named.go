@@ -117,6 +117,9 @@ func SetTarget(ctx context.Context, s *control.Session, name string, t Target) e
 	case n.Address == old.Address && !s.Force:
 		n.Identities = old.Identities
 	}
+	if err := s.RequireConsent(t.PlainTextHazard(ctx, s, n)); err != nil {
+		return err
+	}
 	if t.MaxLock == nil && n.Address == old.Address {
 		n.MaxLock = old.MaxLock
 	}

@@ -75,8 +75,8 @@ func (t Target) Writable(ctx context.Context, s *control.Session) (archive.Named
 	return n, err
 }
 
-// forWriting returns a request for the backup target, and the secrets that marsd gets.
-func (t Target) forWriting(ctx context.Context, s *control.Session, a archive.Action) (archive.Order, archive.Access, error) {
+// forWriting returns a request for the backup target, and the result of Writable.
+func (t Target) forWriting(ctx context.Context, s *control.Session, a archive.Action) (archive.Order, archive.Named, error) {
 	n, err := t.Writable(ctx, s)
 	if err == nil {
 		err = checkHost(ctx, s)
@@ -85,7 +85,7 @@ func (t Target) forWriting(ctx context.Context, s *control.Session, a archive.Ac
 	if n.Revision != "" && buildtag.Supports(s.Tree, s.Node, schema.MeetsWishes) {
 		o.Name = t.Name
 	}
-	return o, n.Access, err
+	return o, n, err
 }
 
 func timeText(s *control.Session, t time.Time) string {
@@ -95,16 +95,19 @@ func timeText(s *control.Session, t time.Time) string {
 // Backup stores the present content of the resource. Unless maxAge is nil, it replaces the age at which a backup is
 // overdue.
 func Backup(ctx context.Context, s *control.Session, t Target, maxAge *time.Duration) error {
-	order, access, err := t.forWriting(ctx, s, archive.BackUp)
+	order, named, err := t.forWriting(ctx, s, archive.BackUp)
 	if err != nil {
 		return err
 	}
 	if err := rules.CheckDiskHasPosition(s.Tree, s.Res, s.Host); err != nil {
 		return err
 	}
+	if err := s.RequireConsent(t.PlainTextHazard(ctx, s, named)); err != nil {
+		return err
+	}
 	name := order.Target
 	order.MaxAge = maxAge
-	stored, err := ask(ctx, s, name+" has the backup", order, access)
+	stored, err := ask(ctx, s, name+" has the backup", order, named.Access)
 	if err != nil {
 		return err
 	}
@@ -153,7 +156,7 @@ func Set(ctx context.Context, s *control.Session, t Target, p archive.Policy, in
 	if err := policy.CheckSpans(p.Keep, p.Daily, p.Lock, interval); err != nil {
 		return err
 	}
-	order, access, err := t.forWriting(ctx, s, archive.Set)
+	order, named, err := t.forWriting(ctx, s, archive.Set)
 	if err != nil {
 		return err
 	}
@@ -167,6 +170,9 @@ func Set(ctx context.Context, s *control.Session, t Target, p archive.Policy, in
 		s.WarnOfLoss("this deletes recovery points of %s in %s, which so far keeps %s", s.Res, name,
 			finding.ArchivePolicyText(time.Duration(was.Keep)*time.Second, was.Daily))
 	}
+	if err := s.RequireConsent(t.PlainTextHazard(ctx, s, named)); err != nil {
+		return err
+	}
 	if was.Target != name || was.Keep != policy.Seconds(p.Keep) || was.Daily != p.Daily || was.Lock != policy.Seconds(p.Lock) || was.Interval != policy.Seconds(interval) {
 		s.Summarize("let %s archive %s in %s: %s", s.Node, s.Res, name, policyText(p))
 	}
@@ -178,7 +184,7 @@ func Set(ctx context.Context, s *control.Session, t Target, p archive.Policy, in
 		}
 	}
 	order.Policy, order.Interval = p, interval
-	_, err = ask(ctx, s, "marsd writes to "+name, order, access)
+	_, err = ask(ctx, s, "marsd writes to "+name, order, named.Access)
 	if _, refused := errors.AsType[*refusal.Error](err); refused && needsRecoveryWindow {
 		undo := s.Undoing()
 		undo.Force = true

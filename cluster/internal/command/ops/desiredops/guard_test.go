@@ -20,7 +20,7 @@ func TestNeedlessHoldEnds(t *testing.T) {
 	for _, obstacle := range []string{"", "a missing mount", "another directory on b", "an unshared target", "another target in the file"} {
 		w, said := withPlaceholder(t)
 		w.Secret = filepath.Join(t.TempDir(), "secret")
-		target := archiveops.Target{Name: t.TempDir(), Unshared: strings.Contains(obstacle, "unshared")}
+		target := archiveops.Target{Name: t.TempDir(), NoEncryption: true, Unshared: strings.Contains(obstacle, "unshared")}
 		hold := schema.ServiceHeld.Of("r")
 		errs := []error{
 			archiveops.SetTarget(t.Context(), w.Session, "t", target),
@@ -53,7 +53,7 @@ func TestApplyWithoutDifferenceEndsHold(t *testing.T) {
 	w.file = &file
 	hold := schema.ServiceHeld.Of("r")
 	err = errors.Join(
-		archiveops.SetTarget(t.Context(), w.Session, "t", archiveops.Target{Name: t.TempDir()}),
+		archiveops.SetTarget(t.Context(), w.Session, "t", archiveops.Target{Name: t.TempDir(), NoEncryption: true}),
 		w.Tree.Set(schema.Size.Of("r").To(1<<20)),
 		w.Tree.Set(schema.WantedArchive.Of("r").To(desired.Initial().With(file.Resources[0].Settings).Archive)),
 		w.Tree.Set(hold.To(schema.ServiceHold{Reason: schema.HoldArchive, Target: "t"})),
@@ -76,7 +76,7 @@ func TestAdvisedRestoreNamesKey(t *testing.T) {
 	w.Secret = filepath.Join(keys, "secret")
 	err := errors.Join(
 		archiveops.MakeKey(w.Session, keys),
-		archiveops.SetTarget(t.Context(), w.Session, "plain", archiveops.Target{Name: t.TempDir()}),
+		archiveops.SetTarget(t.Context(), w.Session, "plain", archiveops.Target{Name: t.TempDir(), NoEncryption: true}),
 		archiveops.SetTarget(t.Context(), w.Session, "sealed", archiveops.Target{Name: t.TempDir(), KeyFile: filepath.Join(keys, "writer.key")}),
 	)
 	if err != nil {
