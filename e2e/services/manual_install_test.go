@@ -28,13 +28,13 @@ func setupSteps(t testing.TB) []step {
 	return append(install, first...)
 }
 
-// withToken replaces a command that ends in TOKEN by the invitation in the output of earlier commands.
+// withToken replaces a command with the placeholder TOKEN by the invitation in the output of earlier commands.
 func withToken(command, said string) string {
-	begin, joins := strings.CutSuffix(command, "--join TOKEN")
+	rest, joins := strings.CutPrefix(command, "MARS_TOKEN=TOKEN ")
 	if !joins {
 		return command
 	}
-	return regexp.MustCompile(`(?m)^` + regexp.QuoteMeta(begin) + `.*--join .*`).FindString(said)
+	return regexp.MustCompile(`(?m)^MARS_TOKEN=\S+ ` + regexp.QuoteMeta(rest)).FindString(said)
 }
 
 // freshMachine has the package file and a share. It lacks the rules by which images of containers omit services and manuals.

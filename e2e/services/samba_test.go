@@ -21,8 +21,8 @@ var samba = application{resource: "files", unit: "smbd", dir: "/srv/samba", addr
 // threeNodes makes the cluster that the recipe assumes.
 var threeNodes = []step{
 	{host: "hosta", command: "marsadm setup --dir /srv/mars --site east --invite hostb=west,hostc=north"},
-	{host: "hostb", command: "marsadm setup --dir /srv/mars --site west --join TOKEN"},
-	{host: "hostc", command: "marsadm setup --dir /srv/mars --site north --join TOKEN"},
+	{host: "hostb", command: "MARS_TOKEN=TOKEN marsadm setup --dir /srv/mars --site west --join env:MARS_TOKEN"},
+	{host: "hostc", command: "MARS_TOKEN=TOKEN marsadm setup --dir /srv/mars --site north --join env:MARS_TOKEN"},
 }
 
 // sambaLab stores each number as a file with that name and content.

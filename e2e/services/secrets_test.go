@@ -125,7 +125,7 @@ func (s *secretStory) setUpNodes() {
 		" --archive s3://backups/mars --key /etc/mars/keys/writer.key --credentials /etc/mars/s3 --allow-services /srv/app,app"+
 		" --notify '"+urlOf("webhook", "hook")+" "+urlOf("broken webhook", "broken")+" /root/notify'"+
 		" --notify-heartbeat '"+urlOf("heartbeat", "ping")+"'")
-	s.joinWithInvitation(withToken("marsadm setup --dir /srv/mars --site west --join TOKEN", said))
+	s.joinWithInvitation(withToken("MARS_TOKEN=TOKEN marsadm setup --dir /srv/mars --site west --join env:MARS_TOKEN", said))
 	s.joinWithToken()
 	s.addKeyFiles("archive key", "hosta", "/etc/mars/keys/*.key")
 }
@@ -141,7 +141,7 @@ func (s *secretStory) addToken(kind, text string) {
 }
 
 func (s *secretStory) joinWithInvitation(command string) {
-	invitation := command[strings.LastIndex(command, " ")+1:]
+	invitation, _, _ := strings.Cut(strings.TrimPrefix(command, "MARS_TOKEN="), " ")
 	s.secrets[invitation] = "invitation"
 	decoded, _ := base64.RawURLEncoding.DecodeString(strings.TrimPrefix(invitation, "mars1.")) // addToken fails without it
 	s.addToken("token in an invitation", string(decoded))

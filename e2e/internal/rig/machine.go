@@ -160,10 +160,12 @@ func (n *Node) Web(path string) (code int, body string, err error) {
 	return res.StatusCode, string(b), err
 }
 
-// Invite returns the words of the command that marsadm invite prints for a node.
+// Invite returns the words of the command that marsadm invite prints for a node. The token replaces its reference.
 func (n *Node) Invite(guest *Node, options ...string) []string {
 	n.T.Helper()
-	_, command, _ := strings.Cut(n.Adm(append([]string{"invite", guest.Name}, options...)...), "\nmarsadm ")
+	before, command, _ := strings.CutLast(n.Adm(append([]string{"invite", guest.Name}, options...)...), "marsadm ")
+	_, token, _ := strings.Cut(before, "MARS_TOKEN=")
+	command = strings.Replace(command, "env:MARS_TOKEN", token, 1)
 	return append(strings.Fields(command), "--ip="+guest.Addr)
 }
 

@@ -18,7 +18,8 @@ var (
 	// userInfo ends at the last "@" before the path, because people paste passwords without escaping them.
 	userInfo = regexp.MustCompile(`([a-zA-Z][a-zA-Z0-9+.-]*://)[^\s"]*@`)
 	// webPath is the path and the query of an HTTP address, which webhooks and signed addresses use as their password.
-	webPath = regexp.MustCompile(`(?i)(https?://[^/?\s"']+)[/?][^\s"]+`)
+	webPath    = regexp.MustCompile(`(?i)(https?://[^/?\s"']+)[/?][^\s"]+`)
+	webAddress = regexp.MustCompile(`(?i)https?://[^\s"]+`)
 	// assignment is a value whose name says that it is secret.
 	assignment = regexp.MustCompile(
 		`(?i)((?:password|passwd|passphrase|token|secret[_-]?(?:access[_-]?)?key|access[_-]?key(?:[_-]?id)?|api[_-]?key|credentials?)=)[^\s&"]+`)
@@ -37,12 +38,20 @@ func Text(text string) string {
 	if strings.Contains(text, "=") {
 		text = assignment.ReplaceAllString(text, "${1}"+Mark)
 	}
-	if len(text) >= shortestToken {
-		text = token.ReplaceAllString(text, Mark)
-		text = invitation.ReplaceAllString(text, Mark)
-	}
+	text = Tokens(text)
 	if strings.Contains(text, "PRIVATE KEY") {
 		text = privateKey.ReplaceAllString(text, Mark)
 	}
 	return text
 }
+
+// Tokens returns text without the tokens that admit a node.
+func Tokens(text string) string {
+	if len(text) < shortestToken {
+		return text
+	}
+	return invitation.ReplaceAllString(token.ReplaceAllString(text, Mark), Mark)
+}
+
+// WebAddresses returns text without HTTP addresses. Even the host of a webhook can be its secret.
+func WebAddresses(text string) string { return webAddress.ReplaceAllString(text, Mark) }

@@ -3,10 +3,12 @@ package adm
 import (
 	"cmp"
 	"context"
+	"slices"
 
 	"mars/cluster/admin"
 	"mars/cluster/internal/command/ops/admissionops"
 	"mars/cluster/internal/model/refusal"
+	"mars/internal/format/redact"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
@@ -36,11 +38,11 @@ func clusterVerbs() []verb {
 			"does. marsd fetches the tree from PEER. With --no-wait the command only writes the " +
 			"request, and marsd carries it out when it starts. While the request is pending, for example because of " +
 			"a wrong address or peer, you can repeat the command with the right arguments, or cancel it with " +
-			"leave-cluster.",
+			"leave-cluster. For --token, " + referenceHelp,
 		example:  "marsadm join-cluster hosta 10.0.0.1 --ip=10.0.0.2",
 		options:  uses(optIP, optHostIP, optToken),
 		complete: byPlace(hostNames, nil),
-		min:      1, max: 2, noCluster: true, mounted: true, run: joinCluster,
+		min:      1, max: 2, noCluster: true, mounted: true, check: checkNoToken, run: joinCluster,
 	}, {
 		name: "leave-cluster", suggestFor: "node-delete",
 		help: "leave the cluster, or cancel a pending join-cluster",
@@ -91,6 +93,14 @@ func (s *session) clusterOptions() admin.ClusterOptions {
 
 func createCluster(ctx context.Context, s *session, _ []string) error {
 	return errorOf(s.client().CreateCluster(ctx, s.clusterOptions()))
+}
+
+// checkNoToken refuses a token among the words, whose beginning the error for a wrong name would show.
+func checkNoToken(_ *session, args []string) error {
+	if slices.ContainsFunc(args, func(word string) bool { return redact.Tokens(word) != word }) {
+		return refusal.Usage("join-cluster takes a token only by --token")
+	}
+	return nil
 }
 
 func joinCluster(ctx context.Context, s *session, args []string) error {

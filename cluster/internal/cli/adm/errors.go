@@ -6,6 +6,7 @@ import (
 	"syscall"
 
 	"mars/cluster/internal/model/refusal"
+	"mars/internal/format/redact"
 )
 
 // Exit codes.
@@ -42,6 +43,16 @@ func exitCode(err error) int {
 		return ExitTimeout
 	}
 	return ExitFailed
+}
+
+// messageOf returns the message of an error for the output. It leaves out a token or a URL that the user has typed in the
+// wrong place. Only a usage error can quote such a URL; the others keep the address of a server that has failed.
+func messageOf(err error) string {
+	text := redact.Tokens(err.Error())
+	if refusal.CodeOf(err) == refusal.Invalid {
+		return redact.WebAddresses(text)
+	}
+	return text
 }
 
 // named adds command, resource and host to an error, unless that is only an exit code.

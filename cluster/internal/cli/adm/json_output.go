@@ -118,7 +118,7 @@ func (o *jsonOutput) finish(head jsonHead, err error) error {
 	}
 	if _, verdict := errors.AsType[checkExit](err); err != nil && !verdict {
 		for _, e := range refusal.Split(err) {
-			o.Errors = append(o.Errors, errorReport{refusal.CodeOf(e), refusal.ResourceOf(e), e.Error(), refusal.Hint(e)})
+			o.Errors = append(o.Errors, errorReport{refusal.CodeOf(e), refusal.ResourceOf(e), messageOf(e), refusal.Hint(e)})
 		}
 	}
 	data, jsonErr := json.MarshalIndent(o.document(), "", "  ")

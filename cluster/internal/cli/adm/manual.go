@@ -95,6 +95,8 @@ func manualEnd(p *roff.Page) {
 		{"MARS_ROOT", "Root of the tree, /mars if unset."}, {"MARS_NODE", "Name of this node, the host name if unset."},
 		{"MARS_SECRET", "The file with the cluster secret, or the secret itself."},
 		{"MARS_YES", "With the value 1, each command runs as with --yes. Releases before 0.8 ignore it."},
+		{"MARS_TOKEN", "The commands that invite and setup print pass their token in it. Only the value env:MARS_TOKEN " +
+			"of --token or --join reads it."},
 		{"MARS_CONFIG", "The settings of marsd, /etc/mars/marsd.conf if unset. Its root, node and secret apply if no " +
 			"option or variable sets them, unless another root is named."},
 		{"MARS_PATH", "Directories with hooks, macros and templates, separated by colons; " +

@@ -28,7 +28,7 @@ type option struct {
 	help     string
 	repeated repetition
 	nonEmpty bool
-	secret   bool // the event log does not get its value
+	secret   bool // the event log does not get its value, which can be a reference; see resolveSecrets
 	// strict is set if a command could do more than the user wants by ignoring the option. A command that changes something
 	// then refuses it instead. This would break scripts for an option that a release has ignored.
 	strict   bool

@@ -44,7 +44,8 @@ func setupVerbs() []verb {
 			"the command. The commands that --invite prints carry the allowed services of this node, the mail " +
 			"addresses and URLs of its notifications, and its backup " +
 			"targets with their writer keys and credentials. They replace earlier invitations. --force skips the " +
-			"questions, and can invite a machine that replaces a node.",
+			"questions, and can invite a machine that replaces a node. A new cluster admits only invited nodes. For " +
+			"--join, --notify and --notify-heartbeat, " + referenceHelp,
 		example: "marsadm setup --vg vg0 --site east --invite hostb=west,hostc=north",
 		options: uses(optVG, optDir, optLogSize, optSite, optIP, optArchive, optKey, optCredentials, optNoEncryption, optMaxLock, optInvite,
 			optValid.withHelp("how long an invitation is valid (1h)"), optAllowServices, optNotify, optNotifyHeartbeat, optJoin),

@@ -14,6 +14,7 @@ import (
 	"mars/cluster/internal/model/setting"
 	"mars/cluster/status"
 	"mars/internal/format/input"
+	"mars/internal/format/redact"
 	"mars/internal/sys/lists"
 )
 
@@ -205,7 +206,7 @@ func Run(ctx context.Context, args []string, stdout, stderr io.Writer, env Env) 
 		err = execute(ctx, n, result, out, errOut, env)
 	}
 	if result != nil { // a wrong command line starts no session
-		err = result.finish(newJSONHead(commandOf(n, args), env), err)
+		err = result.finish(newJSONHead(redact.Tokens(commandOf(n, args)), env), err)
 	}
 	var v checkExit
 	var exit commandExit
@@ -240,7 +241,7 @@ func commandOf(n normalised, args []string) string {
 // report prints an error and its hint.
 func report(w *lineWriter, err error) {
 	for _, e := range refusal.Split(err) {
-		w.write("ERROR: " + e.Error() + "\n")
+		w.write("ERROR: " + messageOf(e) + "\n")
 		if hint := refusal.Hint(e); hint != "" {
 			w.write("   HINT: " + hint + "\n")
 		}
@@ -263,6 +264,9 @@ func execute(ctx context.Context, n normalised, result *jsonOutput, out, errOut 
 	}
 	warnings, err := v.keepDeclared(values, n.words)
 	if err != nil {
+		return err
+	}
+	if err := v.resolveSecrets(values, env.Getenv); err != nil {
 		return err
 	}
 	opt := newOptions(values)
@@ -340,6 +344,8 @@ func (s *session) checkWords(v *verb, args, rest []string) error {
 	switch {
 	case len(rest) < v.min && v.noWordsWith.firstGiven(s) == nil:
 		return refusal.Usage("%s: too few words", s.Command)
+	case v.max >= 0 && len(rest) > v.max && v.hasSecret():
+		return refusal.Usage("%s: surplus word, which is not shown because it can be a part of a secret", s.Command)
 	case v.max >= 0 && len(rest) > v.max:
 		return refusal.Usage("%s: surplus word %q", s.Command, rest[v.max])
 	}

@@ -133,10 +133,11 @@ func (h *host) setup(o Options) error {
 	return r.carryOut(h.t.Context(), steps)
 }
 
-// token returns the last word that setup has printed.
+// token returns the last invitation that setup has printed.
 func (h *host) token() string {
-	words := strings.Fields(strings.Join(h.said, " "))
-	return words[len(words)-1]
+	_, line, _ := strings.CutLast(strings.Join(h.said, "\n"), "MARS_TOKEN=")
+	token, _, _ := strings.Cut(line, " ")
+	return token
 }
 
 func succeedsIf(ok bool) error {

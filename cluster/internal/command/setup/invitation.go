@@ -130,7 +130,8 @@ func (r *run) invite(ctx context.Context) (err error) {
 			return err
 		}
 		r.out.Inform("# Run this on %s before %s:", i.node, in.Expires.Format("2006-01-02 15:04 MST"))
-		r.out.Inform("%s", strings.Join(lists.Map(append(line, "--site", i.site, "--join", text), input.ShellWord), " "))
+		command := strings.Join(lists.Map(append(line, "--site", i.site, "--join"), input.ShellWord), " ")
+		r.out.Inform("%s", admissionops.WithToken(command, text))
 	}
 	return nil
 }

@@ -381,7 +381,8 @@ func TestInvitationBringsTheTarget(t *testing.T) {
 	must(t, a.setup(Options{Dir: dir, LogSize: minRootSize, Invite: []string{"hostb=west"},
 		Archive: archiveops.Target{Name: bucket, KeyFile: a.newRestoreKey(), CredentialsFile: a.path("s3"), MaxLock: new(time.Hour)}}))
 	words, err := exec.Command("sh", "-c", "echo "+a.said[len(a.said)-1]).Output()
-	if want := "marsadm setup --dir " + dir + " --log-size 64M --site west --join " + a.token() + "\n"; err != nil || string(words) != want {
+	want := "MARS_TOKEN=" + a.token() + " marsadm setup --dir " + dir + " --log-size 64M --site west --join env:MARS_TOKEN\n"
+	if err != nil || string(words) != want {
 		t.Errorf("a shell reads %q (%v), want %q", words, err, want)
 	}
 	plain, err := base64.RawURLEncoding.DecodeString(strings.TrimPrefix(a.token(), invitationPrefix))

@@ -124,7 +124,13 @@ func awaitTreeRead(ctx context.Context, s *control.Session) error {
 // JoinCommand returns the command with which an invited node joins.
 func JoinCommand(s *control.Session, token string) string {
 	address := input.ShellWord(schema.Address.Of(s.Node).Get(s.Tree))
-	return fmt.Sprintf("marsadm join-cluster %s %s --token %s", s.Node, address, token)
+	return WithToken(fmt.Sprintf("marsadm join-cluster %s %s --token", s.Node, address), token)
+}
+
+// WithToken completes a command line that ends with the option for a token. The line passes the token in the environment,
+// because every user of a machine can read the arguments of a process.
+func WithToken(command, token string) string {
+	return fmt.Sprintf("MARS_TOKEN=%s %s env:MARS_TOKEN", input.ShellWord(token), command)
 }
 
 // maxBackupList is the most bytes of the names of the resources of a backup node: an invitation has to hold them.
