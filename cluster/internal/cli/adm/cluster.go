@@ -3,10 +3,12 @@ package adm
 import (
 	"cmp"
 	"context"
+	"slices"
 
 	"mars/cluster/admin"
 	"mars/cluster/internal/command/ops/admissionops"
 	"mars/cluster/internal/model/refusal"
+	"mars/internal/format/redact"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
@@ -32,20 +34,22 @@ func clusterVerbs() []verb {
 		name: "join-cluster", args: "PEER [IP[:PORT]]",
 		help: "make this node a member of PEER's cluster",
 		about: "Needs an empty root, a running marsd, and either a token from marsadm invite on PEER or the secret " +
-			"of PEER's cluster. marsd fetches the tree from PEER. With --no-wait the command only writes the " +
+			"of PEER's cluster. The secret is not enough for a cluster that admits only invited nodes, as one from setup " +
+			"does. marsd fetches the tree from PEER. With --no-wait the command only writes the " +
 			"request, and marsd carries it out when it starts. While the request is pending, for example because of " +
 			"a wrong address or peer, you can repeat the command with the right arguments, or cancel it with " +
-			"leave-cluster.",
+			"leave-cluster. For --token, " + referenceHelp,
 		example:  "marsadm join-cluster hosta 10.0.0.1 --ip=10.0.0.2",
 		options:  uses(optIP, optHostIP, optToken),
 		complete: byPlace(hostNames, nil),
-		min:      1, max: 2, noCluster: true, mounted: true, run: joinCluster,
+		min:      1, max: 2, noCluster: true, mounted: true, check: checkNoToken, run: joinCluster,
 	}, {
 		name: "leave-cluster", suggestFor: "node-delete",
 		help: "leave the cluster, or cancel a pending join-cluster",
 		about: "Refused while this node stores resources. A pending join-cluster is cancelled. --host=NAME --force " +
-			"removes a node that is unreachable and gone for good, from both the cluster and its resources. You can " +
-			"stop marsd afterwards.",
+			"removes a node that is unreachable and gone for good, from both the cluster and its resources. From then " +
+			"on the cluster admits only invited nodes, unless you have run set-admission secret. You can stop marsd on a " +
+			"node that has left.",
 		example: "marsadm leave-cluster",
 		joining: true, run: leaveCluster,
 	}, {
@@ -89,6 +93,14 @@ func (s *session) clusterOptions() admin.ClusterOptions {
 
 func createCluster(ctx context.Context, s *session, _ []string) error {
 	return errorOf(s.client().CreateCluster(ctx, s.clusterOptions()))
+}
+
+// checkNoToken refuses a token among the words, whose beginning the error for a wrong name would show.
+func checkNoToken(_ *session, args []string) error {
+	if slices.ContainsFunc(args, func(word string) bool { return redact.Tokens(word) != word }) {
+		return refusal.Usage("join-cluster takes a token only by --token")
+	}
+	return nil
 }
 
 func joinCluster(ctx context.Context, s *session, args []string) error {

@@ -105,6 +105,22 @@ func TestOnlyNewClusterGetsReadOnlyDevices(t *testing.T) {
 	}
 }
 
+func TestNewClusterAdmitsOnlyInvitedNodes(t *testing.T) {
+	a, b, join := invited(t)
+	link := a.path("mars/" + schema.TokenRequired.Path)
+	if value, err := os.Readlink(link); value != "1" {
+		t.Fatalf("a new cluster has token-required %q: %v", value, err)
+	}
+	must(t, b.setup(join))
+	b.stopDaemon()
+	a.stopDaemon()
+	must(t, os.Remove(link)) // as in a cluster of version 0.7
+	must(t, a.setup(Options{}))
+	if value, err := os.Readlink(link); err == nil {
+		t.Errorf("an existing cluster has got token-required %q", value)
+	}
+}
+
 func TestScriptGetsNoReadOnlyDevices(t *testing.T) {
 	t.Parallel()
 	h := newHost(t, "hosta")
@@ -130,7 +146,8 @@ func TestRepeatAfterEachFailure(t *testing.T) {
 	t.Parallel()
 	a, b := newHost(t, "hosta"), newHost(t, "hostb")
 	a.startDaemon() // as the package does
-	first := Options{Group: "vg0", Site: "east", Invite: []string{"hostb=west"}, Archive: archiveops.Target{Name: a.path("archive")}}
+	first := Options{Group: "vg0", Site: "east", Invite: []string{"hostb=west"},
+		Archive: archiveops.Target{Name: a.path("archive"), NoEncryption: true}}
 	points := a.failEverywhere(first)
 	second := Options{Dir: b.path("srv/pool"), LogSize: minRootSize, Site: "west", Join: a.token()}
 	points += b.failEverywhere(second)
@@ -186,6 +203,7 @@ func TestRefusalsChangeNothing(t *testing.T) {
 		"vg0/home is no thin":    func(_ *host, o *Options) { o.Group = "vg0/home" },
 		"vg0/none is no thin":    func(_ *host, o *Options) { o.Group = "vg0/none" },
 		"is for a bucket":        func(h *host, o *Options) { o.Archive = archiveops.Target{Name: h.path("t"), MaxLock: new(time.Hour)} },
+		"without encryption":     func(h *host, o *Options) { o.Archive = archiveops.Target{Name: h.path("t")} },
 		"are free":               func(_ *host, o *Options) { o.LogSize = 1 << 40 },
 		"one place":              func(_ *host, o *Options) { o.Group = "" },
 		"must be outside":        func(h *host, o *Options) { o.Group, o.Dir = "", h.path("mars/pool") },
@@ -363,7 +381,8 @@ func TestInvitationBringsTheTarget(t *testing.T) {
 	must(t, a.setup(Options{Dir: dir, LogSize: minRootSize, Invite: []string{"hostb=west"},
 		Archive: archiveops.Target{Name: bucket, KeyFile: a.newRestoreKey(), CredentialsFile: a.path("s3"), MaxLock: new(time.Hour)}}))
 	words, err := exec.Command("sh", "-c", "echo "+a.said[len(a.said)-1]).Output()
-	if want := "marsadm setup --dir " + dir + " --log-size 64M --site west --join " + a.token() + "\n"; err != nil || string(words) != want {
+	want := "MARS_TOKEN=" + a.token() + " marsadm setup --dir " + dir + " --log-size 64M --site west --join env:MARS_TOKEN\n"
+	if err != nil || string(words) != want {
 		t.Errorf("a shell reads %q (%v), want %q", words, err, want)
 	}
 	plain, err := base64.RawURLEncoding.DecodeString(strings.TrimPrefix(a.token(), invitationPrefix))
