@@ -181,4 +181,8 @@ func FindRefusedClients(x *Finder) {
 	if names, ok := refused.Lookup(x.Tree); ok {
 		x.Add("clients-refused", refused.Path, "clients", names)
 	}
+	insisting := schema.ClientsToRestart.Of(x.Res, x.Host)
+	if names, ok := insisting.Lookup(x.Tree); ok {
+		x.Add("clients-need-restart", insisting.Path, "clients", names)
+	}
 }

@@ -32,6 +32,8 @@ var (
 		"the processes that have lost their connection to a socket of H, and count in `open-count`")
 	RefusedClients = ofMember("resource-R/actual-H/refused-clients", textOrNone, marsd, Ours,
 		"the processes and addresses that H refuses, because they have had the device in another epoch")
+	ClientsToRestart = ofMember("resource-R/actual-H/clients-to-restart", textOrNone, marsd, Ours,
+		"the processes that H has refused since `admit-clients`, which admits no process of another epoch; since version 0.8")
 	AdmitClients = ofResource("resource-R/defaults/admit-clients", onOff, by("admit-clients, failover --admit-clients"), Ours,
 		"all members forget the absent addresses from before the stamp of this link, and stop counting such processes")
 	Lossless = ofMember("resource-R/todo-H/lossless", onOff, by("failover"), Ours,

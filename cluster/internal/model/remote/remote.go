@@ -100,7 +100,8 @@ func MayHaveDevice(t schema.Getter, r symlinktree.Resource, host string) bool {
 // IsDeviceLink reports whether a diskless client keeps a link of its status directory when it is no member.
 func IsDeviceLink(path string) bool {
 	switch schema.Find(path).Row {
-	case schema.Epoch.Row, schema.Client.Row, schema.AbsentClients.Row, schema.RefusedClients.Row, schema.DevicePause.Row:
+	case schema.Epoch.Row, schema.Client.Row, schema.AbsentClients.Row, schema.RefusedClients.Row, schema.ClientsToRestart.Row,
+		schema.DevicePause.Row:
 		return true
 	}
 	return false

@@ -36,6 +36,7 @@ type process struct {
 
 	open      int  // connections
 	mayReturn bool // marsd has ended one of them
+	insists   bool // it was refused after the administrator had dismissed it
 }
 
 // processFile is the content of the file.
@@ -90,6 +91,10 @@ func (l *processes) admit(v validity, pid int, volume string) error {
 	if i := l.index(pid, volume); i >= 0 {
 		p := l.list[i]
 		if p.stale(v) {
+			if !p.insists && !p.awaited(v) {
+				p.insists = true
+				l.r.Wake()
+			}
 			return fmt.Errorf("process %d may have seen writes that are gone: restart it", pid)
 		}
 		p.open++
@@ -137,7 +142,7 @@ func (l *processes) update(v validity) {
 // names describes the processes without a connection: those that may return, and those that are refused.
 func (l *processes) names(v validity) (absent, refused []string) {
 	for _, p := range l.list {
-		switch name := fmt.Sprintf("%s (process %d)", p.Name, p.PID); {
+		switch name := p.String(); {
 		case !p.awaited(v) || p.ofSnapshot():
 		case !p.stale(v):
 			absent = append(absent, name)
@@ -148,8 +153,20 @@ func (l *processes) names(v validity) (absent, refused []string) {
 	return absent, refused
 }
 
+// insisting describes the dismissed processes that have tried to connect again, and were refused.
+func (l *processes) insisting(v validity) (names []string) {
+	for _, p := range l.list {
+		if p.insists && p.stale(v) {
+			names = append(names, p.String())
+		}
+	}
+	return names
+}
+
+func (p *process) String() string { return fmt.Sprintf("%s (process %d)", p.Name, p.PID) }
+
 // awaited reports whether the process has no connection, and the administrator has not dismissed it. A dismissed process
-// is neither counted nor reported, but it is still refused in another epoch.
+// is not counted, but it is still refused in another epoch. It is reported only if it tries to connect.
 func (p *process) awaited(v validity) bool { return p.open == 0 && p.Since >= v.admitted }
 
 func (p *process) stale(v validity) bool { return p.Epoch != v.epoch && !p.ofSnapshot() }

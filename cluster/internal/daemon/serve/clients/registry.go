@@ -109,7 +109,7 @@ func (g *Registry) Report(serves bool) {
 	g.noteRequests()
 	g.expirePromise()
 	g.recallLeases()
-	var absent, refused []string
+	var absent, refused, insisting []string
 	if serves {
 		records := g.addresses.records(v)
 		g.addresses.adopt(records)
@@ -117,10 +117,12 @@ func (g *Registry) Report(serves bool) {
 			g.noteIdle()
 		}
 		absent, refused = g.processes.names(v)
+		insisting = g.processes.insisting(v)
 		refused = append(refused, staleAddresses(v, records)...)
 	}
 	publish(owned.By(g.r, schema.AbsentClients.Of(g.r.Res, g.r.Node)), absent)
 	publish(owned.By(g.r, schema.RefusedClients.Of(g.r.Res, g.r.Node)), refused)
+	publish(owned.By(g.r, schema.ClientsToRestart.Of(g.r.Res, g.r.Node)), insisting)
 }
 
 // maxNamed is the number of clients that a link names.

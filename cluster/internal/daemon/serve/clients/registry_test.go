@@ -1,8 +1,12 @@
 package clients
 
 import (
+	"errors"
+	"os"
 	"testing"
 	"testing/synctest"
+
+	"mars/internal/format/schema"
 )
 
 func TestExcludeRefusesFormerClient(t *testing.T) {
@@ -26,6 +30,36 @@ func TestExcludeRefusesFormerClient(t *testing.T) {
 		admit()
 		if !admits("v") {
 			t.Error("the exclusion has not ended")
+		}
+	})
+}
+
+// After admit-clients a process of an earlier epoch stays refused for the volume that it had open. Once it tries to
+// connect, the links name it again.
+func TestDismissedProcessIsReported(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := play(t, "").registry
+		pid, volume := os.Getppid(), g.Volume("y")
+		reported := func() bool {
+			g.Report(true)
+			_, ok := schema.ClientsToRestart.Of(g.r.Res, g.r.Node).Lookup(g.r.Tree)
+			return ok
+		}
+		if err := volume.Admit(pid, ""); err != nil {
+			t.Fatal(err)
+		}
+		volume.Release(pid, "", true)
+		if err := errors.Join(g.NewEpoch(), g.r.Tree.Set(schema.AdmitClients.Of(g.r.Res).To(true))); err != nil {
+			t.Fatal(err)
+		}
+		if reported() {
+			t.Error("a dismissed process is reported although it has not returned")
+		}
+		if volume.Admit(pid, "") == nil {
+			t.Fatal("a process of an earlier epoch is admitted")
+		}
+		if !reported() {
+			t.Error("the refusal is not reported")
 		}
 	})
 }
