@@ -203,7 +203,7 @@ func (c *Copies) Doubt(log logfile.Name, size int64) {
 	delete(c.verified, log)
 }
 
-// Inherit records the lengths of all copies that exist at the start, without the ends that were never written.
+// Inherit records the lengths of all copies that exist at the start, without the ends that a crash has left incomplete.
 func (c *Copies) Inherit(chain *logfile.Chain) error {
 	list, err := chain.List()
 	if err != nil {
@@ -213,7 +213,7 @@ func (c *Copies) Inherit(chain *logfile.Chain) error {
 	readHistory := sync.OnceValue(c.r.History) // its cost grows with the number of logs
 	for _, l := range list {
 		if l.Name.Host != c.node {
-			durable := c.published(links, readHistory, l.Name)
+			durable := max(c.published(links, readHistory, l.Name), c.replayed(links, l))
 			c.cutUnwritten(chain, l, durable)
 		}
 	}
@@ -228,10 +228,22 @@ func (c *Copies) Inherit(chain *logfile.Chain) error {
 	return nil
 }
 
-// cutUnwritten removes the zeroes that a power failure has left at the end of a copy. Replay would stop at them with an
-// error, which prevents a failover if no other member can send that part again.
+// replayed returns how much of a copy replay has written to the disk, for which it has made that part durable first.
+func (c *Copies) replayed(s *symlinktree.Snapshot, l logfile.Info) int64 {
+	at := position.End(schema.Replay.Of(c.res, c.node).Get(s))
+	switch {
+	case l.Name == at.Log:
+		return at.Offset
+	case l.Name.Seq < at.Log.Seq:
+		return l.Size
+	}
+	return 0
+}
+
+// cutUnwritten ends a copy at its first invalid record after the durable length. A power failure leaves such records.
+// Replay would stop at them with an error, which prevents a failover if no other member can send that part again.
 func (c *Copies) cutUnwritten(chain *logfile.Chain, l logfile.Info, durable int64) {
-	end, err := logrecord.WrittenEnd(copyReader{chain, l.Name}, durable, l.Size)
+	end, err := logrecord.IntactEnd(copyReader{chain, l.Name}, l.Name, durable, l.Size)
 	if err == nil && end < l.Size {
 		err = chain.Truncate(l.Name, end)
 	}
@@ -239,7 +251,7 @@ func (c *Copies) cutUnwritten(chain *logfile.Chain, l logfile.Info, durable int6
 	case err != nil:
 		c.log.Warn("cannot check the end of the copy of a log", logkey.Log, l.Name.String(), logkey.Err, err)
 	case end < l.Size:
-		c.log.Info("removed the zeroes that a crash has left at the end of the copy of a log",
+		c.log.Info("removed the incomplete end that a crash has left in the copy of a log",
 			logkey.Log, l.Name.String(), "bytes", l.Size-end)
 	}
 }

@@ -116,8 +116,8 @@ func (s *sweep) failOverAfterCut(state *crashdisk.State, index int) (said string
 	return said, v.Err()
 }
 
-// TestFailoverWithUnwrittenEnd: a power failure can leave the new length of a log without its last blocks, which read as
-// zeroes. A failover needs no force for that, and keeps the flushed writes.
+// TestFailoverWithUnwrittenEnd: a power failure can leave the new length of a log without some of its last blocks, which
+// read as zeroes. A failover needs no force for that, and keeps the flushed writes.
 func TestFailoverWithUnwrittenEnd(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
@@ -128,7 +128,11 @@ func TestFailoverWithUnwrittenEnd(t *testing.T) {
 	rig.Settle(a, b)
 	a.Kill()
 	b.Kill()
-	rig.Tool(t, "truncate", "--no-create", "--size=+100001", filepath.Join(b.Root(), "resource-r0", "log-000000001-"+a.Name))
+	log := filepath.Join(b.Root(), "resource-r0", "log-000000001-"+a.Name)
+	growByZeroes := func() { rig.Tool(t, "truncate", "--no-create", "--size=+100001", log) }
+	growByZeroes()
+	rig.Tool(t, "dd", "if=/dev/urandom", "of="+log, "bs=4096", "count=1", "oflag=append", "conv=notrunc")
+	growByZeroes()
 	b.Start()
 	b.WaitView("is-attach", "1")
 	b.Adm("failover", "r0", "--yes")

@@ -8,42 +8,6 @@ import (
 	"io"
 )
 
-// WrittenEnd returns the length of a copy of a log without the zeroes at its end. A power failure leaves them if the file
-// system has stored the new size of the file, but not its last blocks. The copy is known to have been synced up to the
-// offset durable, so zeroes before that are damage, and count.
-func WrittenEnd(f io.ReaderAt, durable, size int64) (int64, error) {
-	const block = 4096
-	if size <= durable {
-		return size, nil
-	}
-	last, err := StartOfZeroes(f, durable, size, block)
-	if err != nil || last == size {
-		return last, err
-	}
-	end, err := RecordEnd(f, last, size)
-	if err != nil || end == last {
-		return end, err
-	}
-	if intact, err := endsWithRecord(f, end); err != nil || !intact {
-		return last, err // the zeroes begin within the digest
-	}
-	return end, nil
-}
-
-// endsWithRecord reports whether an intact record ends at an offset.
-func endsWithRecord(f io.ReaderAt, end int64) (bool, error) {
-	b := make([]byte, min(end, MaxTotal))
-	if _, err := f.ReadAt(b, end-int64(len(b))); err != nil && !errors.Is(err, io.EOF) {
-		return false, fmt.Errorf("read the last record of a log: %w", err)
-	}
-	for ; len(b) > Overhead; b = b[1:] {
-		if h := parseHeader(b); h.magic == StartMagic && h.total == len(b) && beginsWithRecord(b, Lenient) {
-			return true, nil
-		}
-	}
-	return false, nil
-}
-
 // StartOfZeroes returns the offset after the last byte other than zero between from and end; from if there is none. It
 // reads step bytes at a time.
 func StartOfZeroes(f io.ReaderAt, from, end int64, step int) (int64, error) {
