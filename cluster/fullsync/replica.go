@@ -46,6 +46,9 @@ type Syncer struct {
 
 // New returns a Syncer that stops when ctx ends.
 func New(ctx context.Context, r *local.Replica, slots *Slots, cfg Config) *Syncer {
+	if cfg.Expect == nil {
+		cfg.Expect = func(int64) {}
+	}
 	own := ownLinks{
 		running:  owned.By(r, schema.IsSyncing.Of(r.Res, r.Node)),
 		stopped:  owned.By(r, schema.CopyStopped.Of(r.Res, r.Node)),

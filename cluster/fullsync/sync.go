@@ -43,6 +43,8 @@ type Config struct {
 	GivenUp   func() bool                       // a part of a log was discarded: the disk may have writes of it that are in no log
 	// forgets what was discarded or declared about the old content of the disk, because all of it will be compared
 	ForgetDoubts func() error
+	// Expect gets the most bytes that a resync overwrites before it begins, and 0 after its copy. It may be nil.
+	Expect func(bytes int64)
 }
 
 // syncer runs the resyncs of one resource. Only the run goroutine of the resource may call its methods, unless they say
@@ -221,9 +223,11 @@ func (s *syncer) run(ctx context.Context, j *job, from *peer, restart bool) erro
 		return err
 	}
 	if only != nil {
+		s.cfg.Expect(only.Bytes())
 		s.log.Info("incremental sync starts: only what can differ is compared",
 			logkey.Peer, from.name, "from", in.Synced, "size", in.Size, "bytes", only.Bytes())
 	} else {
+		s.cfg.Expect(in.Size)
 		s.log.Info("full sync starts", logkey.Peer, from.name, "from", in.Synced, "size", in.Size)
 	}
 	if only == nil && in.Synced == 0 {
@@ -254,6 +258,7 @@ func (s *syncer) run(ctx context.Context, j *job, from *peer, restart bool) erro
 		}
 		return err
 	}
+	s.cfg.Expect(0)
 	s.log.Info("full sync done", logkey.Peer, from.name, "consistent-at", end.String())
 	return s.complete(ctx, p, end, in.Size)
 }

@@ -95,13 +95,15 @@ func TestManyResyncsShareSmallMars(t *testing.T) {
 	p.wantRoomForLogs()
 }
 
-// A resync that does not fit starts, and pauses at its budget. The logs keep their room, and another resync passes it.
+// Two resyncs that do not fit start, and pause at their budgets. The logs keep their room, and a small resync passes.
 func TestPausedResyncBlocksNobody(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
-	p := newResyncPair(t, map[string]int{"large": resyncMars, "small": resyncMars / 8})
+	p := newResyncPair(t, map[string]int{"large": resyncMars, "second": resyncMars, "small": resyncMars / 16})
 	p.outdate("large")
 	p.awaitWhy("large", "it has reached its budget")
+	p.outdate("second")
+	p.awaitWhy("second", "the resyncs of other resources have taken")
 
 	p.outdate("small")
 	p.awaitEqual("small")

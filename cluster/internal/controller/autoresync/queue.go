@@ -71,7 +71,7 @@ func (t turn) hasCome() bool {
 // left returns the space that remains when the advancing resyncs have taken all that they need. The largest of them
 // cannot take the part that the budget keeps for the others, however much it claims.
 func (t turn) left() int64 {
-	return max(0, t.room.Left-t.claimed, t.room.Beside-(t.claimed-t.largest))
+	return max(0, t.room.Left-t.claimed, t.room.Whole-t.claimed, t.room.Beside-(t.claimed-t.largest))
 }
 
 // queue orders the automatic resyncs of a node, the smallest first. It is rebuilt from the links after a restart.

@@ -89,3 +89,11 @@ func TestSmallResyncPassesHugeOne(t *testing.T) {
 	n.expect("large", 90, doNothing, "beyond the part that the huge one cannot take")
 	n.expect("small", 40, doResync, "within that part")
 }
+
+func TestSmallResyncPassesTwoPausedOnes(t *testing.T) {
+	n := newNode(t)
+	n.room = budget.Use{Free: 100, Resyncs: []int64{200, 100}}.Room()
+	n.queue.refresh(map[symlinktree.Resource]activity{"huge1": {pauses: true}, "huge2": {pauses: true}})
+	n.expect("large", 51, doNothing, "beyond half of the rest")
+	n.expect("small", 50, doResync, "within half of the rest")
+}

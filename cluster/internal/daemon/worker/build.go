@@ -110,6 +110,7 @@ func (w *Worker) buildDisk() {
 			return w.step.name == ""
 		}, Next: w.wakeQueuedSyncs,
 		CheckDisk: w.disk.CheckClosed, GivenUp: func() bool { return w.own.LastDiscarded() > 0 }, ForgetDoubts: w.forgetOldContent,
+		Expect: w.Snapshots.ExpectResync,
 	})
 	w.preResync = preresync.New(w.Local, preresync.Config{
 		Storage: w.Snapshots, Open: w.disk.OpenWithoutEngine, ErrOtherDisk: diskcheck.ErrOtherDisk,

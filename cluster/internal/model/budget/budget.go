@@ -6,9 +6,11 @@
 // # Guarantees
 //
 //   - One automatic resync takes at most half of the capacity, and all others together at most a quarter. The rest is
-//     always there for logs. A node with a single resource needs no such limit.
+//     for logs. A node with a single resource needs no such limit.
 //   - The resync that has taken most never waits for another one. So resyncs that fit alone cannot block each other.
 //   - A resync that has paused at its limit leaves a quarter to the others.
+//   - A resync that fits as a whole into half of what the others leave always proceeds. It can borrow from the part of
+//     the logs, because it gives that space back when it ends.
 package budget
 
 import (
@@ -38,6 +40,8 @@ type Room struct {
 	Left  int64 // what it can take beside the present ones
 	// Beside is what it can take even if another resync grows to Limit.
 	Beside int64
+	// Whole is the largest resync that proceeds although the present ones have used the budget up.
+	Whole int64
 }
 
 // resyncs returns the size of the largest pre-resync snapshot, and that of all together.
@@ -49,25 +53,40 @@ func (u Use) resyncs() (largest, all int64) {
 	return largest, all
 }
 
+// capacity returns the space that logs and resyncs share.
+func (u Use) capacity() int64 {
+	_, all := u.resyncs()
+	return max(0, u.Free+u.Logs+u.Yielding+all)
+}
+
 // limits returns how much the largest pre-resync snapshot can take, and how much all others can.
 func (u Use) limits() (largest, others int64) {
-	_, all := u.resyncs()
-	capacity := max(0, u.Free+u.Logs+u.Yielding+all)
+	capacity := u.capacity()
 	if !u.sparesLogs() {
 		return capacity, capacity / 4
 	}
 	return capacity / 2, capacity / 4
 }
 
+// halfOfRest returns half of what the other resyncs leave to one that is not the largest, and has the size held. The
+// largest counts with at least half of the capacity, because it can grow to that.
+func (u Use) halfOfRest(held int64) int64 {
+	largest, all := u.resyncs()
+	capacity := u.capacity()
+	others := max(largest, capacity/2) + all - largest - held
+	return (capacity - others) / 2
+}
+
 // CheckGrowth returns why a pre-resync snapshot, which is one of u.Resyncs and has the size held, must not grow by so
-// many bytes.
-func (u Use) CheckGrowth(held, bytes int64) error {
+// many bytes. needs is the most that its whole resync overwrites.
+func (u Use) CheckGrowth(held, bytes, needs int64) error {
 	largest, all := u.resyncs()
 	limit, othersLimit := u.limits()
+	fitsWhole := max(needs, held+bytes) <= u.halfOfRest(held)
 	switch {
 	case held+bytes > limit && u.sparesLogs():
 		return fmt.Errorf("it has reached its budget of %s, because the logs of other resources need the rest", wording.SizeText(limit))
-	case held < largest && all-largest+bytes > othersLimit:
+	case held < largest && all-largest+bytes > othersLimit && !fitsWhole:
 		return fmt.Errorf("the resyncs of other resources have taken %s of the budget", wording.SizeText(all-held))
 	}
 	return nil
@@ -79,5 +98,6 @@ func (u Use) Room() Room {
 	limit, othersLimit := u.limits()
 	left := min(u.Free, limit, limit+othersLimit-all)
 	beside := min(u.Free, othersLimit-(all-largest))
-	return Room{Limit: limit, Left: max(0, left), Beside: max(0, beside)}
+	whole := min(u.Free, u.halfOfRest(0))
+	return Room{Limit: limit, Left: max(0, left), Beside: max(0, beside), Whole: max(0, whole)}
 }

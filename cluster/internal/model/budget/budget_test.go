@@ -9,6 +9,9 @@ import (
 	"mars/internal/testkit/testutil"
 )
 
+// huge is the need of a resync that does not fit as a whole.
+const huge = 1000
+
 func TestCheckGrowth(t *testing.T) {
 	for name, c := range map[string]struct {
 		use  Use // the first resync grows
@@ -23,11 +26,32 @@ func TestCheckGrowth(t *testing.T) {
 		"a file system without logs":   {Use{Free: 40, Resyncs: []int64{0, 60}, Separate: true}, 25},
 	} {
 		held := c.use.Resyncs[0]
-		if err := c.use.CheckGrowth(held, c.most); err != nil {
+		if err := c.use.CheckGrowth(held, c.most, huge); err != nil {
 			t.Errorf("%s: %d bytes are refused: %v", name, c.most, err)
 		}
-		if c.use.CheckGrowth(held, c.most+1) == nil {
+		if c.use.CheckGrowth(held, c.most+1, huge) == nil {
 			t.Errorf("%s: more than %d bytes are granted", name, c.most)
+		}
+	}
+}
+
+// Two paused resyncs have used the budget up. A third one proceeds only while it fits as a whole into half of the rest.
+func TestResyncThatFitsPassesPausedOnes(t *testing.T) {
+	if room := (Use{Free: 100, Resyncs: []int64{200, 100}}).Room(); room.Left != 0 || room.Whole != 50 {
+		t.Errorf("the room is %+v, want only 50 bytes for a whole resync", room)
+	}
+	for name, c := range map[string]struct {
+		held, needs int64
+		grows       bool
+	}{
+		"its first byte":                 {0, 50, true},
+		"its last byte":                  {49, 50, true},
+		"replay has overwritten more":    {50, 50, false},
+		"it would pause before it ended": {0, 51, false},
+	} {
+		use := Use{Free: 100 - c.held, Resyncs: []int64{200, 100, c.held}}
+		if err := use.CheckGrowth(c.held, 1, c.needs); (err == nil) != c.grows {
+			t.Errorf("%s: %v, want growth: %v", name, err, c.grows)
 		}
 	}
 }
@@ -44,7 +68,7 @@ func TestResyncsNeverBlockEachOther(t *testing.T) {
 		}
 		for len(needs) > 0 {
 			order := rng.Perm(len(needs))
-			at := slices.IndexFunc(order, func(i int) bool { return use.CheckGrowth(use.Resyncs[i], 1) == nil })
+			at := slices.IndexFunc(order, func(i int) bool { return use.CheckGrowth(use.Resyncs[i], 1, huge) == nil })
 			if at < 0 {
 				t.Fatalf("seed %d: all resyncs pause at %v", seed, use.Resyncs)
 			}
@@ -77,14 +101,14 @@ func TestBudgetMutants(t *testing.T) {
 
 func TestOnlyResourceHasNoLimit(t *testing.T) {
 	use := Use{Free: 10, Resyncs: []int64{90}, Alone: true}
-	if err := use.CheckGrowth(90, 10); err != nil {
+	if err := use.CheckGrowth(90, 10, huge); err != nil {
 		t.Errorf("the resync of the only resource pauses: %v", err)
 	}
 }
 
 func TestRoom(t *testing.T) {
 	use := Use{Free: 60, Resyncs: []int64{30, 10}}
-	if got, want := use.Room(), (Room{Limit: 50, Left: 35, Beside: 15}); got != want {
+	if got, want := use.Room(), (Room{Limit: 50, Left: 35, Beside: 15, Whole: 20}); got != want {
 		t.Errorf("the room is %+v, want %+v", got, want)
 	}
 }

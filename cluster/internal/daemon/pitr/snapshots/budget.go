@@ -18,7 +18,7 @@ type User struct {
 func (r *Room) ResyncRoom() budget.Room {
 	use, known := r.measure()
 	if !known {
-		return budget.Room{Limit: math.MaxInt64, Left: math.MaxInt64, Beside: math.MaxInt64}
+		return budget.Room{Limit: math.MaxInt64, Left: math.MaxInt64, Beside: math.MaxInt64, Whole: math.MaxInt64}
 	}
 	return use.Room()
 }
@@ -32,13 +32,16 @@ func (r *Room) Yielding() int64 {
 	return use.Yielding
 }
 
+// ExpectResync tells the budget how many bytes the resync overwrites at most; 0 after it has copied everything.
+func (st *Storage) ExpectResync(bytes int64) { st.resyncBytes.Store(bytes) }
+
 // checkBudget returns why the pre-resync snapshot of an automatic resync must not grow by so many bytes.
 func (st *Storage) checkBudget(bytes int64) error {
 	use, known := st.room.measure()
 	if !known {
 		return nil
 	}
-	return use.CheckGrowth(st.preResyncBytes(), bytes)
+	return use.CheckGrowth(st.preResyncBytes(), bytes, st.resyncBytes.Load())
 }
 
 // measure returns the use of the file system that gets new snapshots. It takes no lock of a store, because each of them

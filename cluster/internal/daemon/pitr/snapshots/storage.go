@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"sync/atomic"
 
 	"mars/cluster/internal/model/branch"
 	"mars/cluster/internal/model/buildtag"
@@ -24,6 +25,8 @@ type Storage struct {
 	r    *local.Replica
 	dir  string // for the data; "": the directory of the resource
 	room *Room
+
+	resyncBytes atomic.Int64 // see ExpectResync
 }
 
 // OpenStorage opens the store. It completes cfg with what follows from r and room.
