@@ -38,7 +38,7 @@ var AbsenceConditions = []Row{
 			"marsadm invalidate {res} there starts the resync now",
 		"", ""},
 	{"kept-state-full", Critical, "",
-		"{member} has paused its automatic resync, because its pre-resync snapshot cannot grow: {cause}",
+		"{member} has paused its resync, because its pre-resync snapshot cannot grow: {cause}",
 		"the resync continues when you free space on {member}; at its budget, enlarge the file system instead. " +
 			"The action continues it now, which can destroy the snapshots there, including the pre-resync snapshot",
 		"marsadm resume-sync {res}", "{member}"},

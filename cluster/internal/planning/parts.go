@@ -32,7 +32,7 @@ type PartFacts struct {
 	Requests        *RequestFacts         // nil: unknown
 	SyncMode        *SyncModeFacts        // nil: unknown
 
-	// PreResyncLacksRoom tells why an automatic resync must not overwrite more of its pre-resync snapshot; empty if it
+	// PreResyncLacksRoom tells why a resync must not overwrite more of its pre-resync snapshot; empty if it
 	// may.
 	PreResyncLacksRoom string
 

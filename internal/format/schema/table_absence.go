@@ -7,10 +7,17 @@ var (
 			"Up to version 0.7, a missing link means off")
 	Trailing = ofMember("resource-R/actual-H/trailing", jsonType[TrailingMembers]("JSON object"), marsd, Ours,
 		"what H has found about the members that are far behind it; since version 0.6")
-	SpareKeptState = ofMember("resource-R/todo-H/spare-kept-state", onOff, marsdAnd("invalidate, resume-sync"), Ours,
-		"1: marsd has started the last resync of H, which therefore pauses instead of dropping the pre-resync snapshot; since version 0.6")
+	SpareKeptState = ofMember("resource-R/todo-H/spare-kept-state", setting, marsdAnd("invalidate, resume-sync"), Ours,
+		"unless 0 or missing, the resync of H pauses instead of dropping the pre-resync snapshot. 1: marsd has started it; "+
+			"since version 0.6. 2: `invalidate` has; since version 0.8")
 	ResyncQueued = ofMember("resource-R/actual-H/resync-queued", jsonType[QueuedResync]("JSON object"), marsd, Ours,
 		"the automatic resync of H waits for those of other resources; since version 0.7")
+)
+
+// The values of SpareKeptState, which tell who has started the resync.
+const (
+	SparedByMarsd   int64 = 1
+	SparedByCommand int64 = 2
 )
 
 // QueuedResync tells for how much space an automatic resync waits. The amounts are rounded bytes.

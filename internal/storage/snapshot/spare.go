@@ -2,7 +2,7 @@ package snapshot
 
 import "errors"
 
-// An automatic resync spares the pre-resync snapshot: it pauses where a manual resync would drop snapshots for lack of
+// A resync that spares the pre-resync snapshot pauses where any other writer would drop snapshots for lack of
 // space. Only base snapshots and restore points that are older than all other snapshots still give their space back.
 // Writeback can use the reserve, as in a protected Store.
 

@@ -32,8 +32,8 @@ func dataVerbs() []verb {
 			"the whole disk. Use --full to compare the whole disk after you have replaced it, or if another program has " +
 			"written to it. Use --skip-log when marsadm why advises it. The resync runs in the background, and --watch " +
 			"follows it. Meanwhile a replica that was consistent keeps a pre-resync snapshot and its other snapshots, " +
-			"if space allows, so failover --force still works if the primary is lost. With all, a healthy replica needs " +
-			"consent.",
+			"so failover --force still works if the primary is lost. If they lack space, the resync pauses until you " +
+			"make room or run resume-sync. With all, a healthy replica needs consent.",
 		example: "marsadm invalidate r0",
 		options: uses(optFull, optSkipLog, watchCopy),
 		res:     oneRes, each: invalidate,

@@ -20,7 +20,7 @@ const aboutSwitches = "The switch persists across restarts. The command with -gl
 	"command and the one with -local set it only here. pause-replay returns when the local disk is at one log " +
 	"position, or at once with --no-wait."
 
-const aboutResumeSync = " An automatic resync that has paused for lack of space also continues. That can drop the " +
+const aboutResumeSync = " A resync that has paused for lack of space also continues. That can drop the " +
 	"snapshots and the pre-resync snapshot of its member."
 
 func switchVerbs() []verb {

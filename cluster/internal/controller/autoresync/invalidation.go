@@ -92,7 +92,7 @@ func (x *resyncer) isPromoted() bool {
 func (x *resyncer) close(spare bool) error {
 	batch := change.Mkdirs(schema.MemberLocalDir.Of(x.res, x.node))
 	if link := schema.SpareKeptState.Of(x.res, x.node); spare {
-		batch = append(batch, change.Set(link.To(true)))
+		batch = append(batch, change.Set(link.To(schema.SparedByMarsd)))
 	} else {
 		batch = append(batch, rules.DeleteAll(x.Tree, link.Path)...)
 	}

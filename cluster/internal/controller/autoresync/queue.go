@@ -20,8 +20,8 @@ import (
 // activity is what the replica of a resource does, as far as it concerns the resyncs of other resources.
 type activity struct {
 	copies bool // an initial sync or a resync runs
-	grows  bool // an automatic resync advances, and its pre-resync snapshot grows
-	pauses bool // an automatic resync has paused, and holds its space
+	grows  bool // a resync within the budget advances, and its pre-resync snapshot grows
+	pauses bool // such a resync has paused, and holds its space
 }
 
 // activityOf reads the activity of the replica on this node. A resync that waits for an administrator or for its
@@ -30,7 +30,7 @@ func activityOf(c *status.Context) activity {
 	t, r := c.Tree, c.Resource()
 	a := activity{copies: schema.IsSyncing.Of(r, c.Node).Get(t)}
 	state := member.Read(t, r, c.Node)
-	if !schema.SpareKeptState.Of(r, c.Node).Get(t) || state.Synced() {
+	if !absence.SparesSnapshot(t, r, c.Node) || state.Synced() {
 		return a
 	}
 	a.pauses = absence.SyncPauses(t, r, c.Node)
@@ -46,10 +46,10 @@ type turn struct {
 	needs   int64 // of its pre-resync snapshot
 	first   bool  // no other copy is before it in the queue
 	copying int   // the other resources that resync, or are about to
-	growing int   // the automatic resyncs that advance
+	growing int   // the resyncs within the budget that advance
 	claimed int64 // what those need
 	largest int64 // the highest of these claims
-	paused  int   // the automatic resyncs that wait for space
+	paused  int   // those that wait for space
 	room    budget.Room
 }
 
@@ -113,7 +113,7 @@ func (q *queue) wait(r symlinktree.Resource, needs int64, room budget.Room) turn
 		}
 		if a.grows {
 			t.growing++
-			claim := cmp.Or(q.started[other], room.Limit) // an earlier marsd has known the amount
+			claim := cmp.Or(q.started[other], room.Limit) // unknown after a restart, and for a manual resync
 			t.claimed += claim
 			t.largest = max(t.largest, claim)
 		}

@@ -45,7 +45,12 @@ func StaysBehind(t schema.Getter, r symlinktree.Resource, member string) bool {
 	return schema.Protected.Of(r, member).Get(t) || schema.ReplayDelay.Of(r, member).Get(t) > 0
 }
 
-// SyncPauses reports whether the automatic resync of a member waits for space for its pre-resync snapshot.
+// SparesSnapshot reports whether the resync of a member pauses rather than drop its pre-resync snapshot for lack of space.
+func SparesSnapshot(t schema.Getter, r symlinktree.Resource, member string) bool {
+	return schema.SpareKeptState.Of(r, member).Get(t) != 0
+}
+
+// SyncPauses reports whether the resync of a member waits for space for its pre-resync snapshot.
 func SyncPauses(t schema.Getter, r symlinktree.Resource, member string) bool {
 	return message.Of(r, member).Get(t, message.KeyPreResyncSnapshot).Text != ""
 }

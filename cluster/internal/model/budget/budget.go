@@ -1,11 +1,11 @@
 // Package budget divides the file system of the logs between its users on one node.
 //
 // Snapshots and recovery windows can take what is free, because they give it back when logs need it. The pre-resync
-// snapshot of an automatic resync gives nothing back, so it is limited in advance.
+// snapshot of a resync gives nothing back, so it is limited in advance.
 //
 // # Guarantees
 //
-//   - One automatic resync takes at most half of the capacity, and all others together at most a quarter. The rest is
+//   - One resync takes at most half of the capacity, and all others together at most a quarter. The rest is
 //     for logs. A node with a single resource needs no such limit.
 //   - The resync that has taken most never waits for another one. So resyncs that fit alone cannot block each other.
 //   - A resync that has paused at its limit leaves a quarter to the others.
@@ -24,7 +24,7 @@ type Use struct {
 	Free     int64   // beyond the reserve that all snapshots have to leave; negative if that is in use
 	Logs     int64   // of all resources
 	Yielding int64   // snapshots and recovery windows that are dropped when space is short
-	Resyncs  []int64 // the pre-resync snapshot of each automatic resync
+	Resyncs  []int64 // the pre-resync snapshot of each resync that pauses for it
 	// Separate is set for a file system without logs, on which one resync can take the part of the logs, too.
 	Separate bool
 	// Alone is set on a node with a single resource. Its resync can harm no other one, so it can take all, too.

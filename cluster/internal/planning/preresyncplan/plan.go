@@ -65,7 +65,7 @@ func PausesSync(d *planning.Decision) (paused bool) {
 		return false
 	}
 	d.Explain(message.KeyPreResyncSnapshot, message.Other.With(message.Cause, cause),
-		"the automatic resync of %s on %s pauses to keep its pre-resync snapshot: %s; free space there, or run marsadm resume-sync %s",
+		"the resync of %s on %s pauses to keep its pre-resync snapshot: %s; free space there, or run marsadm resume-sync %s",
 		d.Res, d.Facts.Node, cause, d.Res)
 	d.StopSync()
 	d.StopFetch()

@@ -27,7 +27,7 @@ func SetAutoResync(s *control.Session, on bool) error {
 	return s.Apply([]change.Op{change.Set(schema.AutoResync.Of(s.Res).To(on))})
 }
 
-// stopSparing lets the automatic resyncs of the session's host, or of all members, continue even if that deletes their
+// stopSparing lets the paused resyncs of the session's host, or of all members, continue even if that deletes their
 // pre-resync snapshots.
 func stopSparing(s *control.Session, global bool) error {
 	hosts := []string{s.Host}

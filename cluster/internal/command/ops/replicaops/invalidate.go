@@ -362,8 +362,8 @@ func (u Unattended) invalidateOnce(ctx context.Context, s *control.Session, x re
 	if err != nil {
 		return false, err
 	}
-	if u.Close == nil { // a resync that an administrator has requested does not pause
-		start = append(start, rules.DeleteAll(s.Tree, schema.SpareKeptState.Of(s.Res, s.Host).Path)...)
+	if u.Close == nil { // marsd sets the link itself when it closes the disk
+		start = append(start, planSparing(s)...)
 	}
 	start = append(start, rules.PlanCopyAsIs(s.Tree, s.Res, s.Host, full)...)
 	discard := replicarules.PlanDiscardReplica(s.Tree.Snapshot(), s.Res, s.Host, src)

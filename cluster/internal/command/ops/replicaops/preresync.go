@@ -45,6 +45,15 @@ func (u Unattended) keepState(ctx context.Context, s *control.Session) error {
 	return confirmFateOfRecoveryWindow(s, kept, own.Reads(next))
 }
 
+// planSparing makes the resync pause before it would drop the pre-resync snapshot, if the replica has one.
+func planSparing(s *control.Session) []change.Op {
+	link := schema.SpareKeptState.Of(s.Res, s.Host)
+	if !buildtag.PreResyncSnapshot(s.Tree, s.Res, s.Host).Restorable() {
+		return rules.DeleteAll(s.Tree, link.Path)
+	}
+	return []change.Op{change.Set(link.To(schema.SparedByCommand))}
+}
+
 // orderKeep waits until marsd has taken the pre-resync snapshot, or has published why it cannot.
 func orderKeep(ctx context.Context, s *control.Session) error {
 	order := schema.KeptStateOrder.Of(s.Res, s.Host)

@@ -180,7 +180,7 @@ func checkOthersSynced(t status.Tree, in PrimaryInput, old string) error {
 // administrator has asked for. Before version 0.7 either would become a comparison of the whole disk.
 func yieldsToHandover(t status.Tree, r symlinktree.Resource, host string) bool {
 	incremental := schema.Resync.Of(r, host).Exists(t)
-	automatic := schema.SpareKeptState.Of(r, host).Get(t)
+	automatic := schema.SpareKeptState.Of(r, host).Is(t, schema.SparedByMarsd)
 	return buildtag.Has(t, host, buildtag.Level07) && (incremental || automatic)
 }
 

@@ -35,7 +35,7 @@ func (r *Room) Yielding() int64 {
 // ExpectResync tells the budget how many bytes the resync overwrites at most; 0 after it has copied everything.
 func (st *Storage) ExpectResync(bytes int64) { st.resyncBytes.Store(bytes) }
 
-// checkBudget returns why the pre-resync snapshot of an automatic resync must not grow by so many bytes.
+// checkBudget returns why the pre-resync snapshot of a resync must not grow by so many bytes.
 func (st *Storage) checkBudget(bytes int64) error {
 	use, known := st.room.measure()
 	if !known {

@@ -19,7 +19,7 @@ type Room struct {
 	FS   vfs.FS
 	Root string // the directory of the tree and the logs
 	Dir  string // the directory of the data of new snapshots; "": Root
-	// Users returns the resources of the node; without it, automatic resyncs have no budget.
+	// Users returns the resources of the node; without it, resyncs have no budget.
 	Users func() []User
 	// Reserve returns how many bytes snapshots have to leave free in a file system of that size.
 	Reserve func(total int64, hasLogs bool) int64

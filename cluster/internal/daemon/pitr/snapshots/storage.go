@@ -6,6 +6,7 @@ import (
 	"errors"
 	"sync/atomic"
 
+	"mars/cluster/internal/model/absence"
 	"mars/cluster/internal/model/branch"
 	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/member"
@@ -43,9 +44,9 @@ func OpenStorage(r *local.Replica, room *Room, cfg snapshot.Config) *Storage {
 	return st
 }
 
-// sparesPreResyncSnapshot reports whether marsd has begun the last resync by itself.
+// sparesPreResyncSnapshot reports whether the resync pauses when its pre-resync snapshot lacks space.
 func (st *Storage) sparesPreResyncSnapshot() bool {
-	return schema.SpareKeptState.Of(st.r.Res, st.r.Node).Get(st.r.Tree)
+	return absence.SparesSnapshot(st.r.Tree, st.r.Res, st.r.Node)
 }
 
 // CheckRoom returns why the snapshots must not grow by so many bytes, and the logs by so many.
