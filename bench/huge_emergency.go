@@ -52,8 +52,8 @@ func (r *hugeRun) comparedAfter(ctx context.Context, bin string, end func(*marsN
 	defer r.kill(b)
 	a.Args, b.Secret = []string{"--emergency-hold=1s"}, a.Secret
 	filler := filepath.Join(a.Root(), "filler")
-	if err := inOrder(ctx, a.create, func(ctx context.Context) error { return b.follow(ctx, a) },
-		a.writeScattered(1, smallBlock, 1), b.reaches(a),
+	if err := inOrder(ctx, a.create, a.command("set-auto-resync", "r0", "off"),
+		func(ctx context.Context) error { return b.follow(ctx, a) }, a.writeScattered(1, smallBlock, 1), b.reaches(a),
 		func(context.Context) error { return fillFileSystem(filler) }, a.shows("is-emergency", "1"),
 		func(ctx context.Context) error { return a.Scatter(ctx, "r0", emergencyWrites, smallBlock, 2) }); err != nil {
 		return 0, err

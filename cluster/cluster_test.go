@@ -228,7 +228,8 @@ func (n *testNode) makeDisk(fill byte) {
 	}
 }
 
-// create writes the links of marsadm create-resource, and join those of join-resource.
+// create writes the links of marsadm create-resource, and join those of join-resource. It also turns auto-resync off,
+// because the tests invalidate a replica by its links.
 func (n *testNode) create(r string) {
 	d := "resource-" + r + "/"
 	h := n.name
@@ -237,7 +238,7 @@ func (n *testNode) create(r string) {
 		d+"primary", h, d+"syncstatus-"+h, fmt.Sprint(size), d+"replay-"+h, "log-000000001-"+h+",0,0",
 		d+"version-000000000-"+h, symlinktree.ZeroDigest+",log-000000000-"+h+",0:",
 		d+"version-000000001-"+h, symlinktree.ZeroDigest+",log-000000001-"+h+",0:"+symlinktree.ZeroDigest+",log-000000000-"+h+",0",
-		d+"maxnr", "1")
+		d+"maxnr", "1", d+"defaults/auto-resync", "0")
 	f, err := os.OpenFile(filepath.Join(n.cfg.Root, d+"log-000000001-"+h), os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {
 		n.t.Fatal(err)

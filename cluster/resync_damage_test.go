@@ -7,6 +7,7 @@ import (
 
 	"mars/cluster/internal/model/pool"
 	"mars/internal/format/schema"
+	"mars/symlinktree"
 )
 
 // While b is away, a bit flips in a record that only a has, and that its disk has long had.
@@ -16,7 +17,9 @@ func TestOneDamagedRecordStopsNoReturningReplica(t *testing.T) {
 		runInFakeTime(t, fmt.Sprintf("%+v", c), func(t *testing.T) {
 			a, b, dev := filledPair(t)
 			defer dev.Close()
-			a.put(schema.AutoResync.Of("r0").To(c.automatic))
+			if c.automatic { // that is the default
+				a.edit(func(tr *symlinktree.Tree) error { return tr.Delete(schema.AutoResync.Of("r0").Path) })
+			}
 			b.await("is in sync", func() bool { return b.get(d0+"replay-b") == a.logEnd().String()+",0" && settled(a, b, "r0") })
 			a.rotateLog(2)
 			b.awaitLink(d0+"replay-b", log(2, "a").String()+",0,0")

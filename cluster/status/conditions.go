@@ -216,11 +216,11 @@ var replicationConditions = []finding.Row{
 	{"before-gap", Critical, "disk",
 		"{behind} needs a resync: its copy ends at {position}, and later writes of {writer} are in no log (after " +
 			"emergency mode, a discarded log end or a change of disks)",
-		"{behind} gets no new data, but its copy is consistent. The action starts the resync",
+		"{behind} gets no new data, but its copy is consistent. The action starts the resync, if auto-resync does not",
 		"marsadm invalidate {res}", "{behind}"},
 	{"emergency", Critical, "disk", "{writer} is in emergency mode: {reason}",
 		"{writer} logs nothing, and the other members get no new data{use}. " +
-			"When emergency mode has ended, resync each of them: marsadm invalidate {res}",
+			"When emergency mode has ended, they resync automatically. If auto-resync is off, resync each of them: marsadm invalidate {res}",
 		"{command}", "{at}"},
 	{"log-refused", Critical, "disk", "replay on {host} has refused a log: {text}",
 		"the disk of {host} is unchanged and gets no new data. The action resyncs it from the primary {primary}",
@@ -379,7 +379,7 @@ var replicationConditions = []finding.Row{
 	{"replica-before-gap", Critical, "",
 		"the replica on {member} needs a resync: later writes of {host} are in no log (after emergency mode, a " +
 			"discarded log end or a change of disks)",
-		"{member} gets no new data. The action starts the resync",
+		"{member} gets no new data. The action starts the resync, if auto-resync does not",
 		"marsadm invalidate {res}", "{member}"},
 	{"replica-unusable", Critical, "", "the replica on {member} has an error: {state}",
 		"{member} cannot be promoted. The action shows the cause and the repair",

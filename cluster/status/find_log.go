@@ -52,7 +52,8 @@ const LogStopLevel = 4
 // EmergencyMessage returns the message that marsd of host publishes in emergency mode.
 func EmergencyMessage(res, host, cause string) string {
 	return res + " on " + host + " goes on without a log: " + cause +
-		"; secondaries stay at an old state until emergency mode has ended and you resync each of them: marsadm invalidate " + res
+		"; secondaries stay at an old state until emergency mode has ended and they have resynced; " +
+		"if auto-resync is off, resync each of them: marsadm invalidate " + res
 }
 
 // emergencyOn reports why host is in emergency mode, and how to end it.

@@ -17,6 +17,7 @@ func TestAdviceAfterAbsence(t *testing.T) {
 	t.Parallel()
 	x := rig.NewAbsence(t, nil)
 	a, b, c := x.A, x.B, x.C
+	a.ResyncByHand()
 	c.Adm("down", "r0")
 	x.Overwrite(a, 3*rig.AbsenceMars/2, b)
 	a.Kill()
@@ -45,7 +46,6 @@ func TestReturnWithoutCommand(t *testing.T) {
 	const large = 4 * rig.AbsenceMars
 	x := rig.NewAbsence(t, nil, rig.WithMars(large, rig.AbsenceMars, rig.AbsenceMars))
 	a, b, c := x.A, x.B, x.C
-	a.Adm("set-auto-resync", "r0", "on")
 	x.Overwrite(a, rig.AbsenceHot, c)
 	before := c.TakeSnapshot("before")
 	c.Kill()
@@ -71,7 +71,6 @@ func TestAdvicePreResyncSnapshotFull(t *testing.T) {
 	paused := func(t *testing.T) (x *rig.Absence, kept []byte, foreign *rig.Fill) {
 		t.Parallel()
 		x = rig.NewAbsence(t, nil)
-		x.A.Adm("set-auto-resync", "r0", "on")
 		x.Change(x.A, 16*rig.MiB, 12*rig.MiB) // zeroes would take no space
 		x.Overwrite(x.A, rig.AbsenceHot, x.B, x.C)
 		rig.OnlyOneLog(x.C)

@@ -72,6 +72,7 @@ func advisedPair(t *testing.T, size int, args ...string) (c *rig.Cluster, a, b *
 	a, b = c.Nodes[0], c.Nodes[1]
 	c.ServeWeb()
 	rig.Replicate(a, b, size)
+	a.ResyncByHand()
 	return c, a, b
 }
 

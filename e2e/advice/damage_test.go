@@ -17,6 +17,7 @@ func TestAdviceBesideAbsentCopy(t *testing.T) {
 	t.Parallel()
 	x := rig.NewAbsence(t, nil, rig.WithMars())
 	a, b, c := x.A, x.B, x.C
+	a.ResyncByHand()
 	rig.Settle(a, b)
 	b.PauseFetch()
 	at, err := symlinktree.ParseReplay(b.Res("replay-" + b.Name))

@@ -29,6 +29,7 @@ func TestAdviceOutdatedCopy(t *testing.T) {
 	a, b := cl.Nodes[0], cl.Nodes[1]
 	a.Adm("create-resource", "r0", "--size=1M", "--on=hosta,hostb")
 	a.Adm("add-volume", "r0", "wal", "--size=1M")
+	a.ResyncByHand() // --replace-after overrides that
 	for i, tt := range []struct {
 		condition string
 		meanwhile []string

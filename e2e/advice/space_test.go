@@ -17,6 +17,7 @@ func TestAdviceSpace(t *testing.T) {
 	a, b := c.Nodes[0], c.Nodes[1]
 	c.ServeWeb()
 	rig.Replicate(a, b, 16*rig.MiB)
+	a.ResyncByHand()
 	// fills writes a file that leaves the given number of free bytes. It is removed when the advice is to look for it.
 	fills := func(n *rig.Node, left int64) {
 		f := &rig.Fill{N: n}

@@ -149,6 +149,7 @@ func TestSnapshotEmergency(t *testing.T) {
 	a.Args = append(a.Args, "--snapshot-dir", mkdir(t, a.Path("snapshots")))
 	a.Start()
 	_, disks := rig.Replicate(a, b, size)
+	a.ResyncByHand()
 	old := a.OverwriteAll(size, 'A')
 	rig.Settle(a, b)
 	failed := map[*rig.Node]func(){}

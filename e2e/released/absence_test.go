@@ -19,7 +19,6 @@ func TestReleasedAbsence(t *testing.T) {
 		t.Parallel()
 		x := rig.NewAbsence(t, func(x *rig.Absence) { x.B.Bin = old },
 			rig.WithMars(4*rig.AbsenceMars, rig.AbsenceMars, rig.AbsenceMars))
-		x.A.Adm("set-auto-resync", "r0", "on")
 		x.C.Adm("down", "r0")
 		x.Overwrite(x.A, written, x.B)
 		x.B.Primary()

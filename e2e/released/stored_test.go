@@ -41,6 +41,7 @@ func TestReleasedResync(t *testing.T) {
 				install(n, release)
 			}
 		})
+		x.A.ResyncByHand()
 		for _, next := range []string{current, release} {
 			x.C.Adm("down", "r0")
 			x.Overwrite(x.A, 3*rig.AbsenceMars/2, x.B)

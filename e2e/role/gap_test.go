@@ -33,6 +33,7 @@ func TestGapKeepsNoLogs(t *testing.T) {
 	c := rig.NewCluster(t, 2, rig.WithArgs(append([]string{"--emergency-hold", "500ms"}, rig.FastArgs...)...))
 	a, b := c.Nodes[0], c.Nodes[1]
 	w := scenario.NewWorld(t, c, 2*rig.MiB)
+	a.ResyncByHand()
 	w.Start(a)
 	w.More(a, 20)
 	a.Adm("set-emergency-limit", "r0", "100")

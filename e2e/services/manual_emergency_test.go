@@ -46,6 +46,7 @@ func TestEmergencyPage(t *testing.T) {
 	diskB := b.Disk("disk", size)
 	a.CreateResource(sick.Path)
 	b.JoinResource(diskB)
+	a.ResyncByHand() // the page has a step for that case
 	steps := emergencySteps(t)
 	// both makes b primary by force while a client has the device of a open. Each side has a write that the other one
 	// lacks.

@@ -73,6 +73,7 @@ func TestFullLogSpace(t *testing.T) {
 	c := rig.NewCluster(t, 2, rig.WithNetwork(), rig.WithArgs(args...), rig.WithMars(mars, 0))
 	a, b := c.Nodes[0], c.Nodes[1]
 	w := scenario.NewWorld(t, c, 8*rig.MiB)
+	a.ResyncByHand()
 	w.Gate.Rate = 3e6
 	foreign := &rig.Fill{N: a}
 	foreign.Set(1 * rig.MiB)
@@ -181,6 +182,7 @@ func TestForeignFileInLogSpace(t *testing.T) {
 	c := rig.NewCluster(t, 2, rig.WithArgs(args...), rig.WithMars(mars, 0))
 	a, b := c.Nodes[0], c.Nodes[1]
 	w := scenario.NewWorld(t, c, 4*rig.MiB)
+	a.ResyncByHand()
 	w.Gate.Rate = 1e6
 	foreign := &rig.Fill{N: a}
 	t.Cleanup(func() { os.Remove(foreign.Path()) })

@@ -23,7 +23,6 @@ func newResyncPair(t *testing.T, sizes map[string]int) resyncPair {
 	p := resyncPair{c.Nodes[0], c.Nodes[1], sizes}
 	for r, size := range sizes {
 		p.a.Adm("create-resource", r, p.a.RandomDisk(r, int64(size)))
-		p.a.Adm("set-auto-resync", r, "on")
 		p.b.Adm("join-resource", r, p.b.Disk(r, int64(size)))
 	}
 	for r := range sizes {

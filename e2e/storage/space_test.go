@@ -52,6 +52,7 @@ func TestEmergencyLimits(t *testing.T) {
 		images[r] = make([]byte, size)
 		a.Adm("create-resource", r, a.Disk(r, size))
 		a.Adm("set-emergency-limit", r, strconv.Itoa(limits[i]))
+		a.Adm("set-auto-resync", r, "off")
 		a.Adm("wait-resource", r, "is-device")
 		b.Adm("join-resource", r, b.Disk(r, size))
 	}

@@ -27,6 +27,7 @@ func TestSyncAfterEmergencyOfTerabytes(t *testing.T) {
 			c := rig.NewCluster(t, 2, rig.WithArgs(rig.FastArgs...), rig.WithArgs("--emergency-hold=100ms"))
 			a, b := c.Nodes[0], c.Nodes[1]
 			a.CreateResource(a.Disk("r0", size))
+			a.ResyncByHand()
 			a.WriteScattered(1, 1)
 			b.JoinResource(b.Disk("r0", size))
 			rig.Replicates(a, b, "r0")
@@ -72,6 +73,7 @@ func TestSyncAfterEmergencyAndGrowth(t *testing.T) {
 	c := rig.NewCluster(t, 2, rig.WithArgs(rig.FastArgs...), rig.WithArgs("--emergency-hold=100ms"))
 	a, b := c.Nodes[0], c.Nodes[1]
 	a.CreateResource(a.RandomDisk("r0", size))
+	a.ResyncByHand()
 	a.WriteScattered(1, 0)
 	b.JoinResource(b.Disk("r0", size))
 	rig.Replicates(a, b, "r0")

@@ -44,6 +44,7 @@ func TestIncrementalSync(t *testing.T) {
 	a, b := c.Nodes[0], c.Nodes[1]
 	image := make([]byte, size)
 	a.CreateResource(a.Disk("r0", size))
+	a.ResyncByHand()
 	ca := a.Client()
 	for off := int64(0); off < size; off += 8 * rig.MiB {
 		putBytes(a, ca, image, off, byte(1+off/rig.MiB), 64<<10)
@@ -166,6 +167,7 @@ func cutShort(t *testing.T, size int64) (a, b *rig.Node, image []byte, put func(
 	a, b = c.Nodes[0], c.Nodes[1]
 	image = make([]byte, size)
 	a.CreateResource(a.Disk("r0", size))
+	a.ResyncByHand()
 	ca := a.Client()
 	put = func(off int64, b byte) {
 		t.Helper()

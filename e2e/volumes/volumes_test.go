@@ -93,6 +93,7 @@ func TestVolumesInEmergencyMode(t *testing.T) {
 	rig.FillDevice(a, "r0.wal", wal, 0, 1)
 	rig.Settle(a, b)
 	earlier := slices.Concat(image, wal)
+	a.ResyncByHand()
 
 	a.Adm("set-emergency-limit", "r0", "99")
 	a.WaitUnlogged()

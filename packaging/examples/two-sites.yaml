@@ -6,7 +6,6 @@
 defaults:                        # for the resources below, and for each later one
   copies: 2
   spread: site                   # each copy at another site
-  auto-resync: on                # a replica resyncs by itself after a long outage
   # auto-failover: {max-loss: 30s, after: 30s}   # with a witness
   verify-interval: 7d            # a weekly scrub compares the copies
   retention: 24h                 # point-in-time recovery to any write of the last day

@@ -29,8 +29,7 @@ var AbsenceConditions = []Row{
 	{"copy-outdated", Critical, "",
 		"the copy on {member} needs a resync, because the logs that it lacks are deleted or damaged",
 		"{member} gets no new data until it has copied the changed blocks. " +
-			"With set-auto-resync or --replace-after, marsd runs the action itself, unless the copy is held back or the " +
-			"resync could lose data",
+			"marsd runs the action itself, unless auto-resync is off, the copy is held back or the resync could lose data",
 		"marsadm invalidate {res}", "{member}"},
 	{"resync-queued", Info, "",
 		"the automatic resync of {member} waits for other resources there: it needs up to {needs}, and they leave {left}",

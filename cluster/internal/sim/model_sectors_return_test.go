@@ -26,6 +26,7 @@ func (x *wornResource) loseWhileDown(block extent.Range, operate func()) {
 func (x *wornResource) loseWhileOutdated(block extent.Range, operate func()) {
 	absent := x.follower()
 	remaining := x.lost.Union(extent.Ranges{firstSector(block)})
+	x.must(x.leader, "set-auto-resync", "off")
 	x.sendAway(absent)
 	x.overwrite(firstSector(block))
 	x.crowdOut(absent)

@@ -29,8 +29,8 @@ var preResyncSnapshotStories = map[string]string{
 	"power cut in the sync":   lagsBehind + copiesSome + "power-cut b;" + losesSource + seesSplit,
 	"invalidated twice":       lagsBehind + copiesSome + "a: set-resource-traffic-limit r sync 1;must b: invalidate r --full;" + losesSource + seesSplit,
 	"invalidated by the peer": lagsBehind + "a: set-resource-traffic-limit r sync 8;must a: invalidate r --host=b;sleep 2s;" + losesSource + seesSplit,
-	"after emergency mode": "write r 0 4;sleep 1s;a: set-emergency-limit r 100;sleep 3s;write r 0 18;a: set-emergency-limit r 0;sleep 8s;" +
-		copiesSome + losesSource + seesSplit,
+	"after emergency mode": "must a: set-auto-resync r off;write r 0 4;sleep 1s;a: set-emergency-limit r 100;sleep 3s;write r 0 18;" +
+		"a: set-emergency-limit r 0;sleep 8s;" + copiesSome + losesSource + seesSplit,
 	"before the sync end": lagsBehind + copiesSome + "b: pause-fetch r;write r 0 1;write r 15 1;b: resume-sync r;sleep 15s;" + losesSource + seesSplit,
 	"replay alone has overwritten it": lagsBehind + "b: pause-sync r;a: set-resource-traffic-limit r sync 1;must b: invalidate r;b: pause-sync r;" +
 		"write r 0 14;sleep 3s;crash b;" + losesSource + seesSplit,

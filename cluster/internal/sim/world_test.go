@@ -19,6 +19,7 @@ import (
 
 	"mars/cluster"
 	"mars/device"
+	"mars/internal/format/schema"
 	"mars/internal/sys/pagecache"
 	"mars/internal/sys/vfs"
 	"mars/internal/testkit/crashfs"
@@ -362,6 +363,9 @@ func (w *world) plant(n *node) {
 	set(res.PrimaryPath(), first)
 	set(res.LastPrimaryPath(), first)
 	set(res.MaxNrPath(), "1")
+	if w.model == nil { // without a model, the oracles know only the invalidations of the administrator
+		set(schema.AutoResync.Of(res).Path, "0")
+	}
 	for _, m := range w.nodes {
 		set(symlinktree.IPPath(m.name), m.ip+":7777")
 		if w.s.syncRate > 0 {

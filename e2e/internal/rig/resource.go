@@ -23,6 +23,12 @@ func (n *Node) CreateResource(disk string) {
 	n.Adm("wait-resource", "r0", "is-device")
 }
 
+// ResyncByHand turns auto-resync of r0 off, for a test that inspects an outdated copy, or invalidates it itself.
+func (n *Node) ResyncByHand() {
+	n.T.Helper()
+	n.Adm("set-auto-resync", "r0", "off")
+}
+
 // JoinResource joins r0 with a disk and waits until it is consistent.
 func (n *Node) JoinResource(disk string) {
 	n.T.Helper()

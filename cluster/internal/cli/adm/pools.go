@@ -74,11 +74,11 @@ func poolVerbs() []verb {
 		options: uses(optPool, optSpread, optReplaceAfter),
 	}), setVerb(setting.AutoResync, setAutoResync, verb{
 		help: "set whether a member that can no longer follow the log resyncs automatically",
-		about: "This applies to a member whose logs were deleted for lack of space, and to each secondary after " +
-			"emergency mode. marsd runs invalidate there, which copies the changed blocks, unless the member is held " +
-			"back or data could be lost. The resync pauses before it would lose the pre-resync snapshot. set-copies " +
-			"--replace-after includes this setting.",
-		example: "marsadm set-auto-resync r0 on",
+		about: "The default is on. It applies to a member whose logs were deleted for lack of space, and to each secondary " +
+			"after emergency mode. marsd runs invalidate there, which copies the changed blocks, unless the member is held " +
+			"back or data could be lost. With off, the member gets no new data until you run invalidate. A resource with " +
+			"set-copies --replace-after resyncs automatically even then.",
+		example: "marsadm set-auto-resync r0 off",
 	}), setVerb(setting.Activation, setActivation, verb{
 		help: "set whether the host activates volume groups and RAID arrays on the devices",
 		about: "The default is off for a resource from create-resource --size, whose content may belong to a virtual " +

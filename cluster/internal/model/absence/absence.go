@@ -24,7 +24,7 @@ const (
 	minGain = 4
 )
 
-// ReresyncsByItself reports whether marsd resyncs a replica that cannot follow the log any more.
+// ResyncsByItself reports whether marsd resyncs a replica that cannot follow the log any more.
 func ResyncsByItself(t schema.Getter, r symlinktree.Resource) bool {
 	return schema.AutoResync.Of(r).Get(t) || pool.GracePeriod(t, r) > 0
 }
@@ -34,8 +34,11 @@ func ReturnsByItself(t schema.Getter, r symlinktree.Resource, member string) boo
 	if trust.IsBackup(t, member) || StaysBehind(t, r, member) {
 		return false
 	}
-	if buildtag.Has(t, member, buildtag.Level06) {
+	if buildtag.Has(t, member, buildtag.Level08) {
 		return ResyncsByItself(t, r)
+	}
+	if buildtag.Has(t, member, buildtag.Level06) { // these versions take a missing link as off
+		return schema.AutoResync.Of(r).Is(t, true) || pool.GracePeriod(t, r) > 0
 	}
 	return pool.GracePeriod(t, r) > 0 && buildtag.Supports(t, member, schema.HoldsMembers) // 0.5 ignores auto-resync
 }

@@ -90,6 +90,8 @@ func TestAbsence(t *testing.T) {
 	asks := tree("../"+tagOfA, "x", "actual-a/trailing", `{"crowding":["c"]}`)
 	levelOfA, level := schema.Capability.Of("a").To(schema.Capable{Level: 6, Tag: "x"})
 	returns := tree("defaults/auto-resync", "1", "../actual-c/buildtag", "x", "../actual-c/capability", level)
+	_, level08 := schema.Capability.Of("c").To(schema.Capable{Level: 8, Tag: "x"})
+	unset := tree("../actual-c/buildtag", "x", "../actual-c/capability", level)
 	backup := with(returns, "../todo-global/backup-c", "r0")
 	_, window := schema.Retained.Of("r0", "c").To(schema.TimelineState{Keep: 3600})
 	_, archive := schema.Archived.Of("r0", "c").To(schema.ArchiveState{Target: "/archive", Keep: 3600})
@@ -114,6 +116,8 @@ func TestAbsence(t *testing.T) {
 		{"it is about to use the space up", nil, all(burst, func(f *planning.Input) { f.Space.Free = 12 << 20 }), givesUp},
 		{"the member returns by itself", returns, fifthLeft, givesUp},
 		{"... so a small part of the space is enough", returns, all(short, larger), givesUp},
+		{"it does so by default", with(unset, "../actual-c/capability", level08), fifthLeft, givesUp},
+		{"but not before version 0.8", unset, fifthLeft, watches},
 		{"version 0.5 does not", with(returns, "../actual-c/buildtag", "old"), fifthLeft, watches},
 		{"a protected copy does not", with(returns, "actual-c/protected", "1"), fifthLeft, watches},
 		{"a delayed copy does not", with(returns, "todo-c/replay-delay", "3600"), fifthLeft, watches},

@@ -108,8 +108,9 @@ func TestNeedsResync(t *testing.T) {
 	for links, want := range map[string]bool{
 		"":                false,
 		outdated:          true,
-		outdated + byHand: false,
-		outdated + byHand + "defaults/auto-resync 1": true,
+		outdated + byHand: true,
+		outdated + byHand + "defaults/auto-resync 0": false,
+		outdated + "defaults/auto-resync 0":          true, // with --replace-after
 		outdated + "actual-c/is-syncing 1":           false,
 		outdated + "actual-a/has-emergency 1":        false,
 	} {
