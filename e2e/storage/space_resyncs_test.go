@@ -111,3 +111,20 @@ func TestPausedResyncBlocksNobody(t *testing.T) {
 	p.b.Adm("resume-sync", "large", "--yes")
 	p.awaitEqual("large")
 }
+
+// A resync that the administrator has started pauses, too, so the member can still be promoted with its former data.
+func TestManualResyncPausesForItsSnapshot(t *testing.T) {
+	testutil.Long(t)
+	t.Parallel()
+	p := newResyncPair(t, map[string]int{"r0": resyncMars})
+	p.a.ResyncByHand()
+	p.b.WaitFor("knows that auto-resync is off", func() bool { return p.b.Res("defaults/auto-resync") == "0" })
+	before := rig.ReadFile(t, p.b.Path("r0"))
+	p.outdate("r0")
+	p.b.Adm("invalidate", "r0")
+	p.awaitWhy("r0", "has paused its resync")
+
+	p.a.Kill()
+	p.b.Adm("failover", "r0", "--force")
+	rig.WantDevice(p.b, "r0", before)
+}
