@@ -3,6 +3,7 @@ package device
 import (
 	"bytes"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -199,5 +200,55 @@ func TestFingerprintBesideHotPlaces(t *testing.T) {
 	}
 	if least < 5 {
 		t.Errorf("the evidence fell to %d places, want at least 5", least)
+	}
+}
+
+// A mount from a rescue system changes the superblock of a file system in a partition. The fingerprint has a sample of
+// it, also after clients have created or rewritten it, and have written much else.
+func TestFingerprintCoversSuperblocks(t *testing.T) {
+	const size, adopted, created = 64 << 20, 1 << 20, 40 << 20
+	superblock := func(mounts byte) []byte {
+		block := make([]byte, 4096)
+		block[1024+0x34] = mounts
+		copy(block[1024+0x38:], "\x53\xef")
+		return block
+	}
+	base := make([]byte, size)
+	copy(base[adopted:], superblock(1))
+	w := newWorld(t, testutil.Seed(t), size, base, nil)
+	write := func(off int64, p []byte) {
+		must(t, w.e.Submit([]nbd.Op{{Off: off, Len: int64(len(p)), Data: p}}))
+		must(t, w.e.WriteBack(t.Context()))
+	}
+	noticesMount := func(off int64) bool {
+		killed := w.fs.KillState()
+		if c, err := compareDisk(killed, w.jour); err != nil || c.Differ > 0 {
+			t.Fatalf("without an edit: %+v, %v", c, err)
+		}
+		disk, err := OpenDisk(killed, diskPath)
+		must(t, err)
+		_, err = disk.WriteAt(superblock(99), off)
+		must(t, errors.Join(err, disk.Close()))
+		c, err := compareDisk(killed, w.jour)
+		must(t, err)
+		return c.Differ > 0
+	}
+	w.primary()
+	testutil.WaitFor(t, time.Minute, "a sample of the adopted superblock", func() bool { return noticesMount(adopted) })
+
+	table := make([]byte, 512)
+	table[446+4] = 0x83
+	binary.LittleEndian.PutUint32(table[446+8:], created/512)
+	copy(table[510:], "\x55\xaa")
+	write(0, table)
+	write(created, superblock(1))
+	write(adopted, superblock(2))
+	for i := range int64(200) {
+		write(8<<20+i*4096, bytes.Repeat([]byte("mars"), 1024))
+	}
+	for _, off := range []int64{adopted, created} {
+		if !noticesMount(off) {
+			t.Errorf("the superblock at %d has no sample", off)
+		}
 	}
 }

@@ -3,10 +3,13 @@ package sim
 import (
 	"bytes"
 	"slices"
+	"testing"
 	"time"
 
+	"mars/internal/format/schema"
 	"mars/internal/testkit/crashfs"
 	"mars/internal/testkit/oracle"
+	"mars/symlinktree"
 )
 
 // changeDisk stops marsd on a node, replaces its disk by another one or by an older state, or overwrites most of it,
@@ -55,6 +58,7 @@ func (w *world) changeDisk(n *node, e event) {
 		n.halfDone(false)
 		n.unseen.Store(true)
 		n.foreign.Store(true)
+		n.touched.Store(true)
 		w.writeDisks(n.files(), disk)
 		w.note("%s has %s", n.name, what)
 	})
@@ -139,6 +143,7 @@ func (w *world) returnOldTree(n, away *node, e event) {
 		w.note("%s joins again: its disk gets no other use", n.name)
 		return
 	}
+	n.touched.Store(true)
 	w.writeDisks(n.files(), disk)
 	w.mu.Lock()
 	n.otherUse = disk
@@ -156,6 +161,31 @@ func (w *world) returnOldTree(n, away *node, e event) {
 		}
 	}
 	w.note("the disk of %s is in other use, and only %s still has its membership", n.name, away.name)
+}
+
+// checkFalseClosing: no crash, power cut, restart or command closes a disk that only marsd has written.
+func (w *world) checkFalseClosing(n *node, s *symlinktree.Snapshot, when string) {
+	if d := schema.DiskDiffers.Of(res, n.name).Get(s); d.Differ > 0 && !n.touched.Load() {
+		w.violation("P15-closed", "%s, %s: its disk stays closed, although no other program has written it: %v", n.name, when, d)
+	}
+}
+
+// TestFalseClosingIsNoticed is the negative control of checkFalseClosing: a disk changes without the knowledge of the
+// checks.
+func TestFalseClosingIsNoticed(t *testing.T) {
+	once(t)
+	r := run(t, newSchedule(1), options{script: func(w *world) {
+		w.until(5 * time.Second)
+		n := w.nodes[1]
+		other := make([]byte, w.s.disk)
+		fill(other, 1)
+		w.restart(n, 0, func() { w.writeDisks(n.files(), other) })
+		w.until(10 * time.Second)
+		w.checkFalseClosing(n, n.snapshot(), "after the restart")
+	}})
+	if !slices.ContainsFunc(r.found, func(f finding) bool { return f.rule == "P15-closed" }) {
+		t.Errorf("findings %.600v, want a closed disk", r.found)
+	}
 }
 
 // checkOtherUse: marsd does not write to a disk that is in other use.

@@ -483,6 +483,7 @@ func (w *world) check(when string) {
 			w.checkFalseSplit(n, s, when)
 			w.checkRefusal(n, s, when)
 			w.checkFalseAlarm(n, s, when)
+			w.checkFalseClosing(n, s, when)
 			w.checkShown(n, s, when)
 			if !n.files().Frozen() {
 				w.checkDisk(n, n.files(), s, when)

@@ -118,6 +118,7 @@ func (w *world) replace(n *node, inc *incarnation, img *crashfs.FS, e event) boo
 	h := w.lastServed(n)
 	n.giveUp()
 	n.halfDone(false)
+	n.touched.Store(true)
 	for l := range logs(inc.fs) {
 		n.rewound.Store(max(n.rewound.Load(), int64(l.Seq)))
 	}

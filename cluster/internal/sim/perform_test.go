@@ -471,6 +471,7 @@ func (n *node) scramble(arg uint64) {
 		return // the node is down, so the command had no effect
 	}
 	fs.SyncAll() // make the end of the membership durable
+	n.touched.Store(true)
 	rng := rand.New(rand.NewPCG(arg, 0x6469736b))
 	for off := int64(0); off < n.w.s.ungrown(); off += granule {
 		p := make([]byte, granule)

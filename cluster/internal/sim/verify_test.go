@@ -85,6 +85,7 @@ func (w *world) repairFlippedBit(members []*node) {
 	}
 	flipped := bytes.Clone(want)
 	flipped[r.IntN(int(w.s.firstLayout().Size()))] ^= 1 << r.IntN(8)
+	odd.touched.Store(true)
 	w.writeDisks(odd.files(), flipped)
 	w.note("a bit of the disk of %s flips", odd.name)
 	code, text := primary.marsadm(timeout, "verify", "--repair", string(res))

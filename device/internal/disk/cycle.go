@@ -106,8 +106,8 @@ func (c Cycle) Free(ctx context.Context, off, length int64) {
 	c.w.dev.free(ctx, off, length)
 }
 
-// Finish makes all writes since epoch durable (Disk.FlushSince), and then samples the blocks at offsets. Writer.Move
-// saves the samples. exact: the cycle has reached the end of the dirty zone.
+// Finish makes all writes since epoch durable (Disk.FlushSince), and then samples the superblocks and the blocks at
+// offsets. Writer.Move saves the samples. exact: the cycle has reached the end of the dirty zone.
 func (c Cycle) Finish(epoch uint64, offsets []int64, exact bool) error {
 	var empty *emptyTracker
 	if exact {
@@ -116,6 +116,8 @@ func (c Cycle) Finish(epoch uint64, offsets []int64, exact bool) error {
 	if err := empty.learn(func() error { return c.w.dev.FlushSince(epoch) }); err != nil {
 		return err
 	}
+	size, quiet := c.w.wholeDevice()
+	c.w.cfg.Fingerprint.collectSuperblocks(c.w.dev, size, quiet)
 	c.w.cfg.Fingerprint.collect(c.w.dev, offsets, c.w.stableEnd)
 	return nil
 }

@@ -25,8 +25,9 @@ import (
 // Before a sampled block is overwritten, its sample is removed durably, so the other samples stay valid after a crash,
 // and without the logs. Half of the samples come from the last records that reached the disk: they also reveal an older
 // state of the same disk. The others come from the whole device: they stay when clients keep writing to the same
-// places. Emergency mode drops all samples before it writes to the disk; afterwards new ones are collected. A resync
-// drops the samples after its cursor and samples each step, so that it is not resumed on another disk.
+// places, and they include the superblocks. Emergency mode drops all samples before it writes to the disk; afterwards
+// new ones are collected. A resync drops the samples after its cursor and samples each step, so that it is not resumed
+// on another disk.
 //
 // The samples are valid only at the log position for which they were saved. Another release, the kernel module or
 // marsadm may have changed the disk since, without updating them.
@@ -52,7 +53,8 @@ type Fingerprint struct {
 	fileExists    bool              // the file exists
 	nameDurable   bool              // the file still exists after a power cut
 
-	wideTaken time.Time // when the whole device was sampled last; zero: not since dropAll
+	wideTaken   time.Time // when the whole device was sampled last; zero: not since dropAll
+	superblocks superblocks
 }
 
 // positionDigest is the digest of a log position.
@@ -177,6 +179,7 @@ func (v *Fingerprint) dropAll() error {
 	v.samples = nil
 	v.wideCount = 0
 	v.wideTaken = time.Time{}
+	v.superblocks.sampled = false
 	if !v.fileExists {
 		return nil
 	}
@@ -214,6 +217,7 @@ func (v *Fingerprint) dropFrom(off int64) error {
 		return v.dropAll()
 	}
 	v.wideTaken = time.Time{}
+	v.superblocks.sampled = false
 	return v.save(true)
 }
 
@@ -229,6 +233,7 @@ func (v *Fingerprint) dropOverlapping(r extent.Range) error {
 		return nil
 	}
 	v.drop(overlaps)
+	v.superblocks.sampled = false
 	return v.save(true)
 }
 
@@ -246,6 +251,7 @@ func (v *Fingerprint) dropWritten(ranges iter.Seq2[int64, int64], dirtyEnd logfi
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
+	v.superblocks.noteWrites(ranges)
 	if len(v.samples) == 0 {
 		return nil
 	}
@@ -348,18 +354,31 @@ func (v *Fingerprint) collectWide(d *Disk, size int64, quiet func() bool) {
 		// The shares of the volumes may have changed.
 		v.samples = v.samples[was:]
 		v.wideCount = 0
+		v.superblocks.sampled = false
 		was = -1
 		offsets = spreadOffsets(l.Cut(size))
 	}
 	for _, off := range offsets {
 		if s, zero, ok := v.sample(d, size, off); ok && !zero && v.wideCount < wideSamples {
-			v.samples = slices.Insert(v.samples, v.wideCount, s)
-			v.wideCount++
+			v.addWide(s)
 		}
 	}
 	if v.wideCount > was {
 		_ = v.save(false) // on failure the file is removed
 	}
+}
+
+// addWide adds a sample of the whole device.
+func (v *Fingerprint) addWide(s sample) {
+	v.samples = slices.Insert(v.samples, v.wideCount, s)
+	v.wideCount++
+}
+
+// saveCollected saves the samples outside of a cycle. If that fails, the file is removed.
+func (v *Fingerprint) saveCollected() {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	_ = v.save(false)
 }
 
 // allowWide lets the whole device be sampled at once, if that is needed: a new volume has no samples.
@@ -368,6 +387,7 @@ func (v *Fingerprint) allowWide() {
 		v.mu.Lock()
 		defer v.mu.Unlock()
 		v.wideTaken = time.Time{}
+		v.superblocks.sampled = false
 	}
 }
 
@@ -378,7 +398,7 @@ func (v *Fingerprint) needsWide(d *Disk) bool {
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return time.Since(v.wideTaken) > wideInterval && (v.wideCount < wideSamples/4 || hasUnsampled(d, v.samples))
+	return time.Since(v.wideTaken) > wideInterval && (v.randomCount() < wideSamples/4 || hasUnsampled(d, v.samples))
 }
 
 // sample reads the block around off, unless there is a sample of it.

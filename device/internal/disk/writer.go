@@ -118,18 +118,30 @@ func (w *Writer) stableEnd() int64 {
 	return w.cfg.Size()
 }
 
-// SampleWide samples the whole device if too few samples are left and the disk has everything. Turn is held.
+// wholeDevice returns the size of the device, and a function that reports whether all of that can be sampled.
+func (w *Writer) wholeDevice() (size int64, quiet func() bool) {
+	size = w.cfg.Size()
+	return size, func() bool { return w.stableEnd() >= size }
+}
+
+// SampleWide samples the whole device if too few samples are left, and the superblocks that have none. It does nothing
+// unless the disk has everything. Turn is held.
 func (w *Writer) SampleWide() {
 	v := w.cfg.Fingerprint
-	if !v.needsWide(w.dev) {
+	needsWide := v.needsWide(w.dev)
+	if !needsWide && !v.needsSuperblocks() {
 		return
 	}
-	size := w.cfg.Size()
-	quiet := func() bool { return w.stableEnd() >= size }
+	size, quiet := w.wholeDevice()
 	if w.cfg.Dirty() || !quiet() || w.dev.FlushSince(w.dev.Epoch()) != nil {
 		return
 	}
-	v.collectWide(w.dev, size, quiet)
+	if needsWide {
+		v.collectWide(w.dev, size, quiet)
+	}
+	if v.collectSuperblocks(w.dev, size, quiet) {
+		v.saveCollected()
+	}
 }
 
 // ZeroNewPart makes the disk read as zeroes from the end of the device up to size, and flushes it. It keeps the
