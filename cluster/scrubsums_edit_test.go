@@ -4,7 +4,9 @@ import (
 	"errors"
 	"os"
 	"testing"
+	"time"
 
+	"mars/cluster/internal/model/verifystate"
 	"mars/internal/format/schema"
 )
 
@@ -33,23 +35,118 @@ func editedImageWins(t *testing.T, stop func(*testNode)) {
 		stop(a)
 		a.editImage()
 		a.start()
+		a.awaitEdit("a", verifystate.EditFound)
 		v.writeBlock(mib, 'X')
 		a.verify(schema.VerifyCompare, "a different tie, b different tie")
 		v.syncAgain(b)
+		a.awaitEdit("a", verifystate.NoEdit)
 		a.verify(schema.VerifyRepair, "a equal, b equal")
 		v.wantByte(oldData, 'A'^1)
 	})
 }
 
-// The digests of the primary still decide against an edit of a secondary.
+// The digests of the primary prove an edit of a secondary. Its disk stays closed, also after a restart, until a resync
+// overwrites it.
 func TestEditedSecondaryLoses(t *testing.T) {
 	fakeTime(t, func(t *testing.T) {
 		v := newVerified(t, nil, "a", "b")
 		a, b := v.nodes[0], v.nodes[1]
 		v.agree("a equal, b equal")
 		b.whileDetached(b.editImage)
-		a.verify(schema.VerifyRepair, "a equal, b repaired")
+		isClosed := func() bool {
+			return schema.DiskDiffers.Of("r0", "b").Get(b.node.tree).Differ > 0 && !schema.IsAttached.Of("r0", "b").Get(b.node.tree)
+		}
+		b.await("has closed its disk", isClosed)
+		b.stop()
+		b.start()
+		a.verify(schema.VerifyRepair, "a unproven alone, b skipped changed detached")
+		if !isClosed() || b.byteAt(oldData) == 'A' {
+			t.Error("the edited disk was opened or repaired")
+		}
+		v.syncAgain(b)
+		a.verify(schema.VerifyCompare, "a equal, b equal")
 		v.wantByte(oldData, 'A')
+	})
+}
+
+// Two copies without scrub checksums cannot prove an edit, because the other one can be wrong. Both stay open and
+// unchanged.
+func TestUnprovenEditClosesNoDisk(t *testing.T) {
+	fakeTime(t, func(t *testing.T) {
+		v := newVerified(t, nil, "a", "b")
+		a, b := v.nodes[0], v.nodes[1]
+		v.writeBlock(oldData, 'A') // so the log could decide
+		b.whileDetached(b.editImage)
+		a.awaitEdit("b", verifystate.EditFound)
+		a.verify(schema.VerifyRepair, undecided)
+		a.verify(schema.VerifyForce, "a repaired, b repaired")
+		v.wantByte(oldData, 'A')
+	})
+}
+
+// awaitEdit waits until n has a result about an edit of a member, and no scrub is active.
+func (n *testNode) awaitEdit(member string, want verifystate.Edit) {
+	n.t.Helper()
+	n.await("has the result about the edit", func() bool {
+		s := n.node.tree.Snapshot()
+		scrub := verifystate.Read(s, "r0")
+		return verifystate.EditOf(s, "r0", member) == want && scrub.Run.Phase == schema.PhaseDone && !scrub.Active()
+	})
+}
+
+// A sign of an edit starts a comparison, also if there was no scrub before. Neither the majority nor a plain repair
+// undoes the edit of the primary.
+func TestEditIsCompared(t *testing.T) {
+	fakeTime(t, func(t *testing.T) {
+		v := newVerified(t, nil, "a", "b", "c")
+		a := v.nodes[0]
+		v.writeBlock(mib, 'X')
+		a.stop()
+		a.editImage()
+		a.start()
+		a.awaitEdit("a", verifystate.EditFound)
+		a.verify(schema.VerifyRepair, "a different odd not-repaired, b equal, c equal")
+		client := a.device("r0")
+		defer client.Close()
+		block := make([]byte, 4096)
+		if err := client.Read(t.Context(), block, oldData); err != nil || block[0] != 'A'^1 {
+			t.Errorf("a client reads %q instead of the edit: %v", block[0], err)
+		}
+		a.verify(schema.VerifyForce, "a repaired, b equal, c equal")
+		v.wantByte(oldData, 'A'^1)
+		a.await("has withdrawn its sign", func() bool { return !schema.EditSign.Of("r0", "a").Exists(a.node.tree) })
+	})
+}
+
+// A backup program that resets the times of an image, touch, and a crash close no disk. The comparison waits for a
+// member that is down, and ends the suspicion.
+func TestUneditedDiskStaysOpen(t *testing.T) {
+	fakeTime(t, func(t *testing.T) {
+		v := newVerified(t, nil, "a", "b")
+		a, b := v.nodes[0], v.nodes[1]
+		v.writeBlock(mib, 'X')
+		for _, stop := range []func(*testNode){(*testNode).stop, (*testNode).kill} {
+			for _, n := range v.nodes {
+				stop(n)
+				info, err := os.Stat(n.disk)
+				if err == nil {
+					err = os.Chtimes(n.disk, info.ModTime(), info.ModTime().Add(time.Second))
+				}
+				if err != nil {
+					t.Fatal(err)
+				}
+			}
+			for _, n := range v.nodes {
+				n.start()
+				n.await("suspects an edit", func() bool { return schema.EditSign.Of("r0", n.name).Exists(n.node.tree) })
+			}
+			for _, n := range v.nodes {
+				n.await("has withdrawn its sign", func() bool { return !schema.EditSign.Of("r0", n.name).Exists(n.node.tree) })
+			}
+			v.agree("a equal, b equal")
+			v.writeBlock(mib, 'Y')
+			b.await("is settled", func() bool { return settled(a, b, "r0") })
+		}
 	})
 }
 

@@ -168,6 +168,7 @@ func TestEditedPrimaryIsNotReverted(t *testing.T) {
 		a.flip(1024) // the superblock
 		a.flip(oldData)
 		a.start()
+		a.awaitEdit("a", verifystate.EditFound)
 		v.writeBlock(mib, 'X')
 		a.verify(schema.VerifyRepair, undecided)
 		a.verify(schema.VerifyForce, "a repaired, b repaired")

@@ -45,6 +45,8 @@ func newAgreedWorld(t *testing.T) *agreedWorld {
 
 func (w *agreedWorld) MayJudge() bool { return false }
 
+func (w *agreedWorld) NoteEdit() {}
+
 func (w *agreedWorld) Overrule(extent.Range) bool { return false }
 
 func (w *agreedWorld) Replace(_ context.Context, p []byte, off int64, isRight func() bool) bool {

@@ -14,6 +14,7 @@ import (
 	"mars/cluster/internal/model/message"
 	"mars/cluster/internal/model/remote"
 	"mars/cluster/internal/model/service"
+	"mars/cluster/internal/model/verifystate"
 	"mars/cluster/internal/model/wording"
 	"mars/internal/format/input"
 	"mars/internal/format/schema"
@@ -129,6 +130,10 @@ func (x *finder) otherDisk() bool {
 	r := x.r
 	if !OtherDisk(x.Tree, r.Resource, r.Host) {
 		return false
+	}
+	if _, closes := verifystate.ClosingEdit(x.Tree, x.Res, r.Host); closes {
+		x.Add("disk-edited", schema.DiskDiffers.Of(x.Res, x.Host).Path, "disk", x.c.anyDisk(r.Host))
+		return true
 	}
 	differ, places, _ := DiskDifferences(x.Tree, x.Res, r.Host)
 	healthy, name := x.BestCopy(r.Host), "disk-exchanged"

@@ -64,7 +64,7 @@ func TestReleasedOfflineEdit(t *testing.T) {
 			}
 			a.Adm("attach", "r0")
 			a.Primary()
-			if c.later != nil { // the checksums of the secondary must not decide against the edit
+			if c.later != nil || c.first == current { // the checksums of the secondary must not decide against the edit
 				rig.WantSaid(a, rig.VerifyDifferent, "there is no majority", "verify", "r0")
 			}
 

@@ -24,6 +24,14 @@ var VerifyConditions = []Row{
 			"The action repairs the sectors that the log decides, and changes no other. " +
 			"If a difference remains, add --from HOST, which overwrites the other copies with that of HOST",
 		"marsadm verify --repair {res}", "{host}"},
+	{"edit-suspected", Warning, "", "another program may have written to the disk of {member} while it was closed",
+		"marsd compares that copy with the others, and repairs nothing until it has the result. " +
+			"That needs a second member, and no long replay delay on {member}. The action waits for the result",
+		"marsadm verify {res}", "{host}"},
+	{"copy-edited", Critical, "", "the disk of {member} was changed while it was closed, and differs from other copies in {ranges}",
+		"after a handover, applications would read different data there. marsd repairs nothing until you say which copy is right. " +
+			"The action overwrites the other copies with that of HOST. Against a majority it also needs --force",
+		"marsadm verify --repair {res} --from HOST", "{host}"},
 	{"copy-unreadable", Critical, "", "the copy of {member} {defect}",
 		"as primary, {member} would depend on a replica to read these ranges. " +
 			"The action rewrites them from another copy. If they stay unreadable, replace the disk",

@@ -1,10 +1,12 @@
 package finding
 
 import (
+	"slices"
 	"strings"
 
 	"mars/cluster/internal/model/badblockstate"
 	"mars/cluster/internal/model/buildtag"
+	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/verifystate"
 	"mars/cluster/internal/model/wording"
 	"mars/internal/format/schema"
@@ -12,11 +14,16 @@ import (
 	"mars/internal/sys/lists"
 )
 
-// FindVerify reports the copies that differ or cannot be read, and those that the schedule has not proven equal.
+// FindVerify reports the copies that differ, cannot be read or may have been edited, and those that the schedule has not
+// proven equal.
 func FindVerify(x *Finder, r *verifyreport.Report) {
+	for _, m := range verifystate.WithEdit(x.Tree, x.Res, verifystate.EditSuspected) {
+		x.Add("edit-suspected", schema.EditSign.Of(x.Res, m).Path, "member", m)
+	}
 	if r == nil {
 		return
 	}
+	edited := verifystate.WithEdit(x.Tree, x.Res, verifystate.EditFound)
 	var tied, overdue []verifyreport.Copy
 	for _, c := range r.Copies {
 		link := schema.Verified.Of(x.Res, c.Host).Path
@@ -27,6 +34,9 @@ func FindVerify(x *Finder, r *verifyreport.Report) {
 		case c.Overdue:
 			overdue = append(overdue, c)
 		case c.Defect == nil:
+		case isClosedForEdit(x, c.Host): // its member reports disk-edited
+		case slices.Contains(edited, c.Host):
+			x.Add("copy-edited", link, "member", c.Host, "ranges", rangesText(c.Defect))
 		case c.Defect.Kind == schema.DefectTie:
 			tied = append(tied, c)
 		case badblockstate.BeyondRepair(x.Tree, x.Res, c.Host): // FindBadBlocks reports it
@@ -38,7 +48,7 @@ func FindVerify(x *Finder, r *verifyreport.Report) {
 			x.Add("copy-differs", link, "member", c.Host, "ranges", rangesText(c.Defect))
 		}
 	}
-	if len(tied) > 0 {
+	if len(tied) > 0 && len(edited) == 0 { // an edit explains the tie
 		x.Add("copies-differ", schema.Verified.Of(x.Res, tied[0].Host).Path, "members", hostsOf(tied),
 			"ranges", rangesText(tied[0].Defect))
 	}
@@ -53,6 +63,12 @@ func FindVerify(x *Finder, r *verifyreport.Report) {
 		x.Add("verify-overdue", schema.VerifyInterval.Of(x.Res).Path, "members", hostsOf(overdue),
 			"interval", verifyreport.Days(*r.Interval, wording.SpanText), "hint", hint)
 	}
+}
+
+// isClosedForEdit reports whether a member has closed its disk, because a scrub has proven an edit.
+func isClosedForEdit(x *Finder, host string) bool {
+	_, closes := verifystate.ClosingEdit(x.Tree, x.Res, host)
+	return closes && member.Read(x.Tree, x.Res, host).Has(member.OtherDisk)
 }
 
 // findChanged reports a copy that contradicts its scrub checksums.

@@ -19,7 +19,9 @@ func (x *wornResource) flipAndRepair(n *node, block extent.Range, operate func()
 	x.must(x.leader, "verify")
 	x.awaitCopies()
 	x.flipBit(n, x.diskOf(n), block.Off+100)
+	x.flipped = n
 	operate()
+	x.flipped = nil
 	for _, other := range x.holdersWithout(n) {
 		if !x.w.failed() && x.wrongOn(other) != nil {
 			x.w.violation("P31-copied", "%s has copied the bit of %s that has flipped on %s", other.name, x.name, n.name)

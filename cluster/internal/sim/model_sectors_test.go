@@ -76,6 +76,8 @@ type wornResource struct {
 	holders     []*node         // the running members
 	pointInTime wornPointInTime // to which the next rewind goes
 	target      string          // from which the next restore comes
+
+	flipped *node // the member whose disk has a flipped bit during an operation; nil: none
 }
 
 // obstacleToSectors tells why the step "sectors" cannot be played now; "" if it can.

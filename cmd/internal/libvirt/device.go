@@ -25,7 +25,7 @@ func (h Hook) acquire(ctx context.Context, u users, incoming bool) error {
 	}
 	// A planned handover only warns of a copy that differs, and libvirt shows no warning. With a remote attachment, the
 	// primary role moves only to a healthy copy.
-	differs := slices.ContainsFunc(st.Conditions, func(c admin.Condition) bool { return c.Name == "copy-differs" })
+	differs := slices.ContainsFunc(st.Conditions, func(c admin.Condition) bool { return c.Name == "copy-differs" || c.Name == "copy-edited" })
 	followOff := chosen && !follows
 	primaryElsewhere := st.Primary != "" && st.Primary != st.Host
 	staysAway := (followOff || differs) && primaryElsewhere

@@ -35,6 +35,9 @@ var (
 		"which members store the digests of the last scrub as scrub checksums, and which ranges they leave out; since version 0.6")
 	ContentChanged = ofMember("resource-R/actual-H/content-changed", contentChange, marsd, Ours,
 		"where the copy of H contradicts its scrub checksums; since version 0.6")
+	EditSign = ofMember("resource-R/actual-H/edit-sign", stamp, marsd, Ours,
+		"when H has seen a sign that another program has written its closed disk. It counts until a later scrub has proven the copy "+
+			"equal; since version 0.8")
 	CopiedFrom = ofMember("resource-R/actual-H/copied-from", jsonType[CopyOrigin]("JSON object"), marsd, Ours,
 		"the source of the initial sync or the last full resync of H; since version 0.6")
 	CopyAsIs = ofMember("resource-R/todo-H/copy-as-is", onOff, by("invalidate"), Ours,
@@ -44,7 +47,7 @@ var (
 	NextAgreedFile = ofMember("resource-R/local-H/agreed-new", file, marsd, EndsWithMember,
 		"the next `agreed`, while it is written")
 	AgreedWritesFile = ofMember("resource-R/local-H/agreed-writes", file, marsd, EndsWithMember,
-		"the chunks that were written since the last scrub barriers")
+		"the chunks that were written since the last scrub barriers, and the signs that reveal an edit of the closed disk")
 	ScannedFile = ofMember("resource-R/local-H/agreed-scan", file, marsd, EndsWithMember,
 		"the digests of the last scan, until the copies have agreed on them")
 )

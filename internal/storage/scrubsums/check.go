@@ -17,6 +17,8 @@ type Cluster interface {
 	Overrule(chunk extent.Range) bool
 	// MayJudge reports whether the digests of other members can apply to the present content of the disk. It does not block.
 	MayJudge() bool
+	// NoteEdit is told of a sign that another program has written the closed disk. It makes that durable before it returns.
+	NoteEdit()
 }
 
 // Content is a device or a snapshot.

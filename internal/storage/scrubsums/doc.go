@@ -7,7 +7,8 @@
 //   - A Store gives no digest for a chunk that marsd has written since the agreement, also after a power cut.
 //   - A gap in change tracking voids all digests.
 //   - A file that is damaged or cannot be written costs digests. It gives no wrong one, and never stops writeback.
-//   - Requests of clients do not pass this package. Before the first scrub it writes no file.
+//   - Requests of clients do not pass this package. Before the first scrub it writes a file only when the disk is
+//     closed.
 //
 // # Non-guarantees
 //

@@ -73,3 +73,38 @@ func TestRecordWithoutTimes(t *testing.T) {
 		w.wantEdited(edited)
 	}
 }
+
+// A member without scrub checksums notices an edit of its closed disk, too. Its own writes are no sign, also not after a
+// crash.
+func TestSignsWithoutChecksums(t *testing.T) {
+	w := newWorld(t)
+	w.images = []ImageTimes{{Modified: 1, Changed: 1}}
+	w.store.WritingUnlogged(oneByte(0))
+	change := func() {
+		w.images[0].Modified++
+		w.offlineFingerprint.Heads[0]++
+	}
+	for _, step := range []struct {
+		name       string
+		stop, edit bool
+		signs      int
+	}{
+		{"a restart", true, false, 0},
+		{"a crash", false, false, 0},
+		{"an edit", true, true, 1},
+		{"a crash after the edit", false, false, 1},
+		{"a restart after the edit", true, false, 1},
+	} {
+		change() // by writeback
+		if step.stop {
+			w.store.Detach(true)
+		}
+		if step.edit {
+			change()
+		}
+		w.start()
+		if w.signs != step.signs {
+			t.Fatalf("%d signs after %s, want %d", w.signs, step.name, step.signs)
+		}
+	}
+}

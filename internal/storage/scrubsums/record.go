@@ -104,6 +104,12 @@ func (r *record) newest() *interval {
 	return r.intervals[len(r.intervals)-1]
 }
 
+// hasSigns reports whether the fingerprint in the label has followed the writes of marsd. Without an interval it is
+// taken only when the disk is closed.
+func (r *record) hasSigns() bool {
+	return r.newest() != nil || (r.Images != nil && r.Images.Closed)
+}
+
 // begin adds an interval. The oldest one stays, because the scrub checksums belong to its barrier.
 func (r *record) begin(p *interval) {
 	if len(r.intervals) == maxIntervals {

@@ -83,6 +83,7 @@ var (
 	errRelease  = errors.New("another release has run")
 	errEdited   = errors.New("another program can have written to the disk")
 	errUnlogged = errors.New("the disk gets writes that are in no log")
+	errUnused   = errors.New("the record has no barrier")
 )
 
 // Attach reads the record of a disk whose dirty zone has an end. unlogged: the disk may have changed at that position.
@@ -103,6 +104,9 @@ func (l *Store) Attach(disk Disk, end lineage.LogPoint, unlogged bool) {
 	}
 	now, _ := disk.OfflineFingerprint() // the zero fingerprint proves nothing
 	why := l.findGap(end, now, unlogged)
+	if why == errEdited && l.record.hasSigns() {
+		l.cfg.Cluster.NoteEdit() // first, because the stored signs are replaced below
+	}
 	if why == errEdited || why == errReplaced {
 		l.record.Edited = why == errEdited
 	}
@@ -129,6 +133,8 @@ func (l *Store) findGap(end lineage.LogPoint, now emptymap.OfflineFingerprint, u
 		return errRelease
 	case unlogged:
 		return errUnlogged
+	case l.record.newest() == nil:
+		return errUnused
 	case !slices.Contains(stored.Ends[:], end.String()):
 		return fmt.Errorf("change tracking ends at %s, and the disk is at %v", stored.Ends[1], end)
 	}
@@ -162,15 +168,19 @@ func (l *Store) Settle() {
 	l.store(l.record.appendToFile)
 }
 
-// Detach is called when the disk is not written any more. With seal, the next Attach also gets the count of its writes,
-// or the final times of its image files.
+// Detach is called when the disk is not written any more. With fingerprint, the next Attach also gets the count of its
+// writes, or the final times of its image files. That also holds for a disk without scrub checksums.
 func (l *Store) Detach(fingerprint bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if fingerprint && l.record.newest() != nil {
+	if fingerprint && l.disk != nil {
 		l.record.Seal, _ = l.disk.OfflineFingerprint() // the zero fingerprint proves nothing
 		l.fingerprintImages()
-		l.store(l.record.appendToFile)
+		if l.record.newest() == nil { // there may be no file
+			l.store(l.record.replaceFile)
+		} else {
+			l.store(l.record.appendToFile)
+		}
 	}
 	l.disk = nil
 	l.headsOf = ""

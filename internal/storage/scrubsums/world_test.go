@@ -49,6 +49,7 @@ type world struct {
 	judges    bool
 	overrules bool
 	asked     int // calls of Replace
+	signs     int // calls of NoteEdit
 }
 
 // newWorld returns a member whose copy was verified.
@@ -77,6 +78,7 @@ func (w *world) OfflineFingerprint() (emptymap.OfflineFingerprint, error) {
 func (w *world) Heads() extent.Ranges           { return extent.Ranges{{Off: 1024, Len: 512}} }
 func (w *world) HasPresent(r extent.Range) bool { return !w.logged.Overlaps(r) }
 func (w *world) MayJudge() bool                 { return w.judges }
+func (w *world) NoteEdit()                      { w.signs++ }
 func (w *world) Overrule(extent.Range) bool     { return w.overrules }
 
 func (w *world) Images() ([]ImageTimes, error)      { return slices.Clone(w.images), nil }

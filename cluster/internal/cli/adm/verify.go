@@ -29,7 +29,8 @@ func verifyVerbs() []verb {
 			"copies are equal; 4: a copy differs or is unreadable, or all copies have changed without a write; 5: a " +
 			"member or a backup target was not compared. --repair writes the right content, also on the primary: that " +
 			"of the last scrub if the range was not written since, or else that of the majority, or else that of the " +
-			"copy that agrees with the log. If none of these decides, no copy changes, and the exit code is 4. With " +
+			"copy that agrees with the log. If none of these decides, no copy changes, and the exit code is 4. The " +
+			"same holds if a disk that differs was changed while it was closed. With " +
 			"--repair --from HOST that member always wins, and with --repair --force the primary. Only these accept " +
 			"a change of all copies. The repair keeps the overwritten sectors, and prints the command with --kept " +
 			"that chooses them instead.",

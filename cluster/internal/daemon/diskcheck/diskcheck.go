@@ -3,7 +3,7 @@
 // While marsd does not have a disk open, it can be exchanged, restored from a snapshot or written by other programs.
 // Its content then does not belong to the position of this node. So marsd compares samples with the fingerprint
 // (device.Evidence) before it uses a disk. A disk that differs may be in other use. It stays closed: it is not served,
-// not a source of a resync, and not overwritten.
+// not a source of a resync, and not overwritten. The same holds for a disk in which a scrub has proven an edit.
 package diskcheck
 
 import (
@@ -16,8 +16,10 @@ import (
 	"mars/cluster/internal/daemon/resizer"
 	"mars/cluster/internal/model/growth"
 	"mars/cluster/internal/model/message"
+	"mars/cluster/internal/model/verifystate"
 	"mars/cluster/internal/planning"
 	"mars/device"
+	"mars/internal/format/blocksample"
 	"mars/internal/format/schema"
 	"mars/internal/storage/badblocks"
 	"mars/internal/storage/emptymap"
@@ -68,6 +70,9 @@ func (d *Checker) Check(
 ) (e *device.Evidence, other *planning.OtherDisk, adopted bool, err error) {
 	at := in.DiskPosition()
 	e = device.OpenEvidence(d.FS, d.Path(schema.SamplesFile), at, in.Pos.End())
+	if other, err := d.checkEdit(s, in); err != nil {
+		return nil, other, false, err
+	}
 	if d.ContentReplaced(s, in) {
 		return e, nil, false, e.Discard()
 	}
@@ -81,6 +86,18 @@ func (d *Checker) Check(
 		return nil, other, true, nil // the fingerprint stays until other members can see that they have to copy this disk
 	}
 	return nil, other, false, fmt.Errorf("%s: %w: %d of %d places differ", in.Disk, ErrOtherDisk, c.Differ, c.Places)
+}
+
+// checkEdit fails if a scrub has proven an edit of the disk, unless a full resync is about to overwrite it. The result
+// counts blocks of the size of a sample.
+func (d *Checker) checkEdit(s *symlinktree.Snapshot, in planning.MemberState) (*planning.OtherDisk, error) {
+	edit, closes := verifystate.ClosingEdit(s, d.Res, d.Node)
+	if !closes || in.Synced == 0 {
+		return nil, nil
+	}
+	blocks := func(bytes int64) int { return int((bytes + blocksample.Size - 1) / blocksample.Size) }
+	other := &planning.OtherDisk{Differ: blocks(edit.Bytes), Places: blocks(in.Size), At: in.DiskPosition()}
+	return other, fmt.Errorf("%s: %w: a scrub has found %d bytes different", in.Disk, ErrOtherDisk, edit.Bytes)
 }
 
 // JustDecided reports, once, that the operator has decided about a disk that differs.
@@ -98,6 +115,9 @@ func (d *Checker) JustDecided(s *symlinktree.Snapshot) bool {
 // CheckClosed compares a disk before an incremental resync. The resync copies only the regions that have changed
 // according to the logs, so the rest has to be what this node has written.
 func (d *Checker) CheckClosed(in *planning.MemberState) error {
+	if _, err := d.checkEdit(d.Links(), *in); err != nil {
+		return err
+	}
 	disk, err := d.OpenDisk(in.Disk)
 	if err != nil {
 		return err

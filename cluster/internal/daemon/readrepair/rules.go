@@ -11,6 +11,7 @@ import (
 	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/growth"
 	"mars/cluster/internal/model/member"
+	"mars/cluster/internal/model/verifystate"
 	"mars/cluster/internal/planning"
 	"mars/device"
 	"mars/internal/format/replicaread"
@@ -94,6 +95,9 @@ func defects(s *symlinktree.Snapshot, res symlinktree.Resource, node string) *re
 	own := members.State(node)
 	found := own.Verdict().Defect
 	if !own.Has(member.WrongContent) || found.Kind == schema.DefectTie || len(found.Spans) == 0 {
+		return nil
+	}
+	if verifystate.EditOf(s, res, node) == verifystate.EditFound { // clients must not get a mix of both contents
 		return nil
 	}
 	d := replicaread.Defects{Key: replicaread.Key{LogPoint: int64(found.Found), Era: buildtag.Era(s, node)}}

@@ -18,6 +18,7 @@
 //     forces another. If there is neither, the copy that agrees with the log of the primary wins. A sector
 //     that the log does not decide either is changed on no copy.
 //   - Only a forced repair accepts content that contradicts the scrub checksum on all copies.
+//   - A sign of an edit of a closed disk starts a run. If that copy differs, only a forced repair writes anything.
 //   - A repair stores what it overwrites before it logs that range, or publishes that it has not.
 //   - A copy that was found wrong, and the copies that were made from it, never outvote an intact one.
 //   - A removed volume is never a difference. If it is removed while members read it, they read again at another

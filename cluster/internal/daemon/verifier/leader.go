@@ -61,12 +61,12 @@ func (l *leader) round(s *symlinktree.Snapshot, state verifystate.State, primary
 		l.cfg.Shared.scheduled.CompareAndSwap(l, nil)
 	}
 	f := l.facts(s, state)
-	l.busy = state.Active() || f.due
+	l.busy = state.Active() || f.due || len(f.suspects) > 0
 	switch p := planLead(f); {
 	case p.step == stepWait || l.retry.Reason() != "":
 	case p.step == stepOrder:
 		if l.cfg.Shared.scheduled.CompareAndSwap(nil, l) {
-			l.r.Log.Info("starting a scrub", logkey.Because, "the interval has passed")
+			l.r.Log.Info("starting a scrub", logkey.Because, f.cause())
 			owned.By(l.r, schema.Verify.Of(l.r.Res)).Put(schema.VerifyOrder{Token: state.NextToken(l.r.Tree.Clock().Now()),
 				Mode: schema.VerifyCompare, Host: l.r.Node})
 		}
@@ -103,7 +103,9 @@ func (l *leader) collect() {
 func (l *leader) facts(s *symlinktree.Snapshot, state verifystate.State) leadFacts {
 	f := leadFacts{State: state, limits: l.limits(), node: l.r.Node}
 	if !state.Active() {
-		f.due = l.due(s)
+		f.suspects = verifystate.WithEdit(s, l.r.Res, verifystate.EditSuspected)
+		f.editDue = l.editDue(s, f.suspects)
+		f.due = l.due(s) || f.editDue
 		return f
 	}
 	if subject := [2]schema.VerifyToken{state.Latest().Token, state.Run.Mark}; subject != l.subject {

@@ -3,6 +3,7 @@ package verifier
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 
 	"mars/cluster/internal/model/verifystate"
@@ -33,10 +34,20 @@ type leadFacts struct {
 	node     string
 	layout   volume.Layout // of this node
 	members  []memberFacts
-	due      bool          // the interval has passed since the last request
+	due      bool          // the interval has passed since the last request, or editDue is set
+	editDue  bool          // a disk that may have been edited can be compared
+	suspects []string      // the members whose disks may have been edited, while no scrub is active
 	excluded bool          // another operation keeps the pending request from starting
 	failure  string        // why the last step has failed; "": it has not
 	failing  time.Duration // for how long it has failed
+}
+
+// cause tells why a scrub is due.
+func (f leadFacts) cause() string {
+	if f.editDue {
+		return "another program may have written to the disk of " + strings.Join(f.suspects, ", ")
+	}
+	return "the interval has passed"
 }
 
 // step is the kind of a leadPlan.
@@ -44,7 +55,7 @@ type step int
 
 const (
 	stepWait     step = iota
-	stepOrder         // write a request, because the interval has passed
+	stepOrder         // write a request, because a scrub is due
 	stepBarrier       // append a barrier, and publish run
 	stepConclude      // compare the participants, publish the verdicts, and repair if run asks for it
 	stepAbort         // end run without a comparison

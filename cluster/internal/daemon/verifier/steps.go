@@ -44,7 +44,8 @@ func (e *env) execute(ctx context.Context, p leadPlan) error {
 	before := e.verdicts()
 	found := judge(run, p.census, diffs, before)
 	result := comparison{census: p.census, run: run, diffs: diffs, found: found}
-	if verify.IsEmpty(diffs) || !run.Order.Mode.Repairs() || run.Phase == schema.PhaseRecheck {
+	held := e.holdRepair(run, p.census, found)
+	if held || verify.IsEmpty(diffs) || !run.Order.Mode.Repairs() || run.Phase == schema.PhaseRecheck {
 		if err := e.publishAgreement(ctx, result); err != nil {
 			return err
 		}
@@ -65,12 +66,7 @@ func (e *env) execute(ctx context.Context, p leadPlan) error {
 			return err
 		}
 		e.r.Log.Error("verify: the repair is not complete", logkey.Err, err)
-		for m, v := range found {
-			if v.Outcome == schema.CopyDifferent {
-				v.Reason, v.Detail = schema.ReasonNotRepaired, err.Error()
-				found[m] = v
-			}
-		}
+		noteNotRepaired(found, err.Error())
 	}
 	if err := e.publishAgreement(ctx, result); err != nil {
 		return err
@@ -82,6 +78,16 @@ func (e *env) execute(ctx context.Context, p leadPlan) error {
 		return err
 	}
 	return e.publish(ctx, run, found)
+}
+
+// noteNotRepaired tells in the verdicts why the copies that differ were not repaired.
+func noteNotRepaired(found verdicts, why string) {
+	for m, v := range found {
+		if v.Outcome == schema.CopyDifferent {
+			v.Reason, v.Detail = schema.ReasonNotRepaired, why
+			found[m] = v
+		}
+	}
 }
 
 // barrier appends a barrier record with a new token to the log, and returns run with that token. A token is never used

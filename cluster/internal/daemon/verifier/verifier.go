@@ -2,6 +2,7 @@ package verifier
 
 import (
 	"context"
+	"errors"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -112,6 +113,7 @@ func (v *Verifier) Round(s *symlinktree.Snapshot, primary bool) {
 	}
 	state := verifystate.Read(s, v.r.Res)
 	v.oldestNeeded.Store(int64(state.OldestNeeded()))
+	v.withdrawSettledSign(s)
 	v.scanner.round(s, state)
 	v.leader.round(s, state, primary)
 }
@@ -168,6 +170,9 @@ func (v *Verifier) Forget() error {
 		return err
 	}
 	publishChange(v.r, schema.Defect{})
+	if err := v.withdrawSign(v.r.Tree.Clock().Now()); err != nil {
+		return err
+	}
 	all := v.verdicts()
 	if verifystate.HasWrongContent(all[v.r.Node]) {
 		if err := v.recordDiffered(v.r.Node, v.afterOwnRecoveryWindow()); err != nil {
@@ -184,8 +189,8 @@ func (v *Verifier) Forget() error {
 	return nil
 }
 
-// Doubt withdraws the verdict and the scan of this copy if they are older than a stamp, at which its disk was accepted
-// without a comparison. A known difference stays. It can be called from any goroutine.
+// Doubt withdraws the verdict, the scan and the sign of an edit of this copy if they are older than a stamp, at which
+// its disk was accepted without a comparison. A known difference stays. It can be called from any goroutine.
 func (v *Verifier) Doubt(accepted symlinktree.Stamp) (err error) {
 	link := schema.Verified.Of(v.r.Res, v.r.Node)
 	if old := link.Read(v.r.Tree); old.Stamp < accepted && old.V.Equal != 0 {
@@ -200,7 +205,7 @@ func (v *Verifier) Doubt(accepted symlinktree.Stamp) (err error) {
 	if scan := v.scanner.link.Read(); scan.Stamp < accepted && scan.V.State == schema.ScanDone {
 		v.scanner.link.Put(schema.VerifyScan{Mark: scan.V.Mark, State: schema.ScanFailed, Reason: schema.ReasonReplaced})
 	}
-	return err
+	return errors.Join(err, v.withdrawSign(accepted))
 }
 
 func (e *env) limits() limits { return limits{e.cfg.Grace, e.cfg.Timeout} }

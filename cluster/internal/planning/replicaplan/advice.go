@@ -13,6 +13,11 @@ import (
 func (d *decision) sayOtherDisk() {
 	o, node := d.Facts.OtherDisk, d.Facts.Node
 	do := fmt.Sprintf("to overwrite it with a new copy, run marsadm invalidate %s on %s", d.Res, node)
+	if d.isEdited() {
+		d.Say(planning.ReasonOtherDisk, "%s was changed while it was closed, and a scrub has found it different, so it is not used; %s",
+			d.Intent.Disk, do)
+		return
+	}
 	if d.Primary == node {
 		do = fmt.Sprintf(
 			"to go on with it as it is, run marsadm primary --force %s on %s: all others have to be copied from it then",

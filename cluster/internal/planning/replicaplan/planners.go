@@ -1,6 +1,7 @@
 package replicaplan
 
 import (
+	"mars/cluster/internal/model/verifystate"
 	"mars/cluster/internal/planning"
 	"mars/cluster/internal/planning/absenceplan"
 	"mars/cluster/internal/planning/autoplan"
@@ -96,6 +97,12 @@ func (d *decision) run() {
 func (d *decision) shouldAttach() bool {
 	isMember := d.Intent.Member && !d.Expelled && !d.Facts.Unconfirmed
 	return isMember && d.Intent.Attach && !d.Facts.Closing
+}
+
+// isEdited reports whether a scrub has proven an edit of the disk, and no resync is about to overwrite it.
+func (d *decision) isEdited() bool {
+	_, closes := verifystate.ClosingEdit(d.Tree, d.Res, d.Facts.Node)
+	return closes && d.Intent.Synced > 0
 }
 
 func (d *decision) shouldBePrimary() bool { return d.shouldAttach() && d.Primary == d.Facts.Node }
@@ -223,6 +230,8 @@ func (d *decision) steerRole() {
 		d.attach()
 	case d.Facts.Mode == planning.ModeLogging:
 		d.Serve()
+	case d.isEdited() && !leftoverInUse:
+		d.Transition(planning.Detach{}) // the next attach refuses the disk
 	case d.needsRecovery():
 		// After a crash the end of the node's own log has to be found first.
 		d.recover()

@@ -196,8 +196,11 @@ func reportVerify(s *control.Session, order schema.VerifyOrder) ([]verifyreport.
 	case len(different) > 0:
 		hint := fmt.Sprintf("marsadm verify --repair %s writes the content of the majority to these ranges", s.Res)
 		hasSource := func(host string) bool { return !badblockstate.BeyondRepair(s.Tree, s.Res, host) }
+		edited := verifystate.WithEdit(s.Tree.Snapshot(), s.Res, verifystate.EditFound)
 		if !slices.ContainsFunc(different, hasSource) {
 			hint = fmt.Sprintf("no reachable member has these sectors; bring absent members back, or see marsadm why %s for the lost ranges", s.Res)
+		} else if len(edited) > 0 && order.Mode != schema.VerifyForce {
+			hint = editHint(s, edited, tie)
 		} else if tie && len(uncompared) > 0 {
 			hint = fmt.Sprintf("there is no majority without %s; repeat the scrub when all members take part, or %s",
 				strings.Join(uncompared, ", "), choiceHint(s))
@@ -232,6 +235,15 @@ func hasChanged(c verifyreport.Copy) bool {
 // choiceHint tells how to decide a tie.
 func choiceHint(s *control.Session) string {
 	return fmt.Sprintf("find out which copy is right, and overwrite the others with marsadm verify --repair %s --from HOST", s.Res)
+}
+
+// editHint tells how to decide about the members whose disks were edited.
+func editHint(s *control.Session, edited []string, tie bool) string {
+	cause := fmt.Sprintf("the disk of %s was changed while it was closed", strings.Join(edited, ", "))
+	if tie {
+		cause += ", and there is no majority"
+	}
+	return cause + "; " + choiceHint(s)
 }
 
 // reportUnmatched returns an error if a finished scrub has found no copy with the scrub checksum of a range. It only

@@ -56,8 +56,9 @@ func PlanRestoreSwitches(t status.Tree, r symlinktree.Resource, host string) (ba
 
 // repairedByInvalidate has the conditions whose action is invalidate.
 var repairedByInvalidate = []string{
-	"before-gap", "copy-outdated", "copy-sync-refused", "created-twice", "disk-exchanged", "kept-state-failed", "log-damaged",
-	"log-missing", "log-refused", "replay-damaged", "replica-before-gap", "shorter-by-sync", "split-brain", "volumes-differ",
+	"before-gap", "copy-outdated", "copy-sync-refused", "created-twice", "disk-edited", "disk-exchanged", "kept-state-failed",
+	"log-damaged", "log-missing", "log-refused", "replay-damaged", "replica-before-gap", "shorter-by-sync", "split-brain",
+	"volumes-differ",
 }
 
 // IsHealthySecondary reports whether the host is a secondary without a known fault that invalidate would repair.
