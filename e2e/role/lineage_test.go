@@ -232,7 +232,7 @@ func TestRestoredPrimaryReusesEmptyLog(t *testing.T) {
 			a.Kill()
 			b.Stop()
 			restore()
-			a.Start()
+			a.StartAlone()
 			a.QemuWrite(image, 3, 128<<10)
 			a.Rotate()
 			b.Start()

@@ -60,6 +60,20 @@ func (n *Node) Start() {
 	n.WaitFor("marsd publishes a heartbeat", func() bool { return n.Link("actual-"+n.Name+"/time") != before })
 }
 
+// StartAlone starts marsd, and lets this node serve its resources although their other members are down.
+func (n *Node) StartAlone() {
+	n.T.Helper()
+	n.Start()
+	n.ConsentToStart()
+}
+
+// ConsentToStart ends the wait of a primary that has started without contact. Unlike marsadm primary --yes, it leaves
+// the stamp of the designation as it is.
+func (n *Node) ConsentToStart() {
+	n.T.Helper()
+	n.Hand(`for dir in resource-*/todo-%s; do ln -sfn 1 "$dir/start-alone"; done`, n.Name)
+}
+
 // StartNoWait starts marsd without waiting.
 func (n *Node) StartNoWait() {
 	n.T.Helper()
