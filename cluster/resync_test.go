@@ -567,22 +567,27 @@ func testVerifiedLengthOfDetachedCopy(t *testing.T) {
 	b.awaitLink(d0+"actual-b/is-attached", "0")
 	log := logfile.Name{Seq: 1, Host: "a"}
 	b.stop()
-	// After a power cut a file can have its full length, and lack blocks before its last one.
+	// The copy gets records that b has neither published nor replayed.
 	path := filepath.Join(b.cfg.Root, "resource-r0", log.String())
 	info, err := os.Stat(path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := os.Truncate(path, info.Size()+4096); err != nil {
+	fill(t, dev, '2')
+	longer, err := os.ReadFile(filepath.Join(a.cfg.Root, "resource-r0", log.String()))
+	if err == nil {
+		err = os.WriteFile(path, longer, 0o600)
+	}
+	if err != nil {
 		t.Fatal(err)
 	}
-	flip(t, path, info.Size()+4095) // marsd would remove an end of zeroes
 	b.start()
 	b.await("has read its logs", func() bool {
 		w := b.node.workers.Get("r0")
-		return w != nil && w.Fetcher.Inherited(log) == info.Size()+4096
+		return w != nil && w.Fetcher.Inherited(log) > info.Size()
 	})
-	if got := b.node.workers.Get("r0").Fetcher.Vouched(log, info.Size()+4096); got != info.Size() {
-		t.Errorf("%d of %d bytes count as verified, want %d", got, info.Size()+4096, info.Size())
+	fetcher := b.node.workers.Get("r0").Fetcher
+	if got := fetcher.Vouched(log, fetcher.Inherited(log)); got != info.Size() {
+		t.Errorf("%d of %d bytes count as verified, want %d", got, fetcher.Inherited(log), info.Size())
 	}
 }

@@ -63,6 +63,7 @@ func TestReplacedPrimaryWaits(t *testing.T) {
 
 func TestEndOfStartWait(t *testing.T) {
 	for name, end := range map[string]func(a, b *testNode){
+		"force":                 func(a, _ *testNode) { a.force() },
 		"contact":               func(_, b *testNode) { b.start() },
 		"consent":               func(a, _ *testNode) { a.consentToStart() },
 		"the member is removed": func(a, _ *testNode) { a.put(schema.Disk.Of("r0", "b").Path, symlinktree.Deleted) },
@@ -128,15 +129,42 @@ func TestStartWaitForStoppedMember(t *testing.T) {
 // A third node passes on the last heartbeat of a member that has failed since. That is no news of this member.
 func TestStoredHeartbeatEndsNoStartWait(t *testing.T) {
 	fakeTime(t, func(t *testing.T) {
-		a, b, c, dev := newTrio(t)
+		a, _, c, dev := newTrio(t)
 		dev.Close()
 		a.stop()
 		time.Sleep(time.Second)
-		c.stop()
-		b.awaitLink("actual-c/alive", "0")
+		c.kill()
 		a.start()
 		a.keepsWaitingFor("c")
 		c.start()
 		a.awaitServing()
+	})
+}
+
+// A third node can tell that a member has stopped without having been promoted.
+func TestThirdNodeEndsStartWait(t *testing.T) {
+	fakeTime(t, func(t *testing.T) {
+		a, b, c, dev := newTrio(t)
+		dev.Close()
+		a.stop()
+		c.stop()
+		b.awaitLink("actual-c/alive", "0")
+		a.start()
+		a.awaitServing()
+	})
+}
+
+// A demotion and a new designation are no consent.
+func TestStartWaitOutlastsDemotion(t *testing.T) {
+	fakeTime(t, func(t *testing.T) {
+		a, b := newReplicatedPair(t)
+		a.stop()
+		b.stop()
+		a.start()
+		a.keepsWaitingFor("b")
+		a.put("resource-r0/primary", symlinktree.NoHost)
+		a.awaitLink("resource-r0/actual-a/msg-inf-primary", "OK")
+		a.put("resource-r0/primary", "a")
+		a.keepsWaitingFor("b")
 	})
 }

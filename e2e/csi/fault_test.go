@@ -82,7 +82,10 @@ func TestFailover(t *testing.T) {
 	c.c.marsd.Kill()
 	c.a.marsd.start()
 	c.a.driver.start()
-	c.repeat(func() error { return c.a.admin.Wait(ctx, current.Name, "is-primary", admin.Options{}) })
+	testutil.WaitFor(t, timeout, "a waits for the other members", func() bool {
+		st, _ := c.a.admin.Status(ctx, current.Name, admin.Options{})
+		return slices.ContainsFunc(st.Conditions, func(c admin.Condition) bool { return c.Name == "primary-awaits-contact" })
+	})
 	var refusal error
 	testutil.WaitFor(t, timeout, "the driver has deleted its old stage", func() bool {
 		refusal = c.a.mount(current)

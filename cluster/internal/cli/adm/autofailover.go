@@ -19,7 +19,7 @@ var (
 	optStandbys = textOption(option{name: "to", value: "HOST,...", nonEmpty: true, strict: true, complete: hostNames,
 		help: "the members that may be promoted (all)"})
 	optMinCopies = newOption(0, input.Count, option{name: "min-copies", value: "N", strict: true, complete: offer("1", "2"),
-		help: "with automatic failover, a FLUSH in mode sync MEMBERS waits for N copies, including that of the primary (MEMBERS+1)"})
+		help: "with automatic failover, mode sync M waits for N copies, including that of the primary (M+1)"})
 )
 
 func autoFailoverVerbs() []verb {

@@ -9,6 +9,7 @@ import (
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
 	"mars/internal/sys/logkey"
+	"mars/logfile"
 	"mars/symlinktree"
 )
 
@@ -38,15 +39,10 @@ func (w *Worker) updateStartWait() {
 		return
 	}
 	s := w.Tree.Snapshot()
-	members := symlinktree.Members(s, w.Res)
-	w.startWait.unheard = lists.Filter(w.startWait.successors, func(m string) bool {
-		return slices.Contains(members, m) && !w.shared.Peers.HasFreshNews(m)
-	})
-	consent := schema.StartAlone.Of(w.Res, w.Node).Read(s)
+	w.startWait.unheard = w.unheardSuccessors(s)
 	limit := w.cfg.StartAloneAfter
 	switch {
-	case len(w.startWait.unheard) == 0, !schema.Primary.Of(w.Res).Is(s, w.Node):
-	case consent.V && consent.Stamp > w.shared.started:
+	case len(w.startWait.unheard) == 0, w.isStartDecided(s):
 	case limit > 0 && time.Since(w.startWait.began) >= limit:
 		w.Log.Warn("start-alone-after has passed: this node becomes primary, although another member can have been promoted",
 			logkey.Peer, w.startWait.unheard)
@@ -56,7 +52,31 @@ func (w *Worker) updateStartWait() {
 	w.startWait = startWait{}
 }
 
-// noteRole ends the wait when this node is primary anyway: by a lease, by force, or because its device has stayed in use.
+// unheardSuccessors returns the members that can have been promoted, and of which this node has no fresh news. Another
+// node can tell that a member has left or stopped. That counts only when all first exchanges are complete, because the
+// promotion of that member can be in their rest.
+func (w *Worker) unheardSuccessors(s *symlinktree.Snapshot) []string {
+	possible := w.startWait.successors
+	if w.shared.Peers.FirstContactDone(symlinktree.Hosts(s)) {
+		possible = failover.PossibleSuccessors(s, w.Res, w.Node)
+	}
+	return lists.Filter(w.startWait.successors, func(m string) bool {
+		return slices.Contains(possible, m) && !w.shared.Peers.HasFreshNews(m)
+	})
+}
+
+// isStartDecided reports whether another member is designated, or an administrator has let this node go on since the
+// start of marsd. A designation that is only withdrawn decides nothing.
+func (w *Worker) isStartDecided(s *symlinktree.Snapshot) bool {
+	designation := schema.Primary.Of(w.Res).Read(s)
+	consent := schema.StartAlone.Of(w.Res, w.Node).Read(s)
+	_, forced := failover.Accepted(s, w.Res, w.Node, logfile.Name{})
+	forcedAt := max(designation.Stamp, schema.AcceptLoss.Of(w.Res, w.Node).Read(s).Stamp)
+	isReplaced := designation.State == schema.Present && designation.V != w.Node
+	return isReplaced || (consent.V && consent.Stamp > w.shared.started) || (forced && forcedAt > w.shared.started)
+}
+
+// noteRole ends the wait when this node is primary anyway: by a lease, or because its device has stayed in use.
 func (w *Worker) noteRole(f *planning.Input) {
 	if f.Mode == planning.ModeLogging {
 		w.startWait = startWait{}

@@ -194,7 +194,7 @@ func positive(text string) (int, error) {
 
 func parseMinCopies(text string) (int, error) {
 	switch {
-	case input.Key(text) == "default":
+	case text == "": // the option is omitted
 		return 0, nil
 	case setting.IsOff(text):
 		return 1, nil
@@ -204,7 +204,7 @@ func parseMinCopies(text string) (int, error) {
 
 func formatMinCopies(n int) string {
 	if n == 0 {
-		return "default"
+		return ""
 	}
 	return strconv.Itoa(n)
 }

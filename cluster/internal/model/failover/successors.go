@@ -7,16 +7,16 @@ import (
 	"mars/symlinktree"
 )
 
-// PossibleSuccessors returns the members that can have been promoted while the primary was down. s is the tree with
-// which the marsd of the primary starts.
+// PossibleSuccessors returns the members that can have been promoted while the primary was down.
 func PossibleSuccessors(s *symlinktree.Snapshot, r symlinktree.Resource, primary string) []string {
 	return lists.Filter(symlinktree.Members(s, r), func(m string) bool {
 		return m != primary && !trust.IsBackup(s, m) && !needsConsent(s, r, m)
 	})
 }
 
-// needsConsent reports whether a failover to a member is refused without consent. That holds if its marsd was stopped,
-// unless the last mode that it knows is synchronous. It does not know of a mode that was set after its stop.
+// needsConsent reports whether a failover to a member needs consent, or a stated limit of its loss. That
+// holds if its marsd was stopped, unless the last mode that it knows is synchronous. It does not know of a mode that was
+// set after its stop.
 func needsConsent(s *symlinktree.Snapshot, r symlinktree.Resource, member string) bool {
 	alive := schema.Alive.Of(member).Read(s)
 	mode := schema.SyncMode.Of(r).Read(s)

@@ -71,22 +71,22 @@ func TestSyncMode(t *testing.T) {
 	off := schema.RoleRecord{Phase: schema.RoleOff}
 	manual := leadingTree("sync-mode", "sync,1")
 	automatic := with(manual, "defaults/auto-failover", `{"switch":"on"}`)
-	const counts = "flush awaits 1 members, report"
+	const counts = "flush awaits 1 members, report, confirm durably"
 	runRows(t, []row{
 		{"async", leadingTree(), primary, "flush awaits 0 members"},
 		{"before the device appears", manual, all(primary, func(f *planning.Input) { f.Exported = false }), counts + "; export"},
 		{"the promise outlasts the designation", leadingTree("primary", "a"), primary, "flush awaits 1 members; demote"},
 		{"a lease delays a weaker mode", leadingTree(), leased(1), "flush awaits 1 members"},
-		{"a lease delays fewer members", manual, leased(2), "flush awaits 2 members, report"},
-		{"a lease allows more members", leadingTree("sync-mode", "sync,2"), leased(1), "flush awaits 2 members, report"},
+		{"a lease delays fewer members", manual, leased(2), "flush awaits 2 members, report, confirm durably"},
+		{"a lease allows more members", leadingTree("sync-mode", "sync,2"), leased(1), "flush awaits 2 members, report, confirm durably"},
 		{"it ends on a secondary", nil, promised(1), "flush awaits 0 members"},
 		{"successor", leadingTree("primary", "a", "replay-a", "log-000000002-a,10,0", "version-000000002-a", version(2, "a", 10, v1)), primary,
 			"flush awaits 1 members, fails for a; demote"},
 
 		// Automatic failover is turned on, and off again.
-		{"no standby yet", automatic, record(alone), "flush awaits standbys, too few; update record"},
-		{"standby", automatic, record(held), "flush awaits standbys; update record"},
-		{"new limits", with(automatic, "sync-mode", "sync,2"), record(held), "flush awaits 2 members, report; update record"},
+		{"no standby yet", automatic, record(alone), "flush awaits standbys, too few, confirm durably; update record"},
+		{"standby", automatic, record(held), "flush awaits standbys, confirm durably; update record"},
+		{"new limits", with(automatic, "sync-mode", "sync,2"), record(held), "flush awaits 2 members, report, confirm durably; update record"},
 		{"switched off", manual, record(held), counts + "; update record"},
 		{"the record has ended", manual, record(off), counts + "; lift rules; update record"},
 		{"a deposed node keeps its rules", manual, all(record(off), losesRecord), counts + "; update record; demote"},

@@ -97,7 +97,7 @@ func awaitsNews(d *planning.Decision) bool {
 		d.Say(message.KeyPrimary, "waiting to hear from the other members before %s becomes primary of %s", d.Facts.Node, d.Res)
 		return true
 	}
-	if unheard := d.Parts.UnheardSuccessors; len(unheard) > 0 && careful && !needsLease(d) {
+	if unheard := d.Parts.UnheardSuccessors; len(unheard) > 0 && !needsLease(d) {
 		names := wording.List(unheard)
 		d.Explain(message.KeyPrimary, message.AwaitsContact.With(message.Members, names),
 			"%s waits before it becomes primary of %s: it has not heard from %s, which can have been promoted meanwhile",

@@ -102,6 +102,10 @@ func (c *controller) record(ctx context.Context, id string, req *csi.CreateVolum
 		}
 		return v, nil
 	}
+	// The other uses of a class do not check this: it would leave out a default, or report no capacity instead of the cause.
+	if err := params.checkSpareCopy(); err != nil {
+		return v, err
+	}
 	if _, err := c.status(ctx, id); admin.CodeOf(err) != admin.CodeNotFound {
 		return v, cmp.Or(err, status.Errorf(codes.AlreadyExists, "there is a resource %s that the driver has not made", id))
 	}

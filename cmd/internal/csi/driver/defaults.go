@@ -1,7 +1,6 @@
 package driver
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -51,7 +50,7 @@ func withDefaults(class, defaults map[string]string) (p parameters, err error) {
 	if p.AutoFailover && p.FailoverAfter == after {
 		p.DropAfter, _ = input.Span(defaults["auto-failover.drop-after"])
 	}
-	return p, cmp.Or(err, p.checkSpareCopy()) // last, so that no default is left out because of it
+	return p, err
 }
 
 func hasParameter(class map[string]string, name string) bool {

@@ -24,8 +24,7 @@ func TestClassWinsOverDefaults(t *testing.T) {
 }
 
 func TestDropAfterFollowsDefaultAfter(t *testing.T) {
-	defaults := map[string]string{"sync-mode": "sync", "auto-failover": "on", "auto-failover.after": "30s", "auto-failover.drop-after": "15s",
-		"copies": "3"}
+	defaults := map[string]string{"sync-mode": "sync", "auto-failover": "on", "auto-failover.after": "30s", "auto-failover.drop-after": "15s"}
 	for class, want := range map[string]float64{"access=local": 15, "failoverAfter=5s": 0, "autoFailover=off": 0} {
 		key, text, _ := strings.Cut(class, "=")
 		got, err := withDefaults(map[string]string{key: text}, defaults)
@@ -40,7 +39,11 @@ func TestSpareCopy(t *testing.T) {
 	defaults := map[string]string{"sync-mode": "sync", "auto-failover": "on"}
 	for class, refused := range map[string]bool{"copies=2": true, "copies=3": false, "minCopies=1": false, "minCopies=2": false, "autoFailover=off": false} {
 		key, text, _ := strings.Cut(class, "=")
-		if _, err := withDefaults(map[string]string{key: text}, defaults); (err != nil) != refused {
+		p, err := withDefaults(map[string]string{key: text}, defaults)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := p.checkSpareCopy(); (err != nil) != refused {
 			t.Errorf("%s: the error is %v, want one: %v", class, err, refused)
 		}
 	}

@@ -38,11 +38,14 @@ func (d *Driver) acquire(ctx context.Context, s *stage, loss lossLimit, shared b
 	if err != nil {
 		return "", err
 	}
+	if !s.Opens && len(users) > 0 { // on the primary, no command would refuse
+		return "", inUse(s.Volume, users)
+	}
+	if err := d.startPrimary(ctx, st, silent); err != nil {
+		return "", err
+	}
 	switch {
-	case !s.Opens && len(users) > 0: // on the primary, no command would refuse
-		err = inUse(s.Volume, users)
 	case slices.Equal(answering, []string{st.Primary}):
-		err = d.checkStillPrimary(ctx, st)
 	case s.Opens && (st.Primary != "" || !member):
 		err = d.replacePrimary(ctx, *s, st, silent)
 	case st.Primary == d.Host:
@@ -101,21 +104,24 @@ func without(hosts, others []string) []string {
 	return slices.DeleteFunc(slices.Clone(hosts), func(h string) bool { return slices.Contains(others, h) })
 }
 
-// checkStillPrimary refuses a primary that has reached no other member since it started, because one of them may have
-// been promoted meanwhile. The administrator accepts that risk by marking them out of service. With automatic failover,
-// marsd asks the voters instead.
-func (d *Driver) checkStillPrimary(ctx context.Context, st admin.Status) error {
+// startPrimary ends the wait of a primary for members that may have been promoted while it was down. The administrator
+// accepts that risk by marking them out of service. With automatic failover, marsd asks the voters instead.
+func (d *Driver) startPrimary(ctx context.Context, st admin.Status, silent []string) error {
 	unheard := without(st.Unheard, []string{st.Primary})
-	if st.AutoFailover || len(unheard) < len(st.Members)-1 {
+	isReported := slices.ContainsFunc(st.Conditions, func(c admin.Condition) bool { return c.Name == "primary-awaits-contact" })
+	// marsd reports its wait only some seconds after its start.
+	startsAlone := st.Primary == d.Host && st.Device == "" && len(unheard) > 0 && len(unheard) == len(st.Members)-1
+	if st.AutoFailover || slices.Contains(silent, st.Primary) || (!isReported && !startsAlone) {
 		return nil
 	}
-	for _, host := range unheard {
-		if name := kube.NodeName(host); !d.outOfService(ctx, host) {
-			return refused("%s may have newer data of %s, and has not answered since this node started. "+
-				"If it is switched off, to continue with this replica: %s", name, st.Resource, taintCommand(name))
+	for _, host := range silent {
+		if name := kube.NodeName(host); slices.Contains(st.Members, host) && !d.outOfService(ctx, host) {
+			return refused("%s may have newer data of %s, and has not answered since the primary started. "+
+				"If it is switched off, to continue without it: %s", name, st.Resource, taintCommand(name))
 		}
 	}
-	return nil
+	_, err := d.Admin.Primary(ctx, st.Resource, admin.PrimaryOptions{Host: st.Primary, Yes: true})
+	return err
 }
 
 // outOfService reports whether Kubernetes states that a host is switched off.

@@ -282,6 +282,11 @@ func orderClaim(_ context.Context, x *Outcome) error {
 	if x.Method != rolerules.Promotion {
 		return nil
 	}
+	if x.Old == x.s.Host { // it goes on with its own branch of a split brain
+		if err := endStartWait(x.s, x.Old); err != nil {
+			return err
+		}
+	}
 	return x.claim.order(x.s)
 }
 

@@ -80,7 +80,7 @@ func takeRole(ctx context.Context, s *control.Session, ignoreSync, failover bool
 	if err := awaitOldUnused(ctx, s, old); err != nil {
 		return err
 	}
-	if err := endStartWait(s); err != nil {
+	if err := endStartWait(s, old); err != nil {
 		return err
 	}
 	services := schema.SystemdWant.Of(s.Res).Get(s.Tree)

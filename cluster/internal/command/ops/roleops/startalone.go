@@ -7,26 +7,25 @@ import (
 	"mars/internal/format/schema"
 )
 
-// endStartWait lets a designated host become primary that waits since its start for members which can have been
-// promoted. That needs consent. Consent also counts if marsd has not come to that wait yet.
-func endStartWait(s *control.Session) error {
-	if !schema.Primary.Of(s.Res).Is(s.Tree, s.Host) || schema.DeviceOn.Of(s.Res, s.Host).Get(s.Tree) {
+// endStartWait needs consent to make the host primary while old, the last primary, waits since its start for members that
+// can have been promoted. If old is the host, it ends that wait. Consent also counts if marsd has not reported the wait
+// yet.
+func endStartWait(s *control.Session, old string) error {
+	if old == "" || schema.DeviceOn.Of(s.Res, old).Get(s.Tree) {
 		return nil
 	}
-	awaited := rolerules.AwaitedMembers(s.Tree, s.Res, s.Host)
-	if awaited == "" && !s.Consents() {
-		return nil
-	}
+	hazard := control.Hazard{Question: "Serve without contact?", Remedy: "restore the contact, and the wait ends by itself"}
+	awaited := rolerules.AwaitedMembers(s.Tree, s.Res, old)
 	if awaited != "" {
-		err := s.RequireConsent(control.Hazard{
-			Effects: control.Effect("%s has not heard from %s since its start. If another member was promoted meanwhile, "+
-				"%[1]s serves old data, and the writes of one side are lost in a split brain", s.Host, awaited),
-			Question: "Serve without contact?",
-			Remedy:   "restore the contact, and the wait ends by itself",
-		})
-		if err != nil {
-			return err
-		}
+		hazard.Effects = control.Effect("%s has not heard from %s since its start. If another member was promoted meanwhile, "+
+			"%s serves old data, and the writes of one side are lost in a split brain", old, awaited, s.Host)
+	}
+	if err := s.RequireConsent(hazard); err != nil {
+		return err
+	}
+	hasConsent := awaited != "" || s.Yes
+	if old != s.Host || !hasConsent {
+		return nil
 	}
 	return s.Apply([]change.Op{change.Set(schema.StartAlone.Of(s.Res, s.Host).To(true))})
 }
