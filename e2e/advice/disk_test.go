@@ -269,7 +269,7 @@ func TestAdviceFailingDisk(t *testing.T) {
 			fails(a, "pread")
 			repair := c.Cure
 			c.Cure = func() { repair(); third.Adm("set-traffic-limit", "sync", "0") }
-			b.Adm("invalidate", "r0", "--full", "--no-wait")
+			b.Adm("invalidate", "r0", "--full", "--no-wait", "--yes") // its disk has other data
 			showsProblem(a, "disk-failed-primary")
 			c.Verify = back("d")
 		}, b, []string{"source-failing"}},

@@ -375,7 +375,7 @@ func TestAdviceDeadPrimary(t *testing.T) {
 			other.Kill()
 			n.Stop()
 			n.Hand("rm -r actual-%s", other.Name)
-			n.Start()
+			n.StartAlone()
 		}
 	}
 	repair(t, c, []trouble{
