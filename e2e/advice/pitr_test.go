@@ -93,7 +93,7 @@ func TestAdvicePITR(t *testing.T) {
 			a.Kill()
 			a.Hand("rm resource-r0/local-hosta/snapshot-*.old")
 			b.Stop() // the rewind that marsadm still asks for fails
-			a.Start()
+			a.StartAlone()
 			wait()
 			b.Start()
 			b.Adm("set-traffic-limit", "sync", "0")

@@ -159,13 +159,13 @@ func TestRemovedNodeReturns(t *testing.T) {
 	b.Adm("resume-replay", "r0")
 	z.Kill()
 
-	// With an empty /mars the machine can join again.
+	// With an empty /mars the machine can join again, but only by invitation.
 	rig.Tool(t, "rm", "-rf", z.Root())
 	if err := os.Mkdir(z.Root(), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	z.Start()
-	z.Adm("join-cluster", a.Name, a.Addr, "--ip="+z.Addr)
+	z.Adm(a.Invite(z)...)
 	z.WaitFor("knows the resource", func() bool { return z.Res("primary") == a.Name })
 	z.AlwaysConsent() // the node has no record of its disk, and the load has rewritten most of the device
 	z.JoinResource(w.Disks[z])

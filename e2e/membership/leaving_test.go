@@ -128,7 +128,7 @@ func TestLeaveDuringSync(t *testing.T) {
 	w.More(a, 20)
 	c.Isolate(b)
 	w.More(a, 20)
-	leave(w, b, "--window=4")
+	leave(w, b, "--window=4", "--yes") // b can have more log than the unreachable primary has published
 	if got := a.Res("data-hostb"); got == "" {
 		t.Error("hosta has received a change of hostb, which is isolated")
 	}

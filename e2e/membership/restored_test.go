@@ -33,7 +33,7 @@ func TestPrimaryRestored(t *testing.T) {
 	a.Kill()
 	b.Stop()
 	restore()
-	a.Start()
+	a.StartAlone()
 	a.Adm("--timeout=60", "wait-resource", "r0", "is-device")
 	rig.WriteAt(t, a, 4096, 'C')
 	rig.WriteAt(t, a, 12288, 'C')

@@ -90,7 +90,8 @@ func (s *twoSites) applyFile() {
 defaults: {copies: 2, spread: site, retention: 24h, verify-interval: 7d, archive: {target: offsite, keep: 30d}}
 resources:
 `
-	kinds := []string{"", "sync-mode: sync 1, auto-failover: {after: 15s}", "sync-mode: near 1 50", "copies: 3, spread: off", "volumes: {wal: 1M}"}
+	kinds := []string{"", "sync-mode: sync 1, auto-failover: {after: 15s, min-copies: 1}", "sync-mode: near 1 50",
+		"copies: 3, spread: off", "volumes: {wal: 1M}"}
 	for i, res := range s.resources {
 		text += fmt.Sprintf("  %s: {size: 32M, %s}\n", res, kinds[i%len(kinds)])
 	}

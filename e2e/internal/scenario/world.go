@@ -233,7 +233,7 @@ func (w *World) Kill(a *rig.Node) {
 // Resume starts the killed marsd of the primary, checks its device and continues the load.
 func (w *World) Resume(a *rig.Node) {
 	w.T.Helper()
-	a.Start()
+	a.StartAlone() // a test can have cut its secondary off
 	a.WaitView("is-primary", "1")
 	a.Adm("wait-resource", "r0", "is-device")
 	w.ReadBack("device after the kill", a)
