@@ -84,7 +84,7 @@ func (w worker) configure(ctx context.Context, settings desired.Settings) error 
 	return refusal.Join(errs)
 }
 
-// order returns one key for each link outside of the service. The keys that wait for new copies are last.
+// order returns the keys for the links outside of the service. The keys that wait for new copies are last.
 func order(now, want desired.Spec) []*desired.Key {
 	policies, modes := []*desired.Key{desired.Retention, desired.Archive}, []*desired.Key{desired.SyncMode, desired.AutoFailover}
 	if want.Archive.Target == "" {
@@ -93,6 +93,9 @@ func order(now, want desired.Spec) []*desired.Key {
 	// The other modes need max-loss first, and synchronous mode needs no min-copies once automatic failover is off.
 	if now.Failover.Enabled() && (!want.Synchronous() || !want.Failover.Enabled()) {
 		slices.Reverse(modes)
+	}
+	if now.Failover.Enabled() && now.Synchronous() && want.Failover.Enabled() && !want.Synchronous() {
+		modes = append(modes, desired.AutoFailover) // min-copies ends only after synchronous mode
 	}
 	first := []*desired.Key{desired.Copies, desired.AutoResync, desired.Follow, desired.Activation, desired.VerifyInterval, desired.CheckLimits}
 	return slices.Concat(first, policies, modes, []*desired.Key{desired.SyncDurable, desired.Rehearse})
@@ -121,6 +124,9 @@ func (w worker) set(ctx context.Context, k *desired.Key, want desired.Spec) erro
 	case desired.SyncDurable:
 		return roleops.SetSyncDurable(s, want.SyncDurable)
 	case desired.AutoFailover:
+		if now := desired.SpecOf(w.Tree, w.Res); now.Synchronous() && !want.Synchronous() && want.Failover.Enabled() {
+			want.Failover.MinCopies = now.Failover.MinCopies
+		}
 		return autoops.Replace(ctx, s, want.Failover, w.silent)
 	case desired.AutoResync:
 		return replicaops.SetAutoResync(s, want.AutoResync)
