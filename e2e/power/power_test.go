@@ -198,6 +198,9 @@ func (p *power) boot(size int64) ([]byte, error) {
 	p.n.StartNoWait()
 	var c *nbdclient.Client
 	err := p.await("the device appears", func() (ok bool) {
+		if strings.Contains(p.n.Res("actual-"+p.n.Name+"/reason-inf-primary"), "awaits-contact") {
+			p.n.ConsentToStart() // its peer is down, and was not promoted
+		}
 		var err error
 		c, err = nbdclient.Dial(context.Background(), nbdclient.Options{Network: "unix", Address: p.n.Socket("r0"), Export: "r0"})
 		return err == nil

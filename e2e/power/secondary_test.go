@@ -141,7 +141,7 @@ func (s *sweep) secondaryCut(index int, a, b *rig.Node) error {
 		return err
 	}
 	inSync := scenario.Syncing(b)
-	a.Start()
+	a.StartAlone()
 	a.Adm("wait-resource", "r0", "is-device")
 	b.StartNoWait()
 	if !inSync {
