@@ -85,6 +85,7 @@ func TestAbandonedForkIsNotFollowed(t *testing.T) {
 	c.cfg.Network = transport.Network{Dial: func(context.Context, string, string) (net.Conn, error) { return nil, errors.New("cut off") }}
 	c.force()
 	c.start()
+	c.consentToStart()
 	forked := c.device("r0")
 	write(t, forked, 8192, pattern('c'))
 	flush(t, forked)
