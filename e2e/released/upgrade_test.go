@@ -79,7 +79,8 @@ func TestReleasedDesiredState(t *testing.T) {
 			}
 			c.RunVersion("")
 
-			if got := a.Adm("export"); got != exported {
+			const kept = "    auto-failover: {switch: on, min-copies: 1}\n" // the former default
+			if got := a.Adm("export"); !strings.Contains(got, kept) || strings.Replace(got, kept, "", 1) != exported {
 				t.Errorf("export prints\n%s\nThe release has printed\n%s", got, exported)
 			}
 			wantPatterns(a, map[string]byte{"r0": 1})
@@ -90,8 +91,10 @@ func TestReleasedDesiredState(t *testing.T) {
 			a.Adm("rewind", "r0", "--to=released")
 			wantPatterns(a, map[string]byte{"r0": 1})
 
-			// A new resource gets its standby and its archive from the stored defaults, voters and targets.
-			a.Adm("create-resource", "r1", "--size=1M", "--on=hosta,hostc")
+			// A new resource gets its standby and its archive from the stored defaults, voters and targets. With the new
+			// default of min-copies it needs a spare copy.
+			rig.WantSaid(a, 1, "min-copies", "create-resource", "r1", "--size=1M", "--on=hosta,hostc")
+			a.Adm("create-resource", "r1", "--size=1M", "--on=hosta,hostb,hostc")
 			awaitStandby(a, "r1")
 			a.Adm("archive", "wait", "r1")
 		})
