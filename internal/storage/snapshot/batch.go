@@ -3,6 +3,7 @@ package snapshot
 import (
 	"bytes"
 	"errors"
+	"time"
 
 	"mars/internal/sys/pagecache"
 	"mars/internal/sys/vfs"
@@ -92,13 +93,12 @@ func (b *batch) writeBuffer() error {
 	}
 	f := b.to.file
 	if short := b.checkRoom(); short != nil {
-		b.buf, b.updates = b.buf[:0], b.updates[:b.placed] // the next attempt finds the blocks that have their slots
-		if err := b.finish(); err != nil {
-			return err
-		}
-		return short
+		return b.postpone(short)
 	}
 	slot, err := f.appendSlots(b.buf)
+	if causeOf(err) == BySpace && b.store.sparesPreResyncSnapshot() {
+		return b.postpone(b.noteRefusal(err))
+	}
 	if err != nil {
 		return err
 	}
@@ -111,6 +111,30 @@ func (b *batch) writeBuffer() error {
 	}
 	b.buf = b.buf[:0]
 	return nil
+}
+
+// postpone drops the buffer because of a shortage, and returns that. The next attempt finds the blocks that have their
+// slots.
+func (b *batch) postpone(shortage error) error {
+	b.buf = b.buf[:0]
+	b.updates = b.updates[:b.placed]
+	if err := b.finish(); err != nil {
+		return err
+	}
+	return shortage
+}
+
+// noteRefusal handles a write of the buffer that has found no space although checkRoom saw enough, as at a quota. It
+// returns what checkRoom would have returned.
+func (b *batch) noteRefusal(err error) error {
+	f := b.to.file
+	f.freeSlots(uint32(slotFirst+f.slots.Load()), len(b.buf)/blockSize) // the map can need what a partial write has taken
+	b.store.refused.Store(&refusedWrite{err: err, at: time.Now()})
+	b.store.noteShortage(b.to)
+	if b.forSync {
+		return ErrSyncPaused
+	}
+	return errNoRoom
 }
 
 // checkRoom returns errNoRoom if the buffer has to wait for space, and ErrSyncPaused if its resync has to stop.

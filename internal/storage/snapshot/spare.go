@@ -1,6 +1,9 @@
 package snapshot
 
-import "errors"
+import (
+	"errors"
+	"time"
+)
 
 // A resync that spares the pre-resync snapshot pauses where any other writer would drop snapshots for lack of
 // space. Only base snapshots and restore points that are older than all other snapshots still give their space back.
@@ -8,6 +11,16 @@ import "errors"
 
 // ErrSyncPaused is the error of a write of a resync whose old data do not fit beside a spared pre-resync snapshot.
 var ErrSyncPaused = errors.New("the pre-resync snapshot has no space to save more blocks")
+
+// refusalPause is how long a resync pauses after the file system has refused a write. Only another write can tell
+// whether a quota was raised.
+const refusalPause = time.Minute
+
+// refusedWrite is a write to a spared pre-resync snapshot that has failed for lack of space.
+type refusedWrite struct {
+	err error
+	at  time.Time
+}
 
 // sparesPreResyncSnapshot reports whether there is a pre-resync snapshot that must not be dropped for lack of space.
 // change is held.
@@ -43,6 +56,9 @@ func PreResyncSnapshotLacksRoom(s *Store) error {
 	if kept != nil && kept.Info().Ended == "" && s.cfg.SparesPreResyncSnapshot() {
 		if err := s.checkSyncRoom(*dir, batchBuffer); err != nil {
 			return err
+		}
+		if refused := s.refused.Load(); refused != nil && time.Since(refused.at) < refusalPause {
+			return refused.err
 		}
 		if err := Full(s); err != nil {
 			return err

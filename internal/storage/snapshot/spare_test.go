@@ -4,6 +4,10 @@ import (
 	"errors"
 	"syscall"
 	"testing"
+	"testing/synctest"
+	"time"
+
+	"mars/internal/testkit/crashfs"
 )
 
 // TestSparedPreResyncSnapshot: without space a sync pauses, and each way out of that pause lets it go on.
@@ -61,6 +65,32 @@ func TestWritebackBesideSparedState(t *testing.T) {
 	if err := PreResyncSnapshotLacksRoom(w.Store); !errors.Is(err, syscall.ENOSPC) {
 		t.Errorf("the cause of the pause is %v, want ENOSPC", err)
 	}
+}
+
+// TestQuotaPausesResync: a write that fails although the file system reports free space keeps the snapshot, too.
+func TestQuotaPausesResync(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 1)
+		w.spare(true)
+		kept, want := w.keepState()
+		w.sync(0, 1)
+
+		raiseQuota := w.fs.Inject(crashfs.Fault{Ops: crashfs.OpWrite, Err: syscall.EDQUOT, Short: true})
+		err := w.window.SaveForSync(t.Context(), func(yield func(int64, int64) bool) { yield(blockSize, blockSize) })
+		if !errors.Is(err, ErrSyncPaused) {
+			t.Fatalf("the write of the sync gives %v, want a pause", err)
+		}
+		if err := PreResyncSnapshotLacksRoom(w.Store); !errors.Is(err, syscall.EDQUOT) {
+			t.Fatalf("the cause of the pause is %v, want EDQUOT", err)
+		}
+		must(t, hasContent(kept, want))
+
+		raiseQuota()
+		time.Sleep(refusalPause)
+		must(t, PreResyncSnapshotLacksRoom(w.Store))
+		w.sync(1, 1)
+		must(t, hasContent(kept, want))
+	})
 }
 
 // spare sets whether the resync spares the pre-resync snapshot.

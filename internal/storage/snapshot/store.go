@@ -60,7 +60,8 @@ type Store struct {
 	waiting atomic.Int32                // calls of writeback in the Store; see hurry
 	stalled atomic.Pointer[time.Time]   // since when none of them has returned
 
-	shortDir atomic.Pointer[string] // in which a spared pre-resync snapshot has lacked space; nil: none
+	refused  atomic.Pointer[refusedWrite] // the last one
+	shortDir atomic.Pointer[string]       // in which a spared pre-resync snapshot has lacked space; nil: none
 
 	index     *blockindex.Index // of the deltas of listFormat
 	open      context.Context   // ends when Close begins
