@@ -133,6 +133,15 @@ func describe(f *Facts, p Plan) string {
 	return strings.Join(words, ", ")
 }
 
+// factsOf returns the facts of a node after the changes that the words of a situation name.
+func factsOf(node, situation string) *Facts {
+	f := healthy(node)
+	for word := range strings.FieldsSeq(situation) {
+		changes[word](f)
+	}
+	return f
+}
+
 func TestDecide(t *testing.T) {
 	const failover = "claimed b 2 [], silent, designates"
 	for _, c := range []struct{ node, situation, want string }{
@@ -237,10 +246,7 @@ func TestDecide(t *testing.T) {
 		{"c", "forced", "claimed c 2 [], forced"},
 		{"c", "forced order-used", ""},
 	} {
-		f := healthy(c.node)
-		for word := range strings.FieldsSeq(c.situation) {
-			changes[word](f)
-		}
+		f := factsOf(c.node, c.situation)
 		if got := describe(f, Decide(f)); got != c.want {
 			t.Errorf("%s with %q: %q, want %q", c.node, c.situation, got, c.want)
 		}
@@ -255,12 +261,28 @@ func TestLagIsNoFailure(t *testing.T) {
 		"set-async applied peer-lags-1m": false,
 		"set-async applied witness-off":  false,
 	} {
-		f := healthy("a")
-		for word := range strings.FieldsSeq(situation) {
-			changes[word](f)
-		}
+		f := factsOf("a", situation)
 		if p := Decide(f); p.Excluded["b"] == "" || p.HasFailed("b") != want {
 			t.Errorf("%s: the exclusion is %q, want one that is a failure: %v", situation, p.Excluded["b"], want)
+		}
+	}
+}
+
+// A holder that has no standby can always tell why it does not enrol a member.
+func TestEachMissingStandbyHasReason(t *testing.T) {
+	for situation, want := range map[string]string{
+		"no-standbys peer-unfit":                            "its disk is closed",
+		"no-standbys peer-candidate":                        "it has not confirmed the log from before its enrolment",
+		"no-standbys peer-candidate peer-caught-up forgets": "the primary has not stored its role record",
+		"no-standbys peer-candidate peer-caught-up":         "the voters have not stored a change of the role record",
+		"claimed waited":                                    "the voters have not stored a change of the role record",
+		"claimed demoted":                                   doesNotServe,
+		"":                                                  "",
+	} {
+		f := factsOf("a", situation)
+		p := Decide(f)
+		if got := p.Excluded["b"] + f.WhyEnrolmentWaits(&p, f.Members[0]); got != want {
+			t.Errorf("%s: the reason is %q, want %q", situation, got, want)
 		}
 	}
 }
@@ -268,10 +290,7 @@ func TestLagIsNoFailure(t *testing.T) {
 // The record of a member can lack its own enrolment, so it asks the voters when the holder has failed.
 func TestMemberAsksForItsEnrolment(t *testing.T) {
 	for situation, want := range map[string]bool{"peer-silent-5s": true, "peer-silent-3s": false, "peer-silent-5s unfit": false} {
-		f := healthy("c")
-		for word := range strings.FieldsSeq(situation) {
-			changes[word](f)
-		}
+		f := factsOf("c", situation)
 		if p := Decide(f); p.Suspects != want || p.Next != nil || p.Claims {
 			t.Errorf("%s: the plan is %+v, want no claim, and a question: %v", situation, p, want)
 		}

@@ -127,6 +127,8 @@ const (
 	standsStill = "it receives no log"
 )
 
+const doesNotServe = "the primary does not serve"
+
 func (p *Plan) exclude(node, why string) {
 	if p.Excluded == nil {
 		p.Excluded = map[string]string{}
@@ -157,7 +159,7 @@ func (f *Facts) exclusion(m Member) string {
 	case !enrolled && !m.Reported:
 		return "it has not reported its state"
 	case !enrolled && !f.Logging && !f.hasWholeLog(m):
-		return "the primary does not serve"
+		return doesNotServe
 	case f.waitsInVain():
 		return auto.NoMajority
 	case behind != "":
@@ -166,6 +168,22 @@ func (f *Facts) exclusion(m Member) string {
 		return "it has failed a short time ago"
 	}
 	return ""
+}
+
+// WhyEnrolmentWaits returns what the holder waits for before it enrols a member that its plan does not exclude; "" if the
+// member is a standby or excluded.
+func (f *Facts) WhyEnrolmentWaits(p *Plan, m Member) string {
+	switch {
+	case f.enrolled(m) || p.Excluded[m.Node] != "":
+		return ""
+	case !f.Logging:
+		return doesNotServe
+	case !f.Remembers:
+		return "the primary has not stored its role record"
+	case slices.Contains(f.Candidates, m.Standby) && !m.CaughtUp:
+		return "it has not confirmed the log from before its enrolment"
+	}
+	return "the voters have not stored a change of the role record"
 }
 
 // maxLag returns the lag up to which a member counts as current.

@@ -99,6 +99,9 @@ func (p *Part) addStatus(o *outcome, f *recordplan.Facts, holds bool, now time.T
 	})
 	o.status.Failure = p.failure()
 	o.status.Excluded = o.Excluded
+	if holds {
+		o.status.Excluded = p.withLateEnrolments(&o.Plan, f, now)
+	}
 	o.status.AwaitsReboot = f.AwaitsReboot()
 	if i := slices.Index(auto.Names(r.Standbys), p.Node); i >= 0 && r.Standbys[i].Instance != f.Instance {
 		o.status.Unfit = "it has restarted or reopened its disk since it became a standby"
@@ -107,6 +110,22 @@ func (p *Part) addStatus(o *outcome, f *recordplan.Facts, holds bool, now time.T
 	} else if !holds {
 		o.status.Unfit = f.Unfit
 	}
+}
+
+// enrolmentTime is how long the enrolment of a member can take before the holder publishes what it waits for.
+const enrolmentTime = 10 * time.Second
+
+// withLateEnrolments returns the exclusions of a plan, and the reasons of the enrolments that take too long.
+func (p *Part) withLateEnrolments(plan *recordplan.Plan, f *recordplan.Facts, now time.Time) map[string]string {
+	reasons := map[string]string{}
+	maps.Copy(reasons, plan.Excluded)
+	for _, m := range f.Members {
+		why := f.WhyEnrolmentWaits(plan, m)
+		if p.term.other(m.Node).pending.lasts(why != "", now) > enrolmentTime {
+			reasons[m.Node] = why
+		}
+	}
+	return reasons
 }
 
 // facts adds what the peers and the clock tell to the observation of the last round.

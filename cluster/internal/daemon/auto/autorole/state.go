@@ -58,6 +58,7 @@ type other struct {
 	missed   period           // its replies have no report
 	failed   period           // it has a failure
 	away     period           // it is unfit, or has no report
+	pending  period           // it is neither a standby nor excluded
 	stopped  time.Time        // its last heartbeat that has listed the primary role as unsent
 	end      logfile.Position // of its log, by that heartbeat
 	dropped  time.Time
