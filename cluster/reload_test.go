@@ -29,6 +29,15 @@ func (n *testNode) inheritClient(r symlinktree.Resource) (disconnected func() bo
 	}
 }
 
+// reload replaces the node by one that inherits its devices.
+func (n *testNode) reload() {
+	old := n.node
+	old.HandOver()
+	n.stop()
+	n.cfg.Inherited = old.Handed()
+	n.start()
+}
+
 // TestInheritedClientsNotServed: after a reload, the clients of a resource that has left the node are disconnected at
 // once. Those of a device that cannot be served are reported, outlast another reload, and do not wait for ever.
 func TestInheritedClientsNotServed(t *testing.T) { fakeTime(t, testInheritedClientsNotServed) }
@@ -44,11 +53,7 @@ func testInheritedClientsNotServed(t *testing.T) {
 		t.Error("the client of a resource that is not on the node is still connected")
 	}
 	a.await("reports the waiting client", func() bool { return strings.Contains(a.get(actualA+"msg-wrn-device-paused"), "its clients wait") })
-	first := a.node
-	first.HandOver()
-	a.stop()
-	a.cfg.Inherited = first.Handed()
-	a.start()
+	a.reload()
 	time.Sleep(4 * time.Minute)
 	if waiting() || a.get(actualA+"is-primary") != "1" || a.get(actualA+"open-count") != "1" {
 		t.Errorf("disconnected %v, is-primary %s, open-count %s; want a client that keeps the role", waiting(), a.get(actualA+"is-primary"), a.get(actualA+"open-count"))

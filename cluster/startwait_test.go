@@ -154,6 +154,28 @@ func TestThirdNodeEndsStartWait(t *testing.T) {
 	})
 }
 
+// A reload does not begin the wait. The test needs real sockets, because only these can be handed over.
+func TestNoStartWaitAfterReload(t *testing.T) {
+	t.Parallel()
+	a, b := newReplicatedPair(t)
+	b.kill()
+	a.reload()
+	a.awaitServing()
+}
+
+// A reload does not end the wait either.
+func TestStartWaitOutlastsReload(t *testing.T) {
+	fakeTime(t, func(t *testing.T) {
+		a, b := newReplicatedPair(t)
+		b.kill()
+		a.stop()
+		a.start()
+		a.keepsWaitingFor("b")
+		a.reload()
+		a.keepsWaitingFor("b")
+	})
+}
+
 // A demotion and a new designation are no consent.
 func TestStartWaitOutlastsDemotion(t *testing.T) {
 	fakeTime(t, func(t *testing.T) {

@@ -113,6 +113,31 @@ func TestFailover(t *testing.T) {
 	c.awaitEmpty()
 }
 
+// TestTaintEndsStartWait: a primary that starts without its replica serves once that node is marked out of service.
+func TestTaintEndsStartWait(t *testing.T) {
+	testutil.Long(t)
+	t.Parallel()
+	c := newCluster(t)
+	v := c.a.use(newVolume("alone", "block", mib))
+	c.a.write(v, "before the outage")
+	must(t, c.a.unmount(v))
+	for _, n := range []*node{c.b, c.c, c.a} {
+		n.marsd.Kill()
+	}
+	c.a.marsd.start()
+	testutil.WaitFor(t, timeout, "a waits for the other members", func() bool {
+		st, _ := c.a.admin.Status(t.Context(), v.Name, admin.Options{})
+		return slices.ContainsFunc(st.Conditions, func(c admin.Condition) bool { return c.Name == "primary-awaits-contact" })
+	})
+	wantRefusal(t, c.a.mount(v), codes.FailedPrecondition, "may have newer data")
+
+	c.objects.Store(c.b.name, tainted)
+	c.objects.Store(c.c.name, tainted)
+	c.repeat(func() error { return c.a.mount(v) })
+	c.a.wantContent(v, "before the outage")
+	must(t, c.a.unmount(v))
+}
+
 // TestDeadNode: a node that is out of service blocks neither a creation nor a deletion.
 func TestDeadNode(t *testing.T) {
 	testutil.Long(t)

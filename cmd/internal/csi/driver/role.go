@@ -120,7 +120,7 @@ func (d *Driver) startPrimary(ctx context.Context, st admin.Status, silent []str
 				"If it is switched off, to continue without it: %s", name, st.Resource, taintCommand(name))
 		}
 	}
-	_, err := d.Admin.Primary(ctx, st.Resource, admin.PrimaryOptions{Host: st.Primary, Yes: true})
+	_, err := d.Admin.Primary(ctx, st.Resource, admin.PrimaryOptions{Host: st.Primary, Yes: true, IgnoreSync: true})
 	return err
 }
 

@@ -23,7 +23,7 @@ func endStartWait(s *control.Session, old string) error {
 	if err := s.RequireConsent(hazard); err != nil {
 		return err
 	}
-	hasConsent := awaited != "" || s.Yes
+	hasConsent := awaited != "" || s.Consents()
 	if old != s.Host || !hasConsent {
 		return nil
 	}
