@@ -137,8 +137,8 @@ type SyncModeOptions struct {
 	Members  int           // how many other members have to confirm a FLUSH
 	Patience time.Duration // whole milliseconds that a FLUSH waits for them (semi-synchronous mode); 0: for ever (synchronous mode)
 
-	// MinCopies is AutoFailoverOptions.MinCopies, for a resource with automatic failover; 0 does not change it.
-	MinCopies int
+	// MinCopies is AutoFailoverOptions.MinCopies, for a resource with automatic failover; nil does not change it.
+	MinCopies *int
 }
 
 // SetSyncMode sets what a FLUSH on the primary waits for. Without Force the resource must have enough members.
@@ -149,9 +149,10 @@ func (c *Client) SetSyncMode(ctx context.Context, res string, o SyncModeOptions)
 			if schema.SyncMode.Of(s.Res).Parse(want.String()).V != want {
 				return refusal.Usage("there is no sync mode with %d members and a timeout of %v", o.Members, o.Patience)
 			}
-			if o.MinCopies < 0 {
-				return refusal.Usage("--min-copies counts the primary, so it must be at least 1")
+			minCopies, err := rules.GivenMinCopies(o.MinCopies)
+			if err != nil {
+				return err
 			}
-			return roleops.SetSyncMode(s, want, o.MinCopies)
+			return roleops.SetSyncMode(s, want, minCopies)
 		})
 }

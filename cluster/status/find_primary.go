@@ -140,7 +140,7 @@ func (x *finder) unserved() (found bool) {
 
 func (c *Context) unservedFinding() *finding.Finding {
 	t, r := c.Tree, c.Resource()
-	members := slices.DeleteFunc(Members(t, c.Res), func(m string) bool { return trust.IsBackup(t, m) })
+	members := trust.FullMembers(t, r)
 	serves := func(m string) bool {
 		if c.measured().awaitsFirstContact(m) || c.isNew(m) {
 			return true

@@ -70,7 +70,7 @@ var (
 	// an unreachable node blocks applications elsewhere, which a failover does not end
 	applicationConditions = []string{"flush-waits", "flush-will-wait", "opener-silent"}
 	// too few members work
-	shortageConditions = []string{"copies-missing", "no-living-copy", "flush-waits", "flush-will-wait", "no-standby"}
+	shortageConditions = []string{"copies-missing", "no-living-copy", "flush-waits", "flush-will-wait", "no-standby", "sync-copies-missing"}
 )
 
 func (f *Finding) in(group []string) bool { return slices.Contains(group, f.Name) }

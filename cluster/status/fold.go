@@ -16,7 +16,7 @@ func (c *Context) outageOf(f Finding) string {
 	if !f.in(shortageConditions) {
 		return ""
 	}
-	members := lists.Filter(Members(c.Tree, c.Res), func(m string) bool { return !trust.IsBackup(c.Tree, m) })
+	members := trust.FullMembers(c.Tree, c.Resource())
 	p := c.designatedOrLast()
 	unable := lists.Filter(members, func(m string) bool { return c.Silent(m) || (m != p && c.obstacleOf(p, m).text != "") })
 	if len(unable) != 1 || !c.Silent(unable[0]) {

@@ -77,6 +77,6 @@ func (c *Context) rpoTarget() float64 {
 func (c *Context) confirmsFlushes(primary string) bool {
 	r := c.Resource()
 	inForce := schema.SyncModeInForce.Of(r, primary).Get(c.Tree)
-	isSync := auto.Limits(c.Tree, r).Sync > 0 && inForce.Members > 0 && inForce.Patience == 0
+	isSync := auto.Limits(c.Tree, r).Sync > 0 && inForce.IsSynchronous()
 	return isSync && schema.SyncDegraded.Of(r, primary).Get(c.Tree) == 0 && !c.is(schema.HasEmergency, primary)
 }

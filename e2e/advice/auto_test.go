@@ -51,6 +51,8 @@ func TestAdviceNoStandby(t *testing.T) {
 	_, a, b, _ := advisedStandby(t, "sync")
 	a.Adm("set-auto-failover", "r0", "on", "--to=hosta")
 	operator.Follow(a, "no-standby")
+	a.Adm("set-sync-mode", "r0", "sync", "2", "--force")
+	operator.Follow(a, "sync-copies-missing")
 	a.Ln(`{"switch":"pause","flapped":true}`, "resource-r0/defaults/auto-failover")
 	operator.Follow(a, "failover-paused")
 

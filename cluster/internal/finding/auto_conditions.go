@@ -3,8 +3,10 @@ package finding
 import (
 	"fmt"
 	"slices"
+	"strconv"
 
 	"mars/cluster/internal/model/auto"
+	"mars/cluster/internal/model/trust"
 	"mars/cluster/internal/model/wording"
 	"mars/internal/format/schema"
 )
@@ -31,6 +33,10 @@ var AutoFailoverConditions = []Row{
 	{"no-standby", Warning, "", "automatic failover is not possible: {cause}",
 		"if the primary fails, the resource stays down until you fail over by hand{alone}",
 		"{command}", "{host}"},
+	{"sync-copies-missing", Warning, "", "sync mode {mode} needs {wanted} copies, but the resource has {count}",
+		"commits are confirmed with fewer copies, as min-copies allows. Add a copy with marsadm join-resource on another " +
+			"node, or lower the mode",
+		"marsadm set-sync-mode {res} sync {others}", "{host}"},
 	{"failover-paused", Warning, "", "marsd has paused automatic failover after three failovers within an hour",
 		"if the primary fails, the resource stays down until you fail over by hand. " +
 			"Before the action, remove the cause that marsadm history {res} shows",
@@ -73,6 +79,9 @@ func FindAutoFailover(x *Finder, r *FailoverReport) {
 	case !r.Ready && set.Switch == schema.FailoverOn:
 		findUndecidable(x, r)
 	}
+	if len(r.Standbys) > 0 {
+		findMissingSyncCopies(x)
+	}
 	if set.Flapped && set.Switch == schema.FailoverPause {
 		x.Add("failover-paused", link.Path, "host", x.OrderingHost(x.Host, x.Members))
 	}
@@ -97,6 +106,19 @@ func findNoStandby(x *Finder, r *FailoverReport, set schema.FailoverSettings) {
 	}
 	x.Add("no-standby", schema.FailoverState.Of(x.Res, r.Holder).Path, "member", r.Holder, "cause", r.exclusions(x.View, x.Members),
 		"alone", alone, "command", command, "host", x.OrderingHost(x.Host, x.Members))
+}
+
+// findMissingSyncCopies reports a synchronous mode that has too few members. If commits wait for them, flush-will-wait
+// says that instead.
+func findMissingSyncCopies(x *Finder) {
+	limits := auto.Limits(x.Tree, x.Res)
+	copies := len(trust.FullMembers(x.Tree, x.Res))
+	if copies > limits.Sync || copies < limits.MinCopies {
+		return
+	}
+	mode := schema.SyncMode.Of(x.Res)
+	x.Add("sync-copies-missing", mode.Path, "mode", mode.Get(x.Tree).String(), "wanted", strconv.Itoa(limits.Sync+1),
+		"count", strconv.Itoa(copies), "others", strconv.Itoa(copies-1), "host", x.OrderingHost(x.Host, x.Members))
 }
 
 // findUndecidable reports voters that all work, but could not decide on a failover, or have not recorded the primary

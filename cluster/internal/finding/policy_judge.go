@@ -187,7 +187,7 @@ func (j Judge) flush(*desired.Key) setting.Judgment {
 	if verdict := j.suffice(enough, fmt.Sprintf("it needs %d healthy copies", mode.Members+1)); verdict != met {
 		return verdict
 	}
-	if f := j.found("flush-waits", "flush-will-wait", "no-primary"); f != nil {
+	if f := j.found("flush-waits", "flush-will-wait", "sync-copies-missing", "no-primary"); f != nil {
 		return setting.Failing(f.Problem)
 	}
 	if f := j.found("no-standby"); f != nil {

@@ -154,7 +154,7 @@ func (x *RoleFinder) NotYetPrimary() {
 
 // FindNoSuchPrimary reports that the designated primary is no member.
 func FindNoSuchPrimary(x *Finder) bool {
-	members := slices.DeleteFunc(slices.Clone(x.Members), func(m string) bool { return trust.IsBackup(x.Tree, m) })
+	members := trust.FullMembers(x.Tree, x.Res)
 	if x.Designated() == "" || slices.Contains(members, x.Designated()) {
 		return false
 	}

@@ -17,7 +17,7 @@ func (s *scenario) drawsCluster() bool { return s.seed >= clusterSeeds && s.seed
 // The short tier plays only the file cluster-life.
 func TestScenariosOfCluster(t *testing.T) {
 	nth := func(n uint64) uint64 { return clusterSeeds + n%(autoSeeds-clusterSeeds) }
-	family{seed: nth, fixed: 4, onlyFixed: true}.test(t)
+	family{seed: nth, fixed: 4, faulty: []uint64{280000011}, onlyFixed: true}.test(t)
 }
 
 // site returns the label of the pool of a node.

@@ -39,7 +39,7 @@ var When = map[string]string{
 	"write-throttle-end-percent":   "with `write-throttle-start-percent`",
 	"write-throttle-ratelimit-kb":  "with `write-throttle-start-percent`",
 	"disk-deadline":                "storage pauses longer, as in a path failover",
-	"start-alone-after":            "nobody ever fails over while the primary is down, and it has to return unattended",
+	"start-alone-after":            "you never fail over while the primary is down, and it has to return unattended",
 	"writeback-age":                "the disk should be up to date earlier, or get fewer writes",
 	"discard-zeroes":               "TRIM does not free space of the disk",
 	"page-cache": "clients without a cache read what they have just written, " +

@@ -14,7 +14,7 @@ var (
 		"the automatic resync of H waits for those of other resources; since version 0.7")
 )
 
-// The values of SpareKeptState, which tell who has started the resync.
+// The values of SpareKeptState, which tell whether marsd or a command has started the resync.
 const (
 	SparedByMarsd   int64 = 1
 	SparedByCommand int64 = 2

@@ -53,7 +53,7 @@ type FailoverSettings struct {
 	MinCopies int            `json:"min_copies,omitempty"` // 0 counts as 1
 	Flapped   bool           `json:"flapped,omitempty"`    // marsd has set FailoverPause
 
-	// MinCopiesIsDefault is set if nobody has chosen MinCopies, so that it follows the sync mode.
+	// MinCopiesIsDefault is set if the user has not chosen MinCopies, so that it follows the sync mode.
 	MinCopiesIsDefault bool `json:"min_copies_is_default,omitempty"`
 }
 

@@ -104,6 +104,18 @@ func TestSyncModeAwaitsFirstStandby(t *testing.T) {
 	}
 }
 
+// A sync mode that lacks a member is a problem, also if min-copies lets the commits go on.
+func TestSyncModeLacksMember(t *testing.T) {
+	for minCopies, want := range map[int]string{1: "sync-copies-missing", 2: "sync-copies-missing", 3: "flush-will-wait"} {
+		r := currentPair(t, "hosta", "auto")
+		r.put("resource-r0/sync-mode -> sync,2")
+		r.put(fmt.Sprintf(`resource-r0/defaults/auto-failover -> {"switch":"on","min_copies":%d}`, minCopies))
+		if conditions, wanted := r.judged("sync-mode"); wanted.State != "not met" || !slices.Equal(conditions, []string{want}) {
+			t.Errorf("with min-copies %d: %v, %+v, want only %s", minCopies, conditions, wanted, want)
+		}
+	}
+}
+
 const thirdNode = "ips/ip-hostc -> 10.9.0.3\nactual-hostc/time -> $NOW\nactual-hostc/alive -> 1\n"
 
 func TestJudgmentOfService(t *testing.T) {

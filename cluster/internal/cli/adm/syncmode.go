@@ -12,7 +12,7 @@ import (
 
 func setSyncMode(ctx context.Context, j *job, m symlinktree.SyncMode) error {
 	return errorOf(j.client().SetSyncMode(ctx, string(j.Res),
-		admin.SyncModeOptions{Options: j.options(), Members: m.Members, Patience: m.Patience, MinCopies: optMinCopies.of(j)}))
+		admin.SyncModeOptions{Options: j.options(), Members: m.Members, Patience: m.Patience, MinCopies: optMinCopies.ifGiven(j)}))
 }
 
 func setSyncDurable(_ context.Context, j *job, on bool) error {

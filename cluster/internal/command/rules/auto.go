@@ -63,12 +63,11 @@ func (c FailoverChange) ApplyTo(set schema.FailoverSettings) (schema.FailoverSet
 			return set, refusal.Usage("--after must be from %s to %.0fm", auto.MinAfter, maxFailoverAfter.Minutes())
 		}
 	}
-	if c.MinCopies != nil {
-		set.MinCopies = *c.MinCopies
-		if set.MinCopies < 1 {
-			return set, refusal.Usage("--min-copies counts the primary, so it must be at least 1")
-		}
+	minCopies, err := GivenMinCopies(c.MinCopies)
+	if err != nil {
+		return set, err
 	}
+	set.MinCopies = cmp.Or(minCopies, set.MinCopies)
 	if c.To != nil {
 		set.To = slices.Compact(slices.Sorted(slices.Values(c.To)))
 	}

@@ -8,22 +8,16 @@ import (
 	"mars/cluster/internal/model/trust"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
-	"mars/internal/sys/lists"
 	"mars/symlinktree"
 )
 
 // This file decides how many copies a FLUSH waits for if a resource has both synchronous mode and automatic failover.
 
-// FullMembers returns the members of a resource that can be primary.
-func FullMembers(t status.Tree, r symlinktree.Resource) []string {
-	return lists.Filter(status.Members(t, string(r)), func(m string) bool { return !trust.IsBackup(t, m) })
-}
-
 // SettleMinCopies returns the settings of automatic failover as they have to be stored for a sync mode. set.MinCopies is
 // the chosen value, or 0 for the default. It refuses a new default that leaves no spare copy.
 func SettleMinCopies(t status.Tree, r symlinktree.Resource, mode symlinktree.SyncMode, set schema.FailoverSettings) (schema.FailoverSettings, error) {
 	set.MinCopiesIsDefault = false
-	if !set.Enabled() || mode.Members == 0 || mode.Patience > 0 {
+	if !set.Enabled() || !mode.IsSynchronous() {
 		return set, nil
 	}
 	stored := schema.AutoFailover.Of(r).Get(t)
@@ -39,7 +33,7 @@ func SettleMinCopies(t status.Tree, r symlinktree.Resource, mode symlinktree.Syn
 	if modeStays && stored.MinCopiesIsDefault {
 		return set, nil
 	}
-	return set, CheckSpareCopy(mode, len(FullMembers(t, r)), "--min-copies=%d")
+	return set, CheckSpareCopy(mode, len(trust.FullMembers(t, r)), "--min-copies=%d")
 }
 
 // CheckSpareCopy refuses the default of min-copies if the failure of one copy would block commits. syntax is the format
@@ -56,9 +50,20 @@ func CheckSpareCopy(mode symlinktree.SyncMode, copies int, syntax string) error 
 		"in spite of automatic failover", mode.Members, needed, copies)
 }
 
+// GivenMinCopies returns the value of the option --min-copies; 0 if it is not given.
+func GivenMinCopies(option *int) (int, error) {
+	switch {
+	case option == nil:
+		return 0, nil
+	case *option < 1:
+		return 0, refusal.Usage("--min-copies counts the primary, so it must be at least 1")
+	}
+	return *option, nil
+}
+
 // CheckMinCopies refuses a value of min-copies that no FLUSH can meet.
 func CheckMinCopies(t status.Tree, r symlinktree.Resource, n int) error {
-	if members := FullMembers(t, r); n > len(members) {
+	if members := trust.FullMembers(t, r); n > len(members) {
 		return refusal.New("marsadm join-resource on another node first",
 			"no FLUSH would be answered: --min-copies is %d, but the members are %s", n, Words(members))
 	}

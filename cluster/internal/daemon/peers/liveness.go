@@ -111,8 +111,11 @@ func (s *Set) HasFreshNews(name string) bool {
 	if !p.heardWithin(s.cfg.AliveWindow) {
 		return false
 	}
+	if exchanged {
+		return true
+	}
 	connected := s.lastConnection()
-	return exchanged || (connected > 0 && schema.Time.Of(name).Get(s.tree) > connected)
+	return connected > 0 && schema.Time.Of(name).Get(s.tree) > connected
 }
 
 // lastConnection returns the stamp at which the latest connection to a peer was made; 0 if none was.

@@ -39,7 +39,7 @@ const (
 func Limits(t schema.Getter, r symlinktree.Resource) schema.RoleLimits {
 	set := schema.AutoFailover.Of(r).Get(t)
 	l := schema.RoleLimits{After: max(MinAfter, cmp.Or(set.After, DefaultAfter))}
-	if mode := schema.SyncMode.Of(r).Get(t); mode.Members > 0 && mode.Patience == 0 {
+	if mode := schema.SyncMode.Of(r).Get(t); mode.IsSynchronous() {
 		l.Sync, l.MinCopies = mode.Members, set.MinCopies
 	} else if set.MaxLoss >= MinMaxLoss {
 		l.MaxLoss = set.MaxLoss

@@ -61,7 +61,7 @@ func SpecOf(t schema.Getter, r symlinktree.Resource) Spec {
 }
 
 // Synchronous reports whether the sync mode is sync.
-func (s Spec) Synchronous() bool { return s.SyncMode.Members > 0 && s.SyncMode.Patience == 0 }
+func (s Spec) Synchronous() bool { return s.SyncMode.IsSynchronous() }
 
 // TakesDefaultMinCopies reports whether min-copies applies, and has no chosen value.
 func (s Spec) TakesDefaultMinCopies() bool {

@@ -79,7 +79,7 @@ type Stored struct {
 	Voters   []string `json:"voters,omitempty"`
 
 	// SafeDefaults is false in documents of the versions up to 0.7. They have off for sync-durable and auto-resync also
-	// if nobody has chosen that, and leave out min-copies if it is 1.
+	// if the user has not chosen that, and leave out min-copies if it is 1.
 	SafeDefaults bool `json:"safe_defaults,omitempty"`
 
 	Origin *schema.ContentOrigin `json:"origin,omitempty"` // nil: it is not known

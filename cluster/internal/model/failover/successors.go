@@ -9,8 +9,8 @@ import (
 
 // PossibleSuccessors returns the members that can have been promoted while the primary was down.
 func PossibleSuccessors(s *symlinktree.Snapshot, r symlinktree.Resource, primary string) []string {
-	return lists.Filter(symlinktree.Members(s, r), func(m string) bool {
-		return m != primary && !trust.IsBackup(s, m) && !needsConsent(s, r, m)
+	return lists.Filter(trust.FullMembers(s, r), func(m string) bool {
+		return m != primary && !needsConsent(s, r, m)
 	})
 }
 
@@ -21,6 +21,5 @@ func needsConsent(s *symlinktree.Snapshot, r symlinktree.Resource, member string
 	alive := schema.Alive.Of(member).Read(s)
 	mode := schema.SyncMode.Of(r).Read(s)
 	stopped := alive.State == schema.Present && !alive.V
-	synchronous := mode.V.Members > 0 && mode.V.Patience == 0
-	return stopped && !synchronous && mode.Stamp < alive.Stamp
+	return stopped && !mode.V.IsSynchronous() && mode.Stamp < alive.Stamp
 }

@@ -54,7 +54,7 @@ func ModeOf(s *symlinktree.Snapshot, r symlinktree.Resource, host string, last s
 	switch {
 	case binds && otherDesignated(s, r, host) != "":
 		return symlinktree.SyncMode{Members: last.Members}, schema.Promise{Members: last.Members}
-	case wanted.V.Members > 0 && wanted.V.Patience == 0:
+	case wanted.V.IsSynchronous():
 		return wanted.V, schema.Promise{Members: wanted.V.Members}
 	case last.Members > 0 && last.Ended == 0:
 		last.Ended = max(1, int64(wanted.Stamp))

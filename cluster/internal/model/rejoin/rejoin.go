@@ -66,8 +66,7 @@ func onlyFailoversSince(record schema.RoleRecord, i int) bool {
 }
 
 func recordOf(t readonly.Tree, r symlinktree.Resource) schema.RoleRecord {
-	full := slices.DeleteFunc(symlinktree.Members(t, r), func(m string) bool { return trust.IsBackup(t, m) })
-	return auto.Record(t, r, full)
+	return auto.Record(t, r, trust.FullMembers(t, r))
 }
 
 // forkOf returns the branch on which a failover in the record has left a member.

@@ -42,6 +42,11 @@ func StandingOf(t readonly.Tree, host string) Standing {
 // IsBackup reports whether a host was admitted as a backup node. It stays one after it has left.
 func IsBackup(t schema.Getter, host string) bool { return schema.Backup.Of(host).Exists(t) }
 
+// FullMembers returns the members of a resource that can be primary.
+func FullMembers(t symlinktree.Reader, r symlinktree.Resource) []string {
+	return slices.DeleteFunc(symlinktree.Members(t, r), func(m string) bool { return IsBackup(t, m) })
+}
+
 // Unpinned returns the members that have no key, or run a release that does not sign its links. While there is one,
 // links need no signature, because such a node passes the links of others on without it.
 func Unpinned(t readonly.Tree) []string {

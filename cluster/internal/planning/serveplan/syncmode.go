@@ -69,15 +69,16 @@ func SteerSyncMode(d *planning.Decision) {
 	}
 	set := keepPromise(d)
 	set.Standbys = standbys(d)
-	set.Reports = set.Standbys.Wanted == 0 && failover.AwaitsReports(d.Tree, d.Res)
-	set.Durable = schema.SyncDurable.Of(d.Res).Get(d.Tree) && confirmsFlushes(d)
+	awaitsReports := failover.AwaitsReports(d.Tree, d.Res)
+	set.Reports = set.Standbys.Wanted == 0 && awaitsReports
+	confirmsFlushes := awaitsReports || awaitsStandbys(d)
+	set.Durable = confirmsFlushes && schema.SyncDurable.Of(d.Res).Get(d.Tree)
 	d.EmitFirst(set)
 }
 
-// confirmsFlushes reports whether a FLUSH can wait for this node. The role record can tell that before the links do.
-func confirmsFlushes(d *planning.Decision) bool {
-	awaitsStandbys := d.Parts.Failover != nil && d.Parts.Failover.Record.Limits.Sync > 0
-	return awaitsStandbys || failover.AwaitsReports(d.Tree, d.Res)
+// awaitsStandbys reports whether the role record makes a FLUSH wait for standbys. It can tell that before the links do.
+func awaitsStandbys(d *planning.Decision) bool {
+	return d.Parts.Failover != nil && d.Parts.Failover.Record.Limits.Sync > 0
 }
 
 func hasObsoleteRules(d *planning.Decision) bool {

@@ -92,12 +92,9 @@ func parseParameters(given map[string]string) (parameters, error) {
 	return p, p.checkFailover()
 }
 
-// synchronous reports whether the volume is in synchronous mode.
-func (p parameters) synchronous() bool { return p.SyncMode.Members > 0 && p.SyncMode.Patience == 0 }
-
 // failoverLoss returns the RPO limit of automatic failover. It is 0 in synchronous mode, or if maxLoss is no duration.
 func (p parameters) failoverLoss() time.Duration {
-	if loss, _ := parseMaxLoss(p.MaxLoss); loss.limit != nil && !p.synchronous() {
+	if loss, _ := parseMaxLoss(p.MaxLoss); loss.limit != nil && !p.SyncMode.IsSynchronous() {
 		return *loss.limit
 	}
 	return 0
@@ -115,11 +112,11 @@ func (p parameters) checkFailover() error {
 		return invalid("autoFailover needs at least 2 copies")
 	case p.MaxLoss == "manual":
 		return invalid("maxLoss manual forbids autoFailover")
-	case !p.synchronous() && p.failoverLoss() < minFailoverLoss:
+	case !p.SyncMode.IsSynchronous() && p.failoverLoss() < minFailoverLoss:
 		return invalid("autoFailover needs syncMode sync, or a duration of at least %v as maxLoss", minFailoverLoss)
 	case p.FailoverAfter != 0 && p.FailoverAfter < minFailoverAfter:
 		return invalid("failoverAfter must be at least %v", minFailoverAfter)
-	case p.MinCopies > 1 && (!p.synchronous() || p.MinCopies > p.SyncMode.Members+1):
+	case p.MinCopies > 1 && (!p.SyncMode.IsSynchronous() || p.MinCopies > p.SyncMode.Members+1):
 		return invalid("minCopies %d needs syncMode sync,%d", p.MinCopies, p.MinCopies-1)
 	}
 	return nil
@@ -128,7 +125,7 @@ func (p parameters) checkFailover() error {
 // checkSpareCopy refuses the default of minCopies if the failure of one copy would block commits.
 func (p parameters) checkSpareCopy() error {
 	needed := p.SyncMode.Members + 1
-	if !p.AutoFailover || !p.synchronous() || p.MinCopies > 0 || p.Copies > needed {
+	if !p.AutoFailover || !p.SyncMode.IsSynchronous() || p.MinCopies > 0 || p.Copies > needed {
 		return nil
 	}
 	return invalid("with %[1]d copies, one failure blocks all commits in spite of autoFailover. Set copies to %[2]d, or choose: "+

@@ -21,6 +21,9 @@ const (
 	MaxSyncTimeout = time.Hour
 )
 
+// IsSynchronous reports whether a FLUSH waits for other members without a time limit.
+func (m SyncMode) IsSynchronous() bool { return m.Members > 0 && m.Patience == 0 }
+
 func (m SyncMode) String() string {
 	switch {
 	case m.Members == 0:

@@ -12,6 +12,7 @@ import (
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/model/auto"
 	"mars/cluster/internal/model/refusal"
+	"mars/cluster/internal/model/trust"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
@@ -81,7 +82,7 @@ func checkEnabling(s *control.Session, findSilent func() ([]string, error)) erro
 
 // checkLimits refuses options that do not fit the members or the sync mode.
 func checkLimits(s *control.Session, c rules.FailoverChange, l schema.RoleLimits) error {
-	members := rules.FullMembers(s.Tree, s.Res)
+	members := trust.FullMembers(s.Tree, s.Res)
 	for _, m := range c.To {
 		if !slices.Contains(members, m) {
 			return refusal.NotFound.New("choose from: "+rules.Words(members), "--to names %q, which is no member that can be primary", m)

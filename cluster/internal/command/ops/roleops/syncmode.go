@@ -65,7 +65,7 @@ func planSyncMode(s *control.Session, m symlinktree.SyncMode, minCopies int) ([]
 	setMode := change.Set(schema.SyncMode.Of(s.Res).To(m))
 	link := schema.AutoFailover.Of(s.Res)
 	stored := link.Get(s.Tree)
-	synchronous := m.Members > 0 && m.Patience == 0
+	synchronous := m.IsSynchronous()
 	if minCopies > 0 && (!synchronous || !stored.Enabled()) {
 		return nil, refusal.Usage("--min-copies needs synchronous mode and automatic failover")
 	}

@@ -33,7 +33,7 @@ func (f *Failover) describeUnknown(c *status.Context, silent []string) {
 	f.WithSilent = f.Lost - ReachOf(t, r, c.Host, []string{f.Old}).Lost
 	mode, ok := schema.SyncModeInForce.Of(r, f.Old).Lookup(t)
 	degraded := schema.SyncDegraded.Of(r, f.Old).Get(t)
-	f.SyncMode = ok && mode.Members > 0 && mode.Patience == 0
+	f.SyncMode = ok && mode.IsSynchronous()
 	getsAll := f.Fuller == "" && !f.Unlogged && len(f.Lacks) == 0 // of what the answering members have
 	f.KeepsConfirmed = f.SyncMode && degraded == 0 && getsAll &&
 		missingConfirmers(t, r, c.Host, f.Old, silent) < mode.Members

@@ -262,7 +262,7 @@ func (s *story) flush() (answered bool) {
 	succeeded := s.client().BeginSync()
 	if !s.cut && !s.paused {
 		s.received = s.log.end
-	} else if isSync(s.registry.modeInForce()) || s.registry.awaitsStandbys() {
+	} else if s.registry.modeInForce().IsSynchronous() || s.registry.awaitsStandbys() {
 		return false
 	}
 	succeeded()

@@ -154,7 +154,7 @@ func (g *Registry) LeasedMembers() int {
 // recallLeases asks the members to return their leases, if a weaker mode waits for them. g.mu is held.
 func (g *Registry) recallLeases() {
 	t := g.r.Tree
-	waits := isSync(g.modeInForce()) && !g.staysInModeSync() && g.leaseLeft() > 0
+	waits := g.modeInForce().IsSynchronous() && !g.staysInModeSync() && g.leaseLeft() > 0
 	if waits && failover.LeaseRecall(t, g.r.Res, g.r.Node) == 0 {
 		g.addresses.logFailure(t.Touch(g.flushedAt().Path, symlinktree.Deleted))
 	}

@@ -45,7 +45,7 @@ func (g *Registry) inheritLeases() {
 		return
 	}
 	inForce := g.modeInForce()
-	if !isSync(inForce) || g.hasVoters() {
+	if !inForce.IsSynchronous() || g.hasVoters() {
 		return
 	}
 	g.leases.members = inForce.Members

@@ -79,7 +79,7 @@ func (g *Registry) expirePromise() {
 
 // modeSync reports whether synchronous mode is configured, and whether it is in force on this node.
 func (g *Registry) modeSync() (ordered, inForce bool) {
-	return isSync(schema.SyncMode.Of(g.r.Res).Get(g.r.Tree)), isSync(g.modeInForce())
+	return schema.SyncMode.Of(g.r.Res).Get(g.r.Tree).IsSynchronous(), g.modeInForce().IsSynchronous()
 }
 
 func (g *Registry) modeInForce() symlinktree.SyncMode {
@@ -90,7 +90,7 @@ func (g *Registry) modeInForce() symlinktree.SyncMode {
 // set.
 func (g *Registry) staysInModeSync() bool {
 	inForce := g.modeInForce()
-	return isSync(inForce) && failover.WaitsFor(schema.SyncMode.Of(g.r.Res).Get(g.r.Tree), inForce.Members)
+	return inForce.IsSynchronous() && failover.WaitsFor(schema.SyncMode.Of(g.r.Res).Get(g.r.Tree), inForce.Members)
 }
 
 // awaitsStandbys reports whether the role record makes a FLUSH wait. It does until the voters have accepted another mode.
@@ -98,8 +98,6 @@ func (g *Registry) awaitsStandbys() bool {
 	record := schema.Role.Of(g.r.Res, g.r.Node).Get(g.r.Tree)
 	return record.Active() && record.Limits.Sync > 0
 }
-
-func isSync(mode symlinktree.SyncMode) bool { return mode.Members > 0 && mode.Patience == 0 }
 
 // isPromised reports whether the writer of a log has made its promise for end to some runs, and has run no earlier
 // release since.
