@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"os"
@@ -235,8 +236,8 @@ func testDegradedStays(t *testing.T) {
 }
 
 // TestUncheckedCopy: after a power cut the copy of a log can have the right length and wrong content. Then neither that
-// log nor a later one counts as acknowledged, until replay has found the damage and the copy was fetched again. An
-// intact copy counts as soon as it has been verified, also while replay is paused.
+// log nor a later one counts as acknowledged until the damaged part was fetched again. Neither that nor the check of an
+// intact copy needs replay.
 func TestUncheckedCopy(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
@@ -272,22 +273,14 @@ func TestUncheckedCopy(t *testing.T) {
 			a.awaitLink(d0+"actual-a/sync-mode", "sync,1")
 
 			write(t, c, 4096, []byte{2: 2, 4095: 0})
-			f := flushAsync(c)
-			if damaged {
-				a.await("names b as missing although it has the end of the log", func() bool {
-					select {
-					case err := <-f:
-						t.Fatalf("FLUSH is answered (%v) although b lacks earlier data", err)
-					default:
-					}
-					own, _ := symlinktree.ParseVersion(a.get(d0 + "version-000000002-a"))
-					there, err := os.Stat(b.cfg.Root + "/" + d0 + "log-000000002-a")
-					return own.Pos > 0 && err == nil && there.Size() == own.Pos && strings.HasSuffix(a.get(d0+"actual-a/msg-wrn-sync-waiting"), ": b")
-				})
-				b.put(d0+"todo-b/allow-replay", "1")
-			}
-			if err := <-f; err != nil {
+			flush(t, c)
+			original, errA := os.ReadFile(a.cfg.Root + "/" + d0 + "log-000000001-a")
+			copied, errB := os.ReadFile(b.cfg.Root + "/" + d0 + "log-000000001-a")
+			if err := errors.Join(errA, errB); err != nil {
 				t.Fatal(err)
+			}
+			if !bytes.HasPrefix(copied, original[:length]) {
+				t.Fatal("FLUSH is answered although b lacks earlier data")
 			}
 			b.put(d0+"todo-b/allow-replay", "1")
 			b.await("all is replayed", func() bool { return settled(a, b, r) })

@@ -263,6 +263,7 @@ func TestForceOverDamagedCopy(t *testing.T) {
 				}
 			}
 			n.start()
+			n.consentToStart()
 			dev := n.device("r0")
 			defer dev.Close()
 			want := bytes.Repeat([]byte("B"), size)

@@ -40,6 +40,7 @@ func TestRemovedMemberHasWritten(t *testing.T) {
 			lone.cfg.Network.Dial = func(context.Context, string, string) (net.Conn, error) { return nil, errors.New("cut off") }
 			lone.force()
 			lone.start()
+			lone.consentToStart()
 			forked := lone.device("r0")
 			write(t, forked, 8192, pattern('c'))
 			flush(t, forked)

@@ -227,6 +227,7 @@ func failOverUnaware(t *testing.T) (a, b *testNode) {
 	a.stop()
 	b.force()
 	b.start()
+	b.consentToStart()
 	return a, b
 }
 
