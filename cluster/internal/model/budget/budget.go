@@ -21,6 +21,7 @@ import (
 
 // Use is how a file system is used. The amounts are bytes. Other files and protected snapshots appear in none of them.
 type Use struct {
+	Size     int64   // without the reserve; 0: unknown
 	Free     int64   // beyond the reserve that all snapshots have to leave; negative if that is in use
 	Logs     int64   // of all resources
 	Yielding int64   // snapshots and recovery windows that are dropped when space is short
@@ -53,10 +54,15 @@ func (u Use) resyncs() (largest, all int64) {
 	return largest, all
 }
 
-// capacity returns the space that logs and resyncs share.
+// capacity returns the space that logs and resyncs share. The sizes of files can exceed the space that they take, as with
+// compression, so Size limits it.
 func (u Use) capacity() int64 {
 	_, all := u.resyncs()
-	return max(0, u.Free+u.Logs+u.Yielding+all)
+	shared := max(0, u.Free+u.Logs+u.Yielding+all)
+	if u.Size > 0 {
+		return min(shared, u.Size)
+	}
+	return shared
 }
 
 // limits returns how much the largest pre-resync snapshot can take, and how much all others can.

@@ -112,3 +112,10 @@ func TestRoom(t *testing.T) {
 		t.Errorf("the room is %+v, want %+v", got, want)
 	}
 }
+
+// Logs that take less space than their sizes do not raise the budget.
+func TestSizeLimitsCapacity(t *testing.T) {
+	if got := (Use{Size: 100, Free: 90, Logs: 70}).Room().Limit; got != 50 {
+		t.Errorf("one resync may take %d of 100 bytes, want 50", got)
+	}
+}

@@ -53,7 +53,9 @@ func (r *Room) measure() (use budget.Use, known bool) {
 		return use, false
 	}
 	use.Separate = r.Dir != "" && !r.hasLogs(dir, total)
-	use.Free = free - r.Reserve(total, !use.Separate)
+	reserve := r.Reserve(total, !use.Separate)
+	use.Size = total - reserve
+	use.Free = free - reserve
 	users := r.Users()
 	use.Alone = len(users) == 1
 	for _, user := range users {
