@@ -100,7 +100,7 @@ type chainFile struct {
 	changed  chan struct{} // closed at the next change of durable, complete or removed
 
 	// Lock order: syncing, appendMu, Chain.mu.
-	syncing  sync.Mutex // one sync or truncation at a time
+	syncing  wait.Mutex // one sync or truncation at a time
 	appendMu sync.Mutex // one append at a time; guards changes of the fields below
 	// size is the local length of a file without Writer, -1 before it is known.
 	size atomic.Int64

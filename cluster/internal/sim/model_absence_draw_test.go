@@ -25,7 +25,7 @@ func TestAbsenceRules(t *testing.T) {
 	testutil.Long(t)
 	for rule, steps := range map[string]string{
 		"P28-others": "must a: set-sync-mode r sync 2;stop c;flood 9",
-		"P28-return": "stop c;flood 9;mend;returns c",
+		"P28-return": "must a: set-auto-resync r off;stop c;flood 9;mend;returns c",
 	} {
 		t.Run(rule, func(t *testing.T) {
 			once(t)

@@ -134,6 +134,10 @@ func (x *crowd) absence(fault string, trouble func(*crowd, cast, *tenant) bool) 
 	}
 	splits := trouble(x, c, syncing)
 	x.mend()
+	if !splits {
+		x.checkResync = func() { x.checkCompared([]*tenant{syncing}, c.leaves) }
+		defer func() { x.checkResync = nil }()
+	}
 	x.keepWriting(neighbour, c.leaves, away)
 	if splits {
 		x.recoverByAdvice()

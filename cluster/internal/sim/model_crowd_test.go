@@ -46,6 +46,8 @@ type crowd struct {
 	tenants []*tenant
 	// switches has the stamps of the administrator's switches after the last command, by path.
 	switches map[string]symlinktree.Stamp
+
+	checkResync func() // watches the resync that a trouble has met; nil: there is none
 }
 
 // tenant is one of these resources.
@@ -148,6 +150,9 @@ func (x *crowd) watchUntil(limit time.Duration, done func() bool) bool {
 	return x.await(limit, func() bool {
 		x.checkLogging()
 		x.checkBudget()
+		if x.checkResync != nil {
+			x.checkResync()
+		}
 		return done()
 	})
 }
@@ -165,14 +170,16 @@ func (x *crowd) checkLogging() {
 // checkBudget: the largest pre-resync snapshot of a node stays below half of /mars, and all others below a quarter.
 func (x *crowd) checkBudget() {
 	for _, n := range x.running() {
+		var sizes []int64
 		var largest, all int64
 		for _, t := range x.tenants {
 			held := schema.KeptState.Of(t.name, n.name).Get(n.snapshot()).Bytes
+			sizes = append(sizes, held)
 			largest = max(largest, held)
 			all += held
 		}
 		if (largest >= crowdRoot/2 || all-largest >= crowdRoot/4) && !x.w.failed() {
-			x.w.violation("P28-budget", "the pre-resync snapshots on %s take %d of %d bytes", n.name, all, crowdRoot)
+			x.w.violation("P28-budget", "the pre-resync snapshots on %s take %v of %d bytes", n.name, sizes, crowdRoot)
 		}
 	}
 }

@@ -38,9 +38,10 @@ func autoPatches() (list []Patch) {
 		plan   = "cluster/internal/planning/autoplan/"
 		record = "cluster/internal/planning/recordplan/"
 		role   = "cluster/internal/daemon/auto/autorole/"
+		start  = "cluster/internal/planning/roleplan/"
 		voters = "cluster/internal/daemon/auto/raftstore/"
 	)
-	for _, dir := range []string{guard, plan, record, role, resync, voters} {
+	for _, dir := range []string{guard, plan, record, role, resync, start, voters} {
 		list = append(list, Patch{File: dir + "auto_mutants.go",
 			New: "package " + path.Base(dir) + `; import "os"; var autoMutant = os.Getenv("MARS_MUTANT")`})
 	}
@@ -57,6 +58,7 @@ func autoPatches() (list []Patch) {
 		add("any-member-claims", record+"claim.go", isStandby, " || ACTIVE"),
 		add("standby-outlasts-boot", record+"claim.go", isStandby, " || ACTIVE && slices.Contains(auto.Names(old.Standbys), f.Node)"),
 		add("start-without-voters", role+"decide.go", "o.status.NoQuorum = g.failed", "; o.permitted = ACTIVE"),
+		add("start-without-voters", start+"change.go", "len(unheard) > 0 && !needsLease(d)", " && !ACTIVE"),
 		add("bypass-keeps-standbys", plan+"role.go", "d.Needs.Alone && !facts.Alone", " && !ACTIVE"),
 		add("tail-not-saved", resync+"rejoin.go", "if log.Size <= part.From", " || ACTIVE"),
 
