@@ -59,6 +59,7 @@ func TestAdviceEdit(t *testing.T) {
 	repair(t, c, []trouble{{"a secondary", func() {
 		edit(b)
 		operator.Tells(b, "disk-edited")
+		rig.WantSaid(b, 1, "loses the changes that were made to its disk", "invalidate", "r0")
 	}, b, []string{"disk-edited"}}})
 
 	edit(a)

@@ -18,6 +18,7 @@ import (
 	"mars/cluster/internal/model/loss"
 	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/refusal"
+	"mars/cluster/internal/model/verifystate"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
 	"mars/symlinktree"
@@ -117,6 +118,9 @@ func invalidate(ctx context.Context, s *control.Session, asked scope, u Unattend
 		return err
 	}
 	if err := u.confirmLoss(s); err != nil {
+		return err
+	}
+	if err := confirmLossOfEdit(s); err != nil {
 		return err
 	}
 	hasOtherDisk := member.Read(s.Tree, s.Res, s.Host).Has(member.OtherDisk)
@@ -396,4 +400,13 @@ func (u Unattended) invalidateOnce(ctx context.Context, s *control.Session, x re
 		s.Warn("%v; %s", err, refusal.Hint(err))
 	}
 	return false, nil
+}
+
+// confirmLossOfEdit needs consent to overwrite a disk that is closed because of an offline edit.
+func confirmLossOfEdit(s *control.Session) error {
+	hazard := control.Hazard{Question: invalidateQuestion(s)}
+	if _, isEdited := verifystate.ClosingEdit(s.Tree, s.Res, s.Host); isEdited {
+		hazard.Effects = control.Effect("%s loses the changes that were made to its disk while it was closed", s.Host)
+	}
+	return s.RequireConsent(hazard)
 }
