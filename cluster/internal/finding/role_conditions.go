@@ -58,6 +58,7 @@ var RoleConditions = []Row{
 		"they get I/O errors instead of older data. Stop these clients before you admit them",
 		"marsadm admit-clients {res}", "{host}"},
 	{"clients-need-restart", Warning, "", "{host} still refuses processes that may have seen writes that are gone: {clients}",
-		"they get I/O errors instead of older data until you restart them. marsadm admit-clients admits only addresses",
-		"", ""},
+		"they get I/O errors instead of older data until you restart them. marsadm admit-clients admits only addresses. " +
+			"Restart them, and watch for this warning to clear",
+		"marsadm view --watch {res}", "{host}"},
 }

@@ -24,15 +24,16 @@ var elsewhere = map[string]string{
 	"key-differs": "e2e TestAdviceTrust", "key-revoked": "e2e TestAdviceTrust", "own-key-revoked": "e2e TestAdviceTrust",
 	"links-refused": "e2e TestAdviceTrust", "many-links": "e2e TestAdviceTrust", "protection-holds": "e2e TestAdviceTrust",
 	"kept-state-full": "e2e TestAdvicePreResyncSnapshotFull", "shorter-by-sync": "e2e TestAdviceShorterWay",
-	"notify-failing":     "e2e TestAdviceNotifyFailing",
-	"target-differs":     "e2e TestAdviceTargetDiffers",
-	"target-unshared":    "status/target-directories.txt", // only status shows it
-	"copy-changed":       "e2e TestAdviceVerify",
-	"content-changed":    "e2e TestAdviceVerify",
-	"mark-not-kept":      "e2e TestAdvicePITR",
-	"former-device-open": "e2e TestDeleteUnderClient",
-	"create-unfinished":  "why/create-unfinished.txt", // of a second resource
-	"pool-broken":        "e2e TestAdvicePools", "pool-low": "e2e TestAdvicePools", "pool-disk-unused": "e2e TestAdvicePools",
+	"sync-copies-missing": "TestSyncModeLacksMember",
+	"notify-failing":      "e2e TestAdviceNotifyFailing",
+	"target-differs":      "e2e TestAdviceTargetDiffers",
+	"target-unshared":     "status/target-directories.txt", // only status shows it
+	"copy-changed":        "e2e TestAdviceVerify",
+	"content-changed":     "e2e TestAdviceVerify",
+	"mark-not-kept":       "e2e TestAdvicePITR",
+	"former-device-open":  "e2e TestDeleteUnderClient",
+	"create-unfinished":   "why/create-unfinished.txt", // of a second resource
+	"pool-broken":         "e2e TestAdvicePools", "pool-low": "e2e TestAdvicePools", "pool-disk-unused": "e2e TestAdvicePools",
 	"pool-disk-failed": "e2e TestAdvicePools", "pool-order-unfinished": "e2e TestAdvicePools",
 	"clone-running": "e2e TestAdviceClone", "clone-incomplete": "e2e TestAdviceClone",
 	"move-unfinished": "e2e TestAdvicePools", "pool-disk-awaited": "e2e TestPoolInterrupted",
