@@ -1,6 +1,7 @@
 package failover
 
 import (
+	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/trust"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
@@ -16,10 +17,11 @@ func PossibleSuccessors(s *symlinktree.Snapshot, r symlinktree.Resource, primary
 
 // needsConsent reports whether a failover to a member needs consent, or a stated limit of its loss. That
 // holds if its marsd was stopped, unless the last mode that it knows is synchronous. It does not know of a mode that was
-// set after its stop.
+// set after its stop. Earlier releases ask for no consent.
 func needsConsent(s *symlinktree.Snapshot, r symlinktree.Resource, member string) bool {
 	alive := schema.Alive.Of(member).Read(s)
 	mode := schema.SyncMode.Of(r).Read(s)
 	stopped := alive.State == schema.Present && !alive.V
-	return stopped && !mode.V.IsSynchronous() && mode.Stamp < alive.Stamp
+	asks := buildtag.Has(s, member, buildtag.Level08)
+	return asks && stopped && !mode.V.IsSynchronous() && mode.Stamp < alive.Stamp
 }
