@@ -62,13 +62,19 @@ func (n *Node) useSecrets(oldestFirst []transport.Secret) error {
 	return nil
 }
 
-// newIdentity returns the identity of the node with a secret. It creates the key of the node at its first use.
-func (c *Config) newIdentity(secret transport.Secret) (*transport.Identity, error) {
+// keyFile returns the path of the key of the node.
+func (c *Config) keyFile() string {
 	file := c.SecretFile + "." + c.Node + ".key"
 	if _, err := os.Lstat(file); err != nil && c.Secret != "" {
 		// A container that gets its secret from the environment may keep only its root.
 		file = filepath.Join(c.Root, schema.KeyFile.Of(c.Node).Path)
 	}
+	return file
+}
+
+// newIdentity returns the identity of the node with a secret. It creates the key of the node at its first use.
+func (c *Config) newIdentity(secret transport.Secret) (*transport.Identity, error) {
+	file := c.keyFile()
 	if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
 		return nil, err
 	}

@@ -21,6 +21,7 @@ var codes = []struct {
 	{"forbidden", http.StatusForbidden, fs.ErrPermission},
 	{"other-key", http.StatusForbidden, ErrKey},
 	{"other-secret", http.StatusForbidden, ErrSecret},
+	{"other-release", http.StatusForbidden, ErrRelease},
 	{"beyond", http.StatusRequestedRangeNotSatisfiable, ErrBeyond},
 	{"busy", http.StatusServiceUnavailable, ErrBusy},
 	{"superseded", http.StatusConflict, ErrSuperseded},

@@ -11,6 +11,8 @@ var (
 	ErrSecret = errors.New("does not hold the same cluster secret")
 	// ErrKey: the node has another key than the one that the cluster has pinned for its name.
 	ErrKey = errors.New("has another key than the pinned one")
+	// ErrRelease: the releases of the two nodes do not work together.
+	ErrRelease = errors.New("nodes work together only if they are at most one release apart")
 	// ErrWrongNode: another node answers at this address.
 	ErrWrongNode = errors.New("another node answers at this address")
 	// ErrTimeout: the peer has sent nothing for too long. The connection may be half open; open a new one.

@@ -13,6 +13,11 @@ type Credential struct {
 	Node      string
 	Key       string // its public key in base 32
 	Certified bool   // it holds the cluster secret
+
+	Level   int    // of its release; 0 up to version 0.7
+	Version string // of its program, for display; "" up to version 0.7
+	Serial  string // of its certificate, which each start and each change of the secret makes again
+	Dialed  bool   // this node has made the connection
 }
 
 // Gate authenticates the other side of a connection by its node key. Without a Gate every holder of the cluster secret

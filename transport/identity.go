@@ -144,7 +144,7 @@ func authorityCert(name string, key ed25519.PrivateKey) (*x509.Certificate, *x50
 // certify makes the node's certificate.
 func (id *Identity) certify(ca *x509.Certificate, authority ed25519.PrivateKey) (tls.Certificate, error) {
 	return signLeaf(&x509.Certificate{
-		Subject:     pkix.Name{CommonName: id.node},
+		Subject:     pkix.Name{CommonName: id.node, OrganizationalUnit: []string{ownRelease()}},
 		DNSNames:    []string{id.node}, // for curl and other clients that check host names
 		KeyUsage:    x509.KeyUsageDigitalSignature,
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
@@ -231,6 +231,7 @@ func (id *Identity) ClientTLS(peer string) *tls.Config {
 		if server.Node != peer {
 			return fmt.Errorf("%w: want %s, found %s; check the ips/ip-%s link", ErrWrongNode, peer, server.Node, peer)
 		}
+		server.Dialed = true
 		return id.authenticator.Admit(server)
 	}
 	return c
@@ -260,6 +261,7 @@ func (id *Identity) verify(cs tls.ConnectionState) (Credential, error) {
 		KeyUsages:   []x509.ExtKeyUsage{x509.ExtKeyUsageAny},
 	})
 	c := Credential{Node: leaf.Subject.CommonName, Certified: err == nil}
+	c.readRelease(leaf)
 	if key, ok := leaf.PublicKey.(ed25519.PublicKey); ok {
 		c.Key = keyText.EncodeToString(key)
 	}

@@ -146,8 +146,8 @@ func (p *Peer) dial(ctx context.Context, class Class, dials chan struct{}) (net.
 	hctx, stop := context.WithTimeout(ctx, p.cfg.HandshakeTimeout)
 	defer stop()
 	g.in.enabled = true
-	tc := tls.Client(g, p.tls)
-	if err := tc.HandshakeContext(hctx); err != nil {
+	tc, err := p.handshake(hctx, g)
+	if err != nil {
 		raw.Close()
 		if hctx.Err() != nil && ctx.Err() == nil {
 			err = fmt.Errorf("%w: %w within %v", ErrTimeout, ErrHandshake, p.cfg.HandshakeTimeout)
@@ -155,6 +155,26 @@ func (p *Peer) dial(ctx context.Context, class Class, dials chan struct{}) (net.
 		return nil, err
 	}
 	return tc, nil
+}
+
+// handshake makes a TLS connection. It refuses another release only after the handshake, because the peer would log an
+// aborted one as a wrong secret.
+func (p *Peer) handshake(ctx context.Context, conn net.Conn) (*tls.Conn, error) {
+	var otherRelease error
+	config := p.tls.Clone()
+	config.VerifyConnection = func(cs tls.ConnectionState) error {
+		err := p.tls.VerifyConnection(cs)
+		if errors.Is(err, ErrRelease) {
+			otherRelease = err
+			return nil
+		}
+		return err
+	}
+	tc := tls.Client(conn, config)
+	if err := tc.HandshakeContext(ctx); err != nil {
+		return nil, err
+	}
+	return tc, otherRelease
 }
 
 // callContext returns a context that ends with ctx and with the Peer.

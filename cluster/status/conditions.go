@@ -13,7 +13,6 @@ var Conditions, byName = joinTables(
 	finding.ForecastConditions,
 	saturationConditions,
 	finding.RoleConditions,
-	finding.SyncDurableConditions,
 	finding.VolumeConditions,
 	finding.PITRConditions,
 	finding.ArchiveConditions,

@@ -18,6 +18,7 @@ type connection struct {
 	running                      bool   // marsd runs on the other host, even if it has published that it stops
 	refused                      bool   // the machine answers, but no marsd listens
 	rejected                     bool   // one of the two does not accept the key of the other
+	otherRelease                 bool   // the two refuse each other's release
 	wrongSecret                  string // if the cluster secrets differ: the host whose secret is wrong
 	addr, reason                 string
 	hint                         string // the probable cause
@@ -68,6 +69,12 @@ func (c *Context) checkConnection(from, to string) connection {
 		if c.hasClusterSecret(from, to) {
 			l.wrongSecret = to
 		}
+	case code == message.OtherRelease:
+		older := m.Reason.Arg(message.Older)
+		l.running, l.otherRelease = true, true
+		l.reason = ": " + to + " runs version " + m.Reason.Arg(message.Version)
+		l.hint = ". Install the newer version on " + older + " first"
+		l.command, l.commandHost = "systemctl restart marsd", older
 	case code == message.KeyRejected:
 		others := slices.DeleteFunc(slices.Clone(Hosts(c.Tree)), func(h string) bool { return h == from })
 		l.running = true

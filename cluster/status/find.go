@@ -75,7 +75,6 @@ func (x *finder) find() {
 	x.lostPrimary()
 	x.replicas()
 	x.syncMode()
-	finding.FindSyncDurable(x.Finder)
 	finding.FindAutoFailover(x.Finder, r.AutoFailover)
 	finding.OfferDegradedCopy(x.Finder, x.c.designatedOrLast(), x.successor)
 	x.historyUnknown() // after the silence of a member that could explain it
@@ -113,7 +112,7 @@ func (x *finder) causes() []bool {
 		return []bool{x.replacedMachine(), x.split(), finding.FindNoSuchPrimary(x.Finder)}
 	}
 	return []bool{x.replacedMachine(), finding.FindMissingSize(x.Finder, x.repairCommand),
-		finding.FindReleaseWithoutVolumes(x.Finder, x.Host), x.primaryDisk(), x.disk(), x.otherDisk(), x.split(),
+		x.primaryDisk(), x.disk(), x.otherDisk(), x.split(),
 		finding.FindOtherVolumes(x.Finder, x.Host), x.beforeGap(), finding.FindNoSuchPrimary(x.Finder),
 		x.logDamage(), x.emergency(), finding.FindProtection(x.Finder, x.Host) != nil}
 }
@@ -187,6 +186,8 @@ func (c *Context) daemonFinding(host string) *finding.Finding {
 		}
 	}
 	switch k := c.Contact(host); {
+	case !own && c.checkConnection(c.Node, host).otherRelease: // it runs, and release-differs says so
+		return nil
 	case c.isNew(host):
 		return c.view().Finding(host, "daemon-awaited", link)
 	case !k.Heard:

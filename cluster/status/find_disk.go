@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"mars/cluster/internal/finding"
 	"mars/cluster/internal/model/absence"
 	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/diskstate"
@@ -54,7 +53,6 @@ func (x *finder) disk() bool {
 	case !r.Active.Attach && x.Is(schema.Resyncing, r.Host): // marsd keeps the disk closed while it prepares a resync
 		left := "up to " + wording.Bytes(absence.MostChanged(x.Tree, x.Res, r.Host))
 		x.Add("sync-starting", schema.Resyncing.Of(x.Res, r.Host).Path, "left", left)
-	case finding.KnowsNoVolumes(x.View, r.Host): // FindReleaseWithoutVolumes reports it
 	case !r.Active.Attach && logIsIntact && !OtherDisk(x.Tree, r.Resource, r.Host):
 		x.Add("not-attached", schema.IsAttached.Of(x.Res, x.Host).Path, "disk", x.c.failedDisk(r.Host),
 			"reason", AttachError(x.Tree, x.Res, r.Host))

@@ -58,7 +58,7 @@ func (x *finder) replicaStanding(m ReplicaReport) bool {
 func (x *finder) replicaContact(m ReplicaReport) bool {
 	if m.Host == x.Designated() {
 		x.oneWayConnection(m)
-		if m.State != nil && !finding.FindReleaseWithoutVolumes(x.Finder, m.Host) {
+		if m.State != nil {
 			finding.FindOtherVolumes(x.Finder, m.Host)
 		}
 		return true
@@ -80,7 +80,7 @@ func (x *finder) replicaStorage(m ReplicaReport) bool {
 	if slices.ContainsFunc(x.Findings, func(f finding.Finding) bool { return f.Name == "join-unfinished" && f.About == m.Host }) {
 		return true // its switches and its position are incomplete
 	}
-	if finding.FindReleaseWithoutVolumes(x.Finder, m.Host) || finding.FindOtherVolumes(x.Finder, m.Host) {
+	if finding.FindOtherVolumes(x.Finder, m.Host) {
 		return true
 	}
 	x.unusable(m.Host)

@@ -193,11 +193,11 @@ func (x *finder) addNotConnected(from, to string, l connection) *finding.Finding
 		"reason", l.reason, "hint", l.hint, "command", l.command, "at", l.commandHost)
 }
 
-// explainSilence reports a wrong secret. It returns true if that, or an earlier finding, tells why a member does not
-// answer.
+// explainSilence reports a wrong secret. It returns true if that, an earlier finding, or the condition of the node about
+// another release tells why a member does not answer.
 func (x *finder) explainSilence(host string) (explained bool) {
 	differs := x.secretDiffers(host)
-	return differs || x.reported[host]
+	return differs || x.reported[host] || x.c.checkConnection(x.Node, host).otherRelease
 }
 
 // secretDiffers reports that this node and a member have different cluster secrets, so that they refuse each other.

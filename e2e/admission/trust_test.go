@@ -438,37 +438,42 @@ func TestOnlyLocalUnitsStart(t *testing.T) {
 	}
 }
 
-// While an older release runs on a node, status says so. After its upgrade its key is pinned, and its units still start.
+// A cluster of a release without node keys pins them after its upgrade, and its units still start.
 func TestTrustAfterUpgrade(t *testing.T) {
 	testutil.Long(t)
 	for _, version := range rig.OlderReleases {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			c := rig.NewCluster(t, 3, rig.Apart(), rig.WithArgs(rig.FastArgs...))
-			a, b, old := c.Nodes[0], c.Nodes[1], c.Nodes[2]
-			old.Bin = rig.ReleasedBin(t, version)
-			c.Form()
-			rig.Replicate(a, old, rig.MiB)
-			old.Hand("ln -sfn app.service resource-r0/systemd-start-unit")
-			rig.WantSaid(a, 0, "no key is pinned for hostc", "status")
-			rig.WantSaid(a, 1, "an older release runs on hostc", "invite", "hostd", "--backup", "r0")
-			for line := range strings.Lines(old.Log()) {
-				// It can miss its own defaults for a moment, while its own marsadm joins.
-				if strings.Contains(line, "broken") && !strings.Contains(line, "path=defaults-hostc/") {
-					t.Errorf("the older release objects to a link: %s", line)
-				}
+			a, b, last := c.Nodes[0], c.Nodes[1], c.Nodes[2]
+			for _, n := range c.Nodes {
+				n.Bin = rig.ReleasedBin(t, version)
 			}
-			old.Stop()
-			old.Bin = rig.Bin
-			old.Start()
+			c.Form()
+			rig.Replicate(a, last, rig.MiB)
+			last.Hand("ln -sfn app.service resource-r0/systemd-start-unit")
+			for _, n := range c.Nodes {
+				n.Stop()
+				n.Bin = rig.Bin
+			}
+			a.Start()
+			b.Start()
+			a.WaitFor("says that a key is missing", func() bool {
+				out, _, _ := a.Try("status")
+				return strings.Contains(out, "no key is pinned for hostc")
+			})
+			rig.WantSaid(a, 1, "an older release runs on hostc", "invite", "hostd", "--backup", "r0")
+
+			last.Start()
 			a.WaitFor("has pinned all keys", func() bool { out, _, _ := a.Try("status"); return !strings.Contains(out, "no key is pinned") })
-			if got := old.Res("local-hostc/units"); got != "app.service" {
+			if got := last.Res("local-hostc/units"); got != "app.service" {
 				t.Errorf("the allowed units are %q", got)
 			}
 			b.SpoilLink("resource-r0/data-hostc", "/etc/passwd")
 			logs(a, "ignoring links that the peer may not write")
+			a.Adm("wait-resource", "r0", "is-device")
 			rig.WriteAt(t, a, 0, 'U')
-			old.WaitFor("has the write", func() bool { return stores(old, 'U') })
+			last.WaitFor("has the write", func() bool { return stores(last, 'U') })
 		})
 	}
 }

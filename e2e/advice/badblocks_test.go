@@ -9,8 +9,7 @@ import (
 	"mars/internal/testkit/testutil"
 )
 
-// The only copy has a bad sector. A new member and a backup get the rest, version 0.5 uses neither, and a write ends the
-// loss.
+// The only copy has a bad sector. A new member and a backup get the rest, and a write ends the loss.
 func TestAdviceBadBlocks(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
@@ -46,18 +45,6 @@ func TestAdviceBadBlocks(t *testing.T) {
 	rig.WantSaid(b, salvaged, "its restore needs --salvage", "backup", "r0", target)
 	rig.WantSaid(b, 1, "--salvage", "restore", target, restored)
 	rig.WantSaid(b, salvaged, "missing: offset 1048576, length 4096", "restore", target, restored, "--salvage")
-
-	today := b.Bin
-	restartWith := func(bin string) {
-		b.Stop()
-		b.Bin = bin
-		b.Start()
-	}
-	restartWith(rig.ReleasedBin(t, "f9df46d"))
-	finds(b, "unconfirmed")
-	rig.WantSaid(b, 1, "has the format 3", "restore", target, restored, "--force")
-	restartWith(today)
-	b.WaitView("is-consistent", "1")
 
 	b.Adm("down", "r0")
 	rig.WriteAt(t, a, bad, 'x')

@@ -72,22 +72,3 @@ func TestAdviceStalledCopy(t *testing.T) {
 	c.StoresInPool(a.Content("r0"))
 	operator.IsFine(cl)
 }
-
-// TestAdviceHeldLogs: a member of version 0.4 deletes its logs after the advised removal of a given-up copy.
-func TestAdviceHeldLogs(t *testing.T) {
-	testutil.Long(t)
-	t.Parallel()
-	cl := rig.NewCluster(t, 3, rig.Apart(), rig.WithArgs("--retry-max=500ms", "--writeback-age=300ms"))
-	a, b, c := cl.Nodes[0], cl.Nodes[1], cl.Nodes[2]
-	b.Bin = rig.ReleasedBin(t, "45bfaed")
-	cl.Form()
-	_, disks := rig.Replicate(a, b, rig.MiB)
-	c.JoinResource(c.Disk("disk", rig.MiB))
-	a.Adm("set-copies", "r0", "2", "--replace-after=15s")
-	c.Stop()
-	data := a.FillDevice("r0", rig.MiB, 'H')
-	a.Rotate()
-	followOnly(a, "copy-holds-logs")
-	rig.OnlyOneLog(b)
-	rig.EqualDisks(t, data, a, disks)
-}

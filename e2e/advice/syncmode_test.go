@@ -1,7 +1,6 @@
 package advice
 
 import (
-	"errors"
 	"strings"
 	"testing"
 
@@ -55,35 +54,4 @@ func TestAdviceSyncMode(t *testing.T) {
 			stall("the resource has no other member", a)
 		}, a, waits},
 	})
-}
-
-// TestAdviceSyncDurable: a member that goes back to version 0.6 still confirms commits, but not durably. The setting is
-// reported, and is refused once it is off.
-func TestAdviceSyncDurable(t *testing.T) {
-	_, a, b := advisedPair(t, 4*rig.MiB)
-	a.Adm("set-sync-mode", "r0", "sync", "1")
-	a.Adm("set-sync-durable", "r0", "on")
-	b.Stop()
-	b.Bin = rig.ReleasedBin(t, "e04bd93")
-	b.Start()
-	operator.Follow(a, "sync-durable-ignored")
-	a.WaitFor("finds no problem", func() bool { return len(operator.Problems(a)) == 0 })
-	if _, complaint, code := a.Try("set-sync-durable", "r0", "on"); code != 1 || !strings.Contains(complaint, b.Name) {
-		t.Errorf("set-sync-durable beside version 0.6 has ended with %d: %s", code, complaint)
-	}
-	commitOften(t, a)
-	b.Adm("wait-cluster")
-	b.Adm("primary", "r0")
-	commitOften(t, b) // the newer member finds that this primary takes no standing connection
-}
-
-// commitOften sends enough commits in a row for a standing connection.
-func commitOften(t *testing.T, primary *rig.Node) {
-	client := primary.Client()
-	defer client.Close()
-	for range 20 {
-		if err := errors.Join(client.Write(t.Context(), make([]byte, 4096), 0), client.Flush(t.Context())); err != nil {
-			t.Fatal(err)
-		}
-	}
 }

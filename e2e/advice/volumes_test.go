@@ -66,14 +66,6 @@ func TestAdviceVolumes(t *testing.T) {
 			}
 			operator.Follow(b, "primary-silent-partial")
 		},
-		"downgraded": func(_ *rig.Cluster, a, b *rig.Node) {
-			present := b.Bin
-			b.Stop()
-			b.Bin = rig.ReleasedBin(b.T, rig.OlderReleases[len(rig.OlderReleases)-1])
-			b.Start()
-			b.Bin = present // the advice is to install it
-			operator.Follow(a, "volumes-older-release")
-		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c, a, b := advisedPair(t, size)

@@ -194,35 +194,6 @@ func TestCrashInTheMiddleOfAnEntry(t *testing.T) {
 	awaitCommand(b, "create-resource")
 }
 
-func TestNodeOfTheLastRelease(t *testing.T) {
-	long(t)
-	c := rig.NewCluster(t, 2)
-	a, b := c.Nodes[0], c.Nodes[1]
-	today := b.Bin
-	rig.Replicate(a, b, rig.MiB)
-	awaitCommand(a, "join-resource")
-	b.Stop()
-	b.Bin = rig.ReleasedBin(t, "e04bd93")
-	b.Start()
-	a.WaitFor("names hostb", func() bool { return missing(a) == "hostb: its release has no event log." })
-	a.Adm("set-sync-mode", "r0", "near")
-	b.Primary()
-	a.Primary()
-	if e := awaitOne(a, "the handover from the old release", ofKind("handover")); e.Failover.From != "hostb" {
-		t.Errorf("%+v", e.Failover)
-	}
-
-	b.Stop()
-	b.Bin = today
-	b.Start()
-	awaitCommand(b, "set-sync-mode")
-	awaitCommand(b, "join-resource")
-	a.WaitFor("misses nothing", func() bool { return missing(a) == "" })
-	if slices.ContainsFunc(read(b).Events, ofKind("change")) {
-		t.Errorf("the links of the old release count as edits:\n%s", b.Adm("events"))
-	}
-}
-
 func TestReplacementGetsTheEventsOfARemovedNode(t *testing.T) {
 	testutil.Long(t)
 	c := rig.FirstNodes(t, 2, 3)

@@ -49,43 +49,6 @@ func TestCleanupJob(t *testing.T) {
 	rig.EqualDisks(t, image, a, disks)
 }
 
-// TestCleanupJobOnReleased: the first released version replicates such removed links as tombstones, in any order. The
-// primary sets its links again and keeps its device. If the tombstone of the secondary's address arrives first, the
-// secondary has left the cluster, and the primary ignores the other tombstones. Later versions write the links back
-// themselves.
-func TestCleanupJobOnReleased(t *testing.T) {
-	testutil.Long(t)
-	t.Parallel()
-	for _, version := range rig.Released {
-		c := rig.NewCluster(t, 2, rig.WithArgs(rig.FastArgs...))
-		a, b := c.Nodes[0], c.Nodes[1]
-		b.Stop()
-		b.Bin = rig.ReleasedBin(t, version)
-		b.Start()
-		image := make([]byte, 4*rig.MiB)
-		a.CreateResource(a.Disk("disk", int64(len(image))))
-		b.JoinResource(b.Disk("disk", int64(len(image))))
-		l := rig.StartLoad(a, image)
-		l.More(a, 10)
-		b.Hand("find . -ignore_readdir_race -type l -delete") // marsd renames its links while find reads the directory
-		a.WaitFor("has set its links again or ignores hostb, or hostb has written the links back", func() bool {
-			ignoresB := a.Link("ips/ip-hostb") == ""
-			return strings.Contains(a.Log(), "set again") || ignoresB || strings.Contains(b.Log(), "written back")
-		})
-		l.More(a, 100)
-		l.Finish()
-		a.WaitFor("is primary, and has its links", func() bool { // more tombstones can still arrive
-			return a.View("is-primary", "r0") == "1" && a.Link("ips/ip-hosta") != "" && a.Res("data-hosta") != ""
-		})
-		if strings.Contains(a.Log(), "action=demote") {
-			t.Errorf("%s: hosta has stepped down meanwhile", version)
-		}
-		a.Stop()
-		a.Start()
-		a.Adm("wait-resource", "r0", "is-device")
-	}
-}
-
 // TestRemovedLog: another program removes logs of the primary, while marsd writes them or while it is stopped.
 // Acknowledged writes survive a crash, and the secondary receives what it lacks.
 func TestRemovedLog(t *testing.T) {

@@ -168,28 +168,6 @@ func TestWrongClock(t *testing.T) {
 	in.await("r0 is down")
 }
 
-// TestReleasedNode: the sender goes back to version 0.6, which keeps its links.
-func TestReleasedNode(t *testing.T) {
-	long(t)
-	released := rig.ReleasedBin(t, "e04bd93") // version 0.6
-	in := newInbox(t)
-	c := newCluster(t, 2, to(in.program), nil)
-	a, b := c.Nodes[0], c.Nodes[1]
-	awaitSender(b, a)
-	configure(b, "notify-delay = 1h\nnotify = "+in.program) // the restart is no subject of this test
-	a.Stop()
-	a.Bin = released
-	if out, err := a.Marsd("--check").CombinedOutput(); err == nil || !strings.Contains(string(out), `no setting "notify`) {
-		t.Errorf("UPGRADE says that version 0.6 refuses the settings: %v, %s", err, out)
-	}
-	rig.WriteFile(t, a.Path("marsd.conf"), 0o600, "")
-	a.Start()
-	awaitHealth(a)
-	awaitHealth(b)
-	configure(b, to(in.program))
-	in.wantNoMore(0, b)
-}
-
 // TestDifferentDestinations: each destination is served, although no node has all, and one has none.
 func TestDifferentDestinations(t *testing.T) {
 	long(t)

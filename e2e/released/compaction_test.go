@@ -9,12 +9,12 @@ import (
 	"mars/internal/testkit/testutil"
 )
 
-// TestReleasedCompactedLinks: each member can go back to version 0.6 while the links of an absence are compacted. No
+// TestReleasedCompactedLinks: each member can go back one release while the links of an absence are compacted. No
 // member sees a split brain, and the absent one resyncs by itself, by the changed blocks.
 func TestReleasedCompactedLinks(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
-	old := rig.ReleasedBin(t, "e04bd93")
+	old := rig.ReleasedBin(t, rig.PreviousRelease)
 	const a, b, c, none = 0, 1, 2, -1
 	for name, tt := range map[string]struct{ goesBack, source int }{
 		"none":          {none, b},

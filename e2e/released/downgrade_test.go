@@ -10,18 +10,12 @@ import (
 	"mars/internal/testkit/testutil"
 )
 
-// TestReleasedDowngrade lets a primary and a secondary change between a release and today's programs. Each version adds
-// to their snapshots, past, archives and backups, and opens all that the other one has stored.
+// TestReleasedDowngrade lets a primary and a secondary change between the previous release and today's programs. Each
+// version adds to their snapshots, recovery windows, archives and backups, and opens all that the other one has stored.
 func TestReleasedDowngrade(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
-	for _, release := range rig.DowngradeReleases {
-		t.Run(release, func(t *testing.T) { alternateWith(t, release) })
-	}
-}
-
-func alternateWith(t *testing.T, release string) {
-	t.Parallel()
+	release := rig.PreviousRelease
 	for _, way := range []struct {
 		name     string
 		change   func(n *rig.Node, version string)

@@ -18,7 +18,6 @@ import (
 type crampedArchive struct {
 	t      *testing.T
 	a, b   *rig.Node
-	today  string
 	target string
 }
 
@@ -35,7 +34,7 @@ func newCrampedArchive(t *testing.T, version string) crampedArchive {
 	}
 	rig.SmallFS(t, target, crampedTarget)
 	c := rig.NewCluster(t, 2, rig.Apart(), rig.WithArgs(rig.FastArgs...))
-	x := crampedArchive{t: t, a: c.Nodes[0], b: c.Nodes[1], today: c.Nodes[0].Bin, target: target}
+	x := crampedArchive{t: t, a: c.Nodes[0], b: c.Nodes[1], target: target}
 	for _, n := range c.Nodes {
 		n.Bin = rig.ReleasedBin(t, version)
 	}
@@ -52,11 +51,9 @@ func newCrampedArchive(t *testing.T, version string) crampedArchive {
 }
 
 func (x crampedArchive) upgrade() {
-	for _, n := range []*rig.Node{x.b, x.a} {
-		n.Stop()
-		n.Bin = x.today
-		n.Start()
-	}
+	x.b.Stop()
+	x.a.Stop()
+	x.a.Cluster.RunVersion("")
 	x.a.Adm("wait-resource", "r0", "is-device")
 	rig.Settle(x.a, x.b)
 }

@@ -11,49 +11,41 @@ import (
 
 // TestReleasedReloadCountsFuseUsers: after an upgrade by reload, marsd notices each user of several FUSE devices that
 // comes or goes, and secondary succeeds after the last one.
-//
-// Version 0.6 is no negative control: it freezes the count of a device only by chance, one time in two.
-// TestFuseReloadKeepsOneObject in device/kernel shows that fault in each run.
 func TestReleasedReloadCountsFuseUsers(t *testing.T) {
 	testutil.Long(t)
 	rig.NeedBlockLayer(t)
 	t.Parallel()
-	for _, release := range rig.DowngradeReleases {
-		t.Run(release, func(t *testing.T) {
-			t.Parallel()
-			c := rig.NewCluster(t, 1, rig.Apart(), rig.WithArgs("--block-device=off"))
-			a := c.Nodes[0]
-			a.Args = append(a.Args, "--dev-dir="+a.Path("dev"))
-			formWith(c, release)
-			var devices []*fuseDevice
-			for i := range 6 {
-				d := attachFuse(a, fmt.Sprint("r", i))
-				d.setUsed(i%2 == 0)
-				devices = append(devices, d)
-			}
+	c := rig.NewCluster(t, 1, rig.Apart(), rig.WithArgs("--block-device=off"))
+	a := c.Nodes[0]
+	a.Args = append(a.Args, "--dev-dir="+a.Path("dev"))
+	formWith(c, rig.PreviousRelease)
+	var devices []*fuseDevice
+	for i := range 6 {
+		d := attachFuse(a, fmt.Sprint("r", i))
+		d.setUsed(i%2 == 0)
+		devices = append(devices, d)
+	}
 
-			for range 2 { // the second reload is one within today's version
-				reloadTo(a, current)
-				for _, d := range devices {
-					a.WaitFor("serves "+d.res, func() bool { return servesDevice(a, d.res) })
-					d.awaitCount()
-				}
-				for _, d := range devices {
-					d.setUsed(d.user == nil)
-				}
-				for _, d := range devices {
-					d.awaitCount()
-				}
-			}
+	for range 2 { // the second reload is one within today's version
+		reloadTo(a, current)
+		for _, d := range devices {
+			a.WaitFor("serves "+d.res, func() bool { return servesDevice(a, d.res) })
+			d.awaitCount()
+		}
+		for _, d := range devices {
+			d.setUsed(d.user == nil)
+		}
+		for _, d := range devices {
+			d.awaitCount()
+		}
+	}
 
-			for _, d := range devices {
-				d.setUsed(false)
-			}
-			for _, d := range devices {
-				d.awaitCount()
-				a.Adm("secondary", d.res)
-			}
-		})
+	for _, d := range devices {
+		d.setUsed(false)
+	}
+	for _, d := range devices {
+		d.awaitCount()
+		a.Adm("secondary", d.res)
 	}
 }
 

@@ -41,6 +41,18 @@ func reloadTo(n *rig.Node, version string) {
 	}
 }
 
+// changeAll ends marsd on all nodes in some way, and then starts that of a version. That is the way to skip a release.
+func changeAll(c *rig.Cluster, end func(*rig.Node), version string) {
+	c.T.Helper()
+	for _, n := range c.Nodes {
+		end(n)
+	}
+	for _, n := range c.Nodes {
+		install(n, version)
+		n.Start()
+	}
+}
+
 // crashTo kills marsd, and starts that of a version.
 func crashTo(n *rig.Node, version string) {
 	n.T.Helper()

@@ -8,10 +8,11 @@ import (
 	"mars/internal/testkit/testutil"
 )
 
-// TestReleasedExchangesRecoveryWindow: version 0.4 and today's give each other the past for a move, and for a rewind.
+// TestReleasedExchangesRecoveryWindow: the previous release and today's give each other the recovery window for a move,
+// and for a rollback.
 func TestReleasedExchangesRecoveryWindow(t *testing.T) {
 	testutil.Long(t)
-	released := rig.ReleasedBin(t, "45bfaed")
+	released := rig.ReleasedBin(t, rig.PreviousRelease)
 	for name, bins := range map[string][2]string{"from released": {released, rig.Bin}, "to released": {rig.Bin, released}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

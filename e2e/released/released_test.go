@@ -139,40 +139,38 @@ func TestReleasedTree(t *testing.T) {
 	}
 }
 
-// TestMixedVersions: a released version and today's replicate to each other, and handovers work in both directions.
+// TestMixedVersions: the previous release and today's replicate to each other, and handovers work in both directions.
 func TestMixedVersions(t *testing.T) {
 	testutil.Long(t)
-	for _, version := range rig.Released {
-		for _, old := range []int{0, 1} {
-			t.Run(fmt.Sprintf("%s on host%c", version, 'a'+old), func(t *testing.T) {
-				t.Parallel()
-				c := rig.NewCluster(t, 2, rig.Apart(), rig.WithArgs(rig.FastArgs...))
-				a, b := c.Nodes[0], c.Nodes[1]
-				c.Nodes[old].Bin = rig.ReleasedBin(t, version)
-				a.Adm("create-cluster", "--ip="+a.Addr)
-				a.Start()
-				b.CopySecret(a)
-				b.Start()
-				b.Adm("join-cluster", a.Name, a.Addr, "--ip="+b.Addr)
-				a.CreateResource(a.Disk("disk", 8*rig.MiB))
-				b.WaitFor("knows r0", func() bool { return b.Res("size") != "" })
-				b.JoinResource(b.Disk("disk", 8*rig.MiB))
-				sums := map[string]string{}
-				for i, n := range []*rig.Node{a, b, a} {
-					n.Adm("primary", "r0")
-					n.Adm("--timeout=60", "wait-resource", "r0", "is-device")
-					if i > 0 {
-						checkSums(c, "after a handover", map[string]string{n.Name + " r0": sums["r0"]})
-					}
-					write(c, n, "r0", fmt.Sprint("round ", i), sums)
-					sums["r0"] = sums[n.Name+" r0"]
+	for _, old := range []int{0, 1} {
+		t.Run(fmt.Sprintf("on host%c", 'a'+old), func(t *testing.T) {
+			t.Parallel()
+			c := rig.NewCluster(t, 2, rig.Apart(), rig.WithArgs(rig.FastArgs...))
+			a, b := c.Nodes[0], c.Nodes[1]
+			c.Nodes[old].Bin = rig.ReleasedBin(t, rig.PreviousRelease)
+			a.Adm("create-cluster", "--ip="+a.Addr)
+			a.Start()
+			b.CopySecret(a)
+			b.Start()
+			b.Adm("join-cluster", a.Name, a.Addr, "--ip="+b.Addr)
+			a.CreateResource(a.Disk("disk", 8*rig.MiB))
+			b.WaitFor("knows r0", func() bool { return b.Res("size") != "" })
+			b.JoinResource(b.Disk("disk", 8*rig.MiB))
+			sums := map[string]string{}
+			for i, n := range []*rig.Node{a, b, a} {
+				n.Adm("primary", "r0")
+				n.Adm("--timeout=60", "wait-resource", "r0", "is-device")
+				if i > 0 {
+					checkSums(c, "after a handover", map[string]string{n.Name + " r0": sums["r0"]})
 				}
-				for _, n := range c.Nodes {
-					if v := n.View("is-split-brain", "r0"); v != "0" {
-						t.Errorf("%s reports a split brain", n.Name)
-					}
+				write(c, n, "r0", fmt.Sprint("round ", i), sums)
+				sums["r0"] = sums[n.Name+" r0"]
+			}
+			for _, n := range c.Nodes {
+				if v := n.View("is-split-brain", "r0"); v != "0" {
+					t.Errorf("%s reports a split brain", n.Name)
 				}
-			})
-		}
+			}
+		})
 	}
 }

@@ -10,8 +10,8 @@ import (
 	"mars/internal/testkit/testutil"
 )
 
-// TestReleasedUnfinishedRestore: today's marsadm continues a restore of version 0.4. From then on neither release serves
-// the resource until it is complete.
+// TestReleasedUnfinishedRestore: today's marsadm continues a restore of version 0.4. From then on no node serves the
+// resource until it is complete.
 func TestReleasedUnfinishedRestore(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
@@ -39,8 +39,7 @@ func TestReleasedUnfinishedRestore(t *testing.T) {
 	restore("the restore is incomplete")
 	a.Bin = today
 	restore("older release")
-	a.Stop()
-	a.Start()
+	changeAll(c, (*rig.Node).Stop, current)
 	a.Adm("wait-resource", "r1", "is-device")
 	restore("has no device")
 	for _, n := range c.Nodes {

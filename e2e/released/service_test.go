@@ -36,29 +36,30 @@ END
 // TestReleasedService: a release runs a service with a mount, a unit and a virtual IP under systemd. An upgrade and a
 // downgrade neither restart it nor change its desired state, and each version moves it to the other node.
 func TestReleasedService(t *testing.T) {
-	forReleasesSince06(t, func(t *testing.T, release string) {
-		primary, secondary := bootServicePair(t, release)
-		starts := primary.Name
-		primary.wantService(starts)
-		exported := primary.run("marsadm export")
+	testutil.Long(t)
+	t.Parallel()
+	release := rig.PreviousRelease
+	primary, secondary := bootServicePair(t, release)
+	starts := primary.Name
+	primary.wantService(starts)
+	exported := primary.run("marsadm export")
 
-		for _, programs := range []string{"today", "release"} {
-			for _, h := range []serviceHost{secondary, primary} {
-				h.run(fmt.Sprintf("install /opt/%s/* /usr/sbin && systemctl reload marsd", programs))
-			}
-			primary.run("marsadm apply /root/cluster.yaml --wait")
-			primary.wantService(starts)
-			if got := primary.run("marsadm export"); got != exported {
-				t.Errorf("with the programs of %s, export prints %q, want %q", programs, got, exported)
-			}
-
-			primary, secondary = secondary, primary
-			primary.run("marsadm primary app")
-			starts += " " + primary.Name
-			primary.wantService(starts)
-			secondary.await("! mountpoint /srv/app && ! systemctl is-active app && ! " + hasVirtualIP)
+	for _, programs := range []string{"today", "release"} {
+		for _, h := range []serviceHost{secondary, primary} {
+			h.run(fmt.Sprintf("install /opt/%s/* /usr/sbin && systemctl reload marsd", programs))
 		}
-	})
+		primary.run("marsadm apply /root/cluster.yaml --wait")
+		primary.wantService(starts)
+		if got := primary.run("marsadm export"); got != exported {
+			t.Errorf("with the programs of %s, export prints %q, want %q", programs, got, exported)
+		}
+
+		primary, secondary = secondary, primary
+		primary.run("marsadm primary app")
+		starts += " " + primary.Name
+		primary.wantService(starts)
+		secondary.await("! mountpoint /srv/app && ! systemctl is-active app && ! " + hasVirtualIP)
+	}
 }
 
 // lateUsers are drop-ins of app.service. Each makes a user of the mount after the start of the unit, and then the file
@@ -75,42 +76,27 @@ ExecStop=-/bin/systemctl stop helper`,
 
 // TestReleasedHandoverWithUsers: the users of a mount that end with the units prevent a handover in no version.
 func TestReleasedHandoverWithUsers(t *testing.T) {
-	forReleasesSince06(t, func(t *testing.T, release string) {
-		primary, secondary := bootServicePair(t, release)
-		for _, programs := range []string{"release", "today"} {
-			for _, h := range []serviceHost{secondary, primary} {
-				h.run(fmt.Sprintf("install /opt/%s/* /usr/sbin && systemctl reload marsd", programs))
-			}
-			for name, lines := range lateUsers {
-				t.Logf("%s, with the programs of %s", name, programs)
-				rig.WriteFile(t, primary.Path(userDropIn), 0o644, "[Service]\n"+lines+"\n")
-				primary.run("rm -f /run/used && systemctl daemon-reload && systemctl restart app")
-				primary.await("test -e /run/used")
-				secondary.run("marsadm primary app")
-				primary.run("rm " + userDropIn + " && systemctl daemon-reload")
-				primary, secondary = secondary, primary
-			}
+	testutil.Long(t)
+	t.Parallel()
+	release := rig.PreviousRelease
+	primary, secondary := bootServicePair(t, release)
+	for _, programs := range []string{"release", "today"} {
+		for _, h := range []serviceHost{secondary, primary} {
+			h.run(fmt.Sprintf("install /opt/%s/* /usr/sbin && systemctl reload marsd", programs))
 		}
-	})
+		for name, lines := range lateUsers {
+			t.Logf("%s, with the programs of %s", name, programs)
+			rig.WriteFile(t, primary.Path(userDropIn), 0o644, "[Service]\n"+lines+"\n")
+			primary.run("rm -f /run/used && systemctl daemon-reload && systemctl restart app")
+			primary.await("test -e /run/used")
+			secondary.run("marsadm primary app")
+			primary.run("rm " + userDropIn + " && systemctl daemon-reload")
+			primary, secondary = secondary, primary
+		}
+	}
 }
 
 const userDropIn = "/etc/systemd/system/app.service.d/user.conf"
-
-// TestHealthCheckBesideRelease: a member of version 0.6 keeps the key, and runs the service without the check.
-func TestHealthCheckBesideRelease(t *testing.T) {
-	testutil.Long(t)
-	t.Parallel()
-	current, former := bootServicePair(t, "e04bd93")
-	current.run("install /opt/today/* /usr/sbin && systemctl reload marsd")
-	current.run("mkdir -p /etc/mars/checks && ln -s /bin/true /etc/mars/checks/app && marsadm set-health-check app app")
-	current.await("marsadm status | grep -F '" + former.Name + " cannot run the health check app'")
-	current.wantService(current.Name)
-
-	former.run("marsadm primary app")
-	former.wantService(current.Name + " " + former.Name)
-	former.run("marsadm apply /root/cluster.yaml --wait")
-	current.run("marsadm primary app && marsadm export | grep -F 'health-check: app'")
-}
 
 const hasVirtualIP = "ip address show eth0 | grep -F 10.0.0.100/24"
 

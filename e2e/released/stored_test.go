@@ -48,9 +48,7 @@ func TestReleasedResync(t *testing.T) {
 			x.C.Adm("up", "r0")
 			operator.Finds(x.A, "copy-outdated", nil)
 
-			crashTo(x.C, next)
-			crashTo(x.B, next)
-			reloadTo(x.A, next)
+			changeAll(x.Cluster, (*rig.Node).Kill, next)
 			x.A.Primary()
 			x.Overwrite(x.A, rig.AbsenceHot, x.B)
 			operator.Finds(x.A, "copy-outdated", nil)
@@ -85,8 +83,7 @@ func TestReleasedLostSectors(t *testing.T) {
 		backups, restored := b.Path("backups"), b.Path("restored")
 		for i, version := range []string{release, current, release, current} {
 			if i > 0 {
-				reloadTo(a, version)
-				crashTo(b, version)
+				changeAll(c, (*rig.Node).Kill, version)
 				b.Primary()
 			}
 			writeBlock(b, image, i*4096, 'a'+byte(i))
@@ -101,7 +98,7 @@ func TestReleasedLostSectors(t *testing.T) {
 		writeBlock(b, image, bad, 'x')
 		rig.Settle(b, a)
 		rig.WantSaid(b, rig.VerifyIncomplete, "all 2 copies of r0 are equal", "verify", "r0") // the backup still lacks the sector
-		crashTo(b, release)
+		changeAll(c, (*rig.Node).Kill, release)
 		b.Primary()
 		rig.WantDevice(b, "r0", image)
 	})
@@ -133,8 +130,7 @@ func TestReleasedScrubChecksums(t *testing.T) {
 		formWith(c, release)
 		image, disks := rig.Replicate(a, b, 8*rig.MiB)
 		changeTo := func(version string) {
-			reloadTo(b, version)
-			reloadTo(a, version)
+			changeAll(c, (*rig.Node).Stop, version)
 			a.Primary()
 		}
 		// Without checksums this release would repair nothing, and an earlier one would keep the flipped bit.

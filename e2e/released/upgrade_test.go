@@ -28,13 +28,7 @@ defaults:
 func TestReleasedRollingUpgrade(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
-	for _, release := range rig.DowngradeReleases {
-		t.Run(release, func(t *testing.T) { rollingUpgrade(t, release) })
-	}
-}
-
-func rollingUpgrade(t *testing.T, release string) {
-	t.Parallel()
+	release := rig.PreviousRelease
 	c := desiredCluster(t, release)
 	a, b, witness := c.Nodes[0], c.Nodes[1], c.Nodes[2]
 	b.Adm("create-resource", "r1", "--size=1M", "--on=hostb,hosta")

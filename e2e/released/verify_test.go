@@ -11,11 +11,8 @@ import (
 	"mars/internal/testkit/testutil"
 )
 
-// The last release without scrub checksums, and the first one with them.
-const (
-	withoutChecksums = "f9df46d"
-	firstChecksums   = "e04bd93"
-)
+// firstChecksums is the first release with scrub checksums.
+const firstChecksums = "e04bd93"
 
 // pairOfVersion returns a primary and a secondary that run a version, with random content in their images.
 func pairOfVersion(t *testing.T, version string, size int64, args ...string) (a, b *rig.Node, disks map[*rig.Node]string) {
@@ -42,11 +39,10 @@ func TestReleasedOfflineEdit(t *testing.T) {
 		later    []string // the versions that the primary runs after the edit; the last one attaches
 		wantEdit bool
 	}{
-		{"0.5", withoutChecksums, nil, true},
 		{"0.6 as the negative control", firstChecksums, nil, false},
 		{"today", current, nil, true},
-		{"detached by 0.6", firstChecksums, []string{current}, true},
-		{"back to 0.6 and up again", current, []string{firstChecksums, current}, true},
+		{"detached by the previous release", rig.PreviousRelease, []string{current}, true},
+		{"back and up again", current, []string{rig.PreviousRelease, current}, true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
@@ -81,29 +77,24 @@ func TestReleasedOfflineEdit(t *testing.T) {
 	}
 }
 
-// TestReleasedGoBackInVerify: the primary goes back to an earlier release while it reads its disk. The command that waits
+// TestReleasedGoBackInVerify: the primary goes back one release while it reads its disk. The command that waits
 // for the verify finds the copies equal.
 func TestReleasedGoBackInVerify(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
-	for _, version := range []string{withoutChecksums, firstChecksums} {
-		t.Run(version, func(t *testing.T) {
-			t.Parallel()
-			rig.ReleasedBin(t, version) // its build must not take the time of the verify
-			a, b, _ := pairOfVersion(t, current, 16*rig.MiB, "--verify-rate=1M")
-			var said strings.Builder
-			verify := b.Marsadm(t.Context(), "verify", "r0")
-			verify.Stdout = &said
-			verify.Stderr = &said
-			if err := realnode.Spawn(verify); err != nil {
-				t.Fatal(err)
-			}
-			a.WaitFor("reads its disk", func() bool { return strings.Contains(a.Log(), "verify: reading the disk") })
-			reloadTo(a, version)
-			if err := verify.Wait(); err != nil {
-				t.Errorf("verify: %v:\n%s", err, said.String())
-			}
-		})
+	rig.ReleasedBin(t, rig.PreviousRelease) // its build must not take the time of the verify
+	a, b, _ := pairOfVersion(t, current, 16*rig.MiB, "--verify-rate=1M")
+	var said strings.Builder
+	verify := b.Marsadm(t.Context(), "verify", "r0")
+	verify.Stdout = &said
+	verify.Stderr = &said
+	if err := realnode.Spawn(verify); err != nil {
+		t.Fatal(err)
+	}
+	a.WaitFor("reads its disk", func() bool { return strings.Contains(a.Log(), "verify: reading the disk") })
+	reloadTo(a, rig.PreviousRelease)
+	if err := verify.Wait(); err != nil {
+		t.Errorf("verify: %v:\n%s", err, said.String())
 	}
 }
 

@@ -13,8 +13,7 @@ import (
 )
 
 // TestReleasedVolumesAndPITR: a released version stores a resource in pools, with a further volume, snapshots, a mark and
-// a past. Its daemons are killed, and today's version takes over on one node after the other. It opens all of that with
-// the same content.
+// a past. Its daemons are killed, and today's version takes over. It opens all of that with the same content.
 func TestReleasedVolumesAndPITR(t *testing.T) {
 	testutil.Long(t)
 	for _, version := range rig.Released[len(rig.OlderReleases):] {
@@ -45,15 +44,8 @@ func TestReleasedVolumesAndPITR(t *testing.T) {
 			putPattern(a, "r0.wal", 6)
 			a.Adm("verify", "r0")
 
-			upgrade := func(n *rig.Node) {
-				n.Kill()
-				n.Bin = rig.Bin
-				n.Start()
-			}
-			upgrade(b)
 			putPattern(a, "r0", 8)
-			rig.Settle(a, b)
-			upgrade(a)
+			changeAll(a.Cluster, (*rig.Node).Kill, current)
 			wantPatterns(a, map[string]byte{"r0": 8, "r0.wal": 6, "r0@kept": 1, "r0.wal@kept": 2, "r0@changed": 7})
 			b.Adm("snapshot", "r0", "marked", "--at=one")
 			b.Adm("snapshot", "r0", "timed", "--at="+pointInTime)
@@ -66,33 +58,12 @@ func TestReleasedVolumesAndPITR(t *testing.T) {
 	}
 }
 
-// TestReleasedMoveWithPITR: snapshots and marks move to a node of version 0.4, which knows no lists of blocks, and back.
-func TestReleasedMoveWithPITR(t *testing.T) {
+// TestReleasedFollowsLayoutRecords: a member of the previous release replays the log of today's primary, which has
+// records of marks and layouts. It follows each change of the layout, and can take the role over and give it back.
+func TestReleasedFollowsLayoutRecords(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
-	a, b := pairWithPools(t, rig.Bin, rig.ReleasedBin(t, rig.Released[len(rig.OlderReleases)+1]))
-	a.Adm("create-resource", "r0", "--size=1M", "--on=hosta")
-	keepRecoveryWindow(a)
-	putPattern(a, "r0", 1)
-	a.Adm("mark", "r0", "one")
-	putPattern(a, "r0", 2)
-	a.Adm("snapshot", "r0", "kept")
-	putPattern(a, "r0", 3)
-	for _, way := range [][2]*rig.Node{{a, b}, {b, a}} {
-		from, to := way[0], way[1]
-		a.Adm("move", "r0", from.Name, to.Name)
-		putPattern(to, "r0", 4)
-		to.Adm("snapshot", "r0", to.Name, "--at=one")
-		wantPatterns(to, map[string]byte{"r0@kept": 2, "r0@" + to.Name: 1})
-	}
-}
-
-// TestReleasedSkipsLayoutRecords: a member of a released version replays the log of today's primary, which has records
-// of marks and layouts. It follows each change of the layout, and can take the role over and give it back.
-func TestReleasedSkipsLayoutRecords(t *testing.T) {
-	testutil.Long(t)
-	t.Parallel()
-	a, b := pairWithPools(t, rig.Bin, rig.ReleasedBin(t, rig.Released[len(rig.OlderReleases)]))
+	a, b := pairWithPools(t, rig.Bin, rig.ReleasedBin(t, rig.PreviousRelease))
 	hasDisks := func(n *rig.Node, count int) {
 		n.WaitFor("has all volumes", func() bool { return len(n.PoolDisks()) == count && n.View("lacking-volumes", "r0") == "" })
 		n.WaitView("is-consistent", "1")

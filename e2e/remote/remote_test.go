@@ -130,23 +130,3 @@ func TestDisklessClientRestarts(t *testing.T) {
 		a.Serves("A")
 	}
 }
-
-// TestOlderReleaseIsNamed: the commands change nothing while a node runs version 0.3, and a plain handover works.
-func TestOlderReleaseIsNamed(t *testing.T) {
-	testutil.Long(t)
-	t.Parallel()
-	c := rig.NewCluster(t, 2, rig.Apart(), rig.WithArgs(rig.FastArgs...))
-	a, b := c.Nodes[0], c.Nodes[1]
-	a.Bin = rig.ReleasedBin(t, "f0946ea")
-	c.Form()
-	rig.Replicate(a, b, rig.MiB)
-	for command, link := range map[string]string{
-		"open-device r0": "open-hostb", "primary r0 --live": "live-handover", "set-follow r0 on": "defaults/follow",
-	} {
-		rig.WantSaid(b, 1, "hosta runs an older release", strings.Fields(command)...)
-		if b.Res(link) != "" {
-			t.Errorf("%s has left the link %s", command, link)
-		}
-	}
-	b.Primary()
-}

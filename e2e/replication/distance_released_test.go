@@ -7,15 +7,15 @@ import (
 	"mars/internal/testkit/testutil"
 )
 
-// TestDistantReleasedPeer: version 0.4 is the source of a sync and then rejoins, or is the target and then the new primary. The
-// rejoin does not copy the whole disk.
+// TestDistantReleasedPeer: the previous release is the source of a sync and then rejoins, or is the target and then the
+// new primary. The rejoin does not copy the whole disk.
 func TestDistantReleasedPeer(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
 	const size, data = 64 * rig.MiB, 16 * rig.MiB
 	for old, name := range []string{"old primary", "new primary"} {
 		t.Run(name, func(t *testing.T) {
-			p := startPair(t, twoSites, func(p distantPair) { p.Nodes[old].Bin = rig.ReleasedBin(t, "45bfaed") })
+			p := startPair(t, twoSites, func(p distantPair) { p.Nodes[old].Bin = rig.ReleasedBin(t, rig.PreviousRelease) })
 			p.a.RandomDisk("disk", data)
 			p.a.CreateResource(p.a.Disk("disk", size))
 			p.Packets.Set(wan)
@@ -35,14 +35,14 @@ func TestDistantReleasedPeer(t *testing.T) {
 	}
 }
 
-// TestDistantBacklogWithReleasedPeer: version 0.5 knows no lanes. It sends a large backlog, or fetches it in stripes.
+// TestDistantBacklogWithReleasedPeer: the previous release sends a large backlog, or fetches it.
 func TestDistantBacklogWithReleasedPeer(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
 	const size, backlog = 64 * rig.MiB, 36 * rig.MiB
 	for old, name := range []string{"old primary", "old replica"} {
 		t.Run(name, func(t *testing.T) {
-			p := startPair(t, twoSites, func(p distantPair) { p.Nodes[old].Bin = rig.ReleasedBin(t, "f9df46d") })
+			p := startPair(t, twoSites, func(p distantPair) { p.Nodes[old].Bin = rig.ReleasedBin(t, rig.PreviousRelease) })
 			p.a.RandomDisk("disk", 8*rig.MiB)
 			p.a.CreateResource(p.a.Disk("disk", size))
 			p.Packets.Set(wan)

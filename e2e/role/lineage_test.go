@@ -89,39 +89,37 @@ func TestDiscardedBranch(t *testing.T) {
 	rig.EqualDisks(t, image, wrong, disks)
 }
 
-// TestDiscardedBranchMixed: the first primary or the lagging member runs a released version. It follows the new primary,
-// also if that leaves out the number of its discarded log.
+// TestDiscardedBranchMixed: the first primary or the lagging member runs the previous release. It follows the new
+// primary, also if that leaves out the number of its discarded log.
 func TestDiscardedBranchMixed(t *testing.T) {
 	testutil.Long(t)
-	for v, version := range rig.Released {
-		for i, x := range []struct {
-			old int
-			lag bool
-		}{{0, true}, {1, true}, {0, false}, {1, false}} {
-			t.Run(fmt.Sprintf("%s on host%c, lag=%v", version, 'a'+x.old, x.lag), func(t *testing.T) {
-				if i != v%4 { // one of the four cases for each version
-					testutil.Soak(t)
-				}
-				t.Parallel()
-				c := rig.NewCluster(t, 3, rig.WithArgs(rig.FastArgs...))
-				old, next := c.Nodes[x.old], c.Nodes[2]
-				old.Stop()
-				old.Bin = rig.ReleasedBin(t, version)
-				old.Start()
-				image, disks := replicateAll(c)
-				forkAndRepair(c, image)
-				if x.lag {
-					handOverPastLag(c, image)
-				} else {
-					next.Primary()
-					next.QemuWrite(image, 4, 320<<10)
-				}
-				if log := rig.HighestVersion(next, next.Name); !strings.Contains(log, ",log-000000003-"+next.Name+",") {
-					t.Errorf("the new primary writes %s, want its log 3", log)
-				}
-				rig.EqualDisks(t, image, next, disks)
-			})
-		}
+	for i, x := range []struct {
+		old int
+		lag bool
+	}{{0, true}, {1, true}, {0, false}, {1, false}} {
+		t.Run(fmt.Sprintf("on host%c, lag=%v", 'a'+x.old, x.lag), func(t *testing.T) {
+			if i > 1 {
+				testutil.Soak(t)
+			}
+			t.Parallel()
+			c := rig.NewCluster(t, 3, rig.WithArgs(rig.FastArgs...))
+			old, next := c.Nodes[x.old], c.Nodes[2]
+			old.Stop()
+			old.Bin = rig.ReleasedBin(t, rig.PreviousRelease)
+			old.Start()
+			image, disks := replicateAll(c)
+			forkAndRepair(c, image)
+			if x.lag {
+				handOverPastLag(c, image)
+			} else {
+				next.Primary()
+				next.QemuWrite(image, 4, 320<<10)
+			}
+			if log := rig.HighestVersion(next, next.Name); !strings.Contains(log, ",log-000000003-"+next.Name+",") {
+				t.Errorf("the new primary writes %s, want its log 3", log)
+			}
+			rig.EqualDisks(t, image, next, disks)
+		})
 	}
 }
 

@@ -93,29 +93,25 @@ func TestDiskError(t *testing.T) {
 	rig.EqualDisks(t, image, a, map[*rig.Node]string{a: sick.Backing, b: b.Path("disk")})
 }
 
-// TestReadFromReleasedReplica: a primary whose disk is lost reads the present from a released version that lags.
+// TestReadFromReleasedReplica: a primary whose disk is lost reads the present from the previous release, which lags.
 func TestReadFromReleasedReplica(t *testing.T) {
 	testutil.Long(t)
-	for _, version := range rig.Released[1:] { // a secondary of the first release answers no reads
-		t.Run(version, func(t *testing.T) {
-			t.Parallel()
-			c := rig.NewCluster(t, 2, rig.Apart(), rig.WithArgs(rig.FastArgs...))
-			a, old := c.Nodes[0], c.Nodes[1]
-			old.Bin = rig.ReleasedBin(t, version)
-			c.Form()
-			image, disks := rig.Replicate(a, old, 4*rig.MiB)
-			a.QemuWrite(image, 1, rig.MiB)
-			rig.Settle(a, old)
-			old.Adm("pause-replay", "r0")
-			a.Adm("log-rotate", "r0")
-			a.QemuWrite(image, 2, rig.MiB)
-			a.WaitView("replay-rest", "0")
-			cl, got := a.Client(), make([]byte, len(image))
-			defer cl.Close()
-			if err := errors.Join(os.Truncate(disks[a], 0), cl.Read(t.Context(), got, 0)); err != nil || !bytes.Equal(got, image) {
-				t.Errorf("the client does not read the present: %v", err)
-			}
-		})
+	t.Parallel()
+	c := rig.NewCluster(t, 2, rig.Apart(), rig.WithArgs(rig.FastArgs...))
+	a, old := c.Nodes[0], c.Nodes[1]
+	old.Bin = rig.ReleasedBin(t, rig.PreviousRelease)
+	c.Form()
+	image, disks := rig.Replicate(a, old, 4*rig.MiB)
+	a.QemuWrite(image, 1, rig.MiB)
+	rig.Settle(a, old)
+	old.Adm("pause-replay", "r0")
+	a.Adm("log-rotate", "r0")
+	a.QemuWrite(image, 2, rig.MiB)
+	a.WaitView("replay-rest", "0")
+	cl, got := a.Client(), make([]byte, len(image))
+	defer cl.Close()
+	if err := errors.Join(os.Truncate(disks[a], 0), cl.Read(t.Context(), got, 0)); err != nil || !bytes.Equal(got, image) {
+		t.Errorf("the client does not read the present: %v", err)
 	}
 }
 

@@ -66,55 +66,6 @@ func TestResizeKeepsReplicas(t *testing.T) {
 	rig.EqualDisks(t, x.Image, x.B, x.Disks)
 }
 
-// TestResizeWithReleasedMember: a member of a released version copies the new part, and resize warns of that. If it is
-// the primary, all others copy. A member that went back to that version meanwhile does not zero what it has replayed.
-func TestResizeWithReleasedMember(t *testing.T) {
-	testutil.Long(t)
-	for _, version := range rig.OlderReleases {
-		t.Run(version, func(t *testing.T) {
-			t.Parallel()
-			x := rig.NewTrio(t)
-			replace := func(n *rig.Node, programs string) {
-				n.Stop()
-				n.Bin = programs
-				n.Start()
-			}
-			resize := func(on *rig.Node, want string) {
-				t.Helper()
-				programs := on.Bin
-				on.Bin = rig.Bin // today's marsadm
-				_, said, code := on.Try("resize", "r0")
-				on.Bin = programs
-				if code != 0 || !strings.Contains(said, want) {
-					t.Fatalf("resize: exit code %d, want 0 and a warning with %q: %s", code, want, said)
-				}
-			}
-			old := rig.ReleasedBin(t, version)
-			replace(x.C, old)
-			x.C.Adm("pause-sync", "r0")
-			growDisks(x, 6*rig.MiB, x.A, x.B, x.C)
-			resize(x.A, "older release of marsd cannot zero the new part: hostc must copy it")
-			x.Fill(x.A, 5, 1)
-			rig.Settle(x.A, x.B)
-			x.C.WaitFor("has replayed the write to the new part", func() bool { return x.C.Res("replay-hostc") == x.B.Res("replay-hostb") })
-			replace(x.C, rig.Bin)
-			x.C.Adm("resume-sync", "r0")
-			x.C.WaitView("is-consistent", "1")
-
-			replace(x.A, old)
-			x.A.Adm("wait-resource", "r0", "is-device")
-			growDisks(x, 8*rig.MiB, x.A, x.B, x.C)
-			copy(x.Image[6*rig.MiB:], rig.ReadFile(t, x.Disks[x.A])[6*rig.MiB:])
-			resize(x.A, "hostb and hostc must copy it")
-			x.Fill(x.A, 7, 2)
-			for _, n := range []*rig.Node{x.B, x.C} {
-				n.WaitFor("has copied the new part", func() bool { return n.Res("syncstatus-"+n.Name) == fmt.Sprint(8*rig.MiB) })
-			}
-			rig.EqualDisks(t, x.Image, x.A, x.Disks)
-		})
-	}
-}
-
 // TestResizeWithSmallDisk: a member whose disk cannot grow gets no handover. A takeover gives it the old size, and the
 // device grows when the disk does.
 func TestResizeWithSmallDisk(t *testing.T) {

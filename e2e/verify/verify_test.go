@@ -3,7 +3,6 @@ package verify
 import (
 	"encoding/json"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -300,45 +299,5 @@ func TestRewindAfterRepair(t *testing.T) {
 	a.WaitFor("knows that hostb has left", func() bool { return a.Res("data-hostb") == "" })
 	if a.Res("differed-hostb") == "" {
 		t.Error("the record of the wrong past has not outlasted the membership")
-	}
-}
-
-// TestVerifyWithReleasedMember: a member of a released version is named and not waited for. It skips marks in replay, in
-// recovery and in its log tools, and gets the ranges of a repair.
-func TestVerifyWithReleasedMember(t *testing.T) {
-	testutil.Long(t)
-	for _, version := range rig.OlderReleases {
-		t.Run(version, func(t *testing.T) {
-			t.Parallel()
-			c := rig.NewCluster(t, 3, rig.Apart(), rig.WithArgs(rig.FastArgs...))
-			a, b, old := c.Nodes[0], c.Nodes[1], c.Nodes[2]
-			old.Bin = rig.ReleasedBin(t, version)
-			c.Form()
-			image, disks := replicateRandom(c, 4*rig.MiB)
-			l := rig.StartLoadOn(a, "r0", image[:rig.MiB], time.Millisecond)
-			runVerify(b, rig.VerifyIncomplete, "equal, equal, skipped old-release")
-			rig.FlipBit(t, disks[b], 2*rig.MiB)
-			rig.FlipBit(t, disks[old], 2*rig.MiB+1)
-			runVerify(b, rig.VerifyIncomplete, "repaired, repaired, skipped old-release", "--repair", "--force") // without hostc there is no majority
-			l.Finish()
-			rig.Settle(a, old)
-			log := filepath.Join(old.Root(), "resource-r0", strings.Split(old.Res("replay-"+old.Name), ",")[0])
-			old.Adm("log-verify", log)
-			if n := strings.Count(old.Adm("log-dump", log), "code(0x4d04)"); n != 3 {
-				t.Errorf("the released log-dump shows %d marks, want 3", n)
-			}
-
-			// The released version recovers its own log, with a mark after the position of the disk.
-			h := a.Hold("echo 1 >begun; until [ -e go ]; do sleep 0.01; done", "begun")
-			startVerify(a)
-			a.QemuWrite(image, 7, 3*rig.MiB)
-			a.Kill()
-			h.End()
-			a.Bin = old.Bin
-			a.Start()
-			a.Adm("--timeout=60", "wait-resource", "r0", "is-device")
-			rig.Same(t, "the device after the downgrade", a.Content("r0"), image)
-			rig.EqualDisks(t, image, a, disks)
-		})
 	}
 }

@@ -17,10 +17,6 @@ var AbsenceConditions = []Row{
 	{"copy-given-up", Info, "", "the members keep no more logs for the copy on {member}",
 		"that copy may need a resync when it rejoins",
 		"", ""},
-	{"copy-holds-logs", Warning, "",
-		"{keeper} runs a version before 0.5, and still keeps logs for the copy on {member}, unlike the newer members",
-		"{keeper} can run out of space for logs. Upgrade it, or remove that copy with the action",
-		"marsadm leave-resource {res} --host {member} --force", "{on}"},
 	{"copy-sync-refused", Critical, "",
 		"the copy on {member} needs a resync, but marsd does not start one, because that could lose data",
 		"{member} gets no new data. If it only lacks space for its pre-resync snapshot, free some, and marsd tries " +
@@ -114,16 +110,9 @@ func isEffectOfOutdated(f Finding) bool {
 	return f.Name == "log-missing" || f.Name == "replay-damaged" || f.Name == "replay-damaged-source"
 }
 
-// addGivenUp reports that no logs are kept for a copy. A member before version 0.5 does not know that verdict.
+// addGivenUp reports that no logs are kept for a copy.
 func addGivenUp(x *Finder, host string) {
-	link := schema.Overdue.Of(x.Res, host).Path
-	for _, m := range x.Members {
-		if m != host && !x.Silent(m) && !buildtag.Supports(x.Tree, m, schema.HoldsMembers) {
-			x.Add("copy-holds-logs", link, "member", host, "keeper", m, "on", x.OrderingHost(x.Designated(), x.Members))
-			return
-		}
-	}
-	x.Add("copy-given-up", link, "member", host)
+	x.Add("copy-given-up", schema.Overdue.Of(x.Res, host).Path, "member", host)
 }
 
 // findShorterWay advises a resync for a healthy member whose missing logs overwrite the same blocks many times.

@@ -13,6 +13,10 @@ var AdmissionConditions = []Row{
 		"the cluster refuses {member}. Run the action only if you know why the key has changed, for example because " +
 			"the machine was reinstalled or has lost its key",
 		"marsadm set-key {member} {key}", "{at}"},
+	{"release-differs", Critical, "", "{member} runs version {version}, and {host} runs version {own}: they refuse each other",
+		"nodes work together only if they are at most one release apart. No data passes between these two, and " +
+			"{member} can still be serving. Install the newer version on {older}, and then run the action",
+		"systemctl restart marsd", "{older}"},
 	{"key-revoked", Warning, "", "the key of {member} is revoked, but {member} is still in the cluster",
 		"{member} gets no data, and its resources keep their logs for it",
 		"marsadm leave-cluster --host={member} --force", "{host}"},

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/message"
 	"mars/cluster/internal/model/trust"
 	"mars/cluster/internal/model/wording"
@@ -23,7 +24,7 @@ func FindRightsNotes(x *Finder) {
 	}
 }
 
-// FindRefusedNodes reports the nodes whose keys or links the host refuses, and its own key if that is refused.
+// FindRefusedNodes reports the nodes whose keys, releases or links the host refuses, and its own key if that is refused.
 func FindRefusedNodes(x *Finder, hosts []string) {
 	t := x.Tree
 	host := x.Host
@@ -46,6 +47,10 @@ func FindRefusedNodes(x *Finder, hosts []string) {
 		switch r := source.Get(t, message.KeyConnection+h).Reason; r.Code {
 		case message.OtherKey:
 			x.Add("key-differs", link, "member", h, "key", r.Arg(message.NodeKey), "at", x.OrderingHost(host, others(h)))
+		case message.OtherRelease:
+			own, _ := buildtag.ReleaseOf(t, host)
+			x.Add("release-differs", link, "member", h, "version", r.Arg(message.Version), "own", own.Version,
+				"older", r.Arg(message.Older))
 		case message.KeyRejected:
 			x.Add("key-differs", link, "member", host, "key", r.Arg(message.NodeKey), "at", x.OrderingHost(h, others(host)))
 		}

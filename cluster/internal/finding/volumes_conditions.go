@@ -32,10 +32,6 @@ var VolumeConditions = []Row{
 		"{member} is designated as primary, but its volumes do not match those of the resource",
 		"the resource is down. {choice}",
 		"{command}", "{at}"},
-	{"volumes-older-release", Critical, "", "marsd on {member} is a release that does not support volumes",
-		"{member} does not open its disks for the resource, and gets no new data. " +
-			"Install the release of the other members there before the action",
-		"systemctl restart marsd", "{member}"},
 	{"primary-lacks-volume", Critical, "replication", "{host} is designated as primary, but has no copy of {volumes}",
 		"the resource is down. {choice}",
 		"{command}", "{at}"},

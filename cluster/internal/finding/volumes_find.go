@@ -5,7 +5,6 @@ import (
 	"strconv"
 	"strings"
 
-	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/growth"
 	"mars/cluster/internal/model/message"
 	"mars/cluster/internal/model/wording"
@@ -14,7 +13,7 @@ import (
 
 // FindVolumeDisks reports the further volumes for which a member has no usable disk.
 func FindVolumeDisks(x *Finder, member string, volumes []VolumeReport) {
-	if x.Unconfirmed(member) || KnowsNoVolumes(x.View, member) || HasOtherVolumes(x.View, member) {
+	if x.Unconfirmed(member) || HasOtherVolumes(x.View, member) {
 		return // it can take no disk before that is repaired
 	}
 	promotion := member + " cannot be promoted"
@@ -46,20 +45,6 @@ func AddSync(x *Finder, name, link string, values ...string) {
 		name, values = volumeCopyConditions[name], append(values, "volumes", wording.Volumes(names))
 	}
 	x.Add(name, link, values...)
-}
-
-// KnowsNoVolumes reports whether the resource has or had further volumes, and marsd on host cannot read its size.
-func KnowsNoVolumes(c *View, host string) bool {
-	return !Layout(c).IsPlain() && buildtag.IsOlder(c.Tree, host)
-}
-
-// FindReleaseWithoutVolumes reports a member whose marsd knows no volumes.
-func FindReleaseWithoutVolumes(x *Finder, member string) bool {
-	if !KnowsNoVolumes(x.View, member) {
-		return false
-	}
-	x.Add("volumes-older-release", schema.Buildtag.Of(member).Path, "member", member)
-	return true
 }
 
 // HasOtherVolumes reports whether marsd on host says that its volumes do not fit those of the resource.

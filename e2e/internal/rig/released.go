@@ -11,15 +11,14 @@ import (
 	"mars/internal/testkit/testutil"
 )
 
-// Released lists the versions with which today's version must stay compatible: it opens their trees, logs and disks,
-// and works with them in one cluster.
+// Released lists the versions whose stored data today's version opens.
 var Released = []string{"9cf02c3", "a87efb3", "f0946ea", "45bfaed", "f9df46d", "e04bd93", "ed89397"}
 
-// PreviousRelease is the version to which a node can go back without any loss.
+// PreviousRelease is the only version with which today's version works in one cluster, and to which a node can go back.
 var PreviousRelease = Released[len(Released)-1]
 
-// DowngradeReleases are the versions from 0.5 on, which open the snapshots and archives that today's version writes.
-var DowngradeReleases = ReleasedSince("f9df46d")
+// RefusedRelease is the newest version that today's version refuses as a peer.
+var RefusedRelease = Released[len(Released)-2]
 
 // OlderReleases are the versions 0.1 and 0.2, which status calls "older". They have no node keys, volumes, pools,
 // snapshots or verify, and a reload disconnects their clients.

@@ -9,6 +9,9 @@ import (
 // release is the number of the next release. The Makefile reads this line.
 const release = "0.8"
 
+// Level is the number by which nodes compare their releases. Each release raises it by one.
+const Level = 8
+
 // version is set by the Makefile: the tag, or the commit.
 var version string
 

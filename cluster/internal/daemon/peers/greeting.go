@@ -82,6 +82,9 @@ func (s *Set) Hello(ctx context.Context, peer string, in transport.Hello) (trans
 	if err := s.sameCluster(in); err != nil {
 		return transport.Hello{}, err
 	}
+	if err := s.gate.admitRelease(caller, in.Addr); err != nil {
+		return transport.Hello{}, err
+	}
 	if err := s.admit(peer, in); err != nil {
 		return transport.Hello{}, err
 	}

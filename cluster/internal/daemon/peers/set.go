@@ -57,6 +57,7 @@ type Set struct {
 	merger        *merge.Merger
 	signatures    *signing.Keeper
 	authenticator *auth.Authenticator
+	gate          gate
 	messages      message.Board // about the node
 	id            *transport.Identity
 	server        *transport.Server
@@ -88,13 +89,17 @@ func (s *Set) Attach(tree *symlinktree.Tree, merger *merge.Merger, signatures *s
 	s.merger = merger
 	s.signatures = signatures
 	s.authenticator = g
+	fetch := func(name, addr string) (statusLinks, error) {
+		return fetchStatusLinks(context.Background(), s.id.WithGate(g), s.cfg.Transport, name, addr)
+	}
+	s.gate = gate{Authenticator: g, unannounced: &unannouncedReleases{tree: tree, fetch: fetch}}
 	s.messages = message.Board{Source: message.OfNode(s.cfg.Node), Tree: tree, Log: s.log, Now: s.cfg.Now}
 }
 
 // NewServer sets the identity of the node, and returns the server for its peers. h passes Hello and the requests for
 // the tree on to s.
 func (s *Set) NewServer(id *transport.Identity, h transport.Handler) *transport.Server {
-	id = id.WithGate(s.authenticator)
+	id = id.WithGate(s.gate)
 	s.id, s.server = id, transport.NewServer(id, h, s.cfg.Transport)
 	return s.server
 }

@@ -5,6 +5,7 @@ import (
 
 	"mars/cluster/internal/model/readonly"
 	"mars/internal/format/schema"
+	"mars/internal/sys/build"
 	"mars/symlinktree"
 )
 
@@ -20,7 +21,7 @@ const (
 	Level08 Level = 8
 
 	// currentLevel is the level of this program.
-	currentLevel = Level08
+	currentLevel Level = build.Level
 )
 
 // Announce publishes the level of this program, which has tag. It must succeed before the link buildtag gets that tag,

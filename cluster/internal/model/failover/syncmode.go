@@ -4,9 +4,7 @@ import (
 	"slices"
 
 	"mars/cluster/history"
-	"mars/cluster/internal/model/buildtag"
 	"mars/internal/format/schema"
-	"mars/internal/sys/lists"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -70,9 +68,4 @@ func AwaitsReports(s *symlinktree.Snapshot, r symlinktree.Resource) bool {
 	return slices.ContainsFunc(symlinktree.Members(s, r), func(m string) bool {
 		return schema.IsPrimary.Of(r, m).Get(s) && schema.SyncModeInForce.Of(r, m).Get(s).Members > 0 && Successor(s, r, m) == ""
 	})
-}
-
-// IgnoreSyncDurable returns those of the members that confirm writes from their page cache whatever is set.
-func IgnoreSyncDurable(t schema.Getter, members []string) []string {
-	return lists.Filter(members, func(m string) bool { return !buildtag.Has(t, m, buildtag.Level07) })
 }

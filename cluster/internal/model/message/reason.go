@@ -25,6 +25,7 @@ const (
 	OtherKey     Code = "other-key"     // the peer has NodeKey, which is not the pinned one
 	KeyRejected  Code = "key-rejected"  // this node has NodeKey, and the peer has pinned another one
 	NotInvited   Code = "not-invited"   // the cluster admits only nodes with a token
+	OtherRelease Code = "other-release" // the peer runs Version, which is incompatible; Older is the node to upgrade
 
 	LinksRefused Code = "links-refused" // the peer sends links that it may not write, such as Path
 
@@ -62,6 +63,8 @@ const (
 	Order   = "order"
 	End     = "end"
 	Members = "members"
+	Version = "version"
+	Older   = "older"
 	Fences  = "fences" // of all codes of KeyTree: the node obeys a designation that it cannot store
 )
 

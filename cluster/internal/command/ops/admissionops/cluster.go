@@ -214,6 +214,9 @@ func joinRefused(s *control.Session, t status.Tree, in admissionrules.JoinInput,
 	case connection == message.NotInvited:
 		return refusal.New(fmt.Sprintf("on %s: marsadm invite %s prints the command to run here", in.Peer, in.Host),
 			"%s refuses %s: its cluster admits only invited nodes", in.Peer, in.Host)
+	case connection == message.OtherRelease:
+		return refusal.New("upgrade marsd on "+reason.Arg(message.Older)+again, "%s runs version %s: %v", in.Peer,
+			reason.Arg(message.Version), transport.ErrRelease)
 	case connection == message.WrongSecret:
 		hint := "give the secret of the cluster in MARS_SECRET"
 		if file, inline := SecretSource(s); !inline {

@@ -135,6 +135,11 @@ func admitRoleChange(ctx context.Context, s *control.Session, old string, dead [
 	if err := rolerules.CheckSilentHolder(s.Tree, s.Res, s.Host, dead); err != nil {
 		return err
 	}
+	if !s.Force && !rules.Serves(s.Tree, s.Res, s.Host) {
+		if err := rolerules.CheckNoneRefused(s.Status(), old, dead); err != nil {
+			return err
+		}
+	}
 	if err := rolerules.CheckReachable(s.Tree, s.Res, old, dead); err != nil {
 		return err
 	}

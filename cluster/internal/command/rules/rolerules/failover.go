@@ -102,6 +102,10 @@ func PlanFailover(c *status.Context, in FailoverInput) (Failover, error) {
 		f.Method = Unchanged
 		return f, nil
 	}
+	besideRefused := CheckNoneRefused(c, f.Old, in.Silent)
+	if besideRefused != nil && !in.Force {
+		return f, besideRefused
+	}
 	if f, applies, err := planPreResyncSnapshot(c, in); applies {
 		return f, err
 	}
@@ -137,6 +141,9 @@ func PlanFailover(c *status.Context, in FailoverInput) (Failover, error) {
 	f.Lacks = growth.Lacks(t, r, host)
 	f.forced = in.Force
 	f.describeUnknown(c, in.Silent)
+	if besideRefused != nil {
+		f.Unknown = append(f.Unknown, besideRefused.Error())
+	}
 	f.describeStale(c, in)
 	f.describeAttachments(c)
 	return f, checkLossAccepted(t, r, host, f, in)
