@@ -398,7 +398,7 @@ func TestClientReportsServerRefusal(t *testing.T) {
 	id := testIdentity(t, testSecret(9), "hostb")
 	p := NewPeer(id, "hosta", w.peer.Addr(), testConfig())
 	defer p.Close()
-	p.tls.VerifyConnection = nil
+	p.tls.VerifyConnection = func(tls.ConnectionState) error { return nil }
 	if err := p.Nudge(context.Background()); !errors.Is(err, ErrSecret) {
 		t.Errorf("%v, want ErrSecret", err)
 	}
@@ -409,7 +409,7 @@ func TestClientReportsRefusalBeforeRequest(t *testing.T) {
 	w := newRealWorld(t, testConfig())
 	p := NewPeer(testIdentity(t, testSecret(9), "hostb"), "hosta", w.peer.Addr(), testConfig())
 	defer p.Close()
-	p.tls.VerifyConnection = nil
+	p.tls.VerifyConnection = func(tls.ConnectionState) error { return nil }
 	c, err := p.dial(t.Context(), ClassTree, p.dials)
 	if err != nil {
 		t.Fatal(err)
