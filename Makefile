@@ -28,28 +28,9 @@ MANUAL   = README.md CHANGELOG.md CONTRIBUTING.md docs/*.md docs/*/*.md docs/*.p
            cluster/status/DESIGN.md internal/storage/snapshot/DESIGN.md cluster/admin/doc.go cluster/admin/example_test.go \
            cluster/internal/cli/adm/differences.md
 
-# Pages that a release has installed at another path, as OLD:NEW. Released programs and alert rules name the old paths,
-# so each gets a page with a link. A symlink would break the relative links of its target.
-MOVED_PAGES = cluster/internal/daemon/auto/arbiter/DESIGN.md:cluster/internal/daemon/auto/raftstore/DESIGN.md \
-              cluster/internal/daemon/past/DESIGN.md:cluster/internal/daemon/pitr/DESIGN.md \
-              cluster/internal/daemon/rescue/DESIGN.md:cluster/internal/daemon/readrepair/DESIGN.md \
-              internal/format/logtail/DESIGN.md:internal/storage/logtail/DESIGN.md \
-              internal/format/lost/DESIGN.md:internal/storage/badblocks/DESIGN.md \
-              internal/format/snapshot/DESIGN.md:internal/storage/snapshot/DESIGN.md \
-              docs/KUBERNETES.md:docs/integrate/KUBERNETES.md \
-              docs/LOG-FORMAT.md:docs/internals/LOG-FORMAT.md \
-              docs/TREE-SCHEMA.md:docs/internals/TREE-SCHEMA.md \
-              docs/MONITORING.md:docs/operate/MONITORING.md \
-              docs/CLI-JSON.md:docs/reference/CLI-JSON.md \
-              docs/CONDITIONS.md:docs/reference/CONDITIONS.md \
-              docs/VIEWS.md:docs/reference/VIEWS.md
-
 install-doc: ## the manual and its examples
 	$(INSTALL) LICENSE $(DOCDIR)/copyright
 	set -e; for file in $(MANUAL); do $(INSTALL) $$file $(DOCDIR)/$$file; done
-	set -e; for move in $(MOVED_PAGES); do old=$${move%:*}; new=$${move#*:}; \
-		echo "This page has moved to [$$new]($$(realpath -m --relative-to=$${old%/*} $$new))." | \
-		$(INSTALL) /dev/stdin $(DOCDIR)/$$old; done
 	install -D -t $(DOCDIR)/examples packaging/examples/postgresql-snapshot
 	$(INSTALL) -t $(DOCDIR)/examples packaging/examples/*.yaml packaging/examples/cluster.schema.json
 	$(INSTALL) -t $(DOCDIR)/examples/systemd-templates packaging/examples/systemd-templates/*
@@ -64,7 +45,6 @@ install: build install-doc ## programs, manuals, completion, units, settings, al
 	for unit in packaging/systemd/*; do \
 	  sed -E 's,/usr/(sbin|lib)/mars,$(PREFIX)/\1/mars,g' $$unit | $(INSTALL) /dev/stdin $(DESTDIR)$(PREFIX)/lib/systemd/system/$${unit##*/}; done
 	sed 's|/usr/lib/|$(PREFIX)/lib/|g' packaging/generator/mars | install -D /dev/stdin $(DESTDIR)$(PREFIX)/lib/systemd/system-generators/mars
-	install -D -t $(DESTDIR)$(PREFIX)/lib/mars packaging/scripts/umount-devices
 	install -D -t $(DESTDIR)$(PREFIX)/lib/mars/checks packaging/checks/*
 	install -D -t $(DESTDIR)$(PREFIX)/lib/mars/drills packaging/drills/*
 	install -D -t $(DESTDIR)$(OCFDIR)/resource.d/mars packaging/ocf/device
@@ -100,13 +80,8 @@ release: ## the packages of a tagged commit with dist/SHA256SUMS, and its interf
 	cd dist && export LC_ALL=C && sha256sum mars* >SHA256SUMS
 	@$(MAKE) --no-print-directory interfaces
 
-COMMIT = $(shell git rev-parse HEAD | cut -c1-7)
-
-interfaces: ## records the Go API, commands, options, views and JSON keys of this commit, which later versions must keep
-	$(GO) test ./internal/testkit/released -run '^TestAPI$$' -write-api=testdata/$(COMMIT).zip
-	$(GO) test ./cluster/internal/cli/adm -run '^TestReleasedInterface$$' -write-interface=testdata/released/$(COMMIT).txt
-	$(GO) test ./cmd/marsd -run '^TestReleasedFlags$$' -write-flags=testdata/released/$(COMMIT).txt
-	sed -i '/^#/!d' internal/testkit/released/testdata/allowed.txt
+interfaces: ## records the Go API, commands, options, views and JSON keys of this commit, which the next release must keep
+	$(GO) test ./cluster/admin ./cluster/internal/cli/adm ./cmd/marsd -run '^TestReleased(API|Interface|Flags)$$' -record-released
 
 IMAGE      ?= localhost/mars:latest
 IMAGE_FILE ?= dist/mars-image.tar

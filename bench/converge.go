@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"mars/cluster"
+	"mars/internal/format/schema"
 	"mars/symlinktree"
 	"mars/transport"
 )
@@ -102,9 +103,9 @@ func convergeOnce(ctx context.Context, o options, count int) (c convergence, err
 		if err != nil {
 			return c, err
 		}
-		errs := []error{t.SetAt(symlinktree.UUIDPath, "bench_1.000000000", stamp)}
+		errs := []error{t.SetAt(schema.UUID.Path, "bench_1.000000000", stamp)}
 		for j := range count {
-			errs = append(errs, t.SetAt(symlinktree.IPPath(name(j)), addr(j), stamp+1+symlinktree.Stamp(j)))
+			errs = append(errs, t.SetAt(schema.Address.Of(name(j)).Path, addr(j), stamp+1+symlinktree.Stamp(j)))
 		}
 		if err := errors.Join(errs...); err != nil {
 			return c, err
@@ -142,7 +143,7 @@ func convergeOnce(ctx context.Context, o options, count int) (c convergence, err
 	// Wait until each node has a heartbeat of every other one.
 	for _, n := range nodes {
 		for _, m := range nodes {
-			if err := n.knows(ctx, symlinktree.ActualPath(m.name, "time"), ""); err != nil {
+			if err := n.knows(ctx, schema.Time.Of(m.name).Path, ""); err != nil {
 				return c, err
 			}
 		}

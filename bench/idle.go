@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"mars/internal/format/schema"
 	"mars/symlinktree"
 	"mars/transport"
 )
@@ -129,8 +130,8 @@ func startPair(ctx context.Context, nodes []*marsNode, resources int) (took star
 	begin := time.Now()
 	var devices, copies []string // the links that are not 1 yet
 	for i := range resources {
-		devices = append(devices, filepath.Join(nodes[0].Root(), idleResource(i).ActualPath("nodea", "if-on")))
-		copies = append(copies, filepath.Join(nodes[1].Root(), idleResource(i).ActualPath("nodeb", "is-copying")))
+		devices = append(devices, filepath.Join(nodes[0].Root(), schema.StatusDir.Of(idleResource(i), "nodea").Path+"/if-on"))
+		copies = append(copies, filepath.Join(nodes[1].Root(), schema.StatusDir.Of(idleResource(i), "nodeb").Path+"/is-copying"))
 	}
 	for _, n := range nodes {
 		if err := n.daemon(ctx); err != nil {
@@ -179,9 +180,9 @@ func plant(n *marsNode, nodes []*marsNode, resources int) error {
 	first := nodes[0].Name
 	v0 := symlinktree.Version{Digest: symlinktree.ZeroDigest, Origin: first}
 	v1 := symlinktree.Version{Digest: symlinktree.ZeroDigest, Seq: 1, Origin: first, Prev: v0.Head()}
-	set(symlinktree.UUIDPath, "bench_1.000000000")
+	set(schema.UUID.Path, "bench_1.000000000")
 	for _, m := range nodes {
-		set(symlinktree.IPPath(m.Name), m.Addr)
+		set(schema.Address.Of(m.Name).Path, m.Addr)
 	}
 	for i := range resources {
 		r := idleResource(i)
@@ -189,25 +190,25 @@ func plant(n *marsNode, nodes []*marsNode, resources int) error {
 		if err := errors.Join(os.WriteFile(disk, nil, 0o600), os.Truncate(disk, 1<<20)); err != nil {
 			return err
 		}
-		set(r.SizePath(), "1048576")
-		set(r.PrimaryPath(), first)
-		set(r.MaxNrPath(), "1")
+		set(schema.Size.Of(r).Path, "1048576")
+		set(schema.Primary.Of(r).Path, first)
+		set(schema.MaxNr.Of(r).Path, "1")
 		for _, m := range nodes {
-			set(r.DataPath(m.Name), filepath.Join(m.Dir, "disk-"+string(r)))
-			set(r.DevicePath(m.Name), string(r))
-			for _, sw := range []string{symlinktree.SwitchAttach, symlinktree.SwitchConnect, symlinktree.SwitchSync,
-				symlinktree.SwitchAllowReplay} {
-				set(r.TodoPath(m.Name, sw), "1")
+			set(schema.Disk.Of(r, m.Name).Path, filepath.Join(m.Dir, "disk-"+string(r)))
+			set(schema.Device.Of(r, m.Name).Path, string(r))
+			for _, sw := range []string{"attach", "connect", "sync",
+				"allow-replay"} {
+				set(schema.TodoDir.Of(r, m.Name).Path+"/"+sw, "1")
 			}
-			set(r.SyncStatusPath(m.Name), "1048576")
-			set(r.ReplayPath(m.Name), symlinktree.Replay{Seq: 1, Origin: first}.String())
+			set(schema.SyncStatus.Of(r, m.Name).Path, "1048576")
+			set(schema.Replay.Of(r, m.Name).Path, symlinktree.Replay{Seq: 1, Origin: first}.String())
 			if m.Name == first {
-				set(r.VersionPath(0, m.Name), v0.String())
+				set(schema.Version.Of(r, 0, m.Name).Path, v0.String())
 			}
-			set(r.VersionPath(1, m.Name), v1.String())
+			set(schema.Version.Of(r, 1, m.Name).Path, v1.String())
 		}
 		if n.Name == first {
-			if err := os.WriteFile(filepath.Join(n.Root(), r.LogPath(1, first)), nil, 0o600); err != nil {
+			if err := os.WriteFile(filepath.Join(n.Root(), schema.Log.Of(r, 1, first).Path), nil, 0o600); err != nil {
 				return err
 			}
 		}

@@ -5,9 +5,9 @@ import (
 	"os"
 	"time"
 
+	"mars/internal/format/schema/value"
 	"mars/internal/testkit/packetpath"
 	"mars/internal/testkit/realnode"
-	"mars/symlinktree"
 )
 
 // failOverInResync kills the primary in the middle of an automatic resync, and counts what the member reads from then on
@@ -33,7 +33,7 @@ func (n *marsNode) hasCopied(offset int64) step {
 	return func(context.Context) error {
 		return n.proc.Await(5*time.Minute, n.Name+" has copied a part", func() bool {
 			cursor := n.Link("resource-r0/syncstatus-" + n.Name)
-			return cursor != n.Link("resource-r0/size") && symlinktree.LeadingInt(cursor) >= offset
+			return cursor != n.Link("resource-r0/size") && value.LeadingInt(cursor) >= offset
 		})
 	}
 }

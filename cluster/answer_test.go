@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"mars/internal/format/schema"
+	"mars/internal/format/schema/value"
 	"mars/internal/sys/vfs"
 	"mars/symlinktree"
 )
@@ -19,18 +21,18 @@ func testAnswerHasWhatWasWritten(t *testing.T) {
 	a.start()
 	b.start()
 	stamp := func(name string) symlinktree.Stamp {
-		s, _ := symlinktree.ParseStamp(b.get(symlinktree.ActualPath("a", name)))
+		s, _ := value.ParseStamp(b.get(schema.HostStatusDir.Of("a").Path + "/" + name))
 		return s
 	}
-	b.await("knows that a answers", func() bool { return stamp(symlinktree.AnsweredLink) > 0 })
+	b.await("knows that a answers", func() bool { return stamp("answered") > 0 })
 	a.put("userspace/word", "1")
 	written := symlinktree.Stamp(time.Now().UnixNano())
 	b.await("has new heartbeats of a", func() bool { return stamp("time") > written+symlinktree.Stamp(time.Second) })
-	if v := b.get("userspace/word"); v != "" || stamp(symlinktree.AnsweredLink) > written {
-		t.Fatalf("before the request b has word %q, want none; the last answer of a is from %v, the word from %v", v, stamp(symlinktree.AnsweredLink), written)
+	if v := b.get("userspace/word"); v != "" || stamp("answered") > written {
+		t.Fatalf("before the request b has word %q, want none; the last answer of a is from %v, the word from %v", v, stamp("answered"), written)
 	}
 	b.node.peers.NudgeAll(t.Context())
-	b.await("has an answer of a", func() bool { return stamp(symlinktree.AnsweredLink) > written })
+	b.await("has an answer of a", func() bool { return stamp("answered") > written })
 	if v := b.get("userspace/word"); v != "1" {
 		t.Errorf("with the answer b has word %q, want 1", v)
 	}

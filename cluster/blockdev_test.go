@@ -16,6 +16,7 @@ import (
 	"mars/cluster/internal/daemon/replica"
 	"mars/cluster/internal/daemon/worker"
 	"mars/device/kernel"
+	"mars/device/nbd"
 	"mars/internal/format/schema"
 	"mars/internal/sys/vfs"
 	"mars/internal/testkit/testutil"
@@ -424,7 +425,7 @@ func TestBlockDeviceTimeouts(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n.cfg.BlockDevices = KernelDevices(made)
+	n.cfg.BlockDevices = export.KernelDevices(made)
 	if got := n.workerConfig().BypassTimeout(); got != 10*time.Minute {
 		t.Errorf("with block devices the patience is %v, want 10m", got)
 	}
@@ -543,14 +544,16 @@ type fakeFuseDevice struct {
 	changed        func()
 }
 
-func (f *fakeFuse) Attach(spec kernel.Spec) BlockDevice {
+func (f *fakeFuse) Attach(spec kernel.Spec) export.BlockDevice {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.device = &fakeFuseDevice{pending: f.slow, changed: spec.Changed}
 	return f.device
 }
 
-func (f *fakeFuse) CleanUp() { f.mu.Lock(); f.cleaned++; f.mu.Unlock() }
+func (f *fakeFuse) CleanUp()                           { f.mu.Lock(); f.cleaned++; f.mu.Unlock() }
+func (f *fakeFuse) Look()                              {}
+func (f *fakeFuse) Dead(string) (string, kernel.Users) { return "", kernel.Users{} }
 func (f *fakeFuse) get() *fakeFuseDevice {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -565,12 +568,18 @@ func (d *fakeFuseDevice) State() kernel.State {
 	}
 	return kernel.State{Index: -1, Path: "/dev/loop9", Link: "/dev/mars/r0", Users: d.users}
 }
-func (d *fakeFuseDevice) Refresh() kernel.Users { d.mu.Lock(); defer d.mu.Unlock(); return d.users }
-func (d *fakeFuseDevice) InFlight() int         { return 0 }
-func (d *fakeFuseDevice) Resize(int64)          {}
-func (d *fakeFuseDevice) Leave()                { d.mu.Lock(); d.left = true; d.mu.Unlock() }
-func (d *fakeFuseDevice) Outlives() bool        { return false }
-func (d *fakeFuseDevice) PID() int              { return 0 }
+func (d *fakeFuseDevice) Refresh() kernel.Users       { d.mu.Lock(); defer d.mu.Unlock(); return d.users }
+func (d *fakeFuseDevice) InFlight() int               { return 0 }
+func (d *fakeFuseDevice) Resize(int64)                {}
+func (d *fakeFuseDevice) Leave()                      { d.mu.Lock(); d.left = true; d.mu.Unlock() }
+func (d *fakeFuseDevice) Outlives() bool              { return false }
+func (d *fakeFuseDevice) PID() int                    { return 0 }
+func (d *fakeFuseDevice) Reserve(string)              {}
+func (d *fakeFuseDevice) Claim(context.Context) error { return nil }
+func (d *fakeFuseDevice) HandOver(context.Context) []nbd.Handed {
+	d.Leave()
+	return nil
+}
 func (d *fakeFuseDevice) Detach(context.Context) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -12,6 +12,7 @@ import (
 
 	"mars/cluster/internal/model/message"
 	"mars/cluster/local"
+	"mars/internal/format/schema"
 	"mars/internal/sys/vfs"
 	"mars/symlinktree"
 )
@@ -216,7 +217,7 @@ func TestLongMessage(t *testing.T) { fakeTime(t, testLongMessage) }
 func testLongMessage(t *testing.T) {
 	a := newTestNodes(t, "a")["a"]
 	a.start()
-	path := symlinktree.ActualPath("a", "msg-"+message.KeySecret) // one that marsd does not change here
+	path := schema.HostStatusDir.Of("a").Path + "/msg-" + message.KeySecret // one that marsd does not change here
 	a.node.messages().Say(message.KeySecret, strings.Repeat("ü", 3000))
 	if v := a.get(path); len(v) < 1000 || len(v) > symlinktree.MaxNewValue {
 		t.Errorf("the link has %d bytes, want at least 1000 and at most symlinktree.MaxNewValue", len(v))

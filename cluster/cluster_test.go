@@ -16,6 +16,7 @@ import (
 
 	"mars/cluster/fullsync"
 	"mars/cluster/internal/daemon/peers"
+	"mars/internal/format/schema/value"
 	"mars/internal/sys/nbdclient"
 	"mars/internal/sys/vfs"
 	"mars/internal/testkit/faultnet"
@@ -167,7 +168,7 @@ func (n *testNode) put(kv ...string) {
 func (n *testNode) force() {
 	n.t.Helper()
 	todo := "resource-r0/todo-" + n.name + "/"
-	at, err := symlinktree.ParseReplay(n.get("resource-r0/replay-" + n.name))
+	at, err := value.ParseReplay(n.get("resource-r0/replay-" + n.name))
 	if err != nil {
 		n.t.Fatal(err)
 	}
@@ -252,10 +253,10 @@ func (n *testNode) join(r, pri string) {
 	d := "resource-" + r + "/"
 	h := n.name
 	n.await("position of the primary is known", func() bool {
-		pos, err := symlinktree.ParseReplay(n.get(d + "replay-" + pri))
+		pos, err := value.ParseReplay(n.get(d + "replay-" + pri))
 		return err == nil && n.get(fmt.Sprintf("%sversion-%09d-%s", d, pos.Seq, pri)) != "" && n.get(fmt.Sprintf("%sversion-%09d-%s", d, pos.Seq-1, pri)) != ""
 	})
-	pos, err := symlinktree.ParseReplay(n.get(d + "replay-" + pri))
+	pos, err := value.ParseReplay(n.get(d + "replay-" + pri))
 	if err != nil {
 		n.t.Fatal(err)
 	}
@@ -301,12 +302,12 @@ func (n *testNode) device(r string) *nbdclient.Client {
 func settled(a, b *testNode, r string) bool {
 	d := "resource-" + r + "/"
 	ra, rb := b.get(d+"replay-"+a.name), b.get(d+"replay-"+b.name)
-	pa, err := symlinktree.ParseReplay(ra)
+	pa, err := value.ParseReplay(ra)
 	if err != nil || ra != rb || pa.Len != 0 {
 		return false
 	}
 	v := fmt.Sprintf("%sversion-%09d-", d, pa.Seq)
-	va, err := symlinktree.ParseVersion(b.get(v + a.name))
+	va, err := value.ParseVersion(b.get(v + a.name))
 	return err == nil && va.Pos == pa.Min && b.get(v+a.name) == b.get(v+b.name) && b.get(d+"syncstatus-"+b.name) == fmt.Sprint(size)
 }
 

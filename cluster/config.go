@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"time"
 
+	"mars/cluster/export"
 	"mars/cluster/internal/daemon/peers"
 	"mars/cluster/internal/planning"
 	"mars/cluster/space"
@@ -114,17 +115,17 @@ type Config struct {
 	Network transport.Network // sockets of data and gossip
 	// deadlines and limits of connections; zero fields mean their defaults
 	Transport  transport.Config
-	Identity   *transport.Identity                                         // instead of one made from the secret
-	OpenExport func(resource string, eng *device.Engine) (Exported, error) // instead of an NBD export
+	Identity   *transport.Identity                                                // instead of one made from the secret
+	OpenExport func(resource string, eng *device.Engine) (export.Exported, error) // instead of an NBD export
 	// sizes of the parts that resyncs compare and copy; equal on all nodes
 	SyncSizes device.SyncSizes
 	// instead of one of PageCache bytes; it may be smaller than these can be
 	CacheBudget *pagecache.Budget
 	// BlockDevices are the devices of the kernel; nil: none, clients use the sockets.
-	BlockDevices BlockDevices
-	FuseDevices  FuseMaker     // makes devices for marsadm attach-fuse where there are no BlockDevices; nil: none
-	Inherited    Handed        // parts of devices that an earlier marsd has handed over; Run uses them up
-	TreePoll     time.Duration // poll interval of a tree whose file layer has no change events
+	BlockDevices export.BlockDevices
+	FuseDevices  export.FuseMaker // makes devices for marsadm attach-fuse where there are no BlockDevices; nil: none
+	Inherited    export.Handed    // parts of devices that an earlier marsd has handed over; Run uses them up
+	TreePoll     time.Duration    // poll interval of a tree whose file layer has no change events
 }
 
 // Formats of this node's logs. marsd and marsadm read both.

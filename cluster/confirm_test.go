@@ -11,6 +11,8 @@ import (
 
 	"mars/cluster/export"
 	"mars/internal/format/nbdproto"
+	"mars/internal/format/schema"
+	"mars/internal/format/schema/value"
 
 	"mars/internal/sys/nbdclient"
 	"mars/internal/sys/uptime"
@@ -56,7 +58,7 @@ func testSyncModes(t *testing.T) {
 	if got := a.get("resource-r0/actual-a/sync-mode"); got != "" {
 		t.Errorf("a resource without a sync mode shows %q", got)
 	}
-	mode := symlinktree.Resource(r).SyncModePath()
+	mode := schema.SyncMode.Of(symlinktree.Resource(r)).Path
 	shows := func(m string) {
 		t.Helper()
 		a.awaitLink("resource-r0/actual-a/sync-mode", m)
@@ -123,7 +125,7 @@ func testStopWhileFlushWaits(t *testing.T) {
 	a, b := members(t, r)
 	c := a.device(r)
 	defer c.Close()
-	a.put(symlinktree.Resource(r).SyncModePath(), "sync,1")
+	a.put(schema.SyncMode.Of(symlinktree.Resource(r)).Path, "sync,1")
 	a.awaitLink("resource-r0/actual-a/sync-mode", "sync,1")
 	b.stop()
 	write(t, c, 0, []byte{1: 1, 4095: 0})
@@ -175,11 +177,11 @@ func testReplayDelayByLinks(t *testing.T) {
 		t.Fatal(err)
 	}
 	b.await("the log is fetched", func() bool {
-		own, _ := symlinktree.ParseVersion(a.get("resource-r0/version-000000001-a"))
-		copied, _ := symlinktree.ParseVersion(a.get("resource-r0/version-000000001-b"))
+		own, _ := value.ParseVersion(a.get("resource-r0/version-000000001-a"))
+		copied, _ := value.ParseVersion(a.get("resource-r0/version-000000001-b"))
 		return own.Pos > 0 && own.Pos == copied.Pos
 	})
-	pos, _ := symlinktree.ParseReplay(b.get("resource-r0/replay-b"))
+	pos, _ := value.ParseReplay(b.get("resource-r0/replay-b"))
 	if b.diskSum() != before || pos.Min != 0 {
 		t.Fatalf("a delayed replica has replayed up to %+v", pos)
 	}
@@ -208,7 +210,7 @@ func testDegradedStays(t *testing.T) {
 	}
 	c.Close()
 	alone := func(n *testNode) bool { v := n.get(state); return v != "" && v != "0.000000000" }
-	a.put(symlinktree.Resource(r).SyncModePath(), "near,1,100")
+	a.put(schema.SyncMode.Of(symlinktree.Resource(r)).Path, "near,1,100")
 	a.awaitLink("resource-r0/actual-a/sync-mode", "near,1,100")
 	b.await("the state of a", func() bool { return b.get(state) != "" })
 	if !alone(b) {
@@ -255,8 +257,8 @@ func TestUncheckedCopy(t *testing.T) {
 			flush(t, c)
 			length := int64(0)
 			b.await("the log is fetched", func() bool {
-				own, _ := symlinktree.ParseVersion(a.get(d0 + "version-000000001-a"))
-				copied, _ := symlinktree.ParseVersion(a.get(d0 + "version-000000001-b"))
+				own, _ := value.ParseVersion(a.get(d0 + "version-000000001-a"))
+				copied, _ := value.ParseVersion(a.get(d0 + "version-000000001-b"))
 				length = own.Pos
 				return own.Pos > 0 && own.Pos == copied.Pos
 			})
@@ -269,7 +271,7 @@ func TestUncheckedCopy(t *testing.T) {
 				a.rotateLog(2)
 			}
 			b.start()
-			a.put(symlinktree.Resource(r).SyncModePath(), "sync,1")
+			a.put(schema.SyncMode.Of(symlinktree.Resource(r)).Path, "sync,1")
 			a.awaitLink(d0+"actual-a/sync-mode", "sync,1")
 
 			write(t, c, 4096, []byte{2: 2, 4095: 0})

@@ -12,11 +12,11 @@ import (
 
 	"mars/cluster/internal/planning"
 	"mars/cluster/internal/planning/replicaplan"
+	"mars/internal/format/schema/value"
 	"mars/internal/sys/nbdclient"
 	"mars/internal/testkit/logdamage"
 	"mars/internal/testkit/testutil"
 	"mars/logfile"
-	"mars/symlinktree"
 )
 
 // flip damages one byte of a logfile.
@@ -282,7 +282,7 @@ func TestForceOverDamagedCopy(t *testing.T) {
 			if cur := n.node.workers.Get("r0").Engine().Status().Current; cur != log(2, "b") {
 				t.Errorf("continues in %v, want log 2 of b", cur)
 			}
-			v, err := symlinktree.ParseVersion(n.get("resource-r0/version-000000002-b"))
+			v, err := value.ParseVersion(n.get("resource-r0/version-000000002-b"))
 			if prev, ok := v.Predecessor(); err != nil || !ok || prev.Pos != min(c.Offset, int64(len(good))) {
 				t.Errorf("by its version link the new log follows %v at %d, want %d (%v)", prev.Log(), prev.Pos, c.Offset, err)
 			}

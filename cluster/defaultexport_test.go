@@ -15,7 +15,7 @@ import (
 	"mars/symlinktree"
 )
 
-const defaultExportLink = "defaults/" + symlinktree.DefaultExportLink
+const defaultExportLink = "defaults/" + "nbd-default-export"
 
 // dialDefault connects to the NBD port without an export name, and returns the export that it gets.
 func (n *testNode) dialDefault() (export string, err error) {
@@ -72,7 +72,7 @@ func TestDefaultExport(t *testing.T) {
 	n.device("r0").Close()
 	n.wantDefault("r0")
 	n.awaitLink(defaultExportLink, "r0")
-	n.awaitLink("actual-a/"+symlinktree.DefaultExportLink, "r0")
+	n.awaitLink("actual-a/"+"nbd-default-export", "r0")
 
 	// r1 replaces r0.
 	n.put("resource-r0/primary", symlinktree.NoHost)
@@ -113,7 +113,7 @@ func TestDefaultExportBesideOldNodes(t *testing.T) {
 	n.create("r0")
 	n.device("r0").Close()
 	n.wantDefault("r0")
-	local := "local-a/" + symlinktree.DefaultExportLink
+	local := "local-a/" + "nbd-default-export"
 	if v, w := n.get(defaultExportLink), n.get(local); v != "" || w != "r0" {
 		t.Errorf("the cluster-wide link is %q, want none; the local one is %q, want r0", v, w)
 	}
@@ -123,12 +123,12 @@ func TestDefaultExportBesideOldNodes(t *testing.T) {
 	n.device("r0").Close()
 	n.wantDefault("r0")
 	// The old node has chosen r1 meanwhile: its clients must not get r0.
-	n.put("actual-old/"+symlinktree.DefaultExportLink, "r1")
+	n.put("actual-old/"+"nbd-default-export", "r1")
 	n.wantDefault("r0")
 	if v, w := n.get(defaultExportLink), n.get(local); v != "" || w != "r0" {
 		t.Errorf("beside a node with r1 the cluster-wide link is %q, want none; the local one is %q, want r0", v, w)
 	}
-	n.put("actual-old/"+symlinktree.DefaultExportLink, symlinktree.NoHost)
+	n.put("actual-old/"+"nbd-default-export", symlinktree.NoHost)
 	n.await("the link of the cluster after the upgrade", func() bool { n.wantDefault("r0"); return n.get(defaultExportLink) == "r0" })
 	if v := n.get(local); v != "" {
 		t.Errorf("%s is still %q", local, v)

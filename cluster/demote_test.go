@@ -6,12 +6,13 @@ import (
 	"testing"
 	"time"
 
+	"mars/cluster/export"
 	"mars/device"
 )
 
 // watchedExport calls a function before its device disappears.
 type watchedExport struct {
-	Exported
+	export.Exported
 	beforeStop func()
 }
 
@@ -27,7 +28,7 @@ func testDemoteWritesBackFirst(t *testing.T) {
 	a := newTestNodes(t, "a")["a"]
 	a.cfg.WritebackAge = 10 * time.Hour
 	open, diskAtStop := a.cfg.OpenExport, make(chan digest, 1)
-	a.cfg.OpenExport = func(resource string, eng *device.Engine) (Exported, error) {
+	a.cfg.OpenExport = func(resource string, eng *device.Engine) (export.Exported, error) {
 		x, err := open(resource, eng)
 		return watchedExport{x, sync.OnceFunc(func() { diskAtStop <- a.diskSum() })}, err
 	}

@@ -10,6 +10,7 @@ import (
 
 	"mars/cluster/internal/daemon/logs/logfiles"
 	"mars/internal/format/lineage"
+	"mars/internal/format/schema"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -51,10 +52,10 @@ func TestStaleCopy(t *testing.T) {
 				if err := c.Flush(context.Background()); err != nil {
 					t.Fatal(err)
 				}
-				if err := os.WriteFile(filepath.Join(a.cfg.Root, symlinktree.Resource("r0").LogPath(seq, "a")), nil, 0o600); err != nil {
+				if err := os.WriteFile(filepath.Join(a.cfg.Root, schema.Log.Of("r0", seq, "a").Path), nil, 0o600); err != nil {
 					t.Fatal(err)
 				}
-				a.await("rotates", func() bool { return a.get(symlinktree.Resource("r0").VersionPath(seq, "a")) != "" })
+				a.await("rotates", func() bool { return a.get(schema.Version.Of("r0", seq, "a").Path) != "" })
 			}
 			b.await("is in sync", func() bool { return settled(a, b, "r0") && b.diskSum() == a.diskSum() })
 			b.stop()

@@ -102,9 +102,7 @@ func (n *Node) dispatchNodeLink(ctx context.Context, at schema.Place) (handled b
 		n.peers.GreetAll(ctx) // peers cannot reach this node at the old address
 	case at.Row == schema.Voters.Row:
 		n.auto.VotersChanged()
-	case at.Row == schema.FailsOver.Row && schema.Voters.Exists(n.tree):
-		n.workers.WakeAll()
-	case at.Row == schema.Target.Row || at.Row == schema.MeetsWishes.Row || (at.Row == schema.Drained.Row && !own):
+	case at.Row == schema.Target.Row || (at.Row == schema.Drained.Row && !own):
 		n.wakePolicies()
 	case at.Row == schema.LogRoom.Row || at.Row == schema.SpaceLevel.Row:
 		n.wakeResourcesOf(at.Host)

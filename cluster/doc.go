@@ -2,9 +2,6 @@
 // which exchange the symlink tree with the peers, and bring each resource of this node to the state that the tree asks
 // for. See DESIGN.md beside this file.
 //
-// This package is not meant for other programs: use mars/cluster/admin. Its exported names stay, so that programs
-// written for a released version compile.
-//
 // # From a link to an action
 //
 // A change of the desired state, such as resource-R/primary, always takes the same way:

@@ -18,6 +18,7 @@ import (
 	"github.com/pojntfx/go-nbd/pkg/protocol"
 	"golang.org/x/sys/unix"
 
+	"mars/cluster/export"
 	"mars/device/kernel"
 	"mars/internal/format/nbdproto"
 	"mars/internal/sys/nbdclient"
@@ -71,12 +72,12 @@ func newFakeKernel(t testing.TB) *fakeKernel {
 }
 
 // devicesOf returns the block devices that the marsd of n makes in this kernel.
-func (k *fakeKernel) devicesOf(n *testNode) BlockDevices {
+func (k *fakeKernel) devicesOf(n *testNode) export.BlockDevices {
 	made, err := kernel.Open(kernel.Config{Node: n.name, Dir: k.dir, Log: n.cfg.Log, Netlink: k, Files: k, Look: k.look, Timeout: k.timeout, BlockSize: k.block})
 	if err != nil {
 		k.t.Fatal(err)
 	}
-	return KernelDevices(made)
+	return export.KernelDevices(made)
 }
 
 func (d *fakeDevice) close() {

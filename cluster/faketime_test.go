@@ -9,6 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"mars/cluster/export"
+	"mars/cluster/export/exporttest"
 	"mars/device"
 	"mars/device/nbd"
 	"mars/internal/sys/nbdclient"
@@ -55,7 +57,7 @@ func (n *testNode) inMemory(network *faultnet.Network, ip string) {
 	n.cfg.Network.Listen, n.cfg.Network.ListenPacket, n.cfg.Network.Dial = host.Listen, host.ListenPacket, host.Dial
 	n.files = eventfs.New()
 	n.cfg.FS, n.cfg.TreePoll = n.files, 50*time.Millisecond // a test's own file layer may have no events
-	n.cfg.OpenExport = func(resource string, eng *device.Engine) (Exported, error) {
+	n.cfg.OpenExport = func(resource string, eng *device.Engine) (export.Exported, error) {
 		l, err := host.Listen("", ip+":0")
 		if err != nil {
 			return nil, err
@@ -80,6 +82,7 @@ func (n *testNode) inMemory(network *faultnet.Network, ip string) {
 
 // memoryExport is an NBD export in the in-memory network.
 type memoryExport struct {
+	exporttest.NoSocket
 	name   string
 	l      net.Listener
 	server *nbd.Server

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/daemon/peers"
+	"mars/internal/format/schema"
 	"mars/internal/testkit/crashfs"
 	"mars/internal/testkit/faultnet"
 	"mars/internal/testkit/testutil"
@@ -72,19 +73,19 @@ func newBubble(t *testing.T, network *faultnet.Network, members, joining, resour
 			}
 		}
 		if i < members {
-			set(symlinktree.UUIDPath, "bubble_1.000000000")
+			set(schema.UUID.Path, "bubble_1.000000000")
 			for j := range members {
-				set(symlinktree.IPPath(name(j)), bubbleIP(j)+":7777")
+				set(schema.Address.Of(name(j)).Path, bubbleIP(j)+":7777")
 			}
 		} else { // as marsadm join-cluster does
-			set(symlinktree.IPPath(name(i)), bubbleIP(i)+":7777")
+			set(schema.Address.Of(name(i)).Path, bubbleIP(i)+":7777")
 			stamp = peers.PreliminaryStamp - 1
-			set(symlinktree.IPPath(name(0)), bubbleIP(0)+":7777")
+			set(schema.Address.Of(name(0)).Path, bubbleIP(0)+":7777")
 			stamp = peers.PreliminaryStamp - 1
-			set(symlinktree.UUIDPath, symlinktree.AnyUUID)
+			set(schema.UUID.Path, symlinktree.AnyUUID)
 		}
 		for j := range resources {
-			set(symlinktree.Resource(fmt.Sprintf("r%d", j)).SizePath(), "4096")
+			set(schema.Size.Of(symlinktree.Resource(fmt.Sprintf("r%d", j))).Path, "4096")
 		}
 		if err != nil {
 			t.Fatal(err)
@@ -237,7 +238,7 @@ func TestJoinLargeCluster(t *testing.T) {
 		b := newBubble(t, faultnet.New(1), 2*peers.FullMesh, 2, 0, nil)
 		defer b.stop()
 		for _, n := range b.nodes {
-			if took := b.all(symlinktree.ActualPath(n.cfg.Node, "time"), ""); took > 5*time.Second {
+			if took := b.all(schema.Time.Of(n.cfg.Node).Path, ""); took > 5*time.Second {
 				t.Errorf("%s was known to all after %v, want at most 5 s", n.cfg.Node, took)
 			}
 		}

@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"mars/internal/format/schema"
 	"mars/internal/sys/vfs"
-	"mars/symlinktree"
 )
 
 // While the answer to a freeze request exists, marsadm relies on the disk not changing. So the answer must be removed
@@ -19,10 +19,10 @@ func TestFreezeEndsWithoutSpace(t *testing.T) {
 	a.start()
 	a.create("r0")
 	a.device("r0").Close()
-	answer := symlinktree.LocalPath("a", symlinktree.HoldAnswer+"r0")
-	a.put(symlinktree.LocalPath("a", symlinktree.HoldRequest+"r0"), "token")
-	a.await("holds the disk", func() bool { return strings.HasPrefix(a.get(answer), symlinktree.HoldStands+",token,") })
-	name := symlinktree.HoldAnswer + "r0"
+	answer := schema.LocalDir.Of("a").Path + "/held-" + "r0"
+	a.put(schema.LocalDir.Of("a").Path+"/hold-"+"r0", "token")
+	a.await("holds the disk", func() bool { return strings.HasPrefix(a.get(answer), "held"+",token,") })
+	name := "held-" + "r0"
 	bad.link.Store(&name)
 	a.stop()
 	if v := a.get(answer); v != "" {

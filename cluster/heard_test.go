@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/daemon/nodestatus"
+	"mars/internal/format/schema/value"
 	"mars/symlinktree"
 )
 
@@ -32,7 +33,7 @@ func testHeardLink(t *testing.T) {
 		return dial(ctx, network, addr)
 	}
 	stamp := func(path string) symlinktree.Stamp {
-		s, _ := symlinktree.ParseStamp(a.get(path))
+		s, _ := value.ParseStamp(a.get(path))
 		return s
 	}
 	a.start()

@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"testing"
 
-	"mars/symlinktree"
+	"mars/internal/format/schema"
 )
 
 // A heartbeat checks the device and the disk of every resource. A node can have hundreds of idle ones, so the check
@@ -35,7 +35,7 @@ func TestHeartbeatOfIdleResource(t *testing.T) {
 func TestHeartbeatIsSentLast(t *testing.T) {
 	a := newTestNodes(t, "a")["a"]
 	a.start()
-	beat := symlinktree.ActualPath("a", "time")
+	beat := schema.Time.Of("a").Path
 	a.await("a heartbeat", func() bool { return a.get(beat) != "" })
 	tree := a.node.Tree()
 	seq := tree.Seq()

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"mars/cluster/space"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -8,9 +9,9 @@ import (
 const mib = 1 << 20
 
 // eightEach returns reserves of 8 MiB for each level.
-func eightEach() (r Reserves) {
+func eightEach() (r space.Reserves) {
 	for i := range r {
-		r[i] = Amount{Bytes: 8 * mib}
+		r[i] = space.Amount{Bytes: 8 * mib}
 	}
 	return r
 }

@@ -35,14 +35,11 @@ func (n *testNode) failsJob(r schema.JobRequest, want job.Code) {
 	}
 }
 
-// marsd announces that it reads requests for jobs, and tells why a job fails.
+// marsd runs jobs, and tells why a job fails.
 func TestJobs(t *testing.T) {
 	fakeTime(t, func(t *testing.T) {
 		a := newSnapshotNode(t)
-		call, err := job.NewCall(a.node.tree, "a", "r0", "T", job.WriteBack.Request(job.None{}))
-		if err != nil || call.Path != "local-a/job-r0.T" {
-			t.Fatalf("marsadm would write %s: %v", call.Path, err)
-		}
+		call := job.NewCall("a", "r0", "T", job.WriteBack.Request(job.None{}))
 		if at, err := job.WriteBack.Result(a.runJob("T", call.Request)); err != nil || at.Position != a.logEnd() {
 			t.Errorf("got %v, %v; want %v", at, err, a.logEnd())
 		}

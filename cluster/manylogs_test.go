@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"mars/internal/format/schema/value"
 	"mars/internal/testkit/eventfs"
 	"mars/internal/testkit/testutil"
-	"mars/symlinktree"
 )
 
 // counting counts directory entries and file attributes that are read.
@@ -48,7 +48,7 @@ func TestCatchUpCost(t *testing.T) {
 		defer c.Close()
 		b.join("r0", "a")
 		b.await("is settled", func() bool { return settled(a, b, "r0") })
-		last := func() int { return int(symlinktree.LeadingInt(a.get("resource-r0/maxnr"))) }
+		last := func() int { return int(value.LeadingInt(a.get("resource-r0/maxnr"))) }
 		away := func(logs int) (readsEach, allocationsEach float64) {
 			b.stop()
 			for range logs {
@@ -64,7 +64,7 @@ func TestCatchUpCost(t *testing.T) {
 			readsBefore := read.Load()
 			b.start()
 			b.await("has caught up", func() bool {
-				at, err := symlinktree.ParseReplay(b.get("resource-r0/replay-b"))
+				at, err := value.ParseReplay(b.get("resource-r0/replay-b"))
 				return err == nil && at.Seq == last() && settled(a, b, "r0")
 			})
 			runtime.ReadMemStats(&after)

@@ -15,6 +15,7 @@ import (
 
 	"mars/cluster/internal/daemon/worker"
 	"mars/internal/format/schema"
+	"mars/internal/format/schema/value"
 	"mars/internal/sys/vfs"
 	"mars/internal/testkit/faultnet"
 	"mars/symlinktree"
@@ -166,11 +167,11 @@ type syncWatch struct {
 func (s *syncWatch) SyncDir(name string) error {
 	if t := s.tree.Load(); t != nil && filepath.Dir(s.link) == name {
 		v, _ := t.Get(d0 + "replay-b")
-		if at, err := symlinktree.ParseReplay(v); err == nil && s.durable.Load() > 0 && int64(at.Seq) > s.durable.Load() {
+		if at, err := value.ParseReplay(v); err == nil && s.durable.Load() > 0 && int64(at.Seq) > s.durable.Load() {
 			s.early.Store(int64(at.Seq))
 		}
 		v, _ = s.Readlink(s.link)
-		if at, err := symlinktree.ParseReplay(v); err == nil {
+		if at, err := value.ParseReplay(v); err == nil {
 			defer s.durable.Store(int64(at.Seq))
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
 
@@ -77,7 +78,7 @@ func testOwnPositionStays(t *testing.T) {
 	b.join("r0", "a")
 	b.await("is settled", func() bool { return settled(a, b, "r0") })
 	r := symlinktree.Resource("r0")
-	paths := []string{r.ReplayPath("a"), r.VersionPath(1, "a")}
+	paths := []string{schema.Replay.Of(r, "a").Path, schema.Version.Of(r, 1, "a").Path}
 	values := func(n *testNode) []string { return []string{n.get(paths[0]), n.get(paths[1])} }
 	old := values(b)
 	write(t, c, 0, pattern('1'))
@@ -106,7 +107,7 @@ func testDeletedUnderMembers(t *testing.T) {
 	b.join("r0", "a")
 	b.await("is settled", func() bool { return settled(a, b, "r0") })
 	time.Sleep(time.Second) // connected for a while
-	b.put(symlinktree.Resource("r0").DeletedPath(), "1")
+	b.put(schema.Deleted.Of("r0").Path, "1")
 	b.remove(d0+"size", d0+"primary", d0+"device-a", d0+"data-a", d0+"data-b")
 	a.awaitLink(d0+"data-a", "")
 	if err := c.Close(); err != nil {

@@ -19,13 +19,13 @@ import (
 	"mars/cluster/internal/daemon/logs/logfiles"
 	"mars/cluster/internal/model/auto"
 	"mars/internal/format/schema"
+	"mars/internal/format/schema/value"
 	"mars/internal/sys/lists"
 	"mars/internal/sys/nbdclient"
 	"mars/internal/sys/vfs"
 	"mars/internal/testkit/eventfs"
 	"mars/internal/testkit/faultnet"
 	"mars/internal/testkit/testutil"
-	"mars/symlinktree"
 )
 
 // rejoinFS can refuse to save logs, and can stop all changes of names in the middle of a rejoin, as a kill does.
@@ -151,7 +151,7 @@ func (n *testNode) awaitRejoin(holder *testNode, lost string) {
 		return settled(holder, n, "r0") && n.get(schema.Resyncing.Of("r0", n.name).Path) == "" && n.diskSum() == holder.diskSum()
 	})
 	same, different, _ := strings.Cut(n.get(d0+"verifystatus-"+n.name), ",")
-	if compared := (symlinktree.LeadingInt(same) + symlinktree.LeadingInt(different)) * fullsync.VerifyUnit; compared > size/8 {
+	if compared := (value.LeadingInt(same) + value.LeadingInt(different)) * fullsync.VerifyUnit; compared > size/8 {
 		n.t.Errorf("%s has compared %d bytes", n.name, compared)
 	}
 	state := n.rejoinState()

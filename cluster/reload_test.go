@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"mars/cluster/export"
 	"mars/device/nbd"
 	"mars/internal/format/handover"
 	"mars/symlinktree"
@@ -45,7 +46,7 @@ func TestInheritedClientsNotServed(t *testing.T) { fakeTime(t, testInheritedClie
 func testInheritedClientsNotServed(t *testing.T) {
 	a := newTestNodes(t, "a")["a"]
 	a.create("r0") // without its disk
-	a.cfg.Inherited = Handed{}
+	a.cfg.Inherited = export.Handed{}
 	a.cfg.Scan, a.cfg.Heartbeat, a.cfg.AliveWindow = time.Second, 10*time.Second, time.Minute
 	waiting, left := a.inheritClient("r0"), a.inheritClient("r1")
 	a.start()

@@ -7,9 +7,9 @@ import (
 	"mars/cluster/internal/planning"
 	"mars/device"
 	"mars/internal/format/schema"
+	"mars/internal/format/schema/value"
 	"mars/internal/testkit/overlay"
 	"mars/internal/testkit/testutil"
-	"mars/symlinktree"
 )
 
 // The writes of an absence go to one granule of each stripe.
@@ -59,7 +59,7 @@ func (n *testNode) beginResync(base string, primary *testNode) {
 }
 
 func (n *testNode) syncCursor() int64 {
-	return symlinktree.LeadingInt(n.get(d0 + "syncstatus-" + n.name))
+	return value.LeadingInt(n.get(d0 + "syncstatus-" + n.name))
 }
 
 // syncUpTo lets a resync run until its cursor has passed an offset, and pauses it.

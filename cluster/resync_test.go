@@ -15,6 +15,7 @@ import (
 
 	"mars/cluster/fullsync"
 	"mars/device"
+	"mars/internal/format/schema/value"
 	"mars/internal/sys/nbdclient"
 	"mars/internal/sys/vfs"
 	"mars/internal/testkit/testutil"
@@ -101,14 +102,14 @@ func testSyncLinksAreDurableInOrder(t *testing.T) {
 // offer asks marsd for a map of what can differ since base ("LOG,POSITION"), and returns the answer.
 func (n *testNode) offer(base string) string {
 	n.t.Helper()
-	answer := "local-" + n.name + "/" + symlinktree.ResyncAnswer + "r0"
+	answer := "local-" + n.name + "/resynced-" + "r0"
 	n.edit(func(tr *symlinktree.Tree) error {
 		if _, ok := tr.Get(answer); ok {
 			return tr.Unlink(answer)
 		}
 		return nil
 	})
-	n.put("local-"+n.name+"/"+symlinktree.ResyncRequest+"r0", base)
+	n.put("local-"+n.name+"/"+"resync-"+"r0", base)
 	n.await("answers", func() bool { return n.get(answer) != "" })
 	return n.get(answer)
 }
@@ -120,7 +121,7 @@ func (n *testNode) resync(base string, pri *testNode) (compared int64) {
 	n.invalidate("r0", pri.name)
 	n.await("is in sync", func() bool { return settled(pri, n, "r0") && n.get(d0+"resync-"+n.name) == "" })
 	same, different, _ := strings.Cut(n.get(d0+"verifystatus-"+n.name), ",")
-	return (symlinktree.LeadingInt(same) + symlinktree.LeadingInt(different)) * fullsync.VerifyUnit
+	return (value.LeadingInt(same) + value.LeadingInt(different)) * fullsync.VerifyUnit
 }
 
 // prepareResync closes the disk, and makes the next resync compare only what can differ since base.
@@ -198,7 +199,7 @@ func testResyncWithoutLogs(t *testing.T) {
 	// Without change tracking, or after a part of a log was discarded, the changes are unknown.
 	b.put(d0+"todo-b/attach", "0")
 	b.awaitLink(d0+"actual-b/is-attached", "0")
-	written := b.node.workers.Get("r0").File("written")
+	written := filepath.Join(b.cfg.Root, d0, "local-b/written")
 	for _, c := range [][3]string{
 		{written, written + ".away", "no record"},
 		{b.disk + ".none", filepath.Join(b.cfg.Root, d0, "given-up-"+log(1, "a").String()), "was discarded"},
@@ -290,13 +291,13 @@ func lostLog(t *testing.T, damaged bool) {
 	b.await("is in sync", func() bool { return settled(a, b, "r0") && b.diskSum() == contentSum(t, c) })
 	b.put(d0+"todo-b/allow-replay", "0")
 	b.awaitLink(d0+"actual-b/is-replaying", "0")
-	at, err := symlinktree.ParseReplay(b.get(d0 + "replay-b"))
+	at, err := value.ParseReplay(b.get(d0 + "replay-b"))
 	if err != nil || at.Seq != 2 || at.Min == 0 {
 		t.Fatalf("replay-b is %v, %v", at, err)
 	}
 	write(t, c, 3<<20, pattern('3'))
 	flush(t, c)
-	copies := []string{filepath.Join(a.cfg.Root, d0, at.Log()), filepath.Join(b.cfg.Root, d0, at.Log())}
+	copies := []string{filepath.Join(a.cfg.Root, d0, at.Log().String()), filepath.Join(b.cfg.Root, d0, at.Log().String())}
 	length := func(path string) int64 {
 		info, err := os.Stat(path)
 		if err != nil {
@@ -391,7 +392,7 @@ func testRecordOfWritesStartsOver(t *testing.T) {
 	if err := os.Remove(path); err != nil {
 		t.Fatal(err)
 	}
-	pos, err := symlinktree.ParseReplay(b.get(d0 + "replay-b"))
+	pos, err := value.ParseReplay(b.get(d0 + "replay-b"))
 	if err != nil || pos.Seq != 1 || pos.Min == 0 {
 		t.Fatalf("replay-b is %v, %v", pos, err)
 	}
@@ -514,8 +515,7 @@ func testOfferedMapIsVoidWhenTheDiskIsOpened(t *testing.T) {
 	if v := ask(); !strings.HasPrefix(v, "ok,") {
 		t.Fatalf("with the disk closed the answer is %q, want ok", v)
 	}
-	w := b.node.workers.Get("r0")
-	there := func() bool { _, err := os.Stat(w.File("resync")); return err == nil }
+	there := func() bool { _, err := os.Stat(filepath.Join(b.cfg.Root, d0, "local-b/resync")); return err == nil }
 	if !there() {
 		t.Fatal("the answer is ok, but there is no map")
 	}

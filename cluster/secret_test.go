@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"mars/cluster/internal/model/message"
+	"mars/internal/format/schema"
 	"mars/symlinktree"
 	"mars/transport"
 )
@@ -52,7 +53,7 @@ func TestSecretTrouble(t *testing.T) {
 				t.Fatal(err)
 			}
 			node.tree = tree
-			path := symlinktree.ActualPath("a", "msg-"+message.KeySecret)
+			path := schema.HostStatusDir.Of("a").Path + "/msg-" + message.KeySecret
 			problem := node.watchSecret("")
 			said, _ := tree.Get(path)
 			for _, w := range c.want {

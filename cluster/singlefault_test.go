@@ -222,9 +222,9 @@ func (x *singleFaults) other(n *testNode) *testNode {
 
 // inLog damages a record that waits for writeback, and that the other member has.
 func (x *singleFaults) inLog(n *testNode) {
-	request := symlinktree.LocalPath(n.name, symlinktree.HoldRequest+"r0")
-	answer := symlinktree.LocalPath(n.name, symlinktree.HoldAnswer+"r0")
-	holds := func() bool { return strings.HasPrefix(n.get(answer), symlinktree.HoldStands+",") }
+	request := schema.LocalDir.Of(n.name).Path + "/hold-" + "r0"
+	answer := schema.LocalDir.Of(n.name).Path + "/held-" + "r0"
+	holds := func() bool { return strings.HasPrefix(n.get(answer), "held"+",") }
 	n.put(request, x.nodes[0].node.tree.Clock().Now().String())
 	n.await("holds its disk", holds)
 	x.damageBlock(n, "log-*", x.writeNoise(x.someBlock(), x.other(n)))

@@ -10,6 +10,7 @@ import (
 
 	"mars/cluster/internal/planning"
 	"mars/device"
+	"mars/internal/format/schema/value"
 	"mars/internal/sys/vfs"
 	"mars/internal/testkit/testutil"
 	"mars/symlinktree"
@@ -37,7 +38,7 @@ func (n *testNode) invalidate(r, pri string) {
 	n.awaitLink(d+"actual-"+h+"/is-attached", "0")
 	var pos symlinktree.Replay
 	n.await("knows a position in a log of the primary", func() bool { // after a failover the link can be late
-		pos, _ = symlinktree.ParseReplay(n.get(d + "replay-" + pri))
+		pos, _ = value.ParseReplay(n.get(d + "replay-" + pri))
 		return pos.Origin == pri
 	})
 	cur, prev := fmt.Sprintf("%sversion-%09d-", d, pos.Seq), fmt.Sprintf("%sversion-%09d-", d, pos.Seq-1)
@@ -75,7 +76,7 @@ func testEmergencyByFullLog(t *testing.T) {
 	if b.diskSum() != old || b.get(d0+"syncstatus-b") != fmt.Sprint(size) {
 		t.Error("the secondary has changed although it lacks writes")
 	}
-	if pos, err := symlinktree.ParseReplay(a.get(d0 + "replay-a")); err != nil || pos.Seq < 12 || a.get(fmt.Sprintf("%sversion-%09d-a", d0, pos.Seq)) != "" {
+	if pos, err := value.ParseReplay(a.get(d0 + "replay-a")); err != nil || pos.Seq < 12 || a.get(fmt.Sprintf("%sversion-%09d-a", d0, pos.Seq)) != "" {
 		t.Errorf("position %v, %v: want the start of a log after the gap, which has no version link yet", pos, err)
 	}
 	want := contentSum(t, c)
@@ -145,7 +146,7 @@ func testEmergencyRestart(t *testing.T) {
 	flush(t, c)
 	want = contentSum(t, c)
 	b.await("knows the new log", func() bool {
-		pos, err := symlinktree.ParseReplay(b.get(d0 + "replay-a"))
+		pos, err := value.ParseReplay(b.get(d0 + "replay-a"))
 		return err == nil && pos.Seq > 12 && b.get(fmt.Sprintf("%sversion-%09d-a", d0, pos.Seq)) != ""
 	})
 	if b.diskSum() != old {
@@ -303,7 +304,7 @@ func testSecondaryStopsFetching(t *testing.T) {
 	b.await("reports that it does not fetch", func() bool { return strings.Contains(b.get(d0+"actual-b/msg-inf-fetch"), "does not fetch") })
 	b.awaitLink(d0+"actual-b/is-copying", "0")
 	b.await("knows that there is more", func() bool {
-		v, err := symlinktree.ParseVersion(b.get(d0 + "version-000000001-a"))
+		v, err := value.ParseVersion(b.get(d0 + "version-000000001-a"))
 		return err == nil && v.Pos > 4096
 	})
 	if st, err := os.Stat(b.cfg.Root + "/" + d0 + "log-000000001-a"); err == nil && st.Size() > 0 {

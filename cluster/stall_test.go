@@ -6,6 +6,7 @@ import (
 
 	"mars/cluster/fetch"
 	"mars/cluster/internal/planning"
+	"mars/internal/format/schema/value"
 	"mars/internal/sys/vfs"
 	"mars/symlinktree"
 )
@@ -25,7 +26,7 @@ func testStalledFetchIsReported(t *testing.T) {
 	want := contentSum(t, dev)
 	dev.Close()
 	c.await("knows how long the log is", func() bool {
-		v, err := symlinktree.ParseVersion(c.get(d0 + "version-000000001-a"))
+		v, err := value.ParseVersion(c.get(d0 + "version-000000001-a"))
 		return err == nil && v.Pos >= 32*4096
 	})
 	a.stop()

@@ -10,7 +10,6 @@ import (
 
 	"mars/cluster/internal/model/failover"
 	"mars/cluster/internal/model/message"
-	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/internal/sys/vfs"
 	"mars/internal/testkit/testutil"
@@ -33,7 +32,7 @@ func (l *linklessFS) Symlink(target, name string, mtime time.Time) error {
 
 // faultOf returns what n knows of a fault of the tree of host.
 func (n *testNode) faultOf(host string) string {
-	return status.MessageText(n.node.tree, message.OfNode(host).Link(message.KeyTree))
+	return message.OfNode(host).Get(n.node.tree, message.KeyTree).Text
 }
 
 // A node that cannot write its tree stays alive for its peers, and tells them why. After the repair it has all that it

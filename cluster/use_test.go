@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"mars/cluster/export"
 	"mars/internal/format/schema"
 	"mars/internal/testkit/testutil"
 )
@@ -63,7 +64,7 @@ func TestNudgeUpdatesMounts(t *testing.T) {
 
 // pausedDevices blocks the count of the users, and so each answer of the node, while pause is locked.
 type pausedDevices struct {
-	BlockDevices
+	export.BlockDevices
 	pause *sync.Mutex
 }
 

@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
 
@@ -15,26 +16,26 @@ func TestUUIDIsNotLost(t *testing.T) { fakeTime(t, testUUIDIsNotLost) }
 func testUUIDIsNotLost(t *testing.T) {
 	nodes := newTestNodes(t, "a", "b")
 	a, b := nodes["a"], nodes["b"]
-	uuid := a.get(symlinktree.UUIDPath)
+	uuid := a.get(schema.UUID.Path)
 	a.start()
 	b.start()
 	b.await("has a heartbeat of a", func() bool { return b.get("actual-a/time") != "" })
 	stamp := func() symlinktree.Stamp {
-		e, _ := b.node.Tree().Entry(symlinktree.UUIDPath)
+		e, _ := b.node.Tree().Entry(schema.UUID.Path)
 		return e.Stamp
 	}
 	check := func(after string) {
 		t.Helper()
-		if got := a.get(symlinktree.UUIDPath); got != uuid {
+		if got := a.get(schema.UUID.Path); got != uuid {
 			t.Errorf("after %s of b the cluster of a is %q, was %q", after, got, uuid)
 		}
 	}
 	before := stamp()
-	b.put(symlinktree.UUIDPath, symlinktree.AnyUUID)
-	b.await("gets its cluster back from a", func() bool { return b.get(symlinktree.UUIDPath) == uuid && stamp() > before })
+	b.put(schema.UUID.Path, symlinktree.AnyUUID)
+	b.await("gets its cluster back from a", func() bool { return b.get(schema.UUID.Path) == uuid && stamp() > before })
 	check("the request to join any cluster")
 
-	link := filepath.Join(b.cfg.Root, symlinktree.UUIDPath)
+	link := filepath.Join(b.cfg.Root, schema.UUID.Path)
 	if err := b.files.Remove(link); err != nil {
 		t.Fatal(err)
 	}

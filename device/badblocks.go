@@ -10,17 +10,10 @@ import (
 	"mars/logfile"
 )
 
-// TrackLost gives a disk its list of bad blocks: the ranges that no member could supply. Reads fail there until the
-// range is written. Call it after SetVolumes, and before the disk is used. Without the list, a resync fails at such a
-// range.
-func TrackLost(d *Disk, setup badblocks.Setup) error {
-	return disk.TrackBadBlocks(d, badblocks.ConfigOf(setup))
-}
-
 // BadBlocks returns the recorded bad blocks of the disk that have no newer content in the logs. It does not block.
-func (b backend) BadBlocks() extent.Ranges {
-	inDevice := disk.BadBlocks(b.disk).All().Intersect(extent.Ranges{{Len: b.Size()}})
-	return b.idx.Unlogged(inDevice)
+func (e *Engine) BadBlocks() extent.Ranges {
+	inDevice := e.disk.BadBlocks().All().Intersect(extent.Ranges{{Len: e.Size()}})
+	return e.idx.Unlogged(inDevice)
 }
 
 // findBadBlocks returns the parts of ranges that neither this node nor a replica can supply, and records them.
@@ -29,31 +22,31 @@ func (e *Engine) findBadBlocks(ctx context.Context, ranges extent.Ranges) (exten
 	if err != nil {
 		return nil, err
 	}
-	recorded := func() badblocks.State { return disk.BadBlocks(e.disk) }
+	recorded := func() badblocks.State { return e.disk.BadBlocks() }
 	found, err := badblocks.Find(ctx, bad, recorded, func(r extent.Range) (bool, error) {
 		err := e.ReadAt(make([]byte, r.Len), r.Off)
-		return err == nil, errors.Join(context.Cause(e.ctx), disk.Hang(e.disk))
+		return err == nil, errors.Join(context.Cause(e.ctx), e.disk.Hang())
 	})
 	for _, r := range found {
-		disk.NoteBadBlocks(e.disk, r)
+		e.disk.NoteBadBlocks(r)
 	}
 	return found, err
 }
 
 // RepairBadBlocks reads the recorded bad blocks again, which repairs those that a member can supply by now.
-func (b backend) RepairBadBlocks(ctx context.Context) error {
-	_, err := b.findBadBlocks(ctx, b.BadBlocks())
+func (e *Engine) RepairBadBlocks(ctx context.Context) error {
+	_, err := e.findBadBlocks(ctx, e.BadBlocks())
 	return err
 }
 
 // InheritBadBlocks records the ranges that the source of a clone lacks as bad blocks. No client has the device open.
-func (b backend) InheritBadBlocks(ctx context.Context, ranges extent.Ranges) error {
+func (e *Engine) InheritBadBlocks(ctx context.Context, ranges extent.Ranges) error {
 	for _, r := range ranges {
-		if err := b.checkRange(r.Off, r.Len); err != nil {
+		if err := e.checkRange(r.Off, r.Len); err != nil {
 			return err
 		}
 	}
-	return b.wb.AtExactPosition(ctx, b.hasPosition("record bad blocks"), func(logfile.Position) error {
-		return b.diskWriter.Lose(disk.ByWriteback, ranges)
+	return e.wb.AtExactPosition(ctx, e.hasPosition("record bad blocks"), func(logfile.Position) error {
+		return e.diskWriter.Lose(disk.ByWriteback, ranges)
 	})
 }

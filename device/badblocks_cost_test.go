@@ -36,12 +36,12 @@ func TestCostOfBadBlock(t *testing.T) {
 
 		wantErr(t, w.e.Backend().ReadAt(make([]byte, pairSize), 0), syscall.EIO, "no replica has the data")
 		costs("a read of a client", 1, 5)
-		must(t, backend{w.e}.RepairBadBlocks(t.Context()))
+		must(t, Backend{w.e}.RepairBadBlocks(t.Context()))
 		costs("an attempt to heal", 2, 10)
 
 		w.medium.recoverAll()
 		p.wantRead(want[:pairSize])
-		must(t, backend{w.e}.RepairBadBlocks(t.Context()))
+		must(t, Backend{w.e}.RepairBadBlocks(t.Context()))
 		w.wantRepaired(want)
 	})
 }

@@ -37,7 +37,7 @@ func (x *absence) change() {
 
 func (x *absence) changeInLog() {
 	x.change()
-	end := LogEnd(x.a.e)
+	end := x.a.e.LogEnd()
 	x.parts = append(x.parts, LogPart{Name: end.Log, To: end.Offset})
 	x.a.rotate()
 	must(x.t, x.a.e.WriteBack(x.t.Context()))
@@ -45,7 +45,7 @@ func (x *absence) changeInLog() {
 
 func (x *absence) changeInGap() {
 	next := name(gapSeq, "a")
-	x.parts = append(x.parts, LogPart{Name: next, Hole: LogEnd(x.a.e).Log.Seq})
+	x.parts = append(x.parts, LogPart{Name: next, Hole: x.a.e.LogEnd().Log.Seq})
 	must(x.t, x.a.e.StartBypass(x.t.Context(), next, func() error { return nil }))
 	x.change()
 	must(x.t, x.a.e.StartLogging(next))
@@ -53,7 +53,7 @@ func (x *absence) changeInGap() {
 
 func (x *absence) record() {
 	logs := func(logfile.Name) ([]LogPart, error) { return x.parts, nil }
-	must(x.t, backend{x.a.e}.RecordFrom(x.t.Context(), 2, logs))
+	must(x.t, Backend{x.a.e}.RecordFrom(x.t.Context(), 2, logs))
 }
 
 func (x *absence) deleteLog() { must(x.t, x.a.chain.Remove(x.parts[0].Name)) }
@@ -73,12 +73,12 @@ func (x *absence) returnBySync() {
 	must(t, x.a.e.Changes(t.Context(), sent, x.parts))
 	received, err := DecodeDirtyBitmap(pairSize, 0, sent.Encode())
 	must(t, err)
-	DecodeSectors(received, EncodeSectors(sent))
+	received.DecodeSectors(sent.EncodeSectors())
 	only := NewDirtyBitmap(pairSize, 0)
 	must(t, only.Union(received))
 
 	x.b.close()
-	must(t, x.b.jour.Checkpoint(LogEnd(x.a.e).Log, 0, 0))
+	must(t, x.b.jour.Checkpoint(x.a.e.LogEnd().Log, 0, 0))
 	x.b.open()
 	must(t, x.b.e.SetReplay(t.Context(), true))
 	src := lossSource{&lineSource{engineSource: &engineSource{e: x.a.e}}}
@@ -94,7 +94,7 @@ func (x *absence) wantLossAfterReturn(still extent.Ranges) {
 	x.a.medium.spoil(diskPath, unchangedSector.Off)
 	x.a.medium.spoil(diskPath, changedSector.Off)
 	x.returnBySync()
-	must(x.t, backend{x.a.e}.RepairBadBlocks(x.t.Context()))
+	must(x.t, Backend{x.a.e}.RepairBadBlocks(x.t.Context()))
 	x.apart.Store(true)
 	x.b.wantBadBlocksOf(still, want)
 	x.a.wantBadBlocksOf(still, want)

@@ -63,7 +63,7 @@ func (w *world) wantBadBlocks(want extent.Ranges, value byte) {
 // wantBadBlocksOf is wantBadBlocks for any content.
 func (w *world) wantBadBlocksOf(want extent.Ranges, content []byte) {
 	w.t.Helper()
-	if got := (backend{w.e}).BadBlocks(); !slices.Equal(got, want) {
+	if got := (Backend{w.e}).BadBlocks(); !slices.Equal(got, want) {
 		w.t.Fatalf("%v are lost, want %v", got, want)
 	}
 	got := make([]byte, badblocks.Sector)
@@ -167,11 +167,11 @@ func TestReturnRepairsLoss(t *testing.T) {
 		p.settle(write(wornBlock, 1, 4096))
 		want := p.a.content()
 		p.apart.Store(true)
-		must(t, disk.MarkBadBlocks(w.disk, agedSectors))
+		must(t, w.disk.MarkBadBlocks(agedSectors))
 		w.medium.spoil(diskPath, wornSector)
 		wantErr(t, w.e.ReadAt(make([]byte, 4096), wornBlock), syscall.EIO, "")
 		p.restart(w)
-		controls := backend{w.e}
+		controls := Backend{w.e}
 		must(t, controls.RepairBadBlocks(t.Context()))
 		if got := controls.BadBlocks(); !slices.Equal(got, agedSectors.Union(extent.Ranges{{Off: wornSector, Len: 512}})) {
 			t.Fatalf("%v are lost while the other member is absent", got)

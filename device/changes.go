@@ -17,12 +17,6 @@ import (
 // written in emergency mode, and the RegionTracker does not cover that. The whole device has to be compared.
 var ErrChangesUnknown = disk.ErrChangesUnknown
 
-// EncodeSectors returns which sectors of its granules a bitmap has got. DirtyBitmap.Encode has only the granules.
-func EncodeSectors(m *DirtyBitmap) []byte { return disk.EncodeSectors(m) }
-
-// DecodeSectors gives a decoded bitmap the result of EncodeSectors. If that is empty or damaged, whole granules count.
-func DecodeSectors(m *DirtyBitmap, b []byte) { disk.DecodeSectors(m, b) }
-
 // LogPart is a part of a logfile: the records of [From, To), or all from From on if To is negative.
 type LogPart struct {
 	Name     logfile.Name
@@ -64,12 +58,12 @@ func scanParts(ctx context.Context, chain *logfile.Chain, written *RegionTracker
 		}
 	}
 	if gap != nil {
-		if err := disk.AddSince(written, disk.InGap, gap.Hole+1, m); err != nil {
+		if err := written.AddSince(disk.InGap, gap.Hole+1, m); err != nil {
 			return fmt.Errorf("writes of emergency mode before %v: %w", gap.Name, err)
 		}
 	}
 	if lost != nil {
-		if err := disk.AddSince(written, disk.InLog, lost.Name.Seq, m); err != nil {
+		if err := written.AddSince(disk.InLog, lost.Name.Seq, m); err != nil {
 			return fmt.Errorf("%v is lost or damaged: %w", lost.Name, err)
 		}
 	}
@@ -132,7 +126,7 @@ func (p *LogPart) checkEnd(end int64) error {
 // ForgetGaps tells an engine that every member has its writes of emergency mode, and those of its deleted logs. The
 // engine stops maintaining the dirty bitmap; Changes still covers these writes, in whole regions. In emergency mode
 // ForgetGaps does nothing.
-func ForgetGaps(e *Engine) error {
+func (e *Engine) ForgetGaps() error {
 	e.ctl.Lock()
 	defer e.ctl.Unlock()
 	if e.bypass.On() || e.getMode() == Closed {

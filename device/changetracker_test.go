@@ -21,7 +21,7 @@ import (
 // covers reports whether m marks everything that differs between two images.
 func covers(m *DirtyBitmap, a, b []byte) bool {
 	for off := range a {
-		if a[off] != b[off] && disk.NextMarked(m, int64(off), m.Size()) != int64(off) {
+		if a[off] != b[off] && m.NextMarked(int64(off), m.Size()) != int64(off) {
 			return false
 		}
 	}
@@ -121,7 +121,7 @@ func TestRegionTrackerFailsInEmergency(t *testing.T) {
 	must(t, w.e.Changes(t.Context(), m, []LogPart{{Name: name(gapSeq, "a"), To: -1, Hole: 1}}))
 	w.e.abandon()
 	w = w.at(w.fs.KillState(), w.jour)
-	wantErr(t, disk.AddSince(w.e.cfg.Written, disk.InGap, 2, m), ErrChangesUnknown, "no record")
+	wantErr(t, w.e.cfg.Written.AddSince(disk.InGap, 2, m), ErrChangesUnknown, "no record")
 }
 
 // If these files cannot be removed either, a write waits, and fails at last: a later sync would trust them.
@@ -183,7 +183,7 @@ func TestFullSyncResetsRegionTracker(t *testing.T) {
 		_, err := w.e.FullSync(context.Background(), &engineSource{e: src.e}, nil, 0, crashSize, func(SyncProgress) {})
 		return err
 	}
-	known := func() error { return disk.AddSince(w.e.cfg.Written, disk.InLog, 1, NewDirtyBitmap(crashSize, 0)) }
+	known := func() error { return w.e.cfg.Written.AddSince(disk.InLog, 1, NewDirtyBitmap(crashSize, 0)) }
 	must(t, sync())
 	must(t, known()) // the RegionTracker has covered everything since the engine was created
 	w.close()
@@ -272,12 +272,12 @@ func TestRegionTrackerCannotBeWritten(t *testing.T) {
 	if _, err := w.fs.Lstat(writtenPath); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("the file was not removed: %v", err)
 	}
-	wantErr(t, disk.AddSince(w.e.cfg.Written, disk.InLog, 1, NewDirtyBitmap(crashSize, 0)), ErrChangesUnknown, "could not be written")
+	wantErr(t, w.e.cfg.Written.AddSince(disk.InLog, 1, NewDirtyBitmap(crashSize, 0)), ErrChangesUnknown, "could not be written")
 	w.direct()
 	w.put(model, 0, 2, 512)
 	w.e.abandon()
 	w = w.at(w.fs.KillState(), w.jour)
-	must(t, disk.AddSince(w.e.cfg.Written, disk.InLog, gapSeq, NewDirtyBitmap(crashSize, 0)))
+	must(t, w.e.cfg.Written.AddSince(disk.InLog, gapSeq, NewDirtyBitmap(crashSize, 0)))
 	w.primary()
 	w.close()
 	must(t, diff(w.diskContent(), model))
@@ -323,7 +323,7 @@ func TestRegionTrackerOfGrownDevice(t *testing.T) {
 	w.put(model, crashSize-512, 1, 512)
 	w.close()
 	m := NewDirtyBitmap(crashSize, 512)
-	must(t, disk.AddSince(ReadRegionTracker(w.fs, writtenPath, crashSize, name(1, "a")), disk.InLog, 1, m))
+	must(t, ReadRegionTracker(w.fs, writtenPath, crashSize, name(1, "a")).AddSince(disk.InLog, 1, m))
 	if !covers(m, model, make([]byte, crashSize)) || m.Bytes() != 2*testRegion {
 		t.Errorf("%d bytes are marked, want the first and the last region", m.Bytes())
 	}

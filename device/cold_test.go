@@ -6,7 +6,6 @@ import (
 	"sync"
 	"testing"
 
-	"mars/device/internal/disk"
 	"mars/internal/format/nbdproto"
 	"mars/internal/storage/extent"
 	"mars/internal/sys/aio"
@@ -58,7 +57,7 @@ func TestColdReads(t *testing.T) {
 	testutil.Cached(t, s.path) // skips the test where no read is cold
 	place, _ := s.Locate(0, block)
 	lose := sync.OnceFunc(func() {
-		if err := disk.MarkBadBlocks(s.disk, extent.Ranges{{Off: lostBlock * block, Len: block}}); err != nil {
+		if err := s.disk.MarkBadBlocks(extent.Ranges{{Off: lostBlock * block, Len: block}}); err != nil {
 			t.Error(err)
 		}
 	})

@@ -82,7 +82,6 @@ const (
 	EventReplayError = report.EventReplayError // replay stopped at a torn or damaged record
 	EventCheckpoint  = report.EventCheckpoint  // the replay position has moved
 	EventTornTail    = report.EventTornTail    // recovery has cut a torn tail off the log
-	EventHealed      = report.EventRepaired    // bad blocks were rewritten with the data of a replica
 )
 
 // EngineConfig has the parts and settings of an Engine. The caller closes Disk and Chain, after Engine.Close.
@@ -95,13 +94,13 @@ type EngineConfig struct {
 	Journal   Journal
 	Written   *RegionTracker     // regions written, for an incremental resync when logs are gone; nil: not recorded
 	Evidence  *Evidence          // digests that recognise the disk; nil: not collected
-	Empty     emptymap.Config    // for the map of empty ranges of block devices; zero: none is kept
-	Agreed    scrubsums.Handle   // for the scrub checksums; zero: there are none
+	Empty     emptymap.Owner     // for the map of empty ranges of block devices; zero: none is kept
+	Agreed    *scrubsums.Store   // for the scrub checksums; zero: there are none
 	Lineage   *lineage.Tracker   // checks and records what each log continues; nil: neither is done
 	Snapshots *snapshot.Store    // keeps the old content of the disk for snapshots; nil: there are none
 	PageCache *pagecache.Budget  // limits what writes to Disk leave in the page cache, and sizes the steps of writeback; nil: no limit
 	Transfers *window.Budget     // limits the memory of resyncs, together with other transfers; nil: each has its own limit
-	Replicas  replicaread.Config // answer the reads that the disk or a log cannot; zero: these fail
+	Replicas  replicaread.Source // answer the reads that the disk or a log cannot; zero: these fail
 	Now       func() time.Time   // wall clock, for the stamps of records
 	Log       *slog.Logger
 

@@ -26,13 +26,13 @@ func (c *flushCondition) allowed(logfile.Position) (bool, error) {
 
 func (c *flushCondition) set(holds bool) {
 	c.holds.Store(holds)
-	backend{c.engine}.RecheckFlushes()
+	Backend{c.engine}.RecheckFlushes()
 }
 
 // flushing starts a FLUSH under the condition. The channel receives its result.
 func (c *flushCondition) flushing() <-chan error {
 	result := make(chan error, 1)
-	backend{c.engine}.SyncWhen(c.allowed, func(err error) { result <- err })
+	Backend{c.engine}.SyncWhen(c.allowed, func(err error) { result <- err })
 	return result
 }
 
@@ -71,7 +71,7 @@ func TestConfirmFailsFlushWithCondition(t *testing.T) {
 			c.set(false)
 		},
 		"the condition ends after a takeover": func(c *flushCondition) {
-			RefuseConfirm(c.engine, syscall.ESHUTDOWN)
+			c.engine.RefuseConfirm(syscall.ESHUTDOWN)
 			c.engine.SetConfirm(Confirm{Members: 1})
 			c.set(true)
 		},

@@ -51,7 +51,7 @@ func TestFlushFollowsItsDataToNextLog(t *testing.T) {
 		must(t, w.e.Submit([]nbd.Op{write(0, 1, 4096)}))
 		var conditionEnd logfile.Position
 		result := make(chan error, 1)
-		backend{w.e}.SyncWhen(func(end logfile.Position) (bool, error) {
+		Backend{w.e}.SyncWhen(func(end logfile.Position) (bool, error) {
 			conditionEnd = end
 			return true, nil
 		}, func(err error) { result <- err })

@@ -126,7 +126,7 @@ func crashRun(t testing.TB, seed uint64, m *mutant, cuts, ops int) ([]crashState
 func checkRegions(s crashState, base []byte) error {
 	pos, _ := s.jour.get()
 	m := NewDirtyBitmap(crashSize, 512)
-	if err := disk.AddSince(ReadRegionTracker(s.fs, writtenPath, crashSize, pos.Log), disk.InLog, 1, m); err != nil {
+	if err := ReadRegionTracker(s.fs, writtenPath, crashSize, pos.Log).AddSince(disk.InLog, 1, m); err != nil {
 		return err
 	}
 	image, err := s.fs.ReadFile(diskPath)
@@ -134,7 +134,7 @@ func checkRegions(s crashState, base []byte) error {
 		return err
 	}
 	for off := range image {
-		if image[off] != base[off] && disk.NextMarked(m, int64(off), crashSize) != int64(off) {
+		if image[off] != base[off] && m.NextMarked(int64(off), crashSize) != int64(off) {
 			return fmt.Errorf("the disk has changed at %d, which the RegionTracker does not mark", off)
 		}
 	}

@@ -23,9 +23,6 @@ var (
 	ErrTooSmall = disk.ErrTooSmall
 )
 
-// MinDiskSize is the smallest disk that OpenDisk accepts, in bytes.
-const MinDiskSize = disk.MinSize
-
 // OpenDisk opens path exclusively. It never creates a disk.
 func OpenDisk(fsys vfs.FS, path string) (*Disk, error) { return disk.Open(fsys, path) }
 

@@ -6,7 +6,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"mars/device/internal/disk"
 	"mars/device/internal/report"
 	"mars/internal/sys/wait"
 )
@@ -51,7 +50,7 @@ var ErrDiskFailed = report.ErrDiskFailed
 
 // WaitForDisk says whether requests wait during a DiskFailure, as they do at first, or fail with EIO. It also applies to
 // those that are waiting already.
-func (b backend) WaitForDisk(waits bool) { b.gracePeriod.Set(waits) }
+func (e *Engine) WaitForDisk(waits bool) { e.gracePeriod.Set(waits) }
 
 // failureTimeout is how long errors must last to be a DiskFailure.
 func (c *EngineConfig) failureTimeout() time.Duration { return min(c.FullPatience, c.DiskDeadline) }
@@ -70,7 +69,7 @@ func (p *prober) hangChanged() {
 	if p.e.ctx.Err() != nil {
 		return
 	}
-	if err := disk.Hang(p.e.disk); err != nil {
+	if err := p.e.disk.Hang(); err != nil {
 		p.e.rep.NoteFault(err)
 		p.report(err)
 	}
@@ -81,7 +80,7 @@ func (p *prober) hangChanged() {
 func (p *prober) report(err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	err = cmp.Or(disk.Hang(p.e.disk), err)
+	err = cmp.Or(p.e.disk.Hang(), err)
 	p.failed.Store(err != nil)
 	p.e.rep.SetFailure(report.ByProbe, err)
 	p.e.idx.WakeWaiters()
@@ -91,7 +90,7 @@ func (p *prober) run() {
 	ctx, timeout := p.e.ctx, p.e.cfg.failureTimeout()
 	for wait.For(ctx, p.suspect) == nil {
 		for since := time.Now(); wait.Sleep(ctx, timeout/10) == nil; {
-			err := disk.Probe(p.e.disk)
+			err := p.e.disk.Probe()
 			if p.failed.Load() || time.Since(since) >= timeout {
 				p.report(err)
 			}

@@ -87,7 +87,7 @@ func TestDiskFailure(t *testing.T) {
 					}
 					return err
 				}
-				backend{w.e}.WaitForDisk(c.kind == DiskFull) // a full disk fails writes in any case
+				Backend{w.e}.WaitForDisk(c.kind == DiskFull) // a full disk fails writes in any case
 				end := c.begin(w)
 				must(t, put(0, 1)) // the late write
 				time.Sleep(100 * time.Millisecond)

@@ -97,8 +97,8 @@ func TestRequestsWaitForPausingDisk(t *testing.T) {
 		t.Run(what, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w, want, end := begin(t)
-				backend{w.e}.WaitForDisk(false)
-				backend{w.e}.WaitForDisk(true)
+				Backend{w.e}.WaitForDisk(false)
+				Backend{w.e}.WaitForDisk(true)
 				answer := waiting(t, func() error { return c.request(w, want) })
 				w.wantFailure(DiskHanging)
 				end()
@@ -109,7 +109,7 @@ func TestRequestsWaitForPausingDisk(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w, want, _ := begin(t)
 				answer := waiting(t, func() error { return c.request(w, want) })
-				backend{w.e}.WaitForDisk(false)
+				Backend{w.e}.WaitForDisk(false)
 				wantErr(t, answer(), syscall.EIO, "has not answered")
 			})
 		})

@@ -32,14 +32,13 @@ type lineSource struct {
 }
 
 func (s *lineSource) Ask(ctx context.Context, q syncquery.Query, dst []byte) ([]byte, logfile.Position, error) {
-	valid, err := syncquery.Check(q)
-	if err != nil {
+	if err := q.Check(); err != nil {
 		return nil, logfile.Position{}, err
 	}
 	if q.Kind == syncquery.Read && s.failFrom > 0 && q.Ranges[0].Off >= s.failFrom {
 		return nil, logfile.Position{}, errors.Join(errOutage, wait.Sleep(ctx, 3*time.Second))
 	}
-	answer, end, err := AnswerQuery(ctx, s.e, valid, dst)
+	answer, end, err := s.e.AnswerQuery(ctx, q, dst)
 	if q.Kind == syncquery.Read && s.cutAfter > 0 && len(answer) > s.cutAfter {
 		return answer[:s.cutAfter], logfile.Position{}, errOutage
 	}

@@ -10,9 +10,6 @@
 // Writeback writes the indexed data to the disk in device order. DESIGN.md in this
 // directory describes the parts, the states and the order of steps.
 //
-// This package is not meant for other programs: use mars/cluster/admin. Its exported names stay, so that programs
-// written for a released version compile.
-//
 // # Guarantees
 //
 //   - Order (P1): the log is one total order of all writes, compatible with the order of

@@ -17,8 +17,8 @@ func (e *Engine) Progress() int64 { return e.wb.Progress() }
 
 // DiskSize is the present size of the first disk in bytes, or the last known one if it cannot be read.
 func (e *Engine) DiskSize() int64 {
-	disk.TryRefresh(e.disk)
-	return disk.FirstSize(e.disk)
+	e.disk.TryRefresh()
+	return e.disk.FirstSize()
 }
 
 // StartWritebackIfIdle begins to write dirty data to the disk, whatever its age, and returns at once. It does nothing
@@ -26,10 +26,10 @@ func (e *Engine) DiskSize() int64 {
 func (e *Engine) StartWritebackIfIdle() { e.wb.HurryIfIdle() }
 
 // Batching reports whether a steady trickle of writes is written back in batches, and not after each short pause.
-func (b backend) Batching() bool { return b.wb.Batching() }
+func (e *Engine) Batching() bool { return e.wb.Batching() }
 
 // SuspendBatching stops that for some seconds, and returns at once.
-func (b backend) SuspendBatching() { b.wb.SuspendBatching() }
+func (e *Engine) SuspendBatching() { e.wb.SuspendBatching() }
 
 // Hold is a freeze of writeback. It keeps the disk at one log position, so that the disk can be copied or snapshotted.
 // Clients, replay and the log go on.

@@ -40,7 +40,7 @@ func (w *world) writeBack(ops ...nbd.Op) {
 // setOwner applies to the next open.
 func (w *world) setOwner(o emptymap.Owner) {
 	o.Path = emptyPath
-	w.tune = func(c *EngineConfig) { c.Empty = emptymap.For(o) }
+	w.tune = func(c *EngineConfig) { c.Empty = o }
 }
 
 func oneByte(off int64) nbd.Op { return nbd.Op{Off: off, Len: 1, Data: []byte{1}} }
@@ -50,7 +50,7 @@ func (w *world) knownEmpty() (bytes int64, zero bool) {
 	content := w.diskContent()
 	zero = true
 	for off := int64(0); off < w.e.Size(); {
-		n, empty := SnapshotDisk(w.disk).Extent(off, w.e.Size())
+		n, empty := w.disk.ForSnapshots(nil).Extent(off, w.e.Size())
 		if empty {
 			bytes, zero = bytes+n, zero && extent.AllZero(content[off:off+n])
 		}
@@ -186,10 +186,10 @@ func TestTrimIsRepeatedAfterFailedFlush(t *testing.T) {
 func TestForeignWriteDropsEmptyMap(t *testing.T) {
 	w := trimmedWorld(t)
 	p := make([]byte, trimmedSize)
-	must(t, SnapshotDisk(w.disk).ReadDirect(p, 0))
+	must(t, w.disk.ForSnapshots(nil).ReadDirect(p, 0))
 	w.wantEmpty(trimmedSize)
 	w.foreignWrite(unprobed)
-	must(t, SnapshotDisk(w.disk).ReadDirect(p, 0))
+	must(t, w.disk.ForSnapshots(nil).ReadDirect(p, 0))
 	w.wantEmpty(0)
 	w.writeBack(nbd.Op{Kind: nbd.OpTrim, Off: unprobed, Len: 4096})
 	w.wantEmpty(4096)

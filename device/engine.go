@@ -92,7 +92,7 @@ func openEngine(ctx context.Context, cfg EngineConfig, from logfile.Position, di
 	}
 	e := &Engine{cfg: cfg, disk: cfg.Disk}
 	e.storeSize(cfg.Size)
-	disk.LimitCache(cfg.Disk, cfg.PageCache)
+	cfg.Disk.LimitCache(cfg.PageCache)
 	// The engine keeps the values of ctx, but ends with Close only.
 	e.ctx, e.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
 	beforeOverwrite, err := e.attachSnapshots(
@@ -106,7 +106,7 @@ func openEngine(ctx context.Context, cfg EngineConfig, from logfile.Position, di
 	e.attachScrubSums(from, dirtyEnd)
 	// The probe changes the times that the checksum store has just compared. If the disk hangs, its status reports
 	// that.
-	_ = disk.ProbeImages(e.disk)
+	_ = e.disk.ProbeImages()
 	e.noteIdle(from.Offset, dirtyEnd)
 	follower{e}.limitMemtables()
 	for _, loop := range []func(){e.writes.Run, e.replay.Run, e.wb.Run, e.prober.run} {

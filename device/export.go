@@ -123,7 +123,7 @@ func OpenExport(cfg ExportConfig) (*Export, error) {
 func (cfg *ExportConfig) served(timeout *report.GracePeriod) (nbd.Export, error) {
 	name := cfg.Resource
 	if cfg.Space == nil && cfg.Engine != nil {
-		cfg.Space = SpaceOf(cfg.Engine)
+		cfg.Space = cfg.Engine.Backend()
 	}
 	hasContent := cfg.Space != nil || cfg.Snapshot != nil
 	plainName := name != "" && name == filepath.Base(name) && name[0] != '.'
@@ -164,7 +164,7 @@ func (cfg *ExportConfig) layout() func() volume.Layout {
 	case eng == nil:
 		return func() volume.Layout { return volume.Plain(snap.Size()) }
 	}
-	return func() volume.Layout { return LayoutOf(eng).Cut(snap.Size()) }
+	return func() volume.Layout { return eng.Layout().Cut(snap.Size()) }
 }
 
 // serve accepts clients on s.
@@ -194,6 +194,9 @@ func (x *Export) Repair() (repaired bool, err error) {
 
 // Reserve refuses new clients and tells them the reason; "" admits them again.
 func (x *Export) Reserve(reason string) { x.requests.Reserve(reason) }
+
+// Claim does nothing, because a socket has no hidden users.
+func (x *Export) Claim(context.Context) error { return nil }
 
 // Path is the path of the unix socket.
 func (x *Export) Path() string { return x.path }

@@ -3,9 +3,7 @@ package device
 import (
 	"errors"
 
-	"mars/device/internal/disk"
 	"mars/internal/storage/extent"
-	"mars/internal/storage/logtail"
 	"mars/internal/storage/snapshot"
 	"mars/logfile"
 )
@@ -31,7 +29,7 @@ func (f follower) limitMemtables() {
 
 func (f follower) BeforeMemtable(l *extent.Memtable) error {
 	f.e.readRepair.BeforeMemtable(l)
-	if scrubSums := f.e.scrubSums(); scrubSums != nil {
+	if scrubSums := f.e.cfg.Agreed; scrubSums != nil {
 		scrubSums.Writing(l.Extents.Ranges())
 	}
 	if f.window() == nil {
@@ -55,7 +53,7 @@ type chainFile struct {
 }
 
 func (c chainFile) ReadAt(p []byte, off int64) (int, error) {
-	if logtail.Of(c.chain).Copy(c.log, p, off) == len(p) {
+	if c.chain.Tail().Copy(c.log, p, off) == len(p) {
 		return len(p), nil
 	}
 	return c.chain.ReadAt(c.log, p, off)
@@ -77,7 +75,7 @@ func (f follower) unusable(exact bool) error {
 	case f.e.diskWriter.Syncing():
 		return errors.New("a resync is writing to the disk")
 	}
-	return disk.Truncated(f.e.disk)
+	return f.e.disk.Truncated()
 }
 
 // AtBarrier takes the snapshot for a barrier. For a scrub it only logs a failure, because writeback must go on: the
@@ -101,10 +99,10 @@ func (f follower) AtBarrier(token string, at logfile.Position, exact bool) error
 	if !wanted {
 		return nil
 	}
-	if scrubSums := e.scrubSums(); scrubSums != nil {
+	if scrubSums := e.cfg.Agreed; scrubSums != nil {
 		scrubSums.Barrier(token, e.onBranch(at.Log, at.Offset), e.Size())
 	}
-	err := disk.Truncated(e.disk)
+	err := e.disk.Truncated()
 	if err == nil {
 		_, err = e.cfg.Snapshots.Take(spec, at, e.Size())
 	}

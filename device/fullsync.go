@@ -36,14 +36,6 @@ type SyncProgress struct {
 	End             logfile.Position // latest log end that came with data of the source; zero if nothing was read yet
 }
 
-// ZeroSource is the optional ability of a SyncSource to tell where its device has only zeros, so that a resync need not
-// compare these ranges.
-type ZeroSource interface {
-	// Zeros returns how many bytes from off on, at most length, are known to be zero. The end of the log is as for
-	// SyncSource.
-	Zeros(ctx context.Context, off, length int64) (n int64, end logfile.Position, err error)
-}
-
 // FullSync makes [from, size) of the disk equal to the source. It compares digests and copies what differs, with many
 // requests at a time, while replay and writeback go on. The disk is flushed before each call of progress, whose Done is
 // where to start again after a failure.
@@ -71,8 +63,7 @@ func (e *Engine) FullSync(
 }
 
 // AnswerQuery appends the answer to a query of another member's resync. The position is that of ReadStable.
-func AnswerQuery(ctx context.Context, e *Engine, valid syncquery.Valid, dst []byte) (answer []byte, end logfile.Position, err error) {
-	q := syncquery.Of(valid)
+func (e *Engine) AnswerQuery(ctx context.Context, q syncquery.Query, dst []byte) (answer []byte, end logfile.Position, err error) {
 	end, err = e.writes.Stable(ctx, func() error {
 		if err := e.checkRange(0, q.Ranges[len(q.Ranges)-1].End()); err != nil {
 			return err

@@ -8,7 +8,6 @@ import (
 	"syscall"
 	"time"
 
-	"mars/device/internal/disk"
 	"mars/internal/sys/wait"
 )
 
@@ -146,7 +145,7 @@ func (e *Engine) zeroNewPart(ctx context.Context, size int64) error {
 
 // checkDiskHolds reads the size of the disk again, and fails if that is less than size.
 func (e *Engine) checkDiskHolds(size int64) error {
-	if err := disk.CheckHolds(e.disk, size); err != nil {
+	if err := e.disk.CheckHolds(size); err != nil {
 		return fmt.Errorf("resize resource %s to %d: %w", e.cfg.Resource, size, err)
 	}
 	return nil
@@ -176,7 +175,7 @@ func (e *Engine) setSize(size, ready int64) {
 
 // storeSize stores the size before the layout, so that the engine accepts each range of a volume.
 func (e *Engine) storeSize(size int64) {
-	l := disk.Layout(e.disk, size)
+	l := e.disk.Layout(size)
 	e.size.Store(size)
 	e.layout.Store(&l)
 }

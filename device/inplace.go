@@ -1,12 +1,11 @@
 package device
 
 import (
-	"mars/device/internal/disk"
 	"mars/internal/sys/inplace"
 )
 
 // Locate implements inplace.Locator, for ranges without logged, bad or distrusted blocks.
-func (b backend) Locate(off, length int64) (inplace.Place, bool) {
+func (b Backend) Locate(off, length int64) (inplace.Place, bool) {
 	if b.checkRange(off, length) != nil || b.prober.failed.Load() {
 		return inplace.Place{}, false
 	}
@@ -15,10 +14,10 @@ func (b backend) Locate(off, length int64) (inplace.Place, bool) {
 	if logged || b.doubts(&first) {
 		return inplace.Place{}, false
 	}
-	place, ok := disk.Locate(b.disk, first.Range())
+	place, ok := b.disk.Locate(first.Range())
 	place.Counter = b
 	return place, ok
 }
 
 // CountRead implements inplace.Counter.
-func (b backend) CountRead(length int64) { b.countRead(length) }
+func (b Backend) CountRead(length int64) { b.countRead(length) }

@@ -12,7 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"mars/device/internal/disk"
 	"mars/device/nbd"
 	"mars/internal/format/nbdproto"
 	"mars/internal/format/replicaread"
@@ -33,7 +32,7 @@ const (
 
 // servedFile is a primary on a real file with random content, and its export. Its replica cannot be reached.
 type servedFile struct {
-	backend
+	Backend
 	t       *testing.T
 	export  *Export
 	path    string
@@ -47,15 +46,15 @@ type servedFile struct {
 func newServedFile(t *testing.T, tune func(*EngineConfig)) *servedFile {
 	s := &servedFile{t: t, model: make([]byte, servedSize)}
 	s.replica.apart.Store(true)
-	record := badblocks.Config{FS: vfs.OS, Path: t.TempDir() + "/lost", SetIncomplete: func(bool) error { return nil }, Changed: func() {}}
+	record := badblocks.Config{FS: vfs.OS, Path: t.TempDir() + "/lost", Changed: func() {}}
 	s.Engine, s.path = fileEngine(t, servedSize, func(c *EngineConfig) {
-		c.Replicas = replicaread.For(partner{&s.replica, "a", crashfs.New(1)})
-		must(t, TrackLost(c.Disk, badblocks.For(record)))
+		c.Replicas = partner{&s.replica, "a", crashfs.New(1)}
+		must(t, c.Disk.TrackBadBlocks(record))
 		if tune != nil {
 			tune(c)
 		}
 	})
-	if _, ok := disk.Locate(s.disk, extent.Range{Len: 1}); !ok {
+	if _, ok := s.disk.Locate(extent.Range{Len: 1}); !ok {
 		testutil.Skip(t, "the file system of the temporary directory allows no reads in place")
 	}
 	fill(rand.New(rand.NewPCG(1, 2)), s.model)
@@ -74,7 +73,7 @@ func (s *servedFile) serve(space Space) {
 }
 
 func (s *servedFile) Locate(off, length int64) (inplace.Place, bool) {
-	place, ok := s.backend.Locate(off, length)
+	place, ok := s.Backend.Locate(off, length)
 	place.Counter = s
 	if located := s.located.Swap(nil); located != nil {
 		(*located)()
@@ -136,7 +135,7 @@ func TestInPlaceOnlyWithoutLoggedBlocks(t *testing.T) {
 // The page cache would try a recorded bad sector again, also for the other sectors of its block.
 func TestInPlaceAvoidsBadBlocks(t *testing.T) {
 	s := newServedFile(t, nil)
-	disk.NoteBadBlocks(s.disk, extent.Range{Off: 512, Len: 512})
+	s.disk.NoteBadBlocks(extent.Range{Off: 512, Len: 512})
 	for off, want := range map[int64]bool{0: false, 512: false, 4096: true} {
 		if _, got := s.Locate(off, 512); got != want {
 			t.Errorf("the sector at %d has a place: %v", off, got)
@@ -148,7 +147,7 @@ func TestInPlaceAvoidsBadBlocks(t *testing.T) {
 func TestInPlaceErrorsPrecedeReply(t *testing.T) {
 	last := extent.Ranges{{Off: largeRead - 4096, Len: 4096}}
 	for name, damage := range map[string]func(*servedFile) error{
-		"lost":      func(s *servedFile) error { return disk.MarkBadBlocks(s.disk, last) },
+		"lost":      func(s *servedFile) error { return s.disk.MarkBadBlocks(last) },
 		"truncated": func(s *servedFile) error { return os.Truncate(s.path, last[0].Off) },
 		"truncated and grown": func(s *servedFile) error {
 			if err := os.Truncate(s.path, last[0].Off); err != nil {

@@ -141,13 +141,13 @@ func TestHotSectorsAreLinearizable(t *testing.T) {
 // staleReads is an engine with a fault: it serves every eighth read from the disk, although the log may have newer
 // data.
 type staleReads struct {
-	backend
+	Backend
 	n atomic.Int64
 }
 
 func (b *staleReads) TryReadAt(p []byte, off int64) (bool, error) {
 	if b.n.Add(1)%8 != 0 {
-		return b.backend.TryReadAt(p, off)
+		return b.Backend.TryReadAt(p, off)
 	}
 	_, err := b.disk.ReadAt(p, off)
 	return true, err
@@ -157,7 +157,7 @@ func (b *staleReads) TryReadAt(p []byte, off int64) (bool, error) {
 func TestHotSectorsDetectsStaleReads(t *testing.T) {
 	e, _ := fileEngine(t, 1<<20, nil)
 	seq := 1
-	history := hotLoad(t, &staleReads{backend: backend{e}}, 2, 8, 60, func() error {
+	history := hotLoad(t, &staleReads{Backend: Backend{e}}, 2, 8, 60, func() error {
 		seq++
 		return e.Rotate(name(seq, "a"))
 	})

@@ -13,9 +13,7 @@ import (
 	"mars/device/internal/report"
 	"mars/device/internal/syncer"
 	"mars/device/internal/writeback"
-	"mars/internal/format/replicaread"
 	"mars/internal/format/volume"
-	"mars/internal/storage/emptymap"
 	"mars/internal/storage/extent"
 	"mars/internal/sys/pagecache"
 	"mars/logfile"
@@ -32,7 +30,7 @@ func (e *Engine) assemble(from logfile.Position, dirtyEnd int64, beforeOverwrite
 	e.idx = extent.NewIndex(from, cfg.indexLimits())
 	e.rep = report.New(cfg.Resource, cfg.Log.With("resource", cfg.Resource), cfg.Events, e.ctx.Done())
 	e.gracePeriod = report.NewGracePeriod(e.ctx)
-	e.ownReader = logio.Reader{Index: e.idx, Logs: repairedLogs, Base: disk.ForClients(cfg.Disk)}
+	e.ownReader = logio.Reader{Index: e.idx, Logs: repairedLogs, Base: cfg.Disk.ForClients()}
 	e.reader = logio.Reader{Index: e.idx, Logs: repairedLogs, Base: repairedDisk{e.ownReader.Base, &e.readRepairer}}
 	e.syncReader = logio.Reader{Index: e.idx, Logs: repairedLogs, Base: cfg.Disk}
 	e.warmBytes = min(cmp.Or(pagecache.Window(cfg.PageCache), maxWarmBytes), maxWarmBytes)
@@ -43,7 +41,7 @@ func (e *Engine) assemble(from logfile.Position, dirtyEnd int64, beforeOverwrite
 		Dirty:    func() bool { return e.wb.HasDirtyZone() },
 		Wake:     func() { e.wb.Wake() },
 	})
-	e.diskWriter.TrackEmpty(emptymap.OwnerOf(cfg.Empty), from, dirtyEnd, e.rep.Log)
+	e.diskWriter.TrackEmpty(cfg.Empty, from, dirtyEnd, e.rep.Log)
 	e.wb = writeback.New(e.ctx, writeback.Config{
 		Report: e.rep, Index: e.idx, Logs: repairedLogs, Disk: cfg.Disk, Writer: e.diskWriter, Checkpointer: cfg.Journal, Lineage: cfg.Lineage,
 		Age: cfg.WritebackAge, Jobs: cfg.WritebackJobs, Window: pagecache.Window(cfg.PageCache), RetryMin: cfg.RetryMin,
@@ -61,7 +59,7 @@ func (e *Engine) assemble(from logfile.Position, dirtyEnd int64, beforeOverwrite
 		Report: e.rep, Index: e.idx, Logs: repairedLogs, Writeback: e.wb, Writer: e.diskWriter, Lineage: cfg.Lineage,
 		Host: cfg.Host, Now: cfg.Now, RecordAge: cfg.RecordAge, IndexLimit: cfg.IndexLimit, RepairInterval: cfg.RepairInterval,
 		Size:       e.Size,
-		Layout:     func() volume.Layout { return LayoutOf(e) },
+		Layout:     func() volume.Layout { return e.Layout() },
 		Allowed:    func() bool { return e.inMode(Idle, Replaying) },
 		Recovering: func() bool { return e.inMode(Recovering) },
 	})
@@ -98,19 +96,19 @@ func (e *Engine) assemble(from logfile.Position, dirtyEnd int64, beforeOverwrite
 // prepareForFailure creates the parts that notice a failure of the disk, and that read without it.
 func (e *Engine) prepareForFailure(logs logio.Logs) {
 	cfg := &e.cfg
-	if replicas := replicaread.SourceOf(cfg.Replicas); replicas != nil {
+	if replicas := cfg.Replicas; replicas != nil {
 		e.readRepair = readrepair.New(e.ctx, readrepair.Config{
 			Report: e.rep, Index: e.idx, Logs: logs, Disk: cfg.Disk, Lineage: cfg.Lineage, Replicas: replicas,
 			IndexLimit: cfg.IndexLimit, DiskDeadline: cfg.DiskDeadline, Unlogged: e.bypass.On, ReadOwn: e.readOwn, Rewrite: e.Rewrite,
-			Layout:     func() volume.Layout { return LayoutOf(e) },
+			Layout:     func() volume.Layout { return e.Layout() },
 			Writer:     e.diskWriter,
 			Read:       e.readRepaired,
-			Unreadable: func() bool { return e.prober.failed.Load() && disk.Hang(e.disk) == nil },
+			Unreadable: func() bool { return e.prober.failed.Load() && e.disk.Hang() == nil },
 		})
 	}
 	e.prober = prober{e: e, suspect: make(chan struct{}, 1)}
-	disk.Watch(cfg.Disk, cfg.DiskDeadline, e.prober.hangChanged)
-	if disk.Hang(cfg.Disk) != nil {
+	cfg.Disk.Watch(cfg.DiskDeadline, e.prober.hangChanged)
+	if cfg.Disk.Hang() != nil {
 		e.prober.hangChanged()
 	}
 	e.readRepairer.reader.Store(e.readRepair)

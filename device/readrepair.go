@@ -54,7 +54,7 @@ func (d repairedDisk) ReadAt(p []byte, off int64) (int, error) {
 
 // ReadAt reads for clients. Unlike Engine.ReadAt, it also reads from replicas if the whole disk has failed or has wrong
 // data. While the disk hangs and no replica has the data, it waits for either.
-func (b backend) ReadAt(p []byte, off int64) error { return b.readWith(b.readForClient, p, off) }
+func (b Backend) ReadAt(p []byte, off int64) error { return b.readWith(b.readForClient, p, off) }
 
 func (e *Engine) readForClient(p []byte, off int64) error {
 	return e.gracePeriod.RetryWhileHanging(func() error {
@@ -73,7 +73,7 @@ func (e *Engine) doubts(pc *extent.Piece) bool {
 
 // ReadForPrimary returns the answer of a secondary to a primary that cannot read a range: its content as it is, and its
 // position. It does not wait for replay. The caller checks that the disk is consistent.
-func ReadForPrimary(e *Engine, off, length int64) ([]byte, error) {
+func (e *Engine) ReadForPrimary(off, length int64) ([]byte, error) {
 	a, err := e.answer(off, length, Idle, Replaying)
 	if err != nil {
 		return nil, err
@@ -84,9 +84,9 @@ func ReadForPrimary(e *Engine, off, length int64) ([]byte, error) {
 // ReadForMember answers any member that wants the content of a range at the position since, which has the form
 // LOG,OFFSET,IDENTITY. A primary answers, too. The answer names the bytes that this node has written after that
 // position. If since is empty, the answer is that of ReadForPrimary.
-func ReadForMember(ctx context.Context, e *Engine, off, length int64, since string) ([]byte, error) {
+func (e *Engine) ReadForMember(ctx context.Context, off, length int64, since string) ([]byte, error) {
 	if since == "" {
-		return ReadForPrimary(e, off, length)
+		return e.ReadForPrimary(off, length)
 	}
 	wanted, err := lineage.ParseLogPoint(since)
 	if err != nil {
@@ -115,7 +115,7 @@ func (e *Engine) answer(off, length int64, modes ...Mode) (a replicaread.Answer,
 		if !e.inMode(modes...) || e.diskWriter.Syncing() {
 			return e.rep.StateErr("read for another member", "this node is primary, or a resync is running")
 		}
-		for pc := range LayoutOf(e).Pieces(off, length) {
+		for pc := range e.Layout().Pieces(off, length) {
 			if pc.Hole {
 				return fmt.Errorf("resource %s: this node has no volume at %d", e.cfg.Resource, pc.Addr)
 			}
@@ -126,7 +126,7 @@ func (e *Engine) answer(off, length int64, modes ...Mode) (a replicaread.Answer,
 		return a, err
 	}
 	a = replicaread.Answer{From: e.contentAt(e.idx.End), Data: make([]byte, length)}
-	if err := ReadOwn(e, a.Data, off); err != nil {
+	if err := e.ReadOwn(a.Data, off); err != nil {
 		return a, err
 	}
 	a.To = e.contentAt(func() logfile.Position {

@@ -9,7 +9,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"mars/device/internal/disk"
 	"mars/internal/storage/extent"
 	"mars/internal/storage/snapshot"
 	"mars/internal/storage/timeline"
@@ -99,12 +98,12 @@ func TestBadSectorInOnlyLog(t *testing.T) {
 		resume := p.a.pauseWriteback()
 		want := p.logOnBoth()
 		p.apart.Store(true)
-		for off := int64(0); off < LogEnd(p.a.e).Offset; off += 512 {
+		for off := int64(0); off < p.a.e.LogEnd().Offset; off += 512 {
 			p.a.medium.spoil(firstLogPath, off)
 		}
 		resume()
 		time.Sleep(time.Minute) // fake time
-		if lost := disk.BadBlocks(p.a.disk).All(); len(lost) > 0 {
+		if lost := p.a.disk.BadBlocks().All(); len(lost) > 0 {
 			t.Errorf("the outage has cost %v", lost)
 		}
 		p.a.medium.recoverAll()
@@ -127,7 +126,7 @@ func TestDamagedRecordBeforeRecoveryWindow(t *testing.T) {
 		must(t, err)
 		resume := p.b.pauseWriteback()
 		want := p.logOnBoth()
-		pointInTime := timeline.PointInTime{At: LogEnd(p.b.e)}
+		pointInTime := timeline.PointInTime{At: p.b.e.LogEnd()}
 		p.logOnBoth()
 		p.b.flipInLog(inFirstRecord)
 		resume()
@@ -146,7 +145,7 @@ func TestDamagedRecordInScan(t *testing.T) {
 		p := newPair(t)
 		p.settle(write(0, 1, pairSize), write(0, 2, pairSize))
 		p.a.medium.spoil(firstLogPath, 200_000)
-		end := LogEnd(p.a.e)
+		end := p.a.e.LogEnd()
 		must(t, p.a.e.reader.Logs.Scan(t.Context(), end.Log, 0, end.Offset, pairSize, func(*logfile.Record) error { return nil }))
 		p.a.wantRepaired(p.b.content())
 	})
@@ -159,7 +158,7 @@ func TestBadSectorBeforeReplay(t *testing.T) {
 		must(t, p.b.e.SetReplay(t.Context(), false))
 		must(t, p.a.e.Submit(ops(write(0, 1, 16384), write(32768, 2, 8192))))
 		must(t, p.a.flush())
-		from, to := LogEnd(p.b.e), LogEnd(p.a.e)
+		from, to := p.b.e.LogEnd(), p.a.e.LogEnd()
 		must(t, p.b.chain.AppendRaw(to.Log, from.Offset, p.a.logBytes(to.Log)[from.Offset:to.Offset]))
 		_, err := p.b.chain.SyncRaw(to.Log)
 		must(t, err)
@@ -182,7 +181,7 @@ func crashBeforeWriteback(t *testing.T) (p *pair, want []byte, known []logfile.P
 	p = newPair(t)
 	p.a.jour.setFail(syscall.EROFS, nil)
 	want = p.logOnBoth()
-	known = knownTo(LogEnd(p.a.e))
+	known = knownTo(p.a.e.LogEnd())
 	p.a.kill()
 	p.a.jour = &memCheckpointer{pos: logfile.Position{Log: known[0].Log}, end: known[0].Offset}
 	return p, want, known

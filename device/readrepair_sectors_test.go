@@ -10,7 +10,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"mars/device/internal/disk"
 	"mars/device/nbd"
 	"mars/internal/format/replicaread"
 	"mars/internal/storage/extent"
@@ -41,7 +40,7 @@ func (p *pair) settle(list ...nbd.Op) {
 	t := p.a.t
 	t.Helper()
 	must(t, p.a.e.Submit(list))
-	for LogEnd(p.b.e) != LogEnd(p.a.e) {
+	for p.b.e.LogEnd() != p.a.e.LogEnd() {
 		p.follow()
 	}
 	must(t, p.a.e.WriteBack(t.Context()))
@@ -74,7 +73,7 @@ func (p *pair) keepSnapshots(w *world) *snapshot.Store {
 
 func (w *world) wantRepaired(want []byte) {
 	w.t.Helper()
-	if n, lost := w.medium.badCount(), disk.BadBlocks(w.disk).All(); n > 0 || len(lost) > 0 {
+	if n, lost := w.medium.badCount(), w.disk.BadBlocks().All(); n > 0 || len(lost) > 0 {
 		w.t.Fatalf("%d sectors are still bad, and %v are lost", n, lost)
 	}
 	must(w.t, diff(w.diskContent(), want))
@@ -85,7 +84,7 @@ func TestBadSectorForEachReader(t *testing.T) {
 	onEachMember(t, func(t *testing.T, p *pair, w *world) {
 		p.keepSnapshots(w)
 		p.settle(write(wornBlock, 1, 4096))
-		want, end := p.a.content(), LogEnd(p.a.e)
+		want, end := p.a.content(), p.a.e.LogEnd()
 		snap, err := w.e.TakeSnapshot(t.Context(), snapshot.Spec{Name: "s"})
 		must(t, err)
 		forSync := func(got []byte, off int64) error {
@@ -95,14 +94,14 @@ func TestBadSectorForEachReader(t *testing.T) {
 		for _, read := range []func([]byte, int64) error{w.e.ReadAt, w.e.Backend().ReadAt, forSync, snap.ReadAt, snap.ReadDirect} {
 			w.medium.spoil(diskPath, wornSector)
 			got := snapshot.AlignedBuffer(pairSize)
-			wantErr(t, ReadOwn(w.e, got, 0), syscall.EIO, "read disk")
+			wantErr(t, w.e.ReadOwn(got, 0), syscall.EIO, "read disk")
 			must(t, read(got, 0))
 			must(t, diff(got, want))
 			synctest.Wait()
 			w.wantRepaired(want)
 		}
-		if LogEnd(p.a.e) != end {
-			t.Errorf("the log has grown from %v to %v", end, LogEnd(p.a.e))
+		if p.a.e.LogEnd() != end {
+			t.Errorf("the log has grown from %v to %v", end, p.a.e.LogEnd())
 		}
 		w.medium.spoil(diskPath, wornSector)
 		p.settle(write(wornBlock, 2, 512)) // saves the old block
@@ -238,7 +237,7 @@ func TestBadSectorWithoutReplica(t *testing.T) {
 
 func (w *world) wantMissing(r extent.Range) {
 	w.t.Helper()
-	if got := disk.BadBlocks(w.disk).All(); !slices.Equal(got, extent.Ranges{r}) {
+	if got := w.disk.BadBlocks().All(); !slices.Equal(got, extent.Ranges{r}) {
 		w.t.Fatalf("lost: %v, want %v", got, r)
 	}
 	wantErr(w.t, w.e.ReadAt(make([]byte, r.Len), r.Off), syscall.EIO, "no replica has the data")

@@ -44,7 +44,7 @@ func newPairOf(t *testing.T, size int64) *pair {
 				c.Lineage.Expect(at.Log, lineage.Link{})
 			}
 			c.Host = host
-			c.Replicas = replicaread.For(partner{p, host, state})
+			c.Replicas = partner{p, host, state}
 			c.IndexLimit = 64
 			c.RetryMax = time.Second
 		}
@@ -93,7 +93,7 @@ func (p partner) Read(ctx context.Context, q replicaread.Request, use func(repli
 	if !q.WantsPresent() {
 		since = q.Since.String()
 	}
-	encoded, err := ReadForMember(ctx, p.other().e, q.Off, q.Len, since)
+	encoded, err := p.other().e.ReadForMember(ctx, q.Off, q.Len, since)
 	if err != nil {
 		return err
 	}
@@ -121,10 +121,10 @@ func (p partner) ReadLog(_ context.Context, log logfile.Name, r extent.Range, us
 
 // follow lets the replica replay the rest of its log, and enter the next one.
 func (p *pair) follow() {
-	t, at := p.a.t, LogEnd(p.b.e)
+	t, at := p.a.t, p.b.e.LogEnd()
 	must(t, p.a.flush())
 	data := p.a.logBytes(at.Log)
-	if end := LogEnd(p.a.e); end.Log == at.Log {
+	if end := p.a.e.LogEnd(); end.Log == at.Log {
 		data = data[:end.Offset]
 	}
 	if int64(len(data)) > at.Offset {
@@ -132,8 +132,8 @@ func (p *pair) follow() {
 		_, err := p.b.chain.SyncRaw(at.Log)
 		must(t, err)
 	}
-	testutil.WaitFor(t, time.Minute, "replay", func() bool { return LogEnd(p.b.e).Offset == int64(len(data)) })
-	if at.Log != LogEnd(p.a.e).Log {
+	testutil.WaitFor(t, time.Minute, "replay", func() bool { return p.b.e.LogEnd().Offset == int64(len(data)) })
+	if at.Log != p.a.e.LogEnd().Log {
 		must(t, p.b.e.NextLog(name(at.Log.Seq+1, "a")))
 	}
 }

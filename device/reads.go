@@ -6,10 +6,8 @@ import (
 	"fmt"
 	"syscall"
 
-	"mars/device/internal/disk"
 	"mars/device/internal/logio"
 	"mars/device/internal/report"
-	"mars/internal/format/position"
 	"mars/internal/storage/badblocks"
 	"mars/internal/storage/extent"
 	"mars/internal/sys/wait"
@@ -25,7 +23,7 @@ func (e *Engine) ReadAt(p []byte, off int64) error { return e.readWith(e.readRep
 
 // ReadOwn reads only this node's data, and so fails at a bad sector. It is for callers that compare the copies of
 // members.
-func ReadOwn(e *Engine, p []byte, off int64) error { return e.readWith(e.readOwn, p, off) }
+func (e *Engine) ReadOwn(p []byte, off int64) error { return e.readWith(e.readOwn, p, off) }
 
 func (e *Engine) readRepaired(p []byte, off int64) error { return e.readFrom(&e.reader, p, off) }
 
@@ -47,7 +45,7 @@ func (e *Engine) readWith(read func([]byte, int64) error, p []byte, off int64) e
 	if err := e.checkRange(off, int64(len(p))); err != nil {
 		return err
 	}
-	lostBefore := disk.BadBlocks(e.disk)
+	lostBefore := e.disk.BadBlocks()
 	if err := read(p, off); err != nil {
 		e.reportFailedRead(extent.Range{Off: off, Len: int64(len(p))}, lostBefore, err)
 		if errors.Is(err, ErrDiskFailed) {
@@ -94,7 +92,7 @@ func (e *Engine) TryReadAt(p []byte, off int64) (done bool, err error) {
 		b := p[pc.Off-off : pc.End()-off]
 		switch {
 		case pc.Log == nil:
-			if pc.End() > disk.TruncatedFrom(e.disk) || e.doubts(&pc) || !e.disk.TryReadAt(b, pc.Off) {
+			if pc.End() > e.disk.TruncatedFrom() || e.doubts(&pc) || !e.disk.TryReadAt(b, pc.Off) {
 				return false, nil
 			}
 		case !pc.HasData():
@@ -162,12 +160,12 @@ func (e *Engine) ReadReplica(ctx context.Context, p []byte, off int64, since log
 			return false, e.rep.StateErr("read as a replica", "engine is "+mode.String())
 		}
 		end := e.idx.End()
-		return e.wb.Repaired() && position.Reached(end, since), nil
+		return e.wb.Repaired() && end.Reached(since), nil
 	})
 	if err != nil {
 		return end, fmt.Errorf("resource %s: replay up to %v: %w", e.cfg.Resource, since, err)
 	}
-	if err := ReadOwn(e, p, off); err != nil {
+	if err := e.ReadOwn(p, off); err != nil {
 		return end, err
 	}
 	return e.idx.End(), nil
@@ -175,16 +173,16 @@ func (e *Engine) ReadReplica(ctx context.Context, p []byte, off int64, since log
 
 // LostFrom is the start of the part that was lost when the disk was truncated; math.MaxInt64: nothing was lost. It is
 // reset when a resync has copied that part.
-func (e *Engine) LostFrom() int64 { return disk.TruncatedFrom(e.disk) }
+func (e *Engine) LostFrom() int64 { return e.disk.TruncatedFrom() }
 
 // checkLost fails if a read of the range would need a lost part of the disk.
 func (e *Engine) checkLost(off, length int64) error {
-	if off+length <= disk.TruncatedFrom(e.disk) {
+	if off+length <= e.disk.TruncatedFrom() {
 		return nil
 	}
 	for _, p := range e.idx.Lookup(nil, off, off+length) {
-		if p.Log == nil && p.End() > disk.TruncatedFrom(e.disk) {
-			return disk.Truncated(e.disk)
+		if p.Log == nil && p.End() > e.disk.TruncatedFrom() {
+			return e.disk.Truncated()
 		}
 	}
 	return nil

@@ -12,21 +12,21 @@ import (
 
 // Recorded returns the number of the first log from which on all writes are tracked in regions, and the same for
 // granules. A number is 0 if that kind of tracking is not in use. Recorded does not block.
-func (b backend) Recorded() (regions, granules int) { return disk.Coverage(b.cfg.Written) }
+func (e *Engine) Recorded() (regions, granules int) { return e.cfg.Written.Coverage() }
 
 // RecordFrom records the writes of the logs from number first on in granules, durably, and all further writes until
 // ForgetGaps. logsUpTo returns these logs of the history, newest first. A log that is gone counts in whole regions.
-func (b backend) RecordFrom(ctx context.Context, first int, logsUpTo func(last logfile.Name) ([]LogPart, error)) error {
-	b.recording.Lock()
-	defer b.recording.Unlock()
-	if b.ctx.Err() != nil {
-		return context.Cause(b.ctx)
+func (e *Engine) RecordFrom(ctx context.Context, first int, logsUpTo func(last logfile.Name) ([]LogPart, error)) error {
+	e.recording.Lock()
+	defer e.recording.Unlock()
+	if e.ctx.Err() != nil {
+		return context.Cause(e.ctx)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(b.ctx, cancel)()
-	return disk.ExtendBitmap(b.cfg.Written, first, func(m *DirtyBitmap, covered int) error {
-		end := b.idx.End() // writeback has not begun with a later record
+	defer context.AfterFunc(e.ctx, cancel)()
+	return e.cfg.Written.ExtendBitmap(first, func(m *DirtyBitmap, covered int) error {
+		end := e.idx.End() // writeback has not begun with a later record
 		logs, err := logsUpTo(end.Log)
 		if err != nil {
 			return err
@@ -40,15 +40,15 @@ func (b backend) RecordFrom(ctx context.Context, first int, logsUpTo func(last l
 				parts = append(parts, LogPart{Name: log.Name, To: log.To})
 			}
 		}
-		applied, _ := b.wb.Position()
-		return scanParts(ctx, b.cfg.Chain, b.cfg.Written, applied.Log.Seq, b.diskWriter.AddBypassed, m, parts)
+		applied, _ := e.wb.Position()
+		return scanParts(ctx, e.cfg.Chain, e.cfg.Written, applied.Log.Seq, e.diskWriter.AddBypassed, m, parts)
 	})
 }
 
 // RecordedBytes returns how many bytes of the disk the logs from number first on may have changed.
-func (b backend) RecordedBytes(first int) (int64, error) {
-	m := NewDirtyBitmap(b.Engine.Size(), b.cfg.FullSync.Fine)
-	if err := disk.AddSince(b.cfg.Written, disk.InLog, first, m); err != nil {
+func (e *Engine) RecordedBytes(first int) (int64, error) {
+	m := NewDirtyBitmap(e.Size(), e.cfg.FullSync.Fine)
+	if err := e.cfg.Written.AddSince(disk.InLog, first, m); err != nil {
 		return 0, err
 	}
 	return m.Bytes(), nil

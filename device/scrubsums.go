@@ -15,9 +15,6 @@ import (
 
 // This file tells the store of scrub checksums about each change of the disk, and lets it check the source of a resync.
 
-// scrubSums returns nil if the engine has none.
-func (e *Engine) scrubSums() *scrubsums.Store { return scrubsums.StoreOf(e.cfg.Agreed) }
-
 // onBranch returns a position with the identity of its log. An empty log has none yet.
 func (e *Engine) onBranch(log logfile.Name, offset int64) lineage.LogPoint {
 	at := lineage.LogPoint{Position: logfile.Position{Log: log, Offset: offset}}
@@ -31,13 +28,13 @@ func (e *Engine) onBranch(log logfile.Name, offset int64) lineage.LogPoint {
 // connectScrubSums lets the checksum store see each position of the disk. It returns the hook that tells it of unlogged
 // writes and then calls next, which may be nil.
 func (e *Engine) connectScrubSums(next disk.Hook) disk.Hook {
-	if e.scrubSums() == nil {
+	if e.cfg.Agreed == nil {
 		return next
 	}
 	e.cfg.Journal = scrubSumsCheckpointer{e.cfg.Journal, e}
 	return func(why disk.Cause, ranges iter.Seq2[int64, int64]) error {
 		if why == disk.ByEmergency || why == disk.ByFullSync {
-			e.scrubSums().WritingUnlogged(ranges)
+			e.cfg.Agreed.WritingUnlogged(ranges)
 		}
 		if next == nil {
 			return nil
@@ -48,8 +45,8 @@ func (e *Engine) connectScrubSums(next disk.Hook) disk.Hook {
 
 // attachScrubSums is called when the parts exist, and before they run.
 func (e *Engine) attachScrubSums(from logfile.Position, dirtyEnd int64) {
-	if l := e.scrubSums(); l != nil {
-		owner := emptymap.OwnerOf(e.cfg.Empty)
+	if l := e.cfg.Agreed; l != nil {
+		owner := e.cfg.Empty
 		l.Attach(scrubSumsDisk{e}, e.onBranch(from.Log, max(from.Offset, dirtyEnd)), owner.Unlogged || owner.Replaced)
 	}
 }
@@ -57,14 +54,14 @@ func (e *Engine) attachScrubSums(from logfile.Position, dirtyEnd int64) {
 // noteIdle saves the times of the image files with the scrub checksums, unless writeback has yet to finish a dirty
 // zone.
 func (e *Engine) noteIdle(offset, dirtyEnd int64) {
-	if l := e.scrubSums(); l != nil && dirtyEnd <= offset {
+	if l := e.cfg.Agreed; l != nil && dirtyEnd <= offset {
 		l.Idle()
 	}
 }
 
 // detachScrubSums is called when nothing writes to the disk. clean: the disk has everything.
 func (e *Engine) detachScrubSums(clean bool) {
-	if l := e.scrubSums(); l != nil {
+	if l := e.cfg.Agreed; l != nil {
 		l.Detach(clean)
 	}
 }
@@ -76,13 +73,13 @@ type scrubSumsCheckpointer struct {
 }
 
 func (j scrubSumsCheckpointer) Dirty(log logfile.Name, min, end int64) error {
-	j.e.scrubSums().Move(j.e.onBranch(log, end))
+	j.e.cfg.Agreed.Move(j.e.onBranch(log, end))
 	return j.Journal.Dirty(log, min, end)
 }
 
 func (j scrubSumsCheckpointer) Checkpoint(log logfile.Name, min, end int64) error {
-	j.e.scrubSums().Move(j.e.onBranch(log, end))
-	j.e.scrubSums().Settle()
+	j.e.cfg.Agreed.Move(j.e.onBranch(log, end))
+	j.e.cfg.Agreed.Settle()
 	j.e.noteIdle(min, end)
 	return j.Journal.Checkpoint(log, min, end)
 }
@@ -91,23 +88,23 @@ func (j scrubSumsCheckpointer) Checkpoint(log logfile.Name, min, end int64) erro
 type scrubSumsDisk struct{ e *Engine }
 
 func (d scrubSumsDisk) Identity() string {
-	return disk.Identity(d.e.disk, emptymap.OwnerOf(d.e.cfg.Empty))
+	return d.e.disk.Identity(d.e.cfg.Empty)
 }
 
 func (d scrubSumsDisk) OfflineFingerprint() (emptymap.OfflineFingerprint, error) {
-	return disk.OfflineFingerprints(d.e.disk)
+	return d.e.disk.OfflineFingerprints()
 }
 
-func (d scrubSumsDisk) Images() ([]scrubsums.ImageTimes, error) { return disk.ImageTimes(d.e.disk) }
+func (d scrubSumsDisk) Images() ([]scrubsums.ImageTimes, error) { return d.e.disk.ImageTimes() }
 
 func (d scrubSumsDisk) FinalImages() ([]scrubsums.ImageTimes, error) {
-	return disk.FinalImageTimes(d.e.disk)
+	return d.e.disk.FinalImageTimes()
 }
 
-func (d scrubSumsDisk) Heads() extent.Ranges { return disk.Heads(LayoutOf(d.e)) }
+func (d scrubSumsDisk) Heads() extent.Ranges { return disk.Heads(d.e.Layout()) }
 
 func (d scrubSumsDisk) HasPresent(r extent.Range) bool {
-	for piece := range LayoutOf(d.e).Pieces(r.Off, r.Len) {
+	for piece := range d.e.Layout().Pieces(r.Off, r.Len) {
 		if piece.Hole {
 			return false
 		}
@@ -125,7 +122,7 @@ func (c presentContent) Extent(off, end int64) (length int64, zero bool, err err
 
 // syncSource returns the device as the resync of another member reads it.
 func (e *Engine) syncSource(ctx context.Context) syncer.Content {
-	checked := e.scrubSums().CheckDevice(ctx, presentContent{e})
+	checked := e.cfg.Agreed.CheckDevice(ctx, presentContent{e})
 	return syncer.Content{
 		ReadAt:        checked.ReadAt,
 		FindBadBlocks: e.findBadBlocks,

@@ -24,7 +24,7 @@ func (e *Engine) TakeSnapshot(ctx context.Context, spec snapshot.Spec) (snap *sn
 			return e.rep.StateErr(op, "a resync is writing to the disk")
 		}
 		// A resync, or a marsd that was killed, may have left writes in the page cache.
-		if err := errors.Join(disk.Truncated(e.disk), e.disk.Flush()); err != nil {
+		if err := errors.Join(e.disk.Truncated(), e.disk.Flush()); err != nil {
 			return err
 		}
 		if snap, err = e.cfg.Snapshots.Take(spec, at, e.Size()); errors.Is(err, snapshot.ErrRepeating) {
@@ -43,7 +43,7 @@ func (e *Engine) attachSnapshots(at snapshot.Zone, next disk.Hook) (disk.Hook, e
 	if store == nil {
 		return next, nil
 	}
-	if err := store.Attach(disk.ForSnapshots(e.disk, &e.readRepairer), at); err != nil {
+	if err := store.Attach(e.disk.ForSnapshots(&e.readRepairer), at); err != nil {
 		return nil, err
 	}
 	e.cfg.Journal = snapshotCheckpointer{e.cfg.Journal, store}
@@ -63,9 +63,6 @@ func (e *Engine) attachSnapshots(at snapshot.Zone, next disk.Hook) (disk.Hook, e
 		return next(why, ranges)
 	}, nil
 }
-
-// SnapshotDisk returns d as the disk of a snapshot store, for the time in which no engine uses it.
-func SnapshotDisk(d *Disk) snapshot.Disk { return disk.ForSnapshots(d, nil) }
 
 // detachSnapshots returns when no snapshot reads the disk.
 func (e *Engine) detachSnapshots() {

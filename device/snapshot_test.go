@@ -10,7 +10,6 @@ import (
 	"sync"
 	"testing"
 
-	"mars/device/internal/disk"
 	"mars/device/nbd"
 	"mars/internal/storage/snapshot"
 	"mars/internal/sys/vfs"
@@ -166,7 +165,7 @@ func TestSnapshotReadsPastTheCache(t *testing.T) {
 	defer d.Close()
 	store := snapshot.Open(snapshot.Config{FS: vfs.OS, StateDir: t.TempDir(), Log: slog.New(slog.DiscardHandler)})
 	defer store.Close()
-	must(t, store.Attach(disk.ForSnapshots(d, nil), snapshot.Zone{}))
+	must(t, store.Attach(d.ForSnapshots(nil), snapshot.Zone{}))
 	snap, err := store.Take(snapshot.Spec{Name: "a"}, logfile.Position{Log: name(1, "a")}, size)
 	must(t, err)
 	cached := snapshotContent(t, snap)

@@ -22,12 +22,5 @@ type Space interface {
 	MinBlock() uint32
 }
 
-// SpaceOf returns an engine as a Space.
-func SpaceOf(e *Engine) Space { return backend{e} }
-
-func (b backend) Layout() volume.Layout  { return LayoutOf(b.Engine) }
-func (b backend) Trims(name string) bool { return CanTrimVolume(b.Engine, name) }
-func (b backend) MinBlock() uint32       { return b.minBlock() }
-
 // LogEnd returns Status.IngestEnd, cheaply enough for each request. It is not before any write whose Submit has returned.
-func LogEnd(e *Engine) logfile.Position { return e.idx.End() }
+func (e *Engine) LogEnd() logfile.Position { return e.idx.End() }

@@ -1,7 +1,6 @@
 package device
 
 import (
-	"mars/device/internal/disk"
 	"mars/device/internal/request"
 	"mars/internal/storage/extent"
 )
@@ -35,7 +34,7 @@ func (e *Engine) firstExtent(off, end int64) (p extent.Piece, state request.Stat
 	p = e.idx.First(off, end)
 	switch {
 	case p.Log == nil:
-		p.Len, state = disk.State(e.disk, off, p.End())
+		p.Len, state = e.disk.State(off, p.End())
 		if state != 0 && e.mayBeTruncated(p.End()) {
 			state = 0
 		}
@@ -49,13 +48,13 @@ func (e *Engine) firstExtent(off, end int64) (p extent.Piece, state request.Stat
 
 // mayBeTruncated reads the size of the disk again, and reports whether a part before end is lost, or could be.
 func (e *Engine) mayBeTruncated(end int64) bool {
-	return disk.Refresh(e.disk) != nil || end > disk.TruncatedFrom(e.disk)
+	return e.disk.Refresh() != nil || end > e.disk.TruncatedFrom()
 }
 
 // HidesHoles returns whether the disk at off shows no holes, and how many bytes up to end are on it. There, Extents and
 // snapshots report the zeroes that the engine remembers, and only a read finds the writes of another program.
-func HidesHoles(e *Engine, off, end int64) (length int64, hides bool) {
-	return disk.HidesHoles(e.disk, off, end)
+func (e *Engine) HidesHoles(off, end int64) (length int64, hides bool) {
+	return e.disk.HidesHoles(off, end)
 }
 
 // intactExtent returns the first extent of a range for another member.
@@ -83,7 +82,7 @@ func (e *Engine) Prefetch(off, length int64) error {
 	for end := off + min(length, maxPrefetch); off < end; {
 		p := e.idx.First(off, end)
 		if p.Log == nil {
-			disk.Prefetch(e.disk, p.Off, p.Len)
+			e.disk.Prefetch(p.Off, p.Len)
 		}
 		off = p.End()
 	}

@@ -186,4 +186,4 @@ func TestPrefetchAndFastZeroes(t *testing.T) {
 	}
 }
 
-var _ nbd.SparseBackend = backend{}
+var _ nbd.SparseBackend = Backend{}

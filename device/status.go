@@ -3,7 +3,6 @@ package device
 import (
 	"time"
 
-	"mars/device/internal/disk"
 	"mars/device/internal/report"
 	"mars/internal/storage/snapshot"
 	"mars/logfile"
@@ -115,7 +114,7 @@ func (e *Engine) Status() Status {
 	s.DiskErr = wb.DiskErr
 	s.JournalErr = wb.CheckpointerErr
 	e.mu.Unlock()
-	if lost := disk.Truncated(e.disk); lost != nil {
+	if lost := e.disk.Truncated(); lost != nil {
 		s.DiskErr = lost
 	}
 	s.DiskFailure = e.diskFailure()

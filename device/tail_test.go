@@ -61,7 +61,7 @@ func newTailPair(tb testing.TB, size, cache int64) *tailPair {
 
 // read fills frame from the log of the primary.
 func (p *tailPair) read(frame []byte, off int64) {
-	if logtail.Of(p.a.logs).Copy(name(1, "a"), frame, off) < len(frame) {
+	if p.a.logs.Tail().Copy(name(1, "a"), frame, off) < len(frame) {
 		_, err := p.a.logs.ReadAt(name(1, "a"), frame, off)
 		must(p.tb, err)
 	}
@@ -70,7 +70,7 @@ func (p *tailPair) read(frame []byte, off int64) {
 // ship gives the secondary the rest of the log.
 func (p *tailPair) ship() {
 	end := p.a.idx.End()
-	intake := logtail.Of(p.b.logs).NewIntake(logtail.IntakeConfig{
+	intake := p.b.logs.Tail().NewIntake(logtail.IntakeConfig{
 		Log:    end.Log,
 		Append: p.b.logs.AppendRaw,
 		Urgent: func(int64) bool { return false },
@@ -127,7 +127,7 @@ func TestTailServesReadsReplayAndWriteback(t *testing.T) {
 			if reads := n.reads.Load(); reads > 0 {
 				t.Errorf("%s has read its logfile %d times", n.cfg.Host, reads)
 			}
-			if held := logtail.Of(n.logs).Held(name(1, "a")); len(held) > 0 {
+			if held := n.logs.Tail().Held(name(1, "a")); len(held) > 0 {
 				t.Errorf("%s keeps %v after writeback", n.cfg.Host, held)
 			}
 		}

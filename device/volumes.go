@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"syscall"
 
-	"mars/device/internal/disk"
 	"mars/internal/format/volume"
 )
 
@@ -14,25 +13,25 @@ import (
 // SetVolumes prepares the disk of the first volume for an engine with further volumes. disks has their disks, as far as
 // there are any. Unless it fails, d owns them from now on.
 func SetVolumes(d *Disk, l volume.Layout, disks map[string]*Disk) error {
-	_, err := disk.Map(d, l, l.Size(), disks) // d has no disk of another volume to close
+	_, err := d.Map(l, l.Size(), disks) // d has no disk of another volume to close
 	return err
 }
 
 // Reshape gives a running engine another layout: volumes are added, grow, or are removed. disks has the disks of volumes
 // that have none yet. Unless it fails, the Disk of the engine owns them from now on. It closes those of removed volumes.
-func Reshape(e *Engine, l volume.Layout, disks map[string]*Disk) error {
+func (e *Engine) Reshape(l volume.Layout, disks map[string]*Disk) error {
 	e.ctl.Lock()
 	defer e.ctl.Unlock()
-	if old := LayoutOf(e); !old.LeadsTo(l) {
+	if old := e.Layout(); !old.LeadsTo(l) {
 		return fmt.Errorf("resource %s: %w: the layout %v cannot follow %v", e.cfg.Resource, syscall.EINVAL, l, old)
 	}
-	err := disk.Refresh(e.disk)
+	err := e.disk.Refresh()
 	if err != nil {
 		return err
 	}
 	var closeUnused func() error
 	e.grow.stopAnd(func(ready int64) {
-		if closeUnused, err = disk.Map(e.disk, l, l.Size(), disks); err == nil {
+		if closeUnused, err = e.disk.Map(l, l.Size(), disks); err == nil {
 			e.setSize(l.Size(), ready)
 		}
 	})
@@ -47,16 +46,16 @@ func Reshape(e *Engine, l volume.Layout, disks map[string]*Disk) error {
 
 // PrepareLayout tells the engine which volumes get the addresses after its end, for Engine.PrepareGrowth. It reports
 // whether l continues the present layout. If l differs from that of the last call, zeroing begins again.
-func PrepareLayout(e *Engine, l volume.Layout) (continues bool) {
-	fits := func() bool { return l.Cut(e.Size()).Same(LayoutOf(e)) }
+func (e *Engine) PrepareLayout(l volume.Layout) (continues bool) {
+	fits := func() bool { return l.Cut(e.Size()).Same(e.Layout()) }
 	continues = fits()
-	if !continues || disk.Layout(e.disk, l.Size()).Same(l) {
+	if !continues || e.disk.Layout(l.Size()).Same(l) {
 		return continues
 	}
 	e.grow.stopAnd(func(int64) {
 		continues = fits() // Reshape may have run meanwhile
 		if continues {
-			_, err := disk.Map(e.disk, l, e.Size(), nil)
+			_, err := e.disk.Map(l, e.Size(), nil)
 			continues = err == nil
 		}
 	})
@@ -66,18 +65,18 @@ func PrepareLayout(e *Engine, l volume.Layout) (continues bool) {
 // AnnounceLayout tells the engine the newest layout of its resource, as Engine.PrepareGrowth does with a size. From the
 // first call on, replay also waits before each layout record until Reshape or Engine.Resize has applied it. It passes
 // records that only enlarge the device up to the size postponed, and then waits at the first write to the new part.
-func AnnounceLayout(e *Engine, l volume.Layout, postponed int64) {
+func (e *Engine) AnnounceLayout(l volume.Layout, postponed int64) {
 	e.grow.mu.Lock()
 	defer e.grow.mu.Unlock()
 	e.replay.AnnounceLayout(l, postponed)
 }
 
-// LayoutOf returns the layout of the volumes of an engine.
-func LayoutOf(e *Engine) volume.Layout { return *e.layout.Load() }
+// Layout returns the layout of the volumes of an engine.
+func (e *Engine) Layout() volume.Layout { return *e.layout.Load() }
 
 // DiskSizes returns the sizes of the disks in bytes when they were last read, by volume. A volume without a disk is
 // missing.
-func DiskSizes(e *Engine) map[string]int64 { return disk.Sizes(e.disk) }
+func (e *Engine) DiskSizes() map[string]int64 { return e.disk.Sizes() }
 
-// CanTrimVolume reports whether to offer TRIM to the clients of a volume: only if its disk gives space back.
-func CanTrimVolume(e *Engine, name string) bool { return disk.CanTrim(e.disk, name) }
+// Trims reports whether to offer TRIM to the clients of a volume: only if its disk gives space back.
+func (e *Engine) Trims(name string) bool { return e.disk.CanTrimVolume(name) }

@@ -34,7 +34,7 @@ func newVolumeWorld(t *testing.T) volumeWorld {
 	}
 	must(t, w.e.StartLogging(first))
 	must(t, os.WriteFile(w.walPath, bytes.Repeat([]byte{'W'}, mib), 0o600))
-	must(t, Reshape(w.e, w.layout, w.openWAL(t)))
+	must(t, w.e.Reshape(w.layout, w.openWAL(t)))
 	return w
 }
 
@@ -45,7 +45,7 @@ func (w volumeWorld) openWAL(t *testing.T) map[string]*Disk {
 }
 
 func (w volumeWorld) backend(name string) *voldev.Backend {
-	return voldev.New(backend{w.e}, name, func() volume.Layout { return LayoutOf(w.e) })
+	return voldev.New(Backend{w.e}, name, func() volume.Layout { return w.e.Layout() })
 }
 
 // Requests across the border of two segments leave the volume between them alone.
@@ -99,18 +99,18 @@ func TestVolumeEnds(t *testing.T) {
 func TestReshape(t *testing.T) {
 	w := newVolumeWorld(t)
 	p := make([]byte, 4096)
-	if err := Reshape(w.e, w.layout.Grow("wal", 2<<20), nil); !errors.Is(err, ErrTooSmall) || !LayoutOf(w.e).Same(w.layout) {
-		t.Errorf("growth beyond the disk: %v, layout %v", err, LayoutOf(w.e))
+	if err := w.e.Reshape(w.layout.Grow("wal", 2<<20), nil); !errors.Is(err, ErrTooSmall) || !w.e.Layout().Same(w.layout) {
+		t.Errorf("growth beyond the disk: %v, layout %v", err, w.e.Layout())
 	}
-	must(t, Reshape(w.e, w.layout.Remove("wal"), nil))
+	must(t, w.e.Reshape(w.layout.Remove("wal"), nil))
 	if err := w.backend("wal").ReadAt(p, 0); err == nil {
 		t.Error("a removed volume can be read")
 	}
 	must(t, w.openWAL(t)["wal"].Close()) // the engine has closed it
-	if err := Reshape(w.e, w.layout, nil); !errors.Is(err, syscall.EINVAL) {
+	if err := w.e.Reshape(w.layout, nil); !errors.Is(err, syscall.EINVAL) {
 		t.Errorf("a hole becomes a volume again: %v", err)
 	}
-	must(t, Reshape(w.e, LayoutOf(w.e).Grow("tmp", 4096), nil))
+	must(t, w.e.Reshape(w.e.Layout().Grow("tmp", 4096), nil))
 	if err := w.backend("tmp").ReadAt(p, 0); !errors.Is(err, syscall.EIO) {
 		t.Errorf("read of a volume without a disk: %v", err)
 	}

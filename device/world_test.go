@@ -162,7 +162,7 @@ func (w *world) config() EngineConfig {
 	}
 	cfg.Written = OpenRegionTracker(w.files(), writtenPath, w.size, testRegion, logfile.Position{Log: at.Log, Offset: end}, nil)
 	cfg.Evidence = OpenEvidence(w.files(), fingerprintPath, at, end)
-	cfg.Empty = emptymap.For(emptymap.Owner{FS: w.files(), Path: emptyPath})
+	cfg.Empty = emptymap.Owner{FS: w.files(), Path: emptyPath}
 	if w.tune != nil {
 		w.tune(&cfg)
 	}
@@ -174,8 +174,8 @@ func (w *world) open() {
 	var err error
 	w.disk, err = OpenDisk(w.files(), diskPath)
 	must(w.t, err)
-	record := badblocks.Config{FS: w.files(), Path: logDir + "/local-a/lost", SetIncomplete: func(bool) error { return nil }, Changed: func() {}}
-	must(w.t, TrackLost(w.disk, badblocks.For(record)))
+	record := badblocks.Config{FS: w.files(), Path: logDir + "/local-a/lost", Changed: func() {}}
+	must(w.t, w.disk.TrackBadBlocks(record))
 	w.chain, err = logfile.OpenChain(w.files(), logDir)
 	must(w.t, err)
 	pos, end := w.jour.get()

@@ -10,43 +10,41 @@ import (
 	"mars/logfile"
 )
 
-// Backend returns the engine as the request layer uses it.
-func (e *Engine) Backend() request.Backend { return backend{e} }
+// Backend is an Engine as its clients use it. It is a Space.
+type Backend struct{ *Engine }
 
-// backend is needed because Backend has a method Sync, and Engine.Sync is a deprecated name of FullSync. It also has
-// the methods that only marsd calls; the interface Controls in cluster/internal/daemon/replica lists them.
-type backend struct{ *Engine }
+// Backend returns the engine for its clients.
+func (e *Engine) Backend() Backend { return Backend{e} }
 
-func (b backend) Sync(done func(error)) { b.Engine.Flush(done) }
+// Sync implements request.Backend.
+func (b Backend) Sync(done func(error)) { b.Engine.Flush(done) }
 
-func (b backend) SyncNow() (done bool, err error) { return b.Engine.FlushNow() }
+// SyncNow implements request.Backend.
+func (b Backend) SyncNow() (done bool, err error) { return b.Engine.FlushNow() }
 
 // SyncWhen syncs like Sync, and also delays the answer until a condition holds; see confirm.Request. The fencing in
 // marsd uses it and the next two methods.
-func (b backend) SyncWhen(allowed func(end logfile.Position) (bool, error), done func(error)) {
+func (b Backend) SyncWhen(allowed func(end logfile.Position) (bool, error), done func(error)) {
 	b.writes.Flush(confirm.Request{Allowed: allowed, Done: done})
 }
 
 // RecheckFlushes is called when the condition of a SyncWhen may have changed.
-func (b backend) RecheckFlushes() { b.confirm.Recheck() }
-
-// LogEnd returns the end of the log; see the function LogEnd.
-func (b backend) LogEnd() logfile.Position { return LogEnd(b.Engine) }
+func (b Backend) RecheckFlushes() { b.confirm.Recheck() }
 
 // LimitLog announces the size at which marsd rotates the log; see logging.Log.SetLimit.
-func (b backend) LimitLog(size int64, reached func()) { b.logging.SetLimit(size, reached) }
+func (e *Engine) LimitLog(size int64, reached func()) { e.logging.SetLimit(size, reached) }
 
 // LogLimit returns the size of LimitLog.
-func (b backend) LogLimit() int64 { return b.logging.Limit() }
+func (e *Engine) LogLimit() int64 { return e.logging.Limit() }
 
 // LimitBacklog slows writers down to the speed of the disk while that lacks more than so many bytes of log; 0: never.
-func (b backend) LimitBacklog(bytes int64) { b.idx.LimitBacklog(bytes) }
+func (e *Engine) LimitBacklog(bytes int64) { e.idx.LimitBacklog(bytes) }
 
 // WaitsForWriteback reports whether LimitBacklog slows writers down.
-func (b backend) WaitsForWriteback() bool { return b.logging.WaitsForDisk() }
+func (e *Engine) WaitsForWriteback() bool { return e.logging.WaitsForDisk() }
 
 // Backlog returns how many bytes of log the disk lacks.
-func (b backend) Backlog() int64 { return b.idx.Backlog() }
+func (e *Engine) Backlog() int64 { return e.idx.Backlog() }
 
 // Submit logs ops in this order. When it returns nil, all are written to the log, with DurabilityAlways also synced,
 // and reads see them. After an error none is acknowledged, and each may or may not have happened.
@@ -55,7 +53,7 @@ func (b backend) Backlog() int64 { return b.idx.Backlog() }
 func (e *Engine) Submit(ops []request.Op) error { return e.writes.Submit(ops) }
 
 // minBlock is the size of the smallest request that clients may send, in bytes.
-func (e *Engine) minBlock() uint32 {
+func (e *Engine) MinBlock() uint32 {
 	if e.cfg.ZeroesAsWrites {
 		return logging.SectorSize
 	}
@@ -89,7 +87,7 @@ func (e *Engine) AbandonConfirm() {
 
 // RefuseConfirm answers with err all FLUSH and FUA requests of a mode that waits for members, also those that are already
 // waiting. nil ends that. It is for a primary whose log no longer continues the history of its resource.
-func RefuseConfirm(e *Engine, err error) { e.confirm.Refuse(err) }
+func (e *Engine) RefuseConfirm(err error) { e.confirm.Refuse(err) }
 
 // Received reports that a member has received this node's logs up to pos. Reports may come late, twice and in any order.
 func (e *Engine) Received(member string, pos logfile.Position) error {

@@ -1,9 +1,6 @@
 // Package e2e runs the real marsd and marsadm with real clients. It mocks nothing, and most of its clients come from other
 // projects.
 //
-// This package is not meant for other programs: use mars/cluster/admin. Its exported names stay, so that programs
-// written for a released version compile.
-//
 // # Features
 //
 // Each feature has a directory with only tests. What they share is below internal; begin with package rig.

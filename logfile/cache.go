@@ -14,7 +14,7 @@ func (c *Chain) LimitCache(b *pagecache.Budget) {
 
 // Tail returns the recent part of the logs, which stays in memory within the budget of LimitCache. The methods of the
 // chain always read the files. Only this module can use the result.
-func (c *Chain) Tail() logtail.Handle { return logtail.NewHandle(c.tail) }
+func (c *Chain) Tail() *logtail.Tail { return c.tail }
 
 // newAccount returns the account of a logfile in the budget.
 func (c *Chain) newAccount(name Name) *pagecache.File {

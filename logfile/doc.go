@@ -7,9 +7,6 @@
 // its tools can read ours and we read theirs. On top, every record that we write
 // is sealed: a CRC-32C over all of it, in bytes that the original ignores.
 //
-// This package is not meant for other programs: use mars/cluster/admin. Its exported names stay, so that programs
-// written for a released version compile.
-//
 // # Guarantees
 //
 // Writer:

@@ -35,7 +35,7 @@ func chainWithTail(t *testing.T, fsys vfs.FS, dir string) *Chain {
 	}
 	t.Cleanup(func() { c.Close() })
 	c.LimitCache(pagecache.New(16 << 20))
-	logtail.Of(c).WantCopies(true)
+	c.Tail().WantCopies(true)
 	return c
 }
 
@@ -48,7 +48,7 @@ func tailData(pieces int) []byte {
 // fetchInto appends data from off on as a subscription does, and returns how much of it is stored then.
 func fetchInto(c *Chain, data []byte, off int64) (stored int64, err error) {
 	stored = off
-	intake := logtail.Of(c).NewIntake(logtail.IntakeConfig{
+	intake := c.Tail().NewIntake(logtail.IntakeConfig{
 		Log:    tailLog,
 		Append: c.AppendRaw,
 		Urgent: func(int64) bool { return false },
@@ -92,11 +92,11 @@ func TestTailForgetsAChangedFile(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			c := chainWithTail(t, nil, t.TempDir())
-			if _, err := fetchInto(c, tailData(1), 0); err != nil || len(logtail.Of(c).Held(tailLog)) == 0 {
+			if _, err := fetchInto(c, tailData(1), 0); err != nil || len(c.Tail().Held(tailLog)) == 0 {
 				t.Fatalf("the piece is not in memory: %v", err)
 			}
-			if err := change(c); err != nil || len(logtail.Of(c).Held(tailLog)) > 0 {
-				t.Errorf("%s: the memory has %v: %v", name, logtail.Of(c).Held(tailLog), err)
+			if err := change(c); err != nil || len(c.Tail().Held(tailLog)) > 0 {
+				t.Errorf("%s: the memory has %v: %v", name, c.Tail().Held(tailLog), err)
 			}
 		})
 	}

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"mars/internal/format/schema/value"
 )
 
 // If a backup is restored into the tree while marsd runs, old values appear with their old times or with new ones. Each
@@ -81,8 +83,8 @@ func isOldHeartbeat(path string, d diskEntry, known Entry) bool {
 	if name != "time" || !strings.HasPrefix(dir, "actual-") || strings.Contains(dir, "/") {
 		return false
 	}
-	was, err := ParseStamp(known.Value)
-	now, derr := ParseStamp(d.value)
+	was, err := value.ParseStamp(known.Value)
+	now, derr := value.ParseStamp(d.value)
 	return err == nil && derr == nil && now < was
 }
 

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"mars/internal/format/schema"
 	"mars/symlinktree/internal/sorted"
 )
 
@@ -18,8 +19,8 @@ func fill(b *testing.B, tr *Tree, resources int) {
 		for k := range 15 {
 			name := fmt.Sprintf("link-number-%d", k)
 			list = append(list,
-				Entry{Path: r.Path(name), Value: "1", Stamp: tr.Clock().Now()}, Entry{Path: r.ActualPath("hostA", name), Value: "1", Stamp: tr.Clock().Now()},
-				Entry{Path: r.ActualPath("hostB", name), Value: "1", Stamp: tr.Clock().Now()}, Entry{Path: r.TodoPath("hostA", name), Value: "1", Stamp: tr.Clock().Now()})
+				Entry{Path: r.Dir() + "/" + name, Value: "1", Stamp: tr.Clock().Now()}, Entry{Path: schema.StatusDir.Of(r, "hostA").Path + "/" + name, Value: "1", Stamp: tr.Clock().Now()},
+				Entry{Path: schema.StatusDir.Of(r, "hostB").Path + "/" + name, Value: "1", Stamp: tr.Clock().Now()}, Entry{Path: schema.TodoDir.Of(r, "hostA").Path + "/" + name, Value: "1", Stamp: tr.Clock().Now()})
 		}
 	}
 	if _, err := tr.Merge("bench", list); err != nil {

@@ -6,6 +6,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"mars/internal/format/schema/value"
 )
 
 func TestStampText(t *testing.T) {
@@ -13,13 +15,13 @@ func TestStampText(t *testing.T) {
 		if s.String() != want {
 			t.Errorf("%d is formatted as %s, want %s", int64(s), s, want)
 		}
-		if back, err := ParseStamp(want); s > 0 && (err != nil || back != s) {
+		if back, err := value.ParseStamp(want); s > 0 && (err != nil || back != s) {
 			t.Errorf("%s is parsed as %d, %v", want, int64(back), err)
 		}
 	}
 	for _, v := range []string{"", "1", "1.", "1.5", ".000000000", "1.0000000000", "01.000000000", "1.00000000x", "-1.000000000", "9223372036.854775808", "99999999999.000000000", "1,000000000"} {
-		if s, err := ParseStamp(v); err == nil {
-			t.Errorf("ParseStamp(%q) = %v, want an error", v, s)
+		if s, err := value.ParseStamp(v); err == nil {
+			t.Errorf("value.ParseStamp(%q) = %v, want an error", v, s)
 		}
 	}
 	for _, tc := range []struct {

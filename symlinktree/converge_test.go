@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"mars/internal/format/schema"
 	"mars/internal/testkit/testutil"
 )
 
@@ -48,7 +49,7 @@ func newWorld(t *testing.T, seed uint64, nodes int, rule func(a, b Entry) bool) 
 
 func (w *world) path() string {
 	r := Resource(fmt.Sprintf("r%d", w.rng.IntN(2)))
-	return []string{r.PrimaryPath(), r.TodoPath("n0", "attach"), r.SizePath(), UUIDPath, IPPath("n1"), ActualPath("n0", "time"), r.LogPath(1, "n0")}[w.rng.IntN(7)]
+	return []string{schema.Primary.Of(r).Path, schema.TodoDir.Of(r, "n0").Path + "/attach", schema.Size.Of(r).Path, schema.UUID.Path, schema.Address.Of("n1").Path, schema.Time.Of("n0").Path, schema.Log.Of(r, 1, "n0").Path}[w.rng.IntN(7)]
 }
 
 // wrote records a write of node i, and checks that it is newer than what that node knew before.
@@ -113,7 +114,7 @@ func (w *world) step() error {
 // tie writes different values with the same timestamp on two nodes.
 func (w *world) tie(i int) {
 	w.ties++
-	path := UserspacePath(fmt.Sprintf("tie-%d", w.ties))
+	path := "userspace/" + fmt.Sprintf("tie-%d", w.ties)
 	for k, value := range []string{"x", "y"} {
 		e := Entry{Path: path, Value: value, Stamp: testNow}
 		if err := w.nodes[(i+k)%len(w.nodes)].tree.SetAt(path, value, e.Stamp); err == nil {

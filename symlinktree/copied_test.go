@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"mars/internal/format/schema"
 )
 
 // copyTree copies a tree like "cp -r": all links get the time of the copy.
@@ -45,7 +47,7 @@ func TestCopiedTree(t *testing.T) {
 	}
 	real.at += Stamp(time.Minute)
 	set(t, mine, "userspace/mine", "1")
-	beat := ActualPath("me", "time")
+	beat := schema.Time.Of("me").Path
 	set(t, mine, beat, mine.Clock().Now().String())
 
 	real.at += Stamp(time.Minute) // this node is down
@@ -97,7 +99,7 @@ func TestSlowHeartbeat(t *testing.T) {
 	if err := tree.WriteHeartbeat(true); err != nil {
 		t.Fatal(err)
 	}
-	if e, ok := tree.Entry(ActualPath("a", "time")); !ok || tree.lastHeartbeat(tree.top.Load()) != 0 {
+	if e, ok := tree.Entry(schema.Time.Of("a").Path); !ok || tree.lastHeartbeat(tree.top.Load()) != 0 {
 		t.Errorf("the heartbeat is %+v, want its stamp as its value", e)
 	}
 }

@@ -6,9 +6,6 @@
 // accepts entries of a peer; Since and the digests show what a peer lacks. The caller transfers them: this package has no
 // network code.
 //
-// This package is not meant for other programs: use mars/cluster/admin. Its exported names stay, so that programs
-// written for a released version compile.
-//
 // # Guarantees
 //
 //   - A reader of the disk sees the old value or the new one, each with its own stamp, and never a missing link (temporary link,

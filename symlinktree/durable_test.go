@@ -3,6 +3,7 @@ package symlinktree
 import (
 	"testing"
 
+	"mars/internal/format/schema"
 	"mars/internal/sys/vfs"
 )
 
@@ -20,7 +21,7 @@ func (s *syncWatch) SyncDir(name string) error {
 // SetDurable publishes a value to readers and peers only after the sync.
 func TestSetDurable(t *testing.T) {
 	var tr *Tree
-	path := Resource("r").ReplayPath("me")
+	path := schema.Replay.Of(Resource("r"), "me").Path
 	seen := ""
 	fs := &syncWatch{FS: vfs.OS, before: func() {}}
 	tr = open(t, t.TempDir(), Options{FS: fs})

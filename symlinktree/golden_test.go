@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"mars/internal/format/schema"
+	"mars/internal/format/schema/value"
 	"mars/internal/sys/vfs"
 )
 
@@ -29,16 +31,16 @@ func readList(t *testing.T, name string) []listed {
 	}
 	var out []listed
 	for line := range strings.SplitSeq(strings.TrimSpace(string(text)), "\n") {
-		left, value, ok := strings.Cut(line, " ->")
+		left, text, ok := strings.Cut(line, " ->")
 		f := strings.Fields(left)
 		if !ok || (len(f) == 1 && strings.HasSuffix(name, ".list")) {
 			t.Fatalf("%s: bad line %q", name, line)
 		}
-		l := listed{kind: "l", path: f[len(f)-1], value: strings.TrimPrefix(value, " "), stamp: untimed}
+		l := listed{kind: "l", path: f[len(f)-1], value: strings.TrimPrefix(text, " "), stamp: untimed}
 		if len(f) == 5 {
 			l.kind = f[0]
 			sec, frac, _ := strings.Cut(f[3], ".")
-			if l.stamp, err = ParseStamp(sec + "." + frac[:9]); err != nil {
+			if l.stamp, err = value.ParseStamp(sec + "." + frac[:9]); err != nil {
 				t.Fatal(err)
 			}
 			if size, _ := strconv.Atoi(f[2]); l.kind == "l" && size != len(l.value) {
@@ -135,13 +137,13 @@ func TestKernelTrees(t *testing.T) {
 // checkChain recomputes every version link that has a predecessor of the same host, or that starts a history. It
 // returns their number.
 func checkChain(t *testing.T, links map[string]string) (n int) {
-	for path, value := range links {
+	for path, text := range links {
 		dir, name := splitPath(path)
-		num, host, ok := NumberedOf(name, "version")
+		num, host, ok := value.NumberedOf(name, "version")
 		if !ok {
 			continue
 		}
-		v, err := ParseVersion(value)
+		v, err := value.ParseVersion(text)
 		if err != nil {
 			t.Error(err)
 			continue
@@ -149,7 +151,7 @@ func checkChain(t *testing.T, links map[string]string) (n int) {
 		if v.Digest == ZeroDigest {
 			continue
 		}
-		prev := links[dir+"/"+strings.TrimPrefix(Resource("x").VersionPath(num-1, host), Resource("x").Dir()+"/")]
+		prev := links[dir+"/"+strings.TrimPrefix(schema.Version.Of(Resource("x"), num-1, host).Path, Resource("x").Dir()+"/")]
 		if want := NewVersion(v.Seq, v.Origin, v.Pos, prev); v != want {
 			t.Errorf("%s: the original has computed %s, this package %s", path, v, want)
 		}

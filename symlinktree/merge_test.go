@@ -8,12 +8,14 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"mars/internal/format/schema"
 )
 
 // Merge takes an entry if its timestamp is newer, or equal with a larger value.
 func TestMergeRules(t *testing.T) {
 	const at = testNow
-	p := Resource("r").PrimaryPath()
+	p := schema.Primary.Of(Resource("r")).Path
 	for _, tc := range []struct {
 		name  string
 		have  *Entry
@@ -141,7 +143,7 @@ func TestMergeDeletesLogs(t *testing.T) {
 	real := &fakeReal{at: testNow}
 	tr := open(t, root, Options{Clock: NewClock(real.now)})
 	set(t, tr, "resource-r/size", "1")
-	p := Resource("r").LogPath(3, "a-b")
+	p := schema.Log.Of(Resource("r"), 3, "a-b").Path
 	os.WriteFile(root+"/"+p, []byte("log"), 0o600)
 	future := (testNow + Stamp(time.Hour)).Time()
 	os.Chtimes(root+"/"+p, future, future)
@@ -163,7 +165,7 @@ func TestPurgedTombstonesAreNotMerged(t *testing.T) {
 	root := t.TempDir()
 	tr := open(t, root, Options{Clock: NewClock((&fakeReal{at: testNow}).now)})
 	set(t, tr, "resource-r/size", "1")
-	link, log, deep := "resource-r/data-h", Resource("r").LogPath(1, "h"), "resource-r/todo-h/attach"
+	link, log, deep := "resource-r/data-h", schema.Log.Of(Resource("r"), 1, "h").Path, "resource-r/todo-h/attach"
 	old := []Entry{{Path: link, Value: Deleted, Stamp: testNow}, {Path: log, Value: Deleted, Stamp: testNow}, {Path: deep, Value: Deleted, Stamp: testNow}}
 	merge := func(want int, list ...Entry) {
 		t.Helper()
@@ -198,9 +200,9 @@ func TestMergeHeartbeatLast(t *testing.T) {
 	fs := &spyFS{}
 	tr := open(t, t.TempDir(), Options{FS: fs})
 	at := tr.Clock().Now()
-	list := []Entry{{Path: ActualPath("p", "time"), Value: at.String(), Stamp: at}, {Path: ActualPath("p", "alive"), Value: "1", Stamp: at}}
+	list := []Entry{{Path: schema.Time.Of("p").Path, Value: at.String(), Stamp: at}, {Path: schema.HostStatusDir.Of("p").Path + "/alive", Value: "1", Stamp: at}}
 	for i := range 2 * mergeChunk {
-		list = append(list, Entry{Path: Resource("r").VersionPath(i, "p"), Value: "x", Stamp: at})
+		list = append(list, Entry{Path: schema.Version.Of(Resource("r"), i, "p").Path, Value: "x", Stamp: at})
 	}
 	changed, err := tr.Merge("p", list)
 	if err != nil || len(changed) != len(list) {

@@ -5,6 +5,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"mars/internal/format/schema"
+	"mars/internal/format/schema/value"
 )
 
 func TestValidName(t *testing.T) {
@@ -23,10 +26,10 @@ func TestValidName(t *testing.T) {
 func TestValidPath(t *testing.T) {
 	r := Resource("r-1")
 	for _, p := range []string{
-		UUIDPath, IPPath("h"), ActualPath("h", "time"), DefaultsPath("k"), HostDefaultsPath("h", "sync-limit"), TodoGlobalPath("x"),
-		UserspacePath("x"), LocalPath("h", "trigger"), CachePath("h", "invalid"), ProbePath("h", "got-p"), r.SizePath(), r.DataPath("a-b"),
-		r.VersionPath(1, "h"), r.LogPath(1, "h"), r.TodoPath("h", "attach"), r.ActualPath("h", "is-primary"), r.LocalPath("h", "connection-x"),
-		r.LastPrimaryPath(), r.SystemdStatusPath("start", "h"), r.DefaultsPath("x"), r.HostDefaultsPath("h", "x"), r.Path("anything else"),
+		schema.UUID.Path, schema.Address.Of("h").Path, schema.Time.Of("h").Path, "defaults/k", schema.HostDefaultsDir.Of("h").Path + "/sync-limit", "todo-global/x",
+		"userspace/x", schema.LocalDir.Of("h").Path + "/trigger", "cache-h" + "/invalid", schema.ProbeDir.Of("h").Path + "/got-p", schema.Size.Of(r).Path, schema.Disk.Of(r, "a-b").Path,
+		schema.Version.Of(r, 1, "h").Path, schema.Log.Of(r, 1, "h").Path, schema.TodoDir.Of(r, "h").Path + "/attach", schema.StatusDir.Of(r, "h").Path + "/is-primary", schema.MemberLocalDir.Of(r, "h").Path + "/connection-x",
+		schema.LastPrimary.Of(r).Path, schema.UnitStatus.Of(r, "start", "h").Path, schema.ResourceDefault.Of(r, "x").Path, schema.MemberDefault.Of(r, "h", "x").Path, r.Dir() + "/anything else",
 		"backups-12/x",
 	} {
 		if err := ValidPath(p); err != nil {
@@ -75,8 +78,8 @@ func TestExactHostFields(t *testing.T) {
 		{"data--b", "data", "", false},
 		{"data-none", "data", "", false},
 	} {
-		if host, ok := HostOf(tc.name, tc.prefix); host != tc.host || ok != tc.ok {
-			t.Errorf("HostOf(%q, %q) = %q, %v", tc.name, tc.prefix, host, ok)
+		if host, ok := value.HostOf(tc.name, tc.prefix); host != tc.host || ok != tc.ok {
+			t.Errorf("value.HostOf(%q, %q) = %q, %v", tc.name, tc.prefix, host, ok)
 		}
 	}
 	for _, tc := range []struct {
@@ -92,8 +95,8 @@ func TestExactHostFields(t *testing.T) {
 		{"log-000000007-", "log", 0, "", false},
 		{"log-0000000x7-b", "log", 0, "", false},
 	} {
-		if n, host, ok := NumberedOf(tc.name, tc.prefix); n != tc.n || host != tc.host || ok != tc.ok {
-			t.Errorf("NumberedOf(%q, %q) = %d, %q, %v", tc.name, tc.prefix, n, host, ok)
+		if n, host, ok := value.NumberedOf(tc.name, tc.prefix); n != tc.n || host != tc.host || ok != tc.ok {
+			t.Errorf("value.NumberedOf(%q, %q) = %d, %q, %v", tc.name, tc.prefix, n, host, ok)
 		}
 	}
 }
@@ -101,9 +104,9 @@ func TestExactHostFields(t *testing.T) {
 func TestHelpersReadExactFields(t *testing.T) {
 	tr := open(t, t.TempDir(), Options{})
 	r, q := Resource("r"), Resource("q")
-	set(t, tr, IPPath("b"), "10.0.0.2", IPPath("a-b"), "10.0.0.1", "ips/ip-bad.name", "x", "ips/other", "y",
-		r.DataPath("a-b"), "/dev/x", r.DataPath("c"), "/dev/x", r.DevicePath("a-b"), "r", r.DevicePath("g-b"), "r", q.SizePath(), "1")
-	if err := tr.Delete(r.DataPath("c")); err != nil {
+	set(t, tr, schema.Address.Of("b").Path, "10.0.0.2", schema.Address.Of("a-b").Path, "10.0.0.1", "ips/ip-bad.name", "x", "ips/other", "y",
+		schema.Disk.Of(r, "a-b").Path, "/dev/x", schema.Disk.Of(r, "c").Path, "/dev/x", schema.Device.Of(r, "a-b").Path, "r", schema.Device.Of(r, "g-b").Path, "r", schema.Size.Of(q).Path, "1")
+	if err := tr.Delete(schema.Disk.Of(r, "c").Path); err != nil {
 		t.Fatal(err)
 	}
 	if got := Hosts(tr); !slices.Equal(got, []string{"a-b", "b"}) {

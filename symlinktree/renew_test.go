@@ -3,6 +3,8 @@ package symlinktree
 import (
 	"os"
 	"testing"
+
+	"mars/internal/format/schema"
 )
 
 // Renew updates the time of a link on the disk, which neither this node nor its peers treat as a change. In merges the
@@ -11,7 +13,7 @@ func TestRenew(t *testing.T) {
 	root := t.TempDir()
 	real := &fakeReal{testNow}
 	tr := open(t, root, Options{Clock: NewClock(real.now)})
-	path, gone := Resource("r0").ActualPath("me", "is-primary"), Resource("r0").ActualPath("me", "gone")
+	path, gone := schema.StatusDir.Of(Resource("r0"), "me").Path+"/is-primary", schema.StatusDir.Of(Resource("r0"), "me").Path+"/gone"
 	set(t, tr, path, "0", gone, Deleted)
 	before, _ := tr.Entry(path)
 	seq, digest := tr.Seq(), tr.RootDigest()

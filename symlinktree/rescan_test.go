@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"mars/internal/format/schema"
 	"mars/internal/sys/vfs"
 )
 
@@ -331,7 +332,7 @@ func TestRootGone(t *testing.T) {
 	base := t.TempDir()
 	root := base + "/mars"
 	tr := open(t, root, Options{Create: true})
-	set(t, tr, UUIDPath, "u", "ips/ip-h", "10.0.0.1")
+	set(t, tr, schema.UUID.Path, "u", "ips/ip-h", "10.0.0.1")
 	before := memory(tr)
 	if err := os.Rename(root, base+"/away"); err != nil {
 		t.Fatal(err)
@@ -340,7 +341,7 @@ func TestRootGone(t *testing.T) {
 		t.Helper()
 		_, rerr := tr.Rescan()
 		_, merr := tr.Merge("p", []Entry{{Path: "ips/ip-p", Value: "10.0.0.2", Stamp: tr.Clock().Now()}})
-		for i, err := range []error{tr.Set(UUIDPath, "v"), tr.Delete("ips/ip-h"), rerr, merr} {
+		for i, err := range []error{tr.Set(schema.UUID.Path, "v"), tr.Delete("ips/ip-h"), rerr, merr} {
 			if !errors.Is(err, ErrRootGone) {
 				t.Errorf("root %s, operation %d: %v, want ErrRootGone", what, i, err)
 			}
@@ -357,7 +358,7 @@ func TestRootGone(t *testing.T) {
 	}
 	os.Remove(root)
 	os.Rename(base+"/away", root)
-	set(t, tr, UUIDPath, "v")
+	set(t, tr, schema.UUID.Path, "v")
 	agree(t, tr)
 }
 

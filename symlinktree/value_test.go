@@ -4,6 +4,9 @@ import (
 	"errors"
 	"strings"
 	"testing"
+
+	"mars/internal/format/schema"
+	"mars/internal/format/schema/value"
 )
 
 // The digests of version links equal those of md5sum.
@@ -27,7 +30,7 @@ func TestVersionVectors(t *testing.T) {
 		if got := tc.got.String(); got != tc.want {
 			t.Errorf("%s:\n got %s\nwant %s", tc.name, got, tc.want)
 		}
-		back, err := ParseVersion(tc.got.String())
+		back, err := value.ParseVersion(tc.got.String())
 		if err != nil || back != tc.got {
 			t.Errorf("%s: the result is parsed as %+v, %v", tc.name, back, err)
 		}
@@ -35,7 +38,7 @@ func TestVersionVectors(t *testing.T) {
 	if NewVersion(2, "hostA", 8192, v1) == NewVersion(2, "hostA", 8192, "") {
 		t.Error("different histories have equal versions")
 	}
-	v, _ := ParseVersion(v2)
+	v, _ := value.ParseVersion(v2)
 	p, ok := v.Predecessor()
 	if !ok || p.Seq != 1 || p.Pos != 4096 || p.Head()+":" != v1 {
 		t.Errorf("predecessor %+v, %v; want log 1 at 4096", p, ok)
@@ -57,10 +60,10 @@ func TestParseVersionBad(t *testing.T) {
 		d + ",log-000000002-h,0:x", d + ",log-000000002-h,0:" + d + ",log-000000001-h,0:", d + ",log-000000001-h,0,1:",
 		Deleted,
 	} {
-		if v, err := ParseVersion(s); err == nil {
-			t.Errorf("ParseVersion(%q) = %+v", s, v)
+		if v, err := value.ParseVersion(s); err == nil {
+			t.Errorf("value.ParseVersion(%q) = %+v", s, v)
 		} else if !errors.Is(err, ErrValue) && !errors.Is(err, ErrName) {
-			t.Errorf("ParseVersion(%q): untyped error %v", s, err)
+			t.Errorf("value.ParseVersion(%q): untyped error %v", s, err)
 		}
 	}
 }
@@ -75,9 +78,9 @@ func TestReplay(t *testing.T) {
 		{"log-1234567890-x,1,2", Replay{Seq: 1234567890, Origin: "x", Min: 1, Len: 2}},
 		{"log-000000001-h,9223372036854775807,0", Replay{Seq: 1, Origin: "h", Min: 1<<63 - 1, Len: 0}},
 	} {
-		got, err := ParseReplay(tc.s)
+		got, err := value.ParseReplay(tc.s)
 		if err != nil || got != tc.want || got.String() != tc.s {
-			t.Errorf("ParseReplay(%q) = %+v (%s), %v", tc.s, got, got, err)
+			t.Errorf("value.ParseReplay(%q) = %+v (%s), %v", tc.s, got, got, err)
 		}
 	}
 	for _, s := range []string{
@@ -85,8 +88,8 @@ func TestReplay(t *testing.T) {
 		"log-000000001-h,-1,0", "log-000000001-h,0,-1", "log-000000001-h,00,0", "log-000000001-h,9223372036854775807,1",
 		"log-000000001-none,0,0", "log-000000001-h,0,0\n", " log-000000001-h,0,0", "xlog-000000001-h,0,0", Deleted, NoHost,
 	} {
-		if r, err := ParseReplay(s); err == nil {
-			t.Errorf("ParseReplay(%q) = %+v", s, r)
+		if r, err := value.ParseReplay(s); err == nil {
+			t.Errorf("value.ParseReplay(%q) = %+v", s, r)
 		}
 	}
 	order := []Replay{{Seq: 1, Origin: "z", Min: 0, Len: 9}, {Seq: 1, Origin: "a", Min: 9, Len: 0}, {Seq: 2, Origin: "a", Min: 0, Len: 0}, {Seq: 10, Origin: "a", Min: 0, Len: 0}}
@@ -115,26 +118,26 @@ func TestSmallValues(t *testing.T) {
 		got  func() (string, error)
 		want string
 	}{
-		{"features", false, func() (string, error) { v, err := ParseFeatures("4,5,0x031f0000"); return v.String(), err }, "4,5,0x031f0000"},
-		{"old features", false, func() (string, error) { v, err := ParseFeatures("3"); return v.String(), err }, "3,0,0x00000000"},
-		{"bad features", true, func() (string, error) { _, err := ParseFeatures("4,5,6,7"); return "", err }, ""},
-		{"bad mask", true, func() (string, error) { _, err := ParseFeatures("4,5,31"); return "", err }, ""},
-		{"mask", false, func() (string, error) { v, err := ParseMask("0x00100000"); return FormatMask(v), err }, "0x00100000"},
-		{"wide mask", true, func() (string, error) { _, err := ParseMask("0x100000000"); return "", err }, ""},
-		{"replay code", false, func() (string, error) { v, err := ParseReplayCode("-85,10003,0x0a"); return v.String(), err }, "-85,10003,0x0a"},
-		{"replay code of 2", false, func() (string, error) { v, err := ParseReplayCode("-85,10003"); return v.String(), err }, "-85,10003"},
-		{"replay code of 1", false, func() (string, error) { v, err := ParseReplayCode("1"); return v.String(), err }, "1"},
-		{"replay code of 4", true, func() (string, error) { _, err := ParseReplayCode("1,2,0x00,4"); return "", err }, ""},
-		{"replay code byte", true, func() (string, error) { _, err := ParseReplayCode("1,2,0x100"); return "", err }, ""},
-		{"message OK", false, func() (string, error) { v, err := ParseMessage("OK"); return v.String(), err }, "OK"},
+		{"features", false, func() (string, error) { v, err := value.ParseFeatures("4,5,0x031f0000"); return v.String(), err }, "4,5,0x031f0000"},
+		{"old features", false, func() (string, error) { v, err := value.ParseFeatures("3"); return v.String(), err }, "3,0,0x00000000"},
+		{"bad features", true, func() (string, error) { _, err := value.ParseFeatures("4,5,6,7"); return "", err }, ""},
+		{"bad mask", true, func() (string, error) { _, err := value.ParseFeatures("4,5,31"); return "", err }, ""},
+		{"mask", false, func() (string, error) { v, err := value.ParseMask("0x00100000"); return value.FormatMask(v), err }, "0x00100000"},
+		{"wide mask", true, func() (string, error) { _, err := value.ParseMask("0x100000000"); return "", err }, ""},
+		{"replay code", false, func() (string, error) { v, err := value.ParseReplayCode("-85,10003,0x0a"); return v.String(), err }, "-85,10003,0x0a"},
+		{"replay code of 2", false, func() (string, error) { v, err := value.ParseReplayCode("-85,10003"); return v.String(), err }, "-85,10003"},
+		{"replay code of 1", false, func() (string, error) { v, err := value.ParseReplayCode("1"); return v.String(), err }, "1"},
+		{"replay code of 4", true, func() (string, error) { _, err := value.ParseReplayCode("1,2,0x00,4"); return "", err }, ""},
+		{"replay code byte", true, func() (string, error) { _, err := value.ParseReplayCode("1,2,0x100"); return "", err }, ""},
+		{"message OK", false, func() (string, error) { v, err := value.ParseMessage("OK"); return v.String(), err }, "OK"},
 		{"message", false, func() (string, error) {
-			v, err := ParseMessage("1795417112.305895585 1795417112.305895586 log missing, waiting")
+			v, err := value.ParseMessage("1795417112.305895585 1795417112.305895586 log missing, waiting")
 			return v.String(), err
 		}, "1795417112.305895585 1795417112.305895586 log missing, waiting"},
-		{"message without text", true, func() (string, error) { _, err := ParseMessage("1.000000000 1.000000000 "); return "", err }, ""},
-		{"message without stamps", true, func() (string, error) { _, err := ParseMessage("all is bad"); return "", err }, ""},
-		{"verify", false, func() (string, error) { v, err := ParseVerifyStatus("15789,595"); return v.String(), err }, "15789,595"},
-		{"bad verify", true, func() (string, error) { _, err := ParseVerifyStatus("15789"); return "", err }, ""},
+		{"message without text", true, func() (string, error) { _, err := value.ParseMessage("1.000000000 1.000000000 "); return "", err }, ""},
+		{"message without stamps", true, func() (string, error) { _, err := value.ParseMessage("all is bad"); return "", err }, ""},
+		{"verify", false, func() (string, error) { v, err := value.ParseVerifyStatus("15789,595"); return v.String(), err }, "15789,595"},
+		{"bad verify", true, func() (string, error) { _, err := value.ParseVerifyStatus("15789"); return "", err }, ""},
 		{"address", false, func() (string, error) { return ParseAddr("10.0.0.1", 7777) }, "10.0.0.1:7777"},
 		{"address, port", false, func() (string, error) { return ParseAddr("127.0.0.3:9000", 7777) }, "127.0.0.3:9000"},
 		{"IPv6", false, func() (string, error) { return ParseAddr("fd00::1", 7777) }, "[fd00::1]:7777"},
@@ -154,11 +157,11 @@ func TestSmallValues(t *testing.T) {
 		}
 	}
 	for v, want := range map[string]int64{"": 0, "1": 1, "000000002": 2, "100001 -- set by hand": 100001, "x1": 0, "-5": -5, "99999999999999999999": 0, "-": 0} {
-		if got := LeadingInt(v); got != want {
-			t.Errorf("LeadingInt(%q) = %d, want %d", v, got, want)
+		if got := value.LeadingInt(v); got != want {
+			t.Errorf("value.LeadingInt(%q) = %d, want %d", v, got, want)
 		}
 	}
-	if Switch("") || Switch("0") || !Switch("1") || !Switch("2x") || Switch("on") {
+	if value.Switch("") || value.Switch("0") || !value.Switch("1") || !value.Switch("2x") || value.Switch("on") {
 		t.Error("Switch must be true exactly for values that begin with a number other than 0")
 	}
 }
@@ -166,9 +169,9 @@ func TestSmallValues(t *testing.T) {
 func TestCheckValue(t *testing.T) {
 	r := Resource("r")
 	good := map[string]string{
-		r.PrimaryPath(): NoHost, r.VersionPath(2, "a-b"): NewVersion(2, "c", 0, "").String(), r.DevicePath("h"): NoHost,
-		r.TodoPath("h", SwitchEmergencyLimit): "100", UUIDPath: AnyUUID, DefaultsPath("enabled-log-compressions"): "0x03000000",
-		"whatever": "anything / at all", r.ReplayPath("h"): Deleted,
+		schema.Primary.Of(r).Path: NoHost, schema.Version.Of(r, 2, "a-b").Path: NewVersion(2, "c", 0, "").String(), schema.Device.Of(r, "h").Path: NoHost,
+		schema.TodoDir.Of(r, "h").Path + "/emergency-limit": "100", schema.UUID.Path: AnyUUID, "defaults/enabled-log-compressions": "0x03000000",
+		"whatever": "anything / at all", schema.Replay.Of(r, "h").Path: Deleted,
 	}
 	for path, v := range good {
 		if err := CheckValue(path, v); err != nil {
@@ -176,9 +179,9 @@ func TestCheckValue(t *testing.T) {
 		}
 	}
 	bad := map[string]string{
-		r.PrimaryPath(): "none", r.VersionPath(3, "a"): NewVersion(2, "c", 0, "").String(), r.DevicePath("h"): "/dev/x", r.SizePath(): "64M",
-		r.TodoPath("h", SwitchEmergencyLimit): "101", r.TodoPath("h", SwitchAttach): "on", UUIDPath: "x", r.ActualPath("h", "is-primary"): "yes",
-		HostDefaultsPath("h", "sync-limit"): "many", ActualPath("h", "time"): "now", IPPath("h"): "host", r.ReplayPath("h"): "log-1-h,0,0", r.SyncFromPath("h"): "a.b", r.Path("../x"): "1",
+		schema.Primary.Of(r).Path: "none", schema.Version.Of(r, 3, "a").Path: NewVersion(2, "c", 0, "").String(), schema.Device.Of(r, "h").Path: "/dev/x", schema.Size.Of(r).Path: "64M",
+		schema.TodoDir.Of(r, "h").Path + "/emergency-limit": "101", schema.TodoDir.Of(r, "h").Path + "/attach": "on", schema.UUID.Path: "x", schema.StatusDir.Of(r, "h").Path + "/is-primary": "yes",
+		schema.HostDefaultsDir.Of("h").Path + "/sync-limit": "many", schema.Time.Of("h").Path: "now", schema.Address.Of("h").Path: "host", schema.Replay.Of(r, "h").Path: "log-1-h,0,0", schema.SyncFrom.Of(r, "h").Path: "a.b", r.Dir() + "/../x": "1",
 	}
 	for path, v := range bad {
 		if err := CheckValue(path, v); err == nil {
@@ -192,7 +195,7 @@ func FuzzParseReplay(f *testing.F) {
 		f.Add(s)
 	}
 	f.Fuzz(func(t *testing.T, s string) {
-		r, err := ParseReplay(s)
+		r, err := value.ParseReplay(s)
 		if err != nil {
 			return
 		}
@@ -211,7 +214,7 @@ func FuzzParseVersion(f *testing.F) {
 		f.Add(s)
 	}
 	f.Fuzz(func(t *testing.T, s string) {
-		v, err := ParseVersion(s)
+		v, err := value.ParseVersion(s)
 		if err != nil {
 			return
 		}
@@ -224,7 +227,7 @@ func FuzzParseVersion(f *testing.F) {
 		// The link of the next version can be parsed as well.
 		next := NewVersion(v.Seq+1, v.Origin, 0, s)
 		if v.Seq < 1<<31-2 {
-			if back, err := ParseVersion(next.String()); err != nil || back != next {
+			if back, err := value.ParseVersion(next.String()); err != nil || back != next {
 				t.Fatalf("successor %q: %+v, %v", next, back, err)
 			}
 		}
@@ -233,11 +236,11 @@ func FuzzParseVersion(f *testing.F) {
 
 func TestFaked(t *testing.T) {
 	for v, want := range map[string]Faked{"": {All: false, Grown: -1}, Deleted: {All: false, Grown: -1}, "1": {All: true, Grown: -1}, "grown,50": {All: false, Grown: 50}, "1,grown,50": {All: true, Grown: 50}, "grown,x": {All: true, Grown: -1}, "grown,-5": {All: true, Grown: -1}} {
-		got := ParseFaked(v)
+		got := value.ParseFaked(v)
 		if got != want {
 			t.Errorf("%q: %+v, want %+v", v, got, want)
 		}
-		if again := ParseFaked(got.String()); want != (Faked{All: false, Grown: -1}) && again != want {
+		if again := value.ParseFaked(got.String()); want != (Faked{All: false, Grown: -1}) && again != want {
 			t.Errorf("%q: %q is %+v, want %+v", v, got, again, want)
 		}
 	}

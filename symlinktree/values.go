@@ -34,7 +34,6 @@ const (
 // Limits and defaults of values.
 const (
 	MaxSyncMembers   = value.MaxSyncMembers
-	MaxSyncPatience  = value.MaxSyncTimeout
 	DefaultBlockSize = 512 // logical block size of a resource whose backing disk is a file
 )
 

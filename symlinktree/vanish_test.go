@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"mars/internal/format/schema"
 	"mars/internal/testkit/testutil"
 )
 
@@ -18,7 +19,7 @@ type vanishRig struct {
 
 func newVanishRig(t *testing.T) *vanishRig {
 	r := &vanishRig{Tree: open(t, t.TempDir(), Options{}), t: t}
-	set(t, r.Tree, UUIDPath, "u", "ips/ip-h", "10.0.0.1", "ips/ip-me", "10.0.0.2", "resource-r/size", "1", "resource-r/primary", "h",
+	set(t, r.Tree, schema.UUID.Path, "u", "ips/ip-h", "10.0.0.1", "ips/ip-me", "10.0.0.2", "resource-r/size", "1", "resource-r/primary", "h",
 		"resource-r/todo-h/attach", "1", "userspace/note", "x")
 	return r
 }
@@ -58,10 +59,10 @@ func TestMissingLinks(t *testing.T) {
 		quiet bool                       // peers get no changes
 	}{
 		{"a single one", map[time.Duration][]string{0: {"userspace/note"}}, "userspace/note", false},
-		{"the name of the cluster", map[time.Duration][]string{0: {UUIDPath}}, "", true},
+		{"the name of the cluster", map[time.Duration][]string{0: {schema.UUID.Path}}, "", true},
 		{"an address", map[time.Duration][]string{0: {"ips/ip-me"}}, "", true},
 		{"several at once", map[time.Duration][]string{0: {"userspace/note", "resource-r/primary"}}, "", true},
-		{"all", map[time.Duration][]string{0: {UUIDPath, "ips/ip-h", "ips/ip-me", "resource-r/size", "resource-r/primary", "resource-r/todo-h/attach", "userspace/note"}}, "", true},
+		{"all", map[time.Duration][]string{0: {schema.UUID.Path, "ips/ip-h", "ips/ip-me", "resource-r/size", "resource-r/primary", "resource-r/todo-h/attach", "userspace/note"}}, "", true},
 		{"a job that begins slowly", map[time.Duration][]string{0: {"resource-r/size"}, 3 * time.Second: {"resource-r/primary", "userspace/note"}}, "", false},
 		{"a job that ends slowly", map[time.Duration][]string{0: {"resource-r/size", "resource-r/primary"}, 3 * time.Second: {"userspace/note"}}, "", true},
 		{"one after the other", map[time.Duration][]string{0: {"userspace/note"}, 3 * time.Second: {"resource-r/todo-h/attach"}}, "resource-r/todo-h/attach userspace/note", false},

@@ -15,6 +15,7 @@ import (
 
 	"github.com/fsnotify/fsnotify"
 
+	"mars/internal/format/schema"
 	"mars/internal/testkit/testutil"
 )
 
@@ -312,24 +313,24 @@ func TestWatchOtherProcess(t *testing.T) {
 		cmd := open(t, root, Options{Passive: true})
 		p := fmt.Sprintf("resource-r%d/todo-h/attach", i%3)
 		v := fmt.Sprint(i)
-		set(t, cmd, p, v, LocalPath("me", "trigger"), v)
-		testutil.WaitFor(t, testutil.Timeout, "the daemon knows", func() bool { return is(daemon, p, v)() && is(daemon, LocalPath("me", "trigger"), v)() })
+		set(t, cmd, p, v, schema.LocalDir.Of("me").Path+"/trigger", v)
+		testutil.WaitFor(t, testutil.Timeout, "the daemon knows", func() bool { return is(daemon, p, v)() && is(daemon, schema.LocalDir.Of("me").Path+"/trigger", v)() })
 		select {
 		case <-cue:
 		case <-time.After(2 * time.Second):
 			t.Fatal("Subscribe reported no change")
 		}
-		if err := daemon.Unlink(LocalPath("me", "trigger")); err != nil {
+		if err := daemon.Unlink(schema.LocalDir.Of("me").Path + "/trigger"); err != nil {
 			t.Fatal(err)
 		}
 		testutil.WaitFor(t, testutil.Timeout, "the command knows", func() bool {
 			cmd.Rescan("local-me")
-			_, ok := cmd.Get(LocalPath("me", "trigger"))
+			_, ok := cmd.Get(schema.LocalDir.Of("me").Path + "/trigger")
 			return !ok
 		})
 	}
 	agree(t, daemon)
-	if _, err := os.Lstat(root + "/" + LocalPath("me", "trigger")); !errors.Is(err, fs.ErrNotExist) {
+	if _, err := os.Lstat(root + "/" + schema.LocalDir.Of("me").Path + "/trigger"); !errors.Is(err, fs.ErrNotExist) {
 		t.Error("the deleted request exists on the disk")
 	}
 }

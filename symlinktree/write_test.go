@@ -10,14 +10,16 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"mars/internal/format/schema"
 )
 
 func TestSetAndRead(t *testing.T) {
 	root := t.TempDir()
 	tr := open(t, root, Options{})
 	r := Resource("r")
-	set(t, tr, UUIDPath, "u", r.SizePath(), "4096", r.TodoPath("h", "attach"), "1", r.TodoPath("h", "sync"), "0")
-	if v, ok := tr.Get(r.SizePath()); v != "4096" || !ok {
+	set(t, tr, schema.UUID.Path, "u", schema.Size.Of(r).Path, "4096", schema.TodoDir.Of(r, "h").Path+"/attach", "1", schema.TodoDir.Of(r, "h").Path+"/sync", "0")
+	if v, ok := tr.Get(schema.Size.Of(r).Path); v != "4096" || !ok {
 		t.Errorf("size %q, %v; want 4096", v, ok)
 	}
 	if _, ok := tr.Get("resource-x/size"); ok {
@@ -41,21 +43,21 @@ func TestSetAndRead(t *testing.T) {
 	agree(t, tr)
 
 	// Set with an equal value has no effect. Touch gives the link a new timestamp.
-	before, _ := tr.Entry(r.SizePath())
+	before, _ := tr.Entry(schema.Size.Of(r).Path)
 	seq := tr.Seq()
-	set(t, tr, r.SizePath(), "4096")
-	if after, _ := tr.Entry(r.SizePath()); after != before || tr.Seq() != seq {
+	set(t, tr, schema.Size.Of(r).Path, "4096")
+	if after, _ := tr.Entry(schema.Size.Of(r).Path); after != before || tr.Seq() != seq {
 		t.Errorf("Set with an equal value has changed %v to %v", before, after)
 	}
-	if err := tr.Touch(r.SizePath(), "4096"); err != nil {
+	if err := tr.Touch(schema.Size.Of(r).Path, "4096"); err != nil {
 		t.Fatal(err)
 	}
-	if after, _ := tr.Entry(r.SizePath()); after.Stamp <= before.Stamp || after.Value != "4096" || tr.Seq() == seq {
+	if after, _ := tr.Entry(schema.Size.Of(r).Path); after.Stamp <= before.Stamp || after.Value != "4096" || tr.Seq() == seq {
 		t.Errorf("Touch has changed %v to %v, want a newer timestamp", before, after)
 	}
 
 	// Delete creates a tombstone, also for a link that did not exist.
-	for _, p := range []string{r.SizePath(), r.DataPath("gone")} {
+	for _, p := range []string{schema.Size.Of(r).Path, schema.Disk.Of(r, "gone").Path} {
 		if err := tr.Delete(p); err != nil {
 			t.Fatal(err)
 		}
@@ -127,7 +129,7 @@ func TestSetRefuses(t *testing.T) {
 func TestSetAt(t *testing.T) {
 	real := &fakeReal{at: testNow}
 	tr := open(t, t.TempDir(), Options{Clock: NewClock(real.now)})
-	p := Resource("r").PrimaryPath()
+	p := schema.Primary.Of(Resource("r")).Path
 	const sec = Stamp(time.Second)
 	for i, tc := range []struct {
 		value string
@@ -167,7 +169,7 @@ func TestSetAt(t *testing.T) {
 func TestReplace(t *testing.T) {
 	dir := t.TempDir()
 	tr, other := open(t, dir, Options{}), open(t, dir, Options{Passive: true})
-	p := Resource("r").SyncStatusPath("me")
+	p := schema.SyncStatus.Of(Resource("r"), "me").Path
 	now, err := tr.Replace(Entry{Path: p}, "1")
 	if err != nil {
 		t.Fatal(err)
@@ -212,7 +214,7 @@ func TestSetChecksTheDisk(t *testing.T) {
 	root := t.TempDir()
 	real := &fakeReal{at: testNow}
 	tr := open(t, root, Options{Clock: NewClock(real.now)})
-	p := Resource("r").PrimaryPath()
+	p := schema.Primary.Of(Resource("r")).Path
 	set(t, tr, p, "a")
 
 	// The tree in memory has a, the disk b: setting a must write.
@@ -398,7 +400,7 @@ func TestOpen(t *testing.T) {
 func TestUnlinkAndRemoveTemp(t *testing.T) {
 	root := t.TempDir()
 	tr := open(t, root, Options{})
-	p := LocalPath("me", "trigger")
+	p := schema.LocalDir.Of("me").Path + "/trigger"
 	set(t, tr, p, "1")
 	if err := tr.Unlink(p); err != nil {
 		t.Fatal(err)
@@ -542,7 +544,7 @@ func watchStamps(t *testing.T, root string, paths []string, stop chan struct{}) 
 func TestOverrule(t *testing.T) {
 	dir := t.TempDir()
 	tr, other := open(t, dir, Options{}), open(t, dir, Options{Passive: true})
-	path := Resource("r").SyncStatusPath("me")
+	path := schema.SyncStatus.Of(Resource("r"), "me").Path
 	rejected := Entry{Path: path, Value: "1", Stamp: tr.Clock().Now() + Stamp(time.Hour)}
 	if err := errors.Join(other.Set(path, "3"), tr.Overrule(rejected)); err != nil {
 		t.Fatal(err)
@@ -551,7 +553,7 @@ func TestOverrule(t *testing.T) {
 	if kept.Value != "3" || kept.Stamp <= rejected.Stamp {
 		t.Errorf("the link is %v, want the value 3 with a stamp after %v", kept, rejected.Stamp)
 	}
-	missing := Entry{Path: Resource("r").SizePath(), Value: "1", Stamp: rejected.Stamp}
+	missing := Entry{Path: schema.Size.Of(Resource("r")).Path, Value: "1", Stamp: rejected.Stamp}
 	seq := tr.Seq()
 	if err := errors.Join(tr.Overrule(rejected), tr.Overrule(missing)); err != nil || tr.Seq() != seq {
 		t.Errorf("a newer and a missing link: %d changes, error %v; want none", tr.Seq()-seq, err)
@@ -568,7 +570,7 @@ func TestTouchHere(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	path := ActualPath("a", "time")
+	path := schema.Time.Of("a").Path
 	if err := tr.Touch(path, "1.000000000"); err != nil {
 		t.Fatal(err)
 	}

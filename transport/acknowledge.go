@@ -21,8 +21,6 @@ const (
 	frequentReports = time.Second
 	// reopenPause is the time between the end of a standing connection and the next one.
 	reopenPause = time.Second
-	// unsupportedPause replaces reopenPause for an older peer, which may be upgraded.
-	unsupportedPause = time.Minute
 	// maxReportLine is the limit for one line, in bytes.
 	maxReportLine = 1024
 )
@@ -103,7 +101,8 @@ func (p *Peer) background(run func()) {
 func (p *Peer) keepReportConn(resource string, r *reporter) {
 	conn := &reportConn{ended: make(chan struct{})}
 	defer close(conn.ended)
-	err := p.upgrade(p.ctx, toReports, resource, p.cfg.RequestTimeout, func(open io.ReadWriteCloser) error {
+	// Without the connection, each report is a request, which tells its own error.
+	_ = p.upgrade(p.ctx, toReports, resource, p.cfg.RequestTimeout, func(open io.ReadWriteCloser) error {
 		conn.upgradedConn = open.(upgradedConn)
 		conn.raw.readTimeout.Store(0) // the server sends nothing
 		if err := conn.SetReadDeadline(time.Time{}); err != nil {
@@ -113,11 +112,7 @@ func (p *Peer) keepReportConn(resource string, r *reporter) {
 		_, err := conn.Read(make([]byte, 1))
 		return err
 	})
-	if errors.Is(err, errors.ErrUnsupported) {
-		r.closed(unsupportedPause)
-		return
-	}
-	r.closed(reopenPause)
+	r.closed()
 }
 
 // closeReportConns ends the standing connections, so that their last reports are repeated.
@@ -166,12 +161,12 @@ func (r *reporter) opened(conn *reportConn) {
 	r.conn = conn
 }
 
-func (r *reporter) closed(pause time.Duration) {
+func (r *reporter) closed() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.conn = nil
 	r.busy = false
-	r.notBefore = time.Now().Add(pause)
+	r.notBefore = time.Now().Add(reopenPause)
 }
 
 // reportConn is the sending side of a standing connection.

@@ -2,9 +2,6 @@
 // subscriptions, bulk reads for a resync (Server, Peer), and gossip (Gossip). It moves bytes and takes no decisions.
 // The formats are in docs/internals/WIRE-PROTOCOL.md, the reasons in DESIGN.md beside this file.
 //
-// This package is not meant for other programs: use mars/cluster/admin. Its exported names stay, so that programs
-// written for a released version compile.
-//
 // # Guarantees
 //
 //   - Admission: without the cluster secret no gossip message is accepted, and no connection reaches a Handler unless the Gate

@@ -62,7 +62,7 @@ const (
 )
 
 // roomOnPath, as the durable length in a frame of a resync or another bulk copy, tells the client that the path has
-// spare bandwidth, so that more concurrent requests would carry more. Clients before version 0.6 ignore that field. A
+// spare bandwidth, so that more concurrent requests would carry more. A
 // reply says so at most once for roomInterval bytes.
 const (
 	roomOnPath   = 1

@@ -72,8 +72,7 @@ func (w pieceWriter) Write(p []byte) (int, error) {
 	}
 }
 
-// Past writes to w what the peer answers to a query about the recovery window of a resource. The error is
-// errors.ErrUnsupported if the version of the peer has no point-in-time recovery.
+// Past writes to w what the peer answers to a query about the recovery window of a resource.
 func (p *Peer) Past(ctx context.Context, resource string, query url.Values, w io.Writer) error {
 	q := request{method: "GET", path: "/v1/past/", query: query}
 	_, err := p.frames(ctx, Error{Op: "read the recovery window", Resource: resource}, q, func(fr *frameReader) (Position, error) {

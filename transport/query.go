@@ -13,7 +13,7 @@ import (
 // errors.ErrUnsupported.
 type queryAnswerer interface {
 	// AnswerQuery appends the answer to a query. The position is as for ReadRange.
-	AnswerQuery(ctx context.Context, peer, resource string, q syncquery.Valid, dst []byte) ([]byte, Position, error)
+	AnswerQuery(ctx context.Context, peer, resource string, q syncquery.Query, dst []byte) ([]byte, Position, error)
 }
 
 // maxQueryBody holds syncquery.MaxRanges ranges with the largest numbers, in bytes.
@@ -28,8 +28,7 @@ func (c *call) query() error {
 	if err := c.body(maxQueryBody, &q); err != nil {
 		return err
 	}
-	valid, err := syncquery.Check(q)
-	if err != nil {
+	if err := q.Check(); err != nil {
 		return fmt.Errorf("%w: %w", ErrRefused, err)
 	}
 	h, ok := c.s.h.(queryAnswerer)
@@ -43,14 +42,13 @@ func (c *call) query() error {
 		dst = (*buf)[:0]
 	}
 	return c.bulk(0, func(ctx context.Context) ([]byte, Position, error) {
-		return h.AnswerQuery(ctx, c.peer, resource, valid, dst)
+		return h.AnswerQuery(ctx, c.peer, resource, q, dst)
 	})
 }
 
 // Query asks about the peer's device, and passes each part of the answer to take when it arrives. The position is that
-// of ReadRange. The error is errors.ErrUnsupported if the version of the peer knows no queries.
-func (p *Peer) Query(ctx context.Context, resource string, valid syncquery.Valid, take func([]byte)) (Position, error) {
-	q := syncquery.Of(valid)
+// of ReadRange.
+func (p *Peer) Query(ctx context.Context, resource string, q syncquery.Query, take func([]byte)) (Position, error) {
 	e := Error{Op: "query " + string(q.Kind), Resource: resource, Offset: q.Ranges[0].Off}
 	room := syncquery.MaxAnswer
 	return p.frames(ctx, e, request{method: "POST", path: "/v1/query/", query: url.Values{}, body: q}, func(fr *frameReader) (Position, error) {

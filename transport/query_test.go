@@ -15,19 +15,18 @@ import (
 	"mars/internal/sys/window"
 )
 
-func (h *fakeHandler) AnswerQuery(_ context.Context, _, _ string, q syncquery.Valid, dst []byte) ([]byte, Position, error) {
-	for _, r := range syncquery.Of(q).Ranges {
+func (h *fakeHandler) AnswerQuery(_ context.Context, _, _ string, q syncquery.Query, dst []byte) ([]byte, Position, error) {
+	for _, r := range q.Ranges {
 		dst = append(dst, h.device[r.Off:r.End()]...)
 	}
 	return dst, h.end, nil
 }
 
-func checked(t *testing.T, q syncquery.Query) syncquery.Valid {
-	valid, err := syncquery.Check(q)
-	if err != nil {
+func checked(t *testing.T, q syncquery.Query) syncquery.Query {
+	if err := q.Check(); err != nil {
 		t.Error(err)
 	}
-	return valid
+	return q
 }
 
 // The largest query gets its answer. The server refuses a malformed one, and the client an answer that is too long.

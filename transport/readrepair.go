@@ -36,14 +36,8 @@ func (c *call) readRepair() error {
 	})
 }
 
-// ReadForPrimary returns the answer of a secondary to a read of up to 1 MiB that the disk of this node cannot answer. The
-// error is errors.ErrUnsupported if the version of the peer does not know the request.
-func (p *Peer) ReadForPrimary(ctx context.Context, resource string, off, length int64) (answer []byte, err error) {
-	return p.ReadForMember(ctx, resource, off, length, "")
-}
-
 // ReadForMember reads a range from a peer for any member that wants the content at the position since, which has the
-// form LOG,OFFSET,IDENTITY. A peer of version 0.5 ignores since.
+// form LOG,OFFSET,IDENTITY.
 func (p *Peer) ReadForMember(ctx context.Context, resource string, off, length int64, since string) (answer []byte, err error) {
 	q := url.Values{"offset": {strconv.FormatInt(off, 10)}, "length": {strconv.FormatInt(length, 10)}}
 	if since != "" {

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// Stripes are used instead of a bundle if one node is older than version 0.6, or the server cannot measure the network
+// Stripes are used instead of a bundle if the server cannot measure the network
 // path. A subscription that starts far behind then uses several connections. They take turns: each carries every n-th
 // stripe of the file, in order, and the reader reads a stripe from each in turn. Data that arrives early waits in the
 // receive buffer of its connection, whose size TCP limits, so no data is reordered in memory.

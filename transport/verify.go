@@ -48,7 +48,7 @@ func (c *call) digestFile() error {
 
 // DigestFile returns a reader of the digest file that the peer has for a resource and token. The reader requests the
 // file in pieces until ctx ends, holds no connection between them, and can go on after an error. The error is
-// fs.ErrNotExist if the peer has no such file, and errors.ErrUnsupported if its version cannot scrub.
+// fs.ErrNotExist if the peer has no such file.
 func (p *Peer) DigestFile(ctx context.Context, resource, token string) (io.Reader, error) {
 	r := &digestFileReader{ctx: ctx, peer: p, resource: resource, token: token}
 	var err error

@@ -10,9 +10,6 @@
 // of 40 lines, so each test here is also one of a start without both. Some tests let systemd
 // take over (systemd_test.go), to run what users install.
 //
-// This package is not meant for other programs: use mars/cluster/admin. Its exported names stay, so that programs
-// written for a released version compile.
-//
 // # Guarantees
 //
 //   - A panic, an oops or a hung task of the kernel, and a machine that ends without

@@ -4,9 +4,6 @@
 // Time is the clock of package time. In a bubble of testing/synctest that clock is virtual, so ten minutes of a disk
 // pass in seconds and every figure is repeatable.
 //
-// This package is not meant for other programs: use mars/cluster/admin. Its exported names stay, so that programs
-// written for a released version compile.
-//
 // # Guarantees
 //
 //   - The disk serves one request at a time. That takes a seek proportional to the square root of the distance, the wait for

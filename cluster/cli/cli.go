@@ -1,7 +1,4 @@
 // Package cli gives the programs in cmd the command line of marsadm, and the commands that marsd runs by itself.
-//
-// This package is not meant for other programs: use mars/cluster/admin. Its exported names stay, so that programs
-// written for a released version compile.
 package cli
 
 import (

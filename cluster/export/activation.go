@@ -10,7 +10,7 @@ import (
 
 // markForUdev creates or removes the marker file beside the socket. The file tells the udev rules not to activate
 // volume groups and RAIDs on the block device, so it has to exist before the block device does.
-func (d *frontend) markForUdev(socket string) {
+func (d *Device) markForUdev(socket string) {
 	d.udevMarker = filepath.Join(filepath.Dir(socket), "."+d.name+".guest")
 	if !schema.Activation.Of(d.res).Is(d.tree, false) {
 		d.unmarkForUdev()
@@ -19,7 +19,7 @@ func (d *frontend) markForUdev(socket string) {
 	}
 }
 
-func (d *frontend) unmarkForUdev() {
+func (d *Device) unmarkForUdev() {
 	if d.udevMarker != "" {
 		_ = os.Remove(d.udevMarker) // the next block device of this name decides again
 		d.udevMarker = ""

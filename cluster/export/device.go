@@ -1,8 +1,5 @@
 // Package export makes a resource usable by applications. It serves an NBD export on a socket, and creates a kernel or
 // FUSE block device on top of that export. It also keeps both alive across a restart or reload of marsd.
-//
-// This package is not meant for other programs: use mars/cluster/admin. Its exported names stay, so that programs
-// written for a released version compile.
 package export
 
 import (
@@ -53,10 +50,10 @@ type Config struct {
 	RetryMin, RetryMax time.Duration // pauses between attempts to remove a leftover device
 }
 
-// frontend manages the export and the block device of one resource, from their creation to their removal or their
+// Device manages the export and the block device of one resource, from their creation to their removal or their
 // handover to the next marsd. Only the run goroutine of the resource, or the transition that runs beside it, may call
 // its methods, unless they say otherwise.
-type frontend struct {
+type Device struct {
 	r    replica
 	tree schema.Getter
 	own  ownLinks
@@ -68,15 +65,14 @@ type frontend struct {
 	name   string // of the export and of the block device
 
 	cfg        Config
-	current    exported    // nil: there is none
-	dead       DeadDevices // of cfg.Fuse, or nil
+	current    Exported // nil: there is none
 	leftover   leftover
 	leftToNext bool   // the block device was left to the next marsd
 	udevMarker string // the file of markForUdev; "": there is none
 	reserved   string // see Reserve
 	retry      local.Backoff
 
-	published atomic.Pointer[exported] // current, as last published
+	published atomic.Pointer[Exported] // current, as last published
 	canLeave  atomic.Bool              // the block device can be left to the next marsd
 	users     struct {
 		mu   sync.Mutex
@@ -85,12 +81,11 @@ type frontend struct {
 }
 
 // Open creates the export, and the block device if there is to be one.
-func (d *frontend) Open() error {
-	opened, err := d.cfg.Open(d.r.Engine())
+func (d *Device) Open() error {
+	x, err := d.cfg.Open(d.r.Engine())
 	if err != nil {
 		return err
 	}
-	x := newSocketExport(opened, d.log)
 	x.Reserve(d.reserved) // before resume: new clients can wait on an inherited socket
 	d.current = d.attach(x, d.resume(x), d.wantsReadOnly())
 	d.leftover = leftover{index: -1}
@@ -100,13 +95,13 @@ func (d *frontend) Open() error {
 }
 
 // Exists reports whether there is a device, including one that an earlier marsd has left.
-func (d *frontend) Exists() bool { return d.current != nil || d.hasLeftover() }
+func (d *Device) Exists() bool { return d.current != nil || d.hasLeftover() }
 
 // Exported reports whether this marsd serves a device.
-func (d *frontend) Exported() bool { return d.current != nil }
+func (d *Device) Exported() bool { return d.current != nil }
 
 // InFlight returns the number of requests that are not answered yet.
-func (d *frontend) InFlight() int {
+func (d *Device) InFlight() int {
 	if d.current == nil {
 		return 0
 	}
@@ -114,7 +109,7 @@ func (d *frontend) InFlight() int {
 }
 
 // OldestRequest returns the age of the oldest request that is not answered yet; 0 if there is none.
-func (d *frontend) OldestRequest() time.Duration {
+func (d *Device) OldestRequest() time.Duration {
 	if d.current == nil {
 		return 0
 	}
@@ -122,12 +117,12 @@ func (d *frontend) OldestRequest() time.Duration {
 }
 
 // Outlives reports whether there is a device that can be left to the next marsd. It can be called from any goroutine.
-func (d *frontend) Outlives() bool {
+func (d *Device) Outlives() bool {
 	return d.canLeave.Load() || (d.cfg.HandOver() && d.Published() != nil)
 }
 
 // Facts sets the facts about the device.
-func (d *frontend) Facts(to *planning.Facts) {
+func (d *Device) Facts(to *planning.Facts) {
 	d.closeWaiting()
 	to.Held = d.hasLeftover() && d.retry.Reason() == ""
 	if to.Held {
@@ -139,7 +134,7 @@ func (d *frontend) Facts(to *planning.Facts) {
 }
 
 // Attaching reports whether the first attempt to create a block device still runs.
-func (d *frontend) Attaching() bool {
+func (d *Device) Attaching() bool {
 	b := d.block()
 	if b == nil || b.adopted {
 		return false
@@ -149,25 +144,25 @@ func (d *frontend) Attaching() bool {
 }
 
 // block returns the export with its block device; nil if there is none.
-func (d *frontend) block() *blockExport {
+func (d *Device) block() *blockExport {
 	b, _ := d.current.(*blockExport)
 	return b
 }
 
 // attach creates a block device for an export, or adopts the one that an earlier marsd has left.
-func (d *frontend) attach(x *socketExport, parts []nbd.Handed, readOnly bool) exported {
+func (d *Device) attach(x Exported, parts []nbd.Handed, readOnly bool) Exported {
 	maker := d.maker()
 	if slices.ContainsFunc(parts, func(h nbd.Handed) bool { return h.Kind == handover.Fuse }) {
 		maker = d.cfg.Fuse // it may be in use; it is removed later if it is not wanted
 	}
-	if x.conns == nil || maker == nil {
+	if maker == nil {
 		CloseInherited(parts)
 		return x
 	}
 	d.markForUdev(x.Path())
 	space := d.cfg.Space
 	if space == nil {
-		space = device.SpaceOf(d.r.Engine())
+		space = d.r.Engine().Backend()
 	}
 	v, _ := space.Layout().Find(d.volume)
 	disk := growth.Disk(d.tree, d.res, d.node, v).Path
@@ -176,17 +171,17 @@ func (d *frontend) attach(x *socketExport, parts []nbd.Handed, readOnly bool) ex
 		d.saveDeviceIndex(-1)
 	}
 	dev := maker.Attach(kernel.Spec{
-		Socket: x.Path(), Resource: d.name, Size: v.Size, Index: d.leftover.index, Serve: x.conns.Join,
+		Socket: x.Path(), Resource: d.name, Size: v.Size, Index: d.leftover.index, Serve: x.Join,
 		Oldest: x.OldestRequest, Changed: d.r.Wake, ReadOnly: readOnly,
 		BlockSize: blockSize, NoTrim: !space.Trims(d.volume), Head: func(p []byte) error {
 			return space.ReadAt(p, v.Start)
 		}, Disk: disk,
 		Inherited: parts, Down: d.cfg.Down, Taken: d.saveDeviceIndex, Requests: x.Requests(),
 	})
-	b := newBlockExport(x, dev, d.log)
-	b.adopted, b.wantedBlockSize = adopted, blockSize
-	b.readOnly = readOnly
-	b.firstSize = sizeAtAttach(dev, v.Size)
+	b := &blockExport{
+		Exported: x, dev: dev, adopted: adopted, readOnly: readOnly,
+		wantedBlockSize: blockSize, firstSize: sizeAtAttach(dev, v.Size),
+	}
 	b.volumeSize.Store(v.Size)
 	if b.adopted {
 		b.dev.Refresh() // clients that have had the device open all the time are known at once
@@ -196,7 +191,7 @@ func (d *frontend) attach(x *socketExport, parts []nbd.Handed, readOnly bool) ex
 }
 
 // maker returns what creates the block device of the resource; nil if it needs none.
-func (d *frontend) maker() BlockMaker {
+func (d *Device) maker() BlockMaker {
 	switch {
 	case d.cfg.Block != nil:
 		return d.cfg.Block
@@ -208,18 +203,18 @@ func (d *frontend) maker() BlockMaker {
 
 // WantsFuse reports whether marsadm attach-fuse or a service has requested a device and this node can create one. It can
 // be called from any goroutine.
-func (d *frontend) WantsFuse() bool {
+func (d *Device) WantsFuse() bool {
 	return d.cfg.Block == nil && d.cfg.Fuse != nil && d.fuseRequested()
 }
 
-func (d *frontend) allowsServices() bool { return schema.Allowance.Of(d.node).Exists(d.tree) }
+func (d *Device) allowsServices() bool { return schema.Allowance.Of(d.node).Exists(d.tree) }
 
-func (d *frontend) fuseRequested() bool {
+func (d *Device) fuseRequested() bool {
 	forService := d.allowsServices() && len(service.Wanted(d.tree, d.res).Volumes) > 0
 	return forService || schema.AttachFuse.Of(d.res, d.node).Get(d.tree)
 }
 
-func (d *frontend) blockState() owned.BlockState {
+func (d *Device) blockState() owned.BlockState {
 	b := d.block()
 	if b == nil {
 		return owned.BlockState{}
@@ -232,33 +227,24 @@ func (d *frontend) blockState() owned.BlockState {
 }
 
 // isOutgrown reports whether a file system has to grow on a device of FUSE, which keeps its first size.
-func (d *frontend) isOutgrown(b *blockExport) bool {
+func (d *Device) isOutgrown(b *blockExport) bool {
 	isTooSmall := !b.dev.Outlives() && b.volumeSize.Load() > b.firstSize
 	return isTooSmall && d.allowsServices() && service.FilesystemLink(d.res, d.volume).Exists(d.tree)
 }
 
 // needsReplacement reports whether an unused device of FUSE is too small, or a reload has found the NBD driver.
-func (d *frontend) needsReplacement(b *blockExport) bool {
+func (d *Device) needsReplacement(b *blockExport) bool {
 	return (d.cfg.Block != nil || d.isOutgrown(b)) && b.dev.State().Users.Count() == 0
 }
 
-// SteerFuse applies marsadm attach-fuse and detach-fuse while the resource is exported. Detaching takes time, so it is
-// returned as a function; otherwise the result is nil.
-func (d *frontend) SteerFuse() (detach func(context.Context) (apply func(), err error)) {
-	attach, detach := d.FuseSteps()
-	if attach != nil {
-		attach()
-	}
-	return detach
-}
-
-// FuseSteps returns the step of SteerFuse that is due, and changes nothing. At least one result is nil.
-func (d *frontend) FuseSteps() (attach func(), detach func(context.Context) (apply func(), err error)) {
+// FuseSteps returns the step that marsadm attach-fuse or detach-fuse needs while the resource is exported. It changes
+// nothing, and at least one result is nil.
+func (d *Device) FuseSteps() (attach func(), detach func(context.Context) (apply func(), err error)) {
 	b := d.block()
 	switch {
 	case d.cfg.Fuse == nil || d.current == nil || d.cfg.Ends():
 	case b == nil:
-		if x := d.export(); x.conns != nil && d.maker() != nil {
+		if x := d.export(); d.maker() != nil {
 			return func() { d.current = d.attach(x, nil, d.wantsReadOnly()) }, nil
 		}
 	case b.dev.Outlives():
@@ -271,14 +257,14 @@ func (d *frontend) FuseSteps() (attach func(), detach func(context.Context) (app
 			} else if err != nil {
 				d.log.Warn("cannot remove the block device completely", logkey.Err, err)
 			}
-			return func() { d.current = b.socketExport }, nil
+			return func() { d.current = b.Exported }, nil
 		}
 	}
 	return nil, nil
 }
 
 // Resize enlarges the block device to the size of its volume.
-func (d *frontend) Resize(size int64) {
+func (d *Device) Resize(size int64) {
 	if b := d.block(); b != nil {
 		b.volumeSize.Store(size)
 		b.dev.Resize(size)
@@ -286,7 +272,7 @@ func (d *frontend) Resize(size int64) {
 }
 
 // Reserve refuses new clients with a reason; "" admits them again. Connected clients keep the device.
-func (d *frontend) Reserve(reason string) {
+func (d *Device) Reserve(reason string) {
 	d.reserved = reason
 	if d.current != nil {
 		d.current.Reserve(reason)
@@ -305,7 +291,7 @@ func closeExport(x Exported) error {
 
 // Close closes the device. Closed has to follow in the run goroutine. used reports that a process has opened the block
 // device meanwhile, so that it stays.
-func (d *frontend) Close() (used bool, err error) {
+func (d *Device) Close() (used bool, err error) {
 	if d.current == nil {
 		return false, nil
 	}
@@ -323,19 +309,12 @@ func (d *frontend) Close() (used bool, err error) {
 
 // Claim proves that the device has no user right now, not even one that the open count misses. Otherwise it fails with
 // kernel.ErrInUse.
-func (d *frontend) Claim(ctx context.Context) error {
-	x := d.export()
-	if x == nil {
+func (d *Device) Claim(ctx context.Context) error {
+	if d.current == nil {
 		return nil
 	}
-	var top any = x.Exported
-	if b := d.block(); b != nil {
-		top = b.dev
-	}
-	if c, ok := top.(claimable); ok { // a socket has no hidden users
-		if err := c.Claim(ctx); err != nil {
-			return err
-		}
+	if err := d.current.Claim(ctx); err != nil {
+		return err
 	}
 	if d.current.OpenCount() > 0 {
 		return kernel.ErrInUse
@@ -344,7 +323,7 @@ func (d *frontend) Claim(ctx context.Context) error {
 }
 
 // Closed records that there is no device any more.
-func (d *frontend) Closed() {
+func (d *Device) Closed() {
 	d.current = nil
 	d.canLeave.Store(false)
 	d.unmarkForUdev()
@@ -352,7 +331,7 @@ func (d *frontend) Closed() {
 
 // Leaves reports whether the device has to be left to the next marsd: this one is stopping, and its sockets are handed
 // over, or clients have a block device open that outlives marsd.
-func (d *frontend) Leaves() bool {
+func (d *Device) Leaves() bool {
 	b := d.block()
 	switch {
 	case !d.cfg.Ends():
@@ -369,11 +348,11 @@ func (d *frontend) Leaves() bool {
 const LeavePatience = 2 * time.Second
 
 // Leave leaves the device to the next marsd. HasLeft has to follow in the run goroutine.
-func (d *frontend) Leave(ctx context.Context) {
+func (d *Device) Leave(ctx context.Context) {
 	parts := d.leaveBlock(ctx)
 	if d.handsOver() {
 		patient, cancel := context.WithTimeout(ctx, handOverTimeout)
-		d.cfg.Give(append(parts, d.export().handOver.HandOver(patient)...))
+		d.cfg.Give(append(parts, d.export().HandOver(patient)...))
 		cancel()
 	}
 	ctx, cancel := context.WithTimeout(ctx, LeavePatience)
@@ -385,15 +364,15 @@ func (d *frontend) Leave(ctx context.Context) {
 }
 
 // HasLeft records that the device was left.
-func (d *frontend) HasLeft() { d.current, d.leftToNext = nil, true }
+func (d *Device) HasLeft() { d.current, d.leftToNext = nil, true }
 
 // Left reports whether the device was left to the next marsd.
-func (d *frontend) Left() bool { return d.leftToNext }
+func (d *Device) Left() bool { return d.leftToNext }
 
 // Cut disconnects the clients without answering their requests. The kernel sends them again to the next marsd.
-func (d *frontend) Cut() {
-	if x := d.export(); x != nil && x.conns != nil {
-		x.conns.Cut()
+func (d *Device) Cut() {
+	if x := d.export(); x != nil {
+		x.Cut()
 	}
 	if b := d.block(); b != nil && b.dev.Outlives() {
 		b.dev.Leave() // ublk has no connections
@@ -401,13 +380,13 @@ func (d *frontend) Cut() {
 }
 
 // Abandon closes the device without publishing anything. Clients of a block device wait for the next marsd.
-func (d *frontend) Abandon() {
+func (d *Device) Abandon() {
 	if d.current == nil {
 		return
 	}
 	if b := d.block(); b != nil {
 		b.dev.Leave()
-		d.current = b.socketExport
+		d.current = b.Exported
 	}
 	if err := closeExport(d.current); err != nil {
 		d.log.Error("cannot remove the device", logkey.Err, err)
@@ -415,12 +394,12 @@ func (d *frontend) Abandon() {
 }
 
 // blockSize returns the logical block size of the resource; 0 if none is stored.
-func (d *frontend) blockSize() int64 { return d.own.blockSize.Read().V }
+func (d *Device) blockSize() int64 { return d.own.blockSize.Read().V }
 
 // storeBlockSize stores the block size of the device as that of the resource: partition tables and file systems need
 // the same one on every member. It does so once for each device, so that set-block-size can choose another one for the
 // next.
-func (d *frontend) storeBlockSize(b *blockExport, block int64) {
+func (d *Device) storeBlockSize(b *blockExport, block int64) {
 	if block == 0 || b.blockSizeStored {
 		return
 	}
@@ -431,7 +410,7 @@ func (d *frontend) storeBlockSize(b *blockExport, block int64) {
 }
 
 // saveDeviceIndex saves the index of the block device for the next marsd; index < 0: there is none.
-func (d *frontend) saveDeviceIndex(index int) {
+func (d *Device) saveDeviceIndex(index int) {
 	if index < 0 {
 		d.own.index.Clear()
 	} else {

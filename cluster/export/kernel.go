@@ -2,6 +2,7 @@ package export
 
 import (
 	"context"
+	"net"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -16,11 +17,31 @@ import (
 
 // Exported is a device for clients: a *device.Export, or a replacement in tests.
 type Exported interface {
-	Path() string   // where clients connect
-	OpenCount() int // clients that have it open
-	InFlight() int  // requests that are not answered yet
+	Path() string                 // where clients connect
+	OpenCount() int               // clients that have it open
+	InFlight() int                // requests that are not answered yet
+	OldestRequest() time.Duration // the age of the oldest of them
+	// Reserve refuses new clients with a reason; "" admits them again.
+	Reserve(reason string)
+	// Claim fails with kernel.ErrInUse if the device has a user that OpenCount misses.
+	Claim(ctx context.Context) error
+	// Repair creates the socket again if it is missing.
+	Repair() (repaired bool, err error)
+	// HandOver returns the parts that the next marsd needs. That passes them to Resume.
+	HandOver(ctx context.Context) []nbd.Handed
+	Resume(list []nbd.Handed) error
 	// Stop closes the device and returns when no request is in flight. It can be repeated.
 	Stop(ctx context.Context) error
+
+	// A block device uses the remaining methods.
+
+	// Join serves a connection that needs no handshake.
+	Join(nc net.Conn, received []byte) (kernel.Conn, error)
+	// Requests takes the requests of another front end than NBD.
+	Requests() nbd.Backend
+	OpenCountWithout(pid int) int
+	// Cut closes the connections without an answer to their requests.
+	Cut()
 }
 
 // BlockMaker creates block devices that use an export.
@@ -57,10 +78,15 @@ type BlockDevice interface {
 	Refresh() kernel.Users
 	InFlight() int
 	Resize(size int64)
+	// Reserve and Claim are those of Exported.
+	Reserve(reason string)
+	Claim(ctx context.Context) error
 	// Detach removes the device, or fails with kernel.ErrInUse and changes nothing.
 	Detach(ctx context.Context) error
 	// Leave leaves the device to the next marsd; its users wait. A device that cannot be left (Outlives) is removed.
 	Leave()
+	// HandOver is Leave at a reload. It returns the parts that the next marsd needs.
+	HandOver(ctx context.Context) []nbd.Handed
 	// Outlives reports whether the device can be left to the next marsd.
 	Outlives() bool
 	// PID returns the process that connects the device to the export; 0 if there is none. It does not count as a
@@ -82,15 +108,18 @@ type kernelDevice struct{ *kernel.Device }
 func (kernelDevice) Outlives() bool { return true }
 func (kernelDevice) PID() int       { return 0 }
 
+func (d kernelDevice) HandOver(context.Context) []nbd.Handed {
+	d.Leave()
+	return nil // the next marsd finds it in the kernel
+}
+
 // FuseMaker creates block devices on request where the kernel has no NBD driver. marsd uses FuseDevices.
 type FuseMaker interface {
 	BlockMaker
 	CleanUp() // removes what a killed marsd has left
-}
-
-// DeadDevices is the optional ability of a FuseMaker to find failed devices that are still in use.
-type DeadDevices interface {
-	// Dead returns such a device of the resource, with its users; "" if there is none.
+	// Look searches for users of all attached devices now.
+	Look()
+	// Dead returns a failed device of the resource that is still in use, with its users; "" if there is none.
 	Dead(resource string) (path string, users kernel.Users)
 }
 
@@ -111,10 +140,8 @@ type Handed map[symlinktree.Resource][]nbd.Handed
 
 // blockExport is an export that also has a block device.
 type blockExport struct {
-	*socketExport
-	dev         BlockDevice
-	devReserve  reservable
-	devHandOver handable // nil: a reload only calls Leave
+	Exported
+	dev BlockDevice
 
 	adopted         bool  // an earlier marsd has created the device
 	readOnly        bool  // kernel.Spec.ReadOnly
@@ -143,16 +170,19 @@ func sizeAtAttach(dev BlockDevice, volumeSize int64) int64 {
 func (b *blockExport) OpenCount() int {
 	sockets := b.Exported.OpenCount()
 	if pid := b.dev.PID(); pid != 0 {
-		sockets = b.conns.OpenCountWithout(pid)
+		sockets = b.OpenCountWithout(pid)
 	}
 	return sockets + b.dev.State().Users.Count()
 }
 
 // Reserve refuses new clients of the sockets and of the block device.
 func (b *blockExport) Reserve(reason string) {
-	b.socketExport.Reserve(reason)
-	b.devReserve.Reserve(reason)
+	b.Exported.Reserve(reason)
+	b.dev.Reserve(reason)
 }
+
+// Claim tests the block device, because a socket has no hidden users.
+func (b *blockExport) Claim(ctx context.Context) error { return b.dev.Claim(ctx) }
 
 func (b *blockExport) InFlight() int { return max(b.Exported.InFlight(), b.dev.InFlight()) }
 

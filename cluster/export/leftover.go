@@ -23,14 +23,14 @@ type leftover struct {
 
 func (l *leftover) exists() bool { return l.index >= 0 }
 
-func (d *frontend) hasLeftover() bool { return d.leftover.exists() || d.cfg.Waiting.Exists() }
+func (d *Device) hasLeftover() bool { return d.leftover.exists() || d.cfg.Waiting.Exists() }
 
 // checkInterval is how often marsd searches for users of a leftover device.
 const checkInterval = time.Second
 
 // leftoverInUse reports whether clients have had the leftover device open since the first check. A process that opens
 // it later does not count: it has not read anything yet, and may only be a program that scans all devices.
-func (d *frontend) leftoverInUse() bool {
+func (d *Device) leftoverInUse() bool {
 	l := &d.leftover
 	if time.Since(l.lastCheck) < checkInterval {
 		return l.inUse
@@ -51,7 +51,7 @@ func (d *frontend) leftoverInUse() bool {
 const removeTimeout = 2 * time.Second
 
 // RemoveLeftover removes the device of an earlier marsd, because this node is not to be primary any more.
-func (d *frontend) RemoveLeftover(ctx context.Context) (apply func(), err error) {
+func (d *Device) RemoveLeftover(ctx context.Context) (apply func(), err error) {
 	ctx, cancel := context.WithTimeout(ctx, removeTimeout)
 	defer cancel()
 	if d.leftover.exists() {

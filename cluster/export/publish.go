@@ -23,7 +23,7 @@ const (
 )
 
 // Report writes the links about the device: its path and its users. It adds messages, for example while requests wait.
-func (d *frontend) Report(msgs message.Set) {
+func (d *Device) Report(msgs message.Set) {
 	d.publishUsers(func() int {
 		switch {
 		case d.hasLeftover():
@@ -77,7 +77,7 @@ func (d *frontend) Report(msgs message.Set) {
 }
 
 // RepairSocket creates the socket of the device again if it is missing. It can be called from any goroutine.
-func (d *frontend) RepairSocket() error {
+func (d *Device) RepairSocket() error {
 	published := d.published.Load()
 	if published == nil {
 		return nil
@@ -91,10 +91,10 @@ func (d *frontend) RepairSocket() error {
 }
 
 // Hide is called instead of Report once this node is no longer a member.
-func (d *frontend) Hide() { d.published.Store(nil) }
+func (d *Device) Hide() { d.published.Store(nil) }
 
 // Published returns the device as last published; nil if there is none. It can be called from any goroutine.
-func (d *frontend) Published() Exported {
+func (d *Device) Published() Exported {
 	if x := d.published.Load(); x != nil {
 		return *x
 	}
@@ -103,7 +103,7 @@ func (d *frontend) Published() Exported {
 
 // Look counts the users of the block device now. Otherwise the number can be seconds old. It can be called from any
 // goroutine.
-func (d *frontend) Look() {
+func (d *Device) Look() {
 	if b, ok := d.Published().(*blockExport); ok {
 		b.dev.Refresh()
 	}
@@ -111,7 +111,7 @@ func (d *frontend) Look() {
 
 // PublishUse publishes at once how many clients use the device: the next round may be a minute away, and a node that
 // requests changes may be about to become primary. It can be called from any goroutine.
-func (d *frontend) PublishUse() {
+func (d *Device) PublishUse() {
 	x := d.Published()
 	if x == nil {
 		return
@@ -126,7 +126,7 @@ func (d *frontend) PublishUse() {
 
 // publishUsers publishes the result of count if it has changed, or if anyway is set. It holds the lock while it counts,
 // so that the latest count wins.
-func (d *frontend) publishUsers(count func() int, anyway bool) (changed bool) {
+func (d *Device) publishUsers(count func() int, anyway bool) (changed bool) {
 	d.users.mu.Lock()
 	defer d.users.mu.Unlock()
 	now := count()
@@ -140,11 +140,11 @@ func (d *frontend) publishUsers(count func() int, anyway bool) (changed bool) {
 
 // warnDeadDevice warns of a block device that has failed together with an earlier marsd and is still mounted. The
 // present device looks unused then.
-func (d *frontend) warnDeadDevice(msgs message.Set) {
-	if d.dead == nil {
+func (d *Device) warnDeadDevice(msgs message.Set) {
+	if d.cfg.Fuse == nil {
 		return
 	}
-	path, users := d.dead.Dead(d.name)
+	path, users := d.cfg.Fuse.Dead(d.name)
 	if path == "" {
 		return
 	}
@@ -164,7 +164,7 @@ func (d *frontend) warnDeadDevice(msgs message.Set) {
 }
 
 // pausedSince returns the message that I/O on a block device is paused, with the longest time that this can last.
-func (d *frontend) pausedSince(index int, t time.Time) string {
+func (d *Device) pausedSince(index int, t time.Time) string {
 	text := fmt.Sprintf("block device of %s on %s: its users wait since %s", d.name, d.node, t.Format(time.RFC3339))
 	if kernel.WaitsWithoutLimit(index) {
 		return text + "; marsd drop-device ends that with I/O errors"
@@ -175,7 +175,7 @@ func (d *frontend) pausedSince(index int, t time.Time) string {
 }
 
 // publishNoBlock clears the links about a block device, or publishes the users that wait for one.
-func (d *frontend) publishNoBlock(msgs message.Set) {
+func (d *Device) publishNoBlock(msgs message.Set) {
 	if l := &d.leftover; d.hasLeftover() {
 		if l.exists() || l.users.Count() > 0 {
 			d.own.users.Put(usersText(l.users))

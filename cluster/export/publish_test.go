@@ -1,16 +1,13 @@
 package export
 
 import (
-	"maps"
 	"strings"
 	"testing"
 	"time"
 
-	"mars/cluster/internal/planning"
 	"mars/cluster/local"
 	"mars/device/kernel"
 	"mars/internal/format/schema"
-	"mars/symlinktree"
 )
 
 type tenMinutes struct{ BlockDevices }
@@ -22,26 +19,6 @@ func TestPausedSince(t *testing.T) {
 	got := d.pausedSince(0, time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC))
 	if !strings.Contains(got, "since 2026-01-02T03:04:05Z") || !strings.Contains(got, "errors from 2026-01-02T03:14:05Z") {
 		t.Errorf("the start of the pause or the time of the first errors is missing: %s", got)
-	}
-}
-
-// usedAsSwap is a block device of an earlier marsd that is a swap area.
-type usedAsSwap struct{ tenMinutes }
-
-func (usedAsSwap) Users(int) kernel.Users { return kernel.Users{Swap: true} }
-
-// Programs for a released version get the links and the messages of Report from Publish.
-func TestReleasedPublish(t *testing.T) {
-	tree, err := symlinktree.Open(t.TempDir(), symlinktree.Options{Node: "a"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	d := New((&local.Replica{Node: "a", Res: "r0", Tree: tree}).Init(), Config{Block: usedAsSwap{}, Left: 3})
-	d.Facts(&planning.Facts{})
-	links, messages := map[string]string{}, map[string]string{}
-	d.Publish(func(name, value string) { links[name] = value }, messages)
-	if !maps.Equal(links, map[string]string{"device-users": "swap area"}) || messages[MsgPaused] == "" {
-		t.Errorf("links %q, messages %q", links, messages)
 	}
 }
 

@@ -8,7 +8,7 @@ import "context"
 //
 // blockdev --setro would need no new device, but the kernel keeps that flag for the device number, so it would also
 // affect the next program that gets this number.
-func (d *frontend) RemakeBlock(readOnly bool) func(context.Context) (apply func(), err error) {
+func (d *Device) RemakeBlock(readOnly bool) func(context.Context) (apply func(), err error) {
 	b := d.block()
 	if b == nil || b.readOnly == readOnly {
 		return nil
@@ -19,9 +19,9 @@ func (d *frontend) RemakeBlock(readOnly bool) func(context.Context) (apply func(
 		if err := b.dev.Detach(ctx); err != nil {
 			return nil, err
 		}
-		return func() { d.current = d.attach(b.socketExport, nil, readOnly) }, nil
+		return func() { d.current = d.attach(b.Exported, nil, readOnly) }, nil
 	}
 }
 
 // wantsReadOnly reports whether a new block device has to be read-only.
-func (d *frontend) wantsReadOnly() bool { return d.cfg.ReadOnly != nil && d.cfg.ReadOnly() }
+func (d *Device) wantsReadOnly() bool { return d.cfg.ReadOnly != nil && d.cfg.ReadOnly() }

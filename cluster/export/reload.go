@@ -20,36 +20,34 @@ const handOverTimeout = 5 * time.Second
 const maxClientWait = 5 * time.Minute
 
 // export returns the device without its block device; nil if there is none.
-func (d *frontend) export() *socketExport {
+func (d *Device) export() Exported {
 	if b := d.block(); b != nil {
-		return b.socketExport
+		return b.Exported
 	}
-	x, _ := d.current.(*socketExport)
-	return x
+	return d.current
 }
 
 // handsOver reports whether the sockets of the device go to the next marsd.
-func (d *frontend) handsOver() bool {
-	x := d.export()
-	return x != nil && x.handOver != nil && d.cfg.HandOver()
+func (d *Device) handsOver() bool {
+	return d.current != nil && d.cfg.HandOver()
 }
 
 // leaveBlock leaves the block device to the next marsd, and returns what that needs to take it over.
-func (d *frontend) leaveBlock(ctx context.Context) []nbd.Handed {
+func (d *Device) leaveBlock(ctx context.Context) []nbd.Handed {
 	b := d.block()
 	if b == nil {
 		return nil
 	}
 	d.log.Info("leaving the block device to the next marsd", "users", b.dev.State().Users.String())
-	if b.devHandOver != nil && d.handsOver() {
-		return b.devHandOver.HandOver(ctx)
+	if d.handsOver() {
+		return b.dev.HandOver(ctx)
 	}
 	b.dev.Leave()
 	return nil
 }
 
 // resume serves the inherited clients of the socket. It returns the parts that belong to the block device.
-func (d *frontend) resume(x *socketExport) (rest []nbd.Handed) {
+func (d *Device) resume(x Exported) (rest []nbd.Handed) {
 	list := d.cfg.Inherited()
 	if err := x.Resume(list); err != nil {
 		d.log.Warn("cannot take over a client of an earlier marsd", logkey.Err, err)
@@ -64,7 +62,7 @@ func (d *frontend) resume(x *socketExport) (rest []nbd.Handed) {
 }
 
 // closeWaiting disconnects inherited clients that have waited for too long, or for a resource that has left this node.
-func (d *frontend) closeWaiting() {
+func (d *Device) closeWaiting() {
 	if d.cfg.Waiting.Exists() && (!remote.MayHaveDevice(d.tree, d.res, d.node) || time.Since(d.leftover.since) > maxClientWait) {
 		d.log.Error("disconnecting the clients of an earlier marsd: this one cannot serve the device")
 		d.cfg.Waiting.Close()
@@ -72,7 +70,7 @@ func (d *frontend) closeWaiting() {
 }
 
 // clientsWait returns the message that inherited clients wait.
-func (d *frontend) clientsWait() string {
+func (d *Device) clientsWait() string {
 	return fmt.Sprintf("device of %s on %s: its clients wait since the reload of marsd at %s; "+
 		"if that does not end they are disconnected at %s",
 		d.name, d.node, d.leftover.since.Format(time.RFC3339), d.leftover.since.Add(maxClientWait).Format(time.RFC3339))

@@ -25,13 +25,6 @@ type ownLinks struct {
 	index        owned.Link[schema.KernelIndex]
 }
 
-// Device lets the worker open, publish and close the device of one resource. Its methods belong to frontend, which
-// cannot reach the rest of the replica.
-type Device struct {
-	*local.Replica // only for programs written for a released version
-	frontend
-}
-
 // New returns the device of a resource. It is not open yet.
 func New(r *local.Replica, cfg Config) *Device {
 	own := ownLinks{
@@ -53,12 +46,12 @@ func New(r *local.Replica, cfg Config) *Device {
 		own.blockSize = owned.By(r, schema.VolumeBlockSize.Of(r.Res, name))
 		own.index = owned.By(r, schema.VolumeKernelDevice.Of(r.Res, r.Node, name))
 	}
-	d := &Device{r, frontend{
+	d := &Device{
 		volume: name, name: volume.DeviceName(r.Res, name),
 		r: r, tree: r.Tree, own: own, node: r.Node, res: r.Res, log: r.Log,
-		cfg: cfg, dead: deadDevices(cfg.Fuse, r.Log), leftover: leftover{index: cfg.Left, since: time.Now()},
+		cfg: cfg, leftover: leftover{index: cfg.Left, since: time.Now()},
 		retry: local.Backoff{Min: cfg.RetryMin, Max: cfg.RetryMax},
-	}}
+	}
 	if cfg.Volume != nil {
 		owned.ProvideBlockState(cfg.Volume, d.blockState)
 	}

@@ -16,14 +16,14 @@ type arrivalWatcher interface {
 }
 
 // noteCompleted tells the watcher that a log has arrived, before its last sync.
-func (f *fetcher) noteCompleted(log logfile.Name) {
+func (f *Fetcher) noteCompleted(log logfile.Name) {
 	if w, ok := f.cfg.Watcher.(arrivalWatcher); ok && w.Active() {
 		w.Completed(log)
 	}
 }
 
 // observeArrivals returns the context for the subscription of a log.
-func (f *fetcher) observeArrivals(ctx context.Context, log logfile.Name) context.Context {
+func (f *Fetcher) observeArrivals(ctx context.Context, log logfile.Name) context.Context {
 	w, ok := f.cfg.Watcher.(arrivalWatcher)
 	if !ok {
 		return ctx

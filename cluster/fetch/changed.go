@@ -25,7 +25,7 @@ type replayedCopies struct {
 }
 
 // CheckChanged reads the copies in list that another program has changed. all: the list is complete.
-func (f *fetcher) CheckChanged(list []logfile.Info, all bool) {
+func (f *Fetcher) CheckChanged(list []logfile.Info, all bool) {
 	eng := f.r.Engine()
 	if eng == nil {
 		return
@@ -50,7 +50,7 @@ func (f *fetcher) CheckChanged(list []logfile.Info, all bool) {
 }
 
 // readChanged checks all records of a copy.
-func (f *fetcher) readChanged(log logfile.Name) {
+func (f *Fetcher) readChanged(log logfile.Name) {
 	chain, _ := f.r.Storage()
 	if chain == nil {
 		return
@@ -83,7 +83,7 @@ func (f *fetcher) readChanged(log logfile.Name) {
 
 // Damaged describes the copies that another program has damaged; empty if there are none. Replay on this node does not
 // need them any more.
-func (f *fetcher) Damaged() string {
+func (f *Fetcher) Damaged() string {
 	list := lists.Map(slices.SortedFunc(maps.Keys(f.replayed.damaged), func(a, b logfile.Name) int { return a.Seq - b.Seq }), func(l logfile.Name) string {
 		return logfile.Position{Log: l, Offset: f.replayed.damaged[l]}.String()
 	})

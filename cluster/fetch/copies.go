@@ -13,7 +13,6 @@ import (
 	"mars/cluster/internal/model/failover"
 	"mars/cluster/internal/planning/replicaplan"
 	"mars/internal/format/logrecord"
-	"mars/internal/format/position"
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
 	"mars/logfile"
@@ -133,7 +132,7 @@ func (c *Copies) Vouched(log logfile.Name, size int64) int64 {
 		known.replayed, known.damaged = st.IngestEnd, st.ReplayErr != nil
 	} else if pos, ok := schema.Replay.Of(c.res, c.node).Lookup(c.r.Links()); ok {
 		// While the disk is closed nothing is read. The disk has everything up to its position.
-		known.replayed = position.Start(pos)
+		known.replayed = pos.Start()
 	}
 	return known.verifiedLength()
 }
@@ -230,7 +229,7 @@ func (c *Copies) Inherit(chain *logfile.Chain) error {
 
 // replayed returns how much of a copy replay has written to the disk, for which it has made that part durable first.
 func (c *Copies) replayed(s *symlinktree.Snapshot, l logfile.Info) int64 {
-	at := position.End(schema.Replay.Of(c.res, c.node).Get(s))
+	at := schema.Replay.Of(c.res, c.node).Get(s).DirtyEnd()
 	switch {
 	case l.Name == at.Log:
 		return at.Offset

@@ -8,14 +8,14 @@ import (
 
 // ConfirmDurably sets whether this node confirms only what is durable here (sync-durable). That holds for all data
 // that arrives after the call.
-func (f *fetcher) ConfirmDurably(on bool) {
+func (f *Fetcher) ConfirmDurably(on bool) {
 	if f.durably.Swap(on) != on && f.job != nil {
 		wait.TrySend(f.job.progress)
 	}
 }
 
 // noteSynced lets a report follow a sync for which the primary waits.
-func (f *fetcher) noteSynced(j *job) {
+func (f *Fetcher) noteSynced(j *job) {
 	if f.durably.Load() {
 		wait.TrySend(j.progress)
 	}

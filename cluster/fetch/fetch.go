@@ -1,8 +1,5 @@
 // Package fetch is the receiving side of log shipping: it copies the logs of other nodes. It decides when to switch to
 // another source and how much of a copy is valid, and it reports the progress to the node that writes the log.
-//
-// This package is not meant for other programs: use mars/cluster/admin. Its exported names stay, so that programs
-// written for a released version compile.
 package fetch
 
 import (
@@ -50,9 +47,9 @@ type watcher interface {
 	Stored(logfile.Position)
 }
 
-// fetcher copies the logs of one resource, one at a time. Its methods are for the run goroutine of the resource, unless
+// Fetcher copies the logs of one resource, one at a time. Its methods are for the run goroutine of the resource, unless
 // they say otherwise.
-type fetcher struct {
+type Fetcher struct {
 	*Copies                           // with the replica
 	otherLog owned.Link[logfile.Name] // the only link that a fetcher writes
 	dir      string                   // of the logs
@@ -108,7 +105,7 @@ var errLimit = errors.New("the branch that this node follows leaves the log here
 const maxDoublings = 3
 
 // Start subscribes to a log.
-func (f *fetcher) Start(what planning.FetchFact) {
+func (f *Fetcher) Start(what planning.FetchFact) {
 	client := f.cfg.Peer(what.Peer)
 	chain, _ := f.r.Storage()
 	if client == nil || chain == nil {
@@ -140,7 +137,7 @@ func (f *fetcher) Start(what planning.FetchFact) {
 }
 
 // Stop ends the subscription. When it returns, all received data is in the file.
-func (f *fetcher) Stop() {
+func (f *Fetcher) Stop() {
 	if f.job != nil {
 		f.job.cancel(context.Canceled)
 		<-f.job.done
@@ -149,14 +146,14 @@ func (f *fetcher) Stop() {
 }
 
 // clearJob removes the current job and records what its source has sent.
-func (f *fetcher) clearJob() {
+func (f *Fetcher) clearJob() {
 	f.sources.recordSupply(f.job.fetch.Log, f.job.fetch.Peer, f.job.start, f.job.pos.Load())
 	f.job = nil
 	f.peer.Store(nil)
 }
 
 // finished evaluates how a subscription has ended, also after Stop.
-func (f *fetcher) finished(j *job, err error) {
+func (f *Fetcher) finished(j *job, err error) {
 	if f.job == j {
 		f.clearJob()
 	}
@@ -198,7 +195,7 @@ func (f *fetcher) finished(j *job, err error) {
 }
 
 // describeFailure returns the text for the error of a subscription.
-func (f *fetcher) describeFailure(what planning.FetchFact, err error) string {
+func (f *Fetcher) describeFailure(what planning.FetchFact, err error) string {
 	text := fmt.Sprintf("fetch of %s from %s fails: %v", what.Log, what.Peer, rootCause(err))
 	remote, isRemote := errors.AsType[*transport.RemoteError](err)
 	if !isRemote || !errors.Is(remote, syscall.EIO) {
@@ -220,7 +217,7 @@ func rootCause(err error) error {
 }
 
 // Facts sets the facts about fetching.
-func (f *fetcher) Facts(to *planning.Facts) {
+func (f *Fetcher) Facts(to *planning.Facts) {
 	to.Avoid, to.Distrust = f.sources.state(f.cfg.Back)
 	if f.job != nil {
 		what := f.job.fetch
@@ -234,20 +231,20 @@ func (f *fetcher) Facts(to *planning.Facts) {
 
 // Looked tells the running subscription that the worker has read the links again, so that it checks whether another
 // member has more of the log.
-func (f *fetcher) Looked() {
+func (f *Fetcher) Looked() {
 	if f.job != nil {
 		wait.TrySend(f.job.recheck)
 	}
 }
 
 // Running reports whether there is a subscription.
-func (f *fetcher) Running() bool { return f.job != nil }
+func (f *Fetcher) Running() bool { return f.job != nil }
 
 // Works reports whether there is a subscription whose source sends data, or has no more.
-func (f *fetcher) Works() bool { return f.job != nil && f.job.delivers.Load() }
+func (f *Fetcher) Works() bool { return f.job != nil && f.job.delivers.Load() }
 
 // Peer returns the source of the subscription; empty if there is none. It can be called from any goroutine.
-func (f *fetcher) Peer() string {
+func (f *Fetcher) Peer() string {
 	if p := f.peer.Load(); p != nil {
 		return *p
 	}
@@ -255,18 +252,18 @@ func (f *fetcher) Peer() string {
 }
 
 // Bytes returns how much was fetched since the start. It can be called from any goroutine.
-func (f *fetcher) Bytes() int64 { return f.bytes.Load() }
+func (f *Fetcher) Bytes() int64 { return f.bytes.Load() }
 
 // Missing returns where a needed log ends if the primary has no more of it, and no other member sends more either.
 // Otherwise it returns zero.
-func (f *fetcher) Missing() logfile.Position {
+func (f *Fetcher) Missing() logfile.Position {
 	if f.Works() {
 		return logfile.Position{}
 	}
 	return f.missingAtPrimary
 }
 
-// completedLog is a log that was copied completely, and that its source has finished. The fetcher does not request it
+// completedLog is a log that was copied completely, and that its source has finished. The Fetcher does not request it
 // again before the time until, unless a member has more of it.
 type completedLog struct {
 	log   logfile.Name
@@ -285,7 +282,7 @@ func (e *completedLog) applies(log logfile.Name, chain *logfile.Chain) bool {
 // watch cancels a subscription that receives nothing although another reachable member has more of the log. If no other
 // member can help, watch marks the subscription as stalled. If no member has more, it waits until the links change. The
 // transport notices an unreachable source much earlier.
-func (f *fetcher) watch(ctx context.Context, j *job, limit time.Duration) {
+func (f *Fetcher) watch(ctx context.Context, j *job, limit time.Duration) {
 	for behind := true; ; {
 		if !behind {
 			if wait.For(ctx, j.recheck) != nil {
@@ -300,7 +297,7 @@ func (f *fetcher) watch(ctx context.Context, j *job, limit time.Duration) {
 }
 
 // checkProgress checks a subscription once. again is false if the next check can wait until the links change.
-func (f *fetcher) checkProgress(j *job, limit time.Duration) (again bool) {
+func (f *Fetcher) checkProgress(j *job, limit time.Duration) (again bool) {
 	storing := j.storing.Load() || j.received.Load() > j.pos.Load()
 	quiet := time.Since(j.started)-time.Duration(j.lastData.Load()) >= limit && !storing
 	if !quiet {
@@ -327,12 +324,12 @@ func (f *fetcher) checkProgress(j *job, limit time.Duration) (again bool) {
 }
 
 // Needs reports whether the copy of a log has to exist, because the running subscription has written to it.
-func (f *fetcher) Needs(log logfile.Name) bool {
+func (f *Fetcher) Needs(log logfile.Name) bool {
 	return f.job != nil && f.job.fetch.Log == log && f.job.pos.Load() > 0
 }
 
 // Current returns the log of the subscription; zero if there is none.
-func (f *fetcher) Current() (log logfile.Name) {
+func (f *Fetcher) Current() (log logfile.Name) {
 	if f.job != nil {
 		log = f.job.fetch.Log
 	}
@@ -341,7 +338,7 @@ func (f *fetcher) Current() (log logfile.Name) {
 
 // Recheck handles a copy that is missing or shorter than expected, because another program has changed it. A
 // subscription of that log ends, so that a new one starts at the present end.
-func (f *fetcher) Recheck(chain *logfile.Chain, name logfile.Name) (changed bool) {
+func (f *Fetcher) Recheck(chain *logfile.Chain, name logfile.Name) (changed bool) {
 	changed, err := chain.Recheck(name)
 	if f.Needs(name) && err == nil {
 		// The chain may have noticed the change earlier.
@@ -363,7 +360,7 @@ func (f *fetcher) Recheck(chain *logfile.Chain, name logfile.Name) (changed bool
 
 // copyLog appends the data from the peer to the local copy until the log is complete, the history leaves it, or the
 // connection ends. Other goroutines write large pieces and call fdatasync; the next frames arrive meanwhile.
-func (f *fetcher) copyLog(ctx context.Context, client *transport.Peer, chain *logfile.Chain, j *job) (err error) {
+func (f *Fetcher) copyLog(ctx context.Context, client *transport.Peer, chain *logfile.Chain, j *job) (err error) {
 	log := j.fetch.Log
 	off, err := chain.Size(log)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -395,7 +392,7 @@ func (f *fetcher) copyLog(ctx context.Context, client *transport.Peer, chain *lo
 }
 
 // store returns the function that receives the pieces of a log.
-func (f *fetcher) store(chain *logfile.Chain, j *job, existing *overlap, intake *logtail.Intake) func(int64, []byte, int64, bool) error {
+func (f *Fetcher) store(chain *logfile.Chain, j *job, existing *overlap, intake *logtail.Intake) func(int64, []byte, int64, bool) error {
 	stop, limit := space.LevelFetch, j.fetch.Limit
 	if schema.Primary.Of(f.res).Get(f.r.Links()) == f.node {
 		stop = space.LevelEmergency // it has to catch up before it can become primary

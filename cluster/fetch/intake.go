@@ -10,8 +10,8 @@ import (
 
 // newIntake returns the writer that appends received pieces to the copy. Only bytes that have reached the file count as
 // progress.
-func (f *fetcher) newIntake(chain *logfile.Chain, j *job, syncer *syncer) *logtail.Intake {
-	return logtail.Of(chain).NewIntake(logtail.IntakeConfig{
+func (f *Fetcher) newIntake(chain *logfile.Chain, j *job, syncer *syncer) *logtail.Intake {
+	return chain.Tail().NewIntake(logtail.IntakeConfig{
 		Log:    j.fetch.Log,
 		Append: chain.AppendRaw,
 		Urgent: f.isUrgent,
@@ -30,7 +30,7 @@ func (f *fetcher) newIntake(chain *logfile.Chain, j *job, syncer *syncer) *logta
 }
 
 // isUrgent reports whether the piece at an offset must reach the file without waiting for the disk.
-func (f *fetcher) isUrgent(off int64) bool {
+func (f *Fetcher) isUrgent(off int64) bool {
 	hasIdentity := off < lineage.MaxEncoded // checkIdentity reads it from the file
 	watched := f.cfg.Watcher != nil && f.cfg.Watcher.Active()
 	spaceIsLow := f.cfg.Room(0, space.LevelWarn) != nil // the check of the space does not see queued pieces

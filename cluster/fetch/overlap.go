@@ -92,7 +92,7 @@ var errIdentity = errors.New("the log of the source has another identity than it
 
 // checkIdentity refuses the first bytes of a log if they have another identity than its lineage link. data continues
 // the copy at off.
-func (f *fetcher) checkIdentity(chain *logfile.Chain, log logfile.Name, off int64, data []byte) error {
+func (f *Fetcher) checkIdentity(chain *logfile.Chain, log logfile.Name, off int64, data []byte) error {
 	if off >= lineage.MaxEncoded || len(data) == 0 {
 		return nil
 	}
@@ -111,7 +111,7 @@ func (f *fetcher) checkIdentity(chain *logfile.Chain, log logfile.Name, off int6
 
 // validUpTo returns the end of the valid records in a copy with size bytes; -1 if it cannot be read. After a power
 // failure the file can have its full length although data is lost.
-func (f *fetcher) validUpTo(ctx context.Context, chain *logfile.Chain, log logfile.Name, size int64) int64 {
+func (f *Fetcher) validUpTo(ctx context.Context, chain *logfile.Chain, log logfile.Name, size int64) int64 {
 	from := int64(0)
 	if eng := f.r.Engine(); eng != nil {
 		if at := eng.Status().IngestEnd; at.Log == log {
@@ -133,7 +133,7 @@ func (f *fetcher) validUpTo(ctx context.Context, chain *logfile.Chain, log logfi
 
 // handleMismatch handles a copy that differs from its source: a damaged end is fetched again, otherwise it is a
 // different log.
-func (f *fetcher) handleMismatch(j *job) {
+func (f *Fetcher) handleMismatch(j *job) {
 	log, peer := j.fetch.Log, j.fetch.Peer
 	switch {
 	case j.validEnd < 0:
@@ -148,7 +148,7 @@ func (f *fetcher) handleMismatch(j *job) {
 }
 
 // SetOtherLog publishes that the copy of a log differs from that of its writer; zero: no copy does.
-func (f *fetcher) SetOtherLog(log logfile.Name) {
+func (f *Fetcher) SetOtherLog(log logfile.Name) {
 	if log.IsZero() {
 		f.otherLog.Clear()
 	} else {
@@ -157,12 +157,12 @@ func (f *fetcher) SetOtherLog(log logfile.Name) {
 }
 
 // OtherLog returns the log of which the copy here differs from that of its writer; zero if there is none.
-func (f *fetcher) OtherLog(s *symlinktree.Snapshot) logfile.Name {
+func (f *Fetcher) OtherLog(s *symlinktree.Snapshot) logfile.Name {
 	return schema.OtherLog.Of(f.res, f.node).Get(s)
 }
 
 // DropOtherLog removes the copy of OtherLog when the replica starts over, or has continued without it.
-func (f *fetcher) DropOtherLog(s *symlinktree.Snapshot, in planning.MemberState, chain *logfile.Chain) error {
+func (f *Fetcher) DropOtherLog(s *symlinktree.Snapshot, in planning.MemberState, chain *logfile.Chain) error {
 	log := f.OtherLog(s)
 	stillInLog := in.Synced >= in.Size && in.Pos.Seq == log.Seq && in.Pos.Origin == log.Host
 	if log.IsZero() || stillInLog {

@@ -10,19 +10,19 @@ import (
 )
 
 // Tries returns how often a damaged place was fetched again, see refetches.count.
-func (f *fetcher) Tries(log logfile.Name, at int64) int {
+func (f *Fetcher) Tries(log logfile.Name, at int64) int {
 	return f.refetches.count(log, at, newSourceState(f.r.History(), log, f.node), time.Now())
 }
 
 // Tried records that a copy was truncated at a damaged offset, so that the rest is fetched again. From now on, the peer
 // that sent the damaged data is asked last.
-func (f *fetcher) Tried(log logfile.Name, at int64, source sourceState) {
+func (f *Fetcher) Tried(log logfile.Name, at int64, source sourceState) {
 	f.refetches.add(log, at, source, time.Now())
 	f.sources.blame(log, at)
 }
 
 // Source returns the state of a log at its source, for Tried.
-func (f *fetcher) Source(log logfile.Name) sourceState {
+func (f *Fetcher) Source(log logfile.Name) sourceState {
 	return newSourceState(f.r.History(), log, f.node)
 }
 

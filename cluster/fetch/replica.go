@@ -25,21 +25,13 @@ type replica interface {
 	Wake()
 }
 
-// Fetcher copies the logs of one resource from other members, so that replay can apply them. Its methods belong to
-// fetcher, which cannot reach the rest of the replica.
-type Fetcher struct {
-	*local.Replica // only for programs written for a released version
-	*Copies
-	fetcher
-}
-
 // New returns a Fetcher that stops when ctx ends.
 func New(ctx context.Context, r *local.Replica, cfg Config) *Fetcher {
 	copies := &Copies{r: r, node: r.Node, res: r.Res, log: r.Log}
-	return &Fetcher{r, copies, fetcher{
+	return &Fetcher{
 		Copies: copies, otherLog: owned.By(r, schema.OtherLog.Of(r.Res, r.Node)), dir: r.Dir(), cfg: cfg, ctx: ctx,
 		sources:   newSources(cfg.RetryMin, cfg.RetryMax, r.Wake),
 		refetches: refetches{retry: wait.Backoff{Min: cfg.RetryMax, Max: SlowRefetch * cfg.RetryMax}},
 		replayed:  replayedCopies{modTimes: make(map[logfile.Name]time.Time)},
-	}}
+	}
 }

@@ -14,7 +14,7 @@ import (
 )
 
 // Report switches reports on or off. They are on while the primary waits for what this node receives (sync-mode).
-func (f *fetcher) Report(on bool) {
+func (f *Fetcher) Report(on bool) {
 	if f.reportsOn.Swap(on) != on && f.job != nil {
 		wait.TrySend(f.job.progress)
 	}
@@ -22,7 +22,7 @@ func (f *fetcher) Report(on bool) {
 
 // reportProgress reports the length of the copy to the writer of the log while reports are on. In any case it
 // verifies the copies from before the start of marsd.
-func (f *fetcher) reportProgress(ctx context.Context, j *job) {
+func (f *Fetcher) reportProgress(ctx context.Context, j *job) {
 	last := nothingReported
 	var reader sync.WaitGroup
 	var reading atomic.Bool
@@ -68,7 +68,7 @@ var nothingReported = sentReport{length: -1}
 
 // report sends the length of the copy to the writer of the log if that is due. It returns what the writer has been
 // told afterwards.
-func (f *fetcher) report(ctx context.Context, j *job, last sentReport) sentReport {
+func (f *Fetcher) report(ctx context.Context, j *job, last sentReport) sentReport {
 	f.tellWatcher(j)
 	writer, length := f.dueReport(j, last)
 	if writer == nil {
@@ -83,7 +83,7 @@ func (f *fetcher) report(ctx context.Context, j *job, last sentReport) sentRepor
 }
 
 // tellWatcher passes the length of the copy on to an active watcher.
-func (f *fetcher) tellWatcher(j *job) {
+func (f *Fetcher) tellWatcher(j *job) {
 	w := f.cfg.Watcher
 	if w == nil || !w.Active() || !j.answered.Load() {
 		return
@@ -95,7 +95,7 @@ func (f *fetcher) tellWatcher(j *job) {
 
 // dueReport returns the writer of the log and the length for it, if reports are on and the length has changed since the
 // last one. Otherwise writer is nil.
-func (f *fetcher) dueReport(j *job, last sentReport) (writer *transport.Peer, length int64) {
+func (f *Fetcher) dueReport(j *job, last sentReport) (writer *transport.Peer, length int64) {
 	if !f.reportsOn.Load() {
 		return nil, 0
 	}
@@ -118,7 +118,7 @@ const LastReportTimeout = time.Second
 
 // reportEnd reports a completed log before the next one is requested. It waits for the reply, because nothing would
 // repeat a lost report.
-func (f *fetcher) reportEnd(ctx context.Context, j *job) {
+func (f *Fetcher) reportEnd(ctx context.Context, j *job) {
 	f.tellWatcher(j)
 	writer, length := f.dueReport(j, nothingReported)
 	if writer == nil {
@@ -133,7 +133,7 @@ func (f *fetcher) reportEnd(ctx context.Context, j *job) {
 
 // confirmable returns how much of the subscribed log this node can confirm. That also confirms all earlier logs, so ok
 // is false while one of them is in doubt.
-func (f *fetcher) confirmable(j *job) (length int64, ok bool) {
+func (f *Fetcher) confirmable(j *job) (length int64, ok bool) {
 	chain, eng := f.r.Storage()
 	if eng == nil || !f.earlierVerified(j.fetch.Log) {
 		return 0, false

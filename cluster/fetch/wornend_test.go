@@ -115,7 +115,7 @@ func TestBadSectorAtEndOfCopy(t *testing.T) {
 }
 
 func TestBadSectorAtSourceIsNamed(t *testing.T) {
-	f := &fetcher{Copies: &Copies{node: "b", res: "r0"}}
+	f := &Fetcher{Copies: &Copies{node: "b", res: "r0"}}
 	for err, want := range map[error]bool{
 		&transport.RemoteError{Code: "io-error"}: true,
 		&transport.RemoteError{Code: "failed"}:   false,

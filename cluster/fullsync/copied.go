@@ -16,7 +16,7 @@ import (
 
 // publishCopied durably records what the next value of the cursor refers to: the source, and the log position up to
 // which its writes were copied.
-func (s *syncer) publishCopied(from string, upTo logfile.Position) error {
+func (s *Syncer) publishCopied(from string, upTo logfile.Position) error {
 	if upTo.Log.IsZero() {
 		return nil // nothing was copied since the last call
 	}
@@ -32,7 +32,7 @@ func (s *syncer) publishCopied(from string, upTo logfile.Position) error {
 
 // sourceDiverged reports whether the history of the source no longer contains the writes that were copied from it. now
 // is the position of the source.
-func (s *syncer) sourceDiverged(ctx context.Context, source string, now logfile.Position) (bool, error) {
+func (s *Syncer) sourceDiverged(ctx context.Context, source string, now logfile.Position) (bool, error) {
 	in := s.r.Intent()
 	upTo, matters := in.CopiedUpTo()
 	if !matters {
@@ -48,7 +48,7 @@ func (s *syncer) sourceDiverged(ctx context.Context, source string, now logfile.
 
 // sourceHas reports whether the links prove that the history of the source has everything up to a position, and no gap
 // since. now is the position of the source. The links can arrive late, so sourceHas waits for them.
-func (s *syncer) sourceHas(ctx context.Context, source string, now, upTo logfile.Position) (bool, error) {
+func (s *Syncer) sourceHas(ctx context.Context, source string, now, upTo logfile.Position) (bool, error) {
 	for began := time.Now(); !s.r.History().Has(source, now, upTo); {
 		if time.Since(began) > s.cfg.RetryMax {
 			return false, nil
@@ -62,7 +62,7 @@ func (s *syncer) sourceHas(ctx context.Context, source string, now, upTo logfile
 
 // publishSyncEnd publishes the position at which the complete copy becomes consistent. It does so between two
 // transitions of replay, so that from then on replay follows only logs that lead to the sync end.
-func (s *syncer) publishSyncEnd(ctx context.Context, end logfile.Position) error {
+func (s *Syncer) publishSyncEnd(ctx context.Context, end logfile.Position) error {
 	published, answer := false, make(chan error, 1)
 	publish := func() error {
 		eng := s.r.Engine()
@@ -91,7 +91,7 @@ func (s *syncer) publishSyncEnd(ctx context.Context, end logfile.Position) error
 
 // publishConsistentSize durably records which volumes are consistent before a resync begins, and returns their end. The
 // resync does not touch them, so the member can still be promoted with these volumes.
-func (s *syncer) publishConsistentSize() (int64, error) {
+func (s *Syncer) publishConsistentSize() (int64, error) {
 	links := s.r.Links()
 	if !growth.HasVolumes(links, s.res, s.node) {
 		return 0, nil

@@ -50,18 +50,18 @@ type changeMap struct {
 	changes *device.DirtyBitmap
 }
 
-func (s *syncer) mapFile() string {
+func (s *Syncer) mapFile() string {
 	return filepath.Join(s.root, schema.ResyncFile.Of(s.res, s.node).Path)
 }
 
 // token returns the token of the map that the resync has to use; "" if it has to compare everything.
-func (s *syncer) token() string { return schema.Resync.Of(s.res, s.node).Get(s.r.Links()) }
+func (s *Syncer) token() string { return schema.Resync.Of(s.res, s.node).Get(s.r.Links()) }
 
 // maxMapFile is the largest file of a map, in bytes. The sectors are in base64.
 const maxMapFile = transport.MaxChanges + sectorset.MaxEncoded*4/3 + 4096
 
 // addChanges adds the regions that the source has written. fs.ErrNotExist: the source does not know them.
-func (s *syncer) addChanges(ctx context.Context, p *transport.Peer, m *changeMap) error {
+func (s *Syncer) addChanges(ctx context.Context, p *transport.Peer, m *changeMap) error {
 	b, sectors, err := p.ChangedSectors(ctx, string(s.res), m.Size, device.DirtyBitmapLen(m.Size, s.cfg.Sizes.Fine),
 		transport.Position{Log: m.Base.Log.String(), Offset: m.Base.Offset})
 	if err != nil {
@@ -71,13 +71,13 @@ func (s *syncer) addChanges(ctx context.Context, p *transport.Peer, m *changeMap
 	if err != nil {
 		return err
 	}
-	device.DecodeSectors(theirs, sectors)
+	theirs.DecodeSectors(sectors)
 	return m.changes.Union(theirs)
 }
 
 // regionsToCompare returns the regions that a resync from p has to compare; nil: everything. It stores the changes of
 // this source in the file: the resync also copies some data next to these regions, which another source may lack.
-func (s *syncer) regionsToCompare(ctx context.Context, p *peer, now logfile.Position) (*device.DirtyBitmap, error) {
+func (s *Syncer) regionsToCompare(ctx context.Context, p *peer, now logfile.Position) (*device.DirtyBitmap, error) {
 	token := s.token()
 	if token == "" {
 		return nil, nil
@@ -110,7 +110,7 @@ func (s *syncer) regionsToCompare(ctx context.Context, p *peer, now logfile.Posi
 
 // ForgetMap deletes the map, so that the next resync compares everything. That is durable before any link that depends
 // on it is written.
-func (s *syncer) ForgetMap() error {
+func (s *Syncer) ForgetMap() error {
 	if s.own.token.Read().State != schema.Missing {
 		if err := errors.Join(s.own.token.Delete(), s.r.Sync()); err != nil {
 			return err
@@ -120,7 +120,7 @@ func (s *syncer) ForgetMap() error {
 }
 
 // VoidMap deletes a map that no resync uses yet, because the disk is being opened: the map would lack all later writes.
-func (s *syncer) VoidMap() {
+func (s *Syncer) VoidMap() {
 	if s.token() != "" {
 		return // a resync uses it: what is replayed from now on is in the history of the source
 	}
@@ -130,8 +130,8 @@ func (s *syncer) VoidMap() {
 }
 
 // saveMap stores a map durably. Without space for its sectors, the granules still spare the resync a full comparison.
-func (s *syncer) saveMap(m *changeMap) error {
-	m.Sectors = device.EncodeSectors(m.changes)
+func (s *Syncer) saveMap(m *changeMap) error {
+	m.Sectors = m.changes.EncodeSectors()
 	err := s.writeMap(m)
 	if errors.Is(err, syscall.ENOSPC) {
 		m.Sectors = nil
@@ -140,7 +140,7 @@ func (s *syncer) saveMap(m *changeMap) error {
 	return err
 }
 
-func (s *syncer) writeMap(m *changeMap) error {
+func (s *Syncer) writeMap(m *changeMap) error {
 	b := m.changes.Encode()
 	m.Sum = sha256.Sum256(b)
 	head, err := json.Marshal(m)
@@ -151,7 +151,7 @@ func (s *syncer) writeMap(m *changeMap) error {
 }
 
 // loadMap reads the map if it belongs to the resync with this token.
-func (s *syncer) loadMap(token string) (*changeMap, error) {
+func (s *Syncer) loadMap(token string) (*changeMap, error) {
 	b, err := local.ReadFile(s.fs, s.mapFile(), maxMapFile)
 	if err != nil {
 		return nil, err
@@ -174,19 +174,19 @@ func (s *syncer) loadMap(token string) (*changeMap, error) {
 	if err != nil {
 		return nil, err
 	}
-	device.DecodeSectors(m.changes, m.Sectors)
+	m.changes.DecodeSectors(m.Sectors)
 	return m, nil
 }
 
 // Changes returns the regions that this primary has written since base. fs.ErrNotExist: they are unknown. It can be
 // called from any goroutine.
-func (s *syncer) Changes(ctx context.Context, size int64, base logfile.Position) ([]byte, error) {
+func (s *Syncer) Changes(ctx context.Context, size int64, base logfile.Position) ([]byte, error) {
 	bitmap, _, err := s.ChangedSectors(ctx, size, base)
 	return bitmap, err
 }
 
 // ChangedSectors is Changes that also returns the result of device.EncodeSectors.
-func (s *syncer) ChangedSectors(ctx context.Context, size int64, base logfile.Position) (bitmap, sectors []byte, err error) {
+func (s *Syncer) ChangedSectors(ctx context.Context, size int64, base logfile.Position) (bitmap, sectors []byte, err error) {
 	eng := s.r.Engine()
 	if eng == nil || eng.Status().Mode != device.Logging {
 		return nil, nil, fmt.Errorf("%s does not write %s now", s.node, s.res)
@@ -205,7 +205,7 @@ func (s *syncer) ChangedSectors(ctx context.Context, size int64, base logfile.Po
 	if errors.Is(err, device.ErrChangesUnknown) {
 		return nil, nil, fmt.Errorf("%s of %s since %s: %w: %w", s.res, s.node, base, err, fs.ErrNotExist)
 	}
-	return m.Encode(), device.EncodeSectors(m), err
+	return m.Encode(), m.EncodeSectors(), err
 }
 
 // changedSince returns the parts of logs with the writes of host from base up to its log current.

@@ -155,7 +155,7 @@ func (s *siteSource) usableSuppliers() []siteplan.Supplier {
 // readSupplier fills data with the ranges as a neighbour has them. It does not wait for the replay of that neighbour.
 func (s *siteSource) readSupplier(ctx context.Context, from siteplan.Supplier, ranges extent.Ranges, data []byte) error {
 	for _, r := range ranges {
-		if err := s.neighbours.ReadFrom(ctx, from.Name, blockreader.Fill(data[:r.Len], r.Off, from.Disk)); err != nil {
+		if err := s.neighbours.ReadFrom(ctx, from.Name, blockreader.Fill(data[:r.Len], r.Off, logfile.Position{})); err != nil {
 			return err
 		}
 		s.arrived.Add(r.Len)

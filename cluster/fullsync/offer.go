@@ -12,7 +12,6 @@ import (
 	"mars/cluster/internal/model/growth"
 	"mars/cluster/internal/planning"
 	"mars/device"
-	"mars/internal/format/position"
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
 	"mars/logfile"
@@ -22,7 +21,7 @@ import (
 
 // Offer builds the map and answers marsadm. It can be called from any goroutine. The disk must be closed, because the
 // map would lack later writes. Offer takes as long as reading the logs does, and cancels the previous Offer.
-func (s *syncer) Offer(ctx context.Context, since string) {
+func (s *Syncer) Offer(ctx context.Context, since string) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	if older := s.cancelOffer.Swap(&cancel); older != nil {
@@ -46,13 +45,9 @@ func (s *syncer) Offer(ctx context.Context, since string) {
 const (
 	// OfferDeadline is how long an Offer waits for the amount that the primary has written. The resync asks again.
 	OfferDeadline = 60 * time.Second
-	// ChangesTimeout is not used.
-	//
-	// Deprecated: a resync waits for the changes of its source as long as the source answers.
-	ChangesTimeout = 10 * time.Minute
 )
 
-func (s *syncer) prepareMap(ctx context.Context, since string) (answer schema.ResyncOffer, err error) {
+func (s *Syncer) prepareMap(ctx context.Context, since string) (answer schema.ResyncOffer, err error) {
 	request := schema.ResyncRequest.Of(s.node, s.res).Parse(since)
 	if request.State != schema.Present {
 		return answer, fmt.Errorf("%.80q is no log position", since)
@@ -96,17 +91,17 @@ func (s *syncer) prepareMap(ctx context.Context, since string) (answer schema.Re
 
 // lacksOnlyLog reports whether a resync has copied everything from the history of the primary, and replay has not
 // reached the sync end. Such a disk differs only where the primary has written since the position of replay.
-func (s *syncer) lacksOnlyLog(in *planning.MemberState) bool {
+func (s *Syncer) lacksOnlyLog(in *planning.MemberState) bool {
 	h := s.r.History()
 	isCopied := in.PosOK && in.Synced >= in.Size && planning.AwaitingSyncEnd(in)
-	if !isCopied || h.HasLeft(in.Primary, h.Written(s.node, position.End(in.Pos))) {
+	if !isCopied || h.HasLeft(in.Primary, h.Written(s.node, in.Pos.DirtyEnd())) {
 		return false
 	}
 	return h.Has(in.Primary, h.Newest(in.Primary), s.copiedEnd(in))
 }
 
 // copiedEnd returns the end of the writes that a complete resync or replay can have brought.
-func (s *syncer) copiedEnd(in *planning.MemberState) logfile.Position {
+func (s *Syncer) copiedEnd(in *planning.MemberState) logfile.Position {
 	end := planning.SyncEnd(in)
 	if end.Log == in.DiskPosition().Log {
 		end.Offset = max(end.Offset, in.Pos.End())
@@ -115,7 +110,7 @@ func (s *syncer) copiedEnd(in *planning.MemberState) logfile.Position {
 }
 
 // addOwnWrites adds the regions that a consistent disk has got since the base, and plans a rejoin if that is possible.
-func (s *syncer) addOwnWrites(ctx context.Context, in *planning.MemberState, primary *peer, m *changeMap) error {
+func (s *Syncer) addOwnWrites(ctx context.Context, in *planning.MemberState, primary *peer, m *changeMap) error {
 	parts, err := changedSince(s.r.History(), s.node, in.DiskPosition().Log, m.Base)
 	if err != nil {
 		return err
@@ -141,7 +136,7 @@ func (s *syncer) addOwnWrites(ctx context.Context, in *planning.MemberState, pri
 
 // describe returns the offer for a map with the writes of this node. It fails only if the primary does not know its own
 // writes. If the primary does not answer, the offer says that the whole device can differ.
-func (s *syncer) describe(ctx context.Context, primary *transport.Peer, m *changeMap) (schema.ResyncOffer, error) {
+func (s *Syncer) describe(ctx context.Context, primary *transport.Peer, m *changeMap) (schema.ResyncOffer, error) {
 	offer := schema.ResyncOffer{Token: m.Token, Local: m.changes.Bytes(), All: m.Size}
 	var err error
 	if m.Rejoin == nil {
@@ -161,14 +156,14 @@ func (s *syncer) describe(ctx context.Context, primary *transport.Peer, m *chang
 // everything back has more in its log than on its disk. If the disk is still in an earlier log, history.Since returns
 // an error.
 func limitToDisk(base logfile.Position, disk symlinktree.Replay) logfile.Position {
-	if base.Log == position.Log(disk) {
+	if base.Log == disk.Log() {
 		base.Offset = min(base.Offset, disk.Min)
 	}
 	return base
 }
 
 // diskClosed reports whether the disk is closed and will remain so: no transition is running, and attach is off.
-func (s *syncer) diskClosed(ctx context.Context) bool {
+func (s *Syncer) diskClosed(ctx context.Context) bool {
 	answer := make(chan bool, 1)
 	s.cfg.Run(ctx, func() {
 		in := s.r.Intent()

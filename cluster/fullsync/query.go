@@ -17,18 +17,14 @@ import (
 // querySource reads from a primary that answers queries about many ranges, which saves round trips.
 type querySource struct{ *source }
 
-// open returns the fastest source that the release of the primary allows, and the end of its log.
+// open returns the source of a resync, and the end of the log of the primary.
 func (s *source) open(ctx context.Context) (device.SyncSource, logfile.Position, error) {
 	const sector = 512
 	_, end, err := querySource{s}.Ask(ctx, syncquery.Query{Kind: syncquery.Read, Ranges: extent.Ranges{{Len: sector}}}, nil)
 	if badblocks.IsLoss(err) { // only the end of the log counts here
 		err = nil
 	}
-	if !errors.Is(err, errors.ErrUnsupported) {
-		return newSiteSource(querySource{s}), end, err
-	}
-	end, err = s.Read(ctx, 0, make([]byte, sector))
-	return s, end, err
+	return newSiteSource(querySource{s}), end, err
 }
 
 // Ask implements syncquery.Source. If the primary cannot read a part that it has not recorded as a bad block, Ask
@@ -38,7 +34,7 @@ func (s querySource) Ask(ctx context.Context, q syncquery.Query, dst []byte) ([]
 		if answer, end, err := s.askPrimary(ctx, q, dst); !isReadError(err) {
 			return answer, end, err
 		}
-		// An older release refuses this question, and a disk that has failed as a whole cannot answer it.
+		// A disk that has failed as a whole cannot answer this question.
 		if end, err := syncquery.CheckBadBlocks(ctx, s.askPrimary, q.Ranges); badblocks.IsLoss(err) {
 			return dst, end, err
 		}
@@ -50,8 +46,7 @@ func (s querySource) Ask(ctx context.Context, q syncquery.Query, dst []byte) ([]
 }
 
 func (s querySource) askPrimary(ctx context.Context, q syncquery.Query, dst []byte) (_ []byte, end logfile.Position, err error) {
-	valid, err := syncquery.Check(q)
-	if err != nil {
+	if err := q.Check(); err != nil {
 		return nil, end, err
 	}
 	if length := q.Ranges.Bytes(); q.Kind == syncquery.Read {
@@ -65,10 +60,10 @@ func (s querySource) askPrimary(ctx context.Context, q syncquery.Query, dst []by
 		dst = append(dst, part...)
 		s.arrived.Add(int64(len(part)))
 	}
-	pos, err := s.primary.client.Query(ctx, string(s.s.res), valid, take)
+	pos, err := s.primary.client.Query(ctx, string(s.s.res), q, take)
 	for errors.Is(err, transport.ErrBusy) && wait.Sleep(ctx, s.s.cfg.RetryMin) == nil { // an error would end all requests under way
 		dst = dst[:start]
-		pos, err = s.primary.client.Query(ctx, string(s.s.res), valid, take)
+		pos, err = s.primary.client.Query(ctx, string(s.s.res), q, take)
 	}
 	if err != nil {
 		return dst, end, err

@@ -31,7 +31,7 @@ type rejoin struct {
 
 // planRejoin sets up m, which has the writes of this node, so that replay brings the writes of the primary. The error
 // says why the logs of the primary cannot bring all other differences.
-func (s *syncer) planRejoin(ctx context.Context, chain *logfile.Chain, primary *peer, m *changeMap) error {
+func (s *Syncer) planRejoin(ctx context.Context, chain *logfile.Chain, primary *peer, m *changeMap) error {
 	t, h := s.r.Links(), s.r.History()
 	if h.Relate(s.node, primary.name).Kind != history.Diverged {
 		return errors.New("the histories have no fork")
@@ -75,7 +75,7 @@ func (s *syncer) planRejoin(ctx context.Context, chain *logfile.Chain, primary *
 
 // checkLogs returns an error if the primary answers that it lacks one of these parts. An outage is no reason to do
 // without the logs.
-func (s *syncer) checkLogs(ctx context.Context, primary *transport.Peer, parts []history.Stretch) error {
+func (s *Syncer) checkLogs(ctx context.Context, primary *transport.Peer, parts []history.Stretch) error {
 	present, w := errors.New("the log is present"), window.New(ctx, nil, window.MaxJobs)
 	ask := func(log logfile.Name, off int64, judge func(data []byte) error) {
 		_ = w.Go(window.Job{Run: func(ctx context.Context) error { // Wait returns the error
@@ -111,7 +111,7 @@ func (s *syncer) checkLogs(ctx context.Context, primary *transport.Peer, parts [
 // replayBrings reports whether replay brings all writes of a source, whose position is now, since the base of m. An
 // older marsadm, or one that has found the first log deleted, lets replay begin later. The source may have been
 // invalidated itself since the map was made.
-func (s *syncer) replayBrings(ctx context.Context, source string, now logfile.Position, m *changeMap) bool {
+func (s *Syncer) replayBrings(ctx context.Context, source string, now logfile.Position, m *changeMap) bool {
 	r := m.Rejoin
 	if r == nil || r.Source != source || !schema.SkipCheck.Of(s.res, s.node).Is(s.r.Links(), schema.FirstLog{Seq: r.First.Seq}) {
 		return false

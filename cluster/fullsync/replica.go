@@ -37,13 +37,6 @@ type ownLinks struct {
 	offer    owned.Link[schema.ResyncOffer]
 }
 
-// Syncer runs the initial sync and the resyncs of one resource. Its methods belong to syncer, which cannot reach the
-// rest of the replica.
-type Syncer struct {
-	*local.Replica // only for programs written for a released version
-	syncer
-}
-
 // New returns a Syncer that stops when ctx ends.
 func New(ctx context.Context, r *local.Replica, slots *Slots, cfg Config) *Syncer {
 	if cfg.Expect == nil {
@@ -60,8 +53,8 @@ func New(ctx context.Context, r *local.Replica, slots *Slots, cfg Config) *Synce
 		token:    owned.By(r, schema.Resync.Of(r.Res, r.Node)),
 		offer:    owned.By(r, schema.ResyncAnswer.Of(r.Node, r.Res)),
 	}
-	return &Syncer{r, syncer{
+	return &Syncer{
 		r: r, own: own, node: r.Node, res: r.Res, root: r.Root, fs: r.FS, log: r.Log,
 		cfg: cfg, ctx: ctx, slots: slots, retry: local.Backoff{Min: cfg.RetryMin, Max: cfg.RetryMax},
-	}}
+	}
 }

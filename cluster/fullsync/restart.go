@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 
-	"mars/internal/format/position"
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
 	"mars/logfile"
@@ -18,7 +17,7 @@ import (
 
 // reviseMap prepares the map for a resync that starts over from source, whose position is now. It deletes a map that
 // can lack a difference from that source.
-func (s *syncer) reviseMap(ctx context.Context, source string, now logfile.Position) error {
+func (s *Syncer) reviseMap(ctx context.Context, source string, now logfile.Position) error {
 	token := s.token()
 	if token == "" {
 		return s.ForgetMap()
@@ -40,7 +39,7 @@ func (s *syncer) reviseMap(ctx context.Context, source string, now logfile.Posit
 
 // checkMapHolds returns an error if this disk can differ from that of source outside of the map and of the changes of
 // that source.
-func (s *syncer) checkMapHolds(ctx context.Context, m *changeMap, source string, now logfile.Position) error {
+func (s *Syncer) checkMapHolds(ctx context.Context, m *changeMap, source string, now logfile.Position) error {
 	links := s.r.Links()
 	switch {
 	case !m.Confined:
@@ -61,10 +60,10 @@ func (s *syncer) checkMapHolds(ctx context.Context, m *changeMap, source string,
 }
 
 // replayedEnd returns the end of the writes that replay has put on this disk, or is about to.
-func (s *syncer) replayedEnd() logfile.Position {
-	onDisk := position.End(s.r.Intent().Pos) // after a crash, replay resumes before it
+func (s *Syncer) replayedEnd() logfile.Position {
+	onDisk := s.r.Intent().Pos.DirtyEnd() // after a crash, replay resumes before it
 	ingested := s.r.Engine().Status().IngestEnd
-	if position.Passed(ingested, onDisk) {
+	if ingested.Passed(onDisk) {
 		return ingested
 	}
 	return onDisk

@@ -11,7 +11,7 @@ import (
 
 // checkRoom refuses to copy further bytes to a new replica if the other disks of its pool need that space. It can be
 // called from any goroutine.
-func (s *syncer) checkRoom(bytes int64) error {
+func (s *Syncer) checkRoom(bytes int64) error {
 	t := s.r.Links()
 	replica, _ := schema.Placed.Of(s.res).Get(t).On(s.node)
 	// A replica that was complete has its space already.

@@ -15,21 +15,21 @@ import (
 // These methods answer requests of other members. They can be called from any goroutine.
 
 // AnswerQuery appends the answer to a query about the device of this node, which must be primary.
-func (s *syncer) AnswerQuery(ctx context.Context, q syncquery.Valid, dst []byte) (answer []byte, pos transport.Position, err error) {
+func (s *Syncer) AnswerQuery(ctx context.Context, q syncquery.Query, dst []byte) (answer []byte, pos transport.Position, err error) {
 	pos, err = s.queryPrimary(func(eng *device.Engine) (end logfile.Position, err error) {
-		answer, end, err = device.AnswerQuery(ctx, eng, q, dst)
+		answer, end, err = eng.AnswerQuery(ctx, q, dst)
 		return end, err
 	})
 	return answer, pos, err
 }
 
 // ReadRange reads from the device of this node, which must be primary.
-func (s *syncer) ReadRange(ctx context.Context, p []byte, off int64) (transport.Position, error) {
+func (s *Syncer) ReadRange(ctx context.Context, p []byte, off int64) (transport.Position, error) {
 	return s.queryPrimary(func(eng *device.Engine) (logfile.Position, error) { return eng.ReadStable(ctx, p, off) })
 }
 
 // queryPrimary calls query with the engine of this node, which must be primary.
-func (s *syncer) queryPrimary(query func(*device.Engine) (logfile.Position, error)) (transport.Position, error) {
+func (s *Syncer) queryPrimary(query func(*device.Engine) (logfile.Position, error)) (transport.Position, error) {
 	eng := s.r.Engine()
 	if eng == nil {
 		return transport.Position{}, fmt.Errorf("resource %s is not attached on %s", s.res, s.node)
@@ -42,14 +42,14 @@ func (s *syncer) queryPrimary(query func(*device.Engine) (logfile.Position, erro
 		return transport.Position{}, fmt.Errorf("%s does not write %s now", s.node, s.res)
 	}
 	// The zeroes of a new hole are valid only from the log with which the removal is published.
-	if l := device.LayoutOf(eng); !l.IsPlain() && !l.Reads(schema.Layout.Of(s.res).Get(s.r.Links())) {
+	if l := eng.Layout(); !l.IsPlain() && !l.Reads(schema.Layout.Of(s.res).Get(s.r.Links())) {
 		return transport.Position{}, fmt.Errorf("%s is changing the volumes of %s", s.node, s.res)
 	}
 	return transport.Position{Log: end.Log.String(), Offset: end.Offset}, nil
 }
 
 // Zeros returns how many bytes from off on, at most length, are known to be zero on the primary's device.
-func (s *syncer) Zeros(ctx context.Context, off, length int64) (n int64, pos transport.Position, err error) {
+func (s *Syncer) Zeros(ctx context.Context, off, length int64) (n int64, pos transport.Position, err error) {
 	pos, err = s.queryPrimary(func(eng *device.Engine) (end logfile.Position, err error) {
 		n, end, err = eng.ZerosStable(ctx, off, length)
 		return end, err
@@ -62,7 +62,7 @@ const replicaTimeout = 5 * time.Second
 
 // ReadReplica reads from a consistent replica that has replayed everything up to since. Other members use it for parts
 // that the primary cannot read, and neighbours for their resyncs. If since is zero, the replica need not be consistent.
-func (s *syncer) ReadReplica(ctx context.Context, p []byte, off int64, since logfile.Position) (transport.Position, error) {
+func (s *Syncer) ReadReplica(ctx context.Context, p []byte, off int64, since logfile.Position) (transport.Position, error) {
 	in := s.r.Intent()
 	eng := s.r.Engine()
 	hasContent := in.Consistent() || since.Log.IsZero()
@@ -76,7 +76,7 @@ func (s *syncer) ReadReplica(ctx context.Context, p []byte, off int64, since log
 }
 
 // Digests returns the digests of the chunks in a range of the primary's device. The transport limits the range.
-func (s *syncer) Digests(ctx context.Context, key []byte, off, length, chunk int64) ([][32]byte, transport.Position, error) {
+func (s *Syncer) Digests(ctx context.Context, key []byte, off, length, chunk int64) ([][32]byte, transport.Position, error) {
 	var sums [][32]byte
 	var pos transport.Position
 	buf := make([]byte, min(chunk, length))

@@ -6,13 +6,11 @@ import (
 	"fmt"
 	"io/fs"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
 
 	"mars/cluster/internal/daemon/blockreader"
-	"mars/internal/format/position"
 	"mars/internal/format/syncquery"
 	"mars/internal/sys/logkey"
 	"mars/logfile"
@@ -22,7 +20,7 @@ import (
 // source reads the device of the primary through its engine. It reads parts that the disk of the primary cannot read
 // from another member.
 type source struct {
-	s       *syncer
+	s       *Syncer
 	primary *peer
 	others  *blockreader.Reader
 	noZeros bool          // the primary does not know this request
@@ -33,14 +31,14 @@ type source struct {
 	unreadable map[int64]bool // by unreadableUnit. Not requested again: each bad sector can take a minute
 }
 
-func (s *syncer) newSource(primary *peer, arrived *atomic.Int64) *source {
+func (s *Syncer) newSource(primary *peer, arrived *atomic.Int64) *source {
 	cfg := s.readerConfig()
 	cfg.Primary = primary.name
 	others := blockreader.New(blockreader.Resync, cfg)
 	return &source{s: s, primary: primary, others: others, arrived: arrived, unreadable: make(map[int64]bool)}
 }
 
-func (s *syncer) readerConfig() blockreader.Config {
+func (s *Syncer) readerConfig() blockreader.Config {
 	return blockreader.Config{Node: s.node, Res: s.res, Links: s.r.Links, Peer: s.cfg.Peer, Alive: s.cfg.Alive, Retry: s.cfg.RetryMin}
 }
 
@@ -72,10 +70,10 @@ func (s *source) markUnreadable(off, length int64, err error) {
 	}
 }
 
-// isReadError reports whether a peer could not read its disk. Nodes of the first release have no error code for that.
+// isReadError reports whether a peer could not read its disk.
 func isReadError(err error) bool {
-	var remote *transport.RemoteError
-	return errors.As(err, &remote) && (errors.Is(err, syscall.EIO) || strings.Contains(remote.Message, syscall.EIO.Error()))
+	_, isRemote := errors.AsType[*transport.RemoteError](err)
+	return isRemote && errors.Is(err, syscall.EIO)
 }
 
 // Read reads a range of the device.
@@ -145,7 +143,7 @@ func (s *source) Digests(ctx context.Context, key []byte, off, length, chunk int
 			return nil, end, err
 		}
 		sums = append(sums, sum...)
-		if position.Passed(pos, end) {
+		if pos.Passed(end) {
 			end = pos
 		}
 	}

@@ -2,9 +2,6 @@
 // the whole device in the initial sync and in a full resync, and otherwise only the blocks that can differ, as after a
 // split brain. The comments say resync for all of these. The package also answers the requests of members that resync
 // from this node.
-//
-// This package is not meant for other programs: use mars/cluster/admin. Its exported names stay, so that programs
-// written for a released version compile.
 package fullsync
 
 import (
@@ -47,9 +44,9 @@ type Config struct {
 	Expect func(bytes int64)
 }
 
-// syncer runs the resyncs of one resource. Only the run goroutine of the resource may call its methods, unless they say
+// Syncer runs the resyncs of one resource. Only the run goroutine of the resource may call its methods, unless they say
 // otherwise.
-type syncer struct {
+type Syncer struct {
 	r    replica
 	own  ownLinks
 	node string
@@ -87,7 +84,7 @@ type peer struct {
 }
 
 // Start begins a resync if there is a slot for it.
-func (s *syncer) Start(a planning.Sync, limit int) {
+func (s *Syncer) Start(a planning.Sync, limit int) {
 	client := s.cfg.Peer(a.Peer)
 	eng := s.r.Engine()
 	if client == nil || eng == nil || s.retry.Reason() != "" || !s.slots.acquire(s.res, limit) {
@@ -109,7 +106,7 @@ func (s *syncer) Start(a planning.Sync, limit int) {
 }
 
 // Stop cancels the resync.
-func (s *syncer) Stop() {
+func (s *Syncer) Stop() {
 	if s.job != nil {
 		s.job.cancel()
 		<-s.job.done
@@ -119,13 +116,13 @@ func (s *syncer) Stop() {
 }
 
 // Running reports whether a resync is running.
-func (s *syncer) Running() bool { return s.job != nil }
+func (s *Syncer) Running() bool { return s.job != nil }
 
 // Held reports whether a resync has failed and waits for its next attempt. It can be called from any goroutine.
-func (s *syncer) Held() bool { return s.retryPending.Load() }
+func (s *Syncer) Held() bool { return s.retryPending.Load() }
 
 // Facts sets the facts about resyncs.
-func (s *syncer) Facts(to *planning.Facts) {
+func (s *Syncer) Facts(to *planning.Facts) {
 	if s.job != nil {
 		to.Syncing, to.SyncStalled = s.job.peer, s.job.stalled.Load()
 	}
@@ -133,7 +130,7 @@ func (s *syncer) Facts(to *planning.Facts) {
 
 // watch marks a resync as stalled while it makes no progress. It need not cancel the resync, because requests have
 // their own deadlines.
-func (s *syncer) watch(ctx context.Context, j *job, eng *device.Engine) {
+func (s *Syncer) watch(ctx context.Context, j *job, eng *device.Engine) {
 	limit := local.StallRetries * s.cfg.RetryMax
 	tick := time.NewTicker(max(limit/8, time.Millisecond))
 	defer tick.Stop()
@@ -150,7 +147,7 @@ func (s *syncer) watch(ctx context.Context, j *job, eng *device.Engine) {
 }
 
 // finished evaluates how a resync has ended. After Stop there is nothing left to do.
-func (s *syncer) finished(j *job, err error) {
+func (s *Syncer) finished(j *job, err error) {
 	if s.job != j {
 		return // stopped meanwhile
 	}
@@ -169,7 +166,7 @@ func (s *syncer) finished(j *job, err error) {
 
 // releaseSlot lets the next resync of this node run. It first publishes the end of this one, so that other members
 // never see more resyncs than the limit.
-func (s *syncer) releaseSlot() {
+func (s *Syncer) releaseSlot() {
 	if s.r.Member() {
 		s.own.running.Put(false)
 	}
@@ -180,7 +177,7 @@ func (s *syncer) releaseSlot() {
 
 // progress publishes the progress of a resync.
 type progress struct {
-	s    *syncer
+	s    *Syncer
 	from *peer
 	at   device.SyncProgress
 
@@ -205,7 +202,7 @@ func (p *progress) publish() error {
 
 // run copies what differs. The cursor survives restarts. It is reset to 0 if the history of the source does not
 // contain, or no longer contains, what was copied so far.
-func (s *syncer) run(ctx context.Context, j *job, from *peer, restart bool) error {
+func (s *Syncer) run(ctx context.Context, j *job, from *peer, restart bool) error {
 	src, now, err := s.newSource(from, &j.arrived).open(ctx)
 	if err != nil {
 		return err
@@ -215,8 +212,8 @@ func (s *syncer) run(ctx context.Context, j *job, from *peer, restart bool) erro
 		return err
 	}
 	in, eng := s.r.Intent(), s.r.Engine()
-	if l := device.LayoutOf(eng); !l.IsPlain() {
-		in.Size = min(in.Size, l.FirstWithout(device.DiskSizes(eng)))
+	if l := eng.Layout(); !l.IsPlain() {
+		in.Size = min(in.Size, l.FirstWithout(eng.DiskSizes()))
 	}
 	only, err := s.regionsToCompare(ctx, from, now)
 	if err != nil {
@@ -264,7 +261,7 @@ func (s *syncer) run(ctx context.Context, j *job, from *peer, restart bool) erro
 }
 
 // prepare sets the links to the start of the resync. now is the end of the source's log.
-func (s *syncer) prepare(ctx context.Context, from *peer, now logfile.Position, restart bool) (_ *progress, err error) {
+func (s *Syncer) prepare(ctx context.Context, from *peer, now logfile.Position, restart bool) (_ *progress, err error) {
 	if !restart {
 		if restart, err = s.sourceDiverged(ctx, from.name, now); err != nil {
 			return nil, err
@@ -298,7 +295,7 @@ func (s *syncer) prepare(ctx context.Context, from *peer, now logfile.Position, 
 
 // complete publishes that everything is copied. The sync end comes first: without it a finished resync would count as
 // consistent too early.
-func (s *syncer) complete(ctx context.Context, p *progress, end logfile.Position, size int64) error {
+func (s *Syncer) complete(ctx context.Context, p *progress, end logfile.Position, size int64) error {
 	if err := errors.Join(s.publishSyncEnd(ctx, end), p.publishCompared()); err != nil {
 		return err
 	}

@@ -1,7 +1,6 @@
 package history
 
 import (
-	"mars/internal/format/position"
 	"mars/logfile"
 )
 
@@ -19,7 +18,7 @@ func (h *History) Ahead(host string, primary bool) (list []Part) {
 	if !ok {
 		return nil
 	}
-	disk := position.Log(at)
+	disk := at.Log()
 	own := h.ancestry(host)
 	path := own
 	head, _ := h.leader()
@@ -82,7 +81,7 @@ func (h *History) Past(host string) (list []Part) {
 		return nil
 	}
 	own := h.ancestry(host)
-	for _, s := range own.sections[own.find(position.Log(at))+1:] {
+	for _, s := range own.sections[own.find(at.Log())+1:] {
 		list = append(list, Part{s.log, s.end})
 	}
 	return list

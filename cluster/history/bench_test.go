@@ -15,7 +15,7 @@ func manyLogs(b *testing.B, logs int) Tree {
 		b.Fatal(err)
 	}
 	put := func(name, value string) {
-		if err := tree.Set(historytest.Resource.Path(name), value); err != nil {
+		if err := tree.Set(historytest.Resource.Dir()+"/"+name, value); err != nil {
 			b.Fatal(err)
 		}
 	}

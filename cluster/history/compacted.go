@@ -3,7 +3,6 @@ package history
 import (
 	"slices"
 
-	"mars/internal/format/position"
 	"mars/logfile"
 )
 
@@ -35,7 +34,7 @@ func (s section) hides(log logfile.Name) bool {
 func (h *History) splitRun(whole section) (sections []section) {
 	var cuts []int
 	for _, at := range h.positions {
-		if whole.hides(position.Log(at)) {
+		if whole.hides(at.Log()) {
 			cuts = append(cuts, at.Seq)
 		}
 	}

@@ -8,9 +8,6 @@
 //	log-1-a ───────────┬───────────> a continues to write
 //	        offset 100 └ log-2-b ──> b was made primary by force
 //
-// This package is not meant for other programs: use mars/cluster/admin. Its exported names stay, so that programs
-// written for a released version compile.
-//
 // # Rules
 //
 //	situation                                            result

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"mars/cluster/internal/model/trust"
-	"mars/internal/format/position"
 	"mars/internal/format/schema"
 	"mars/logfile"
 	"mars/symlinktree"
@@ -64,7 +63,7 @@ func Read(t Tree, r symlinktree.Resource) *History {
 		}
 	}
 	for _, at := range replays {
-		at.Origin = h.uniqueName(at.host, position.Log(at.Replay)).Host
+		at.Origin = h.uniqueName(at.host, at.Replay.Log()).Host
 		h.positions[at.host] = at.Replay
 	}
 	if len(h.otherLog) > 0 {
@@ -132,7 +131,7 @@ func (h *History) tip(host string) (section, bool) {
 	if !ok {
 		return section{}, false
 	}
-	s := section{log: position.Log(at), end: at.End()}
+	s := section{log: at.Log(), end: at.End()}
 	// A primary's own logs are its history before its disk has their writes.
 	for next, ok := h.nextOwnLog(host, s); ok; next, ok = h.nextOwnLog(host, s) {
 		s = next

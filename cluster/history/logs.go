@@ -4,7 +4,6 @@ import (
 	"maps"
 	"slices"
 
-	"mars/internal/format/position"
 	"mars/logfile"
 )
 
@@ -14,7 +13,7 @@ func (h *History) Logs() map[logfile.Name]bool {
 	prev, next := make(edges), make(edges)
 	var stands, theirs []logfile.Name
 	for _, at := range h.positions {
-		stands = append(stands, position.Log(at))
+		stands = append(stands, at.Log())
 	}
 	for host, v := range h.links.from(0) {
 		log := nameOf(v)

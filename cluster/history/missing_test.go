@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"mars/internal/format/schema/value"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -38,7 +39,7 @@ func TestMissingVersionLinks(t *testing.T) {
 	} {
 		tree := map[int]map[string]symlinktree.Version{}
 		for seq := 1; seq <= 5; seq++ {
-			l, err := symlinktree.ParseVersion(links[seq])
+			l, err := value.ParseVersion(links[seq])
 			if err != nil {
 				t.Fatal(err)
 			}

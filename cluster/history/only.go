@@ -3,7 +3,6 @@ package history
 import (
 	"slices"
 
-	"mars/internal/format/position"
 	"mars/internal/format/schema"
 	"mars/logfile"
 )
@@ -18,7 +17,7 @@ func (h *History) Only(host string, synced func(host string) bool) (list []Stret
 			continue
 		}
 		rel := h.Relate(host, other)
-		if position.Passed(rel.Common, common) {
+		if rel.Common.Passed(common) {
 			common = rel.Common
 		}
 		canReplay[other] = rel.Kind != Diverged // a writer keeps the version link of a log that it has discarded

@@ -3,6 +3,7 @@ package history
 import (
 	"testing"
 
+	"mars/internal/format/schema"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -21,7 +22,7 @@ func TestOtherLog(t *testing.T) {
 		"version-000000001-a": first, "version-000000001-b": first,
 		"version-000000002-a": symlinktree.NewVersion(2, "a", 90, first).String(), "version-000000002-b": symlinktree.NewVersion(2, "a", 60, first).String(),
 	} {
-		if err := tree.Set(r.Path(path), v); err != nil {
+		if err := tree.Set(r.Dir()+"/"+path, v); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -29,7 +30,7 @@ func TestOtherLog(t *testing.T) {
 		t.Errorf("before the logs were compared: %+v, want b behind a", rel)
 	}
 	log := logfile.Name{Seq: 2, Host: "a"}
-	if err := tree.Set(r.ActualPath("b", symlinktree.OtherLog), log.String()); err != nil {
+	if err := tree.Set(schema.StatusDir.Of(r, "b").Path+"/other-log", log.String()); err != nil {
 		t.Fatal(err)
 	}
 	h := Read(tree, r)
@@ -43,7 +44,7 @@ func TestOtherLog(t *testing.T) {
 	// b was made primary by force and has written its own log 3.
 	second := symlinktree.NewVersion(2, "a", 60, first)
 	for path, v := range map[string]string{"primary": "b", "replay-b": "log-000000003-b,10,0", "version-000000003-b": symlinktree.NewVersion(3, "b", 10, second.String()).String()} {
-		if err := tree.Set(r.Path(path), v); err != nil {
+		if err := tree.Set(r.Dir()+"/"+path, v); err != nil {
 			t.Fatal(err)
 		}
 	}

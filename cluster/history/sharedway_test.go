@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"mars/cluster/history/historytest"
+	"mars/internal/format/schema"
 	"mars/internal/testkit/testutil"
 )
 
@@ -12,7 +13,7 @@ import (
 type headless struct{ Tree }
 
 func (t headless) Get(path string) (string, bool) {
-	if r := historytest.Resource; path == r.PrimaryPath() || path == r.LastPrimaryPath() {
+	if r := historytest.Resource; path == schema.Primary.Of(r).Path || path == schema.LastPrimary.Of(r).Path {
 		return "", false
 	}
 	return t.Tree.Get(path)

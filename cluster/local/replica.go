@@ -1,9 +1,6 @@
 // Package local holds the state that the components of one resource share on this node: links, logs and engine. It also
 // shields them from broken links. The worker of the resource owns this state, and each component uses it through a
 // narrow interface of its own.
-//
-// This package is not meant for other programs: use mars/cluster/admin. Its exported names stay, so that programs
-// written for a released version compile.
 package local
 
 import (

@@ -39,7 +39,7 @@ func (c *Context) WriteAge(at logfile.Position) (age time.Duration, known bool) 
 	}
 	age = c.Real.Sub(written)
 	switch {
-	case !measured: // an older marsd runs, whose records have Lamport stamps
+	case !measured: // no marsd has measured it
 		return max(0, c.Now.Time().Sub(written)), known
 	case least == 0 && exact && known && age >= 0 && age <= most:
 		return age, true

@@ -178,8 +178,8 @@ func (c *Context) Rate(host, kind string) int64 {
 	return c.rateLink(host, schema.AmountRate.Of(c.Resource(), host, kind)) * 1024
 }
 
-// WriteRate returns how much applications write to the device of host, in bytes per second. Older versions of marsd
-// publish only the sum of reads and writes.
+// WriteRate returns how much applications write to the device of host, in bytes per second. The original publishes
+// only the sum of reads and writes.
 func (c *Context) WriteRate(host string) int64 {
 	if !schema.AmountRate.Of(c.Resource(), host, "write").Exists(c.Tree) {
 		return c.Rate(host, "if")

@@ -2,9 +2,6 @@
 // exists so that all outputs agree: the views, why, check and JSON of marsadm render these reports, marsd uses them for
 // its own messages, and nothing else derives a state.
 //
-// This package is not meant for other programs: use mars/cluster/admin. Its exported names stay, so that programs
-// written for a released version compile.
-//
 // # Guarantees
 //
 // It reads a snapshot of the tree and the facts in Context. It has no clock, takes no lock and changes nothing.

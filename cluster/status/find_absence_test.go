@@ -4,8 +4,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"mars/internal/format/schema"
 )
 
 // TestOutdatedCopyHasOneCause: a log that was given up for space is not also reported as missing.
@@ -46,7 +44,6 @@ func TestPreResyncSnapshotAfterCopy(t *testing.T) {
 		"lost": "b cannot be promoted until then. Watch for the state InConsistent to end",
 	} {
 		list := flushFindings("b", []string{"a 1a100", "b 1a50"}, "syncpos-b=log-000000001-a,100,0",
-			"/actual-b/buildtag=new", "/"+schema.KeepsState.Of("b").Path+"=new",
 			`actual-b/kept-state={"at":"log-000000001-a,10","phase":"`+phase+`"}`)
 		if !slices.ContainsFunc(list, func(f Finding) bool { return f.Name == "not-consistent" && f.Effect == want }) {
 			t.Errorf("with a %s state the findings are %+v, want the effect %q", phase, list, want)

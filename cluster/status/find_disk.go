@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"mars/cluster/internal/model/absence"
-	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/diskstate"
 	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/message"
@@ -115,9 +114,8 @@ func (x *finder) escapeFromFullDisk() string {
 func (x *finder) liveOption(primary string) string {
 	t, r := x.Tree, x.Res
 	used := schema.OpenCount.Of(r, primary).Get(t) > 0 || len(remote.Attachments(t, r)) > 0
-	older := slices.ContainsFunc(x.Members, func(m string) bool { return !buildtag.Supports(t, m, schema.Forwards) })
 	hasService := schema.StartUnit.Of(r).Get(t) != "" || service.IsActive(t, r, primary)
-	if !used || older || hasService {
+	if !used || hasService {
 		return ""
 	}
 	return " --live"

@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"mars/cluster/internal/finding"
-	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/message"
 	"mars/cluster/internal/model/wording"
@@ -168,7 +167,7 @@ func (x *finder) fetch() {
 
 // awaitsRelay reports whether the host has a working relay. It waits until that has begun each new log.
 func (x *finder) awaitsRelay() bool {
-	hasRelay := schema.Relay.Of(x.Res, x.Host).Exists(x.Tree) && buildtag.Has(x.Tree, x.Host, buildtag.Level06)
+	hasRelay := schema.Relay.Of(x.Res, x.Host).Exists(x.Tree)
 	return hasRelay && x.Message(message.KeyFetch, message.KeyFetchStalled).Text == ""
 }
 

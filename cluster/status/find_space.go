@@ -109,7 +109,7 @@ func (c *Context) spaceUse(host string) (use, command, at string) {
 }
 
 // logExceedsRoom reports whether a member cannot store the log that it replays, and the primary has left that log. The
-// log was written before the member had joined, or by a rollback or an older release.
+// log was written before the member had joined, or by a rollback.
 func (c *Context) logExceedsRoom(host string) bool {
 	room, known := logroom.Of(c.Tree, host)
 	at := schema.Replay.Of(c.Resource(), host).Get(c.Tree)

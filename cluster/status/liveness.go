@@ -77,8 +77,8 @@ func (m *Measured) contactsUs(host string) bool {
 	return m != nil && m.Age <= FreshAge && m.Silent[host].Calls
 }
 
-// measured returns the measurement of marsd on this node; nil if there is none, or if an older version runs that does
-// not measure.
+// measured returns the measurement of marsd on this node; nil if there is none, or if it is older than the last
+// heartbeat.
 func (c *Context) measured() *Measured {
 	if c.Daemon == nil || c.Daemon.Measured == nil {
 		return nil

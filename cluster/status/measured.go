@@ -39,7 +39,7 @@ type Silence struct {
 func (m Measured) Encode(boot string, uptime time.Duration) []byte {
 	var b strings.Builder
 	fmt.Fprintf(&b, "boot %s\nuptime %.3f\n", boot, uptime.Seconds())
-	if m.TreeFault.Text != "" { // in one word: older versions take a line of three words for a host
+	if m.TreeFault.Text != "" { // in one word, because a line of three words is about a host
 		fmt.Fprintf(&b, "fault %s\nfault-reason %s\n", url.QueryEscape(m.TreeFault.Text), url.QueryEscape(m.TreeFault.Reason.String()))
 	}
 	for _, host := range slices.Sorted(maps.Keys(m.Silent)) {

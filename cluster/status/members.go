@@ -96,10 +96,5 @@ func NaturalCompare(a, b string) int {
 	return cmp.Compare(len(a), len(b))
 }
 
-// NaturalLess reports whether a comes before b.
-//
-// Deprecated: use NaturalCompare.
-func NaturalLess(a, b string) bool { return NaturalCompare(a, b) < 0 }
-
 // Digits returns the number of digits at the start of s.
 func Digits(s string) int { return len(s) - len(strings.TrimLeft(s, "0123456789")) }

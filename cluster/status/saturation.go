@@ -4,7 +4,6 @@ import (
 	"fmt"
 
 	"mars/cluster/internal/finding"
-	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/wording"
 	"mars/internal/format/schema"
 )
@@ -24,7 +23,7 @@ type SaturationReport struct {
 
 // saturations returns the peers to which the network limits the traffic of the host.
 func (c *Context) saturations(peers []string) (list []SaturationReport) {
-	if c.view().Silent(c.Host) || !buildtag.Has(c.Tree, c.Host, buildtag.Level07) {
+	if c.view().Silent(c.Host) {
 		return nil
 	}
 	for _, peer := range peers {

@@ -1,7 +1,6 @@
 package status
 
 import (
-	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/logroom"
 	"mars/internal/format/schema"
 )
@@ -33,8 +32,7 @@ func (n *NodeSummary) setSpace(t Tree, r *NodeReport) {
 // not short, and a published room is exact to an eighth.
 func leastFree(t Tree, host string) int64 {
 	room, known := logroom.Of(t, host)
-	isMeasured := known && buildtag.Has(t, host, buildtag.Level06)
-	if !isMeasured || room.Short {
+	if !known || room.Short {
 		return 0
 	}
 	return (room.Bytes - room.Bytes/8) / 2

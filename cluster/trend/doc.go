@@ -2,9 +2,6 @@
 // an administrator can tell since when a problem has lasted. marsd writes it to one small file below its root. marsadm
 // and the status page read it, even if marsd does not run.
 //
-// This package is not meant for other programs: use mars/cluster/admin. Its exported names stay, so that programs
-// written for a released version compile.
-//
 // # Guarantees
 //
 //   - The file never grows beyond its limit. Each sample covers one time interval, called a step. Older samples are

@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"os"
 	"path/filepath"
@@ -21,12 +20,10 @@ const handoverEnv = "MARSD_HANDOVER"
 // handover lists the open file descriptors that marsd passes to its successor in an upgrade, so that clients and block
 // devices stay connected. Devices have the names of their exports: db, db.wal, db@snap or db.wal@snap.
 type handover struct {
-	Listeners map[string]int // by network and address
-	Devices   map[string][]deviceSocket
-	Exports   map[string][]exportPart `json:",omitempty"` // only for a successor that has announced exportsFeature
-	// Snapshots has all parts of the devices of snapshots. It is only for a successor that has announced
-	// snapshotsFeature.
-	Snapshots map[string][]exportPart `json:",omitempty"`
+	Listeners map[string]int            // by network and address
+	Devices   map[string][]deviceSocket // the connections of the kernel's NBD driver
+	Exports   map[string][]exportPart   `json:",omitempty"` // the other parts of devices
+	Snapshots map[string][]exportPart   `json:",omitempty"` // all parts of the devices of snapshots
 }
 
 // parts returns Exports and Snapshots together.
@@ -37,26 +34,10 @@ func (h *handover) parts() map[string][]exportPart {
 	return all
 }
 
-// exportPart is a part of a device that the first releases cannot take over; see nbd.Handed.
+// exportPart is a part of a device; see nbd.Handed.
 type exportPart struct {
 	deviceSocket // FD is 0 if the part has no socket
 	Kind, State  string
-}
-
-// A marsd that runs with --check and featuresEnv prints exportsFeature if it takes over handover.Exports. An older one
-// would keep those sockets open and never serve them.
-const (
-	featuresEnv      = "MARSD_FEATURES"
-	exportsFeature   = "feature=handover-exports"
-	snapshotsFeature = "feature=handover-snapshots" // likewise for handover.Snapshots
-)
-
-// printFeatures answers the question of checkProgram.
-func printFeatures(out io.Writer) {
-	if os.Getenv(featuresEnv) != "" {
-		fmt.Fprintln(out, exportsFeature)
-		fmt.Fprintln(out, snapshotsFeature)
-	}
 }
 
 // deviceSocket is a connection to the NBD driver of the kernel.
@@ -113,19 +94,4 @@ func closeInherited() {
 			unix.Close(fd)
 		}
 	}
-}
-
-// checkOlderSuccessor returns an error if the node has a block device that releases 0.1 and 0.2 cannot take over. ublk
-// has the names of its ublk devices, and dir the links to all.
-func checkOlderSuccessor(ublk []string, dir string) error {
-	if len(ublk) > 0 {
-		return fmt.Errorf("an older release cannot take over the ublk device of %s: close it and restart marsd", ublk[0])
-	}
-	entries, _ := os.ReadDir(dir)
-	for _, e := range entries {
-		if name := e.Name(); e.Type() == os.ModeSymlink && strings.Index(name, ".") > 0 && !strings.Contains(name, "@") {
-			return fmt.Errorf("an older release cannot take over the volume %s: remove the volume first", name)
-		}
-	}
-	return nil
 }

@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"mars/cluster"
+	"mars/cluster/export"
 	"mars/cmd/internal/settings"
 	"mars/device/kernel"
 )
@@ -22,7 +22,7 @@ func openKernel(s *settings.Settings) error {
 	if err != nil {
 		return err
 	}
-	c.FuseDevices = cluster.FuseDevices(fuse)
+	c.FuseDevices = export.FuseDevices(fuse)
 	risks := protectFromMemoryPressure()
 	warn := sync.OnceFunc(func() {
 		for _, risk := range risks {
@@ -38,7 +38,7 @@ func openKernel(s *settings.Settings) error {
 		return err
 	}
 	warn()
-	c.BlockDevices = cluster.KernelDevices(found)
+	c.BlockDevices = export.KernelDevices(found)
 	return nil
 }
 
@@ -70,11 +70,11 @@ type warningFuse struct {
 	warn func()
 }
 
-func (f warningFuse) Attach(spec kernel.Spec) cluster.BlockDevice {
+func (f warningFuse) Attach(spec kernel.Spec) export.BlockDevice {
 	if spec.Socket != "" { // otherwise it only watches an inherited device, which is attached later
 		f.warn()
 	}
-	return cluster.FuseDevices(f.Fuse).Attach(spec)
+	return export.FuseDevices(f.Fuse).Attach(spec)
 }
 
 // dropCommand returns the command that runs kernel.DropUnserved.

@@ -14,6 +14,7 @@ import (
 
 	"mars/cmd/internal/demo"
 	"mars/cmd/internal/settings"
+	"mars/internal/format/schema"
 	"mars/internal/sys/build"
 )
 
@@ -68,7 +69,9 @@ are its user interface. "marsd demo" shows everything on this machine.`,
 					return err
 				}
 				fmt.Fprintln(cmd.OutOrStdout(), "marsd: the settings are in order")
-				printFeatures(cmd.OutOrStdout())
+				if os.Getenv(schema.ReloadFeaturesEnv) != "" {
+					fmt.Fprint(cmd.OutOrStdout(), schema.ReloadFeatures)
+				}
 				return nil
 			}
 			return run(cmd.Context(), s)

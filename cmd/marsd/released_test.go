@@ -10,13 +10,13 @@ import (
 	"mars/internal/testkit/testutil"
 )
 
-var writeFlags = flag.String("write-flags", "", "write today's commands and flags of marsd to this file, for a new release")
+var recordReleased = flag.Bool("record-released", false, "store today's interface, for a new release")
 
 // TestReleasedFlags: every command and flag of marsd in a released version still exists, with a value or without one as before.
 func TestReleasedFlags(t *testing.T) {
 	today := map[string]bool{}
 	addFlags(today, newCommand())
-	testutil.CheckReleased(t, *writeFlags, today)
+	testutil.CheckReleased(t, *recordReleased, today)
 }
 
 func addFlags(items map[string]bool, c *cobra.Command) {

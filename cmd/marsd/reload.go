@@ -177,20 +177,3 @@ func answerRequest(root, answer string) {
 		_ = r.write(root) // if this fails, "marsd reload" times out
 	}
 }
-
-// execRequested executes this program again if its command line differs from that of the open request: an older marsd
-// does not know requests and has executed this program with its own command line. Call it before anything is opened.
-func execRequested(root string) {
-	if os.Getenv(handoverEnv) == "" {
-		return
-	}
-	r, ok := openRequest(root)
-	if !ok || slices.Equal(r.Args, os.Args[1:]) {
-		return
-	}
-	self, err := os.Executable()
-	if err == nil {
-		err = syscall.Exec(self, append(os.Args[:1:1], r.Args...), os.Environ())
-	}
-	answerRequest(root, "execute marsd with the new settings: "+err.Error())
-}

@@ -25,7 +25,6 @@ import (
 func run(ctx context.Context, s *settings.Settings) error {
 	hup, usr2 := caught(syscall.SIGHUP), caught(syscall.SIGUSR2)
 	caught(syscall.SIGPIPE) // a write to a closed standard error fails, and does not kill marsd
-	execRequested(s.Node.Root)
 	if err := s.Validate(); err != nil {
 		return err
 	}
@@ -37,7 +36,6 @@ func run(ctx context.Context, s *settings.Settings) error {
 	s.Node.Log, s.Node.Build = log, build.Version()
 	warnOfSettings(log, s)
 	up := newUpgrade(s.Node.Root)
-	up.node, up.devDir = s.Node.Node, s.Kernel.Dir
 	inherited, err := up.inherit()
 	if err != nil {
 		log.Error("upgrade: the block devices pause until they are connected again", "err", err)

@@ -22,7 +22,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"mars/cluster"
-	"mars/device/kernel"
+	"mars/cluster/export"
 	"mars/device/nbd"
 	parts "mars/internal/format/handover"
 	"mars/internal/sys/uptime"
@@ -33,13 +33,9 @@ import (
 // upgrade replaces the running marsd by another program without an interruption for the users of devices. At SIGUSR2
 // the process executes the file that is now installed at the path of its program.
 type upgrade struct {
-	node      string
-	devDir    string   // has the links to the block devices
-	root      string   // where "marsd reload" leaves its request
-	program   string   // absolute; "" if it is not known
-	args      []string // of the next marsd
-	exports   bool     // the next marsd has exportsFeature
-	snapshots bool     // ... and snapshotsFeature
+	root    string   // where "marsd reload" leaves its request
+	program string   // absolute; "" if it is not known
+	args    []string // of the next marsd
 
 	mu sync.Mutex
 	// listeners of the predecessor, later those for the successor; by network and address.
@@ -57,7 +53,7 @@ func newUpgrade(root string) *upgrade {
 }
 
 // inherit takes over the listeners and device connections of the predecessor, if there was one.
-func (u *upgrade) inherit() (cluster.Handed, error) {
+func (u *upgrade) inherit() (export.Handed, error) {
 	v := os.Getenv(handoverEnv)
 	if v == "" {
 		return nil, nil
@@ -86,7 +82,7 @@ func (u *upgrade) inherit() (cluster.Handed, error) {
 			u.listeners[key] = l
 		}
 	}
-	devices := make(cluster.Handed)
+	devices := make(export.Handed)
 	for name, list := range h.Devices {
 		for _, s := range list {
 			unix.CloseOnExec(s.FD)
@@ -173,9 +169,6 @@ func (u *upgrade) watch(ctx context.Context, usr2 <-chan os.Signal, node *cluste
 			args = r.Args
 		}
 		err := u.checkProgram(ctx, args)
-		if err == nil && !u.exports {
-			err = checkOlderSuccessor(kernel.UblkDevices(u.node), u.devDir)
-		}
 		if err == nil {
 			err = checkThreads(ctx)
 		}
@@ -185,9 +178,6 @@ func (u *upgrade) watch(ctx context.Context, usr2 <-chan os.Signal, node *cluste
 			continue
 		}
 		u.args = args
-		if !u.exports {
-			log.Warn("upgrade: the new program is an older release: clients of the sockets are disconnected, devices of attach-fuse fail")
-		}
 		log.Info("upgrade: stopping to execute the new program", "path", u.program)
 		notify("RELOADING=1\nMONOTONIC_USEC=" + strconv.FormatInt(uptime.Monotonic().Microseconds(), 10))
 		node.HandOver()
@@ -209,15 +199,7 @@ func (u *upgrade) checkProgram(ctx context.Context, args []string) error {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	args = append(slices.Clone(args), "--check")
-	check := exec.CommandContext(ctx, u.program, args...)
-	check.Env = append(os.Environ(), featuresEnv+"=1")
-	out, err := check.CombinedOutput()
-	u.exports = slices.Contains(strings.Fields(string(out)), exportsFeature)
-	u.snapshots = slices.Contains(strings.Fields(string(out)), snapshotsFeature)
-	if strings.Contains(string(out), "unknown flag: --check") { // an older marsd
-		args = []string{"--help"}
-		out, err = exec.CommandContext(ctx, u.program, args...).CombinedOutput()
-	}
+	out, err := exec.CommandContext(ctx, u.program, args...).CombinedOutput()
 	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		return fmt.Errorf("%s %s has not exited within %s; if the machine is busy, repeat the reload",
 			u.program, strings.Join(args, " "), checkTimeout)
@@ -233,7 +215,7 @@ func (u *upgrade) checkProgram(ctx context.Context, args []string) error {
 
 // exec executes the new program in this process and leaves it the listeners and the connections of devices. It returns
 // only if that fails.
-func (u *upgrade) exec(devices cluster.Handed) error {
+func (u *upgrade) exec(devices export.Handed) error {
 	h := handover{Listeners: make(map[string]int), Devices: make(map[string][]deviceSocket),
 		Exports: make(map[string][]exportPart), Snapshots: make(map[string][]exportPart)}
 	pass := func(fd int) (int, error) { return unix.FcntlInt(uintptr(fd), unix.F_DUPFD, 3) } // without close-on-exec
@@ -251,9 +233,6 @@ func (u *upgrade) exec(devices cluster.Handed) error {
 	for r, list := range devices {
 		ofSnapshot := strings.Contains(string(r), "@")
 		for _, d := range list {
-			if (d.Kind != parts.Kernel && !u.exports) || (ofSnapshot && !u.snapshots) {
-				continue // exec closes it
-			}
 			s := deviceSocket{Received: d.Received}
 			if d.Socket != nil {
 				var err error

@@ -52,21 +52,6 @@ func TestParseHandover(t *testing.T) {
 	}
 }
 
-func TestCheckOlderSuccessor(t *testing.T) {
-	for name, want := range map[string]bool{"r0": true, "r0@s.1": true, "r0.wal": false} {
-		dir := t.TempDir()
-		if err := os.Symlink("/dev/nbd0", filepath.Join(dir, name)); err != nil {
-			t.Fatal(err)
-		}
-		if err := checkOlderSuccessor(nil, dir); (err == nil) != want {
-			t.Errorf("%s: %v, want accepted: %v", name, err, want)
-		}
-	}
-	if checkOlderSuccessor([]string{"r0"}, t.TempDir()) == nil {
-		t.Error("a ublk device without a link is accepted")
-	}
-}
-
 func FuzzParseHandover(f *testing.F) {
 	f.Add([]byte(`{"Listeners":{"tcp :1":5},"Devices":{"r0":[{"FD":6,"Received":"AAEC"}]}}`))
 	f.Add([]byte(`{"Devices":{"r0":[{"FD":3},{"FD":3}]}}`))
@@ -193,7 +178,7 @@ func TestUpgradeTriesFirst(t *testing.T) {
 	}
 	said := &testutil.Log{}
 	u := newUpgrade(t.TempDir())
-	u.program, u.devDir = filepath.Join(dir, "marsd"), t.TempDir()
+	u.program = filepath.Join(dir, "marsd")
 	install := func(script string) {
 		t.Helper()
 		tmp := u.program + ".new"
@@ -232,18 +217,7 @@ func TestUpgradeTriesFirst(t *testing.T) {
 			t.Fatalf("%s: the running marsd stops", tc.name)
 		}
 	}
-	install("#!/bin/sh\nfor last; do :; done\n[ $last = --check ] && echo unknown flag: --check && exit 1\necho usage: marsd\n") // an older release without --check
-	link := filepath.Join(u.devDir, "r0.wal")
-	if err := os.Symlink("/dev/nbd0", link); err != nil {
-		t.Fatal(err)
-	}
-	if err := syscall.Kill(os.Getpid(), syscall.SIGUSR2); err != nil {
-		t.Fatal(err)
-	}
-	testutil.WaitFor(t, testutil.Timeout, "the refusal to leave a volume to an older release", func() bool {
-		return strings.Contains(said.String(), "the volume r0.wal")
-	})
-	os.Remove(link)
+	install("#!/bin/sh\necho marsd: the settings are in order\n")
 	if err := syscall.Kill(os.Getpid(), syscall.SIGUSR2); err != nil {
 		t.Fatal(err)
 	}

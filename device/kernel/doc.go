@@ -3,9 +3,6 @@
 // no logs and no cluster, and the NBD server only as a function that serves sockets (Spec.Serve). The timeouts below
 // apply only to NBD. DESIGN.md in this directory has the states, and the facts about the kernel that they depend on.
 //
-// This package is not meant for other programs: use mars/cluster/admin. Its exported names stay, so that programs
-// written for a released version compile.
-//
 // # Guarantees
 //
 //   - The device outlives its server (P14): when the server ends, stops, is killed or replaced, I/O waits until the next one has

@@ -385,7 +385,7 @@ func (c *conn) receiveLarge(r command) error {
 	have := copy(data, x.pending()[nbdproto.RequestSize:])
 	read := x.w.ReadRequest
 	if c.kernelConn != nil {
-		read = x.w.Read // the kernel sends the rest at once, and the first releases take over only what fits into x.buf
+		read = x.w.Read // the kernel sends the rest at once
 	}
 	x.r, x.n = 0, 0
 	c.receivingLarge.Store(true)

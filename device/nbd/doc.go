@@ -1,9 +1,6 @@
 // Package nbd exports block devices over the NBD protocol (fixed newstyle) to any NBD client: the kernel, qemu, libnbd, fio.
 // It moves requests between sockets and a Backend, and knows neither logs nor clusters.
 //
-// This package is not meant for other programs: use mars/cluster/admin. Its exported names stay, so that programs
-// written for a released version compile.
-//
 // # Guarantees
 //
 //   - A write is acknowledged after Backend.Submit has returned nil for it, a FLUSH or FUA request after Backend.Sync has

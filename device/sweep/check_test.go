@@ -74,7 +74,7 @@ func (r *run) cut(parked []*parkedOp) {
 	tick, acks := r.j.Tick(), r.acks.Load()
 	give := func(s state) {
 		s.cut, s.op, s.tick, s.acks, s.told, s.published = r.cuts, next, tick, acks, told, published
-		s.taken, s.layout = r.taken.Load(), device.LayoutOf(r.n.e)
+		s.taken, s.layout = r.taken.Load(), r.n.e.Layout()
 		s.reshaping = r.reshaping.Load()
 		s.hash = persisted(s.fs)
 		r.keep(&s)
@@ -135,12 +135,12 @@ type checker struct {
 	// recover calls RecoverKnown; a mutant replaces it.
 	recover func(e *device.Engine, known []logfile.Position) (logfile.Position, int64, error)
 	// scan calls ScanLogs; a mutant replaces it.
-	scan                    func(context.Context, *device.Engine, []logfile.Position) (isTorn bool, err error)
+	scan                    func(*device.Engine, context.Context, []logfile.Position) (isTorn bool, err error)
 	cutsOfRecovery, damaged int
 }
 
 func newChecker(r *run) *checker {
-	return &checker{run: r, oracle: oracle.NewChecker(r.j), scan: device.ScanLogs, recover: func(e *device.Engine, known []logfile.Position) (logfile.Position, int64, error) {
+	return &checker{run: r, oracle: oracle.NewChecker(r.j), scan: (*device.Engine).ScanLogs, recover: func(e *device.Engine, known []logfile.Position) (logfile.Position, int64, error) {
 		return e.RecoverKnown(context.Background(), known, false)
 	}}
 }
@@ -386,7 +386,7 @@ func (c *checker) recoverUnheard(s *state, n *node) (end logfile.Position, err e
 	scans := c.chosen(s, 3).IntN(2) == 0
 	isTorn := false
 	if scans {
-		if isTorn, err = c.scan(context.Background(), n.e, n.known()); err != nil {
+		if isTorn, err = c.scan(n.e, context.Background(), n.known()); err != nil {
 			return end, fmt.Errorf("scan: %w", err)
 		}
 	}

@@ -2,9 +2,6 @@
 // package of its own because its workloads run in synctest bubbles, and because it
 // drives logfile, symlinktree and device together on one crashfs, as marsd does.
 //
-// This package is not meant for other programs: use mars/cluster/admin. Its exported names stay, so that programs
-// written for a released version compile.
-//
 // # How it works
 //
 // Each thread of a workload stops before each operation that changes the file system, and a seeded driver chooses which one

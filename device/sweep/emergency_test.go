@@ -48,10 +48,10 @@ func (g *gapRun) check(fs *crashfs.FS) error {
 	m := device.NewDirtyBitmap(g.size, 512)
 	image, err := fs.ReadFile(diskPath)
 	for _, how := range []disk.WriteKind{disk.InGap, disk.InLog} {
-		err = errors.Join(err, disk.AddSince(written, how, g.replicaLog+gapStep, m))
+		err = errors.Join(err, written.AddSince(how, g.replicaLog+gapStep, m))
 	}
 	for off := int64(0); off < g.size && err == nil; off += 512 {
-		if !bytes.Equal(image[off:off+512], g.replica[off:off+512]) && disk.NextMarked(m, off, g.size) != off {
+		if !bytes.Equal(image[off:off+512], g.replica[off:off+512]) && m.NextMarked(off, g.size) != off {
 			err = fmt.Errorf("the write at %d is not recorded", off)
 		}
 	}
@@ -147,7 +147,7 @@ func (g *gapRun) execute(seed uint64, meta crashfs.Metadata) {
 	must(t, g.n.e.WriteBack(t.Context()))
 	g.replica, err = g.fs.ReadFile(diskPath)
 	g.replicaLog = g.log
-	must(t, errors.Join(err, device.ForgetGaps(g.n.e)))
+	must(t, errors.Join(err, g.n.e.ForgetGaps()))
 	g.bypass()
 	g.write()
 	must(t, g.n.close())

@@ -5,7 +5,6 @@ import (
 	"strings"
 	"testing"
 
-	"mars/device"
 	"mars/internal/storage/extent"
 	"mars/internal/testkit/crashfs"
 	"mars/internal/testkit/testutil"
@@ -17,7 +16,7 @@ const emptyPath = resDir + "/local-" + host + "/empty"
 func (c *checker) checkEmpty(fsys *crashfs.FS, n *node) error {
 	image, err := c.w.readDisks(fsys)
 	for off := int64(0); off < n.e.Size() && err == nil; {
-		length, empty := device.SnapshotDisk(n.disk).Extent(off, n.e.Size())
+		length, empty := n.disk.ForSnapshots(nil).Extent(off, n.e.Size())
 		if empty && !extent.AllZero(image[off:off+length]) {
 			return fmt.Errorf("the range %d+%d counts as empty, and has data", off, length)
 		}

@@ -33,7 +33,7 @@ type mutant struct {
 	late     bool // writes to the log return before they are carried out
 	dirty    func(log logfile.Name, min, end int64) bool
 	recover  func(e *device.Engine, known []logfile.Position) (logfile.Position, int64, error)
-	scan     func(context.Context, *device.Engine, []logfile.Position) (isTorn bool, err error)
+	scan     func(*device.Engine, context.Context, []logfile.Position) (isTorn bool, err error)
 
 	run  *run
 	mu   sync.Mutex
@@ -206,7 +206,7 @@ func mutants() []*mutant {
 				return e.RecoverKnown(context.Background(), nil, false)
 			}},
 		{name: "a scan cuts a torn tail off", workload: "mixed",
-			scan: func(ctx context.Context, e *device.Engine, known []logfile.Position) (bool, error) {
+			scan: func(e *device.Engine, ctx context.Context, known []logfile.Position) (bool, error) {
 				_, torn, err := e.RecoverKnown(ctx, known, false)
 				return torn > 0, err
 			}},

@@ -12,6 +12,8 @@ import (
 
 	"mars/device"
 	"mars/internal/format/lineage"
+	"mars/internal/format/schema"
+	"mars/internal/format/schema/value"
 	"mars/internal/format/volume"
 	"mars/internal/storage/emptymap"
 	"mars/internal/storage/snapshot"
@@ -74,9 +76,9 @@ func newDisk(seed uint64, meta crashfs.Metadata, l volume.Layout, base []byte) (
 	// The same links as after marsadm create-resource.
 	start := symlinktree.Replay{Seq: 1, Origin: writer}
 	version := symlinktree.Version{Digest: symlinktree.ZeroDigest, Seq: 1, Origin: writer}
-	if err := tree.SetAllDurable(symlinktree.Entry{Path: res.DataPath(host), Value: diskPath},
-		symlinktree.Entry{Path: res.VersionPath(1, host), Value: version.String()},
-		symlinktree.Entry{Path: res.ReplayPath(host), Value: start.String()}); err != nil {
+	if err := tree.SetAllDurable(symlinktree.Entry{Path: schema.Disk.Of(res, host).Path, Value: diskPath},
+		symlinktree.Entry{Path: schema.Version.Of(res, 1, host).Path, Value: version.String()},
+		symlinktree.Entry{Path: schema.Replay.Of(res, host).Path, Value: start.String()}); err != nil {
 		return nil, err
 	}
 	fs.SyncAll()
@@ -106,7 +108,7 @@ func open(fs vfs.FS, l volume.Layout, tune func(*device.EngineConfig)) (*node, e
 		Resource:  string(res), Host: host, Disk: n.disk, Chain: n.chain, Size: l.Size(), Journal: n,
 		Now: func() time.Time { return n.tree.Clock().Now().Time() }, Log: slog.New(slog.DiscardHandler),
 		Written:      device.OpenRegionTracker(fs, resDir+"/local-"+host+"/written", l.Size(), 4096, logfile.Position{Log: n.told.pos.Log, Offset: n.told.end}, nil),
-		Empty:        emptymap.For(emptymap.Owner{FS: fs, Path: emptyPath}),
+		Empty:        emptymap.Owner{FS: fs, Path: emptyPath},
 		Lineage:      lineage.Open(lineage.Store{FS: fs, Path: resDir + "/local-" + host + "/lineage"}, n.chain, n.told.pos.Log, n.told.end > 0),
 		WritebackAge: 1000 * time.Hour, SyncInterval: time.Hour, WritebackJobs: 1,
 	}
@@ -121,8 +123,8 @@ func open(fs vfs.FS, l volume.Layout, tune func(*device.EngineConfig)) (*node, e
 
 // link reads the replay link.
 func (n *node) link() (replayPos, error) {
-	v, _ := n.tree.Get(res.ReplayPath(host))
-	r, err := symlinktree.ParseReplay(v)
+	v, _ := n.tree.Get(schema.Replay.Of(res, host).Path)
+	r, err := value.ParseReplay(v)
 	if err != nil {
 		return replayPos{}, fmt.Errorf("replay link: %w", err)
 	}
@@ -154,7 +156,7 @@ func (n *node) put(log logfile.Name, min, end int64) error {
 	n.turn <- struct{}{}
 	defer func() { <-n.turn }()
 	v := symlinktree.Replay{Seq: log.Seq, Origin: log.Host, Min: min, Len: end - min}
-	if err := n.tree.Set(res.ReplayPath(host), v.String()); err != nil {
+	if err := n.tree.Set(schema.Replay.Of(res, host).Path, v.String()); err != nil {
 		return err
 	}
 	if err := n.tree.SyncDir(res.Dir()); err != nil {
@@ -184,10 +186,10 @@ func (n *node) publish(log logfile.Name) error {
 	prev := ""
 	if log.Seq > 1 {
 		before := logName(log.Seq - 1)
-		path := res.VersionPath(before.Seq, host)
+		path := schema.Version.Of(res, before.Seq, host).Path
 		prev, _ = n.tree.Get(path)
 		if length, err := n.chain.Durable(before); err == nil {
-			older, _ := n.tree.Get(res.VersionPath(before.Seq-1, host))
+			older, _ := n.tree.Get(schema.Version.Of(res, before.Seq-1, host).Path)
 			if want := symlinktree.NewVersion(before.Seq, before.Host, length, older).String(); want != prev {
 				if err := n.tree.Set(path, want); err != nil {
 					return err
@@ -196,7 +198,7 @@ func (n *node) publish(log logfile.Name) error {
 			}
 		}
 	}
-	if err := n.tree.Set(res.VersionPath(log.Seq, host), symlinktree.NewVersion(log.Seq, log.Host, size, prev).String()); err != nil {
+	if err := n.tree.Set(schema.Version.Of(res, log.Seq, host).Path, symlinktree.NewVersion(log.Seq, log.Host, size, prev).String()); err != nil {
 		return err
 	}
 	n.mu.Lock()
@@ -214,7 +216,7 @@ func (n *node) known() (list []logfile.Position) {
 		if _, name, _ := strings.Cut(e.Path, "/"); !strings.HasPrefix(name, "version-") {
 			continue
 		}
-		if v, err := symlinktree.ParseVersion(e.Value); err == nil {
+		if v, err := value.ParseVersion(e.Value); err == nil {
 			links[v.Seq] = v
 			last = max(last, v.Seq)
 		}
@@ -252,7 +254,7 @@ func (n *node) deleteLog(seq int) error {
 	n.mu.Lock()
 	n.deleted[seq] = true
 	n.mu.Unlock()
-	if err := n.tree.Set(res.LogPath(seq, writer), symlinktree.Deleted); err != nil {
+	if err := n.tree.Set(schema.Log.Of(res, seq, writer).Path, symlinktree.Deleted); err != nil {
 		return err
 	}
 	_, err := n.chain.List()

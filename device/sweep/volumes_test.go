@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"mars/device"
-	devrequest "mars/device/internal/request"
 	"mars/device/internal/voldev"
 	"mars/device/nbd"
 	"mars/internal/format/volume"
@@ -93,13 +92,13 @@ func (r *run) drawReshape() []func() bool {
 	r.segments++
 	next := r.w.volumes[:r.segments]
 	return []func() bool{r.thread("reshape", []string{"client", "rotate", "snapshot"}, func() error {
-		added, err := openAdded(r.n.fs, device.LayoutOf(r.n.e), next)
+		added, err := openAdded(r.n.fs, r.n.e.Layout(), next)
 		if err != nil {
 			return err
 		}
 		r.reshaping.Store(true)
 		defer r.reshaping.Store(false)
-		return device.Reshape(r.n.e, next, added)
+		return r.n.e.Reshape(next, added)
 	})}
 }
 
@@ -120,7 +119,7 @@ func (r *run) place(q request) (pieces []request) {
 // backendOf returns what the export of a volume serves.
 func (r *run) backendOf(name string) nbd.Backend {
 	e := r.n.e
-	return voldev.New(e.Backend().(devrequest.SparseBackend), name, func() volume.Layout { return device.LayoutOf(e) })
+	return voldev.New(e.Backend(), name, func() volume.Layout { return e.Layout() })
 }
 
 // submitToVolumes joins the pieces of each request again, and sends it to the backend of its volume.
@@ -151,7 +150,7 @@ func (r *run) flushedBackend(number uint64) nbd.Backend {
 	if r.w.volumes == nil {
 		return r.n.e.Backend()
 	}
-	volumes := device.LayoutOf(r.n.e).Volumes()
+	volumes := r.n.e.Layout().Volumes()
 	return r.backendOf(volumes[number%uint64(len(volumes))].Name)
 }
 

@@ -599,7 +599,7 @@ func (r *run) driveSecondary(t testing.TB) {
 
 // feed appends a piece to a log, as fetch does.
 func feed(n *node, log logfile.Name, off int64, p []byte) error {
-	intake := logtail.Of(n.chain).NewIntake(logtail.IntakeConfig{
+	intake := n.chain.Tail().NewIntake(logtail.IntakeConfig{
 		Log:    log,
 		Append: n.chain.AppendRaw,
 		Urgent: func(off int64) bool { return off == 0 },

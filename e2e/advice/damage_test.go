@@ -6,8 +6,8 @@ import (
 
 	"mars/e2e/internal/operator"
 	"mars/e2e/internal/rig"
+	"mars/internal/format/schema/value"
 	"mars/internal/testkit/testutil"
-	"mars/symlinktree"
 )
 
 // TestAdviceBesideAbsentCopy: marsd waits for an absent member that may have a damaged record intact. The advised
@@ -20,7 +20,7 @@ func TestAdviceBesideAbsentCopy(t *testing.T) {
 	a.ResyncByHand()
 	rig.Settle(a, b)
 	b.PauseFetch()
-	at, err := symlinktree.ParseReplay(b.Res("replay-" + b.Name))
+	at, err := value.ParseReplay(b.Res("replay-" + b.Name))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -29,7 +29,7 @@ func TestAdviceBesideAbsentCopy(t *testing.T) {
 	rig.Settle(a, c)
 	c.Kill()
 	operator.Tells(a, "replica-silent")
-	damageFile(t, a.Path("mars/resource-r0/"+at.Log()), at.Min+1000)
+	damageFile(t, a.Path("mars/resource-r0/"+at.Log().String()), at.Min+1000)
 	b.Adm("resume-fetch", "r0")
 	operator.Tells(b, "replay-damaged-source")
 	rig.WantSaid(b, 1, "on "+a.Name+": marsadm log-rotate r0", "invalidate", "r0")

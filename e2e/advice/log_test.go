@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"mars/e2e/internal/rig"
-	"mars/symlinktree"
+	"mars/internal/format/schema/value"
 )
 
 // No test follows the advice of replay-stalled: an intact log that is present is replayed, unless marsd hangs.
@@ -20,14 +20,14 @@ func crashDamaged(n *rig.Node, damage func(t testing.TB, path string, at int64),
 	n.T.Helper()
 	h := n.Hold("echo 1 >begun; until [ -e go ]; do sleep 0.01; done", "begun") // pauses the writeback
 	write()
-	rep, err := symlinktree.ParseReplay(n.Res("replay-" + n.Name))
+	rep, err := value.ParseReplay(n.Res("replay-" + n.Name))
 	if err != nil {
 		n.T.Fatal(err)
 	}
-	path := filepath.Join(n.Root(), "resource-r0", rep.Log())
+	path := filepath.Join(n.Root(), "resource-r0", rep.Log().String())
 	n.WaitFor("the version link has the length of the log", func() bool {
 		length, err := rig.LogLength(path)
-		return err == nil && length > rep.Min && strings.Contains(rig.HighestVersion(n, n.Name), fmt.Sprintf(",%s,%d:", rep.Log(), length))
+		return err == nil && length > rep.Min && strings.Contains(rig.HighestVersion(n, n.Name), fmt.Sprintf(",%s,%d:", rep.Log().String(), length))
 	})
 	n.Kill()
 	h.End()
@@ -105,12 +105,12 @@ func TestAdviceLogs(t *testing.T) {
 		rig.Settle(a, b)
 		b.Adm("pause-replay", "r0")
 		b.WaitView("is-replay", "0")
-		at, err := symlinktree.ParseReplay(b.Res("replay-" + b.Name))
+		at, err := value.ParseReplay(b.Res("replay-" + b.Name))
 		if err != nil {
 			t.Fatal(err)
 		}
 		put(blocks)
-		log := "mars/resource-r0/" + at.Log()
+		log := "mars/resource-r0/" + at.Log().String()
 		b.WaitFor("has fetched "+log, func() bool {
 			want, err1 := rig.LogLength(a.Path(log))
 			got, err2 := rig.LogLength(b.Path(log))

@@ -26,7 +26,6 @@ import (
 	"mars/internal/sys/nbdclient"
 	"mars/internal/testkit/realnode"
 	"mars/internal/testkit/testutil"
-	"mars/symlinktree"
 )
 
 // restless reports whether marsd changes a link by itself, without a command.
@@ -37,7 +36,7 @@ func restless(path string) bool {
 			return true
 		}
 	}
-	return path == ".marsd.lock" || strings.HasPrefix(path, "local-") || (strings.HasPrefix(path, "actual-") && (base == "time" || base == "heard" || base == "sent" || base == symlinktree.AnsweredLink))
+	return path == ".marsd.lock" || strings.HasPrefix(path, "local-") || (strings.HasPrefix(path, "actual-") && (base == "time" || base == "heard" || base == "sent" || base == "answered"))
 }
 
 // tree returns the content of /mars on a node, one line each: links with their values, files with their sizes.

@@ -14,18 +14,18 @@ import (
 
 	"mars/e2e/internal/rig"
 	"mars/e2e/internal/sampling"
+	"mars/internal/format/schema/value"
 	"mars/internal/sys/vfs"
 	"mars/internal/testkit/realnode"
 	"mars/internal/testkit/testutil"
 	"mars/logfile"
-	"mars/symlinktree"
 )
 
 // checkPrefix compares a disk, initially zero, with the logs on the node. Outside the dirty zone it must match the log
 // up to the replay position.
 func checkPrefix(t testing.TB, n *rig.Node, disk string) {
 	t.Helper()
-	pos, err := symlinktree.ParseReplay(n.Res("replay-" + n.Name))
+	pos, err := value.ParseReplay(n.Res("replay-" + n.Name))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -163,7 +163,7 @@ func TestSampler(t *testing.T) {
 	checkPrefix(t, b, disks[b])
 	testutil.WaitFor(t, rig.WaitLimit, "b is reported as unresponsive", func() bool { _, x := ends(sb.Of("killed")); return x != nil && x.Values["replstate"] == "UnResponsive" })
 	sb.Await(20)
-	pos, err := symlinktree.ParseReplay(b.Res("replay-" + b.Name))
+	pos, err := value.ParseReplay(b.Res("replay-" + b.Name))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -8,6 +8,7 @@ import (
 
 	"mars/e2e/internal/operator"
 	"mars/e2e/internal/rig"
+	"mars/internal/format/schema/value"
 	"mars/internal/sys/procfd"
 	"mars/internal/testkit/testutil"
 	"mars/symlinktree"
@@ -22,7 +23,7 @@ func TestDowntimeIsNoSilence(t *testing.T) {
 	restart := func(n *rig.Node, stop func()) {
 		stop()
 		testutil.WaitFor(t, rig.WaitLimit, n.Name+" has been down for more than half a window", func() bool {
-			last, err := symlinktree.ParseStamp(n.Link("actual-" + n.Name + "/time"))
+			last, err := value.ParseStamp(n.Link("actual-" + n.Name + "/time"))
 			return err == nil && time.Since(last.Time()) > 7*time.Second
 		})
 		n.StartNoWait()

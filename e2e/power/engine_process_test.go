@@ -101,7 +101,7 @@ func beEngine(t *testing.T, order string) {
 		for round, end := range p.Load.RoundEnds {
 			dropCleanPages(t, p.Files.Disk)
 			appendRound(round)
-			held := len(logtail.Of(p.chain).Held(engineLog)) > 0
+			held := len(p.chain.Tail().Held(engineLog)) > 0
 			p.syncOtherFile(round)
 			p.syncLog()
 			p.report(func() { p.now.Durable = end })
@@ -154,7 +154,7 @@ func (p *engineProcess) submit(ops []nbd.Op) {
 func (p *engineProcess) fetch(source []byte) {
 	off, err := p.chain.Size(engineLog)
 	must(p.t, err)
-	intake := logtail.Of(p.chain).NewIntake(logtail.IntakeConfig{
+	intake := p.chain.Tail().NewIntake(logtail.IntakeConfig{
 		Log:    engineLog,
 		Append: p.chain.AppendRaw,
 		Urgent: func(int64) bool { return false },

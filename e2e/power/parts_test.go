@@ -9,11 +9,11 @@ import (
 	"mars/cluster"
 	"mars/e2e/internal/crashdisk"
 	"mars/e2e/internal/rig"
+	"mars/internal/format/schema/value"
 	"mars/internal/sys/pagecache"
 	"mars/internal/testkit/oracle"
 	"mars/internal/testkit/overlay"
 	"mars/internal/testkit/testutil"
-	"mars/symlinktree"
 )
 
 var defaultPageCache = cluster.DefaultConfig("", "").PageCache
@@ -128,6 +128,6 @@ func (s *sweep) growLog(n *rig.Node, wanted int64) string {
 
 // dirtyZone returns the length of the dirty zone in the value of a replay link.
 func dirtyZone(link string) int64 {
-	at, _ := symlinktree.ParseReplay(link) // zero if there is no link
+	at, _ := value.ParseReplay(link) // zero if there is no link
 	return at.Len
 }

@@ -10,6 +10,7 @@ import (
 	"mars/e2e/internal/crashdisk"
 	"mars/e2e/internal/rig"
 	"mars/e2e/internal/scenario"
+	"mars/internal/format/schema/value"
 	"mars/internal/testkit/oracle"
 	"mars/internal/testkit/oracle/logoracle"
 	"mars/internal/testkit/testutil"
@@ -26,7 +27,7 @@ func (s *sweep) stable(n *rig.Node, index int) symlinktree.Replay {
 		if !ok {
 			continue
 		}
-		at, err := symlinktree.ParseReplay(link)
+		at, err := value.ParseReplay(link)
 		if err != nil {
 			s.T.Fatal(err)
 		}
@@ -39,7 +40,7 @@ func (s *sweep) stable(n *rig.Node, index int) symlinktree.Replay {
 // notBack checks that replay on n continues at the stable position or later after a power cut.
 func (s *sweep) notBack(n *rig.Node, index int) error {
 	s.T.Helper()
-	own, err := symlinktree.ParseReplay(n.Res("replay-" + n.Name))
+	own, err := value.ParseReplay(n.Res("replay-" + n.Name))
 	if err != nil {
 		return err
 	}

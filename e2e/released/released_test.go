@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"mars/e2e/internal/rig"
+	"mars/internal/format/schema"
 	"mars/internal/testkit/testutil"
 	"mars/symlinktree"
 )
@@ -41,7 +42,7 @@ func releasedCluster(t *testing.T, version string) (c *rig.Cluster, sums map[str
 		}
 		for _, r := range []string{"r1", "r2", "r3"} {
 			for _, o := range c.Nodes {
-				link := symlinktree.Resource(r).DataPath(o.Name)
+				link := schema.Disk.Of(symlinktree.Resource(r), o.Name).Path
 				n.SetBack(link, filepath.Join(c.Dir, "disks", filepath.Base(n.Link(link))))
 			}
 		}

@@ -12,6 +12,8 @@ import (
 	"testing"
 
 	"mars/e2e/internal/rig"
+	"mars/internal/format/schema"
+	"mars/internal/format/schema/value"
 	"mars/internal/testkit/oracle/logoracle"
 	"mars/internal/testkit/testutil"
 	"mars/symlinktree"
@@ -36,20 +38,20 @@ func waitView(n *rig.Node, macro, want string) {
 }
 
 // ownLink returns a link of mydata.
-func ownLink(n *rig.Node, name string) string { return n.Link(kernelRes.Path(name)) }
+func ownLink(n *rig.Node, name string) string { return n.Link(kernelRes.Dir() + "/" + name) }
 
 // level waits until both nodes report the same replay position at the end of the same log, without a dirty zone.
 func level(a, b *rig.Node) {
 	a.T.Helper()
 	a.WaitFor("has the same position as "+b.Name, func() bool {
 		for _, n := range []*rig.Node{a, b} {
-			ra, erra := symlinktree.ParseReplay(ownLink(n, "replay-"+a.Name))
-			rb, errb := symlinktree.ParseReplay(ownLink(n, "replay-"+b.Name))
+			ra, erra := value.ParseReplay(ownLink(n, "replay-"+a.Name))
+			rb, errb := value.ParseReplay(ownLink(n, "replay-"+b.Name))
 			if erra != nil || errb != nil || ra != rb || ra.Len != 0 {
 				return false
 			}
-			va, vb := n.Link(kernelRes.VersionPath(ra.Seq, a.Name)), n.Link(kernelRes.VersionPath(ra.Seq, b.Name))
-			v, err := symlinktree.ParseVersion(va)
+			va, vb := n.Link(schema.Version.Of(kernelRes, ra.Seq, a.Name).Path), n.Link(schema.Version.Of(kernelRes, ra.Seq, b.Name).Path)
+			v, err := value.ParseVersion(va)
 			if err != nil || va != vb || v.Pos != ra.Min {
 				return false
 			}
@@ -124,11 +126,11 @@ func TestFailoverPair(t *testing.T) {
 			t.Fatal(err)
 		}
 		plant(n, listing, func(string) bool { return true })
-		n.SetBack(kernelRes.ReplayPath("nodea"), replay(ends[len(ends)-200], known))
-		n.SetBack(kernelRes.ReplayPath("nodeb"), replay(half, half))
-		n.SetBack(kernelRes.SyncPosPath("nodeb"), replay(ends[100], ends[100]))
-		n.SetBack(kernelRes.VersionPath(1, "nodea"), version(known))
-		n.SetBack(kernelRes.VersionPath(1, "nodeb"), version(half))
+		n.SetBack(schema.Replay.Of(kernelRes, "nodea").Path, replay(ends[len(ends)-200], known))
+		n.SetBack(schema.Replay.Of(kernelRes, "nodeb").Path, replay(half, half))
+		n.SetBack(schema.SyncPos.Of(kernelRes, "nodeb").Path, replay(ends[100], ends[100]))
+		n.SetBack(schema.Version.Of(kernelRes, 1, "nodea").Path, version(known))
+		n.SetBack(schema.Version.Of(kernelRes, 1, "nodeb").Path, version(half))
 	}
 	write := func(path string, p []byte) {
 		if err := os.WriteFile(path, p, 0o600); err != nil {
@@ -151,7 +153,7 @@ func TestFailoverPair(t *testing.T) {
 	b.CopySecret(a)
 	rig.Readdress(a, b)
 	for _, n := range c.Nodes {
-		n.Ln(n.Path("disk"), kernelRes.DataPath(n.Name))
+		n.Ln(n.Path("disk"), schema.Disk.Of(kernelRes, n.Name).Path)
 		n.Start()
 	}
 	a.Adm("wait-resource", "mydata", "is-device")
@@ -181,7 +183,7 @@ func TestFailoverPair(t *testing.T) {
 // complaints returns the error messages in the links of hosts, as n has them.
 func complaints(n *rig.Node, hosts ...string) (bad []string) {
 	for _, h := range hosts {
-		for _, dir := range []string{"actual-" + h, kernelRes.ActualDir(h)} {
+		for _, dir := range []string{"actual-" + h, schema.StatusDir.Of(kernelRes, h).Path} {
 			list, err := filepath.Glob(filepath.Join(n.Root(), dir, "msg-err-*"))
 			if err != nil {
 				n.T.Fatal(err)
@@ -230,14 +232,14 @@ func backToKernel(t *testing.T, a, b *rig.Node, image []byte) {
 	checked := 0
 	for _, n := range nodes {
 		rig.Same(t, "disk of "+n.Name, rig.ReadFile(t, n.Path("disk")), image)
-		own, err := symlinktree.ParseReplay(ownLink(n, "replay-"+n.Name))
+		own, err := value.ParseReplay(ownLink(n, "replay-"+n.Name))
 		if err != nil || own.Len != 0 {
 			t.Errorf("%s: the replay position is %v (%v), want no dirty zone", n.Name, own, err)
 		}
 		logs, _ := filepath.Glob(filepath.Join(n.Root(), kernelRes.Dir(), "log-*"))
 		for _, path := range logs {
 			name := filepath.Base(path)
-			seq, _, ok := symlinktree.NumberedOf(name, "log")
+			seq, _, ok := value.NumberedOf(name, "log")
 			if !ok {
 				t.Errorf("%s: the original's kernel module cannot parse the name %s", n.Name, name)
 			}
@@ -245,7 +247,7 @@ func backToKernel(t *testing.T, a, b *rig.Node, image []byte) {
 				continue
 			}
 			p := rig.ReadFile(t, path)
-			if name == filepath.Base(kernelRes.LogPath(own.Seq, own.Origin)) && int64(len(p)) != own.Min {
+			if name == filepath.Base(schema.Log.Of(kernelRes, own.Seq, own.Origin).Path) && int64(len(p)) != own.Min {
 				t.Errorf("%s: %s has %d bytes, but the replay position is %v, want its end", n.Name, name, len(p), own)
 			}
 			opt := logoracle.Options{Original: true, Sealed: true, Size: kernelSize}
@@ -316,7 +318,7 @@ func TestFailoverSingle(t *testing.T) {
 			image := kernelImage(t, log, kernelLog, int64(len(log)), int64(len(log)))
 			a.MakeSecret()
 			b.CopySecret(a)
-			a.Ln(a.Path("disk"), kernelRes.DataPath(a.Name))
+			a.Ln(a.Path("disk"), schema.Disk.Of(kernelRes, a.Name).Path)
 			rig.Readdress(a)
 			if a.Link("ips/ip-nodeb") != "" { // nodeb is in the cluster, but not a member of the resource
 				plant(b, "nodeb-2-joined.list", func(path string) bool {

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"mars/e2e/internal/rig"
+	"mars/internal/format/schema/value"
 	"mars/internal/sys/vfs"
 	"mars/internal/testkit/oracle/logoracle"
 	"mars/symlinktree"
@@ -31,13 +32,13 @@ func unpackKernelTree(n *rig.Node, archive string) {
 func plant(n *rig.Node, listing string, keep func(path string) bool) {
 	n.T.Helper()
 	for line := range strings.Lines(string(rig.ReadFile(n.T, filepath.Join("../..", "symlinktree", "testdata", "kernel", listing)))) {
-		left, value, ok := strings.Cut(strings.TrimSuffix(line, "\n"), " -> ")
+		left, text, ok := strings.Cut(strings.TrimSuffix(line, "\n"), " -> ")
 		f := strings.Fields(left)
 		if !ok || len(f) != 5 {
 			n.T.Fatalf("%s: bad line %q", listing, line)
 		}
 		sec, frac, _ := strings.Cut(f[3], ".")
-		stamp, err := symlinktree.ParseStamp(sec + "." + frac[:9])
+		stamp, err := value.ParseStamp(sec + "." + frac[:9])
 		if err != nil {
 			n.T.Fatal(err)
 		}
@@ -49,7 +50,7 @@ func plant(n *rig.Node, listing string, keep func(path string) bool) {
 			case "f":
 				err = os.WriteFile(path, nil, 0o600)
 			case "l":
-				err = vfs.OS.Symlink(value, path, stamp.Time())
+				err = vfs.OS.Symlink(text, path, stamp.Time())
 			}
 			if err != nil {
 				n.T.Fatal(err)

@@ -14,6 +14,7 @@ import (
 
 	"mars/e2e/internal/rig"
 	"mars/e2e/internal/scenario"
+	"mars/internal/format/schema/value"
 	"mars/internal/testkit/oracle"
 	"mars/internal/testkit/oracle/logoracle"
 	"mars/internal/testkit/testutil"
@@ -59,7 +60,7 @@ func (m *moves) see(link string, now time.Time) {
 	if !m.stopped.IsZero() {
 		now = m.stopped
 	}
-	at, err := symlinktree.ParseReplay(link)
+	at, err := value.ParseReplay(link)
 	at.Len = 0
 	switch {
 	case err != nil:

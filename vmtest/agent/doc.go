@@ -8,7 +8,4 @@
 //
 // Non-guarantees: no authentication (the other end is the machine's owner), no flow
 // control per command: a command with endless output delays the others.
-//
-// This package is not meant for other programs: use mars/cluster/admin. Its exported names stay, so that programs
-// written for a released version compile.
 package agent

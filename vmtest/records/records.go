@@ -10,9 +10,6 @@
 // the wrong slot, and one with a single wrong bit.
 //
 // Non-guarantees: records that were overwritten before the check are not checked.
-//
-// This package is not meant for other programs: use mars/cluster/admin. Its exported names stay, so that programs
-// written for a released version compile.
 package records
 
 import (

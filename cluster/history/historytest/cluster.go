@@ -1,9 +1,6 @@
 // Package historytest simulates a cluster that writes, rotates logs, hands over, fails over, and loses and regains
 // members. It writes the links that marsd and marsadm would write, and knows the true history. Tests of package history
 // and of its users take their cases from it.
-//
-// This package is not meant for other programs: use mars/cluster/admin. Its exported names stay, so that programs
-// written for a released version compile.
 package historytest
 
 import (
@@ -14,6 +11,7 @@ import (
 	"strings"
 
 	"mars/internal/format/lineage"
+	"mars/internal/format/schema/value"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -199,7 +197,7 @@ func (c *Cluster) write(m *member) {
 func (c *Cluster) begin(m *member, seq int, gap bool) {
 	for _, o := range c.members { // a node never uses a log number twice
 		for n, v := range o.version {
-			if l, _ := symlinktree.ParseVersion(v); l.Origin == m.name && n >= seq {
+			if l, _ := value.ParseVersion(v); l.Origin == m.name && n >= seq {
 				seq = n + 1
 			}
 		}
@@ -385,7 +383,7 @@ func (c *Cluster) emergency(m *member) {
 }
 
 func (c *Cluster) forget(m *member, n int) {
-	l, _ := symlinktree.ParseVersion(m.version[n])
+	l, _ := value.ParseVersion(m.version[n])
 	alone := true
 	for _, o := range c.members {
 		alone = alone && (o == m || o.version[n] != m.version[n])
@@ -419,7 +417,7 @@ func (c *Cluster) restore(m *member) {
 		}
 	}
 	before := p.at.log.Seq - 1
-	if l, _ := symlinktree.ParseVersion(p.version[p.at.log.Seq]); l.Prev != "" {
+	if l, _ := value.ParseVersion(p.version[p.at.log.Seq]); l.Prev != "" {
 		prev, _ := l.Predecessor()
 		before = prev.Seq // numbers can be skipped
 	}
@@ -440,7 +438,7 @@ func (c *Cluster) leave(m *member) {
 	}
 	c.restored = true
 	for n, v := range m.version {
-		if l, _ := symlinktree.ParseVersion(v); l.Origin != m.name {
+		if l, _ := value.ParseVersion(v); l.Origin != m.name {
 			c.forget(m, n)
 		}
 	}

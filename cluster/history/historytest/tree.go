@@ -20,7 +20,7 @@ func newTree() *Tree { return &Tree{links: make(map[string][]symlinktree.Entry)}
 
 func (t *Tree) set(name, value string) {
 	t.now++
-	p := Resource.Path(name)
+	p := Resource.Dir() + "/" + name
 	t.links[p] = append(t.links[p], symlinktree.Entry{Path: p, Value: value, Stamp: t.now})
 }
 

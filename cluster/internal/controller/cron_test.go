@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/controller/runner"
+	"mars/internal/format/schema"
 	"mars/internal/sys/vfs"
 	"mars/symlinktree"
 )
@@ -29,14 +30,14 @@ func afterRotations(t *testing.T) *symlinktree.Tree {
 	}
 	root := t.TempDir()
 	must(os.Mkdir(filepath.Join(root, pruned.Dir()), 0o700))
-	must(os.WriteFile(filepath.Join(root, pruned.LogPath(lastLog, "a")), nil, 0o600))
+	must(os.WriteFile(filepath.Join(root, schema.Log.Of(pruned, lastLog, "a").Path), nil, 0o600))
 	links := map[string]string{
-		pruned.PrimaryPath():   "a",
-		pruned.DataPath("a"):   "/disk",
-		pruned.ReplayPath("a"): symlinktree.Replay{Seq: lastLog, Origin: "a"}.String(),
+		schema.Primary.Of(pruned).Path:     "a",
+		schema.Disk.Of(pruned, "a").Path:   "/disk",
+		schema.Replay.Of(pruned, "a").Path: symlinktree.Replay{Seq: lastLog, Origin: "a"}.String(),
 	}
 	for n := 1; n <= lastLog; n++ {
-		links[pruned.VersionPath(n, "a")] = symlinktree.NewVersion(n, "a", 100, links[pruned.VersionPath(n-1, "a")]).String()
+		links[schema.Version.Of(pruned, n, "a").Path] = symlinktree.NewVersion(n, "a", 100, links[schema.Version.Of(pruned, n-1, "a").Path]).String()
 	}
 	for path, value := range links {
 		must(vfs.OS.Symlink(value, filepath.Join(root, path), time.Now()))
@@ -63,7 +64,7 @@ func TestPruneLinks(t *testing.T) {
 			{2*window + pruneInterval, lastLog, true},
 		} {
 			synctest.Sleep(c.after - time.Since(began))
-			if _, exists := tree.Get(pruned.VersionPath(c.log, "a")); exists != c.stays {
+			if _, exists := tree.Get(schema.Version.Of(pruned, c.log, "a").Path); exists != c.stays {
 				t.Errorf("after %v the link of log %d exists: %v, want %v", c.after, c.log, exists, c.stays)
 			}
 		}

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"mars/cluster/internal/model/absence"
-	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/message"
 	"mars/cluster/internal/model/pool"
@@ -71,7 +70,7 @@ func findPausedSync(x *Finder, member string) (found bool) {
 func findQueuedResync(x *Finder, member string) {
 	link := schema.ResyncQueued.Of(x.Res, member)
 	queued, waits := link.Lookup(x.Tree)
-	if waits && !x.Silent(member) && buildtag.Has(x.Tree, member, buildtag.Level07) {
+	if waits && !x.Silent(member) {
 		x.Add("resync-queued", link.Path, "member", member, "needs", wording.Bytes(queued.Needs), "left", wording.Bytes(queued.Left))
 	}
 }
@@ -127,8 +126,7 @@ func findShorterWay(x *Finder, member string) {
 			return
 		}
 	}
-	staysBehind := absence.StaysBehind(x.Tree, x.Res, member)
-	if staysBehind || !buildtag.Has(x.Tree, member, buildtag.Level06) { // an earlier marsadm lacks the option
+	if absence.StaysBehind(x.Tree, x.Res, member) {
 		return
 	}
 	x.Add("shorter-by-sync", schema.Trailing.Of(x.Res, primary).Path, "member", member,

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"math"
 
-	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/wording"
 	"mars/internal/format/schema"
@@ -48,7 +47,7 @@ func Forecasts(v *View, members []string) (list []ForecastReport) {
 	primary := v.Designated()
 	for _, m := range members {
 		rates, measured := schema.Backlog.Of(v.Res, primary, m).Lookup(v.Tree)
-		if !measured || v.Silent(m) || v.Silent(primary) || !buildtag.Has(v.Tree, primary, buildtag.Level06) {
+		if !measured || v.Silent(m) || v.Silent(primary) {
 			continue
 		}
 		if rates.Growth() < 0 && v.Member(m).HasAny(member.ReplayStopped, member.LogRefused, member.Outdated, member.Paused) {

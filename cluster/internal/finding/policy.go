@@ -101,7 +101,7 @@ func findUnmetPolicy(x *Finder, res policy.Resource, k policy.Kind, link string)
 		x.Add("wish-differs", link, "member", m.Host, "kind", string(k), "own", m.Words(k), "desired", words)
 	}
 	for _, m := range x.Members {
-		problem := schema.Wishes.Of(x.Res, m).Get(x.Tree).Problem // an older release leaves this link as it was
+		problem := schema.Wishes.Of(x.Res, m).Get(x.Tree).Problem
 		if k == policy.Archive && problem != "" && res.Member(m).Able && !x.Silent(m) {
 			if res.Member(m).Has(k) {
 				x.Add("archive-failing", link, "member", m, "target", schema.Archived.Of(x.Res, m).Get(x.Tree).Target, "cause", problem)
@@ -129,7 +129,7 @@ func findUnmetPolicy(x *Finder, res policy.Resource, k policy.Kind, link string)
 	case k == policy.Archive && len(free) > 0:
 		x.Add("target-missing", link, "name", name, "address", append(policy.Addresses(x.Tree, name), "ADDRESS")[0], "on", memberNames(free))
 	default:
-		unmet(advisedMember(x), "each member is unreachable, is a backup node, runs an older release, or has its own "+string(k))
+		unmet(advisedMember(x), "each member is unreachable, is a backup node, or has its own "+string(k))
 	}
 }
 

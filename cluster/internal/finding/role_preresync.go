@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"mars/cluster/history"
-	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/trust"
 	"mars/cluster/internal/model/wording"
@@ -28,7 +27,7 @@ type KeptStateReport struct {
 func PreResyncSnapshots(c *View, members []string) (list []KeptStateReport) {
 	for _, host := range members {
 		link := schema.KeptState.Of(c.Res, host)
-		v := buildtag.PreResyncSnapshot(c.Tree, c.Res, host)
+		v := link.Get(c.Tree)
 		if v.Phase == "" || v.Phase == schema.StateRestored || c.Synced(host) || c.Unconfirmed(host) {
 			continue
 		}

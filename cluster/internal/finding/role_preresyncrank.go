@@ -2,10 +2,8 @@ package finding
 
 import (
 	"mars/cluster/history"
-	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/readonly"
-	"mars/internal/format/position"
 	"mars/internal/format/schema"
 	"mars/logfile"
 	"mars/symlinktree"
@@ -33,7 +31,7 @@ func OnBranch(h *history.History, primary string, at logfile.Position) bool {
 func BestPreResync(t readonly.Tree, r symlinktree.Resource, h *history.History, primary string, members []string) (host string) {
 	var best preResyncRank
 	for _, m := range members {
-		v := buildtag.PreResyncSnapshot(t, r, m)
+		v := schema.KeptState.Of(r, m).Get(t)
 		at, err := logfile.ParsePosition(v.At)
 		if err != nil || !v.Restorable() || !mayServe(t, r, m) {
 			continue
@@ -59,7 +57,7 @@ func (a preResyncRank) beats(b preResyncRank) bool {
 	case a.Wrong != b.Wrong:
 		return b.Wrong
 	case a.onBranch:
-		return position.Passed(a.at, b.at)
+		return a.at.Passed(b.at)
 	}
 	return a.Time > b.Time
 }

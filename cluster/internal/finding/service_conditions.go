@@ -149,7 +149,7 @@ func allowanceAdvice(x *Finder, members, unfit string) string {
 
 func findStuckService(x *Finder) {
 	for _, m := range x.Members {
-		report, _ := service.ReportOf(x.Tree, x.Res, m)
+		report := schema.Service.Of(x.Res, m).Get(x.Tree)
 		if report.State == schema.ServiceStuck && !x.Silent(m) {
 			x.Add("service-stuck", schema.Service.Of(x.Res, m).Path, "member", m, "cause", report.Problem)
 		}

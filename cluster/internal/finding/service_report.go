@@ -63,7 +63,7 @@ func Service(v *View, members []string) *ServiceReport {
 
 func serviceState(v *View, spec service.Spec) (state schema.ServiceState, cause string) {
 	primary := v.Designated()
-	_, reports := service.ReportOf(v.Tree, v.Res, primary)
+	_, reports := schema.Service.Of(v.Res, primary).Lookup(v.Tree)
 	switch {
 	case spec.Exists() && service.IsDormant(v.Tree, v.Res):
 		return serviceDormant, "no member allows it"

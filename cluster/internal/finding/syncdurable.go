@@ -20,7 +20,7 @@ func (j Judge) durability(*desired.Key) setting.Judgment {
 		return met
 	}
 	for _, m := range j.secondaries() {
-		follows := link.Exists(j.Tree) || buildtag.Has(j.Tree, m, buildtag.Level08) // the default comes with its upgrade
+		follows := link.Exists(j.Tree) || buildtag.AllHave(j.Tree, buildtag.Level08, m) // the default comes with its upgrade
 		if follows && !j.Silent(m) && !schema.ConfirmsDurably.Of(j.Res, m).Get(j.Tree) {
 			return setting.Pending("it is not in force on " + m + " yet")
 		}

@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"mars/cluster/internal/model/badblockstate"
-	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/verifystate"
 	"mars/cluster/internal/model/wording"
@@ -74,7 +73,7 @@ func isClosedForEdit(x *Finder, host string) bool {
 // findChanged reports a copy that contradicts its scrub checksums.
 func findChanged(x *Finder, member string) {
 	change := defectReport(x.Tree, x.Res, verifystate.Changed(x.Tree, x.Res, member))
-	if change != nil && buildtag.Has(x.Tree, member, buildtag.Level06) { // an older release would never withdraw it
+	if change != nil {
 		x.Add("content-changed", schema.ContentChanged.Of(x.Res, member).Path, "member", member, "ranges", rangesText(change))
 	}
 }

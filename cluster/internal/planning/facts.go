@@ -2,7 +2,6 @@ package planning
 
 import (
 	"mars/cluster/space"
-	"mars/internal/format/schema"
 	"mars/internal/format/volume"
 	"mars/logfile"
 	"mars/symlinktree"
@@ -139,9 +138,6 @@ type Facts struct {
 
 	Space      space.State
 	SyncQueued bool // the resync waits, because the sync-limit of this node is reached
-
-	// Deprecated: Decide translates these into LogState.
-	LogFailed, LogFull, LogGone, LogCut, LogLost, Direct bool
 }
 
 // Replaying reports whether records are written to the disk, including the last ones after replay was paused.
@@ -168,14 +164,4 @@ type OtherDisk struct {
 	Differ, Places int // number of sampled blocks, and how many of them differ
 	At             logfile.Position
 	Decided        bool // the operator has decided about the disk, so marsd checks it again
-}
-
-// String returns the value of the link disk-differs.
-//
-// Deprecated: package schema formats it.
-func (o *OtherDisk) String() string {
-	if o == nil {
-		return "0"
-	}
-	return schema.Difference{Differ: o.Differ, Places: o.Places, At: o.At}.String()
 }

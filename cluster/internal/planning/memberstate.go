@@ -3,7 +3,6 @@ package planning
 import (
 	"mars/cluster/internal/model/growth"
 	"mars/cluster/internal/model/member"
-	"mars/internal/format/position"
 	"mars/internal/format/schema"
 	"mars/logfile"
 	"mars/symlinktree"
@@ -77,7 +76,7 @@ func (in *MemberState) progress() member.Progress {
 
 // SyncEnd returns the sync end. It is valid if SyncPosOK.
 func SyncEnd(in *MemberState) logfile.Position {
-	return position.End(in.SyncPos)
+	return in.SyncPos.DirtyEnd()
 }
 
 // Consistent reports whether the disk is a state that the device has had: the initial sync or resync is complete, and
@@ -111,7 +110,7 @@ func (in *MemberState) CopiedUpTo() (logfile.Position, bool) {
 
 // DiskPosition returns the position of the disk, from the replay link.
 func (in *MemberState) DiskPosition() logfile.Position {
-	return position.Start(in.Pos)
+	return in.Pos.Start()
 }
 
 // HasLeft reports whether host is a former member. Only a tombstone proves that: the link of a joining host may not

@@ -9,7 +9,7 @@ import (
 
 // Input is all that a decision knows besides the tree.
 type Input struct {
-	Facts // package plan has an alias of this type, so its fields are released, and a new fact belongs into Parts
+	Facts
 	Parts PartFacts
 }
 

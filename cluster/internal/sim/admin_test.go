@@ -18,9 +18,9 @@ import (
 	"mars/cluster/status"
 	"mars/device"
 	"mars/internal/format/schema"
+	"mars/internal/format/schema/value"
 	"mars/internal/sys/vfs"
 	"mars/internal/testkit/testutil"
-	"mars/symlinktree"
 )
 
 // marsadm runs the real command on a node, like another process on that machine. The words after "<" are its input.
@@ -208,7 +208,7 @@ func (n *node) beginForce() {
 // endForce notes the end of the command that beginForce has announced. before is the device that n had until then.
 func (n *node) endForce(before *session, began time.Duration, ok bool) {
 	// A command that fails may already have designated the node.
-	if v, err := n.storedLink(res.PrimaryPath()); !ok && err == nil && v != n.name {
+	if v, err := n.storedLink(schema.Primary.Of(res).Path); !ok && err == nil && v != n.name {
 		n.takeForce()
 	}
 	if before != nil && before == n.serving() {
@@ -243,7 +243,7 @@ func (n *node) primary(timeout time.Duration) bool {
 // designated checks whether a command has designated n. Then forced failovers to other nodes that were ordered before
 // the command began are void, unless their command still runs.
 func (n *node) designated(began time.Duration) {
-	if v, err := n.storedLink(res.PrimaryPath()); err != nil || v != n.name {
+	if v, err := n.storedLink(schema.Primary.Of(res).Path); err != nil || v != n.name {
 		return
 	}
 	for _, x := range n.w.nodes {
@@ -392,4 +392,4 @@ func (a *adminFS) TryLock(dir string) (unlock func(), err error) {
 	return func() { a.inc.locks.Delete(dir) }, nil
 }
 
-func isOn(v string) bool { return symlinktree.Switch(v) }
+func isOn(v string) bool { return value.Switch(v) }

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"mars/internal/format/schema"
+	"mars/internal/format/schema/value"
 	"mars/internal/testkit/oracle"
 	"mars/logfile"
 	"mars/symlinktree"
@@ -197,7 +199,7 @@ func (n *node) replica() ([]byte, bool) {
 // following returns the local log that continues at, and the position where at ends; zero if there is none.
 func following(s *symlinktree.Snapshot, all map[logfile.Name][]byte, at logfile.Name, end int64) (next logfile.Name, left int64) {
 	for _, e := range s.List(res.Dir()) {
-		v, err := symlinktree.ParseVersion(e.Value)
+		v, err := value.ParseVersion(e.Value)
 		prev, follows := v.Predecessor()
 		if err != nil || !follows || !strings.Contains(e.Path, "/version-") || prev.Seq != at.Seq || prev.Origin != at.Host {
 			continue
@@ -285,7 +287,7 @@ func (h *history) hasOwnWrites() bool {
 
 // obey runs the commands of the first reason of marsadm why that has any; false if there is none.
 func (n *node) obey() bool {
-	if n.get(res.DataPath(n.name)) == "" {
+	if n.get(schema.Disk.Of(res, n.name).Path) == "" {
 		return false
 	}
 	list := n.advised()

@@ -9,6 +9,8 @@ import (
 
 	"mars/cluster/status"
 	"mars/device"
+	"mars/internal/format/schema"
+	"mars/internal/format/schema/value"
 	"mars/internal/testkit/crashfs"
 	"mars/internal/testkit/oracle"
 	"mars/logfile"
@@ -57,10 +59,10 @@ func (w *world) upToDate(serving map[*history]*session) {
 		return
 	}
 	for h, x := range serving {
-		if !w.newest(h) || slices.ContainsFunc(w.nodes, func(n *node) bool { return n.get(res.PrimaryPath()) != x.n.name }) {
+		if !w.newest(h) || slices.ContainsFunc(w.nodes, func(n *node) bool { return n.get(schema.Primary.Of(res).Path) != x.n.name }) {
 			return
 		}
-		want := x.n.get(res.ReplayPath(x.n.name))
+		want := x.n.get(schema.Replay.Of(res, x.n.name).Path)
 		for _, n := range w.nodes {
 			rep, ok := symlinktree.Replay{}, false
 			if s := n.snapshot(); s != nil {
@@ -138,8 +140,8 @@ func (n *node) unordered(fs *crashfs.FS, t reader, rep symlinktree.Replay) bool 
 	if rep.Origin != n.name || rep.Min != 0 || rep.Len != 0 {
 		return false
 	}
-	v, _ := t.Get(res.VersionPath(rep.Seq-1, n.name))
-	hole, err := symlinktree.ParseVersion(v)
+	v, _ := t.Get(schema.Version.Of(res, rep.Seq-1, n.name).Path)
+	hole, err := value.ParseVersion(v)
 	if err != nil || !hole.IsHole() {
 		return false
 	}
@@ -277,8 +279,8 @@ func branch(n *node, fs *crashfs.FS, rep symlinktree.Replay, t reader) ([]byte, 
 		name := logfile.Name{Seq: seq, Host: n.name}
 		p, ok := all[name]
 		if seq > rep.Seq {
-			v, _ := t.Get(res.VersionPath(seq, n.name))
-			ver, err := symlinktree.ParseVersion(v)
+			v, _ := t.Get(schema.Version.Of(res, seq, n.name).Path)
+			ver, err := value.ParseVersion(v)
 			prev, follows := ver.Predecessor()
 			if !ok || err != nil || ver.Origin != n.name || !follows || prev.Origin != n.name || prev.Seq != seq-1 {
 				return img, nil
@@ -310,7 +312,7 @@ func (w *world) checkFalseSplit(n *node, s *symlinktree.Snapshot, when string) {
 
 // checkRefusal is P17: the links never lead a replica to a log that its engine has to refuse.
 func (w *world) checkRefusal(n *node, s *symlinktree.Snapshot, when string) {
-	if v, ok := s.Get(res.ActualPath(n.name, "msg-err-log-refused")); ok && v != symlinktree.MessageOK {
+	if v, ok := s.Get(schema.StatusDir.Of(res, n.name).Path + "/msg-err-log-refused"); ok && v != symlinktree.MessageOK {
 		w.violation("P17", "%s, %s: its engine has refused a log: %s", n.name, when, v)
 	}
 }
@@ -321,7 +323,7 @@ func (w *world) checkSplit() {
 	for _, p := range w.splitPairs() {
 		for _, n := range []*node{p.old, p.now} {
 			s := n.snapshot()
-			if s == nil || n.get(res.DataPath(p.old.name)) == "" || n.get(res.DataPath(p.now.name)) == "" {
+			if s == nil || n.get(schema.Disk.Of(res, p.old.name).Path) == "" || n.get(schema.Disk.Of(res, p.now.name).Path) == "" {
 				continue
 			}
 			if slices.ContainsFunc([]*node{p.old, p.now}, (*node).isStopping) {
@@ -410,7 +412,7 @@ func beyond(m *node, s *symlinktree.Snapshot, after string) (n int64, ok bool) {
 	all := logs(m.files())
 	at := logfile.Name{}
 	for l := range all {
-		if v, err := symlinktree.ParseVersion(m.get(res.VersionPath(l.Seq, m.name))); err == nil && v.Origin == l.Host && l.Seq > at.Seq && v.Seq == l.Seq {
+		if v, err := value.ParseVersion(m.get(schema.Version.Of(res, l.Seq, m.name).Path)); err == nil && v.Origin == l.Host && l.Seq > at.Seq && v.Seq == l.Seq {
 			at = l
 		}
 	}
@@ -429,9 +431,9 @@ func beyond(m *node, s *symlinktree.Snapshot, after string) (n int64, ok bool) {
 			n += min(int64(len(p)), leftAt)
 		}
 		if at == fork {
-			return n - symlinktree.LeadingInt(pos), true
+			return n - value.LeadingInt(pos), true
 		}
-		v, err := symlinktree.ParseVersion(m.get(res.VersionPath(at.Seq, m.name)))
+		v, err := value.ParseVersion(m.get(schema.Version.Of(res, at.Seq, m.name).Path))
 		prev, follows := v.Predecessor()
 		if err != nil || !follows {
 			return 0, false

@@ -9,7 +9,8 @@ import (
 	"syscall"
 	"time"
 
-	"mars/cluster"
+	"mars/cluster/export"
+	"mars/cluster/export/exporttest"
 	"mars/device"
 	"mars/device/nbd"
 	"mars/internal/testkit/oracle"
@@ -18,6 +19,7 @@ import (
 
 // session is the device on one node while it exists, with the application that uses it. It replaces the NBD server.
 type session struct {
+	exporttest.NoSocket
 	w    *world
 	n    *node
 	inc  *incarnation
@@ -45,7 +47,7 @@ type session struct {
 type span struct{ off, len int64 }
 
 // openExport is Config.OpenExport: it makes the device.
-func (inc *incarnation) openExport(name string, eng *device.Engine) (cluster.Exported, error) {
+func (inc *incarnation) openExport(name string, eng *device.Engine) (export.Exported, error) {
 	if inc.isDead() {
 		return nil, errors.New("the machine is dead")
 	}

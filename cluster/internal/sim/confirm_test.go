@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"mars/device"
+	"mars/internal/format/schema"
+	"mars/internal/format/schema/value"
 	"mars/internal/testkit/oracle"
 	"mars/logfile"
 	"mars/symlinktree"
@@ -97,9 +99,9 @@ func (n *node) lastFlushed() (p promise, ok bool) {
 // the data of its FLUSHes.
 func (w *world) checkShown(n *node, s *symlinktree.Snapshot, when string) {
 	get := func(path string) string { v, _ := s.Get(path); return v }
-	mode, _ := symlinktree.ParseSyncMode(get(res.ActualPath(n.name, symlinktree.SyncModeLink)))
-	if mode.Members == 0 || get(res.ActualPath(n.name, symlinktree.SyncDegradedLink)) != symlinktree.Stamp(0).String() ||
-		get(res.PrimaryPath()) != n.name || w.crowded(n) || n.isStale() != "" {
+	mode, _ := value.ParseSyncMode(get(schema.StatusDir.Of(res, n.name).Path + "/sync-mode"))
+	if mode.Members == 0 || get(schema.StatusDir.Of(res, n.name).Path+"/sync-degraded") != symlinktree.Stamp(0).String() ||
+		get(schema.Primary.Of(res).Path) != n.name || w.crowded(n) || n.isStale() != "" {
 		return
 	}
 	p, ok := n.lastFlushed()
@@ -129,8 +131,8 @@ func (n *node) received(p promise) bool {
 	if lost || len(logs(n.files())[p.end.Log]) >= int(p.end.Offset) {
 		return true
 	}
-	link, _ := n.storedLink(res.ReplayPath(n.name)) // a missing link does not parse
-	rep, err := symlinktree.ParseReplay(link)
+	link, _ := n.storedLink(schema.Replay.Of(res, n.name).Path) // a missing link does not parse
+	rep, err := value.ParseReplay(link)
 	return err == nil && rep.Seq > p.end.Log.Seq
 }
 

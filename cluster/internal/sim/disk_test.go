@@ -130,7 +130,7 @@ func (w *world) returnOldTree(n, away *node, e event) {
 	}
 	n.giveUp()
 	n.halfDone(false)
-	if v := n.get(res.DataPath(n.name)); v != "" {
+	if v := n.get(schema.Disk.Of(res, n.name).Path); v != "" {
 		return
 	}
 	disk := make([]byte, w.s.disk)
@@ -139,7 +139,7 @@ func (w *world) returnOldTree(n, away *node, e event) {
 	if n.life() == nil || n.life().isDead() || w.diskFails(n) {
 		return
 	}
-	if n.joining.Load() > 0 || n.get(res.DataPath(n.name)) != "" {
+	if n.joining.Load() > 0 || n.get(schema.Disk.Of(res, n.name).Path) != "" {
 		w.note("%s joins again: its disk gets no other use", n.name)
 		return
 	}

@@ -2,6 +2,8 @@ package sim
 
 import (
 	"time"
+
+	"mars/internal/format/schema"
 )
 
 // Bits of the argument of a takeover.
@@ -135,7 +137,7 @@ func (w *world) checkHandover(n *node) {
 	}
 	healthy := w.began > 0 && disturbances == 1
 	w.mu.Unlock()
-	if mode := n.get(res.SyncModePath()); healthy && n.isMember() && (mode == "" || mode == "async") && w.primary() != n {
+	if mode := n.get(schema.SyncMode.Of(res).Path); healthy && n.isMember() && (mode == "" || mode == "async") && w.primary() != n {
 		w.violation("handover", "%s has not become primary of a healthy cluster%s", n.name, w.messages())
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"mars/internal/format/schema"
 	"mars/internal/testkit/crashfs"
 	"mars/internal/testkit/oracle"
 	"mars/internal/testkit/oracle/logoracle"
@@ -323,7 +324,7 @@ func takerDies(w *world) {
 		w.beginFault(event{kind: slow, node: b.i, to: m.i, arg: slowLink(7, 100)})
 	}
 	w.launch(func() {
-		w.await("c knows the designation of b", func() bool { return c.get(res.PrimaryPath()) == b.name })
+		w.await("c knows the designation of b", func() bool { return c.get(schema.Primary.Of(res).Path) == b.name })
 		w.expect(b.serving() == nil, "b is primary already")
 		w.fail(b, kill, 0)
 	})
@@ -403,7 +404,7 @@ func loserIsBack(early bool) func(w *world) {
 		winner := b.serving()
 		w.set(&a.unused, true)
 		repair()
-		w.await("a has stepped down", func() bool { return c.get(res.ActualPath(a.name, "is-primary")) == "0" })
+		w.await("a has stepped down", func() bool { return c.get(schema.StatusDir.Of(res, a.name).Path+"/is-primary") == "0" })
 		w.set(&a.unused, false)
 		w.until(w.now() + settling)
 		w.fail(b, kill, 0)

@@ -5,9 +5,10 @@ import (
 	"strings"
 	"time"
 
+	"mars/internal/format/schema"
+	"mars/internal/format/schema/value"
 	"mars/internal/testkit/oracle"
 	"mars/logfile"
-	"mars/symlinktree"
 )
 
 // The checks of marsadm failover (P18). They use the files of the machines, the journals and the list of faults, and no
@@ -78,7 +79,7 @@ func (w *world) beginFailover(n *node, options []string) *failoverRun {
 			continue
 		}
 		f.lives[m], f.devices[m] = inc, m.serving()
-		delayed := symlinktree.LeadingInt(m.get(res.TodoPath(m.name, symlinktree.ReplayDelay))) != 0
+		delayed := value.LeadingInt(m.get(schema.TodoDir.Of(res, m.name).Path+"/replay-delay")) != 0
 		f.ready[m] = allOn(m) && !delayed && !m.hasLeft(f.branch)
 		if img, ok := m.replica(); ok {
 			if has, ok := f.branch.changesIn(img); ok {
@@ -92,7 +93,7 @@ func (w *world) beginFailover(n *node, options []string) *failoverRun {
 // hasLeft reports whether n replays the first log of a device whose history h does not continue. That is a split brain
 // even if the log is empty, so that the disk of n is still a prefix of h.
 func (n *node) hasLeft(h *history) bool {
-	rep, err := symlinktree.ParseReplay(n.get(res.ReplayPath(n.name)))
+	rep, err := value.ParseReplay(n.get(schema.Replay.Of(res, n.name).Path))
 	if err != nil {
 		return false
 	}
@@ -110,7 +111,7 @@ func (f *failoverRun) command(args ...string) bool {
 	n := f.n
 	code, text := n.marsadmWatched(failoverTime, func(link, output string) {
 		handover := strings.Contains(output, "planned handover") || strings.Contains(output, "is the last primary")
-		if f.ordered || (link != res.TodoPath(n.name, "accept-loss") && (link != res.PrimaryPath() || handover)) {
+		if f.ordered || (link != schema.TodoDir.Of(res, n.name).Path+"/accept-loss" && (link != schema.Primary.Of(res).Path || handover)) {
 			return
 		}
 		f.ordered = true

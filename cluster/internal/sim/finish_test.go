@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"mars/cluster/status"
+	"mars/internal/format/schema"
 	"mars/internal/testkit/oracle"
 	"mars/symlinktree"
 )
@@ -96,7 +97,7 @@ func (w *world) messages() string {
 		if s == nil {
 			continue
 		}
-		for _, e := range s.List(res.ActualDir(n.name)) {
+		for _, e := range s.List(schema.StatusDir.Of(res, n.name).Path) {
 			if name := path.Base(e.Path); strings.HasPrefix(name, "msg-") && e.Value != symlinktree.MessageOK {
 				fmt.Fprintf(&b, "\n  %s reports %s: %.300s", n.name, name, e.Value)
 			}
@@ -138,15 +139,15 @@ func (w *world) missing() string {
 	if v := pri.hist.judge(w.padded(img), oracle.Always); !v.OK() {
 		w.violation("P2", "the device on %s has lost writes: %v", pri.n.name, v.Err())
 	}
-	want := pri.n.get(res.ReplayPath(pri.n.name))
+	want := pri.n.get(schema.Replay.Of(res, pri.n.name).Path)
 	for _, n := range w.nodes {
-		if n.get(symlinktree.UUIDPath) == "" {
+		if n.get(schema.UUID.Path) == "" {
 			return n.name + " does not run"
 		}
 		if other := n.otherVolumes(pri); other != "" && n != w.links.rogue {
 			return other
 		}
-		if n.get(res.DataPath(n.name)) == "" {
+		if n.get(schema.Disk.Of(res, n.name).Path) == "" {
 			continue
 		}
 		rep, ok := position(n.snapshot(), n.name)
@@ -158,7 +159,7 @@ func (w *world) missing() string {
 			return err.Error()
 		}
 		if k := differWherePresent(disk, img); k >= 0 {
-			if n != pri.n || n.get(res.ActualPath(n.name, "is-attached")) == "1" {
+			if n != pri.n || n.get(schema.StatusDir.Of(res, n.name).Path+"/is-attached") == "1" {
 				return fmt.Sprintf("the disk of %s differs from the device at %d", n.name, k)
 			}
 		}
@@ -178,11 +179,11 @@ const adviceTime = 60 * time.Second
 // recover by themselves, but only after an event that justifies it.
 func (w *world) operate(since time.Duration) {
 	for _, n := range w.nodes {
-		if n.get(res.DataPath(n.name)) != "" && !allOn(n) {
+		if n.get(schema.Disk.Of(res, n.name).Path) != "" && !allOn(n) {
 			n.marsadm(2*time.Second, "up", string(res))
 		}
 		n.giveDisks()
-		if v := n.get(res.TodoPath(n.name, symlinktree.ReplayDelay)); v != "" && v != "0" {
+		if v := n.get(schema.TodoDir.Of(res, n.name).Path + "/replay-delay"); v != "" && v != "0" {
 			n.marsadm(2*time.Second, "set-replay-delay", string(res), "0")
 		}
 	}
@@ -191,7 +192,7 @@ func (w *world) operate(since time.Duration) {
 	}
 	var serving *session
 	for _, x := range w.sessions {
-		if x.serves() && (serving == nil || x.n.get(res.PrimaryPath()) == x.n.name) {
+		if x.serves() && (serving == nil || x.n.get(schema.Primary.Of(res).Path) == x.n.name) {
 			serving = x
 		}
 	}
@@ -201,7 +202,7 @@ func (w *world) operate(since time.Duration) {
 		}
 		return
 	}
-	if v := serving.n.get(res.SyncModePath()); v != "" && v != "async" {
+	if v := serving.n.get(schema.SyncMode.Of(res).Path); v != "" && v != "async" {
 		serving.n.marsadm(2*time.Second, "set-sync-mode", string(res), "async") // there may be too few members
 	}
 	if since < 20*time.Second && !(w.s.rounds && since > seenAfter*time.Second) { // with rounds the waits would add up
@@ -219,10 +220,10 @@ func (w *world) operate(since time.Duration) {
 			continue
 		}
 		rep, ok := position(n.snapshot(), n.name)
-		if n == serving.n || n.get(res.DataPath(n.name)) == "" || isOn(n.get(res.ActualPath(n.name, "is-syncing"))) {
+		if n == serving.n || n.get(schema.Disk.Of(res, n.name).Path) == "" || isOn(n.get(schema.StatusDir.Of(res, n.name).Path+"/is-syncing")) {
 			continue
 		}
-		if !ok || rep.String() != serving.n.get(res.ReplayPath(serving.n.name)) {
+		if !ok || rep.String() != serving.n.get(schema.Replay.Of(res, serving.n.name).Path) {
 			if since <= adviceTime && n.obey() {
 				continue
 			}
@@ -233,8 +234,8 @@ func (w *world) operate(since time.Duration) {
 }
 
 func allOn(n *node) bool {
-	for _, sw := range []string{symlinktree.SwitchAttach, symlinktree.SwitchConnect, symlinktree.SwitchSync, symlinktree.SwitchAllowReplay} {
-		if !isOn(n.get(res.TodoPath(n.name, sw))) {
+	for _, sw := range []string{"attach", "connect", "sync", "allow-replay"} {
+		if !isOn(n.get(schema.TodoDir.Of(res, n.name).Path + "/" + sw)) {
 			return false
 		}
 	}
@@ -249,7 +250,7 @@ func (w *world) appoint(force bool) {
 	}
 	list = append(list, w.nodes...)
 	for _, n := range list {
-		if s := n.snapshot(); s == nil || n.get(res.DataPath(n.name)) == "" || status.Unconfirmed(s, string(res), n.name) || status.OtherDisk(s, string(res), n.name) {
+		if s := n.snapshot(); s == nil || n.get(schema.Disk.Of(res, n.name).Path) == "" || status.Unconfirmed(s, string(res), n.name) || status.OtherDisk(s, string(res), n.name) {
 			continue
 		}
 		if n.primary(8 * time.Second) {

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"mars/internal/format/schema"
+	"mars/internal/format/schema/value"
 	"mars/internal/testkit/oracle"
 	"mars/symlinktree"
 )
@@ -60,11 +62,11 @@ func (w *world) informedMembers(p *node) (members []*node) {
 		}
 	}
 	logOf := func(viewer, n *node) symlinktree.Replay {
-		rep, _ := symlinktree.ParseReplay(viewer.get(res.ReplayPath(n.name)))
+		rep, _ := value.ParseReplay(viewer.get(schema.Replay.Of(res, n.name).Path))
 		return symlinktree.Replay{Seq: rep.Seq, Origin: rep.Origin}
 	}
 	for _, viewer := range members {
-		if viewer.get(res.PrimaryPath()) != p.name || viewer.get(res.SizePath()) != p.get(res.SizePath()) ||
+		if viewer.get(schema.Primary.Of(res).Path) != p.name || viewer.get(schema.Size.Of(res).Path) != p.get(schema.Size.Of(res).Path) ||
 			slices.ContainsFunc(members, func(n *node) bool { return logOf(viewer, n) != logOf(n, n) }) {
 			return nil
 		}
@@ -75,7 +77,7 @@ func (w *world) informedMembers(p *node) (members []*node) {
 // wrongDisk describes a disk that does not fit the device; "" if all fit, or if one is not consistent by its links.
 func (w *world) wrongDisk(device *session, members []*node) string {
 	var content []byte // of the device, if the disks must equal it
-	end := res.ReplayPath(device.n.name)
+	end := schema.Replay.Of(res, device.n.name).Path
 	if device.quiet() && !slices.ContainsFunc(members, func(n *node) bool { return n.get(end) != device.n.get(end) }) {
 		var err error
 		if content, err = device.content(); err != nil {

@@ -154,7 +154,7 @@ func bothSidesGrow(winner int) func(*world) {
 		w.awaitWrites(b)
 		repair()
 		for _, n := range w.nodes {
-			w.await(n.name+" knows the larger size", func() bool { return n.get(res.SizePath()) == fmt.Sprint(size+growth) })
+			w.await(n.name+" knows the larger size", func() bool { return n.get(schema.Size.Of(res).Path) == fmt.Sprint(size+growth) })
 		}
 		if winner == 0 {
 			w.expect(a.takeRole(), "a has not got its role back")

@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"mars/internal/format/schema"
 	"mars/internal/testkit/crashfs"
 	"mars/internal/testkit/testutil"
-	"mars/symlinktree"
 )
 
 // interruption is a handover from a to b during which the command, or marsd on one side, is killed before the n-th change
@@ -160,7 +160,7 @@ func TestHandoverBreaksOff(t *testing.T) {
 func TestHandoverStuck(t *testing.T) {
 	once(t)
 	b := interruption{victim: "marsadm", nodes: 2, step: 5, again: "b", spoil: func(w *world) {
-		_ = w.nodes[1].life().node.Tree().Set(res.TodoPath("b", symlinktree.SwitchAllowReplay), "0")
+		_ = w.nodes[1].life().node.Tree().Set(schema.TodoDir.Of(res, "b").Path+"/allow-replay", "0")
 	}}
 	if r, died := b.play(t); !died || !r.has("handover") {
 		t.Errorf("interrupted: %v, findings %v; want one of rule handover", died, r.found)

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/cli/adm"
-	"mars/symlinktree"
+	"mars/internal/format/schema"
 )
 
 // TestPrimaryDiesDuringInvalidate: the primary dies while invalidate closes the disk of the only replica. The command
@@ -18,7 +18,7 @@ func TestPrimaryDiesDuringInvalidate(t *testing.T) {
 		a, b := w.nodes[0], w.nodes[1]
 		w.until(time.Second)
 		w.work.Go(func() {
-			for isOn(b.get(res.TodoPath(b.name, symlinktree.SwitchAttach))) && !w.stopped() {
+			for isOn(b.get(schema.TodoDir.Of(res, b.name).Path+"/attach")) && !w.stopped() {
 				time.Sleep(time.Millisecond)
 			}
 			w.kill(a, event{lasts: time.Minute})

@@ -14,6 +14,7 @@ import (
 
 	growlinks "mars/cluster/internal/model/growth"
 	"mars/internal/format/schema"
+	"mars/internal/format/schema/value"
 	"mars/internal/testkit/crashfs"
 	"mars/internal/testkit/oracle"
 	"mars/internal/testkit/oracle/logoracle"
@@ -117,7 +118,7 @@ func (w *world) before(s *session) *session {
 		return x // it continues the log that it had begun, without writes
 	}
 	for range 100 {
-		v, err := symlinktree.ParseVersion(s.n.get(res.VersionPath(log.Seq, s.n.name)))
+		v, err := value.ParseVersion(s.n.get(schema.Version.Of(res, log.Seq, s.n.name).Path))
 		prev, ok := v.Predecessor()
 		if err != nil || !ok {
 			break
@@ -241,15 +242,15 @@ type reader interface {
 // position returns the position of a node's disk; false if the disk is not consistent by the links.
 func position(t reader, node string) (rep symlinktree.Replay, ok bool) {
 	get := func(p string) string { v, _ := t.Get(p); return v }
-	if !hasOwnDisk(t, node) || symlinktree.LeadingInt(get(res.SyncStatusPath(node))) < replicaSize(t, node) {
+	if !hasOwnDisk(t, node) || value.LeadingInt(get(schema.SyncStatus.Of(res, node).Path)) < replicaSize(t, node) {
 		return rep, false
 	}
-	rep, err := symlinktree.ParseReplay(get(res.ReplayPath(node)))
+	rep, err := value.ParseReplay(get(schema.Replay.Of(res, node).Path))
 	if err != nil {
 		return rep, false
 	}
-	if v := get(res.SyncPosPath(node)); v != "" {
-		end, err := symlinktree.ParseReplay(v)
+	if v := get(schema.SyncPos.Of(res, node).Path); v != "" {
+		end, err := value.ParseReplay(v)
 		end.Min, end.Len = end.End(), 0
 		if err != nil || symlinktree.CompareReplay(rep, end) < 0 {
 			return rep, false
@@ -261,7 +262,7 @@ func position(t reader, node string) (rep symlinktree.Replay, ok bool) {
 // hasOwnDisk reports whether a node is a member, and has the disk of that membership.
 func hasOwnDisk(t reader, node string) bool {
 	get := func(p string) string { v, _ := t.Get(p); return v }
-	return get(res.DataPath(node)) != "" && !isOn(get(res.ActualPath(node, symlinktree.Unconfirmed))) && !isOn(get(res.ActualPath(node, symlinktree.DiskDiffers)))
+	return get(schema.Disk.Of(res, node).Path) != "" && !isOn(get(schema.StatusDir.Of(res, node).Path+"/unconfirmed")) && !isOn(get(schema.StatusDir.Of(res, node).Path+"/disk-differs"))
 }
 
 // partialPosition is position, also for a node that has only the earlier volumes.
@@ -310,8 +311,8 @@ func (w *world) checkDisk(n *node, fs *crashfs.FS, t reader, when string) {
 
 // diskNotOpened reports whether n has a disk that marsd has not checked yet.
 func (n *node) diskNotOpened(t reader) bool {
-	attached, _ := t.Get(res.ActualPath(n.name, "is-attached"))
-	other, _ := t.Get(res.ActualPath(n.name, symlinktree.DiskDiffers))
+	attached, _ := t.Get(schema.StatusDir.Of(res, n.name).Path + "/is-attached")
+	other, _ := t.Get(schema.StatusDir.Of(res, n.name).Path + "/disk-differs")
 	if isOn(attached) || isOn(other) {
 		n.unseen.Store(false)
 	}
@@ -417,10 +418,10 @@ func (n *node) verifiedLength(name logfile.Name) int {
 		return math.MaxInt
 	}
 	known := 0
-	if v, err := symlinktree.ParseVersion(n.get(res.VersionPath(name.Seq, n.name))); err == nil && v.Seq == name.Seq && v.Origin == name.Host {
+	if v, err := value.ParseVersion(n.get(schema.Version.Of(res, name.Seq, n.name).Path)); err == nil && v.Seq == name.Seq && v.Origin == name.Host {
 		known = int(v.Pos)
 	}
-	if rep, err := symlinktree.ParseReplay(n.get(res.ReplayPath(n.name))); err == nil && rep.Seq == name.Seq && rep.Origin == name.Host {
+	if rep, err := value.ParseReplay(n.get(schema.Replay.Of(res, n.name).Path)); err == nil && rep.Seq == name.Seq && rep.Origin == name.Host {
 		known = max(known, int(rep.End()))
 	}
 	if known >= left {
@@ -507,8 +508,8 @@ func (w *world) checkImage(n *node, fs *crashfs.FS) {
 	w.links.reset(n, s)
 	w.checkDisk(n, fs, s, "after its crash")
 	if h := w.lastServed(n); h != nil && h.power.Load() {
-		link, _ := s.Get(res.ReplayPath(n.name))
-		if rep, err := symlinktree.ParseReplay(link); err == nil {
+		link, _ := s.Get(schema.Replay.Of(res, n.name).Path)
+		if rep, err := value.ParseReplay(link); err == nil {
 			w.died(h, rep.Seq)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 
 	"mars/cluster/internal/model/trust"
 	"mars/internal/format/schema"
+	"mars/internal/format/schema/value"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -170,7 +171,7 @@ func mayLack(n *node, e symlinktree.Entry, none bool) bool {
 	}
 	// A log with a later number is kept until replay has passed it, although it may belong to an abandoned branch.
 	log, err := logfile.ParseName(path.Base(e.Path))
-	rep, rerr := symlinktree.ParseReplay(n.get(res.ReplayPath(n.name)))
+	rep, rerr := value.ParseReplay(n.get(schema.Replay.Of(res, n.name).Path))
 	return err == nil && rerr == nil && log.Seq > rep.Seq && log.Host != n.name
 }
 

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"mars/cluster/status"
+	"mars/internal/format/schema"
+	"mars/internal/format/schema/value"
 	"mars/internal/testkit/crashfs"
 	"mars/logfile"
 	"mars/symlinktree"
@@ -17,7 +19,7 @@ func (w *world) replaceable(n *node) *incarnation {
 	forced := w.forced
 	w.mu.Unlock()
 	inc := n.life()
-	if inc == nil || inc.isDead() || forced || n.serving() != nil || n.get(res.PrimaryPath()) == n.name || n.get(res.DataPath(n.name)) == "" {
+	if inc == nil || inc.isDead() || forced || n.serving() != nil || n.get(schema.Primary.Of(res).Path) == n.name || n.get(schema.Disk.Of(res, n.name).Path) == "" {
 		return nil
 	}
 	if p := w.primary(); p == nil || p == n {
@@ -29,7 +31,7 @@ func (w *world) replaceable(n *node) *incarnation {
 // primary returns the node that serves the device and is designated; nil if there is none.
 func (w *world) primary() *node {
 	for _, x := range w.nodes {
-		if x.serving() != nil && x.get(res.PrimaryPath()) == x.name {
+		if x.serving() != nil && x.get(schema.Primary.Of(res).Path) == x.name {
 			return x
 		}
 	}
@@ -82,8 +84,8 @@ func (w *world) lose(n *node, h *history) {
 			continue
 		}
 		for _, e := range s.List(res.Dir()) {
-			v, err := symlinktree.ParseVersion(e.Value)
-			if err != nil || v.Origin != n.name || e.Path != res.VersionPath(v.Seq, n.name) {
+			v, err := value.ParseVersion(e.Value)
+			if err != nil || v.Origin != n.name || e.Path != schema.Version.Of(res, v.Seq, n.name).Path {
 				continue
 			}
 			if v.Seq > p.log.Seq || (v.Seq == p.log.Seq && v.Pos > p.end) {
@@ -100,7 +102,7 @@ func (w *world) checkSuccessor(n *node, p *published) {
 	if p.end == 0 {
 		return
 	}
-	v, err := symlinktree.ParseVersion(n.get(res.VersionPath(p.log.Seq, n.name)))
+	v, err := value.ParseVersion(n.get(schema.Version.Of(res, p.log.Seq, n.name).Path))
 	have := int64(len(logs(n.files())[p.log]))
 	if err == nil && n.name != p.log.Host && v.Origin == p.log.Host && v.Seq == p.log.Seq {
 		have = max(have, v.Pos)
@@ -143,9 +145,9 @@ func (w *world) installed(n *node, e event) *crashfs.FS {
 		panic(err)
 	}
 	const preliminary = symlinktree.Stamp(1e9)
-	links := []symlinktree.Entry{{Path: symlinktree.UUIDPath, Value: symlinktree.AnyUUID, Stamp: preliminary}}
+	links := []symlinktree.Entry{{Path: schema.UUID.Path, Value: symlinktree.AnyUUID, Stamp: preliminary}}
 	for _, x := range w.nodes {
-		links = append(links, symlinktree.Entry{Path: symlinktree.IPPath(x.name), Value: x.ip + ":7777", Stamp: preliminary})
+		links = append(links, symlinktree.Entry{Path: schema.Address.Of(x.name).Path, Value: x.ip + ":7777", Stamp: preliminary})
 	}
 	for _, l := range links {
 		if err := t.SetAt(l.Path, l.Value, l.Stamp); err != nil {
@@ -176,7 +178,7 @@ func (w *world) rebuild(n *node, e event) {
 		return
 	}
 	for range 5 {
-		if w.stopped() || (n.get(res.DataPath(n.name)) != "" && n.joinAgain(commandTime)) {
+		if w.stopped() || (n.get(schema.Disk.Of(res, n.name).Path) != "" && n.joinAgain(commandTime)) {
 			return
 		}
 		time.Sleep(time.Second)

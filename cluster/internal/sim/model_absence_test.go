@@ -108,7 +108,7 @@ func (m *model) keepsUp(n *node) bool {
 	}
 	p := m.primary()
 	at := schema.Replay.Of(res, n.name).Get(n.snapshot())
-	return at.Len == 0 && at.String() == p.get(res.ReplayPath(p.name))
+	return at.Len == 0 && at.String() == p.get(schema.Replay.Of(res, p.name).Path)
 }
 
 // expectReturn: a member gets the content of the device without a command, and has a consistent state at each moment.

@@ -89,8 +89,8 @@ func (m *model) expose(n *node, x *exposure) {
 	x.taker = x.taker || slices.ContainsFunc(m.attachments(), func(o remote.Attachment) bool {
 		return o.Host != n.name && o.Migrate && o.Owner == "" && o.ID > x.order.ID
 	})
-	x.fragile = x.fragile || (d != nil && d.route.Size() > scenarioSize) || anyNode(func(o *node) bool { return o.get(res.PrimaryPath()) == n.name })
-	x.failover = x.failover || (len(m.heads) > 1 && n.get(res.PrimaryPath()) != m.latest.name) || m.pending(func(c *command) bool {
+	x.fragile = x.fragile || (d != nil && d.route.Size() > scenarioSize) || anyNode(func(o *node) bool { return o.get(schema.Primary.Of(res).Path) == n.name })
+	x.failover = x.failover || (len(m.heads) > 1 && n.get(schema.Primary.Of(res).Path) != m.latest.name) || m.pending(func(c *command) bool {
 		return c.takesOver || (c.args[0] == "rewind" && n.opened().Primary == "") || c.args[0] == "leave-cluster"
 	}) != nil
 	x.failover = x.failover || (m.hasVoters && n != m.latest && m.device(n) != nil) // it is going to be deposed
@@ -149,7 +149,7 @@ func (m *model) losePower(n *node, img *crashfs.FS) {
 // stage returns what each node knows of the role and of its opening.
 func (m *model) stage() (links []string) {
 	for _, n := range m.w.nodes {
-		for _, link := range []string{res.PrimaryPath(), schema.LiveOrder.Of(res).Path, schema.IsPrimary.Of(res, n.name).Path,
+		for _, link := range []string{schema.Primary.Of(res).Path, schema.LiveOrder.Of(res).Path, schema.IsPrimary.Of(res, n.name).Path,
 			schema.Serving.Of(res, n.name).Path, schema.OpenOrder.Of(res, n.name).Path, schema.Opened.Of(res, n.name).Path} {
 			links = append(links, n.get(link))
 		}

@@ -77,7 +77,9 @@ func (n *node) failoverSettings() schema.FailoverSettings {
 	return readOn(n, schema.AutoFailover.Of(res).Get)
 }
 
-func (n *node) inModeSync() bool { return strings.HasPrefix(n.get(res.SyncModePath()), "sync") }
+func (n *node) inModeSync() bool {
+	return strings.HasPrefix(n.get(schema.SyncMode.Of(res).Path), "sync")
+}
 
 // lacksQuorum reports whether a node needs voters, of which no majority is free of faults.
 func (m *model) lacksQuorum(n *node) bool {
@@ -116,7 +118,7 @@ func (m *model) arm() {
 	for _, n := range m.members() {
 		t, r := n.snapshot(), n.roleRecord()
 		if !r.HeldBy(p.name) || r.Group != n.voters().ID || r.Group != p.voters().ID || r.Settings != settings.Stamp ||
-			schema.AutoFailover.Of(res).Read(t).Stamp != settings.Stamp || n.get(res.PrimaryPath()) != p.name || status.DetectSplit(t, string(res)).Found {
+			schema.AutoFailover.Of(res).Read(t).Stamp != settings.Stamp || n.get(schema.Primary.Of(res).Path) != p.name || status.DetectSplit(t, string(res)).Found {
 			return
 		}
 	}

@@ -11,7 +11,6 @@ import (
 
 	growlinks "mars/cluster/internal/model/growth"
 	"mars/cluster/internal/model/member"
-	"mars/device"
 	"mars/internal/format/schema"
 	"mars/internal/sys/vfs"
 	"mars/internal/testkit/crashfs"
@@ -161,7 +160,7 @@ func (m *model) supplies(n, p *node) bool {
 	x, t, d := m.machines[n], n.snapshot(), m.device(p)
 	otherSectors := x.diskFault == "bad-sectors" && m.machines[p].diskFault == "bad-sectors"
 	return n != p && t != nil && d != nil && x.sound && (!m.faulty(n) || otherSectors) && len(m.mendNet) == 0 && len(m.heads) == 1 &&
-		len(m.rotten) == 0 && schema.IsAttached.Of(res, n.name).Get(t) && n.layout().Same(device.LayoutOf(d.eng)) &&
+		len(m.rotten) == 0 && schema.IsAttached.Of(res, n.name).Get(t) && n.layout().Same(d.eng.Layout()) &&
 		len(growlinks.Lacks(t, res, n.name)) == 0
 }
 
@@ -192,7 +191,7 @@ func (m *model) readAsClient() {
 	case m.lacksData(p):
 	case err != nil || m.w.now()-begin > diskDeadline+2*time.Second:
 		m.w.violation("P26", "the log and a replica have the data, and a read on %s returns %v after %v", p.name, err, m.w.now()-begin)
-	case heals && !m.await(answerTime, func() bool { return device.ReadOwn(eng, got.data, 0) == nil }):
+	case heals && !m.await(answerTime, func() bool { return eng.ReadOwn(got.data, 0) == nil }):
 		m.w.violation("P26", "%s does not rewrite the bad sectors that a client has read", p.name)
 	}
 }

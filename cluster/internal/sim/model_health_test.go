@@ -96,7 +96,7 @@ func (m *model) unfinished() string {
 			return fmt.Sprintf("on %s, %s", n.name, list[0].Text)
 		}
 		if known := symlinktree.Members(t, res); !slices.Equal(known, members) || !schema.Primary.Of(res).Is(t, m.primary().name) {
-			return fmt.Sprintf("%s knows the members %v and the primary %s", n.name, known, n.get(res.PrimaryPath()))
+			return fmt.Sprintf("%s knows the members %v and the primary %s", n.name, known, n.get(schema.Primary.Of(res).Path))
 		}
 		if m.hasCommandSnapshot(n) {
 			return n.name + " has the snapshot of a killed command"

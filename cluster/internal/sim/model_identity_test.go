@@ -138,7 +138,7 @@ func (x *namesakes) fill(n *node) {
 // reuseLog writes data, and lets the primary begin a log whose name a discarded branch without data has had.
 func (x *namesakes) reuseLog(n *node) {
 	x.fill(n)
-	primary := x.w.named(n.get(x.name.PrimaryPath()))
+	primary := x.w.named(n.get(schema.Primary.Of(x.name).Path))
 	become := func(role string) { // the model knows only the roles of r
 		if code, text := primary.marsadm(scenarioTimeout, role, string(x.name)); code != adm.ExitDone {
 			x.w.violation("unfinished", "%s does not become %s: %s", primary.name, role, text)
@@ -156,7 +156,7 @@ func (x *namesakes) reuseLog(n *node) {
 // lose leaves only a backup of new data.
 func (x *namesakes) lose(n *node) {
 	x.fill(n)
-	x.require(x.w.named(n.get(x.name.PrimaryPath())), "backup", string(x.name), x.target())
+	x.require(x.w.named(n.get(schema.Primary.Of(x.name).Path)), "backup", string(x.name), x.target())
 	x.stored = x.content
 	x.remove(n)
 }
@@ -219,7 +219,7 @@ func (x *namesakes) staleDelete(n *node) {
 
 // deviceKnownTo returns the device on the primary that a node knows; nil if there is none.
 func (x *namesakes) deviceKnownTo(n *node) *modelDevice {
-	return x.otherDevice(x.name, n.get(x.name.PrimaryPath()))
+	return x.otherDevice(x.name, n.get(schema.Primary.Of(x.name).Path))
 }
 
 // otherDevice returns the device of a further resource on a host; nil if there is none.

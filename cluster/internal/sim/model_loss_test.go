@@ -283,7 +283,7 @@ func (m *model) noteFormerDisks(n *node, disks map[string]string) {
 // "" if the model knows none.
 func (m *model) writeOnlyOn(n *node) string {
 	rejoins := m.auto.last != 0 || m.pending(func(c *command) bool { return c.args[0] == "failback" }) != nil // marsd can be faster
-	if rejoins || m.anyFault() || m.device(m.latest) == nil || n.get(res.PrimaryPath()) != m.latest.name {
+	if rejoins || m.anyFault() || m.device(m.latest) == nil || n.get(schema.Primary.Of(res).Path) != m.latest.name {
 		return ""
 	}
 	newest := ""
@@ -347,7 +347,7 @@ func (m *model) missedVersion() *version {
 	p := m.primary()
 	hasFollowed := func(n *node) bool {
 		f := m.machines[n].fetching
-		return f.until-f.since < longestLag || n.inModeSync() || n.get(res.PrimaryPath()) != p.name
+		return f.until-f.since < longestLag || n.inModeSync() || n.get(schema.Primary.Of(res).Path) != p.name
 	}
 	if !m.machines[p].stopped || !m.onlyStops() || m.hasVoters || slices.ContainsFunc(m.members(), hasFollowed) {
 		return nil

@@ -9,7 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"mars/cluster"
+	"mars/cluster/export"
+	"mars/cluster/export/exporttest"
 	"mars/cluster/internal/controller"
 	"mars/cluster/internal/controller/runner"
 	"mars/cluster/internal/daemon/serve/forward"
@@ -34,6 +35,7 @@ const (
 
 // modelDevice is the device of a primary or of an opening.
 type modelDevice struct {
+	exporttest.NoSocket
 	n       *node
 	inc     *incarnation
 	name    string
@@ -50,7 +52,7 @@ type modelDevice struct {
 }
 
 // openModelDevice is Config.OpenExport.
-func (inc *incarnation) openModelDevice(name string, _ *device.Engine) (cluster.Exported, error) {
+func (inc *incarnation) openModelDevice(name string, _ *device.Engine) (export.Exported, error) {
 	return &modelDevice{n: inc.n, inc: inc, name: name}, nil
 }
 
@@ -124,7 +126,7 @@ func (m *model) anyExport(n *node) *modelDevice {
 
 // read returns the content of a primary. It asks the engine, because the route can wait or be stale.
 func (d *modelDevice) read() (state, error) {
-	l := device.LayoutOf(d.eng)
+	l := d.eng.Layout()
 	s := state{l, make([]byte, l.Size())}
 	m := d.n.w.model
 	m.looking.Store(true)

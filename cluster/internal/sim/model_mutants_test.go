@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"mars/cluster/internal/cli/adm"
+	"mars/internal/format/schema"
 )
 
 // Negative control: each rule of the model finds a mistake.
@@ -44,7 +45,7 @@ func TestModelMutants(t *testing.T) {
 	releasesOldPrimary := func(m *model) {
 		m.misrun = func(line []string, run func(...string) int) int {
 			if slices.Contains(line, "async") {
-				_ = m.w.named("a").life().node.Tree().Set(res.SyncModePath(), "async") // the test fails without it
+				_ = m.w.named("a").life().node.Tree().Set(schema.SyncMode.Of(res).Path, "async") // the test fails without it
 			}
 			return run(line...)
 		}

@@ -86,7 +86,7 @@ func beginForNodes(m *model, c *command) {
 // isLevel reports whether a member runs, and has replayed a resource as far as its primary.
 func (n *node) isLevel(r symlinktree.Resource, p *node) bool {
 	t := n.snapshot()
-	return t != nil && status.Unsynced(t, r, n.name) == nil && n.get(r.ReplayPath(n.name)) == p.get(r.ReplayPath(p.name))
+	return t != nil && status.Unsynced(t, r, n.name) == nil && n.get(schema.Replay.Of(r, n.name).Path) == p.get(schema.Replay.Of(r, p.name).Path)
 }
 
 // observeDesignations notes which nodes have had which roles.
@@ -128,7 +128,7 @@ func leftNodes(m *model, c *command) {
 	t := c.on.storedTree()
 	for _, r := range symlinktree.Resources(t) {
 		p := m.w.named(schema.Primary.Of(r).Get(t))
-		if _, moved := c.changed[r.PrimaryPath()]; slices.Contains(c.nodes, p) || (moved && (p == nil || !schema.IsPrimary.Of(r, p.name).Get(t))) {
+		if _, moved := c.changed[schema.Primary.Of(r).Path]; slices.Contains(c.nodes, p) || (moved && (p == nil || !schema.IsPrimary.Of(r, p.name).Get(t))) {
 			m.w.violation("done", "%q has succeeded, and no other node serves %s: %s", c, r, c.text)
 		}
 	}

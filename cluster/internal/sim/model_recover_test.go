@@ -100,7 +100,7 @@ func (m *model) unhealthy() string {
 		return "there is not exactly one device, or it changes"
 	}
 	p := m.primary()
-	want, at := m.heads[p], p.get(res.ReplayPath(p.name))
+	want, at := m.heads[p], p.get(schema.Replay.Of(res, p.name).Path)
 	for _, n := range m.members() {
 		t := n.snapshot()
 		have, err := n.readReplica()
@@ -109,8 +109,8 @@ func (m *model) unhealthy() string {
 			return fmt.Sprintf("%s: %v", n.name, err)
 		case !schema.IsAttached.Of(res, n.name).Get(t):
 			return n.name + " is detached"
-		case status.Unsynced(t, res, n.name) != nil || n.get(res.ReplayPath(n.name)) != at || p.get(res.ReplayPath(n.name)) != at:
-			return fmt.Sprintf("%s is at %s, and %s at %s: %v", n.name, n.get(res.ReplayPath(n.name)), p.name, at, status.Unsynced(t, res, n.name))
+		case status.Unsynced(t, res, n.name) != nil || n.get(schema.Replay.Of(res, n.name).Path) != at || p.get(schema.Replay.Of(res, n.name).Path) != at:
+			return fmt.Sprintf("%s is at %s, and %s at %s: %v", n.name, n.get(schema.Replay.Of(res, n.name).Path), p.name, at, status.Unsynced(t, res, n.name))
 		case !have.layout.Same(want.layout):
 			return fmt.Sprintf("%s has the layout %v instead of %v", n.name, have.layout, want.layout)
 		case m.difference(want.state, have) != "":

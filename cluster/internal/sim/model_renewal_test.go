@@ -384,7 +384,7 @@ func (d drawer) renewalSteps() string {
 
 // anyDisk returns a new disk for a node, or the one that its replica has.
 func (d drawer) anyDisk(n string) string {
-	if disk := d.w.named(n).get(res.DataPath(n)); strings.HasPrefix(disk, "/dev/") && d.rng.IntN(3) == 0 {
+	if disk := d.w.named(n).get(schema.Disk.Of(res, n).Path); strings.HasPrefix(disk, "/dev/") && d.rng.IntN(3) == 0 {
 		return disk
 	}
 	return d.unique("/dev/disk")

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	histories "mars/cluster/history"
-	"mars/device"
 	"mars/internal/storage/extent"
 )
 
@@ -74,7 +73,7 @@ func (x *wornResource) stopWithUnpublishedEnd(block extent.Range) (end unpublish
 	for range tries {
 		x.write(block)
 		end.path = x.newestLog()
-		log := device.LogEnd(engine)
+		log := engine.LogEnd()
 		x.awaitShipped(end.path, log.Offset)
 		end.from = histories.Read(x.leader.snapshot(), x.name).Length(log.Log)
 		if end.from < log.Offset && !x.w.failed() {

@@ -136,7 +136,7 @@ func (x *wornResource) create() {
 		return
 	}
 	x.pass(2 * time.Second)
-	x.leader = x.w.named(first.get(x.name.PrimaryPath()))
+	x.leader = x.w.named(first.get(schema.Primary.Of(x.name).Path))
 	x.holders = lists.Map(symlinktree.Members(first.snapshot(), x.name), x.w.named)
 	x.awaitCopies()
 	x.overwrite(extent.Range{Len: scenarioSize})

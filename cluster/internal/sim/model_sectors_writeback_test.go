@@ -6,7 +6,6 @@ import (
 	"path/filepath"
 	"time"
 
-	"mars/device"
 	"mars/internal/storage/extent"
 )
 
@@ -91,5 +90,5 @@ func (x *wornResource) writeAndFlip(block extent.Range, n *node) {
 // newestLog returns the path of the log that the primary writes.
 func (x *wornResource) newestLog() string {
 	replica := x.served().replica
-	return filepath.Join(replica.Dir(), device.LogEnd(replica.Engine()).Log.String())
+	return filepath.Join(replica.Dir(), replica.Engine().LogEnd().Log.String())
 }

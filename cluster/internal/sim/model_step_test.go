@@ -403,7 +403,7 @@ func (m *model) mend() {
 
 // failOver runs marsadm failover. If the primary is stopped or has a fault of its disks, and the member is sound, that has to give a device.
 func (m *model) failOver(n *node) {
-	p := m.w.named(n.get(res.PrimaryPath()))
+	p := m.w.named(n.get(schema.Primary.Of(res).Path))
 	must := p != nil && (m.machines[p].stopped || m.machines[p].diskFault != "") && !m.machines[p].isolated && m.machines[n].sound && !m.faulty(n) && m.running() == 0 &&
 		!schema.Protect.Of(res, n.name).Get(n.snapshot()) && !m.lacksQuorum(n)
 	if must && m.inUse() { // a primary that answers keeps its role while the device is open

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"mars/internal/format/schema"
 )
 
 // This file checks that a primary in mode sync confirms nothing that its successor lacks.
@@ -11,11 +13,11 @@ import (
 // notePromises notes which primaries are in mode sync at the start of a takeover, and which ones an administrator releases.
 func (m *model) notePromises(c *command) {
 	otherMode := func(n *node) bool {
-		return n.snapshot() != nil && !strings.HasPrefix(n.get(res.SyncModePath()), "sync")
+		return n.snapshot() != nil && !strings.HasPrefix(n.get(schema.SyncMode.Of(res).Path), "sync")
 	}
 	for _, n := range m.w.nodes {
 		switch x, d := m.machines[n], m.device(n); {
-		case d == nil, c.args[0] == "primary", c.args[0] == "failover" && c.on == n, c.setsSyncMode() && c.on.get(res.PrimaryPath()) == n.name:
+		case d == nil, c.args[0] == "primary", c.args[0] == "failover" && c.on == n, c.setsSyncMode() && c.on.get(schema.Primary.Of(res).Path) == n.name:
 			x.promised = nil
 		case c.args[0] == "failover" && m.running() <= 1 && !slices.ContainsFunc(m.w.nodes, otherMode) && d.eng.Status().Confirm.Members > 0:
 			x.promised = d
@@ -27,10 +29,10 @@ func (m *model) notePromises(c *command) {
 func (m *model) checkSuccessor(d *modelDevice, flushed *version) {
 	next := m.latest
 	if m.machines[d.n].promised != d || m.device(d.n) != d || d.n.isDisklessClient() || next == d.n || m.device(next) == nil ||
-		next.get(res.PrimaryPath()) != next.name || flushed.leadsTo(m.heads[next]) {
+		next.get(schema.Primary.Of(res).Path) != next.name || flushed.leadsTo(m.heads[next]) {
 		return
 	}
-	if d.n.get(res.PrimaryPath()) == next.name || d.eng.Status().Confirm.Members == 0 {
+	if d.n.get(schema.Primary.Of(res).Path) == next.name || d.eng.Status().Confirm.Members == 0 {
 		m.w.violation("sync-mode", "%s confirms %v, which its successor %s lacks", d.n.name, flushed, next.name)
 	}
 }

@@ -368,7 +368,7 @@ func (m *model) versionsOf(pointInTime string, n *node) (list []*version) {
 		return slices.Concat(m.marks[pointInTime], m.taken[pointInTime])
 	}
 	// A time means the branch of the primary that the node knows.
-	if p := m.w.named(n.get(res.PrimaryPath())); p != nil && p == m.latest && m.heads[p] != nil {
+	if p := m.w.named(n.get(schema.Primary.Of(res).Path)); p != nil && p == m.latest && m.heads[p] != nil {
 		return m.heads[p].at(at)
 	}
 	for _, v := range m.versions {

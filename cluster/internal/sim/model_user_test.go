@@ -268,7 +268,7 @@ func (m *model) checkRead(u *user, r *request) {
 
 // seesPrimaryOf reports whether the model knows the content of the primary that a node knows.
 func (m *model) seesPrimaryOf(n *node) bool {
-	d := m.device(m.w.named(n.get(res.PrimaryPath())))
+	d := m.device(m.w.named(n.get(schema.Primary.Of(res).Path)))
 	return d != nil && d.seen
 }
 

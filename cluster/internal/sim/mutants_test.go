@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"mars/internal/format/schema"
+	"mars/internal/format/schema/value"
 	"mars/internal/sys/vfs"
 	"mars/internal/testkit/crashfs"
 	"mars/internal/testkit/oracle"
@@ -151,12 +153,12 @@ func mutants() []*mutant {
 			t := inc.node.Tree()
 			for _, m := range w.nodes {
 				if m != n {
-					_ = t.Set(res.ActualPath(m.name, "is-primary"), "0")
-					_ = t.Set(res.ActualPath(m.name, "open-count"), "0")
-					_ = t.Set(res.ActualPath(m.name, symlinktree.KnownOrder), symlinktree.Stamp(math.MaxInt64).String())
+					_ = t.Set(schema.StatusDir.Of(res, m.name).Path+"/is-primary", "0")
+					_ = t.Set(schema.StatusDir.Of(res, m.name).Path+"/open-count", "0")
+					_ = t.Set(schema.StatusDir.Of(res, m.name).Path+"/known-order", symlinktree.Stamp(math.MaxInt64).String())
 				}
 			}
-			_ = t.Set(res.PrimaryPath(), n.name)
+			_ = t.Set(schema.Primary.Of(res).Path, n.name)
 			time.Sleep(100 * time.Millisecond)
 		}},
 		{name: "a device that has grown loses writes after its first end", first: 3, rules: []string{"P3", "P4", "liveness"}, file: func(f *mutantFile) *mutantFile {
@@ -172,8 +174,8 @@ func mutants() []*mutant {
 		{name: "a side of a split brain does not know the other", first: 7, rules: []string{"P9"}, spoil: func(w *world) {
 			for _, p := range w.splitPairs() {
 				if s := p.old.snapshot(); s != nil {
-					v, _ := s.Get(res.ReplayPath(p.now.name))
-					_ = p.old.life().node.Tree().Set(res.ReplayPath(p.old.name), v)
+					v, _ := s.Get(schema.Replay.Of(res, p.now.name).Path)
+					_ = p.old.life().node.Tree().Set(schema.Replay.Of(res, p.old.name).Path, v)
 				}
 			}
 		}},
@@ -217,17 +219,17 @@ func shorten(n *node) {
 	if s == nil {
 		return
 	}
-	rep, _ := s.Get(res.ReplayPath(n.name))
-	at, err := symlinktree.ParseReplay(rep)
+	rep, _ := s.Get(schema.Replay.Of(res, n.name).Path)
+	at, err := value.ParseReplay(rep)
 	if err != nil {
 		return
 	}
-	path := res.VersionPath(at.Seq, n.name)
+	path := schema.Version.Of(res, at.Seq, n.name).Path
 	link, _ := s.Get(path)
-	if v, err := symlinktree.ParseVersion(link); err == nil && v.Pos > oracle.SectorSize {
+	if v, err := value.ParseVersion(link); err == nil && v.Pos > oracle.SectorSize {
 		v.Pos -= oracle.SectorSize
 		_ = n.life().node.Tree().Set(path, v.String())
-		_ = n.life().node.Tree().Set(res.ReplayPath(n.name), symlinktree.Replay{Seq: at.Seq, Origin: at.Origin, Min: v.Pos}.String())
+		_ = n.life().node.Tree().Set(schema.Replay.Of(res, n.name).Path, symlinktree.Replay{Seq: at.Seq, Origin: at.Origin, Min: v.Pos}.String())
 	}
 }
 
@@ -251,8 +253,8 @@ func sendFalseAck(w *world, n *node) {
 func showFalseState(w *world, n *node) {
 	w.deceive(n, func(x *session, _ *incarnation) {
 		t := x.inc.node.Tree()
-		_ = t.Set(res.ActualPath(x.n.name, symlinktree.SyncModeLink), symlinktree.SyncMode{Members: len(w.nodes) - 1}.String())
-		_ = t.Set(res.ActualPath(x.n.name, symlinktree.SyncDegradedLink), symlinktree.Stamp(0).String())
+		_ = t.Set(schema.StatusDir.Of(res, x.n.name).Path+"/sync-mode", symlinktree.SyncMode{Members: len(w.nodes) - 1}.String())
+		_ = t.Set(schema.StatusDir.Of(res, x.n.name).Path+"/sync-degraded", symlinktree.Stamp(0).String())
 		w.checkShown(x.n, t.Snapshot(), "at once") // at once, because marsd soon corrects the links
 	})
 }

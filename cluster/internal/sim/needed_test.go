@@ -6,8 +6,9 @@ import (
 
 	"mars/cluster/status"
 	"mars/device"
+	"mars/internal/format/schema"
+	"mars/internal/format/schema/value"
 	"mars/logfile"
-	"mars/symlinktree"
 )
 
 // checkNeeded is P8: every log between the position of a member and the end of the current log still exists on some
@@ -29,8 +30,8 @@ func (w *world) checkNeeded(x *session, when string) {
 	// The logs from the current one back, with their lengths.
 	at, ends := st.Current, map[logfile.Name]int64{st.Current: st.LogEnd}
 	for range 100 {
-		link, _ := t.Get(res.VersionPath(at.Seq, x.n.name))
-		v, err := symlinktree.ParseVersion(link)
+		link, _ := t.Get(schema.Version.Of(res, at.Seq, x.n.name).Path)
+		v, err := value.ParseVersion(link)
 		prev, follows := v.Predecessor()
 		if err != nil || !follows || v.IsHole() {
 			break
@@ -77,8 +78,8 @@ func TestNeeded(t *testing.T) {
 			}
 			for l := range logs(a.files()) {
 				if l.Seq == 1 {
-					_ = a.files().Remove(root + "/" + res.LogPath(l.Seq, l.Host))
-					_ = b.files().Remove(root + "/" + res.LogPath(l.Seq, l.Host))
+					_ = a.files().Remove(root + "/" + schema.Log.Of(res, l.Seq, l.Host).Path)
+					_ = b.files().Remove(root + "/" + schema.Log.Of(res, l.Seq, l.Host).Path)
 				}
 			}
 			w.check("without the first log")

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"mars/internal/format/schema"
 	"mars/internal/testkit/crashfs"
 	"mars/internal/testkit/faultnet"
 	"mars/symlinktree"
@@ -418,11 +419,11 @@ func (w *world) order(n, to *node, e event) {
 			w.note("%s is the only member: it does not leave", n.name)
 			return
 		}
-		if p := w.named(n.get(res.PrimaryPath())); p != nil && p.foreign.Load() {
+		if p := w.named(n.get(schema.Primary.Of(res).Path)); p != nil && p.foreign.Load() {
 			w.note("the primary has lost its disk: %s does not leave", n.name)
 			return
 		}
-		if n.get(res.DataPath(n.name)) != "" {
+		if n.get(schema.Disk.Of(res, n.name).Path) != "" {
 			n.giveUp()
 			if !cmd("down") || !cmd("leave-resource") {
 				n.halfDone(cmd("up"))
@@ -469,7 +470,7 @@ func (n *node) isOnlyMember() bool {
 // scramble overwrites parts of the disk of a node that is not a member.
 func (n *node) scramble(arg uint64) {
 	fs := n.files()
-	if v, err := fs.Readlink(root + "/" + res.DataPath(n.name)); err == nil && v != symlinktree.Deleted {
+	if v, err := fs.Readlink(root + "/" + schema.Disk.Of(res, n.name).Path); err == nil && v != symlinktree.Deleted {
 		return // the node is down, so the command had no effect
 	}
 	fs.SyncAll() // make the end of the membership durable

@@ -10,9 +10,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"mars/cluster"
+	"mars/cluster/export"
 	"mars/device/nbd"
 	parts "mars/internal/format/handover"
+	"mars/internal/format/schema"
 )
 
 // addReloads gives a third of all seeds one or two reloads, mostly of the first primary.
@@ -75,7 +76,7 @@ const reloadPause = 2 * time.Second
 
 // reload replaces marsd on n by its successor. An application that uses the device has to be served again (P14). pass
 // carries the sockets from one to the other.
-func (w *world) reload(n *node, pass func(cluster.Handed) cluster.Handed) {
+func (w *world) reload(n *node, pass func(export.Handed) export.Handed) {
 	old := n.life()
 	if old == nil || old.isDead() || old.stopping.Load() {
 		w.note("%s is down: no reload", n.name)
@@ -94,7 +95,7 @@ func (w *world) reload(n *node, pass func(cluster.Handed) cluster.Handed) {
 	w.start(n)
 	next := n.life()
 	excused := func() bool {
-		return next == nil || n.life() != next || next.isDead() || next.stopping.Load() || n.get(res.DataPath(n.name)) == "" || w.diskFaultSince(n, began)
+		return next == nil || n.life() != next || next.isDead() || next.stopping.Load() || n.get(schema.Disk.Of(res, n.name).Path) == "" || w.diskFaultSince(n, began)
 	}
 	if client == nil {
 		if x != nil && x.wasDropped() && !excused() {
@@ -119,10 +120,10 @@ func (w *world) reload(n *node, pass func(cluster.Handed) cluster.Handed) {
 }
 
 // unchanged passes the sockets as marsd does.
-func unchanged(h cluster.Handed) cluster.Handed { return h }
+func unchanged(h export.Handed) export.Handed { return h }
 
 // takeInherited returns Config.Inherited for the next marsd.
-func (n *node) takeInherited() cluster.Handed {
+func (n *node) takeInherited() export.Handed {
 	if h := n.inherited.Swap(nil); h != nil {
 		return *h
 	}
@@ -144,16 +145,16 @@ func (w *world) diskFaultSince(n *node, then time.Duration) bool {
 func TestReload(t *testing.T) {
 	once(t)
 	t.Parallel()
-	var kept cluster.Handed
-	for name, pass := range map[string]func(cluster.Handed) cluster.Handed{
+	var kept export.Handed
+	for name, pass := range map[string]func(export.Handed) export.Handed{
 		"": unchanged,
-		"sockets are closed": func(h cluster.Handed) cluster.Handed {
+		"sockets are closed": func(h export.Handed) export.Handed {
 			for _, part := range h[res] {
 				part.Socket.Close()
 			}
 			return nil
 		},
-		"sockets are not served": func(h cluster.Handed) cluster.Handed { kept = h; return nil },
+		"sockets are not served": func(h export.Handed) export.Handed { kept = h; return nil },
 	} {
 		s := &schedule{seed: 1, nodes: 2, members: 2, disk: size, clocks: make([]time.Duration, 2)}
 		r := run(t, s, options{script: func(w *world) {

@@ -54,11 +54,11 @@ func (r *rogue) forge() {
 	}
 	first := r.w.nodes[0]
 	for _, m := range r.w.nodes[1:r.w.s.members] {
-		set(res.ReplayPath(m.name), first.get(res.ReplayPath(first.name)))
+		set(schema.Replay.Of(res, m.name).Path, first.get(schema.Replay.Of(res, first.name).Path))
 	}
 	for log := range logs(first.files()) {
-		r.w.links.noteForgedEnd(res.LogPath(log.Seq, log.Host))
-		if err := tree.Delete(res.LogPath(log.Seq, log.Host)); err != nil {
+		r.w.links.noteForgedEnd(schema.Log.Of(res, log.Seq, log.Host).Path)
+		if err := tree.Delete(schema.Log.Of(res, log.Seq, log.Host).Path); err != nil {
 			r.w.violation("story", "%v", err)
 		}
 	}

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"mars/symlinktree"
+	"mars/internal/format/schema"
 )
 
 // round is the state of the world from one healthy cluster to the next: faults and commands, then their repair.
@@ -90,7 +90,7 @@ func (w *world) unfinished() string {
 		return "the device is not on the designated primary"
 	}
 	for _, n := range w.nodes {
-		delay := n.get(res.TodoPath(n.name, symlinktree.ReplayDelay))
+		delay := n.get(schema.TodoDir.Of(res, n.name).Path + "/replay-delay")
 		switch {
 		case w.crowded(n):
 			return n.name + " had little space a moment ago"
@@ -102,7 +102,7 @@ func (w *world) unfinished() string {
 }
 
 // isMember reports whether n runs and is a member of the resource.
-func (n *node) isMember() bool { return n.get(res.DataPath(n.name)) != "" }
+func (n *node) isMember() bool { return n.get(schema.Disk.Of(res, n.name).Path) != "" }
 
 // hurried returns the channel that is closed when no more events of this round may begin.
 func (w *world) hurried() <-chan struct{} {

@@ -53,7 +53,7 @@ func (w *world) snapshotDuringFaults() {
 // reason. It reads them as a marsd would after a kill at this moment.
 func (w *world) checkSnapshots(n *node, t *symlinktree.Snapshot, when string) {
 	rep, ok := schema.Replay.Of(res, n.name).Lookup(t)
-	if !w.s.takesSnapshots() || !ok || !isOn(n.get(res.ActualPath(n.name, "is-attached"))) || n.diskNotOpened(t) {
+	if !w.s.takesSnapshots() || !ok || !isOn(n.get(schema.StatusDir.Of(res, n.name).Path+"/is-attached")) || n.diskNotOpened(t) {
 		return
 	}
 	fs := n.files().KillState()

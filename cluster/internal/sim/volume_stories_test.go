@@ -9,7 +9,6 @@ import (
 	"time"
 
 	growlinks "mars/cluster/internal/model/growth"
-	"mars/device"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
 	"mars/internal/testkit/crashfs"
@@ -97,7 +96,7 @@ func (n *node) expectVolumes(want ...string) {
 		n.w.expect(false, "%s has no device", n.name)
 		return
 	}
-	l := device.LayoutOf(s.eng)
+	l := s.eng.Layout()
 	n.w.expect(slices.EqualFunc(l.Volumes()[1:], want, func(v volume.Volume, name string) bool { return v.Name == name }), "the device on %s has the layout %v, want the volumes %v", n.name, l, want)
 }
 
@@ -117,8 +116,8 @@ func lateDisks(w *world) {
 	a, b := w.nodes[0], w.nodes[1]
 	w.addWithoutB("wal")
 	w.addWithoutB("index")
-	was := b.get(res.ReplayPath(b.name))
-	w.await("b replays", func() bool { return b.get(res.ReplayPath(b.name)) != was })
+	was := b.get(schema.Replay.Of(res, b.name).Path)
+	w.await("b replays", func() bool { return b.get(schema.Replay.Of(res, b.name).Path) != was })
 	w.idle(func() { w.expect(!b.primary(commandTime), "b has got the role without its volumes") })
 	w.expect(b.giveDisks(), "marsadm add-volume has failed on b")
 	w.await("b has copied the volumes", func() bool { w.check("during the copy"); return a.serving() != nil && b.follows(a.serving()) })
@@ -140,7 +139,7 @@ func failOverWithout(w *world) {
 	w.awaitWritesTo(b, "wal")
 	w.fail(a, kill, 0)()
 	repair()
-	w.await("a knows the new primary", func() bool { return a.get(res.PrimaryPath()) == b.name && a.serving() == nil })
+	w.await("a knows the new primary", func() bool { return a.get(schema.Primary.Of(res).Path) == b.name && a.serving() == nil })
 	a.giveUp()
 	a.must("invalidate")
 	w.awaitFollower(a, b)
@@ -188,7 +187,7 @@ func volumeGrows(w *world) {
 	w.handover(b)
 	b.expectVolumes("wal", "index")
 	if !w.failed() {
-		w.expect(device.LayoutOf(b.serving().eng).Same(oneByOne), "the device on b has the layout %v", device.LayoutOf(b.serving().eng))
+		w.expect(b.serving().eng.Layout().Same(oneByOne), "the device on b has the layout %v", b.serving().eng.Layout())
 		w.awaitWritesTo(b, "wal")
 	}
 }
@@ -230,7 +229,7 @@ func powerCutDuring(victim int, change func(*world)) func(*world) {
 
 // volumeLinks returns the links on n by which a changes the volumes.
 func (n *node) volumeLinks() [3]string {
-	return [3]string{n.get(res.SizePath()), n.get(schema.WantedLayout.Of(res, names[0]).Path), n.get(schema.GrowTo.Of(res).Path)}
+	return [3]string{n.get(schema.Size.Of(res).Path), n.get(schema.WantedLayout.Of(res, names[0]).Path), n.get(schema.GrowTo.Of(res).Path)}
 }
 
 // powerCutInFailover: b is designated, and has not removed the volume that it lacks.
@@ -239,7 +238,7 @@ func powerCutInFailover(w *world) {
 	w.addWithoutB("index")
 	w.fail(a, kill, 0)
 	w.until(w.now() + settling)
-	w.cutPowerWhen(b, "b is designated", func() bool { return b.get(res.PrimaryPath()) == b.name })
+	w.cutPowerWhen(b, "b is designated", func() bool { return b.get(schema.Primary.Of(res).Path) == b.name })
 	b.failover(commandTime)
 	w.until(w.now() + settling)
 }

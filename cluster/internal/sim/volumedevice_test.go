@@ -5,7 +5,8 @@ import (
 	"errors"
 	"strings"
 
-	"mars/cluster"
+	"mars/cluster/export"
+	"mars/cluster/export/exporttest"
 	"mars/device"
 	"mars/device/nbd"
 	parts "mars/internal/format/handover"
@@ -14,12 +15,13 @@ import (
 
 // volumeDevice is the device of a further volume. The application of the session uses it beside the first one.
 type volumeDevice struct {
+	exporttest.NoSocket
 	s    *session
 	name string
 }
 
 // openVolume makes the device of a further volume. name is RESOURCE.VOLUME.
-func (inc *incarnation) openVolume(name string, eng *device.Engine) (cluster.Exported, error) {
+func (inc *incarnation) openVolume(name string, eng *device.Engine) (export.Exported, error) {
 	s := inc.n.serving()
 	if s == nil || s.eng != eng {
 		return nil, errors.New("the first volume has no device")
@@ -29,7 +31,7 @@ func (inc *incarnation) openVolume(name string, eng *device.Engine) (cluster.Exp
 	s.volumes[name] = true
 	s.mu.Unlock()
 	s.w.note("device of volume %s appears on %s", name, s.n.name)
-	return &volumeDevice{s, name}, nil
+	return &volumeDevice{s: s, name: name}, nil
 }
 
 func (d *volumeDevice) Path() string { return d.s.Path() + "." + d.name }
@@ -75,7 +77,7 @@ func (s *session) uses(name string) bool {
 // withinVolume cuts a range at the end of its segment, as an export does. It returns false if the application does not
 // use that volume.
 func (s *session) withinVolume(sp span) (span, bool) {
-	for p := range device.LayoutOf(s.eng).Pieces(sp.off, sp.len) {
+	for p := range s.eng.Layout().Pieces(sp.off, sp.len) {
 		return span{p.Addr, p.Len}, !p.Hole && s.uses(p.Volume)
 	}
 	return sp, false
@@ -83,7 +85,7 @@ func (s *session) withinVolume(sp span) (span, bool) {
 
 // content reads all volumes of the device.
 func (s *session) content() ([]byte, error) {
-	l := device.LayoutOf(s.eng)
+	l := s.eng.Layout()
 	img := make([]byte, l.Size())
 	err := s.eng.ReadAt(img, 0)
 	return withoutHoles(img, l), err

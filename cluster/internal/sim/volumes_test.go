@@ -10,7 +10,6 @@ import (
 	"time"
 
 	growlinks "mars/cluster/internal/model/growth"
-	"mars/device"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
 	"mars/internal/sys/vfs"
@@ -54,7 +53,7 @@ func (s *schedule) addVolumes() {
 
 // layout returns the layout of the resource as n knows it; nil if n is down.
 func (n *node) layout() volume.Layout {
-	l, _ := volume.Parse(n.get(res.SizePath()))
+	l, _ := volume.Parse(n.get(schema.Size.Of(res).Path))
 	return l
 }
 
@@ -157,7 +156,7 @@ func (w *world) plantVolumes(m *node, set func(path, value string)) {
 
 // otherVolumes describes how the layout on n differs from that of the device; "" if it does not.
 func (n *node) otherVolumes(pri *session) string {
-	want := device.LayoutOf(pri.eng)
+	want := pri.eng.Layout()
 	if l := n.layout(); !l.Same(want) {
 		return fmt.Sprintf("the device on %s has the size %v, but on %s it is %v", pri.n.name, want, n.name, l)
 	}

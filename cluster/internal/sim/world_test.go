@@ -18,6 +18,8 @@ import (
 	"time"
 
 	"mars/cluster"
+	"mars/cluster/export"
+	"mars/cluster/space"
 	"mars/device"
 	"mars/internal/format/schema"
 	"mars/internal/sys/pagecache"
@@ -268,7 +270,7 @@ type node struct {
 	otherUse  []byte       // content of a disk that is in other use. Guarded by mu of the world.
 	joining   atomic.Int64 // number of running commands join-resource
 
-	inherited atomic.Pointer[cluster.Handed] // during a reload
+	inherited atomic.Pointer[export.Handed] // during a reload
 
 	answered []promise // the last FLUSHes. Guarded by mu of the world.
 }
@@ -320,7 +322,7 @@ func (w *world) build() {
 		if err := n.fs.Mkdir(root+"/"+res.Dir(), 0o700); err != nil {
 			panic(err)
 		}
-		if err := n.fs.AddFile(root+"/"+res.LogPath(1, names[0]), 0, nil); err != nil && i == 0 {
+		if err := n.fs.AddFile(root+"/"+schema.Log.Of(res, 1, names[0]).Path, 0, nil); err != nil && i == 0 {
 			panic(err)
 		}
 		w.nodes = append(w.nodes, n)
@@ -359,34 +361,34 @@ func (w *world) plant(n *node) {
 	first := names[0]
 	v0 := symlinktree.Version{Digest: symlinktree.ZeroDigest, Origin: first}
 	v1 := symlinktree.Version{Digest: symlinktree.ZeroDigest, Seq: 1, Origin: first, Prev: v0.Head()}
-	set(symlinktree.UUIDPath, uuid)
-	set(res.SizePath(), w.s.firstLayout().String())
-	set(res.PrimaryPath(), first)
-	set(res.LastPrimaryPath(), first)
-	set(res.MaxNrPath(), "1")
+	set(schema.UUID.Path, uuid)
+	set(schema.Size.Of(res).Path, w.s.firstLayout().String())
+	set(schema.Primary.Of(res).Path, first)
+	set(schema.LastPrimary.Of(res).Path, first)
+	set(schema.MaxNr.Of(res).Path, "1")
 	if w.model == nil { // without a model, the oracles know only the invalidations of the administrator
 		set(schema.AutoResync.Of(res).Path, "0")
 	}
 	for _, m := range w.nodes {
-		set(symlinktree.IPPath(m.name), m.ip+":7777")
+		set(schema.Address.Of(m.name).Path, m.ip+":7777")
 		if w.s.syncRate > 0 {
-			set(symlinktree.HostDefaultsPath(m.name, symlinktree.TrafficLimit+"sync"), fmt.Sprint(w.s.syncRate))
+			set(schema.HostDefaultsDir.Of(m.name).Path+"/traffic-limit-"+"sync", fmt.Sprint(w.s.syncRate))
 		}
 		if m.i >= w.s.members {
 			continue
 		}
-		set(res.DataPath(m.name), diskPath)
-		set(res.DevicePath(m.name), string(res))
-		for _, sw := range []string{symlinktree.SwitchAttach, symlinktree.SwitchConnect, symlinktree.SwitchSync, symlinktree.SwitchAllowReplay} {
-			set(res.TodoPath(m.name, sw), "1")
+		set(schema.Disk.Of(res, m.name).Path, diskPath)
+		set(schema.Device.Of(res, m.name).Path, string(res))
+		for _, sw := range []string{"attach", "connect", "sync", "allow-replay"} {
+			set(schema.TodoDir.Of(res, m.name).Path+"/"+sw, "1")
 		}
 		w.plantVolumes(m, set)
-		set(res.SyncStatusPath(m.name), fmt.Sprint(w.s.firstLayout().Size()))
-		set(res.ReplayPath(m.name), symlinktree.Replay{Seq: 1, Origin: first}.String())
+		set(schema.SyncStatus.Of(res, m.name).Path, fmt.Sprint(w.s.firstLayout().Size()))
+		set(schema.Replay.Of(res, m.name).Path, symlinktree.Replay{Seq: 1, Origin: first}.String())
 		if m.i == 0 {
-			set(res.VersionPath(0, m.name), v0.String())
+			set(schema.Version.Of(res, 0, m.name).Path, v0.String())
 		}
-		set(res.VersionPath(1, m.name), v1.String())
+		set(schema.Version.Of(res, 1, m.name).Path, v1.String())
 	}
 }
 
@@ -491,7 +493,7 @@ func (w *world) config(n *node, inc *incarnation, fs vfs.FS) cluster.Config {
 		return c // with the default reserves
 	}
 	for i := range c.Reserves {
-		c.Reserves[i] = cluster.Amount{Bytes: reserve}
+		c.Reserves[i] = space.Amount{Bytes: reserve}
 	}
 	return c
 }

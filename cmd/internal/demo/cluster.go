@@ -8,12 +8,13 @@ import (
 	"time"
 
 	"mars/internal/format/input"
+	"mars/internal/format/schema"
 	"mars/internal/sys/nbdclient"
 	"mars/symlinktree"
 )
 
 // res is a path below the resource's directory.
-func res(name string) string { return symlinktree.Resource(resource).Path(name) }
+func res(name string) string { return symlinktree.Resource(resource).Dir() + "/" + name }
 
 // formCluster starts the daemons, and makes one cluster of them.
 func (s *scenario) formCluster(ctx context.Context) error {
@@ -45,7 +46,7 @@ func (s *scenario) formCluster(ctx context.Context) error {
 	g := s.gamma()
 	return s.until(ctx, "gamma knows all members", func() (bool, string) {
 		for _, n := range s.nodes {
-			if g.get(symlinktree.IPPath(n.name)) != n.addr {
+			if g.get(schema.Address.Of(n.name).Path) != n.addr {
 				return false, "no address of " + n.name
 			}
 		}

@@ -15,9 +15,9 @@ import (
 	"time"
 
 	"mars/internal/format/input"
+	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
 	"mars/internal/sys/nbdclient"
-	"mars/symlinktree"
 )
 
 const (
@@ -201,7 +201,7 @@ func (s *scenario) startDaemon(ctx context.Context, n *node) error {
 	}
 	s.ui.output([]byte(fmt.Sprintf("pid %d", n.pid())), 1)
 	return s.until(ctx, "marsd of "+n.name+" sends a heartbeat", func() (bool, string) {
-		return n.get(symlinktree.ActualPath(n.name, "time")) != "", "no time link"
+		return n.get(schema.Time.Of(n.name).Path) != "", "no time link"
 	})
 }
 

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"mars/internal/format/schema"
+	"mars/internal/format/schema/value"
 	"mars/symlinktree"
 )
 
@@ -161,7 +163,7 @@ func (s *scenario) joinResource(ctx context.Context) error {
 }
 
 // number returns the value of a link as a number.
-func number(v string) int64 { return symlinktree.LeadingInt(v) }
+func number(v string) int64 { return value.LeadingInt(v) }
 
 func (s *scenario) killAndRecover(ctx context.Context) error {
 	g := s.gamma()
@@ -178,7 +180,7 @@ func (s *scenario) killAndRecover(ctx context.Context) error {
 	target := s.alpha().get(res("version-000000001-alpha"))
 	begin := time.Now()
 	err := s.until(ctx, "gamma has caught up", func() (bool, string) {
-		if g.get(symlinktree.ActualPath(g.name, "alive")) != "1" {
+		if g.get(schema.HostStatusDir.Of(g.name).Path+"/alive") != "1" {
 			return false, "not up yet"
 		}
 		rest, size := s.view(ctx, g, "work-rest"), s.view(ctx, g, "work-size")
@@ -200,11 +202,11 @@ func (s *scenario) killAndRecover(ctx context.Context) error {
 
 // reached reports whether n has replayed the log up to the position of a version link.
 func (s *scenario) reached(n *node, version string) bool {
-	v, err := symlinktree.ParseVersion(version)
+	v, err := value.ParseVersion(version)
 	if err != nil {
 		return false
 	}
-	r, err := symlinktree.ParseReplay(n.get(res("replay-" + n.name)))
+	r, err := value.ParseReplay(n.get(res("replay-" + n.name)))
 	return err == nil && symlinktree.CompareReplay(r, symlinktree.Replay{Seq: v.Seq, Origin: v.Origin, Min: v.Pos}) >= 0
 }
 

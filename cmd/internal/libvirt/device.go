@@ -35,7 +35,7 @@ func (h Hook) acquire(ctx context.Context, u users, incoming bool) error {
 		return err
 	}
 	if !slices.Contains(resourcesOf(u.guest.written()), u.resource) {
-		// An older release cannot open a device read-only. Then the guest is treated like a writer.
+		// Without a primary that logs, the device cannot be opened read-only. Then the guest is treated like a writer.
 		if err := s.forReading(ctx); admin.CodeOf(err) != admin.CodePrecondition {
 			return err
 		}
@@ -150,8 +150,7 @@ func inUse(st admin.Status, host string, silent bool) error {
 	return fmt.Errorf("%s is in use on %s, which does not answer; if that host is switched off: %s", st.Resource, host, command)
 }
 
-// promote makes a planned handover. Unlike a remote attachment, a handover works with older releases and without a
-// primary.
+// promote makes a planned handover. Unlike a remote attachment, a handover works without a primary.
 func (h Hook) promote(ctx context.Context, st admin.Status) (err error) {
 	if st.Primary != st.Host {
 		_, err = h.Admin.Primary(ctx, st.Resource, admin.PrimaryOptions{Options: patient})

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"mars/cluster"
+	"mars/cluster/space"
 	"mars/device/kernel"
 	"mars/device/nbd"
 	"mars/internal/format/input"
@@ -158,7 +159,7 @@ func (s *Settings) logFlags(f *pflag.FlagSet) {
 		"size at which a primary starts its next log, unless a member has too little space; 0 = only on demand")
 	f.Var(choice(&c.LogFormat, cluster.LogNative, cluster.LogKernel), "log-format",
 		"native, or kernel: logs that a kernel MARS can replay (larger with TRIM; whole sectors only)")
-	f.Var(input.NewFlag(&c.Reserves, "amounts", cluster.ParseReserves, plain), "space-reserve",
+	f.Var(input.NewFlag(&c.Reserves, "amounts", space.ParseReserves, plain), "space-reserve",
 		"what has to stay free in the file system of --root for the levels warn, purge, fetch and emergency: "+
 			"4 amounts, each SIZE, PERCENT% or SIZE:PERCENT% (the smaller)")
 	f.StringVar(&c.SnapshotDir, "snapshot-dir", "", "existing directory for the data of new snapshots (the file system of --root)")

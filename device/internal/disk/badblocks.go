@@ -15,18 +15,18 @@ import (
 // written.
 
 // TrackBadBlocks gives d its list of bad blocks. It is called after d has got its volumes, and before d is used.
-func TrackBadBlocks(d *Disk, cfg badblocks.Config) (err error) {
+func (d *Disk) TrackBadBlocks(cfg badblocks.Config) (err error) {
 	d.badBlocks, err = badblocks.Open(cfg, d.readIgnoringLoss)
 	return err
 }
 
 // BadBlocks returns the recorded bad blocks of d. It does not block.
-func BadBlocks(d *Disk) badblocks.State { return d.badBlocks.State() }
+func (d *Disk) BadBlocks() badblocks.State { return d.badBlocks.State() }
 
 // touchesBadBlock reports whether the page cache would have to read a recorded bad sector for a range. The kernel would
 // try that several times, also for the intact sectors of the same block.
 func (d *Disk) touchesBadBlock(span extent.Range) bool {
-	bad := BadBlocks(d).Unreadable
+	bad := d.BadBlocks().Unreadable
 	return len(bad) > 0 && bad.Overlaps(badblocks.Blocks(span))
 }
 
@@ -60,7 +60,7 @@ func (d *Disk) replaceOnEachDisk(off, length int64, write func(*backing, volume.
 
 // forgetBadBlocksInHoles drops the bad blocks of removed volumes, for a device of size bytes.
 func (d *Disk) forgetBadBlocksInHoles(size int64) {
-	for p := range Layout(d, size).Pieces(0, size) {
+	for p := range d.Layout(size).Pieces(0, size) {
 		if p.Hole {
 			d.badBlocks.Written(extent.Range{Off: p.Addr, Len: p.Len})
 		}
@@ -69,10 +69,10 @@ func (d *Disk) forgetBadBlocksInHoles(size int64) {
 
 // checkAlive fails if errors of d can have another cause than single bad sectors.
 func checkAlive(d *Disk) error {
-	if err := errors.Join(Hang(d), Refresh(d), Truncated(d)); err != nil {
+	if err := errors.Join(d.Hang(), d.Refresh(), d.Truncated()); err != nil {
 		return err
 	}
-	return Probe(d)
+	return d.Probe()
 }
 
 // BadSectors returns the parts of ranges that d cannot read, or has recorded as bad blocks. It fails if the disk has
@@ -83,7 +83,7 @@ func BadSectors(ctx context.Context, d *Disk, ranges extent.Ranges) (extent.Rang
 	}
 	buf := Buffers.Get().(*[MaxRun]byte)
 	defer Buffers.Put(buf)
-	missing := ranges.Intersect(BadBlocks(d).Missing)
+	missing := ranges.Intersect(d.BadBlocks().Missing)
 	bad, err := badblocks.Find(ctx, ranges.Subtract(missing), d.badBlocks.State, func(r extent.Range) (bool, error) {
 		_, err := d.ReadAt(buf[:r.Len], r.Off)
 		if report.IsMediumError(err) {
@@ -103,8 +103,8 @@ func BadSectors(ctx context.Context, d *Disk, ranges extent.Ranges) (extent.Rang
 
 // NoteBadBlocks records that neither d nor a replica could supply a range, unless the disk has failed as a whole. Reads still
 // try the disk there.
-func NoteBadBlocks(d *Disk, r extent.Range) {
-	state := BadBlocks(d)
+func (d *Disk) NoteBadBlocks(r extent.Range) {
+	state := d.BadBlocks()
 	known := state.Unreadable.Subtract(state.Missing).Overlaps(r) // a known bad sector explains the failure of its whole block
 	if d.badBlocks == nil || (known && r.Len <= badblocks.Block) {
 		return
@@ -116,7 +116,7 @@ func NoteBadBlocks(d *Disk, r extent.Range) {
 
 // MarkBadBlocks makes reads of ranges fail until they are written. The disk keeps its bytes there. The Hook has been called
 // for the ranges, and nothing writes to them meanwhile.
-func MarkBadBlocks(d *Disk, ranges extent.Ranges) error {
+func (d *Disk) MarkBadBlocks(ranges extent.Ranges) error {
 	return d.badBlocks.AddMissing(ranges, d.readIgnoringLoss)
 }
 
@@ -171,14 +171,14 @@ func (c *Chunk) MarkBadBlocks(ranges extent.Ranges, differing *DirtyBitmap) erro
 
 // Lose records bad blocks outside of a cycle, so it first announces the ranges to the hook.
 func (w *Writer) Lose(why Cause, ranges extent.Ranges) error {
-	added := ranges.Subtract(BadBlocks(w.dev).Missing)
+	added := ranges.Subtract(w.dev.BadBlocks().Missing)
 	if err := w.announceAll(why, added); err != nil {
 		return err
 	}
 	if err := w.dev.emptyTracker().forget(added...); err != nil { // their repair does not update the map
 		return err
 	}
-	return MarkBadBlocks(w.dev, added)
+	return w.dev.MarkBadBlocks(added)
 }
 
 // fillCutBlocks calls fillBadBlocks for the unreadable blocks in which ranges begin or end, so that a chunk can write

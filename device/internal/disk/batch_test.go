@@ -72,7 +72,7 @@ func batchesOnFile(t *testing.T, dir string) (Cycle, *Disk) {
 
 func batchesOnDevice(t *testing.T, dev string) (Cycle, *Disk) {
 	d := openDisk(t, dev)
-	LimitCache(d, pagecache.New(pagecache.MinLimit))
+	d.LimitCache(pagecache.New(pagecache.MinLimit))
 	needBatches(t, d)
 	return Cycle{&Writer{dev: d}}, d
 }
@@ -212,7 +212,7 @@ func TestBatchOnVolumes(t *testing.T) {
 	cycle, d := batchesOnFile(t, t.TempDir())
 	_, wal := batchesOnFile(t, t.TempDir())
 	layout := volume.Layout{{Len: batchSpan}, {Volume: "wal", Len: batchSpan}}
-	_, err := Map(d, layout, layout.Size(), map[string]*Disk{"wal": wal})
+	_, err := d.Map(layout, layout.Size(), map[string]*Disk{"wal": wal})
 	must(t, err)
 	inside := scatteredRuns(batchSpan, 1)
 	cycle.WriteBatch(inside)
@@ -235,7 +235,7 @@ func TestBatchBesideReader(t *testing.T) {
 			var wg sync.WaitGroup
 			wg.Go(func() { cycle.WriteBatch(runs) })
 			for i := range runs {
-				Prefetch(d, runs[batchRuns-1-i].Off, BlockSize)
+				d.Prefetch(runs[batchRuns-1-i].Off, BlockSize)
 			}
 			wg.Wait()
 			wantWritten(t, d, runs)
@@ -277,15 +277,15 @@ func hangInBatch(t *testing.T, cycle Cycle, dir string, runs []Run) (resume func
 	d := cycle.w.dev
 	thaw := freeze(t, dir)
 	var wg sync.WaitGroup
-	Watch(d, 50*time.Millisecond, func() {})
+	d.Watch(50*time.Millisecond, func() {})
 	wg.Go(func() { cycle.WriteBatch(runs) })
 	awaitWritesInFlight(t, d, len(runs))
-	testutil.WaitFor(t, testutil.Timeout, "a hang", func() bool { return Hang(d) != nil })
+	testutil.WaitFor(t, testutil.Timeout, "a hang", func() bool { return d.Hang() != nil })
 	return func() {
-		Watch(d, DefaultDeadline, func() {})
+		d.Watch(DefaultDeadline, func() {})
 		thaw()
 		wg.Wait()
-		testutil.WaitFor(t, testutil.Timeout, "the end of the hang", func() bool { return Hang(d) == nil })
+		testutil.WaitFor(t, testutil.Timeout, "the end of the hang", func() bool { return d.Hang() == nil })
 	}
 }
 

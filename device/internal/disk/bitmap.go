@@ -59,10 +59,10 @@ func DecodeDirtyBitmap(size, granule int64, b []byte) (*DirtyBitmap, error) {
 func (m *DirtyBitmap) Encode() []byte { return append([]byte(nil), m.bits...) }
 
 // EncodeSectors returns what m knows beyond the granules of Encode.
-func EncodeSectors(m *DirtyBitmap) []byte { return m.sectors.Encode() }
+func (m *DirtyBitmap) EncodeSectors() []byte { return m.sectors.Encode() }
 
 // DecodeSectors gives a decoded bitmap the result of EncodeSectors. If that is empty or damaged, whole granules count.
-func DecodeSectors(m *DirtyBitmap, b []byte) { m.sectors = sectorset.Decode(b) }
+func (m *DirtyBitmap) DecodeSectors(b []byte) { m.sectors = sectorset.Decode(b) }
 
 // Size is the size of the device that the bitmap was made for, in bytes.
 func (m *DirtyBitmap) Size() int64 { return m.size }
@@ -118,8 +118,8 @@ func (m *DirtyBitmap) addWithin(o *DirtyBitmap, ranges extent.Ranges) {
 	}
 	for _, r := range ranges {
 		for off := r.Off; off < r.End(); {
-			start := NextMarked(o, off, r.End())
-			off = NextUnmarked(o, start, r.End())
+			start := o.NextMarked(off, r.End())
+			off = o.NextUnmarked(start, r.End())
 			add(start, off-start)
 		}
 	}
@@ -160,7 +160,7 @@ func (m *DirtyBitmap) Bytes() (n int64) {
 
 // NextMarked returns the first marked byte of [off, end), or end. A nil bitmap marks everything, and each bitmap marks what
 // lies after its size: the device has grown since.
-func NextMarked(m *DirtyBitmap, off, end int64) int64 {
+func (m *DirtyBitmap) NextMarked(off, end int64) int64 {
 	if m == nil {
 		return off
 	}
@@ -179,7 +179,7 @@ func NextMarked(m *DirtyBitmap, off, end int64) int64 {
 }
 
 // NextUnmarked returns the first byte of [off, end) that is not marked, or end. See NextMarked.
-func NextUnmarked(m *DirtyBitmap, off, end int64) int64 {
+func (m *DirtyBitmap) NextUnmarked(off, end int64) int64 {
 	if m == nil || off >= m.size {
 		return end
 	}
@@ -194,7 +194,7 @@ func NextUnmarked(m *DirtyBitmap, off, end int64) int64 {
 // ranges yields offset and length of all marked granules, in order.
 func (m *DirtyBitmap) ranges() iter.Seq2[int64, int64] {
 	return func(yield func(off, length int64) bool) {
-		for off := NextMarked(m, 0, m.size); off < m.size; off = NextMarked(m, off+m.granule, m.size) {
+		for off := m.NextMarked(0, m.size); off < m.size; off = m.NextMarked(off+m.granule, m.size) {
 			if !yield(off, min(m.granule, m.size-off)) {
 				return
 			}

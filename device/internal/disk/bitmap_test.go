@@ -43,10 +43,10 @@ func TestDirtyBitmap(t *testing.T) {
 			for unmarked < end && model[unmarked] {
 				unmarked++
 			}
-			if got := NextMarked(back, off, end); got != first {
+			if got := back.NextMarked(off, end); got != first {
 				t.Fatalf("next(%d, %d) of %d = %d, want %d", off, end, size, got, first)
 			}
-			if got := NextUnmarked(back, off, end); got != unmarked {
+			if got := back.NextUnmarked(off, end); got != unmarked {
 				t.Fatalf("unmarked(%d, %d) of %d = %d, want %d", off, end, size, got, unmarked)
 			}
 		}
@@ -57,7 +57,7 @@ func TestDirtyBitmap(t *testing.T) {
 	if n := DirtyBitmapLen(1<<50, 0); n > 4<<20 {
 		t.Errorf("the bitmap of 1 PiB has %d bytes, want at most 4 MiB", n)
 	}
-	if m := NewDirtyBitmap(1<<20, 0); NextMarked(m, 1<<20, 3<<20) != 1<<20 || NextUnmarked(m, 1<<20, 3<<20) != 3<<20 {
+	if m := NewDirtyBitmap(1<<20, 0); m.NextMarked(1<<20, 3<<20) != 1<<20 || m.NextUnmarked(1<<20, 3<<20) != 3<<20 {
 		t.Error("the range after the size of the bitmap does not count as changed")
 	}
 	if err := NewDirtyBitmap(1<<20, 0).Union(NewDirtyBitmap(2<<20, 0)); err == nil {

@@ -11,7 +11,7 @@ import (
 )
 
 // LimitCache makes the writes to d count against a budget of the page cache. It has to be called before d is used.
-func LimitCache(d *Disk, b *pagecache.Budget) {
+func (d *Disk) LimitCache(b *pagecache.Budget) {
 	d.budget = b
 	for _, disk := range d.disks() {
 		disk.limitCache(b)
@@ -46,7 +46,7 @@ func isOn(fd int, types ...uint32) bool {
 }
 
 // DropCached frees the clean pages of a range, if the page cache of d has a limit.
-func DropCached(d *Disk, off, length int64) {
+func (d *Disk) DropCached(off, length int64) {
 	_ = d.eachDisk(off, length, func(b *backing, p volume.Piece) error { // it is only advice
 		if b.account != nil {
 			b.dropCached(p.Off, p.Len)
@@ -56,7 +56,7 @@ func DropCached(d *Disk, off, length int64) {
 }
 
 // ForClients returns a reader of d whose ranges stay in the page cache, even if they have just been written.
-func ForClients(d *Disk) io.ReaderAt { return clientReader{d} }
+func (d *Disk) ForClients() io.ReaderAt { return clientReader{d} }
 
 type clientReader struct{ d *Disk }
 

@@ -19,7 +19,7 @@ func withEachResidency(t *testing.T, test func(*testing.T, *Disk)) {
 				testutil.Skip(t, "the file system has no RWF_NOWAIT or no cachestat")
 			}
 			d.first.residency.byMapping = byMapping
-			must(t, Refresh(d))
+			must(t, d.Refresh())
 			test(t, d)
 		})
 	}
@@ -71,7 +71,7 @@ func TestCachedReadIsAllowed(t *testing.T) {
 		const scattered, ahead = 3 * batchStride, maxReadAhead + BlockSize
 		must(t, readsAs(d, make([]byte, BlockSize), scattered))
 		must(t, os.Truncate(d.Path(), 2*maxReadAhead))
-		must(t, Refresh(d))
+		must(t, d.Refresh())
 		_, err := d.WriteAt(make([]byte, 2*BlockSize), ahead)
 		must(t, err)
 		for _, off := range []int64{scattered, ahead} {

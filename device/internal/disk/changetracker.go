@@ -319,7 +319,7 @@ func (w *ChangeTracker) remove() error {
 
 // AddSince marks in m everything that w knows as written in log seq (InLog), or in the gap before it (InGap), or
 // later. ErrChangesUnknown: that is not known.
-func AddSince(w *ChangeTracker, kind WriteKind, seq int, m *DirtyBitmap) error {
+func (w *ChangeTracker) AddSince(kind WriteKind, seq int, m *DirtyBitmap) error {
 	if w == nil {
 		return fmt.Errorf("%w: there is no record of older writes", ErrChangesUnknown)
 	}

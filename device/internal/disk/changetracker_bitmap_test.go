@@ -51,7 +51,7 @@ func (g *gapRecord) reopen() {
 func (g *gapRecord) want(fs *crashfs.FS, kind WriteKind, seq int, surplus int64) {
 	g.t.Helper()
 	m := NewDirtyBitmap(g.written.size, 0)
-	must(g.t, AddSince(ReadChangeTracker(fs, writtenPath, m.size, name(10, "a")), kind, seq, m))
+	must(g.t, ReadChangeTracker(fs, writtenPath, m.size, name(10, "a")).AddSince(kind, seq, m))
 	n, least := m.Bytes(), g.written.Bytes()
 	m.addAll(g.written)
 	if m.Bytes() != n || n > least+surplus {
@@ -174,7 +174,7 @@ func TestFineRecordIsLost(t *testing.T) {
 			g.put(8 << 20)
 			killed := OpenChangeTracker(g.files.KillState(), writtenPath, 1<<30, 0, logfile.Position{Log: name(10, "a")}, nil)
 			must(t, killed.beginLogGap(20))
-			wantErr(t, AddSince(killed, InGap, 2, NewDirtyBitmap(1<<30, 0)), ErrChangesUnknown, "was killed")
+			wantErr(t, killed.AddSince(InGap, 2, NewDirtyBitmap(1<<30, 0)), ErrChangesUnknown, "was killed")
 			must(t, g.endLogGap(10, g.written.ranges()))
 			g.reopen()
 			must(t, g.beginLogGap(20))

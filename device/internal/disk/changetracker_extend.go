@@ -15,7 +15,7 @@ var errBitmapEnded = errors.New("the dirty bitmap was dropped")
 
 // Coverage returns the number of the first log from which on the regions have all writes, and the same for the bitmap.
 // A number is 0 if that kind of tracking is not in use. Coverage does not block.
-func Coverage(w *ChangeTracker) (regions, bitmap int) {
+func (w *ChangeTracker) Coverage() (regions, bitmap int) {
 	if w == nil {
 		return 0, 0
 	}
@@ -29,7 +29,7 @@ func Coverage(w *ChangeTracker) (regions, bitmap int) {
 // ExtendBitmap makes the bitmap cover the logs from number first on, durably. The bitmap gets all writes that follow the
 // start of scan. scan marks the earlier ones in m; it may leave out the logs from number covered on. Writeback goes on
 // meanwhile.
-func ExtendBitmap(w *ChangeTracker, first int, scan func(m *DirtyBitmap, covered int) error) error {
+func (w *ChangeTracker) ExtendBitmap(first int, scan func(m *DirtyBitmap, covered int) error) error {
 	var (
 		earlier *DirtyBitmap
 		covered int

@@ -39,7 +39,7 @@ func TestExtendBitmap(t *testing.T) {
 			crashed = append(crashed, c.Crash(policy, r))
 		}
 	})
-	must(t, ExtendBitmap(g.ChangeTracker, 5, func(m *DirtyBitmap, _ int) error {
+	must(t, g.ChangeTracker.ExtendBitmap(5, func(m *DirtyBitmap, _ int) error {
 		m.addAll(g.written)
 		g.writeBack(10, 1<<20) // during the scan
 		return nil
@@ -54,7 +54,7 @@ func TestExtendBitmap(t *testing.T) {
 	must(t, g.setLog(name(10, "a"), name(11, "b")))
 	g.writeBack(11, 2<<20)
 	g.want(g.files.Crash(crashfs.LoseAll, r), InLog, 5, 0)
-	if regions, bitmap := Coverage(g.ChangeTracker); regions != 1 || bitmap != 5 {
+	if regions, bitmap := g.ChangeTracker.Coverage(); regions != 1 || bitmap != 5 {
 		t.Errorf("regions from log %d and the bitmap from log %d, want 1 and 5", regions, bitmap)
 	}
 }
@@ -62,7 +62,7 @@ func TestExtendBitmap(t *testing.T) {
 // A bitmap that has ended during the scan lacks writes, even if emergency mode has begun another one.
 func TestExtendEndedBitmap(t *testing.T) {
 	g := scatteredLog(t)
-	err := ExtendBitmap(g.ChangeTracker, 5, func(m *DirtyBitmap, _ int) error {
+	err := g.ChangeTracker.ExtendBitmap(5, func(m *DirtyBitmap, _ int) error {
 		m.addAll(g.written)
 		must(t, g.update(g.endBitmap))
 		g.writeBack(10, 1<<20)

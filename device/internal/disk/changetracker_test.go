@@ -89,23 +89,23 @@ func TestChangeTrackerRejectsFile(t *testing.T) {
 			c.spoil(fs)
 			m := NewDirtyBitmap(c.size, 0)
 			if c.distrust == nil {
-				err := AddSince(ReadChangeTracker(fs, writtenPath, c.size, c.at), InLog, 5, m)
+				err := ReadChangeTracker(fs, writtenPath, c.size, c.at).AddSince(InLog, 5, m)
 				if (err == nil) != (c.why == "") || c.why != "" {
 					wantErr(t, err, ErrChangesUnknown, c.why)
 				}
 			}
 			w = OpenChangeTracker(fs, writtenPath, c.size, 8<<10, logfile.Position{Log: c.at, Offset: 512}, c.distrust)
 			if c.why == "" {
-				must(t, AddSince(w, InLog, 5, m))
+				must(t, w.AddSince(InLog, 5, m))
 				return
 			}
-			wantErr(t, AddSince(w, InLog, c.at.Seq, m), ErrChangesUnknown, c.why)
-			must(t, AddSince(w, InLog, c.at.Seq+1, m))
+			wantErr(t, w.AddSince(InLog, c.at.Seq, m), ErrChangesUnknown, c.why)
+			must(t, w.AddSince(InLog, c.at.Seq+1, m))
 			if m.Bytes() != 0 {
 				t.Errorf("%d bytes are marked in a new file, want 0", m.Bytes())
 			}
 			must(t, w.mark(InLog, c.at.Seq+1, half))
-			must(t, AddSince(ReadChangeTracker(fs, writtenPath, c.size, c.at), InLog, c.at.Seq+1, m))
+			must(t, ReadChangeTracker(fs, writtenPath, c.size, c.at).AddSince(InLog, c.at.Seq+1, m))
 			if m.Bytes() != size/2 {
 				t.Errorf("%d bytes are marked, want half of the device", m.Bytes())
 			}
@@ -124,7 +124,7 @@ func TestChangeTrackerFileSize(t *testing.T) {
 		if w.table.Region != region || st.Size() > 1<<20+32<<10 {
 			t.Errorf("device of %d bytes: regions of %d bytes, want %d; file of %d bytes, want about 1 MiB at most", size, w.table.Region, region, st.Size())
 		}
-		must(t, AddSince(ReadChangeTracker(fs, writtenPath, size, name(1, "a")), InLog, 1, NewDirtyBitmap(size, 0)))
+		must(t, ReadChangeTracker(fs, writtenPath, size, name(1, "a")).AddSince(InLog, 1, NewDirtyBitmap(size, 0)))
 	}
 }
 
@@ -145,7 +145,7 @@ func TestPowerCutWhileFileIsReplaced(t *testing.T) {
 		fs.OnOp(func(c *crashfs.Cut) {
 			m := NewDirtyBitmap(size, testRegion)
 			left := ReadChangeTracker(c.Crash(crashfs.Policies[r.IntN(len(crashfs.Policies))], r), writtenPath, size, name(1, "a"))
-			if err := AddSince(left, InLog, 1, m); err == nil && m.Bytes() > 0 && m.Bytes() < size {
+			if err := left.AddSince(InLog, 1, m); err == nil && m.Bytes() > 0 && m.Bytes() < size {
 				t.Errorf("seed %d, before %v: a mixture of both files marks %d bytes", seed, c.Op.Kind, m.Bytes())
 			}
 		})

@@ -109,21 +109,21 @@ func TestColdReadsOnHangingDevice(t *testing.T) {
 	thaw := freeze(t, dir)
 	go d.first.direct.file.WriteAt(snapshot.AlignedBuffer(BlockSize), 0)
 	awaitWritesInFlight(t, d, 1)
-	Watch(d, 200*time.Millisecond, func() {})
+	d.Watch(200*time.Millisecond, func() {})
 	ended := startReads(d, reads)
 	if d.first.Splice(batchSpan/2, BlockSize) != nil {
 		testutil.Skip(t, "reads overtake the writes of a loop device")
 	}
 	ended.await(t, reads)
 	for range reads {
-		if r := <-ended; r.Outcome != inplace.Abandoned || Hang(d) == nil {
-			t.Errorf("the outcome is %v, and the hang %v", r.Outcome, Hang(d))
+		if r := <-ended; r.Outcome != inplace.Abandoned || d.Hang() == nil {
+			t.Errorf("the outcome is %v, and the hang %v", r.Outcome, d.Hang())
 		}
 	}
-	Watch(d, DefaultDeadline, func() {})
+	d.Watch(DefaultDeadline, func() {})
 	thaw()
 	awaitNoQueue(t, d)
-	testutil.WaitFor(t, testutil.Timeout, "the end of the hang", func() bool { return Hang(d) == nil })
+	testutil.WaitFor(t, testutil.Timeout, "the end of the hang", func() bool { return d.Hang() == nil })
 	if r := <-readTogether(t, d, 1); r.Outcome != inplace.Complete || len(ended) > 0 {
 		t.Errorf("after the hang the outcome is %v, and %d reads have come back twice", r.Outcome, len(ended))
 	}
@@ -140,7 +140,7 @@ func TestColdReadsStartWithoutWaiting(t *testing.T) {
 		<-resume
 	})
 	<-entered
-	Watch(d, 50*time.Millisecond, func() {})
+	d.Watch(50*time.Millisecond, func() {})
 	started := make(chan endedReads, 1)
 	go func() { started <- startReads(d, 1) }()
 	defer close(resume)

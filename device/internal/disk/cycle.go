@@ -56,7 +56,7 @@ func (c Cycle) WriteExcept(p []byte, off int64, lost extent.Ranges) error {
 func (c Cycle) write(p []byte, off int64, lost extent.Ranges) error {
 	c.w.dev.emptyTracker().writing(off, int64(len(p)))
 	if len(lost) > 0 {
-		if err := MarkBadBlocks(c.w.dev, lost); err != nil {
+		if err := c.w.dev.MarkBadBlocks(lost); err != nil {
 			return err
 		}
 		return c.w.dev.writeAround(p, off, lost)

@@ -23,7 +23,7 @@ func cycleOnFile(t *testing.T, dir string, size, budget int64) (Cycle, *Disk) {
 	path := filepath.Join(dir, "disk")
 	must(t, errors.Join(os.WriteFile(path, nil, 0o600), os.Truncate(path, size)))
 	d := openDisk(t, path)
-	LimitCache(d, pagecache.New(budget))
+	d.LimitCache(pagecache.New(budget))
 	return Cycle{&Writer{dev: d}}, d
 }
 

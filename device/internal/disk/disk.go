@@ -1,10 +1,6 @@
 // Package disk is the backing store of a resource, together with everything that has to stay in step with its content:
 // freezes, change tracking, the fingerprint and the map of empty ranges. An engine changes the disk only through the
 // Writer, so that none of them misses a write.
-//
-// Package device exports Disk, Freeze, Fingerprint, ChangeTracker and DirtyBitmap, some under their released names, so
-// each exported method of these types is public for good. What only the engine needs of them is a function, or a method
-// of Writer.
 package disk
 
 import (

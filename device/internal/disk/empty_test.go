@@ -34,7 +34,7 @@ func trimAll(t *testing.T, c Cycle) {
 }
 
 func isEmpty(c Cycle, off int64) bool {
-	_, state := State(c.w.dev, off, off+1)
+	_, state := c.w.dev.State(off, off+1)
 	return state != 0
 }
 

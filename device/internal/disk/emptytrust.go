@@ -139,7 +139,7 @@ func disksDigest(d *Disk, owner emptymap.Owner) emptymap.Digest {
 }
 
 // Identity returns a text that changes when a disk, its content or its position is replaced.
-func Identity(d *Disk, owner emptymap.Owner) string {
+func (d *Disk) Identity(owner emptymap.Owner) string {
 	return fmt.Sprintf("%x,%s", disksDigest(d, owner), owner.Start)
 }
 
@@ -159,7 +159,7 @@ func digestOf(parts ...string) (d emptymap.Digest) {
 }
 
 // OfflineFingerprints flushes the disks, and returns what reveals a later write to any of them.
-func OfflineFingerprints(d *Disk) (emptymap.OfflineFingerprint, error) {
+func (d *Disk) OfflineFingerprints() (emptymap.OfflineFingerprint, error) {
 	return offlineFingerprintOf(d, func(*backing) bool { return true })
 }
 
@@ -175,7 +175,7 @@ func Heads(l volume.Layout) (heads extent.Ranges) {
 
 // offlineFingerprintOf flushes the disks, and describes some of them.
 func offlineFingerprintOf(d *Disk, wanted func(*backing) bool) (s emptymap.OfflineFingerprint, err error) {
-	if err := errors.Join(Truncated(d), d.Flush()); err != nil {
+	if err := errors.Join(d.Truncated(), d.Flush()); err != nil {
 		return s, err
 	}
 	var heads, devices, writes []string

@@ -43,14 +43,14 @@ type watcher struct {
 }
 
 // Watch sets the deadline of d. changed is called after the result of Hang has changed, and must not block.
-func Watch(d *Disk, deadline time.Duration, changed func()) {
+func (d *Disk) Watch(deadline time.Duration, changed func()) {
 	for _, b := range d.disks() {
 		b.owner.Store(&watcher{deadline, changed})
 	}
 }
 
 // Hang returns an error while a call on a disk of d is overdue.
-func Hang(d *Disk) (err error) {
+func (d *Disk) Hang() (err error) {
 	for _, b := range d.disks() {
 		err = cmp.Or(err, b.hang())
 	}

@@ -20,13 +20,13 @@ const (
 func (d *backing) isImage() bool { return d.fd >= 0 && !d.block }
 
 // ImageTimes returns the times of the disks that are image files, in the order of their volumes.
-func ImageTimes(d *Disk) ([]scrubsums.ImageTimes, error) {
+func (d *Disk) ImageTimes() ([]scrubsums.ImageTimes, error) {
 	return timesOfImages(d, (*backing).timesBlocking)
 }
 
 // FinalImageTimes returns the times of image files that marsd no longer writes. The times are durable, and each later
 // write changes them.
-func FinalImageTimes(d *Disk) ([]scrubsums.ImageTimes, error) {
+func (d *Disk) FinalImageTimes() ([]scrubsums.ImageTimes, error) {
 	images, err := timesOfImages(d, (*backing).durableTimesBlocking)
 	var pause time.Duration
 	for _, image := range images {

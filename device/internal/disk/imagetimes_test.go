@@ -18,8 +18,8 @@ func sealedImage(t *testing.T) (path string, times []scrubsums.ImageTimes) {
 	must(t, os.WriteFile(path, make([]byte, MinSize), 0o600))
 	d := openDisk(t, path)
 	defer d.Close()
-	must(t, ProbeImages(d))
-	times, err := FinalImageTimes(d)
+	must(t, d.ProbeImages())
+	times, err := d.FinalImageTimes()
 	must(t, err)
 	return path, times
 }
@@ -27,7 +27,7 @@ func sealedImage(t *testing.T) (path string, times []scrubsums.ImageTimes) {
 func timesOfClosed(t *testing.T, path string) []scrubsums.ImageTimes {
 	d := openDisk(t, path)
 	defer d.Close()
-	times, err := ImageTimes(d)
+	times, err := d.ImageTimes()
 	must(t, err)
 	return times
 }

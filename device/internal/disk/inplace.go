@@ -10,8 +10,8 @@ import (
 )
 
 // Locate returns the place of a range that lies on one disk, and has no bad blocks. The place has no Counter.
-func Locate(d *Disk, span extent.Range) (place inplace.Place, ok bool) {
-	if d.badBlocks.Check(span) != nil || d.touchesBadBlock(span) || span.End() > TruncatedFrom(d) {
+func (d *Disk) Locate(span extent.Range) (place inplace.Place, ok bool) {
+	if d.badBlocks.Check(span) != nil || d.touchesBadBlock(span) || span.End() > d.TruncatedFrom() {
 		return place, false
 	}
 	_ = d.eachDisk(span.Off, span.Len, func(b *backing, p volume.Piece) error { // a wrong range has no place

@@ -131,7 +131,7 @@ func (c *Chunk) beginWrite(ranges extent.Ranges) (extent.Ranges, error) {
 	defer g.mu.Unlock()
 	isRepairing := func(other *Chunk) bool { return other.repairs && slices.ContainsFunc(other.writing, ranges.Overlaps) }
 	for slices.ContainsFunc(g.writebacks, ranges.Overlaps) || slices.ContainsFunc(g.chunks, isRepairing) {
-		if err := Hang(c.w.dev); err != nil {
+		if err := c.w.dev.Hang(); err != nil {
 			return nil, err
 		}
 		g.writeEnded.Wait()

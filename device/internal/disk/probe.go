@@ -7,7 +7,7 @@ const probePlaces = 8
 
 // Probe tells a failed disk from one with bad sectors. It returns an error if a disk of d hangs, or can read none of
 // several blocks that are spread over it.
-func Probe(d *Disk) error {
+func (d *Disk) Probe() error {
 	for _, b := range d.disks() {
 		if !d.acquire(b) {
 			continue
@@ -18,7 +18,7 @@ func Probe(d *Disk) error {
 			return err
 		}
 	}
-	return Hang(d)
+	return d.Hang()
 }
 
 func (d *backing) probe() (err error) {

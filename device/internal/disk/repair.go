@@ -20,13 +20,13 @@ func (w *Writer) Blocks(r extent.Range) extent.Range {
 }
 
 // IsBadSector reports whether an error of d comes from some of its sectors, while the others work. It reads the disk.
-func IsBadSector(d *Disk, err error) bool {
+func (d *Disk) IsBadSector(err error) bool {
 	return report.IsMediumError(err) && checkAlive(d) == nil
 }
 
 // ReadSectors reads a block past the page cache, and returns its unreadable sectors, which are zeroes in p. cause is the
 // error of the disk. Unless that is one of the medium, the whole block counts as unreadable.
-func ReadSectors(d *Disk, p []byte, off int64) (bad extent.Ranges, cause error) {
+func (d *Disk) ReadSectors(p []byte, off int64) (bad extent.Ranges, cause error) {
 	block := extent.Ranges{{Off: off, Len: int64(len(p))}}
 	_, cause = d.read(p, off, (*backing).readDirect)
 	if cause == nil {
@@ -40,10 +40,10 @@ func ReadSectors(d *Disk, p []byte, off int64) (bad extent.Ranges, cause error) 
 
 // ReadAroundLoss reads a block sector by sector, and skips the sectors that are recorded as bad blocks. It follows a
 // read that has failed.
-func ReadAroundLoss(d *Disk, p []byte, off int64) (bad extent.Ranges, cause error) {
-	known := BadBlocks(d).All().Intersect(extent.Ranges{{Off: off, Len: int64(len(p))}})
+func (d *Disk) ReadAroundLoss(p []byte, off int64) (bad extent.Ranges, cause error) {
+	known := d.BadBlocks().All().Intersect(extent.Ranges{{Off: off, Len: int64(len(p))}})
 	if len(known) == 0 {
-		return ReadSectors(d, p, off)
+		return d.ReadSectors(p, off)
 	}
 	return d.readEachSector(p, off, known, &badblocks.Error{Ranges: known})
 }
@@ -133,7 +133,7 @@ func (m BlockRepair) writeUntouched(p []byte, missing extent.Ranges) error {
 		return ErrOvertaken
 	}
 	// The kernel writes the other sectors only after the bad ones were overwritten, which one failed read does not justify.
-	if BadBlocks(c.w.dev).Covers(missing) {
+	if c.w.dev.BadBlocks().Covers(missing) {
 		if err := c.w.fillCutBlocks(missing); err != nil {
 			return err
 		}

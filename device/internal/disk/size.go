@@ -11,7 +11,7 @@ import (
 )
 
 // Refresh reads the sizes again: disks can grow while they are open.
-func Refresh(d *Disk) (err error) {
+func (d *Disk) Refresh() (err error) {
 	for _, b := range d.disks() {
 		if d.acquire(b) {
 			err = errors.Join(err, b.refresh())
@@ -25,13 +25,13 @@ func Refresh(d *Disk) (err error) {
 const refreshTimeout = 200 * time.Millisecond
 
 // TryRefresh is Refresh for callers that must not wait for a disk. The last known sizes can stay.
-func TryRefresh(d *Disk) {
+func (d *Disk) TryRefresh() {
 	if !slices.ContainsFunc(d.disks(), func(b *backing) bool { return b.remote }) {
-		_ = Refresh(d)
+		_ = d.Refresh()
 	} else if !d.refreshing.Swap(true) {
 		done := make(chan struct{})
 		go func() {
-			_ = Refresh(d)
+			_ = d.Refresh()
 			d.refreshing.Store(false)
 			close(done)
 		}()

@@ -11,7 +11,9 @@ import (
 )
 
 // ForSnapshots returns d as the disk of a snapshot store. The ReadRepairer may be nil.
-func ForSnapshots(d *Disk, readRepair ReadRepairer) snapshot.Disk { return snapshotDisk{d, readRepair} }
+func (d *Disk) ForSnapshots(readRepair ReadRepairer) snapshot.Disk {
+	return snapshotDisk{d, readRepair}
+}
 
 // ReadRepairer gets bad sectors from other members after a read has failed. Its methods block; readrepair.Reader describes them.
 type ReadRepairer interface {
@@ -37,25 +39,25 @@ func (s snapshotDisk) ReadAt(p []byte, off int64) error {
 
 // isAway reports whether a read has failed because of the whole disk, and not because of bad sectors or a truncation.
 func (s snapshotDisk) isAway(readErr error) bool {
-	if report.IsHang(readErr) || Refresh(s.d) != nil {
+	if report.IsHang(readErr) || s.d.Refresh() != nil {
 		return true
 	}
-	return Truncated(s.d) == nil && Probe(s.d) != nil
+	return s.d.Truncated() == nil && s.d.Probe() != nil
 }
 
 // checkTruncated fails if the disk has lost data before end by truncation. Such a part reads as zeroes once the file has grown
 // again.
 func (s snapshotDisk) checkTruncated(end int64) error {
-	if end > TruncatedFrom(s.d) {
-		return Truncated(s.d)
+	if end > s.d.TruncatedFrom() {
+		return s.d.Truncated()
 	}
 	return nil
 }
 
 func (s snapshotDisk) Extent(off, end int64) (length int64, hole bool) {
-	length, state := State(s.d, off, end)
+	length, state := s.d.State(off, end)
 	hole = state&request.StateZero != 0
-	if hole && (Refresh(s.d) != nil || s.checkTruncated(off+length) != nil) {
+	if hole && (s.d.Refresh() != nil || s.checkTruncated(off+length) != nil) {
 		return length, false // the lost part of a truncated disk looks empty, too
 	}
 	return length, hole
@@ -64,7 +66,7 @@ func (s snapshotDisk) Extent(off, end int64) (length int64, hole bool) {
 // Removed makes snapshotDisk a snapshot.VolumeDisk.
 func (s snapshotDisk) Removed(off int64) bool { return s.d.isHole(off) }
 
-func (s snapshotDisk) Prefetch(off, length int64) { Prefetch(s.d, off, length) }
+func (s snapshotDisk) Prefetch(off, length int64) { s.d.Prefetch(off, length) }
 
 // ReadDirect reads past the page cache. A scrub uses it, so it also checks the map of empty ranges. It returns only
 // what the disk has, so a bad sector has to be repaired first.

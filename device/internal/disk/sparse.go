@@ -13,19 +13,19 @@ import (
 
 // State returns the state at off, and how many bytes up to end have the same one. The map of empty ranges answers for
 // block devices. What is not known counts as data, and so do bad blocks and a volume without a disk.
-func State(d *Disk, off, end int64) (length int64, state request.State) {
+func (d *Disk) State(off, end int64) (length int64, state request.State) {
 	return d.state(d.emptyTracker(), off, end)
 }
 
 // ShownState returns the state that the disk itself shows. It ignores the map of empty ranges, which does not know the
 // writes of other programs.
-func ShownState(d *Disk, off, end int64) (length int64, state request.State) {
+func (d *Disk) ShownState(off, end int64) (length int64, state request.State) {
 	return d.state(nil, off, end)
 }
 
 func (d *Disk) state(t *emptyTracker, off, end int64) (length int64, state request.State) {
 	length = end - off
-	for first, missing := range BadBlocks(d).Missing.Split(extent.Between(off, end)) {
+	for first, missing := range d.BadBlocks().Missing.Split(extent.Between(off, end)) {
 		if missing {
 			return first.Len, 0
 		}
@@ -56,12 +56,12 @@ func (d *Disk) state(t *emptyTracker, off, end int64) (length int64, state reque
 func (d *backing) hidesHoles() bool { return d.fd < 0 || d.block }
 
 // HidesHoles returns whether State needs the map of empty ranges at off, and how many bytes up to end are on that disk.
-func HidesHoles(d *Disk, off, end int64) (length int64, hides bool) {
+func (d *Disk) HidesHoles(off, end int64) (length int64, hides bool) {
 	return d.test(off, end, (*backing).hidesHoles)
 }
 
 // DiscardIsCheaper reports whether discarding a range costs less than finding out whether it is empty.
-func DiscardIsCheaper(d *Disk, off, length int64) bool {
+func (d *Disk) DiscardIsCheaper(off, length int64) bool {
 	n, ok := d.test(off, off+length, func(b *backing) bool { return b.hidesHoles() && b.canTrim() })
 	return ok && n == length && length >= MaxRun
 }
@@ -115,7 +115,7 @@ func seek(fd int, off int64, whence int) (int64, error) {
 }
 
 // Prefetch makes the kernel begin to read a range.
-func Prefetch(d *Disk, off, length int64) {
+func (d *Disk) Prefetch(off, length int64) {
 	// Only a hint: the read reports errors.
 	_ = d.eachDisk(off, length, func(b *backing, p volume.Piece) error {
 		if b.fd >= 0 {

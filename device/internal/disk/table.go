@@ -67,8 +67,8 @@ func (t *table) check(size int64) error {
 }
 
 // CheckHolds reads the sizes again, and fails if the disks do not hold a device of size bytes.
-func CheckHolds(d *Disk, size int64) error {
-	if err := Refresh(d); err != nil {
+func (d *Disk) CheckHolds(size int64) error {
+	if err := d.Refresh(); err != nil {
 		return err
 	}
 	return d.table.Load().check(size)
@@ -77,7 +77,7 @@ func CheckHolds(d *Disk, size int64) error {
 // Map gives d another layout, of which the disks must hold size bytes. added has the disks of volumes that have none
 // yet; d owns them unless Map fails. closeUnused closes the disks of removed volumes, once their I/O has ended. Calls of
 // Map must not be concurrent.
-func Map(d *Disk, l volume.Layout, size int64, added map[string]*Disk) (closeUnused func() error, err error) {
+func (d *Disk) Map(l volume.Layout, size int64, added map[string]*Disk) (closeUnused func() error, err error) {
 	old, next := d.table.Load(), &table{disks: []*backing{d.first}}
 	if !l.IsPlain() {
 		next.layout = l
@@ -118,7 +118,7 @@ func sameStart(l volume.Layout, v volume.Volume) bool {
 }
 
 // Layout returns the first size bytes of the layout of d.
-func Layout(d *Disk, size int64) volume.Layout {
+func (d *Disk) Layout(size int64) volume.Layout {
 	if l := d.table.Load().layout; l != nil {
 		return l.Cut(size)
 	}
@@ -126,7 +126,7 @@ func Layout(d *Disk, size int64) volume.Layout {
 }
 
 // Sizes returns the sizes of the disks in bytes when they were last read, by volume.
-func Sizes(d *Disk) map[string]int64 {
+func (d *Disk) Sizes() map[string]int64 {
 	sizes := make(map[string]int64)
 	for _, b := range d.disks() {
 		sizes[b.volume] = b.Size()
@@ -135,10 +135,10 @@ func Sizes(d *Disk) map[string]int64 {
 }
 
 // FirstSize is the size of the first disk in bytes when it was last read.
-func FirstSize(d *Disk) int64 { return d.first.Size() }
+func (d *Disk) FirstSize() int64 { return d.first.Size() }
 
-// CanTrim reports whether the disk of a volume gives the space of a range back and reads zeroes there.
-func CanTrim(d *Disk, name string) bool {
+// CanTrimVolume reports whether the disk of a volume gives the space of a range back and reads zeroes there.
+func (d *Disk) CanTrimVolume(name string) bool {
 	b := d.table.Load().find(name)
 	return b != nil && b.canTrim()
 }

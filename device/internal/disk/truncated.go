@@ -27,7 +27,7 @@ func (d *backing) noteSize(n int64) {
 func (d *backing) reachesEndOfImage(end int64) bool { return !d.block && end == d.deviceSize.Load() }
 
 // Truncated returns an error if a part of a disk was lost.
-func Truncated(d *Disk) error {
+func (d *Disk) Truncated() error {
 	for _, b := range d.disks() {
 		if err := b.truncated(); err != nil {
 			return err
@@ -46,7 +46,7 @@ func (d *backing) truncated() error {
 }
 
 // TruncatedFrom is the first address of d that was lost by truncation; math.MaxInt64: none.
-func TruncatedFrom(d *Disk) int64 {
+func (d *Disk) TruncatedFrom() int64 {
 	t, first := d.table.Load(), int64(math.MaxInt64)
 	for _, b := range t.disks {
 		first = min(first, t.truncatedFrom(b))
@@ -73,5 +73,5 @@ func (d *Disk) forgetLoss(from, to int64) error {
 			b.truncatedFrom.Store(math.MaxInt64) // noteSize detects a new truncation
 		}
 	}
-	return Refresh(d)
+	return d.Refresh()
 }

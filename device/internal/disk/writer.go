@@ -110,7 +110,7 @@ func offsetsAndLengths(ranges []extent.Range) iter.Seq2[int64, int64] {
 // of the disk was lost by truncation.
 func (w *Writer) stableEnd() int64 {
 	switch {
-	case w.cfg.Unlogged(), TruncatedFrom(w.dev) < w.cfg.Size():
+	case w.cfg.Unlogged(), w.dev.TruncatedFrom() < w.cfg.Size():
 		return 0
 	case w.Syncing():
 		return w.syncCursor.Load()
@@ -151,7 +151,7 @@ func (w *Writer) ZeroNewPart(ctx context.Context, size int64, between func(at in
 	epoch := w.dev.Epoch()
 	w.zeroedWith.Store(w.dev.table.Load())
 	for off := w.cfg.Size(); off < size; {
-		n, state := ShownState(w.dev, off, size)
+		n, state := w.dev.ShownState(off, size)
 		if state&request.StateZero == 0 {
 			if err := w.announce(ByGrowth, off, n); err != nil {
 				return err

@@ -35,7 +35,7 @@ func (d *backing) probeImage() {
 
 // ProbeImages finds out how the image files can make ranges read as zeroes, so that no request has to. That changes
 // their times.
-func ProbeImages(d *Disk) error {
+func (d *Disk) ProbeImages() error {
 	return eachImage(d, func(b *backing) error {
 		return b.writing.Run(func() error {
 			b.canPunch()
@@ -128,7 +128,7 @@ func thinPool(dev uint64) (pool uint64, zeroes bool) {
 
 // DetectFullPool turns an error of the disk into ENOSPC if the thin pool is full: the page cache reports only an I/O
 // error.
-func DetectFullPool(d *Disk, err error) error {
+func (d *Disk) DetectFullPool(err error) error {
 	if err == nil || report.NoSpace(err) || !slices.ContainsFunc(d.disks(), (*backing).poolIsFull) {
 		return err
 	}

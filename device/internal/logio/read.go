@@ -74,7 +74,7 @@ type Logs struct {
 // last check. It reads the file through view if that is not nil. The error is a *logfile.CorruptError if the record is
 // damaged, and Spare has no intact copy.
 func (s Logs) Read(ctx context.Context, p []byte, log logfile.Name, view *logfile.View, x *extent.Extent) error {
-	if logtail.Of(s.Chain).ReadExtent(p, log, s.Mode, x) {
+	if s.Chain.Tail().ReadExtent(p, log, s.Mode, x) {
 		return nil
 	}
 	err := x.Read(p, log, s.Mode, func(record []byte, off int64) error {
@@ -145,7 +145,7 @@ func (s Logs) Scan(ctx context.Context, log logfile.Name, from, to, size int64, 
 		return err
 	}
 	defer r.Close()
-	records := logtail.Of(s.Chain).Cursor(log, r)
+	records := s.Chain.Tail().Cursor(log, r)
 	defer records.Close()
 	for {
 		rec, err := s.next(ctx, log, &records)

@@ -44,7 +44,7 @@ func (r *Reader) moveTo(q replicaread.Request, a replicaread.Answer) (unknown ex
 	switch {
 	case a.Ahead:
 		unknown = a.Changed
-	case extent.After(a.To.Position, q.Since.Position): // it has an older release, or has deleted these logs
+	case extent.After(a.To.Position, q.Since.Position): // it has deleted these logs
 		unknown, err = r.Written(r.ctx, q.Since, a.To, q.Range)
 	default:
 		_, err = r.pathFrom(a.To, q.Since)

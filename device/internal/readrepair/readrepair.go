@@ -131,7 +131,7 @@ func (r *Reader) read(p []byte, off int64, begin time.Time) error {
 // needsBadBlocks reports whether a range needs a recorded bad block that this disk cannot read, and that the index does
 // not cover.
 func (r *Reader) needsBadBlocks(span extent.Range) bool {
-	bad := disk.BadBlocks(r.cfg.Disk).Unreadable
+	bad := r.cfg.Disk.BadBlocks().Unreadable
 	if !bad.Overlaps(span) {
 		return false
 	}

@@ -72,7 +72,7 @@ func (r *Reader) repairAll() {
 	r.mu.Unlock()
 	for span := range list.Pieces(replicaread.MaxRead) {
 		// A disk that has failed as a whole would turn each read into a write, and fill the log.
-		if r.ctx.Err() != nil || r.rep.Failure() != nil || disk.Truncated(r.cfg.Disk) != nil || disk.Probe(r.cfg.Disk) != nil {
+		if r.ctx.Err() != nil || r.rep.Failure() != nil || r.cfg.Disk.Truncated() != nil || r.cfg.Disk.Probe() != nil {
 			return
 		}
 		if err := r.repair(span); err != nil && r.ctx.Err() == nil {

@@ -47,13 +47,13 @@ func (r *Reader) RepairDisk(span extent.Range, failure error) bool {
 }
 
 func (r *Reader) canHelp(failure error) bool {
-	return r != nil && r.ctx.Err() == nil && !r.cfg.Unreadable() && disk.IsBadSector(r.cfg.Disk, failure)
+	return r != nil && r.ctx.Err() == nil && !r.cfg.Unreadable() && r.cfg.Disk.IsBadSector(failure)
 }
 
 // blocksOf returns the blocks of a range. Those with lost sectors come first, so that a read which needs one fails without
 // reading the others.
 func (r *Reader) blocksOf(span extent.Range) []extent.Range {
-	known := disk.BadBlocks(r.cfg.Disk).All()
+	known := r.cfg.Disk.BadBlocks().All()
 	var withLoss, others []extent.Range
 	for block := range badblocks.Aligned(r.cfg.Writer.Blocks(span), disk.BlockSize) {
 		if known.Overlaps(block) {
@@ -93,7 +93,7 @@ func (r *Reader) readBlock(block extent.Range) (got blockContent) {
 	pieces, at, _ := r.cfg.Index.LookupWithBounds(block.Off, block.End())
 	logged := slices.ContainsFunc(pieces, func(pc extent.Piece) bool { return pc.Log != nil })
 	got.data = make([]byte, block.Len)
-	got.missing, got.cause = disk.ReadAroundLoss(r.cfg.Disk, got.data, block.Off)
+	got.missing, got.cause = r.cfg.Disk.ReadAroundLoss(got.data, block.Off)
 	if !report.IsMediumError(got.cause) {
 		got.why = got.cause
 		return got
@@ -109,7 +109,7 @@ func (r *Reader) readBlock(block extent.Range) (got blockContent) {
 	if improved && !logged && r.ctx.Err() == nil {
 		r.repairRecord(blockRepair, block, got)
 	}
-	if !complete && !disk.BadBlocks(r.cfg.Disk).Covers(got.missing) { // a write would have removed them from the bad blocks
+	if !complete && !r.cfg.Disk.BadBlocks().Covers(got.missing) { // a write would have removed them from the bad blocks
 		return r.readAgain(block, got)
 	}
 	return got
@@ -133,7 +133,7 @@ func (r *Reader) readAgain(block extent.Range, got blockContent) blockContent {
 	}
 	if r.ctx.Err() == nil && !errors.Is(got.why, errOverwritten) {
 		for _, part := range r.cfg.Index.Unlogged(got.missing) {
-			disk.NoteBadBlocks(r.cfg.Disk, part)
+			r.cfg.Disk.NoteBadBlocks(part)
 		}
 	}
 	return got

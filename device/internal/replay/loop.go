@@ -10,7 +10,6 @@ import (
 
 	"mars/device/internal/report"
 	"mars/internal/storage/extent"
-	"mars/internal/storage/logtail"
 	"mars/internal/sys/wait"
 	"mars/logfile"
 )
@@ -184,7 +183,7 @@ func (r *Replayer) ingest(ctx context.Context, limit int64, opt logfile.ReaderOp
 		r.held = nil
 		wake = r.indexRecord(&y.rec, y.x, y.barrier)
 	}
-	records := logtail.Of(r.chain).Cursor(pos.Log, r.reader)
+	records := r.chain.Tail().Cursor(pos.Log, r.reader)
 	defer records.Close()
 	for range r.PortionSize() {
 		rec, err := records.Next(ctx)

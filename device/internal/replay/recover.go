@@ -10,7 +10,6 @@ import (
 	"mars/device/internal/report"
 	"mars/internal/format/lineage"
 	"mars/internal/storage/extent"
-	"mars/internal/storage/logtail"
 	"mars/internal/sys/logkey"
 	"mars/logfile"
 )
@@ -59,7 +58,7 @@ func (r *Replayer) Recover(ctx context.Context, known []logfile.Position, cut Cu
 	defer r.Turn.Unlock()
 	r.closeReader()
 	defer r.closeReader()
-	logtail.Of(r.chain).Clear() // recovery judges the files
+	r.chain.Tail().Clear() // recovery judges the files
 	return (&recovery{Replayer: r, known: known, force: cut == CutDamage, keepsTail: cut == CutNothing}).run(ctx)
 }
 

@@ -18,7 +18,6 @@ import (
 	"mars/internal/format/lineage"
 	"mars/internal/format/volume"
 	"mars/internal/storage/extent"
-	"mars/internal/storage/logtail"
 	"mars/internal/sys/wait"
 	"mars/logfile"
 )
@@ -125,7 +124,7 @@ func (r *Replayer) SetOn(on bool) {
 func (r *Replayer) adjustTail() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	logtail.Of(r.chain).WantCopies(r.on && r.delay.Load() == 0)
+	r.chain.Tail().WantCopies(r.on && r.delay.Load() == 0)
 }
 
 // Retry clears an error, because the log may have been repaired.
@@ -167,8 +166,8 @@ func (r *Replayer) wakeableContext(ctx context.Context) (context.Context, contex
 
 // Close closes the log that is being read. The next engine finds no records in memory, and so checks the files.
 func (r *Replayer) Close() {
-	logtail.Of(r.chain).WantCopies(false)
-	logtail.Of(r.chain).Clear()
+	r.chain.Tail().WantCopies(false)
+	r.chain.Tail().Clear()
 	r.Turn.Lock()
 	defer r.Turn.Unlock()
 	r.closeReader()

@@ -119,7 +119,7 @@ func (r *run) comparePieces(ctx context.Context, ranges extent.Ranges, piece int
 	}
 	for _, d := range differ {
 		if d.Len >= r.Chunk { // the copy overwrites it without reading it
-			disk.DropCached(r.Disk, d.Off, d.Len)
+			r.Disk.DropCached(d.Off, d.Len)
 		}
 	}
 	if err := chunk.Write(zeros, nil); err != nil {

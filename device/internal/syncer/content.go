@@ -25,7 +25,7 @@ func ShownExtent(idx *extent.Index, d *disk.Disk, off, end int64) (length int64,
 	if p.Log != nil {
 		return p.Len, !p.HasData()
 	}
-	length, state := disk.ShownState(d, off, p.End())
+	length, state := d.ShownState(off, p.End())
 	return length, state&request.StateZero != 0
 }
 

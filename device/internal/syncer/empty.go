@@ -18,7 +18,7 @@ func (r *run) discardUnread(chunk *disk.Chunk, q syncquery.Query, sums []byte) (
 		next = next[syncquery.SumLen:]
 	}
 	for _, z := range zeros {
-		if disk.DiscardIsCheaper(r.Disk, z.Off, z.Len) {
+		if r.Disk.DiscardIsCheaper(z.Off, z.Len) {
 			discard.Add(z)
 		}
 	}

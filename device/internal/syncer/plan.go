@@ -3,7 +3,6 @@ package syncer
 import (
 	"context"
 
-	"mars/device/internal/disk"
 	"mars/internal/format/syncquery"
 	"mars/internal/storage/extent"
 )
@@ -11,12 +10,12 @@ import (
 // plan passes the ranges that can differ to compare, in order.
 func (p *pipeline) plan(ctx context.Context, from int64) error {
 	b := batcher{maxBytes: min(p.Window, maxDigests*min(p.Fine, blockSize)), maxRanges: p.maxRanges, emit: p.compare}
-	for off := disk.NextMarked(p.only, from, p.size); off < p.size; off = disk.NextMarked(p.only, off, p.size) {
-		marked := extent.Between(off, disk.NextUnmarked(p.only, off, p.size))
+	for off := p.only.NextMarked(from, p.size); off < p.size; off = p.only.NextMarked(off, p.size) {
+		marked := extent.Between(off, p.only.NextUnmarked(off, p.size))
 		off = marked.End()
 		var err error
 		// Extents save no round trip for a short range, and no comparison on a disk that shows no holes.
-		n, hides := disk.HidesHoles(p.Disk, marked.Off, off)
+		n, hides := p.Disk.HidesHoles(marked.Off, off)
 		short := marked.Len <= compareJobs*p.Window
 		showsNoHoles := hides && n == marked.Len
 		if short || showsNoHoles {

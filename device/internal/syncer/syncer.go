@@ -205,7 +205,7 @@ func (r *run) noteDiskError(err error) error {
 	if err == nil || errors.Is(err, snapshot.ErrSyncPaused) {
 		return err
 	}
-	err = disk.DetectFullPool(r.Disk, err)
+	err = r.Disk.DetectFullPool(err)
 	r.Report.SyncFailed(err)
 	return diskError{err}
 }

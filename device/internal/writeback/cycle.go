@@ -7,7 +7,6 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"mars/device/internal/disk"
 	"mars/device/internal/logio"
 	"mars/device/internal/report"
 	"mars/internal/storage/extent"
@@ -53,7 +52,7 @@ func (w *Writeback) RunCycle() (did, ok bool, due time.Duration) {
 	journal, err := w.writeMemtable(l, full)
 	journal = journal && !errors.Is(err, snapshot.ErrDiskAway)
 	if !journal {
-		err = disk.DetectFullPool(w.cfg.Disk, err)
+		err = w.cfg.Disk.DetectFullPool(err)
 	}
 	if w.ctx.Err() != nil {
 		return true, false, 0

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"time"
 
-	"mars/device/internal/disk"
 	"mars/device/internal/report"
 	"mars/internal/format/volume"
 	"mars/internal/sys/wait"
@@ -47,7 +46,7 @@ func (w *Writeback) pause(d time.Duration) {
 func (w *Writeback) awaitJobs() error {
 	for {
 		changed := w.cfg.Writer.NextHangChange()
-		if err := disk.Hang(w.cfg.Disk); err != nil || w.jobsEnded == nil || wait.TryReceive(w.jobsEnded) {
+		if err := w.cfg.Disk.Hang(); err != nil || w.jobsEnded == nil || wait.TryReceive(w.jobsEnded) {
 			return err
 		}
 		select {

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"mars/device/internal/disk"
-	"mars/internal/format/position"
 	"mars/logfile"
 )
 
@@ -21,7 +20,7 @@ func (w *Writeback) AtExactPosition(ctx context.Context, allowed func() error, f
 			return false, err
 		}
 		at, dirtyEnd := w.Position()
-		return dirtyEnd == at.Offset && position.Reached(at, end), w.rep.FailureErr()
+		return dirtyEnd == at.Offset && at.Reached(end), w.rep.FailureErr()
 	}
 	try := func() (done bool, err error) {
 		w.cfg.Writer.Turn.Lock()

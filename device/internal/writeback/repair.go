@@ -27,7 +27,7 @@ func (w *Writeback) repairEdges(ctx context.Context, out disk.Cycle, r run, fail
 			edges = append(edges, w.cfg.Writer.Blocks(extent.Range{Off: border}))
 		}
 	}
-	if len(edges) == 0 || !disk.IsBadSector(w.cfg.Disk, failure) {
+	if len(edges) == 0 || !w.cfg.Disk.IsBadSector(failure) {
 		return failure
 	}
 	w.rep.NoteFault(failure)
@@ -57,7 +57,7 @@ func (w *Writeback) wholeBlock(ctx context.Context, block extent.Range) (p []byt
 		return nil, nil, context.Cause(ctx)
 	}
 	p = make([]byte, block.Len)
-	bad, cause := disk.ReadSectors(w.cfg.Disk, p, block.Off)
+	bad, cause := w.cfg.Disk.ReadSectors(p, block.Off)
 	if len(bad) == 0 {
 		return nil, nil, errIntactBlock
 	}
@@ -86,8 +86,8 @@ func (w *Writeback) wholeBlock(ctx context.Context, block extent.Range) (p []byt
 
 // staysBad reports whether a second read of a block fails at the same sectors, on a disk that still works.
 func (w *Writeback) staysBad(block extent.Range, bad extent.Ranges) bool {
-	again, cause := disk.ReadSectors(w.cfg.Disk, make([]byte, block.Len), block.Off)
-	return slices.Equal(again, bad) && disk.IsBadSector(w.cfg.Disk, cause)
+	again, cause := w.cfg.Disk.ReadSectors(make([]byte, block.Len), block.Off)
+	return slices.Equal(again, bad) && w.cfg.Disk.IsBadSector(cause)
 }
 
 // load reads an extent from its log. It adds the extent to lost if no member has an intact copy of its record.

@@ -8,7 +8,6 @@ import (
 
 	"mars/device/internal/disk"
 	"mars/internal/storage/extent"
-	"mars/internal/storage/logtail"
 	"mars/logfile"
 )
 
@@ -58,7 +57,7 @@ func (w *Writeback) writeExtents(out disk.Cycle, l *extent.Memtable) error {
 		if err := w.writePart(out, &source{log: l.Log.Name, extents: part.Extents, view: w.viewOf(l.Log.Name, part)}, pace); err != nil {
 			return err
 		}
-		logtail.Of(w.cfg.Logs.Chain).Release(logfile.Position{Log: l.Log.Name, Offset: part.End})
+		w.cfg.Logs.Chain.Tail().Release(logfile.Position{Log: l.Log.Name, Offset: part.End})
 	}
 	return nil
 }

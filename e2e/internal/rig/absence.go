@@ -8,7 +8,7 @@ import (
 
 	"mars/cluster/fullsync"
 	"mars/internal/format/granule"
-	"mars/symlinktree"
+	"mars/internal/format/schema/value"
 )
 
 // Sizes of an Absence, in bytes.
@@ -103,7 +103,7 @@ func (x *Absence) rareBlock() int { return AbsenceHot + x.rounds*384<<10 }
 func (x *Absence) wantCompared(most int64) {
 	x.C.T.Helper()
 	same, different, _ := strings.Cut(x.C.Res("verifystatus-"+x.C.Name), ",")
-	compared := (symlinktree.LeadingInt(same) + symlinktree.LeadingInt(different)) * fullsync.VerifyUnit
+	compared := (value.LeadingInt(same) + value.LeadingInt(different)) * fullsync.VerifyUnit
 	if compared == 0 || compared > most {
 		x.C.T.Errorf("the sync has compared %d bytes, want some and at most %d", compared, most)
 	}

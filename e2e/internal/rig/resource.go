@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 
+	"mars/internal/format/schema"
+	"mars/internal/format/schema/value"
 	"mars/symlinktree"
 )
 
@@ -94,7 +96,7 @@ func Replicates(a, b *Node, res string) {
 	b.T.Helper()
 	r := symlinktree.Resource(res)
 	pos := func(n *Node) symlinktree.Replay {
-		p, err := symlinktree.ParseReplay(n.Link(r.ReplayPath(n.Name)))
+		p, err := value.ParseReplay(n.Link(schema.Replay.Of(r, n.Name).Path))
 		if err != nil {
 			n.T.Fatalf("position of %s on %s: %v", res, n.Name, err)
 		}

@@ -19,9 +19,9 @@ import (
 	"mars/e2e/internal/rig"
 	"mars/e2e/internal/scenario"
 	"mars/internal/format/logrecord"
+	"mars/internal/format/schema/value"
 	"mars/internal/testkit/realnode"
 	"mars/internal/testkit/testutil"
-	"mars/symlinktree"
 )
 
 // sampleEvery is the interval of the samples.
@@ -125,7 +125,7 @@ func (s *Sampler) read(out io.Reader) {
 		after := s.observe()
 		// Ignore an output that is older than the observation before it, which happens when this process was not
 		// scheduled.
-		taken, err := symlinktree.ParseStamp(values["real-time"])
+		taken, err := value.ParseStamp(values["real-time"])
 		if err != nil {
 			s.T.Errorf("real-time: %v", err)
 		}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"mars/e2e/internal/rig"
+	"mars/internal/format/schema/value"
 	"mars/symlinktree"
 )
 
@@ -111,8 +112,8 @@ func (w *World) Unsynced(n *rig.Node) (changed int64) {
 
 // BehindSync reports, from the links of n alone, whether its disk has not reached the sync end.
 func BehindSync(n *rig.Node) bool {
-	end, err := symlinktree.ParseReplay(n.Res("syncpos-" + n.Name))
-	at, err2 := symlinktree.ParseReplay(n.Res("replay-" + n.Name))
+	end, err := value.ParseReplay(n.Res("syncpos-" + n.Name))
+	at, err2 := value.ParseReplay(n.Res("replay-" + n.Name))
 	if err != nil || err2 != nil {
 		return Syncing(n)
 	}

@@ -3,7 +3,7 @@
 package handover
 
 const (
-	Kernel   = ""         // a connection of the kernel's NBD driver; the only kind of the first releases
+	Kernel   = ""         // a connection of the kernel's NBD driver
 	Listener = "listener" // the listening socket of an export; State is its path
 	Client   = "client"   // a connection to that socket; State lists what was negotiated
 	Fuse     = "fuse"     // a device of nbdfuse; it has no socket, and State describes it

@@ -110,6 +110,14 @@ type Position struct {
 
 func (p Position) String() string { return p.Log.String() + "," + strconv.FormatInt(p.Offset, 10) }
 
+// Reached reports whether p is goal or a later position. Another log of the same number never reaches it.
+func (p Position) Reached(goal Position) bool {
+	return p.Log.Seq > goal.Log.Seq || (p.Log == goal.Log && p.Offset >= goal.Offset)
+}
+
+// Passed reports whether p is later than goal.
+func (p Position) Passed(goal Position) bool { return p != goal && p.Reached(goal) }
+
 // ParsePosition reads what String has written.
 func ParsePosition(s string) (p Position, err error) {
 	name, offset, ok := strings.Cut(s, ",")

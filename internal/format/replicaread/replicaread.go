@@ -131,12 +131,3 @@ type File struct {
 	FS   vfs.FS
 	Path string
 }
-
-// Config carries a Source through a public configuration. The zero value has none.
-type Config struct{ source Source }
-
-// For returns the Config of a Source.
-func For(s Source) Config { return Config{s} }
-
-// SourceOf is the inverse of For.
-func SourceOf(c Config) Source { return c.source }

@@ -17,7 +17,7 @@ import (
 )
 
 // exempt matches the files that may name links themselves.
-var exempt = regexp.MustCompile(`_test\.go$|/released\.go$|^(` + strings.Join([]string{
+var exempt = regexp.MustCompile(`_test\.go$|^(` + strings.Join([]string{
 	"internal/format/schema", "symlinktree", // the schema and the store
 	"cluster/internal/cli/macro", "cmd/internal/manpages", // the compatible views, and the manual
 	"cluster/internal/model/desired/desiredfile", // its key defaults is no path
@@ -31,15 +31,12 @@ var directoryLiteral = regexp.MustCompile(`^/?((resource|actual|todo|defaults|lo
 
 // guard finds code that avoids the schema.
 type guard struct {
-	functions []string // of symlinktree, for released programs
-	methods   []string // of Resource and of status.Context, likewise
-	names     []string // of links; only those with a dash, which no other text equals
+	names []string // of links; only those with a dash, which no other text equals
 }
 
 func newGuard(t *testing.T) guard {
 	t.Helper()
-	g := guard{functions: declared(t, "../../../symlinktree/released.go"), methods: append(declared(t, "value/released.go"), "Actual", "Todo", "Global")}
-	g.methods = slices.DeleteFunc(g.methods, func(name string) bool { return name == "Path" })
+	var g guard
 	for _, r := range schema.Rows() {
 		if name := r.Name(); strings.HasPrefix(name, "is-") || strings.HasPrefix(name, "if-") || name == "open-count" || name == "has-emergency" {
 			g.names = append(g.names, name)
@@ -48,25 +45,7 @@ func newGuard(t *testing.T) guard {
 	return g
 }
 
-// declared returns the names of the functions and constants of a file.
-func declared(t *testing.T, file string) (names []string) {
-	t.Helper()
-	f, err := parser.ParseFile(token.NewFileSet(), file, nil, parser.SkipObjectResolution)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for n := range ast.Preorder(f) {
-		switch n := n.(type) {
-		case *ast.FuncDecl:
-			names = append(names, n.Name.Name)
-		case *ast.ValueSpec:
-			names = append(names, n.Names[0].Name)
-		}
-	}
-	return names
-}
-
-// findings returns the places in a file at which code builds the path of a link or parses a value by itself.
+// findings returns the places in a file at which code builds the path of a link by itself.
 func (g guard) findings(t *testing.T, file string, source any) (list []string) {
 	t.Helper()
 	fset := token.NewFileSet()
@@ -75,23 +54,12 @@ func (g guard) findings(t *testing.T, file string, source any) (list []string) {
 		t.Fatal(err)
 	}
 	for n := range ast.Preorder(f) {
-		found := ""
-		switch n := n.(type) {
-		case *ast.SelectorExpr:
-			if x, ok := n.X.(*ast.Ident); ok && x.Name == "symlinktree" && slices.Contains(g.functions, n.Sel.Name) {
-				found = n.Sel.Name
-			}
-		case *ast.CallExpr:
-			if method, ok := n.Fun.(*ast.SelectorExpr); ok && slices.Contains(g.methods, method.Sel.Name) {
-				found = method.Sel.Name
-			}
-		case *ast.BasicLit:
-			if text, _ := strconv.Unquote(n.Value); directoryLiteral.MatchString(text) || slices.Contains(g.names, text) {
-				found = n.Value
-			}
+		literal, ok := n.(*ast.BasicLit)
+		if !ok {
+			continue
 		}
-		if found != "" {
-			list = append(list, fmt.Sprintf("%v: %s", fset.Position(n.Pos()), found))
+		if text, _ := strconv.Unquote(literal.Value); directoryLiteral.MatchString(text) || slices.Contains(g.names, text) {
+			list = append(list, fmt.Sprintf("%v: %s", fset.Position(n.Pos()), literal.Value))
 		}
 	}
 	return list
@@ -118,7 +86,7 @@ func TestProductUsesSchema(t *testing.T) {
 // Negative control: the guard finds each way around the schema.
 func TestGuardFinds(t *testing.T) {
 	g := newGuard(t)
-	for _, code := range []string{`r.PrimaryPath()`, `c.Todo(h, name)`, `symlinktree.Switch(v)`, `symlinktree.GiveUp`, `"actual-" + h`, `"ips/ip-a"`,
+	for _, code := range []string{`"actual-" + h`, `"ips/ip-a"`,
 		`fmt.Sprintf("resource-%s/size", r)`, `dir + "/msg-"`, `name == "is-primary"`} {
 		if got := g.findings(t, "x.go", "package x; var _ = "+code); len(got) != 1 {
 			t.Errorf("%s: %q, want one finding", code, got)

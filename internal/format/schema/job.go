@@ -4,8 +4,6 @@ import "strings"
 
 // Jobs: work that a command leaves to the marsd of its node. The links are not replicated, so no peer can request one.
 var (
-	RunsJobs = ofHost("local-H/runs-jobs", text, marsd, 0,
-		"marsd reads `job-R.TOKEN` while this link equals `buildtag`")
 	JobAsk = ofHostKeys("local-H/job-R.TOKEN", jobRequest, by("mark, bisect, rewind, clone, verify, backup, archive"), Request,
 		"run a job for R while the link is touched every 10 seconds. marsd refuses unknown kinds and arguments")
 	JobReply = ofHostKeys("local-H/jobstate-R.TOKEN", jobAnswer, marsd, 0,

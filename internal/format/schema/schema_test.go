@@ -106,38 +106,17 @@ func TestKernelListings(t *testing.T) {
 	}
 }
 
-// The paths are part of the format. The functions of released versions are a second record of them.
-func TestReleasedPaths(t *testing.T) {
+// The arguments of a row fill its pattern in their order.
+func TestPaths(t *testing.T) {
 	const r, h = symlinktree.Resource("r"), "a"
 	for got, want := range map[string]string{
-		schema.Size.Of(r).Path:                  r.SizePath(),
-		schema.Primary.Of(r).Path:               r.PrimaryPath(),
-		schema.MaxNr.Of(r).Path:                 r.MaxNrPath(),
-		schema.SyncMode.Of(r).Path:              r.SyncModePath(),
-		schema.BlockSize.Of(r).Path:             r.BlockSizePath(),
-		schema.Deleted.Of(r).Path:               r.DeletedPath(),
-		schema.StartUnit.Of(r).Path:             r.SystemdStartPath(),
-		schema.StopUnit.Of(r).Path:              r.SystemdStopPath(),
-		schema.SystemdWant.Of(r).Path:           r.SystemdWantPath(),
-		schema.LastPrimary.Of(r).Path:           r.LastPrimaryPath(),
-		schema.Version.Of(r, 7, h).Path:         r.VersionPath(7, h),
-		schema.Log.Of(r, 7, h).Path:             r.LogPath(7, h),
-		schema.UnitStatus.Of(r, "stop", h).Path: r.SystemdStatusPath("stop", h),
+		schema.Address.Of(h).Path:               "ips/ip-a",
+		schema.Size.Of(r).Path:                  "resource-r/size",
+		schema.Disk.Of(r, h).Path:               "resource-r/data-a",
+		schema.Version.Of(r, 7, h).Path:         "resource-r/version-000000007-a",
+		schema.UnitStatus.Of(r, "stop", h).Path: "resource-r/userspace/systemd-status-stop-a",
+		schema.MemberDefault.Of(r, h, "k").Path: "resource-r/defaults-a/k",
 		schema.ResourceDir.Of(r).Path:           r.Dir(),
-		schema.Disk.Of(r, h).Path:               r.DataPath(h),
-		schema.Device.Of(r, h).Path:             r.DevicePath(h),
-		schema.DiskSize.Of(r, h).Path:           r.ActSizePath(h),
-		schema.SyncStatus.Of(r, h).Path:         r.SyncStatusPath(h),
-		schema.SyncPos.Of(r, h).Path:            r.SyncPosPath(h),
-		schema.Replay.Of(r, h).Path:             r.ReplayPath(h),
-		schema.SkipCheck.Of(r, h).Path:          r.SkipCheckPath(h),
-		schema.Resync.Of(r, h).Path:             r.ResyncPath(h),
-		schema.SyncSource.Of(r, h).Path:         r.SyncSourcePath(h),
-		schema.Faked.Of(r, h).Path:              r.FakedPath(h),
-		schema.PreferredSources.Of(r, h).Path:   r.ConnectPath(h),
-		schema.StatusDir.Of(r, h).Path:          r.ActualDir(h),
-		schema.TodoDir.Of(r, h).Path:            r.TodoDir(h),
-		schema.Address.Of(h).Path:               symlinktree.IPPath(h),
 	} {
 		if got != want {
 			t.Errorf("the schema has %s, released versions have %s", got, want)

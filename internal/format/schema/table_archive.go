@@ -6,14 +6,12 @@ import "mars/internal/format/schema/value"
 var (
 	Archived = ofMember("resource-R/actual-H/archive", archiveState, marsd, Ours,
 		"the backup target of the continuous archive that H writes, which recovery points the archive has, and why it is behind")
-	BackedUp  = ofMember("resource-R/actual-H/backup", archiveState, marsd, Ours, "the backup target and the recovery point of the last backup on H")
-	Archiving = ofHost("actual-H/archives", text, marsd, Ours, "H can write archives while this link equals `buildtag`")
-	Archives  = ofMember("resource-R/local-H/archives", file, marsd, 0,
+	BackedUp = ofMember("resource-R/actual-H/backup", archiveState, marsd, Ours, "the backup target and the recovery point of the last backup on H")
+	Archives = ofMember("resource-R/local-H/archives", file, marsd, 0,
 		"the backup targets of H, and how far each is written ([ARCHIVE-FORMAT](ARCHIVE-FORMAT.md))")
 	ArchivesCompared = ofMember("resource-R/actual-H/archives-compared", jsonType[ArchiveComparison]("JSON object"), marsd, Ours,
 		"whether the archive and the last backup of H equal its disk, after the scrub with this token")
-	FeedSupport = ofHost("local-H/can-feed", text, marsd, 0, "the `buildtag` of the last marsd that could take the data of a restore here")
-	Feed        = ofMember("resource-R/actual-H/feed", jsonType[FeedState]("JSON object"), marsd, Ours,
+	Feed = ofMember("resource-R/actual-H/feed", jsonType[FeedState]("JSON object"), marsd, Ours,
 		"`restore --as` runs on H with this token of `incomplete`, and sends the data to this socket")
 )
 

@@ -12,7 +12,6 @@ var (
 		"the nodes that agree on the role records")
 	Voter     = ofHost("actual-H/voter", text, marsd, Ours, "the state of H in the group of voters, as a JSON object")
 	VoterFile = ofHostKey("local-H/voter-KEY", file, marsd, 0, "the Raft state of the voter H, with the role records")
-	FailsOver = ofHost("actual-H/fails-over", text, marsd, Ours, "H can vote, and obeys role records, while this link equals `buildtag`")
 
 	AutoFailover = ofResource("resource-R/defaults/auto-failover", jsonType[FailoverSettings]("JSON object"), marsdAnd("set-auto-failover"), Ours,
 		"a standby is promoted when the primary fails. marsd sets `pause` after three failovers in an hour")

@@ -68,8 +68,6 @@ var (
 			"only when all nodes have this one")
 	Secrets = ofHost("actual-H/secrets", list, marsd, Ours,
 		"fingerprints of the cluster secrets that H uses, the presented one first; two during `marsadm rotate-secret`")
-	LogsLayouts = ofHost("actual-H/logs-layouts", text, marsd, Ours,
-		"H writes and obeys [layout records](LOG-FORMAT.md) while this link equals `buildtag`; older releases do not write it")
 	Buildtag = ofHost("actual-H/buildtag", text, marsd, 0,
 		"the software of H: `marsd-userspace[v0.3.0]`, with no digit directly before `(` or at the end. Older releases all write "+
 			"`marsd-userspace-v0.1.x`")

@@ -8,8 +8,6 @@ import (
 
 // The pre-resync snapshot: the content of a consistent replica from before its invalidation.
 var (
-	KeepsState = ofHost("actual-H/keeps-state", text, marsd, Ours,
-		"H obeys `todo-H/kept-state` while this link equals `buildtag`")
 	KeptStateOrder = ofMember("resource-R/todo-H/kept-state", text, marsdAnd("invalidate, failover --force"), Ours,
 		"`keep`: H takes a pre-resync snapshot of its closed disk. `restore`: H cancels its resync, and restores that snapshot. "+
 			"marsd deletes the link when it has published the result")

@@ -36,7 +36,6 @@ var (
 var (
 	AskRequest  = ofHost("local-H/ask", text, marsadm, Request, "as `trigger`, but wake no resource")
 	WakeRequest = ofHostResource("local-H/wake-R", text, marsadm, Request, "check the links and files of R now")
-	WakeSupport = ofHost("local-H/can-wake", text, marsd, 0, "the `buildtag` of the last marsd that knew `ask` and `wake-R`")
 )
 
 // What a node keeps for itself.

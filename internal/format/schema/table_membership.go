@@ -11,7 +11,7 @@ var (
 		"the membership to which the open disk, the snapshots and the files in this directory belong. "+
 			"The next one begins when marsd has released it")
 	HoldsMembers = ofHost("actual-H/holds-members", text, marsd, Ours,
-		"H maintains `local-H/held` while this link equals `buildtag`")
+		"while this link equals `buildtag`, H has maintained `local-H/held`. Versions with `capability` always do")
 	FormerDevices = ofHost("actual-H/former-devices", list, marsd, Ours,
 		"resources of which H is no longer a member, while a client still has the device open")
 	Deleted = ofResource("resource-R/defaults/deleted", count, by("delete-resource"), Ours|MergedFirst,

@@ -16,7 +16,6 @@ var (
 		"the node KEY saves the writes that the primary lacks, and invalidates its replica. It counts while the command renews it")
 	RejoinRefused = ofMember("resource-R/actual-H/rejoin-refused", jsonType[RefusedRejoin]("JSON object"), marsd, Ours,
 		"why H has not carried out `rejoin-KEY`")
-	Rejoins  = ofHost("actual-H/rejoins", text, marsd, Ours, "H obeys `rejoin-KEY` and `drained` while this link equals `buildtag`")
 	LostTime = ofMember("resource-R/actual-H/lost-time", jsonType[MeasuredLoss]("JSON object"), marsd, Ours,
 		"the data at risk: the period in which an unreachable primary wrote the log that H lacks")
 )

@@ -38,10 +38,6 @@ var (
 
 // Snapshots and failover tests. Requests are not replicated, so no peer can take or delete a snapshot.
 var (
-	SnapshotSupport = ofHost("local-H/can-snapshot", text, marsd, 0,
-		"the `buildtag` of the last marsd that could take snapshots here")
-	CopiesSnapshots = ofHost("actual-H/copies-snapshots", text, marsd, Ours,
-		"H accepts a snapshot as a point in time, and obeys `incomplete`, while this link equals `buildtag`")
 	SnapshotAsk = ofHostKeys("local-H/snapshot-R.TOKEN",
 		snapshotRequest, by("snapshot, snapshot-delete, rehearse, bisect, clone"), Request,
 		"take or delete a snapshot of R; in 0.3 and 0.4 also a job. It counts while it is touched every 10 seconds; "+

@@ -17,13 +17,8 @@ var (
 		"the primary hands over under open devices. It counts while it is newer than the link `primary`")
 	Follow = ofResource("resource-R/defaults/follow", onOff, by("set-follow"), Ours,
 		"the primary hands over to the attached node that writes, if that node has a replica")
-	ReadOnlyDevices = single("defaults/read-only-devices", onOff, by("setup, set-read-only-devices"), Ours,
-		"`open-device --read-only` requests read-only block devices")
 	Serving = ofMember("resource-R/actual-H/serving", jsonType[ServingState]("JSON object"), marsd, Ours,
 		"which remote attachment may write to the primary H, and the state of its live handover")
-	Forwards  = ofHost("actual-H/forwards", text, marsd, Ours, "H can forward requests, and serve those of others, while this link equals `buildtag`")
-	Forwards2 = ofHost("actual-H/forwards-2", text, marsd, Ours,
-		"H knows read-only attachments and owners, and tests its connection to the next primary, while this link equals `buildtag`")
 )
 
 // Attachment is the request to have the device on a node.
@@ -37,8 +32,8 @@ type Attachment struct {
 	FromPrimary bool   `json:"from_primary,omitempty"` // the source uses the device of the primary, and has no attachment
 	ReadOnly    bool   `json:"read_only,omitempty"`
 
-	// LooksReadOnly makes the block devices of a ReadOnly attachment read-only. It is the setting ReadOnlyDevices at
-	// the time of the request, so that a later marsd knows which kind of device it takes over.
+	// LooksReadOnly makes the block devices of a ReadOnly attachment read-only. An attachment of the versions up to
+	// 0.7 can lack it. Then its devices look writable until it is closed.
 	LooksReadOnly bool `json:"looks_read_only,omitempty"`
 }
 

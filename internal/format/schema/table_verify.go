@@ -16,8 +16,6 @@ var (
 		"the recovery points of H before this position can have wrong content, because a scrub has found its copy different")
 	VerifyScanning = ofMember("resource-R/actual-H/verify-scan", verifyScan, marsd, Ours,
 		"how much of its disk H has read at the barrier with the token MARK, and the digest of all of it")
-	Verifies = ofHost("actual-H/verifies", text, marsd, Ours,
-		"H can take part in a scrub while this link equals `buildtag`; older releases do not write it")
 	VerifyOnly = ofMember("resource-R/actual-H/verify-only", jsonType[LogLengths]("JSON object"), marsd, Ours,
 		"logs of H that begin with so many bytes of scrub barriers. These count as no writes in a split brain")
 	RepairKept = ofMember("resource-R/actual-H/repair-kept", text, marsdAnd("cron"), Ours,

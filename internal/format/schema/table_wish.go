@@ -9,8 +9,6 @@ var (
 		"the desired retention, which one member has to apply")
 	WantedArchive = ofResource("resource-R/defaults/archive", jsonType[ArchiveWish]("JSON object"), by("set-archive-wish"), Ours,
 		"one member has to write this archive, in its backup target of that name")
-	MeetsWishes = ofHost("actual-H/meets-wishes", text, marsd, Ours,
-		"H applies these two settings, and answers `archive-wait`, while this link equals `buildtag`")
 	Target = ofHostKey("actual-H/target-NAME", jsonType[TargetState]("JSON object"), marsdAnd("set-target"), Ours,
 		"H has the file of the backup target NAME. Only that file decides where H writes")
 	Wishes = ofMember("resource-R/actual-H/wishes", jsonType[WishState]("JSON object"), marsd, Ours,

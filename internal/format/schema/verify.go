@@ -68,8 +68,7 @@ type VerifyRun struct {
 	At    logrecord.Position
 	Only  Spans // what the members read; empty: everything
 
-	Key     VerifyToken // of the digests that members store as scrub checksums; 0: the primary has a version before 0.6
-	KeyOnly bool        // all members know Key, so they compute no second digest
+	Key VerifyToken // of the digests that members store as scrub checksums; 0: a version before 0.6 has begun the run
 }
 
 func (r VerifyRun) String() string {
@@ -81,7 +80,7 @@ func (r VerifyRun) String() string {
 	if r.Key == 0 {
 		return text
 	}
-	return joinFields(text, r.Key, r.KeyOnly)
+	return joinFields(text, r.Key, hashesOnce)
 }
 
 func parseVerifyRun(v string) (VerifyRun, error) {
@@ -91,7 +90,6 @@ func parseVerifyRun(v string) (VerifyRun, error) {
 	optional := f // its errors do not count
 	if key := optional.token(); key != 0 && optional.err == nil {
 		r.Key = key
-		r.KeyOnly = optional.word() == "true"
 	}
 	return whole(r, &f)
 }
@@ -101,7 +99,7 @@ type VerifyReason string
 
 // The reasons. They are stored in links and shown in JSON: never change one.
 const (
-	ReasonOldRelease   VerifyReason = "old-release"
+	ReasonOldRelease   VerifyReason = "old-release" // only in results of the versions up to 0.7
 	ReasonUnreachable  VerifyReason = "unreachable"
 	ReasonDetached     VerifyReason = "detached"
 	ReasonInconsistent VerifyReason = "inconsistent"

@@ -30,7 +30,7 @@ func TestVerifyValues(t *testing.T) {
 	survives(t, schema.Verify.Of("r"), order)
 	survives(t, schema.Verify.Of("r"), schema.VerifyOrder{Token: 1, Mode: schema.VerifyStop})
 	survives(t, schema.VerifyRunning.Of("r"), schema.VerifyRun{Order: order, Phase: schema.PhaseDone})
-	survives(t, schema.VerifyRunning.Of("r"), schema.VerifyRun{Order: order, Phase: schema.PhaseDone, Key: most, KeyOnly: true})
+	survives(t, schema.VerifyRunning.Of("r"), schema.VerifyRun{Order: order, Phase: schema.PhaseDone, Key: most})
 	survives(t, schema.ContentChanged.Of("r", "a"), schema.Defect{Kind: schema.DefectChanged, Found: 1, Bytes: 2, Count: 3, Spans: schema.Spans{{Off: 4, Len: 2}}})
 	survives(t, schema.VerifyRunning.Of("r"), schema.VerifyRun{Order: order, Phase: schema.PhaseRecheck, Began: most, Mark: most, Tries: 3,
 		At: logrecord.Position{Log: logrecord.Name{Seq: 999999999, Host: host}, Offset: most}, Only: spans})

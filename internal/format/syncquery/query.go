@@ -37,16 +37,8 @@ type Query struct {
 	Key    []byte        `json:"key,omitempty"`   // of the digests
 }
 
-// Valid is a Query that Check has accepted. It has no members, so that public packages can pass it on.
-type Valid struct{ q Query }
-
-// Of returns the query.
-func Of(v Valid) Query { return v.q }
-
 // Check returns an error if a query is malformed, or its answer would be too long.
-func Check(q Query) (Valid, error) { return Valid{q}, q.validate() }
-
-func (q Query) validate() error {
+func (q Query) Check() error {
 	var end int64
 	for _, r := range q.Ranges {
 		if r.Off < end || r.Len < 1 || r.Off > maxOffset || r.Len > maxOffset {

@@ -24,7 +24,7 @@ func TestCheckRefuses(t *testing.T) {
 		"large piece":      {Kind: Digests, Ranges: one, Piece: MaxAnswer + 1},
 		"too many digests": {Kind: Digests, Ranges: extent.Ranges{{Len: 1 << 60}}, Piece: 1},
 	} {
-		if _, err := Check(q); err == nil {
+		if err := q.Check(); err == nil {
 			t.Errorf("%s: accepted", name)
 		}
 	}

@@ -22,7 +22,7 @@ type RangeSource interface {
 	Read(ctx context.Context, off int64, p []byte) (logrecord.Position, error)
 }
 
-// zeroSource is device.ZeroSource.
+// zeroSource is a RangeSource that can tell where its device has only zeroes.
 type zeroSource interface {
 	Zeros(ctx context.Context, off, length int64) (int64, logrecord.Position, error)
 }

@@ -44,20 +44,9 @@ type Config struct {
 	FS   vfs.FS
 	Path string
 
-	// SetIncomplete durably keeps older releases from the disk, or admits them again. It is idempotent, and may block.
-	SetIncomplete func(bool) error
 	// Changed is called after the State has changed. It must not block.
 	Changed func()
 }
-
-// Setup carries a Config through a public package.
-type Setup struct{ cfg Config }
-
-// For returns the Setup of a Config.
-func For(cfg Config) Setup { return Setup{cfg} }
-
-// ConfigOf is the inverse of For.
-func ConfigOf(s Setup) Config { return s.cfg }
 
 // Record keeps the State of one disk. It is safe for concurrent use. A nil Record has no ranges, and takes none.
 type Record struct {
@@ -83,11 +72,6 @@ func Open(cfg Config, read ReadFunc) (*Record, error) {
 	r := &Record{cfg: cfg}
 	r.stored.Store(&doc)
 	r.present.Store(&doc.State)
-	if len(doc.Missing) == 0 {
-		r.admitOlderReleases()
-	} else if err := cfg.SetIncomplete(true); err != nil {
-		return nil, err
-	}
 	for _, off := range slices.Sorted(maps.Keys(doc.Sums)) {
 		sum, readable := sumOfSector(read, off)
 		if readable && sum != doc.Sums[off] {
@@ -102,9 +86,6 @@ func sumOfSector(read ReadFunc, off int64) (sum uint32, readable bool) {
 	err := read(content, off)
 	return crc32.Checksum(content, castagnoli), err == nil
 }
-
-// admitOlderReleases ignores a failure, which harms no data. The next Open tries it again.
-func (r *Record) admitOlderReleases() { _ = r.cfg.SetIncomplete(false) }
 
 // State returns the present ranges. It does not block.
 func (r *Record) State() State {
@@ -147,9 +128,6 @@ func (r *Record) AddMissing(ranges extent.Ranges, read ReadFunc) error {
 	maps.Copy(doc.Sums, sums)
 	if doc.Missing.Bytes() > MaxBytes {
 		return ErrTooMuch
-	}
-	if err := r.cfg.SetIncomplete(true); err != nil {
-		return err
 	}
 	if err := r.store(doc); err != nil {
 		return err
@@ -249,9 +227,6 @@ func (r *Record) Flush(flushDisk func() error) error {
 	err := r.store(doc)
 	if filled == nil {
 		return nil // an outdated unreadable range stops no read
-	}
-	if err == nil && len(doc.Missing) == 0 {
-		r.admitOlderReleases()
 	}
 	return err
 }

@@ -29,10 +29,9 @@ func sectors(first, count int64) extent.Ranges {
 // member has a Record in which the sectors 2 to 5 are missing.
 type member struct {
 	*Record
-	t          *testing.T
-	fs         *crashfs.FS
-	disk       []byte
-	incomplete bool
+	t    *testing.T
+	fs   *crashfs.FS
+	disk []byte
 }
 
 func newMember(t *testing.T) *member {
@@ -48,10 +47,7 @@ func (m *member) read(p []byte, off int64) error {
 }
 
 func (m *member) config(fs *crashfs.FS) Config {
-	return Config{FS: fs, Path: testPath, Changed: func() {}, SetIncomplete: func(on bool) error {
-		m.incomplete = on
-		return nil
-	}}
+	return Config{FS: fs, Path: testPath, Changed: func() {}}
 }
 
 func (m *member) open(fs *crashfs.FS) *Record {
@@ -72,8 +68,8 @@ func (m *member) wantAfterPowerCut(want extent.Ranges) {
 
 func TestLossEndsWithDurableWrite(t *testing.T) {
 	m := newMember(t)
-	if err := m.Check(sectors(0, 3)[0]); !errors.Is(err, syscall.EIO) || !m.incomplete {
-		t.Fatalf("a read gives %v; older releases are kept out: %v", err, m.incomplete)
+	if err := m.Check(sectors(0, 3)[0]); !errors.Is(err, syscall.EIO) {
+		t.Fatalf("a read gives %v", err)
 	}
 	m.Written(sectors(0, 3)[0])
 	must(t, m.Check(sectors(0, 3)[0]))
@@ -85,9 +81,6 @@ func TestLossEndsWithDurableWrite(t *testing.T) {
 	}))
 	m.wantAfterPowerCut(sectors(3, 3))
 	m.flush()
-	if m.incomplete {
-		t.Error("older releases are kept from a whole disk")
-	}
 	m.wantAfterPowerCut(nil)
 }
 

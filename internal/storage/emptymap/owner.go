@@ -16,12 +16,3 @@ type Owner struct {
 	// disk was closed then. It does not block, and may be nil.
 	Accepted func() string
 }
-
-// Config carries an Owner through a public package, without making its fields public.
-type Config struct{ owner Owner }
-
-// For returns the Config of an Owner.
-func For(o Owner) Config { return Config{o} }
-
-// OwnerOf is the inverse of For.
-func OwnerOf(c Config) Owner { return c.owner }

@@ -69,15 +69,6 @@ type Store struct {
 // New returns a Store that knows nothing before Attach.
 func New(cfg Config) *Store { return &Store{cfg: cfg} }
 
-// Handle carries a Store through a public package, without making its methods public.
-type Handle struct{ store *Store }
-
-// For returns the Handle of a Store.
-func For(l *Store) Handle { return Handle{l} }
-
-// StoreOf is the inverse of For. It returns nil for the zero Handle.
-func StoreOf(h Handle) *Store { return h.store }
-
 var (
 	errReplaced = errors.New("the disk or its content was replaced")
 	errRelease  = errors.New("another release has run")

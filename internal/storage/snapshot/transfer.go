@@ -36,7 +36,7 @@ type offer struct {
 	Problem string            `json:"problem"` // why not
 	Lengths map[string]int64  `json:"lengths"` // of the block files, by name
 	Scratch map[string]string `json:"scratch"` // see scratchDigests
-	Regions bool              `json:"regions"` // it answers askRegions, and askDigests for several ranges
+	Regions bool              `json:"regions"` // schema.TransferRegions
 }
 
 // request is one question of a receiver. docs/internals/WIRE-PROTOCOL.md describes the answers.
@@ -45,7 +45,7 @@ type request struct {
 	Token  string      `json:"token,omitempty"`
 	ID     uint64      `json:"id,omitempty"`
 	Ranges []byteRange `json:"ranges,omitempty"`
-	Format int         `json:"format,omitempty"` // the latest one of deltas that the receiver knows; 0: tableFormat
+	Format int         `json:"format,omitempty"` // schema.TransferFormat
 }
 
 // The other kinds of requests.

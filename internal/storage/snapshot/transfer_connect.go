@@ -72,16 +72,9 @@ func (c *connector) compareAll(ctx context.Context, q *window.Queue) error {
 	return nil
 }
 
-// nextRegions returns the next regions in which either side may have data. A sender of version 0.4 may have data in
-// each region.
+// nextRegions returns the next regions in which either side may have data.
 func (c *connector) nextRegions(ctx context.Context, r byteRange) (regions []int64, err error) {
 	first := r[0] / regionSize
-	if !c.offer.Regions {
-		for region := first; region < min(first+maxRegions, c.to.regions()); region++ {
-			regions = append(regions, region)
-		}
-		return regions, nil
-	}
 	var text []byte
 	err = c.Pause.Retry(ctx, func() (err error) {
 		text, err = c.ask(ctx, request{Kind: askRegions, ID: c.theirs, Ranges: []byteRange{r}})

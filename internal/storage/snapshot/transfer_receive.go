@@ -9,6 +9,7 @@ import (
 	"slices"
 	"sync"
 
+	"mars/internal/format/schema"
 	"mars/internal/storage/timeline"
 	"mars/internal/sys/window"
 )
@@ -102,7 +103,7 @@ func (t *transfer) plan(ctx context.Context) (c catalog, err error) {
 }
 
 func (t *transfer) ask(ctx context.Context, r request) ([]byte, error) {
-	r.Token, r.Format = t.offer.Token, t.Store.format
+	r.Token, r.Format = t.offer.Token, schema.TransferFormat
 	text, _ := json.Marshal(r) // it has only numbers and strings
 	return t.Ask(ctx, string(text))
 }

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"mars/internal/format/schema"
 	"mars/internal/storage/timeline"
 )
 
@@ -21,7 +22,7 @@ func AnswerTransfer(ctx context.Context, s *Store, text string) ([]byte, error) 
 		return nil, err
 	}
 	if r.Kind == askOffer {
-		return s.offer(r.Format)
+		return s.offer()
 	}
 	if err := r.check(); err != nil {
 		return nil, err
@@ -58,14 +59,14 @@ func (s *Store) checkToken(token string) error {
 }
 
 // offer begins a transfer. A Store without a disk still lists its snapshots, so that a receiver can tell that it has all.
-func (s *Store) offer(format int) ([]byte, error) {
+func (s *Store) offer() ([]byte, error) {
 	scratch, err := s.scratchDigests()
 	if err := errors.Join(err, EndTransfer(s)); err != nil {
 		return nil, err
 	}
 	s.change.Lock()
 	defer s.change.Unlock()
-	o := offer{Now: s.window.expiryTime(), Scratch: scratch, Lengths: make(map[string]int64), Regions: true}
+	o := offer{Now: s.window.expiryTime(), Scratch: scratch, Lengths: make(map[string]int64), Regions: schema.TransferRegions}
 	if n := len(s.deltas); n > 0 {
 		// Writeback can be in the middle of a cycle. The older deltas have all blocks that it is writing.
 		info := Info{Spec: TransferSpec, At: s.position.published.start(), Time: s.cfg.Now(), Size: s.deltas[n-1].Size}
@@ -80,9 +81,6 @@ func (s *Store) offer(format int) ([]byte, error) {
 		o.Lengths[name] = f.length()
 	}
 	o.catalog = s.catalog()
-	if format < listFormat {
-		o.showTables()
-	}
 	return json.Marshal(o)
 }
 
@@ -126,14 +124,11 @@ func (s *Store) readBlockFile(r request) (answer []byte, err error) {
 		defer s.view.RUnlock()
 		return s.blockFiles()[fileName(r.ID, r.Kind)]
 	}
-	switch f := find(); {
-	case f == nil:
+	f := find()
+	if f == nil {
 		return nil, errChanged
-	case f.list != nil && r.Format < listFormat:
-		answer, err = readAsTable(f, r.Ranges)
-	default:
-		answer, err = f.readRanges(r.Ranges)
 	}
+	answer, err = f.readRanges(r.Ranges)
 	if find() == nil {
 		return nil, errChanged
 	}

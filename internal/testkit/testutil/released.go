@@ -3,35 +3,32 @@ package testutil
 import (
 	"maps"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 )
 
-// CheckReleased compares an interface, one item per line, with the lists of released versions in testdata/released. All
-// their items must still exist. If write is a file name, today's list is written there instead.
-func CheckReleased(t *testing.T, write string, today map[string]bool) {
+// releasedList has the interface of the last release, one item per line. An item that the changelog withdraws is deleted
+// there.
+const releasedList = "testdata/released.txt"
+
+// CheckReleased fails for each item of the last release that today's interface lacks. With record, it stores today's
+// list instead.
+func CheckReleased(t *testing.T, record bool, today map[string]bool) {
 	t.Helper()
-	if write != "" {
-		if err := os.WriteFile(write, []byte(strings.Join(slices.Sorted(maps.Keys(today)), "\n")+"\n"), 0o644); err != nil {
+	if record {
+		if err := os.WriteFile(releasedList, []byte(strings.Join(slices.Sorted(maps.Keys(today)), "\n")+"\n"), 0o644); err != nil {
 			t.Fatal(err)
 		}
 		return
 	}
-	files, err := filepath.Glob("testdata/released/*.txt")
-	if err != nil || len(files) == 0 {
-		t.Fatal("no list of a released version", err)
+	data, err := os.ReadFile(releasedList)
+	if err != nil {
+		t.Fatal(err)
 	}
-	for _, file := range files {
-		data, err := os.ReadFile(file)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for line := range strings.Lines(string(data)) {
-			if item := strings.TrimSpace(line); !today[item] {
-				t.Errorf("%s: scripts of that version use %q, which is missing or has another type", file, item)
-			}
+	for line := range strings.Lines(string(data)) {
+		if item := strings.TrimSpace(line); !today[item] {
+			t.Errorf("programs for the last release use %q, which is missing or has another type", item)
 		}
 	}
 }

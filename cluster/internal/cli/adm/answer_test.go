@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"mars/internal/format/schema"
 	"mars/internal/testkit/treetext"
-	"mars/symlinktree"
 )
 
 // hosta has just created a resource. Its marsd sends a heartbeat before it has noticed that, and then an answer.
@@ -22,7 +22,7 @@ func TestHeartbeatIsNoAnswer(t *testing.T) {
 	r.env.Clock = func() time.Time { // marsd answers when marsadm reads the clock, so a busy machine uses up no timeout
 		_, err := tree.Rescan("local-hostb")
 		must(t, err)
-		if trigger := symlinktree.LocalPath("hostb", "trigger"); hasLink(tree, trigger) {
+		if trigger := schema.LocalDir.Of("hostb").Path + "/trigger"; hasLink(tree, trigger) {
 			must(t, tree.Unlink(trigger))
 			asked++
 			if asked > 1 {

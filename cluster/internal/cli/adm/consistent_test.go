@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"mars/symlinktree"
+	"mars/internal/format/schema"
 )
 
 // marsadm consistent returns the exit code of its command, unless the disk has changed meanwhile.
@@ -13,8 +13,8 @@ func TestConsistentExitCode(t *testing.T) {
 	r := newRig(t, "hostb")
 	r.use("pair")
 	r.startDaemon("")
-	answer := r.root + "/" + symlinktree.LocalPath("hostb", symlinktree.HoldAnswer+"r0")
-	request := symlinktree.LocalPath("hostb", symlinktree.HoldRequest+"r0")
+	answer := r.root + "/" + schema.LocalDir.Of("hostb").Path + "/held-" + "r0"
+	request := schema.LocalDir.Of("hostb").Path + "/hold-" + "r0"
 	r.script("lose", `ln -sfn "ended,$(readlink `+answer+` | cut -d, -f2),no luck" `+answer+`; exit $1`)
 	r.script("disk", `test "$MARS_POSITION" = log-000000001-hosta,4096 && test -n "$MARS_DISK" && test "$MARS_RESOURCE" = r0`)
 	r.script("seven", "exit 7")

@@ -59,7 +59,7 @@ func originalCommands() []string {
 		set-global-disabled-net-digests get-global-disabled-net-digests
 		set-emergency-limit get-emergency-limit set-global-sync-limit-value get-global-sync-limit-value
 		set-link get-link delete-file`)
-	for _, v := range slices.Concat(switchVerbs(), waitVerbs(), maintenanceVerbs(), systemdVerbs(), viewVerbs(), legacyVerbs()) {
+	for _, v := range slices.Concat(switchVerbs(), waitVerbs(), maintenanceVerbs(), systemdVerbs(), viewVerbs(), originalVerbs()) {
 		names = append(names, v.name)
 	}
 	return names

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"mars/cluster/status"
-	"mars/symlinktree"
+	"mars/internal/format/schema/value"
 )
 
 // TestKernelTrees shows recorded trees of two machines with the original kernel module, and compares with what the
@@ -112,17 +112,17 @@ func (r *rig) loadList(file string) {
 	data, err := os.ReadFile(file)
 	must(r.t, err)
 	for line := range strings.SplitSeq(strings.TrimSpace(string(data)), "\n") {
-		left, value, _ := strings.Cut(line, " -> ")
+		left, text, _ := strings.Cut(line, " -> ")
 		f := strings.Fields(left)
 		path := strings.TrimPrefix(f[4], "./")
 		sec, frac, _ := strings.Cut(f[3], ".")
-		stamp, err := symlinktree.ParseStamp(sec + "." + frac[:9])
+		stamp, err := value.ParseStamp(sec + "." + frac[:9])
 		must(r.t, err)
 		switch abs := filepath.Join(r.root, path); f[0] {
 		case "d":
 			must(r.t, os.MkdirAll(abs, 0o700))
 		case "l":
-			must(r.t, r.env.withDefaults().FS.Symlink(value, abs, stamp.Time()))
+			must(r.t, r.env.withDefaults().FS.Symlink(text, abs, stamp.Time()))
 		case "f":
 			size, err := strconv.ParseInt(f[2], 10, 64)
 			must(r.t, err)

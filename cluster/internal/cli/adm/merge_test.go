@@ -7,6 +7,7 @@ import (
 	"mars/cluster/internal/command/change"
 	"mars/cluster/internal/command/rules/admissionrules"
 	"mars/internal/format/schema"
+	"mars/internal/format/schema/value"
 	"mars/internal/testkit/testutil"
 	"mars/symlinktree"
 	"mars/transport"
@@ -18,31 +19,31 @@ func (r *rig) probed(know map[string]map[string]string) {
 	tree := r.tree()
 	serve := func() (acted bool) {
 		_, _ = tree.Rescan()
-		if q, ok := tree.Get(symlinktree.LocalPath(r.node, "probe")); ok {
-			_ = tree.Unlink(symlinktree.LocalPath(r.node, "probe")) // before the answer, which the next request can follow
+		if q, ok := tree.Get(schema.LocalDir.Of(r.node).Path + "/probe"); ok {
+			_ = tree.Unlink(schema.LocalDir.Of(r.node).Path + "/probe") // before the answer, which the next request can follow
 			acted = true
 			words := strings.Fields(q)
 			for name, v := range know[words[0]] {
 				if name != neverMerges {
-					_ = tree.Touch(symlinktree.ProbePath(r.node, name), v)
+					_ = tree.Touch(schema.ProbeDir.Of(r.node).Path+"/"+name, v)
 				}
 			}
 			if _, merging := tree.Get(schema.Merge.Of(r.node).Path); merging {
 				for _, h := range symlinktree.Hosts(tree) {
-					_ = tree.Touch(symlinktree.ProbePath(r.node, "ip-"+h), "10.9.9.9")
+					_ = tree.Touch(schema.ProbeDir.Of(r.node).Path+"/ip-"+h, "10.9.9.9")
 				}
 			}
 			if know[words[0]] != nil {
-				_ = tree.Touch(symlinktree.ProbePath(r.node, "got-"+words[0]), words[2])
+				_ = tree.Touch(schema.ProbeDir.Of(r.node).Path+"/got-"+words[0], words[2])
 			} else {
-				_ = tree.Touch(symlinktree.ProbePath(r.node, "error-"+words[0]), "connection refused")
+				_ = tree.Touch(schema.ProbeDir.Of(r.node).Path+"/error-"+words[0], "connection refused")
 			}
 		}
 		if peer, merging := tree.Get(schema.Merge.Of(r.node).Path); merging && know[peer][neverMerges] == "" {
-			_ = tree.Set(symlinktree.UUIDPath, know[peer]["uuid"])
+			_ = tree.Set(schema.UUID.Path, know[peer]["uuid"])
 			for name, v := range know[peer] {
-				if h, ok := symlinktree.HostOf(name, "ip"); ok {
-					_ = tree.Set(symlinktree.IPPath(h), v)
+				if h, ok := value.HostOf(name, "ip"); ok {
+					_ = tree.Set(schema.Address.Of(h).Path, v)
 				}
 			}
 		}
@@ -158,7 +159,7 @@ func TestPlanUnmerge(t *testing.T) {
 	tree := r.tree()
 	f := admissionrules.OtherCluster{UUID: "hostx_1.000000000", IPs: map[string]string{"hostx": "10.9.1.1", "hosty": "10.9.1.2"}}
 	before := tree.Snapshot()
-	uuid, _ := before.Get(symlinktree.UUIDPath)
+	uuid, _ := before.Get(schema.UUID.Path)
 	must(t, tree.SetAt("ips/ip-hostx", "10.9.1.1", admissionrules.Preliminary))
 	must(t, tree.Set("todo-global/uuid-hostx_1.000000000", "1"))
 	must(t, tree.Set("todo-global/uuid-"+uuid, "1"))

@@ -80,7 +80,7 @@ func newOptions(v optionValues) *options {
 	}
 }
 
-// readConsent lets the variable MARS_YES count as --yes. Earlier releases ignore it, whereas they refuse the option.
+// readConsent lets the variable MARS_YES count as --yes.
 func (o *options) readConsent(getenv func(string) string) error {
 	text := getenv("MARS_YES")
 	if text == "" {

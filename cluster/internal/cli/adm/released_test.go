@@ -12,12 +12,12 @@ import (
 	"mars/logfile"
 )
 
-var writeInterface = flag.String("write-interface", "", "write today's interface for scripts to this file, for a new release")
+var recordReleased = flag.Bool("record-released", false, "store today's interface, for a new release")
 
 // TestReleasedInterface: all commands, options, views and JSON keys of released versions still exist, because scripts
 // use them.
 func TestReleasedInterface(t *testing.T) {
-	testutil.CheckReleased(t, *writeInterface, interfaceOfScripts())
+	testutil.CheckReleased(t, *recordReleased, interfaceOfScripts())
 }
 
 // macroDocument has the keys of `view-NAME --json`.

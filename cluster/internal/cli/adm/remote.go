@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"mars/cluster/admin"
-	"mars/cluster/internal/command/ops/remoteops"
 	"mars/cluster/internal/model/setting"
 )
 
@@ -41,12 +40,6 @@ func remoteVerbs() []verb {
 			"has a consistent replica. Requests then no longer cross the network. A primary whose device only other " +
 			"nodes use also hands over before its marsd stops.",
 		example: "marsadm set-follow r0 on",
-	}), setVerb(setting.ReadOnlyDevices, setReadOnlyDevices, verb{
-		help: "set whether open-device --read-only creates a read-only block device",
-		about: "With off, that block device looks writable, and each write fails. With on, QEMU needs readonly=on " +
-			"for it. The setting applies to later attachments on all nodes. It is off by default, and setup turns it " +
-			"on if you create a cluster at a terminal.",
-		example: "marsadm set-read-only-devices on",
 	})}
 }
 
@@ -57,8 +50,4 @@ func openDevice(ctx context.Context, j *job) error {
 
 func setFollow(ctx context.Context, j *job, on bool) error {
 	return errorOf(j.client().SetFollow(ctx, string(j.Res), on, j.options()))
-}
-
-func setReadOnlyDevices(_ context.Context, j *job, on bool) error {
-	return remoteops.SetReadOnlyDevices(j.Session, on)
 }

@@ -327,7 +327,7 @@ func (r *rig) startDaemon(text string) *daemon {
 		hosts := append(symlinktree.Hosts(tree), r.node)
 		for _, h := range hosts {
 			if !dead[h] {
-				_ = tree.Touch(symlinktree.ActualPath(h, "time"), tree.Clock().Now().String())
+				_ = tree.Touch(schema.Time.Of(h).Path, tree.Clock().Now().String())
 			}
 		}
 	}
@@ -370,19 +370,19 @@ func (r *rig) startDaemon(text string) *daemon {
 				beat()
 				acted = true
 			}
-			_ = tree.Unlink(symlinktree.LocalPath(r.node, "pull"))
+			_ = tree.Unlink(schema.LocalDir.Of(r.node).Path + "/pull")
 			for _, e := range tree.List("local-" + r.node) {
 				acted = answerSnapshots(tree, e) || acted
-				if res, ok := strings.CutPrefix(e.Path, symlinktree.LocalPath(r.node, symlinktree.HoldRequest)); ok {
-					answer := symlinktree.LocalPath(r.node, symlinktree.HoldAnswer+res)
+				if res, ok := strings.CutPrefix(e.Path, schema.LocalDir.Of(r.node).Path+"/hold-"); ok {
+					answer := schema.LocalDir.Of(r.node).Path + "/held-" + res
 					if v, _ := tree.Get(answer); !strings.Contains(v, e.Value) {
-						_ = tree.Touch(answer, symlinktree.HoldStands+","+e.Value+",log-000000001-hosta,4096")
+						_ = tree.Touch(answer, "held"+","+e.Value+",log-000000001-hosta,4096")
 						acted = true
 					}
 				}
-				if res, ok := strings.CutPrefix(e.Path, symlinktree.LocalPath(r.node, symlinktree.ResyncRequest)); ok {
+				if res, ok := strings.CutPrefix(e.Path, schema.LocalDir.Of(r.node).Path+"/resync-"); ok {
 					_ = tree.Unlink(e.Path)
-					_ = tree.Touch(symlinktree.LocalPath(r.node, symlinktree.ResyncAnswer+res), "no,the stand-in has no logs")
+					_ = tree.Touch(schema.LocalDir.Of(r.node).Path+"/resynced-"+res, "no,the stand-in has no logs")
 					acted = true
 				}
 			}

@@ -25,9 +25,6 @@ func secretVerbs() []verb {
 	}}
 }
 
-// unlessUnwritable is about an older marsd, which shows two secrets for ever if it cannot write its file.
-const unlessUnwritable = "But if the log of marsd there says that it cannot write the file, copy the file of this node there instead"
-
 // rotateSecret adds a new secret to the one in use. marsd removes the old one when all nodes have the new one.
 func rotateSecret(_ context.Context, s *session, args []string) error {
 	if len(args) > 0 && args[0] != "status" {
@@ -84,11 +81,10 @@ func (r *secretRotation) reportOtherRotation(host string, known []string) error 
 	case len(r.secrets) > 1 || !slices.Contains(known, r.newest().Mark()):
 		return refusal.New(hint, "%s has begun a change of the secret as well: there can be only one", host)
 	case r.onlyStatus: // only one side has removed the old secret yet, or the new one has not come from there
-		r.s.Done("%s still has two secrets. If that lasts for more than some seconds, a change was begun there: %s. %s", host, hint, unlessUnwritable)
+		r.s.Done("%s still has two secrets. If that lasts for more than some seconds, a change was begun there: %s", host, hint)
 		return nil
 	}
-	return refusal.New("wait some seconds. If that lasts, a change was begun there: "+hint+". "+unlessUnwritable,
-		"%s still has two secrets", host)
+	return refusal.New("wait some seconds. If that lasts, a change was begun there: "+hint, "%s still has two secrets", host)
 }
 
 // proceed takes the next step of the rotation, or reports what it waits for.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"mars/symlinktree"
+	"mars/internal/format/schema"
 	"mars/transport"
 )
 
@@ -34,7 +34,7 @@ func TestRotateSecretEnds(t *testing.T) {
 		for _, s := range tc.hostb {
 			marks = append(marks, s.Mark())
 		}
-		r.put(symlinktree.SecretsPath("hostb") + " -> " + strings.Join(marks, ","))
+		r.put(schema.Secrets.Of("hostb").Path + " -> " + strings.Join(marks, ","))
 		res := r.run(strings.Fields("rotate-secret " + tc.command)...)
 		if res.code != tc.exit || !strings.Contains(res.out+res.err, tc.want) {
 			t.Errorf("%s: exit %d, %s%s, want %q", tc.name, res.code, res.out, res.err, tc.want)

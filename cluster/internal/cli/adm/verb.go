@@ -150,7 +150,7 @@ func declaredGroups() []group {
 		{"Services", append(serviceVerbs(), systemdVerbs()...)},
 		{"Parameters", slices.Concat(paramVerbs(), trafficVerbs(), fuseVerbs(), defaultExportVerbs(), linkVerbs())},
 		{"Views", slices.Concat(statusVerbs(), listVerbs(), topVerbs(), historyVerbs(), eventsVerbs(), reportVerbs(),
-			viewVerbs(), explainVerbs(), checkVerbs(), treeVerbs(), legacyVerbs())},
+			viewVerbs(), explainVerbs(), checkVerbs(), treeVerbs(), originalVerbs())},
 		{"Tools", append(supportVerbs(), toolVerbs()...)},
 	}
 }

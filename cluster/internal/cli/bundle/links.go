@@ -14,11 +14,11 @@ var freeLinks = []*schema.Row{
 // harmlessLocalLinks has the state that a node keeps for itself. Its other local links carry requests and their
 // answers, and so tokens, the arguments of jobs and the output of programs.
 var harmlessLocalLinks = []*schema.Row{
-	schema.Allowance.Row, schema.AllowedUnits.Row, schema.AttachFuse.Row, schema.Called.Row, schema.FeedSupport.Row,
+	schema.Allowance.Row, schema.AllowedUnits.Row, schema.AttachFuse.Row, schema.Called.Row,
 	schema.Held.Row, schema.KernelDevice.Row, schema.KnownPool.Row, schema.LastCopy.Row, schema.Leases.Row,
 	schema.LocalDefaultExport.Row, schema.Protect.Row, schema.ReconnectBy.Row, schema.Removed.Row, schema.Resyncing.Row,
-	schema.Retention.Row, schema.RunsJobs.Row, schema.SnapshotDevice.Row, schema.SnapshotSupport.Row, schema.SyncPromise.Row,
-	schema.UnflushedBoot.Row, schema.UnitsChecked.Row, schema.VolumeKernelDevice.Row, schema.WakeSupport.Row,
+	schema.Retention.Row, schema.SnapshotDevice.Row, schema.SyncPromise.Row,
+	schema.UnflushedBoot.Row, schema.UnitsChecked.Row, schema.VolumeKernelDevice.Row,
 }
 
 // ShowsValue reports whether a bundle may have the value of a link. What MARS replicates has no secret, because backup

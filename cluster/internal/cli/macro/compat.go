@@ -140,9 +140,9 @@ func stateLink(what string) string {
 func switchLink(what string) string {
 	switch what {
 	case "fetch":
-		return symlinktree.SwitchConnect
+		return "connect"
 	case "replay":
-		return symlinktree.SwitchAllowReplay
+		return "allow-replay"
 	}
 	return what
 }

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"mars/cluster/status"
-	"mars/symlinktree"
+	"mars/internal/format/schema/value"
 )
 
 // Context is everything a macro may depend on: the state of the cluster, and what the macro language needs.
@@ -32,4 +32,4 @@ type Context struct {
 
 // Number parses the leading decimal integer of a link value as the original does;
 // anything else is 0.
-func Number(s string) int64 { return symlinktree.LeadingInt(s) }
+func Number(s string) int64 { return value.LeadingInt(s) }

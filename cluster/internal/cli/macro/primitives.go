@@ -8,12 +8,13 @@ import (
 
 	"mars/cluster/status"
 	"mars/internal/format/schema"
+	"mars/internal/format/schema/value"
 	"mars/internal/sys/lists"
 	"mars/symlinktree"
 )
 
 // flag prints a truth value as 1 or 0.
-func flag(b bool) string { return symlinktree.SwitchValue(b) }
+func flag(b bool) string { return value.SwitchValue(b) }
 
 func itoa(n int64) string { return strconv.FormatInt(n, 10) }
 
@@ -50,10 +51,10 @@ func list(name, args, help string, f func(c *Context, a Args) []string) []Macro 
 func stateMacros() []Macro {
 	var out []Macro
 	for _, s := range []struct{ name, is, todo string }{
-		{"attach", "is-attached", symlinktree.SwitchAttach},
-		{"sync", "is-syncing", symlinktree.SwitchSync},
-		{"fetch", "is-copying", symlinktree.SwitchConnect},
-		{"replay", "is-replaying", symlinktree.SwitchAllowReplay},
+		{"attach", "is-attached", "attach"},
+		{"sync", "is-syncing", "sync"},
+		{"fetch", "is-copying", "connect"},
+		{"replay", "is-replaying", "allow-replay"},
 	} {
 		out = append(out,
 			perHost("is-"+s.name, "state link "+s.is, func(c *Context, h string) string { return flag(c.On(c.Actual(h, s.is))) }),
@@ -247,7 +248,7 @@ func (c *Context) firstNumber(host string) int {
 		return a.BaseNr
 	}
 	for _, e := range c.Tree.List(c.Resource().Dir()) {
-		if n, _, ok := symlinktree.NumberedOf(path.Base(e.Path), "version"); ok && n == 0 {
+		if n, _, ok := value.NumberedOf(path.Base(e.Path), "version"); ok && n == 0 {
 			return 0
 		}
 	}
@@ -436,14 +437,14 @@ func (c *Context) selectMessages(host, which, scope, kind string) []string {
 	if scope != "" {
 		dir = schema.HostStatusDir.Of(host).Path
 	}
-	return c.Messages(dir, kind, func(key, value string, stamp symlinktree.Stamp) bool {
+	return c.Messages(dir, kind, func(key, text string, stamp symlinktree.Stamp) bool {
 		if which == "all" {
 			return true
 		}
-		if m, err := symlinktree.ParseMessage(value); err == nil {
+		if m, err := value.ParseMessage(text); err == nil {
 			stamp = m.Lamport // the link can be younger than its text
 		}
 		young := strings.HasPrefix(key, "err-") && c.Age(stamp) < c.Timeout
-		return status.Says(key, value, stamp) && !young
+		return status.Says(key, text, stamp) && !young
 	})
 }

@@ -8,7 +8,7 @@ import (
 
 	"mars/cluster/status"
 	"mars/internal/format/schema"
-	"mars/symlinktree"
+	"mars/internal/format/schema/value"
 )
 
 // SplitLines returns the message about a split brain or an unknown history, nil if there is neither.
@@ -21,7 +21,7 @@ func (c *Context) SplitLines(s status.Split) []string {
 	}
 	after := cmp.Or(s.After, "(no common position known)")
 	age := ""
-	if rep, err := symlinktree.ParseReplay(after + ",0"); err == nil {
+	if rep, err := value.ParseReplay(after + ",0"); err == nil {
 		if st := c.ForkStamp(rep); st > 0 {
 			age = " age ~" + status.HumanSeconds(c.Age(st).Seconds())
 		}

@@ -95,7 +95,7 @@ func Read(c *status.Context) Facts {
 	p := readPrimary(c)
 	f := Facts{
 		Member: true,
-		// A released marsd publishes its shutdown also before a reload, so the lock counts, too.
+		// marsd publishes no heartbeats during a reload, so the lock counts, too.
 		Running:     c.DaemonRuns() || (c.Daemon != nil && c.Daemon.Locked),
 		Silence:     c.Contact(node).Silence,
 		Alone:       alone(c),

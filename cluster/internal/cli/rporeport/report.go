@@ -156,7 +156,7 @@ func (r *Resource) addEvents(events []eventlog.Event, src Source) {
 	}
 }
 
-// addRehearsal takes the last drill from the links if the event log lacks it: a node of release 0.6 writes no events. A
+// addRehearsal takes the last drill from the links if the event log lacks it: versions before 0.7 wrote no events. A
 // pass does not hide that the last drill of another member has failed.
 func (r *Resource) addRehearsal(list []status.RehearsalReport, now time.Time) {
 	if len(list) == 0 {

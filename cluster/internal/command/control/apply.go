@@ -27,6 +27,9 @@ func (s *Session) Apply(batch []change.Op) error {
 	if len(batch) == 0 {
 		return nil
 	}
+	if err := rules.CheckLocalRelease(s.Status()); err != nil {
+		return err
+	}
 	if err := rules.CheckAuthority(s.Tree, s.Node, batch); err != nil && s.Command != "cron" { // it cleans up each tree
 		if !s.Force {
 			return err

@@ -20,7 +20,7 @@ func (s *Session) DiskClosed(host string) LinkIs {
 
 // confirmsClosing reports whether host has a marsd that publishes the link disk-closed for the resource.
 func (s *Session) confirmsClosing(host string) bool {
-	if !schema.Disk.Of(s.Res, host).Exists(s.Tree) || !buildtag.Has(s.Tree, host, buildtag.Level08) {
+	if !schema.Disk.Of(s.Res, host).Exists(s.Tree) || !buildtag.AllHave(s.Tree, buildtag.Level08, host) {
 		return false
 	}
 	if host == s.Node {

@@ -16,22 +16,17 @@ import (
 type Advice map[job.Code]string
 
 // RunJob lets the marsd of this node run a job for the resource, and waits for its result; what describes the wait. The
-// job ends with the call. Its failure is a refusal with the code Precondition, on which released callers can rely.
+// job ends with the call. Its failure is a refusal with the code Precondition.
 func RunJob[A, R any](ctx context.Context, s *Session, what string, kind job.Kind[A, R], args A, advice Advice) (result R, err error) {
-	refuse := func(err error) error {
-		return refusal.New(cmp.Or(advice[job.CodeOf(err)], s.jobHint(job.CodeOf(err))), "%v", err)
-	}
-	call, err := job.NewCall(s.Tree, s.Node, s.Res, rand.Text(), kind.Request(args))
-	if err != nil {
-		return result, refuse(err)
-	}
+	call := job.NewCall(s.Node, s.Res, rand.Text(), kind.Request(args))
 	a, err := s.awaitJob(ctx, what, call)
 	if err != nil {
 		return result, err
 	}
 	result, err = kind.Result(a)
 	if a.State != schema.JobDone {
-		return result, refuse(err)
+		code := job.CodeOf(err)
+		return result, refusal.New(cmp.Or(advice[code], s.jobHint(code)), "%v", err)
 	}
 	return result, err
 }

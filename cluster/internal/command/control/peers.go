@@ -61,11 +61,10 @@ const (
 // cluster may still be on its way.
 const firstNewsTimeout = 10 * time.Second
 
-// peerNews has the time of the last heartbeat of a peer, and that of its last answer to a request for changes. Released
-// versions answer by a heartbeat alone.
+// peerNews has the time of the last heartbeat of a peer, and that of its last answer to a request for changes.
 type peerNews struct {
 	beat                  symlinktree.Stamp
-	answers               bool              // it publishes when it has answered
+	answers               bool              // it can publish when it has answered
 	answered, answerStamp symlinktree.Stamp // value and stamp of that link
 }
 
@@ -98,8 +97,8 @@ func stateOfPeer(before, after peerNews, k status.Contact, start, now symlinktre
 	return peerUnknown
 }
 
-// answerTimeout is the time after which a heartbeat counts as an answer: the peer may run a released version again, or
-// get the request through other nodes only.
+// answerTimeout is the time after which a heartbeat counts as an answer: the peer may get the request through other
+// nodes only.
 const answerTimeout = 5 * time.Second
 
 // answerGrace returns how long a command waits, from its start, for a peer whose links say that it is dead: the peer

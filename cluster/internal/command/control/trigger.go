@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"mars/cluster/internal/command/change"
-	"mars/cluster/internal/model/buildtag"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
@@ -39,9 +38,9 @@ func (s *Session) triggerFor(code int, batch []change.Op) error {
 	return s.triggerOnly(code, slices.Compact(list)...)
 }
 
-// triggerOnly wakes no other resources than these, if marsd supports that. It ignores empty names.
+// triggerOnly wakes no other resources than these. It ignores empty names.
 func (s *Session) triggerOnly(code int, resources ...symlinktree.Resource) error {
-	if s.DryRun || !buildtag.Supports(s.Tree, s.Node, schema.WakeSupport) {
+	if s.DryRun {
 		return s.triggerAll(code)
 	}
 	for _, r := range resources {

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"mars/cluster/internal/model/auto"
-	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/readonly"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/internal/model/trust"
@@ -95,11 +94,8 @@ func CheckFailoverMembers(c *status.Context, members, silent []string, force boo
 		return refusal.New("marsadm why "+c.Res, "there is a split brain between %s and %s", split.Host1, split.Host2)
 	}
 	for _, m := range members {
-		switch {
-		case trust.IsBackup(c.Tree, m):
-		case !buildtag.Supports(c.Tree, m, schema.FailsOver):
-			return refusal.New("upgrade and start marsd on "+m, "the release on %s has no automatic failover", m)
-		case (c.Silent(m) || slices.Contains(silent, m)) && !force:
+		unreachable := c.Silent(m) || slices.Contains(silent, m)
+		if unreachable && !force && !trust.IsBackup(c.Tree, m) {
 			return refusal.New("bring it back; or use --force, and do not make it primary before it has contact again",
 				"%s is unreachable, so it would not learn of the setting", m)
 		}
@@ -115,8 +111,6 @@ func CheckVoters(t readonly.Tree, nodes, silent []string) error {
 			return refusal.NotFound.New("marsadm view-cluster-members; a backup node cannot vote", "%s is not a full member of the cluster", node)
 		case slices.Contains(silent, node):
 			return refusal.New("start marsd there, or name another node", "%s does not answer", node)
-		case !buildtag.Supports(t, node, schema.FailsOver):
-			return refusal.New("upgrade marsd there, and start it", "marsd on %s cannot vote", node)
 		}
 	}
 	return nil

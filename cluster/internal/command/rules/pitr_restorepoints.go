@@ -10,9 +10,6 @@ import (
 	"mars/symlinktree"
 )
 
-// releasedMaxRestorePoints is the limit of the releases that do not publish theirs.
-const releasedMaxRestorePoints = 256
-
 // CheckRoomForRestorePoint refuses a further restore point if the resource, or a member with retention, has reached its
 // limit.
 func CheckRoomForRestorePoint(t status.Tree, r symlinktree.Resource) error {
@@ -25,11 +22,8 @@ func CheckRoomForRestorePoint(t status.Tree, r symlinktree.Resource) error {
 		return refusal.New(remove, "%s has reached the limit of %d restore points", r, snapshot.MaxRestorePoints)
 	}
 	for _, m := range status.Members(t, string(r)) {
-		switch state, keeps := schema.Retained.Of(r, m).Lookup(t); {
-		case keeps && state.MaxMarks == 0 && named >= releasedMaxRestorePoints:
-			return refusal.New(fmt.Sprintf("upgrade %s, or delete restore points there: %s", m, remove),
-				"marsd on %s is of an older release, and keeps at most %d restore points", m, releasedMaxRestorePoints)
-		case state.MaxMarks > 0 && state.Marks >= state.MaxMarks: // it also keeps restore points that other nodes have deleted
+		state := schema.Retained.Of(r, m).Get(t)
+		if state.MaxMarks > 0 && state.Marks >= state.MaxMarks { // it also keeps restore points that other nodes have deleted
 			return refusal.New(fmt.Sprintf("on %s: %s", m, remove), "%s has reached the limit of %d kept restore points of %s", m, state.MaxMarks, r)
 		}
 	}

@@ -3,22 +3,12 @@ package rules
 import (
 	"fmt"
 
-	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/growth"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
-
-// CheckSnapshotSupport refuses if the marsd that has last run on node is of a release without snapshots.
-func CheckSnapshotSupport(t status.Tree, node string) error {
-	if schema.Buildtag.Of(node).Exists(t) && !buildtag.Supports(t, node, schema.SnapshotSupport) {
-		return refusal.New("install the present release, then: systemctl reload marsd",
-			"marsd on %s is of an older release, and cannot take or delete snapshots", node)
-	}
-	return nil
-}
 
 // CheckSnapshot refuses unless host can take a snapshot with this name, of the present or of an earlier point in time.
 // marsd checks the same with its own state.
@@ -55,18 +45,6 @@ func CheckDiskHasPosition(t status.Tree, r symlinktree.Resource, host string) er
 func CheckComplete(t status.Tree, r symlinktree.Resource) error {
 	if order, incomplete := schema.CloneOf(t, r); incomplete {
 		return refusal.New(fmt.Sprintf("marsadm why %s", r), "it is %s", order.Describe())
-	}
-	return nil
-}
-
-// CheckCopiesSnapshots refuses if one of the hosts has a release that can neither clone nor take a snapshot as a point
-// in time.
-func CheckCopiesSnapshots(t status.Tree, hosts ...string) error {
-	for _, host := range hosts {
-		if !buildtag.Supports(t, host, schema.CopiesSnapshots) {
-			return refusal.New("install the present release there, then: systemctl reload marsd",
-				"marsd on %s is of an older release, and cannot copy from a snapshot", host)
-		}
 	}
 	return nil
 }

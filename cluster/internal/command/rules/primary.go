@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"mars/cluster/history"
-	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/growth"
 	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/pool"
@@ -110,11 +109,10 @@ func SilentBeside(t status.Tree, node, witness string) bool {
 }
 
 // handoverSplit returns the split brain that forbids a handover. The branch of an unreachable third member does not: it
-// cannot be resolved now, and the handover only continues the branch that the old primary has written. An older marsd
-// would not become primary.
+// cannot be resolved now, and the handover only continues the branch that the old primary has written.
 func handoverSplit(t status.Tree, r symlinktree.Resource, old, host string) status.Split {
 	s := status.DetectSplit(t, string(r))
-	if !s.Found || old == "" || schema.Replay.Of(r, old).Get(t).Origin != old || !buildtag.Supports(t, host, schema.Rejoins) {
+	if !s.Found || old == "" || schema.Replay.Of(r, old).Get(t).Origin != old {
 		return s
 	}
 	return splitWithout(t, r, func(m string) bool { return m != old && m != host && SilentBeside(t, m, host) })

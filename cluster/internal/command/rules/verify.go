@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"mars/cluster/internal/command/change"
-	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/internal/model/verifystate"
@@ -23,8 +22,6 @@ func CheckVerifier(c *status.Context) error {
 		return refusal.New(NoPrimaryHint(c.Tree, r), "it has no primary, and only the primary can compare the copies")
 	case !c.Alive(p):
 		return refusal.New(why, "its primary %s does not answer", p)
-	case !buildtag.Supports(c.Tree, p, schema.Verifies):
-		return refusal.New(fmt.Sprintf("upgrade marsd on %s", p), "its primary %s runs an older release, which cannot verify", p)
 	case !schema.IsPrimary.Of(r, p).Get(c.Tree):
 		return refusal.New(why, "%s is designated, but is not primary yet", p)
 	case schema.IsEmergency.Of(r, p).Get(c.Tree):
@@ -41,18 +38,6 @@ func CanJoinVerify(s verifystate.State, wanted schema.VerifyOrder) bool {
 	return s.Active() && (wanted.Mode == schema.VerifyCompare || sameOrder)
 }
 
-// PrimaryCannotResume reports whether the primary has gone back to a release that cannot continue the running scrub,
-// because it computes other digests.
-func PrimaryCannotResume(c *status.Context, s verifystate.State) bool {
-	p := c.Designated()
-	if p == "" || !s.Running() || !s.Run.KeyOnly {
-		return false
-	}
-	// A marsd that starts publishes its level before its tag, and seems to have no level in between.
-	isStarting := schema.Capability.Of(p).Read(c.Tree).Stamp > schema.Buildtag.Of(p).Read(c.Tree).Stamp
-	return !isStarting && !buildtag.Has(c.Tree, p, buildtag.Level06)
-}
-
 // CheckRepairSource refuses a member that cannot be the source of a repair; "" names none.
 func CheckRepairSource(c *status.Context, from string, force bool) error {
 	r, members := c.Resource(), status.Members(c.Tree, c.Res)
@@ -60,8 +45,6 @@ func CheckRepairSource(c *status.Context, from string, force bool) error {
 	case from == "":
 	case !slices.Contains(members, from):
 		return refusal.NotFound.New("members: "+Words(members), "%q is no member", from)
-	case !buildtag.Supports(c.Tree, c.Designated(), schema.LogsLayouts): // version 0.3 overwrites a member that does not take part
-		return refusal.New("upgrade marsd on "+c.Designated(), "its primary runs an older release, which does not know --from")
 	case c.Silent(from):
 		return refusal.New("bring it back", "%s does not answer", from)
 	case !force && member.Read(c.Tree, r, from).Verdict().Defect.Kind == schema.DefectOdd:

@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"mars/cluster/internal/command/ops/admissionops"
-	"mars/cluster/internal/command/ops/remoteops"
 	"mars/cluster/internal/command/rules/admissionrules"
 	"mars/cluster/internal/model/refusal"
 	"mars/internal/format/input"
@@ -61,7 +60,7 @@ func (r *run) enterCluster(ctx context.Context) error {
 		}
 		return r.s.Apply(admissionrules.HostDefaults(r.node))
 	case r.invitation == nil:
-		return r.createCluster(ctx, address)
+		return admissionops.CreateCluster(ctx, r.s, address, true)
 	}
 	if err := r.s.NeedDaemon(ctx); err != nil {
 		return refusal.New(seeJournal+thenRepeat, "%v", err)
@@ -75,18 +74,6 @@ func (r *run) enterCluster(ctx context.Context) error {
 		return admissionops.JoinCluster(ctx, r.s, in.Peer, in.Address, address, "")
 	}
 	return refusal.New(r.inviteAgain(), "%v", err)
-}
-
-// createCluster makes a cluster that admits only invited nodes. It also turns read-only devices on for a person. A script
-// can start clients that need the default.
-func (r *run) createCluster(ctx context.Context, address string) error {
-	if err := admissionops.CreateCluster(ctx, r.s, address, true); err != nil {
-		return err
-	}
-	if r.out.Prompt == nil {
-		return nil
-	}
-	return remoteops.SetReadOnlyDevices(r.s, true)
 }
 
 // redeemed reports whether the inviting node has accepted a token of this one.

@@ -87,24 +87,6 @@ func invited(t *testing.T) (a, b *host, join Options) {
 	return a, b, Options{Group: "vg0", Join: a.token()}
 }
 
-func TestOnlyNewClusterGetsReadOnlyDevices(t *testing.T) {
-	t.Parallel()
-	h := newHost(t, "hosta")
-	o := Options{Group: "vg0"}
-	h.consent = func(string) bool { return true }
-	link := h.path("mars/" + schema.ReadOnlyDevices.Path)
-	must(t, h.setup(o))
-	if value, err := os.Readlink(link); value != "1" {
-		t.Fatalf("a new cluster has the setting %q: %v", value, err)
-	}
-	h.stopDaemon()
-	must(t, os.Remove(link)) // as in a cluster of version 0.5
-	must(t, h.setup(o))
-	if value, err := os.Readlink(link); err == nil {
-		t.Errorf("an existing cluster has got the setting %q", value)
-	}
-}
-
 func TestNewClusterAdmitsOnlyInvitedNodes(t *testing.T) {
 	a, b, join := invited(t)
 	link := a.path("mars/" + schema.TokenRequired.Path)
@@ -118,15 +100,6 @@ func TestNewClusterAdmitsOnlyInvitedNodes(t *testing.T) {
 	must(t, a.setup(Options{}))
 	if value, err := os.Readlink(link); err == nil {
 		t.Errorf("an existing cluster has got token-required %q", value)
-	}
-}
-
-func TestScriptGetsNoReadOnlyDevices(t *testing.T) {
-	t.Parallel()
-	h := newHost(t, "hosta")
-	must(t, h.setup(Options{Group: "vg0"}))
-	if value, err := os.Readlink(h.path("mars/" + schema.ReadOnlyDevices.Path)); err == nil {
-		t.Errorf("the cluster has got the setting %q", value)
 	}
 }
 

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 
-	"mars/cluster/internal/model/archivestate"
 	"mars/cluster/internal/storage/archive"
 	"mars/internal/storage/badblocks"
 	"mars/internal/storage/extent"
@@ -68,20 +67,8 @@ func (t *target) badBlocksBelow() extent.Ranges {
 	return t.Step.toReadAgain()
 }
 
-// forOlderReleases returns the target in the form in which it is saved. Version 0.5 would mistake an image with bad
-// blocks for a complete one, and build on it. So that version is shown a target without images.
-func (t target) forOlderReleases() target {
-	if len(t.Day.Lost)+len(t.Step.Lost)+len(t.Pending.Lost) == 0 {
-		return t
-	}
-	shown := target{settings: t.settings, Key: t.Key, Secret: t.Secret, Chain: t.Chain, Number: t.Number, Backup: t.Backup, Withheld: &t}
-	if t.Backup.LostBytes > 0 {
-		shown.Backup.Problem = archivestate.LacksSectors
-	}
-	return shown
-}
-
-// unwrapped is the inverse of forOlderReleases.
+// unwrapped returns the target that a stored one stands for. Versions 0.6 and 0.7 have stored a target with bad blocks
+// inside one without images.
 func (t target) unwrapped() target {
 	if t.Withheld != nil {
 		return *t.Withheld

@@ -1,7 +1,6 @@
 package archiver
 
 import (
-	"encoding/json"
 	"slices"
 	"testing"
 
@@ -32,17 +31,5 @@ func TestImageLeavesOutBadBlock(t *testing.T) {
 	_, err := w.fillPart(t.Context(), b, &withBadBlock{sparse{data: size}}, whole)
 	if err != nil || b.Bytes() != size-testBlock || !slices.Equal(w.Pending.Lost, secondBlock) {
 		t.Errorf("the image has %d bytes, and names %v: %v", b.Bytes(), w.Pending.Lost, err)
-	}
-}
-
-func TestOlderReleaseFindsNoImageWithLoss(t *testing.T) {
-	incomplete := image{state: state{ID: "1"}, Lost: secondBlock}
-	text, _ := json.Marshal(target{Tip: incomplete.state, Day: incomplete, Step: incomplete}.forOlderReleases())
-	var stored target
-	if err := json.Unmarshal(text, &stored); err != nil {
-		t.Fatal(err)
-	}
-	if stored.Tip.ID+stored.Day.ID+stored.Step.ID != "" || !slices.Equal(stored.unwrapped().Step.Lost, secondBlock) {
-		t.Errorf("the file has %s", text)
 	}
 }

@@ -12,7 +12,6 @@ import (
 	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/verifystate"
 	"mars/cluster/internal/storage/archive"
-	"mars/device"
 	"mars/internal/format/schema"
 	"mars/internal/storage/snapshot"
 	"mars/internal/sys/logkey"
@@ -150,7 +149,7 @@ func (a *Archiver) differenceToDisk(ctx context.Context, t target, v schema.Veri
 		return digests{}, errors.New("it has no image with a hidden snapshot")
 	}
 	size := t.Step.Layout.Size()
-	h := newHasher(device.LayoutOf(eng).Cut(size).Pad(size), t.stepDigests().digests) // without volumes that were removed since
+	h := newHasher(eng.Layout().Cut(size).Pad(size), t.stepDigests().digests) // without volumes that were removed since
 	err := h.add(ctx, pacedReader{snap, func(bytes int, took time.Duration) error {
 		if verifystate.Read(a.r.Tree, a.r.Res).Latest().Token > v.Order {
 			return errors.New("the scrub was stopped or restarted")

@@ -307,7 +307,7 @@ func (f *follower) bridge(ctx context.Context, gap string) error {
 		gap = cmp.Or(f.Gap, windowHoleFirst)
 		line.Points = line.Points[max(0, len(line.Points)-1):]
 	}
-	layout := device.LayoutOf(eng)
+	layout := eng.Layout()
 	stateOf := func(at logfile.Position, size int64) state { return state{At: at, Layout: layout.Pad(size).Cut(size)} }
 	if points := f.timeline().Points; removedBytes(layout) != f.removed && len(points) > 0 {
 		f.removed, f.doubtful = removedBytes(layout), points[len(points)-1].ID

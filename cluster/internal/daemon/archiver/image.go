@@ -10,7 +10,6 @@ import (
 
 	"mars/cluster/internal/model/verifystate"
 	"mars/cluster/internal/storage/archive"
-	"mars/device"
 	"mars/internal/format/volume"
 	"mars/internal/storage/extent"
 	"mars/internal/storage/snapshot"
@@ -111,7 +110,7 @@ func (w *writer) checkSource(s state) error {
 	if err := verifystate.CheckRecoveryWindow(w.r.Links(), w.r.Res, w.r.Node, s.At); err != nil {
 		return fmt.Errorf("%w: %w", errUnusable, err)
 	}
-	if !leadsTo(device.LayoutOf(eng).Cut(s.Layout.Size()).Pad(s.Layout.Size()), s.Layout) {
+	if !leadsTo(eng.Layout().Cut(s.Layout.Size()).Pad(s.Layout.Size()), s.Layout) {
 		return fmt.Errorf("%w: a volume was removed meanwhile", errUnusable)
 	}
 	return nil

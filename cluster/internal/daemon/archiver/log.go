@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"mars/cluster/internal/storage/archive"
-	"mars/device"
 	"mars/internal/format/volume"
 	"mars/internal/storage/extent"
 	"mars/internal/storage/timeline"
@@ -36,7 +35,7 @@ const clockLead = time.Hour
 func (w *writer) newCollector(ctx context.Context) *collector {
 	eng := w.r.Engine()
 	return &collector{line: w.queue(ctx), builder: archive.NewBuilder(w.key), state: w.Tip, cursor: w.Cursor,
-		plain: eng != nil && device.LayoutOf(eng).IsPlain(), latest: w.cfg.Now().Add(clockLead)}
+		plain: eng != nil && eng.Layout().IsPlain(), latest: w.cfg.Now().Add(clockLead)}
 }
 
 // collect reads until the object is full, or up to a base snapshot at which imageDue returns true.

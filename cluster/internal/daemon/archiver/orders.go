@@ -19,7 +19,6 @@ import (
 	"mars/cluster/internal/storage/archive/store"
 	"mars/device"
 	"mars/internal/format/input"
-	"mars/internal/format/position"
 	"mars/internal/format/schema"
 	"mars/internal/storage/snapshot"
 	"mars/internal/storage/timeline"
@@ -264,7 +263,7 @@ func (a *Archiver) catchUp(ctx context.Context, progress func(string), patient f
 	}
 	for {
 		// The number of a log does not tell its branch.
-		if eng := a.r.Engine(); eng != nil && position.Reached(eng.Status().IngestEnd, goal) &&
+		if eng := a.r.Engine(); eng != nil && eng.Status().IngestEnd.Reached(goal) &&
 			branch.Of(a.r.Links(), a.r.Res, eng.Status().IngestEnd.Log)(goal.Log) >= goal.Offset {
 			return "", nil
 		}
@@ -426,7 +425,7 @@ func (w *writer) anchorPresent(ctx context.Context) (s state, err error) {
 		info := snap.Info()
 		s.At = info.At
 		s.Time = w.timeOf(info.At, info.Time)
-		s.Layout = device.LayoutOf(eng).Cut(info.Size)
+		s.Layout = eng.Layout().Cut(info.Size)
 		_, err = w.cfg.PITR.ConsistentEngine() // the device may have grown by a part that is not copied yet
 		if err != nil {
 			return s, err

@@ -82,7 +82,7 @@ type target struct {
 
 	Withdrawal withdrawal `json:",omitempty"` // why this second archive ends; "": it does not
 
-	Withheld *target `json:",omitempty"` // only in the file; see forOlderReleases
+	Withheld *target `json:",omitempty"` // only in the file; see unwrapped
 }
 
 // state identifies the content of the device at one point in time.
@@ -201,7 +201,7 @@ func (a *Archiver) saveTargets(remove func(target) bool, add ...target) error {
 		removed = append(removed, list[i])
 		list = slices.Delete(list, i, i+1)
 	}
-	text, err := json.Marshal(storedTargets{fileVersion, lists.Map(list, target.forOlderReleases)})
+	text, err := json.Marshal(storedTargets{fileVersion, list})
 	if err == nil && len(list) > 0 {
 		err = vfs.WriteFile(a.r.FS, a.filePath(), text, true)
 	} else if err == nil {

@@ -14,6 +14,7 @@ import (
 	"mars/cluster/internal/model/message"
 	"mars/cluster/internal/planning"
 	"mars/cluster/internal/planning/badblockplan"
+	"mars/device"
 	"mars/internal/format/schema"
 	"mars/internal/storage/extent"
 	"mars/internal/sys/logkey"
@@ -61,7 +62,7 @@ func (h *Repairer) Collect(s *symlinktree.Snapshot, f *planning.Input) {
 		return
 	}
 	order, inherits := badblockstate.Inherited(s, h.r.Res)
-	if !inherits && len(replica.ControlsOf(eng).BadBlocks()) == 0 {
+	if !inherits && len(eng.BadBlocks()) == 0 {
 		return
 	}
 	facts := &planning.BadBlockFacts{}
@@ -88,9 +89,9 @@ func (h *Repairer) Execute(_ *symlinktree.Snapshot, a planning.Action) (backgrou
 		if h.last != nil && !a.Changed {
 			next.pause = h.last.pause
 		}
-		h.begin(next, func(ctx context.Context, eng replica.Controls) error { return eng.RepairBadBlocks(ctx) })
+		h.begin(next, func(ctx context.Context, eng *device.Engine) error { return eng.RepairBadBlocks(ctx) })
 	case badblockplan.Inherit:
-		h.begin(&attempt{order: a.Order.Token, pause: h.retry}, func(ctx context.Context, eng replica.Controls) error {
+		h.begin(&attempt{order: a.Order.Token, pause: h.retry}, func(ctx context.Context, eng *device.Engine) error {
 			err := eng.InheritBadBlocks(ctx, a.Order.Ranges)
 			if err == nil {
 				h.inherited.Store(a.Order.Token)
@@ -104,7 +105,7 @@ func (h *Repairer) Execute(_ *symlinktree.Snapshot, a planning.Action) (backgrou
 }
 
 // begin starts an attempt, unless the disk is closed.
-func (h *Repairer) begin(next *attempt, work func(context.Context, replica.Controls) error) {
+func (h *Repairer) begin(next *attempt, work func(context.Context, *device.Engine) error) {
 	eng := h.r.Engine()
 	if eng == nil {
 		return
@@ -115,7 +116,7 @@ func (h *Repairer) begin(next *attempt, work func(context.Context, replica.Contr
 	h.forgetAttempt()
 	h.last = next
 	h.attempts.Go(func() {
-		if err := work(ctx, replica.ControlsOf(eng)); err != nil && ctx.Err() == nil {
+		if err := work(ctx, eng); err != nil && ctx.Err() == nil {
 			h.r.Log.Warn("cannot read or record the lost ranges; marsd repeats that later", logkey.Err, err)
 		}
 		h.pauseAfter(ctx, next)
@@ -145,7 +146,7 @@ func (h *Repairer) Finish(s *symlinktree.Snapshot, _ *planning.Input, _ message.
 		h.forgetAttempt()
 		return
 	}
-	lost := replica.ControlsOf(eng).BadBlocks()
+	lost := eng.BadBlocks()
 	h.logChanges(lost)
 	link := schema.Lost.Of(h.r.Res, h.r.Node)
 	if len(lost) > 0 {

@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"mars/internal/format/lineage"
-	"mars/internal/format/position"
 	"mars/internal/format/replicaread"
 	"mars/logfile"
 	"mars/symlinktree"
@@ -83,7 +82,7 @@ func (f *fake) ReadReplica(ctx context.Context, _, _ string, _ int64, p []byte, 
 		return end, err
 	}
 	log, err := logfile.ParseName(since.Log)
-	if err == nil && !position.Reached(f.at, logfile.Position{Log: log, Offset: since.Offset}) {
+	if err == nil && !f.at.Reached(logfile.Position{Log: log, Offset: since.Offset}) {
 		err = errors.New("replay lags")
 	}
 	return end, err

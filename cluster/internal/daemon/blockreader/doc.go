@@ -1,5 +1,5 @@
 // Package blockreader reads ranges of a device from other members, for read repair, resyncs and scrubs. It chooses the
-// members, repeats requests, remembers failures, and uses the older requests for older releases.
+// members, repeats requests, and remembers failures.
 //
 // A Reader serves one Purpose, and policies has a row for each. Read chooses the members itself, by package member.
 // ReadFrom is for callers that have chosen one, by its site or by a vote. The requests of a resync to its primary
@@ -11,7 +11,7 @@
 //     copy wrong.
 //   - Read asks no backup node, unless a member has that among its preferred sources.
 //   - An answer for Resync or ScrubRepair is never older than Request.Since. One for ReadRepair names the positions
-//     between which it was read, also if its member runs an older release.
+//     between which it was read.
 //   - An answer for ScrubRepair has no content that another primary has written.
 //   - For ReadRepair, a member that does not answer delays the next one by half a second, or by 5 s if that one is
 //     paused or delayed.

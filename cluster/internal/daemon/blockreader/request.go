@@ -2,13 +2,9 @@ package blockreader
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
-	"mars/cluster/internal/model/member"
-	"mars/internal/format/lineage"
 	"mars/internal/format/replicaread"
-	"mars/internal/storage/extent"
 	"mars/logfile"
 	"mars/transport"
 )
@@ -41,13 +37,9 @@ func (r *Reader) readOwnHistory(ctx context.Context, peer *transport.Peer, q Req
 	return answer, nil
 }
 
-// readUnchecked reads what a secondary has, without waiting for its replay. It names the position of a consistent
-// member, because version 0.5 does not know replicaread.AnyLog.
+// readUnchecked reads what a secondary has, without waiting for its replay.
 func (r *Reader) readUnchecked(ctx context.Context, peer *transport.Peer, q Request) (Answer, error) {
 	since := transport.Position{Log: replicaread.AnyLog}
-	if !q.Since.Log.IsZero() {
-		since = onWire(q.Since.Position)
-	}
 	_, err := peer.ReadReplica(ctx, string(r.cfg.Res), q.Off, q.Into, since)
 	return Answer{}, err
 }
@@ -59,10 +51,6 @@ func (r *Reader) readAnyContent(ctx context.Context, peer *transport.Peer, q Req
 		_, err := peer.ReadRange(ctx, string(r.cfg.Res), q.Off, q.Into)
 		return Answer{}, err
 	}
-	q.Since = lineage.LogPoint{}
-	if v.members.State(peer.Name()).Disk() == member.Consistent {
-		q.Since.Log = v.diskPosition(peer.Name()).Log
-	}
 	return r.readUnchecked(ctx, peer, q)
 }
 
@@ -73,28 +61,9 @@ func (r *Reader) readWithLineage(ctx context.Context, peer *transport.Peer, q Re
 		since = q.Since.String()
 	}
 	encoded, err := peer.ReadForMember(ctx, string(r.cfg.Res), q.Off, q.Len, since)
-	if errors.Is(err, errors.ErrUnsupported) {
-		return r.readFromOlderRelease(ctx, peer, q.Range)
-	}
 	if err != nil {
 		return Answer{}, err
 	}
 	content, err := replicaread.Decode(encoded, q.Len)
 	return Answer{Content: content}, err
-}
-
-// readFromOlderRelease asks a member that reports neither its position before the read nor the identity of its log.
-// Both are taken from its links instead.
-func (r *Reader) readFromOlderRelease(ctx context.Context, peer *transport.Peer, wanted extent.Range) (Answer, error) {
-	v := r.view()
-	if !v.follows(peer.Name(), r.cfg.Node) { // later releases make this check themselves
-		return Answer{}, errors.New("it does not follow this node")
-	}
-	from := v.diskPosition(peer.Name())
-	data := make([]byte, wanted.Len)
-	answer, err := r.readSince(ctx, peer, Fill(data, wanted.Off, from))
-	if err != nil {
-		return Answer{}, err
-	}
-	return Answer{Content: replicaread.Answer{From: v.contentAt(from), To: v.contentAt(answer.End), Data: data}}, nil
 }

@@ -5,10 +5,7 @@ import (
 	"sync"
 
 	"mars/cluster/history"
-	"mars/cluster/internal/model/growth"
 	"mars/cluster/internal/model/member"
-	"mars/internal/format/lineage"
-	"mars/internal/format/position"
 	"mars/internal/format/schema"
 	"mars/logfile"
 	"mars/symlinktree"
@@ -35,19 +32,6 @@ func (r *Reader) view() view {
 
 func (v view) isPrimary(host string) bool { return schema.IsPrimary.Of(v.res, host).Get(v.links) }
 
-// follows reports whether a member has the history and the volumes of another one.
-func (v view) follows(host, other string) bool {
-	kind := v.history().Relate(host, other).Kind
-	sameHistory := kind == history.Equal || kind == history.Behind || kind == history.Ahead
-	return sameHistory && growth.Layout(v.links, v.res, host).Reads(growth.Layout(v.links, v.res, other))
-}
-
 func (v view) diskPosition(host string) logfile.Position {
-	return position.Start(schema.Replay.Of(v.res, host).Get(v.links))
-}
-
-// contentAt adds the identity of its log to a position.
-func (v view) contentAt(at logfile.Position) lineage.LogPoint {
-	link, _ := v.history().Lineage(at.Log)
-	return lineage.ContentAt(link.Record, at)
+	return schema.Replay.Of(v.res, host).Get(v.links).Start()
 }

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"mars/cluster/history"
-	"mars/cluster/internal/daemon/replica"
 	"mars/cluster/internal/planning"
 	"mars/cluster/internal/planning/absenceplan"
 	"mars/device"
@@ -70,7 +69,7 @@ const (
 
 // extend adds the logs from first on to the dirty bitmap.
 func (c *Part) extend(ctx context.Context, eng *device.Engine, first logfile.Name) error {
-	return replica.ControlsOf(eng).RecordFrom(ctx, first.Seq, func(last logfile.Name) ([]device.LogPart, error) {
+	return eng.RecordFrom(ctx, first.Seq, func(last logfile.Name) ([]device.LogPart, error) {
 		for try := 1; ; try++ {
 			logs, err := c.r.History().Since(c.r.Node, last, logfile.Position{Log: first})
 			if err == nil {
@@ -102,7 +101,7 @@ func (c *Part) measure(eng *device.Engine, firstLogs absenceplan.Measure) (apply
 	began := time.Now()
 	m := measurement{changed: map[string]int64{}, disk: eng.Status().Applied}
 	for member, first := range firstLogs {
-		m.changed[member], err = replica.ControlsOf(eng).RecordedBytes(first)
+		m.changed[member], err = eng.RecordedBytes(first)
 		if err != nil {
 			return nil, err
 		}

@@ -68,7 +68,7 @@ func (c *Part) Collect(_ *symlinktree.Snapshot, f *planning.Input) {
 		MeasureDue: c.measured.isDue(eng),
 		Skipped:    c.skipped,
 	}
-	facts.RegionsFrom, facts.GranulesFrom = replica.ControlsOf(eng).Recorded()
+	facts.RegionsFrom, facts.GranulesFrom = eng.Recorded()
 	c.addSpace(facts, f.Space.Free)
 	f.Parts.Absence = facts
 }
@@ -79,7 +79,7 @@ func (c *Part) Execute(s *symlinktree.Snapshot, a planning.Action) (background r
 	case absenceplan.Record:
 		c.start(a, func(ctx context.Context, eng *device.Engine) (func(), error) { return nil, c.extend(ctx, eng, a.From) })
 	case absenceplan.EndRecord:
-		c.start(a, func(_ context.Context, eng *device.Engine) (func(), error) { return nil, device.ForgetGaps(eng) })
+		c.start(a, func(_ context.Context, eng *device.Engine) (func(), error) { return nil, eng.ForgetGaps() })
 	case absenceplan.Measure:
 		c.start(a, func(_ context.Context, eng *device.Engine) (func(), error) { return c.measure(eng, a) })
 	case absenceplan.Judge:

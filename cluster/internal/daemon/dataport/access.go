@@ -5,8 +5,6 @@ import (
 	"io/fs"
 
 	"mars/cluster/internal/daemon/worker"
-	"mars/cluster/internal/model/buildtag"
-	"mars/cluster/internal/model/growth"
 	"mars/cluster/internal/model/trust"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
@@ -28,8 +26,7 @@ func (h *Handler) checkFullMember(peer string) error {
 	return nil
 }
 
-// content returns the worker of a resource for a peer that asks for logs or data. Only members get them. An older
-// release gets none of a resource with further volumes: it would take the address space for one device.
+// content returns the worker of a resource for a peer that asks for logs or data. Only members get them.
 func (h *Handler) content(peer, name string) (*worker.Worker, error) {
 	w, err := h.resource(name)
 	if err != nil {
@@ -37,9 +34,6 @@ func (h *Handler) content(peer, name string) (*worker.Worker, error) {
 	}
 	if err := h.checkReader(peer, w.Res); err != nil {
 		return nil, err
-	}
-	if buildtag.IsOlder(h.cfg.Tree, peer) && growth.HasVolumes(h.cfg.Tree, w.Res, w.Node) {
-		return nil, fmt.Errorf("resource %s has further volumes, which the release of %s does not know: upgrade it", name, peer)
 	}
 	return w, nil
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // AnswerQuery answers a query of a resync.
-func (h *Handler) AnswerQuery(ctx context.Context, peer, resource string, q syncquery.Valid, dst []byte) ([]byte, transport.Position, error) {
+func (h *Handler) AnswerQuery(ctx context.Context, peer, resource string, q syncquery.Query, dst []byte) ([]byte, transport.Position, error) {
 	w, err := h.content(peer, resource)
 	if err != nil {
 		return nil, transport.Position{}, err

@@ -8,7 +8,6 @@ import (
 	"mars/cluster/internal/daemon/worker"
 	"mars/cluster/internal/planning/replicaplan"
 	"mars/internal/format/schema"
-	"mars/internal/storage/logtail"
 	"mars/internal/sys/wait"
 	"mars/logfile"
 	"mars/transport"
@@ -40,7 +39,7 @@ func (s *servedLog) ReadAt(p []byte, off int64) (int, error) { return s.chain.Re
 
 // lend returns up to n bytes from off on if they are in memory. They are valid until done is called.
 func (s *servedLog) lend(off int64, n int) (p []byte, done func()) {
-	loan := logtail.Of(s.chain).Lend(s.name, off, n)
+	loan := s.chain.Tail().Lend(s.name, off, n)
 	return loan.Bytes, loan.Return
 }
 

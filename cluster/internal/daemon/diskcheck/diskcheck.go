@@ -35,14 +35,12 @@ type Checker struct {
 	other   *planning.OtherDisk // see planning.Facts.OtherDisk
 	adopted atomic.Bool         // it differs, the administrator has accepted it, and other members do not know that yet
 	fault   diskFault
-
-	setIncomplete func(bool) error // see badblocks.Config
 }
 
 // New returns the Checker of a resource. It continues to report the I/O error that an earlier marsd has published.
-func New(r *replica.Local, messages message.Board, setIncomplete func(bool) error) *Checker {
+func New(r *replica.Local, messages message.Board) *Checker {
 	last := messages.Current(message.KeyDisk)
-	return &Checker{Local: r, fault: diskFault{msg: last.Message, at: last.Lamport}, setIncomplete: setIncomplete}
+	return &Checker{Local: r, fault: diskFault{msg: last.Message, at: last.Lamport}}
 }
 
 // NoteRefused stores the result of a Check that has failed.
@@ -158,8 +156,8 @@ func (d *Checker) followsGap(s *symlinktree.Snapshot, in planning.MemberState) b
 	return ok && before.IsHole() && in.Pos.End() == 0
 }
 
-// EmptyMapConfig returns what decides whether the stored map of empty ranges applies to the disk that is being attached.
-func (d *Checker) EmptyMapConfig(s *symlinktree.Snapshot, in planning.MemberState, adopted bool) emptymap.Config {
+// EmptyMapOwner returns what decides whether the stored map of empty ranges applies to the disk that is being attached.
+func (d *Checker) EmptyMapOwner(s *symlinktree.Snapshot, in planning.MemberState, adopted bool) emptymap.Owner {
 	o := emptymap.Owner{
 		FS: d.FS, Path: d.Path(schema.EmptyFile),
 		Member:   schema.Disk.Of(d.Res, d.Node).Read(s).Stamp.String(),
@@ -173,14 +171,14 @@ func (d *Checker) EmptyMapConfig(s *symlinktree.Snapshot, in planning.MemberStat
 		}
 		return ""
 	}
-	return emptymap.For(o)
+	return o
 }
 
 // TrackBadBlocks gives a disk its list of bad blocks. The disk must have passed its check, because the list would take
 // the sectors of another disk for rewritten.
 func (d *Checker) TrackBadBlocks(disk *device.Disk) error {
-	cfg := badblocks.Config{FS: d.FS, Path: d.Path(schema.LostFile), SetIncomplete: d.setIncomplete, Changed: d.Wake}
-	return device.TrackLost(disk, badblocks.For(cfg))
+	cfg := badblocks.Config{FS: d.FS, Path: d.Path(schema.LostFile), Changed: d.Wake}
+	return disk.TrackBadBlocks(cfg)
 }
 
 // FinishAdoption removes the fingerprint of the former disk. It is called when other members know that they have to

@@ -65,7 +65,7 @@ func (p *Part) routeFacts() *planning.RouteFacts {
 		Hurries:        p.live.hurry != nil,
 	}
 	if eng := p.Engine(); eng != nil && open {
-		facts.LayoutChanged = !device.LayoutOf(eng).Same(layout)
+		facts.LayoutChanged = !eng.Layout().Same(layout)
 	}
 	if p.own != nil {
 		facts.Revoked = p.own.revoked

@@ -11,7 +11,6 @@ import (
 	"mars/cluster/internal/daemon/serve/forward"
 	"mars/cluster/internal/planning"
 	"mars/device"
-	"mars/internal/format/position"
 	"mars/internal/format/schema"
 	"mars/internal/sys/wait"
 	"mars/symlinktree"
@@ -100,13 +99,13 @@ func (h *handover) pause() bool {
 
 // catchUp waits until the disks of both nodes have the present log. It does not wait for a failed disk of this node.
 func (h *handover) catchUp(ctx context.Context) error {
-	end := device.LogEnd(h.engine)
+	end := h.engine.LogEnd()
 	err := h.engine.WriteBack(ctx)
 	if errors.Is(err, device.ErrDiskFailed) {
 		err = h.syncLog(ctx)
 	}
 	for ; err == nil; err = wait.Sleep(ctx, pollInterval) {
-		if at := position.Start(schema.Replay.Of(h.r.Res, h.To).Get(h.r.Tree)); at.Log.Host == h.r.Node && position.Reached(at, end) {
+		if at := schema.Replay.Of(h.r.Res, h.To).Get(h.r.Tree).Start(); at.Log.Host == h.r.Node && at.Reached(end) {
 			return nil
 		}
 	}

@@ -15,7 +15,6 @@ import (
 	"mars/cluster/internal/model/message"
 	"mars/cluster/internal/planning"
 	"mars/cluster/local"
-	"mars/device"
 	"mars/internal/format/lineage"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
@@ -91,7 +90,7 @@ func (p *Part) Layout() volume.Layout {
 		return p.own.Layout()
 	}
 	if eng := p.Engine(); eng != nil {
-		return device.LayoutOf(eng)
+		return eng.Layout()
 	}
 	return nil
 }

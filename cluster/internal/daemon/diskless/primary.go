@@ -26,7 +26,7 @@ type primary struct {
 }
 
 func (p primary) End() forward.Point {
-	end := device.LogEnd(p.engine)
+	end := p.engine.LogEnd()
 	record, _ := p.tracker.Record(end.Log)
 	return point(end, record.ID)
 }
@@ -38,7 +38,7 @@ func point(at logfile.Position, id lineage.ID) forward.Point {
 // History follows the lineage backwards: that of the engine, and before that the links.
 func (p primary) History() (ends []forward.Point, epoch int64) {
 	s := p.r.Links()
-	for at := (lineage.LogPoint{Position: device.LogEnd(p.engine)}); !at.Log.IsZero() && len(ends) < forward.MaxHistory; {
+	for at := (lineage.LogPoint{Position: p.engine.LogEnd()}); !at.Log.IsZero() && len(ends) < forward.MaxHistory; {
 		record := RecordOf(s, p.r.Res, p.tracker, at.Log)
 		ends = append(ends, point(at.Position, cmp.Or(at.ID, record.ID)))
 		if record.Gap || record.ID.Differs(at.ID) {
@@ -81,7 +81,7 @@ func (p *Part) openWriterLock() {
 }
 
 func (p *Part) readWriter(eng *device.Engine, tracker *lineage.Tracker) {
-	record, _ := tracker.Record(device.LogEnd(eng).Log)
+	record, _ := tracker.Record(eng.LogEnd().Log)
 	p.WriterLock.SetWriter(uint64(lineage.WriterOf(record)))
 }
 

@@ -11,7 +11,6 @@ import (
 
 	"mars/cluster/fetch"
 	"mars/cluster/internal/daemon/pitr/snapshots"
-	"mars/cluster/internal/daemon/replica"
 	"mars/cluster/internal/daemon/worker"
 	"mars/cluster/internal/model/budget"
 	"mars/cluster/internal/model/logroom"
@@ -120,7 +119,7 @@ func (m *Monitor) throttle(workers []*worker.Worker, free, total int64) {
 		}
 		_, emergencyLimit := w.LogUse()
 		backlogs.Spare = measured.Spare(emergencyLimit)
-		replica.ControlsOf(eng).LimitBacklog(backlogs.Limit())
+		eng.LimitBacklog(backlogs.Limit())
 		if m.cfg.Throttles {
 			eng.SetUsed(100 * float64(total-free) / float64(total))
 		}
@@ -134,7 +133,7 @@ func (m *Monitor) measureBacklogs(workers []*worker.Worker, total int64) budget.
 		logs, _ := w.LogUse()
 		backlogs.Logs += logs
 		if eng := w.Engine(); eng != nil {
-			backlogs.Backlog += replica.ControlsOf(eng).Backlog()
+			backlogs.Backlog += eng.Backlog()
 		}
 	}
 	if backlogs.Backlog > 0 { // an idle node need not look at its snapshots

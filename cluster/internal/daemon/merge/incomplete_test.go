@@ -6,22 +6,14 @@ import (
 	"mars/symlinktree"
 )
 
-// Version 0.5 reads only the fields Disk and Peers of a note.
-func TestOlderReleaseLeavesIncompleteDiskClosed(t *testing.T) {
-	check := func(when string, note memberNote, data symlinktree.Entry, olderOpens bool) {
-		older := memberNote{Disk: note.Disk, Peers: note.Peers}
-		if !note.confirms(data) || older.confirms(data) != olderOpens {
-			t.Errorf("%s the note is %+v", when, note)
-		}
-	}
+// Versions 0.6 and 0.7 have stored such a note for a disk with bad blocks.
+func TestStoredIncompleteNoteConfirmsDisk(t *testing.T) {
 	data := symlinktree.Entry{Value: "/dev/disk", Stamp: 10}
-	note := memberNote{}.naming(data, true).afterLocal(data)
-	check("after a loss", note, data, false)
-	echoed := symlinktree.Entry{Value: data.Value, Stamp: 20}
-	note = note.afterPeer(data, echoed)
-	check("after the link of a peer", note, echoed, false)
-	renamed := symlinktree.Entry{Value: "/dev/renamed", Stamp: 30}
-	note = note.afterLocal(renamed)
-	check("after set-disk", note, renamed, false)
-	check("after the healing", note.naming(renamed, false), renamed, true)
+	stored := memberNote{Incomplete: data.Value, Peers: data.Stamp}
+	if !stored.confirms(data) {
+		t.Error("the stored note does not confirm its disk")
+	}
+	if got, want := stored.afterLocal(data), (memberNote{Disk: data.Value, Peers: data.Stamp}); got != want {
+		t.Errorf("the next note is %+v, want %+v", got, want)
+	}
 }

@@ -8,7 +8,6 @@ import (
 	"mars/cluster/history"
 	"mars/cluster/internal/model/neededlogs"
 	"mars/cluster/internal/model/pool"
-	"mars/internal/format/position"
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
 	"mars/logfile"
@@ -118,7 +117,7 @@ func (m *Merger) stillNeeded(r symlinktree.Resource, log logfile.Name) bool {
 	if m.hasLog(r, log) {
 		return true
 	}
-	return !pool.Outdated(m.tree, r, m.cfg.Node) && history.Read(m.tree.Snapshot(), r).Follows(position.Log(pos), log)
+	return !pool.Outdated(m.tree, r, m.cfg.Node) && history.Read(m.tree.Snapshot(), r).Follows(pos.Log(), log)
 }
 
 // withoutLogsOfOthers refuses the deletion of logs that are here, and that another member still needs by the links that

@@ -24,23 +24,13 @@ type memberNote struct {
 	Disk  string            `json:"disk,omitempty"`  // the disk with which this node has become a member
 	Peers symlinktree.Stamp `json:"peers,omitempty"` // stamp of the newest link data-H that has come from a peer only
 
-	// Incomplete is used instead of Disk while that disk has bad blocks. Releases before 0.6 would serve whatever bytes
-	// the disk has there. They do not know this field, so they treat the membership as unconfirmed, and leave the disk
-	// closed.
+	// Incomplete is where versions 0.6 and 0.7 have stored Disk while that disk had bad blocks.
 	Incomplete string `json:"incomplete,omitempty"`
 }
 
 // confirms reports whether the link data-H was made on this node.
 func (note memberNote) confirms(data symlinktree.Entry) bool {
 	return data.Value == cmp.Or(note.Incomplete, note.Disk) || data.Stamp > note.Peers
-}
-
-// naming returns the note for the disk of a link that it confirms.
-func (note memberNote) naming(data symlinktree.Entry, incomplete bool) memberNote {
-	if incomplete {
-		return memberNote{Incomplete: data.Value, Peers: max(note.Peers, data.Stamp)}
-	}
-	return memberNote{Disk: data.Value, Peers: note.Peers}
 }
 
 // afterLocal returns the note for the link in this node's tree. A link that is older than Peers may be about to be
@@ -50,7 +40,7 @@ func (note memberNote) afterLocal(data symlinktree.Entry) memberNote {
 	case data.IsDeleted() && data.Stamp > note.Peers:
 		return memberNote{}
 	case !data.IsDeleted() && note.confirms(data):
-		return note.naming(data, note.Incomplete != "")
+		return memberNote{Disk: data.Value, Peers: note.Peers}
 	}
 	return note
 }
@@ -120,7 +110,7 @@ func (m *Merger) changeMemberNote(r symlinktree.Resource, change func(memberNote
 	} else {
 		var b []byte
 		if b, err = json.Marshal(now); err == nil {
-			durable := now.Peers > was.Peers || now.Incomplete != ""
+			durable := now.Peers > was.Peers
 			err = local.WriteFile(m.cfg.FS, m.memberFile(r), append(b, '\n'), durable)
 		}
 	}
@@ -139,20 +129,6 @@ func (m *Merger) NoteMembership(r symlinktree.Resource) {
 	if err := m.changeMemberNote(r, func(note memberNote) memberNote { return note.afterLocal(data) }); err != nil {
 		m.log.Error("cannot note the membership", logkey.Path, m.memberFile(r), logkey.Err, err)
 	}
-}
-
-// SetIncomplete records whether the disk of a resource has bad blocks; see badblocks.Config.SetIncomplete.
-func (m *Merger) SetIncomplete(r symlinktree.Resource, incomplete bool) error {
-	data, known := m.tree.Entry(schema.Disk.Of(r, m.cfg.Node).Path)
-	if !known || data.IsDeleted() {
-		return nil
-	}
-	return m.changeMemberNote(r, func(note memberNote) memberNote {
-		if !note.confirms(data) {
-			return note
-		}
-		return note.naming(data, incomplete)
-	})
 }
 
 // NoteMemberships updates the notes of all resources. It is called before the first links of a peer are merged.

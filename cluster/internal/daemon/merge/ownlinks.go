@@ -13,8 +13,7 @@ import (
 )
 
 // A node refuses a tombstone for a link that it uses if the tombstone was written while this node was connected: the
-// writer took the node for dead, or made a mistake. Nodes of older releases also write tombstones for links that a
-// cleanup job removes. A tombstone from a time when this node was unreachable is accepted.
+// writer took the node for dead, or made a mistake. A tombstone from a time when this node was unreachable is accepted.
 
 // keptLinks are the links of resources that this node has set again after it refused a tombstone. The request to delete
 // a whole resource can arrive after the tombstones of its links. It then deletes these links, too.

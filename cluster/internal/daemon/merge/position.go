@@ -9,7 +9,6 @@ import (
 	"mars/cluster/internal/planning"
 	"mars/cluster/internal/planning/replicaplan"
 	"mars/device"
-	"mars/internal/format/position"
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
 	"mars/logfile"
@@ -67,7 +66,7 @@ func (m *Merger) noteRestored(r symlinktree.Resource, remembered string) error {
 	if !in.PosOK || symlinktree.CompareReplay(end, in.Pos) <= 0 {
 		return nil
 	}
-	if size, err := m.logSize(r, position.Log(was)); err != nil || size >= was.End() {
+	if size, err := m.logSize(r, was.Log()); err != nil || size >= was.End() {
 		return err
 	}
 	m.log.Warn("other nodes remember a newer position of this replica: it was restored from an older state, "+

@@ -33,12 +33,8 @@ func (p *Publisher) AnswerNudge() {
 	p.CatchUp()
 	if p.cfg.BlockDevices != nil {
 		p.cfg.BlockDevices.Look()
-	} else if all, ok := p.cfg.FuseDevices.(interface{ Look() }); ok {
-		all.Look()
-	} else if p.cfg.FuseDevices != nil { // the released interface FuseMaker has no Look
-		for _, w := range p.cfg.Workers.All() {
-			w.Devices.Look()
-		}
+	} else if p.cfg.FuseDevices != nil {
+		p.cfg.FuseDevices.Look()
 	}
 	p.publishHeard()
 	p.put(schema.Answered.Of(p.cfg.Node).To(asked))
@@ -46,7 +42,7 @@ func (p *Publisher) AnswerNudge() {
 }
 
 // publishAnswerSupport creates the link with which this node answers a nudge. Peers that see it do not take a heartbeat
-// for an answer. Nodes of the first release do not have the link.
+// for an answer.
 func (p *Publisher) publishAnswerSupport() {
 	if link := schema.Answered.Of(p.cfg.Node); !link.Exists(p.cfg.Tree) {
 		p.put(link.To(peers.PreliminaryStamp))

@@ -2,7 +2,6 @@ package nodestatus
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -43,31 +42,7 @@ func (p *Publisher) publishNodeStatus() {
 	p.put(schema.TreeVersion.Of(node).To("0.1"))
 	p.put(schema.Features.Of(node).To(features))
 	p.put(schema.Usable.Of(node).To(features))
-	tag := buildtag.Of(cmp.Or(p.cfg.Build, "unknown"))
-	if err := p.forgetReplicaSizes(); err != nil {
-		p.cfg.Log.Error("cannot delete the links of an earlier run", logkey.Err, err)
-	} else if err := buildtag.Announce(p.cfg.Tree, node, tag); err != nil {
-		p.cfg.Log.Error("cannot publish the capability of this release", logkey.Err, err)
-	} else {
-		p.put(schema.Verifies.Of(node).To(tag))
-		p.put(schema.LogsLayouts.Of(node).To(tag))
-		p.put(schema.Forwards.Of(node).To(tag))
-		p.put(schema.Forwards2.Of(node).To(tag))
-		p.put(schema.FailsOver.Of(node).To(tag))
-		p.put(schema.Rejoins.Of(node).To(tag))
-		p.put(schema.Archiving.Of(node).To(tag))
-		p.put(schema.MeetsWishes.Of(node).To(tag))
-		p.put(schema.CopiesSnapshots.Of(node).To(tag))
-		p.put(schema.KeepsState.Of(node).To(tag))
-		p.put(schema.HoldsMembers.Of(node).To(tag))
-		p.put(schema.Buildtag.Of(node).To(tag))
-	}
-	if tag, ok := schema.Buildtag.Of(node).Lookup(p.cfg.Tree); ok {
-		p.put(schema.WakeSupport.Of(node).To(tag))
-		p.put(schema.RunsJobs.Of(node).To(tag))
-		p.put(schema.SnapshotSupport.Of(node).To(tag))
-		p.put(schema.FeedSupport.Of(node).To(tag))
-	}
+	p.publishRelease()
 	p.put(schema.CompatAlivelinks.Of(node).To(false))
 	p.put(schema.DefaultExportInUse.Of(node).To(p.cfg.DefaultExport()))
 	p.put(schema.UsedLogDigest.Of(node).To(digestCRC32C))
@@ -79,6 +54,20 @@ func (p *Publisher) publishNodeStatus() {
 	}
 }
 
+// publishRelease tells which release this marsd is. The link buildtag comes last, because it makes the others valid.
+func (p *Publisher) publishRelease() {
+	node := p.cfg.Node
+	tag := buildtag.Of(cmp.Or(p.cfg.Build, "unknown"))
+	if err := buildtag.Announce(p.cfg.Tree, node, tag); err != nil {
+		p.cfg.Log.Error("cannot publish the capability of this release", logkey.Err, err)
+		return
+	}
+	for _, feature := range schema.FeatureLinks {
+		p.put(feature.Of(node).To(tag))
+	}
+	p.put(schema.Buildtag.Of(node).To(tag))
+}
+
 // publishAllowance lets marsadm setup see whether this marsd has the present setting allow-services.
 func (p *Publisher) publishAllowance() {
 	link := schema.Allowance.Of(p.cfg.Node)
@@ -87,25 +76,6 @@ func (p *Publisher) publishAllowance() {
 	} else if link.Exists(p.cfg.Tree) {
 		p.put(link.Path, symlinktree.Deleted)
 	}
-}
-
-// forgetReplicaSizes deletes the recorded sizes if an older release has run here, because that may have enlarged the
-// replicas. It has to succeed before this marsd publishes its own version.
-func (p *Publisher) forgetReplicaSizes() error {
-	s, node := p.cfg.Tree.Snapshot(), p.cfg.Node
-	if !buildtag.IsOlder(s, node) {
-		return nil
-	}
-	for _, r := range symlinktree.Resources(s) {
-		link := schema.ReplicaSize.Of(r, node)
-		if !link.Exists(s) {
-			continue
-		}
-		if err := errors.Join(p.cfg.Tree.Delete(link.Path), p.cfg.Tree.SyncDir(schema.StatusDir.Of(r, node).Path)); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // maxListed is how many names fit into a link that lists resources.

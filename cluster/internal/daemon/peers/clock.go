@@ -14,10 +14,10 @@ const clockTolerance = 5 * time.Second
 const greetingLimit = 15 * time.Second
 
 // compareClock notes how far the clock of a peer is ahead of this node's. at is the time in its greeting, which was in
-// transit for at most transit; older versions send none (0).
+// transit for at most transit.
 func (s *Set) compareClock(name string, at int64, transit time.Duration) {
 	p := s.get(name)
-	if p == nil || at == 0 {
+	if p == nil {
 		return
 	}
 	ahead := time.Unix(0, at).Sub(s.cfg.Now())

@@ -51,8 +51,7 @@ func TestSessionAtFormerAddressKeepsFailure(t *testing.T) {
 	}
 }
 
-// The reason of a failed connection follows from the type of its error. It is the one that reports derive from the
-// same text of an older release.
+// The reason of a failed connection follows from the type of its error.
 func TestFailureReason(t *testing.T) {
 	failed := func(op string, errno syscall.Errno) error {
 		return &net.OpError{Op: op, Net: "tcp", Err: os.NewSyscallError(op, errno)}
@@ -84,8 +83,8 @@ func TestFailureReason(t *testing.T) {
 		key := message.KeyConnection + "b"
 		_, published := s.tree.Get(s.messages.ReasonLink(key))
 		got := s.messages.Current(key).Reason
-		if old := message.LegacyConnection(p.problem); !published || got.Code != c.want || got != old {
-			t.Errorf("%s: reason %v (published: %v), want code %s and %v", p.problem, got, published, c.want, old)
+		if !published || got.Code != c.want {
+			t.Errorf("%s: reason %v (published: %v), want code %s", p.problem, got, published, c.want)
 		}
 	}
 	if got := failureReason(errors.New("connection refused"), "", ""); got.Code != message.Other {

@@ -37,7 +37,7 @@ func TestReadTraffic(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, h := range []string{"a", "b", "b-c"} {
-			if err := tree.Set(symlinktree.IPPath(h), "10.0.0.1"); err != nil {
+			if err := tree.Set(schema.Address.Of(h).Path, "10.0.0.1"); err != nil {
 				t.Fatal(err)
 			}
 		}

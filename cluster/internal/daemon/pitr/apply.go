@@ -44,7 +44,7 @@ func (a *applier) take(ctx context.Context, f frame, data []byte) error {
 
 // write logs the blocks of want that the volumes lack at an address.
 func (a *applier) write(want []byte, addr int64) error {
-	return inVolumes(device.LayoutOf(a.eng), func(off, length int64) error {
+	return inVolumes(a.eng.Layout(), func(off, length int64) error {
 		return a.writePiece(want[off-addr:][:length], off)
 	})(addr, int64(len(want)))
 }

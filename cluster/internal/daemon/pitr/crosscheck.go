@@ -52,7 +52,7 @@ func (p *Controller) digestOf(ctx context.Context, eng *device.Engine, snap *sna
 		}
 		return nil
 	}
-	err := changes(ctx, snap, device.LayoutOf(eng), 0, func(f frame) error {
+	err := changes(ctx, snap, eng.Layout(), 0, func(f frame) error {
 		if f.Kind == kindData {
 			return add(f.Off, f.Len)
 		}

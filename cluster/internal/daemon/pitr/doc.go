@@ -20,5 +20,4 @@
 //
 //   - A member that was inconsistent when a rollback began, or has lost its snapshots since, cannot undo the rollback.
 //     As a primary it waits for the administrator.
-//   - A member of an older release exports its device even in the middle of a rollback.
 package pitr

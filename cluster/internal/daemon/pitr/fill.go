@@ -111,7 +111,7 @@ func (f *filler) copyVolumes(ctx context.Context) error {
 	if err := f.skipCopy(); err != nil {
 		return err
 	}
-	from, to := device.LayoutOf(eng).Cut(snap.Size()), device.LayoutOf(f.to.eng)
+	from, to := eng.Layout().Cut(snap.Size()), f.to.eng.Layout()
 	for _, v := range from.Volumes() {
 		f.total += v.Size
 		if to.SizeOf(v.Name) < v.Size {
@@ -128,7 +128,7 @@ func (f *filler) copyVolumes(ctx context.Context) error {
 			}
 		}
 	}
-	if source.r.Engine() != eng || len(device.LayoutOf(eng).Cut(snap.Size()).Volumes()) != len(to.Volumes()) { // a hole reads as zeroes
+	if source.r.Engine() != eng || len(eng.Layout().Cut(snap.Size()).Volumes()) != len(to.Volumes()) { // a hole reads as zeroes
 		return fmt.Errorf("the volumes of %s have changed meanwhile", order.Source)
 	}
 	return nil

@@ -7,9 +7,7 @@ import (
 	"net"
 	"time"
 
-	"mars/cluster/internal/daemon/replica"
 	"mars/cluster/internal/storage/feed"
-	"mars/device"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
 	"mars/internal/storage/extent"
@@ -97,7 +95,7 @@ type feedTarget struct {
 
 // each calls visit for the pieces of a range of a volume.
 func (t feedTarget) each(name string, off, length int64, visit func(volume.Piece) error) error {
-	l := device.LayoutOf(t.to.eng)
+	l := t.to.eng.Layout()
 	if off < 0 || length < 0 || length > l.SizeOf(name)-off {
 		return fmt.Errorf("%s lacks the range %d+%d", volume.DeviceName(t.r.Res, name), off, length)
 	}
@@ -116,7 +114,7 @@ func (t feedTarget) each(name string, off, length int64, visit func(volume.Piece
 func (t feedTarget) Read(name string, p []byte, off int64) error {
 	return t.each(name, off, int64(len(p)), func(x volume.Piece) error {
 		part := p[x.Off-off:][:x.Len]
-		if replica.ControlsOf(t.to.eng).BadBlocks().Overlaps(extent.Range{Off: x.Addr, Len: x.Len}) {
+		if t.to.eng.BadBlocks().Overlaps(extent.Range{Off: x.Addr, Len: x.Len}) {
 			clear(part)
 			return nil
 		}

@@ -78,7 +78,7 @@ func (p *Controller) servePresent(ctx context.Context, name string, mayRestorePo
 }
 
 // AskPrimary returns the end of the log of the primary, which can be this node. Like present, it can set a restore
-// point first. The error wraps errNoPrimary if the primary is unreachable, or runs an older release.
+// point first. The error wraps errNoPrimary if the primary is unreachable.
 func (p *Controller) AskPrimary(ctx context.Context, name string) (logfile.Position, error) {
 	if eng := p.logging(); eng != nil {
 		return p.present(ctx, eng, name)

@@ -1,7 +1,6 @@
 package pitr
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -37,22 +36,18 @@ func (r *receiver) run(ctx context.Context) error {
 	})
 }
 
-// readList reads the next part of the list, and reports whether another one follows. A member of version 0.4 sends one
-// stream with all data instead, which begins at offset 0 again after an outage.
+// readList reads the next part of the list, and reports whether another one follows.
 func (r *receiver) readList(ctx context.Context) (more bool, err error) {
 	values := r.query.values()
 	from := r.next
 	values.Set(fromKey, fmt.Sprint(from))
 	ask := func(ctx context.Context, w io.Writer) error { return r.source.askPeer(ctx, r.source.name, values, w) }
-	more, err = readStream(ctx, r.to.eng.Size(), ask, func(f frame, data []byte) error {
+	more, err = readStream(ctx, r.to.eng.Size(), ask, func(f frame, _ []byte) error {
 		r.source.answered()
-		if f.Off+f.Len <= r.next {
-			return nil
+		if f.Kind == kindData || f.Off < r.next {
+			return fmt.Errorf("%w: the list of changes has the frame %q at %d", syscall.EPROTO, f.Kind, f.Off)
 		}
 		r.next = f.Off + f.Len
-		if f.Kind == kindData {
-			return r.enqueueData(ctx, f, data)
-		}
 		r.listed = append(r.listed, f)
 		if len(r.listed) > 2*maxListed {
 			return r.enqueueListed(ctx)
@@ -63,12 +58,6 @@ func (r *receiver) readList(ctx context.Context) (more bool, err error) {
 		return false, fmt.Errorf("%w: the list of changes does not advance at %d", syscall.EPROTO, from)
 	}
 	return more, err
-}
-
-// enqueueData passes a frame that has come with its data to the queue.
-func (r *receiver) enqueueData(ctx context.Context, f frame, data []byte) error {
-	data = bytes.Clone(data)
-	return r.queue.Go(window.Request{Bytes: f.Len, Commit: func([]byte) error { return r.to.take(ctx, f, data) }})
 }
 
 // enqueueListed divides the listed frames into requests.
@@ -119,8 +108,6 @@ func (r *receiver) request(ctx context.Context, frames []frame, ranges [][2]int6
 		text, _ := json.Marshal(ranges) // it has only numbers
 		values := r.query.values()
 		values.Set(rangesKey, string(text))
-		values.Del("since") // a member that went back to version 0.4 has to refuse, instead of sending its stream
-		values.Set(reachKey, r.query.Since.String())
 		return r.source.fetch(ctx, values, int(length))
 	}}
 }

@@ -40,15 +40,14 @@ func (p *Controller) confirmRestorePoint(ctx context.Context, at logfile.Positio
 	return nil
 }
 
-// askForConfirmation calls Config.AwaitStandbys on the node that writes a log. A primary of release 0.5 sees only the
-// question for its position, and answers at once.
+// askForConfirmation calls Config.AwaitStandbys on the node that writes a log.
 func (p *Controller) askForConfirmation(ctx context.Context, at logfile.Position) error {
 	peer := p.cfg.Peer(at.Log.Host)
 	if peer == nil {
 		return errNoPrimary
 	}
 	for {
-		answer, err := p.askBriefly(ctx, peer, url.Values{presentKey: {""}, confirmKey: {at.String()}})
+		answer, err := p.askBriefly(ctx, peer, url.Values{confirmKey: {at.String()}})
 		if err != nil || answer != stillWaiting {
 			return err
 		}

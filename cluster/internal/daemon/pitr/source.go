@@ -49,7 +49,7 @@ func (p *Controller) Serve(ctx context.Context, peer string, values url.Values, 
 	case values.Has(transferKey):
 		return p.mover.serve(ctx, peer, values.Get(transferKey), w)
 	}
-	since, err := logfile.ParsePosition(cmp.Or(values.Get("since"), values.Get(reachKey)))
+	since, err := logfile.ParsePosition(cmp.Or(values.Get("since"), values.Get(schema.RollbackSinceKey)))
 	if err != nil {
 		return err
 	}
@@ -105,7 +105,7 @@ func (p *Controller) serve(ctx context.Context, q query, w io.Writer) (err error
 		if err != nil {
 			return err
 		}
-		return p.send(ctx, snap, device.LayoutOf(eng), leftOut, w)
+		return p.send(ctx, snap, eng.Layout(), leftOut, w)
 	}
 	result, err := p.describe(ctx, eng, snap, q)
 	if err != nil {
@@ -136,7 +136,7 @@ func (p *Controller) describe(ctx context.Context, eng *device.Engine, snap *sna
 		*sum, ranges = *sum+length, append(ranges, extent.Range{Off: off, Len: length})
 		return nil
 	}
-	err := changes(ctx, snap, device.LayoutOf(eng), 0, func(f frame) error {
+	err := changes(ctx, snap, eng.Layout(), 0, func(f frame) error {
 		if f.Kind == kindData {
 			return add(&result.Data, f.Off, f.Len)
 		}

@@ -13,7 +13,6 @@ import (
 	"strconv"
 	"time"
 
-	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/trust"
 	"mars/internal/storage/snapshot"
 	"mars/internal/storage/timeline"
@@ -35,7 +34,7 @@ func (p *Controller) Spare(at logfile.Position, off int64) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		s := p.r.Links()
 		for _, m := range symlinktree.Members(s, p.r.Res) {
-			if m == p.r.Node || !trust.MaySupply(s, p.r.Res, m) || !buildtag.Has(s, m, buildtag.Level06) {
+			if m == p.r.Node || !trust.MaySupply(s, p.r.Res, m) {
 				continue
 			}
 			for version := range slices.Chunk(p.askVersions(m, at, off), blockSize) {

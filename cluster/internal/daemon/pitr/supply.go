@@ -8,7 +8,6 @@ import (
 	"strconv"
 	"time"
 
-	"mars/device"
 	"mars/internal/storage/extent"
 	"mars/internal/storage/snapshot"
 	"mars/internal/sys/logkey"
@@ -18,11 +17,10 @@ import (
 // The source of a rollback answers many short requests: for a part of the list of changes, or for the data of some
 // ranges.
 
-// Parameters of these requests. A member of version 0.4 ignores fromKey, and sends the whole stream with its data.
+// Parameters of these requests.
 const (
 	fromKey   = "from"   // the offset at which the list begins
 	rangesKey = "ranges" // pairs of offset and length, as JSON
-	reachKey  = "reach"  // query.Since in a request with rangesKey
 )
 
 // maxRanges is how many ranges a request can have. Together they have at most pieceSize bytes.
@@ -113,7 +111,7 @@ func (s *supply) serveList(ctx context.Context, q query, text string, w io.Write
 	if err != nil {
 		return err
 	}
-	return sendList(ctx, m, device.LayoutOf(eng), int64(from), w)
+	return sendList(ctx, m, eng.Layout(), int64(from), w)
 }
 
 // serveRanges answers a request with rangesKey.

@@ -135,7 +135,7 @@ func (w *rewinder) writeUndo() error {
 	}
 	w.noteIncompleteUndo(leftOut)
 	send := func(ctx context.Context, out io.Writer) error {
-		return w.send(ctx, before, device.LayoutOf(eng), leftOut, out)
+		return w.send(ctx, before, eng.Layout(), leftOut, out)
 	}
 	if err := a.apply(ctx, send); err != nil {
 		return err
@@ -152,7 +152,7 @@ func (w *rewinder) checkUndo(eng *device.Engine) error {
 	if before == nil || before.Info().Ended != "" || !state.Has(member.WrongContent) {
 		return nil
 	}
-	return changes(w.ctx, before, device.LayoutOf(eng), 0, func(f frame) error {
+	return changes(w.ctx, before, eng.Layout(), 0, func(f frame) error {
 		if verifystate.Touches(verdict.Defect, extent.Range{Off: f.Off, Len: f.Len}) {
 			return fmt.Errorf("it would write content of %s that a scrub has found different", w.r.Node)
 		}

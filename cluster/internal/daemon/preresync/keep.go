@@ -92,7 +92,7 @@ func (k *Keeper) keep(ctx context.Context, s *symlinktree.Snapshot, in planning.
 	if err := k.storeNote(n); err != nil {
 		return err
 	}
-	if err := store.Attach(device.SnapshotDisk(disk), zoneOf(in)); err != nil {
+	if err := store.Attach(disk.ForSnapshots(nil), zoneOf(in)); err != nil {
 		return err
 	}
 	defer store.Detach()

@@ -75,7 +75,7 @@ func (k *Keeper) withDisk(s *symlinktree.Snapshot, n note, use func(*device.Disk
 			return err
 		}
 	}
-	if err := store.Attach(device.SnapshotDisk(disk), zoneOf(in)); err != nil {
+	if err := store.Attach(disk.ForSnapshots(nil), zoneOf(in)); err != nil {
 		return err
 	}
 	defer store.Detach()

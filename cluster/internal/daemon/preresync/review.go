@@ -27,11 +27,11 @@ func (k *Keeper) reviewFacts(s *symlinktree.Snapshot) *planning.PreResyncReviewF
 		DiskOpen:              true,
 		Exists:                content != nil,
 		Superseded:            k.superseded(s),
-		Layout:                device.LayoutOf(eng),
+		Layout:                eng.Layout(),
 		RetainsRecoveryWindow: snapshot.RecoveryWindowOf(store).On(),
 	}
 	if !facts.Layout.IsPlain() {
-		facts.Disks = device.DiskSizes(eng)
+		facts.Disks = eng.DiskSizes()
 	}
 	if k.note != nil {
 		st := eng.Status()

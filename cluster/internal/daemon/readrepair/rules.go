@@ -27,7 +27,7 @@ func (x *Replicas) Answer(ctx context.Context, member string, r extent.Range, si
 	if err := x.checkOwn(eng, r); err != nil {
 		return nil, err
 	}
-	own := device.LayoutOf(eng)
+	own := eng.Layout()
 	old := extent.Between(min(r.Off, own.Size()), min(r.End(), own.Size()))
 	added := extent.Between(r.Off+old.Len, r.End())
 	if added.Len > 0 {
@@ -35,7 +35,7 @@ func (x *Replicas) Answer(ctx context.Context, member string, r extent.Range, si
 			return nil, err
 		}
 	}
-	answer, err := device.ReadForMember(ctx, eng, old.Off, old.Len, since)
+	answer, err := eng.ReadForMember(ctx, old.Off, old.Len, since)
 	if ownErr := x.checkOwn(eng, r); ownErr != nil {
 		return nil, ownErr
 	}

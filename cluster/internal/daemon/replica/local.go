@@ -33,7 +33,7 @@ type Local struct {
 
 // Space returns an engine in the form in which local and diskless clients use it.
 func (r *Local) Space(e *device.Engine) device.Space {
-	return r.Fencing.Around(ControlsOf(e))
+	return r.Fencing.Around(e.Backend())
 }
 
 // Transition is a step that waits for the disk or the log, and so runs in the background. Afterwards apply runs in the

@@ -20,7 +20,7 @@ type loggedLayout struct {
 // LogLayout writes a layout record with the present layout of this primary.
 func (rs *Resizer) LogLayout(ctx context.Context) (func(), error) {
 	eng := rs.Engine()
-	l := device.LayoutOf(eng)
+	l := eng.Layout()
 	at, err := eng.Mark(ctx, volume.RecordOf(l))
 	if err == nil {
 		rs.logged.Store(&loggedLayout{eng, l, at})
@@ -35,7 +35,7 @@ func (rs *Resizer) LogLayout(ctx context.Context) (func(), error) {
 // layout record afterwards; plan.LogLayout repeats that if it fails.
 func (rs *Resizer) atOnePosition(ctx context.Context, next volume.Layout, change func() error) error {
 	eng := rs.Engine()
-	old := device.LayoutOf(eng)
+	old := eng.Layout()
 	if !next.Reads(old) || (snapshot.RecoveryWindowOf(rs.Snapshots).On() && !next.Same(old)) {
 		if err := rs.RetryWhileProgress(ctx, eng.Progress, eng.WriteBack); err != nil {
 			if next.Reads(old) && eng.Status().DiskErr != nil {

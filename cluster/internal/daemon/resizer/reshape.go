@@ -51,7 +51,7 @@ func (rs *Resizer) Reshape(a planning.Reshape) replica.Transition {
 func (rs *Resizer) changeLayout(next volume.Layout, a planning.Reshape) (problems map[string]string, err error) {
 	s, eng := rs.Links(), rs.Engine()
 	eng.DiskSize() // reads the sizes again
-	old, have := device.LayoutOf(eng), device.DiskSizes(eng)
+	old, have := eng.Layout(), eng.DiskSizes()
 	var closed []volume.Volume
 	for _, v := range next.Volumes() {
 		was, _ := old.Find(v.Name)
@@ -81,7 +81,7 @@ func (rs *Resizer) changeLayout(next volume.Layout, a planning.Reshape) (problem
 	}
 	if err == nil {
 		rs.AnnounceGrowth(rs.Links(), next.Size())
-		err = rs.Keeper.Reshape(next, func() error { return device.Reshape(eng, next, disks.open) })
+		err = rs.Keeper.Reshape(next, func() error { return eng.Reshape(next, disks.open) })
 	}
 	if err != nil {
 		return nil, errors.Join(err, disks.close(), rs.UndoUnfinishedOrder())
@@ -170,7 +170,7 @@ func (rs *Resizer) endSyncOfRemoved(l volume.Layout) error {
 // PublishLayout makes the layout of this primary that of the resource. If a volume is removed by that, the log next begins
 // first: replicas keep the volume until they have reached that log.
 func (rs *Resizer) PublishLayout(next logfile.Name, rotate func(logfile.Name) error) error {
-	s, own := rs.Links(), device.LayoutOf(rs.Engine())
+	s, own := rs.Links(), rs.Engine().Layout()
 	dated := own.Dated(schema.Layout.Of(rs.Res).Get(s), next, func(addr, length int64) bool {
 		return slices.ContainsFunc(symlinktree.Members(s, rs.Res), func(m string) bool {
 			return growth.Layout(s, rs.Res, m).HasVolumeIn(addr, length)
@@ -188,7 +188,7 @@ func (rs *Resizer) PublishLayout(next logfile.Name, rotate func(logfile.Name) er
 // prepareLayout tells the engine which volumes grow until the resource has this size. It reports whether the engine can
 // zero their disks.
 func (rs *Resizer) prepareLayout(s *symlinktree.Snapshot, eng *device.Engine, size int64) bool {
-	own, goal := device.LayoutOf(eng), schema.Layout.Of(rs.Res).Get(s)
+	own, goal := eng.Layout(), schema.Layout.Of(rs.Res).Get(s)
 	if order := schema.GrowToLayout.Of(rs.Res).Get(s); goal.Size() < size && goal.LeadsTo(order) {
 		goal = order
 	} else if goal.Size() >= size { // the growth is announced, and other changes can follow it
@@ -196,7 +196,7 @@ func (rs *Resizer) prepareLayout(s *symlinktree.Snapshot, eng *device.Engine, si
 	}
 	rs.prepared = nil
 	next := own.Keep(own.Size(), goal)
-	if goal.Size() != size || !next.Reads(goal) || !device.PrepareLayout(eng, next) {
+	if goal.Size() != size || !next.Reads(goal) || !eng.PrepareLayout(next) {
 		return false
 	}
 	rs.prepared = goal

@@ -56,7 +56,7 @@ func (rs *Resizer) Prepare(s *symlinktree.Snapshot) {
 	if sizes.ZeroTo > 0 && schema.Primary.Of(rs.Res).Is(s, rs.Node) && eng.Status().Growth.Err != nil {
 		postponed = min(sizes.ZeroTo, sizes.Device) // a disk that cannot grow must not block a failover
 	}
-	device.AnnounceLayout(eng, schema.Layout.Of(rs.Res).Get(s), postponed)
+	eng.AnnounceLayout(schema.Layout.Of(rs.Res).Get(s), postponed)
 	zero := sizes.ZeroTo > 0 && eng.Size() == sizes.Replica && rs.Confirmed(s)
 	if zero && growth.HasVolumes(s, rs.Res, rs.Node) {
 		zero = rs.prepareLayout(s, eng, sizes.ZeroTo)
@@ -72,13 +72,13 @@ func (rs *Resizer) Facts(f *planning.Facts, g device.GrowthStatus) {
 		z.Failed = g.Err.Error()
 	}
 	f.Zeroing = z
-	if eng := rs.Engine(); !device.LayoutOf(eng).IsPlain() {
-		f.Layout = device.LayoutOf(eng)
-		f.Disks = device.DiskSizes(eng)
+	if eng := rs.Engine(); !eng.Layout().IsPlain() {
+		f.Layout = eng.Layout()
+		f.Disks = eng.DiskSizes()
 		f.DiskFailed = rs.DiskRetry.Reason() != ""
 	}
 	f.LayoutRecord = volume.ParseRecord(g.Record)
-	if logged := rs.logged.Load(); logged != nil && logged.eng == rs.Engine() && logged.layout.Same(device.LayoutOf(logged.eng)) {
+	if logged := rs.logged.Load(); logged != nil && logged.eng == rs.Engine() && logged.layout.Same(logged.eng.Layout()) {
 		f.LayoutLogged = logged.at
 	}
 }

@@ -104,10 +104,10 @@ func (rs *Resizer) NoteProblems(problems map[string]string) {
 
 // sizeOfDisks reads the sizes of all disks again, and returns their sum.
 func sizeOfDisks(eng *device.Engine) (sum int64) {
-	if first := eng.DiskSize(); device.LayoutOf(eng).IsPlain() {
+	if first := eng.DiskSize(); eng.Layout().IsPlain() {
 		return first
 	}
-	for size := range maps.Values(device.DiskSizes(eng)) {
+	for size := range maps.Values(eng.DiskSizes()) {
 		sum += size
 	}
 	return sum
@@ -120,7 +120,7 @@ func (rs *Resizer) PublishVolumes(s *symlinktree.Snapshot, msgs message.Set) {
 	}
 	var sizes map[string]int64
 	if eng := rs.Engine(); eng != nil {
-		sizes = device.DiskSizes(eng)
+		sizes = eng.DiskSizes()
 	}
 	volumes := growth.Layout(rs.Links(), rs.Res, rs.Node).Volumes()
 	for _, v := range volumes[min(1, len(volumes)):] {
@@ -158,7 +158,7 @@ func (rs *Resizer) PublishDiskSize() {
 func (rs *Resizer) PublishNewDiskSize() {
 	if eng := rs.Engine(); eng != nil && sizeOfDisks(eng) != rs.size.Load() {
 		rs.PublishDiskSize()
-		if !device.LayoutOf(eng).IsPlain() {
+		if !eng.Layout().IsPlain() {
 			rs.Wake() // a round publishes the sizes of further volumes
 		}
 	}

@@ -37,7 +37,7 @@ func (p *Part) isEmpty(ctx context.Context, name string) (bool, error) {
 	if err != nil {
 		p.Log.Info("the writes to the new volume are unknown, so marsd reads all of it", logkey.Err, err)
 	}
-	empty, err := hasOnlyZeroes(ctx, device.SpaceOf(engine), name, written)
+	empty, err := hasOnlyZeroes(ctx, engine.Backend(), name, written)
 	if err != nil {
 		return false, fmt.Errorf("read %s: %w", volume.DeviceName(p.Res, name), err)
 	}

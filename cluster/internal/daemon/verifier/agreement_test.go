@@ -44,13 +44,3 @@ func TestAgreement(t *testing.T) {
 		}
 	}
 }
-
-func TestMemberGoesBackDuringRun(t *testing.T) {
-	f := leadFacts{State: running(), limits: limits{grace: 1, timeout: 1}, members: []memberFacts{{name: "b", lacksKey: true}}}
-	for keyOnly, want := range map[bool]step{false: stepWait, true: stepBarrier} {
-		f.Run.KeyOnly = keyOnly
-		if got := planLead(f).step; got != want {
-			t.Errorf("key only %v: the step is %v, want %v", keyOnly, got, want)
-		}
-	}
-}

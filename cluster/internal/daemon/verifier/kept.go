@@ -102,7 +102,7 @@ func (v *Verifier) RestoreKept(ctx context.Context, order, member string) (strin
 // restore logs the content of a member for the sectors that still have that of any member, and returns their number.
 func (k keptSectors) restore(ctx context.Context, eng *device.Engine, member string) (int, error) {
 	first, end := k.Offsets[0], k.Offsets[len(k.Offsets)-1]+sectorSize
-	if len(withoutHoles(device.LayoutOf(eng), extent.Range{Off: first, Len: end - first})) == 0 {
+	if len(withoutHoles(eng.Layout(), extent.Range{Off: first, Len: end - first})) == 0 {
 		return 0, nil
 	}
 	restored, copies := make(map[int64]bool), slices.Collect(maps.Values(k.Copies))

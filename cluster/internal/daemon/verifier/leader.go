@@ -7,11 +7,9 @@ import (
 	"time"
 
 	"mars/cluster/internal/daemon/owned"
-	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/exclusion"
 	"mars/cluster/internal/model/verifystate"
 	"mars/cluster/local"
-	"mars/device"
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
 	"mars/symlinktree"
@@ -120,7 +118,7 @@ func (l *leader) facts(s *symlinktree.Snapshot, state verifystate.State) leadFac
 		f.failing = l.failing.while(true)
 	}
 	if eng := l.r.Engine(); eng != nil {
-		f.layout = device.LayoutOf(eng)
+		f.layout = eng.Layout()
 	}
 	view := l.survey(s)
 	for _, name := range symlinktree.Members(s, l.r.Res) {
@@ -130,7 +128,6 @@ func (l *leader) facts(s *symlinktree.Snapshot, state verifystate.State) leadFac
 			l.watches[name] = w
 		}
 		m := memberFacts{name: name, scan: view.scan(name, state.Run.Mark), obstacle: view.obstacle(name), lost: w.lost, lacks: view.lacks(name)}
-		m.lacksKey = !buildtag.Has(s, name, buildtag.Level06)
 		if now := view.progress(name, state.Run); now != w.progress {
 			w.progress, w.stalled = now, stopwatch{}
 		}

@@ -4,9 +4,7 @@ import (
 	"time"
 
 	"mars/cluster/history"
-	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/member"
-	"mars/internal/format/position"
 	"mars/internal/format/schema"
 	"mars/logfile"
 	"mars/symlinktree"
@@ -37,8 +35,6 @@ func (v survey) obstacle(m string) schema.VerifyReason {
 	switch {
 	case !v.alive[m] || !schema.Alive.Of(m).Get(s):
 		return schema.ReasonUnreachable
-	case !buildtag.Supports(s, m, schema.Verifies):
-		return schema.ReasonOldRelease
 	case state.Has(member.Closed):
 		return schema.ReasonDetached
 	case state.Disk() != member.Consistent:
@@ -93,7 +89,7 @@ func (v survey) progress(m string, run schema.VerifyRun) progress {
 		return p
 	}
 	fetched := schema.Fetched.Of(v.res, m).Get(v.links)
-	replayed := position.Start(schema.Replay.Of(v.res, m).Get(v.links))
+	replayed := schema.Replay.Of(v.res, m).Get(v.links).Start()
 	scan := v.scan(m, run.Mark)
 	return progress{upToBarrier(fetched), upToBarrier(replayed), scan.State, scan.Read}
 }

@@ -21,7 +21,6 @@ type memberFacts struct {
 	stalled  time.Duration       // for how long it has made no progress
 	lost     string              // why its digests cannot be fetched for good
 	lacks    string              // see survey.lacks
-	lacksKey bool                // its version does not know VerifyRun.Key
 }
 
 // isSilent reports whether the digests of the member cannot be fetched.
@@ -108,8 +107,6 @@ func planLead(f leadFacts) leadPlan {
 		return m.name == f.node && m.scan.Reason == schema.ReasonMissedMark
 	}):
 		return f.repeatBarrier(run) // the barrier was lost in a failover
-	case run.KeyOnly && slices.ContainsFunc(f.members, func(m memberFacts) bool { return m.lacksKey }):
-		return f.repeatBarrier(run) // a member went back to an earlier version, and computes other digests
 	case f.failure != "" && f.failing >= f.timeout:
 		return f.abort(run)
 	}
@@ -194,7 +191,7 @@ func (f leadFacts) exclusion(m memberFacts) (reason schema.VerifyReason, detail 
 		return schema.ReasonOtherSize, "a volume was removed while it read"
 	case state == schema.ScanDone:
 		return "", ""
-	case m.obstacle == schema.ReasonOldRelease, state != schema.ScanReads && m.obstacle != "" && m.blocked >= f.grace:
+	case state != schema.ScanReads && m.obstacle != "" && m.blocked >= f.grace:
 		return m.obstacle, ""
 	case m.stalled >= f.timeout:
 		return cmp.Or(m.obstacle, schema.ReasonStalled), ""

@@ -8,7 +8,6 @@ import (
 	"slices"
 
 	"mars/cluster/internal/daemon/owned"
-	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/trust"
 	"mars/cluster/internal/model/verifystate"
 	"mars/cluster/internal/storage/verify"
@@ -24,9 +23,7 @@ import (
 
 // withKey returns a run that has a new barrier with the key of the last agreement. The first barrier becomes the key.
 func (e *env) withKey(run schema.VerifyRun) schema.VerifyRun {
-	s := e.r.Tree.Snapshot()
-	run.Key = cmp.Or(schema.VerifyAgreed.Of(e.r.Res).Get(s).Key, run.Mark)
-	run.KeyOnly = !slices.ContainsFunc(symlinktree.Members(s, e.r.Res), func(m string) bool { return !buildtag.Has(s, m, buildtag.Level06) })
+	run.Key = cmp.Or(schema.VerifyAgreed.Of(e.r.Res).Get(e.r.Tree).Key, run.Mark)
 	return run
 }
 
@@ -36,7 +33,6 @@ func (e *env) scanAndReview(ctx context.Context, run schema.VerifyRun, scan veri
 	if run.Key == 0 {
 		return verify.Scan(ctx, scan)
 	}
-	scan.SumsSuffice = run.KeyOnly
 	scan.Sums = e.cfg.ScrubSums.Scan(scan.Token, scrubsums.Key(run.Key), scan.Snapshot.Size())
 	summary, err := verify.Scan(ctx, scan)
 	closeErr := scan.Sums.Close()
@@ -140,7 +136,7 @@ func (e *env) digestsDecide(own schema.VerifyVerdict) bool {
 // fetchTable returns a table of a participant; nil if that has none. It notes an error in failed, also a later one.
 func (e *env) fetchTable(ctx context.Context, p participant, barrier schema.VerifyToken, table scrubsums.Table, failed *error) *scrubsums.Reader {
 	isTrusted := p.name == e.r.Node || trust.MaySupply(e.r.Tree, e.r.Res, p.name)
-	if p.silent || !isTrusted || !buildtag.Has(e.r.Tree, p.name, buildtag.Level06) {
+	if p.silent || !isTrusted {
 		return nil
 	}
 	file, err := e.fetchDigests(ctx, p.name, barrier.String()+tableSeparator+string(table))

@@ -106,7 +106,7 @@ func (e *env) repair(ctx context.Context, run schema.VerifyRun, c census, diffs 
 		return false, errDetached
 	}
 	e.publishWaiting("")
-	pieces := planRepair(run.Order, e.r.Node, device.LayoutOf(r.eng), c, diffs)
+	pieces := planRepair(run.Order, e.r.Node, r.eng.Layout(), c, diffs)
 	var bytes int64
 	for p := range pieces {
 		bytes += p.Len
@@ -158,7 +158,7 @@ func (r *repairer) job(p piece) window.Job {
 	copies := 3 + len(p.others) // the new content, and those of divide or readCopies
 	var failure error
 	run := func(ctx context.Context) error {
-		if !device.LayoutOf(r.eng).HasVolumeIn(p.Off, p.Len) {
+		if !r.eng.Layout().HasVolumeIn(p.Off, p.Len) {
 			return nil // its volume was removed meanwhile
 		}
 		parts, err := r.divide(ctx, p)

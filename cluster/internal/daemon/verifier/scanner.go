@@ -16,7 +16,6 @@ import (
 	"mars/cluster/internal/storage/verify"
 	"mars/cluster/local"
 	"mars/device"
-	"mars/internal/format/position"
 	"mars/internal/format/schema"
 	"mars/internal/storage/snapshot"
 	"mars/internal/sys/lists"
@@ -111,7 +110,7 @@ func (c *scanner) facts(s *symlinktree.Snapshot, state verifystate.State) scanFa
 		in := planning.ReadMemberState(s, c.r.Res, c.r.Node)
 		eng := c.r.Engine()
 		at := state.Run.At
-		syncEnd := position.End(in.SyncPos)
+		syncEnd := in.SyncPos.DirtyEnd()
 		f.complete = in.Synced >= in.Size && (!in.SyncPosOK || reached(at, syncEnd))
 		f.attached = eng != nil
 		if f.attached {
@@ -152,14 +151,14 @@ func (c *scanner) startReading(run schema.VerifyRun, own schema.VerifyScan) {
 	if snap == nil || eng == nil {
 		return
 	}
-	l := knownLayout(device.LayoutOf(eng), schema.Layout.Of(c.r.Res).Get(c.r.Tree)).Cut(snap.Size())
+	l := knownLayout(eng.Layout(), schema.Layout.Of(c.r.Res).Get(c.r.Tree)).Cut(snap.Size())
 	r := &reading{barrier: run.Mark, total: amountBefore(l, run.Only, snap.Size())}
 	if own.Mark == run.Mark {
 		r.read.Store(own.Read)
 	}
 	scan := verify.Job{FS: c.r.FS, File: c.digestFile(), Token: run.Mark.String(), Snapshot: snap, Rate: c.cfg.Shared.Share,
 		Holes: holes(l), Progress: func(off int64) { r.read.Store(amountBefore(l, run.Only, off)) }}
-	scan.HidesHoles = func(off, end int64) (int64, bool) { return device.HidesHoles(eng, off, end) }
+	scan.HidesHoles = func(off, end int64) (int64, bool) { return eng.HidesHoles(off, end) }
 	for _, span := range run.Only {
 		scan.Only = append(scan.Only, span)
 	}

@@ -12,7 +12,6 @@ import (
 	"mars/cluster/internal/daemon/blockreader"
 	"mars/cluster/internal/daemon/pitr/snapshots"
 	"mars/cluster/internal/model/member"
-	"mars/device"
 	"mars/internal/format/schema"
 	"mars/logfile"
 )
@@ -40,7 +39,7 @@ func (r *repairer) read(ctx context.Context, m string, spare []string, p []byte,
 
 // readOwn reads from this node. Without a spare member it waits for a hanging disk as long as for a member that lags.
 func (r *repairer) readOwn(ctx context.Context, spare []string, p []byte, off int64) error {
-	read := func() error { return device.ReadOwn(r.eng, p, off) }
+	read := func() error { return r.eng.ReadOwn(p, off) }
 	if len(spare) > 0 {
 		return read()
 	}

@@ -3,7 +3,6 @@ package worker
 import (
 	"time"
 
-	"mars/cluster/internal/daemon/replica"
 	"mars/internal/format/schema"
 	"mars/internal/sys/wait"
 	"mars/symlinktree"
@@ -27,7 +26,7 @@ const maxSuspendWait = 250 * time.Millisecond
 // done so gets no link.
 func (w *Worker) publishBatching(s *symlinktree.Snapshot) {
 	eng := w.Engine()
-	batching := eng != nil && replica.ControlsOf(eng).Batching()
+	batching := eng != nil && eng.Batching()
 	if batching || schema.Batching.Of(w.Res, w.Node).Exists(s) {
 		show(w, schema.Batching, batching)
 	}
@@ -46,7 +45,7 @@ func (w *Worker) batchesProgress() bool {
 // wait for them. It causes no round of a resource that does not batch. It can be called from any goroutine.
 func (w *Worker) SuspendBatching() {
 	if eng := w.Engine(); eng != nil {
-		replica.ControlsOf(eng).SuspendBatching()
+		eng.SuspendBatching()
 	}
 	if w.schedule.batching.Load() {
 		w.Wake()

@@ -98,8 +98,7 @@ func (w *Worker) buildLogs() {
 
 // buildDisk creates the parts that check, fill and resize the disk.
 func (w *Worker) buildDisk() {
-	setIncomplete := func(incomplete bool) error { return w.shared.Merger.SetIncomplete(w.Res, incomplete) }
-	w.disk = diskcheck.New(w.Local, w.messages(), setIncomplete)
+	w.disk = diskcheck.New(w.Local, w.messages())
 	w.switcher = switcher.New(w.Local, switcher.Config{
 		Versions: w.versions, Own: w.own, Fetcher: w.Fetcher, Clients: w.clients, Space: w.shared.Space,
 		EmergencyHold: w.cfg.EmergencyHold, FinishAdoption: w.disk.FinishAdoption,

@@ -18,10 +18,8 @@ import (
 	"mars/cluster/local"
 	"mars/device"
 	"mars/device/kernel"
-	"mars/internal/format/replicaread"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
-	"mars/internal/storage/scrubsums"
 	"mars/internal/storage/snapshot"
 	"mars/internal/sys/logkey"
 	"mars/logfile"
@@ -111,8 +109,8 @@ func (w *Worker) attach(ctx context.Context) (func(), error) {
 		Journal: checkpointer{w.Replica}, Now: w.cfg.Now, RecordAge: w.ages.recordAge, Log: w.Log,
 		Written:        written,
 		Evidence:       fingerprint,
-		Empty:          w.disk.EmptyMapConfig(s, in, adopted),
-		Agreed:         scrubsums.For(w.scrubSums),
+		Empty:          w.disk.EmptyMapOwner(s, in, adopted),
+		Agreed:         w.scrubSums,
 		Lineage:        tracker,
 		Transfers:      w.limits.transfers,
 		PageCache:      w.shared.PageCache,
@@ -123,7 +121,7 @@ func (w *Worker) attach(ctx context.Context) (func(), error) {
 		IndexLimit:     max(minIndex, int(w.cfg.IndexMemory/device.ExtentBytes)),
 		FullSync:       w.cfg.SyncSizes,
 		DiskDeadline:   w.cfg.DiskDeadline,
-		Replicas:       replicaread.For(w.Replicas),
+		Replicas:       w.Replicas,
 		AtMark:         w.atBarrier,
 		Events:         w.onEngineEvent,
 	}, from, end.Offset)

@@ -34,7 +34,7 @@ func (p *roomPart) Collect(_ *symlinktree.Snapshot, f *planning.Input) {
 		p.measure() // a fast writer fills several logs between two periodic measurements
 	}
 	if eng := p.local.Engine(); eng != nil {
-		f.Parts.LogLimit = &planning.LimitLog{Size: replica.ControlsOf(eng).LogLimit()}
+		f.Parts.LogLimit = &planning.LimitLog{Size: eng.LogLimit()}
 	}
 }
 
@@ -44,7 +44,7 @@ func (p *roomPart) Execute(_ *symlinktree.Snapshot, a planning.Action) (replica.
 		return nil, false
 	}
 	if eng := p.local.Engine(); eng != nil {
-		replica.ControlsOf(eng).LimitLog(limit.Size, p.local.Wake)
+		eng.LimitLog(limit.Size, p.local.Wake)
 	}
 	return nil, true
 }

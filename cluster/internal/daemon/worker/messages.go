@@ -3,7 +3,6 @@ package worker
 import (
 	"fmt"
 
-	"mars/cluster/internal/daemon/replica"
 	"mars/cluster/internal/model/message"
 	"mars/cluster/internal/planning"
 	"mars/device"
@@ -36,7 +35,7 @@ func (w *Worker) publishMessages(msgs message.Set, st device.Status) {
 				"more than %d%% of the file system of the logs are in use (--write-throttle-start-percent)",
 				w.Res, w.Node, w.cfg.Throttle.StartPercent))
 	}
-	if eng := w.Engine(); eng != nil && st.Mode == device.Logging && replica.ControlsOf(eng).WaitsForWriteback() {
+	if eng := w.Engine(); eng != nil && st.Mode == device.Logging && eng.WaitsForWriteback() {
 		msgs.Say(msgThrottled, fmt.Sprintf("writes to %s on %s are slowed down to the speed of its disk, "+
 			"because the log that the disk lacks would fill the file system of the logs", w.Res, w.Node))
 	}

@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"errors"
 	"path/filepath"
 
 	"mars/cluster/internal/model/buildtag"
@@ -17,7 +18,7 @@ func (set *Set) ForgetOlderRun(tree *symlinktree.Tree) error {
 		return err
 	}
 	set.cfg.forgetHeld(tree)
-	return nil
+	return set.cfg.forgetReplicaSizes(tree)
 }
 
 // disownSnapshots drops all snapshots if an older release has run here. That release may have resynced a disk, and so
@@ -37,7 +38,7 @@ func (c *Config) disownSnapshots(s *symlinktree.Snapshot) error {
 // forgetHeld removes the links local-H/held after an older marsd has run, which does not maintain them.
 func (c *Config) forgetHeld(tree *symlinktree.Tree) {
 	s := tree.Snapshot()
-	if !schema.Buildtag.Of(c.Node).Exists(s) || buildtag.Supports(s, c.Node, schema.HoldsMembers) {
+	if !schema.Buildtag.Of(c.Node).Exists(s) || buildtag.MaintainsHeld(s, c.Node) {
 		return
 	}
 	for _, r := range symlinktree.Resources(s) {
@@ -47,4 +48,23 @@ func (c *Config) forgetHeld(tree *symlinktree.Tree) {
 			}
 		}
 	}
+}
+
+// forgetReplicaSizes deletes the recorded sizes if an older release has run here, because that may have enlarged the
+// replicas.
+func (c *Config) forgetReplicaSizes(tree *symlinktree.Tree) error {
+	s := tree.Snapshot()
+	if !buildtag.IsOlder(s, c.Node) {
+		return nil
+	}
+	for _, r := range symlinktree.Resources(s) {
+		link := schema.ReplicaSize.Of(r, c.Node)
+		if !link.Exists(s) {
+			continue
+		}
+		if err := errors.Join(tree.Delete(link.Path), tree.SyncDir(schema.StatusDir.Of(r, c.Node).Path)); err != nil {
+			return err
+		}
+	}
+	return nil
 }

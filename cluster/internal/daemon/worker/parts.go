@@ -98,7 +98,7 @@ func (p requestPart) Execute(_ *symlinktree.Snapshot, a planning.Action) (replic
 	switch a := a.(type) {
 	case serveplan.WaitForDisk:
 		if eng := p.Engine(); eng != nil {
-			replica.ControlsOf(eng).WaitForDisk(a.On)
+			eng.WaitForDisk(a.On)
 		}
 	case serveplan.LiftFence:
 		p.liftFence(a.Order)

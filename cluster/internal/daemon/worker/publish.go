@@ -148,7 +148,7 @@ func (w *Worker) publishDevice(s *symlinktree.Snapshot, msgs message.Set, st dev
 // publishExport publishes the size and the requests of a device that the engine serves.
 func (w *Worker) publishExport(eng *device.Engine, st device.Status) {
 	inFlight := w.Devices.InFlight()
-	show(w, schema.DeviceSize, device.LayoutOf(eng).SizeOf(volume.First))
+	show(w, schema.DeviceSize, eng.Layout().SizeOf(volume.First))
 	if inFlight == 0 || w.Devices.OldestRequest() > 0 || time.Since(w.rates.at) >= time.Second {
 		show(w, schema.InFlight, int64(inFlight)) // each change of the link costs all members a round
 	}

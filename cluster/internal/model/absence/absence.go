@@ -11,7 +11,6 @@ import (
 	"mars/cluster/internal/model/message"
 	"mars/cluster/internal/model/pool"
 	"mars/cluster/internal/model/trust"
-	"mars/internal/format/position"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
@@ -34,13 +33,10 @@ func ReturnsByItself(t schema.Getter, r symlinktree.Resource, member string) boo
 	if trust.IsBackup(t, member) || StaysBehind(t, r, member) {
 		return false
 	}
-	if buildtag.Has(t, member, buildtag.Level08) {
+	if buildtag.AllHave(t, buildtag.Level08, member) {
 		return ResyncsByItself(t, r)
 	}
-	if buildtag.Has(t, member, buildtag.Level06) { // these versions take a missing link as off
-		return schema.AutoResync.Of(r).Is(t, true) || pool.GracePeriod(t, r) > 0
-	}
-	return pool.GracePeriod(t, r) > 0 && buildtag.Supports(t, member, schema.HoldsMembers) // 0.5 ignores auto-resync
+	return schema.AutoResync.Of(r).Is(t, true) || pool.GracePeriod(t, r) > 0 // version 0.7 takes a missing link as off
 }
 
 // StaysBehind reports whether a member keeps earlier data on purpose: it is protected or delayed.
@@ -58,20 +54,11 @@ func SyncPauses(t schema.Getter, r symlinktree.Resource, member string) bool {
 	return message.Of(r, member).Get(t, message.KeyPreResyncSnapshot).Text != ""
 }
 
-// Trailing returns what host has found about the members behind it. An earlier release does not maintain the link.
-func Trailing(t schema.Getter, r symlinktree.Resource, host string) schema.TrailingMembers {
-	found, exists := schema.Trailing.Of(r, host).Lookup(t)
-	if !exists || !buildtag.Has(t, host, buildtag.Level06) {
-		return schema.TrailingMembers{}
-	}
-	return found
-}
-
 // Unfetched returns the parts of the logs of the primary that a member has yet to fetch, newest first. It returns none
 // for a member outside of that history.
 func Unfetched(t history.Tree, r symlinktree.Resource, h *history.History, member, primary string) (list []history.Stretch) {
 	newest := h.Newest(primary)
-	parts, _ := h.Since(primary, newest.Log, position.Start(schema.Replay.Of(r, member).Get(t)))
+	parts, _ := h.Since(primary, newest.Log, schema.Replay.Of(r, member).Get(t).Start())
 	for _, part := range parts {
 		if part.To < 0 {
 			part.To = newest.Offset
@@ -95,7 +82,7 @@ func (w Ways) SyncIsShorter() bool { return w.Log >= FarBehind && w.Log >= minGa
 // WaysOf returns the ways of a member that is behind the designated primary; zero if that has not measured its changes.
 func WaysOf(t history.Tree, r symlinktree.Resource, member string) (w Ways) {
 	primary := schema.Primary.Of(r).Get(t)
-	changed, measured := Trailing(t, r, primary).Changed[member]
+	changed, measured := schema.Trailing.Of(r, primary).Get(t).Changed[member]
 	if !measured {
 		return w
 	}
@@ -130,7 +117,8 @@ func CanSkipLog(t history.Tree, r symlinktree.Resource, host string) bool {
 // MostChanged returns an upper bound of the bytes that the resync of an outdated member overwrites: what the primary
 // has measured, or else the size of the resource. It is positive.
 func MostChanged(t schema.Getter, r symlinktree.Resource, member string) int64 {
-	changed, measured := Trailing(t, r, schema.Primary.Of(r).Get(t)).Changed[member]
+	primary := schema.Primary.Of(r).Get(t)
+	changed, measured := schema.Trailing.Of(r, primary).Get(t).Changed[member]
 	if !measured {
 		changed = schema.Size.Of(r).Get(t)
 	}

@@ -2,19 +2,17 @@ package absence
 
 import (
 	"mars/cluster/internal/model/message"
-	"mars/internal/format/position"
 	"mars/internal/format/schema"
 	"mars/logfile"
 	"mars/symlinktree"
 )
 
 // DamagedLog returns the log in which the replay of a member has stopped at a record that each source has sent damaged.
-// A version before 0.7 does not name that log.
 func DamagedLog(t schema.Getter, r symlinktree.Resource, member string) (log logfile.Name, found bool) {
 	reason := message.Of(r, member).Get(t, message.KeyRefetch).Reason
 	if reason.Code != message.NoSource {
 		return log, false
 	}
-	log = position.Log(schema.Replay.Of(r, member).Get(t))
+	log = schema.Replay.Of(r, member).Get(t).Log()
 	return log, reason.Arg(message.Path) == log.String() // the position of a resync can arrive before the message ends
 }

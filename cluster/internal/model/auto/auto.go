@@ -106,8 +106,7 @@ func Record(t schema.Getter, r symlinktree.Resource, members []string) (newest s
 	}
 	for _, m := range members {
 		record := schema.Role.Of(r, m).Get(t)
-		hasMoreFields := record.Version == newest.Version && record.Alone.Until > newest.Alone.Until // than the copy of release 0.5
-		if record.Group == group && (record.Version > newest.Version || hasMoreFields) {
+		if record.Group == group && record.Version > newest.Version {
 			newest = record
 		}
 	}

@@ -6,8 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"mars/cluster/internal/model/buildtag"
-	"mars/cluster/internal/model/wording"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
 )
@@ -72,10 +70,5 @@ func (q Quorum) Without(t schema.Getter, node string) Prospect {
 	syncs := lists.Map(left, func(v string) time.Duration { return states[v].Sync })
 	slices.Sort(syncs)
 	slowest := syncs[majority-1]
-	older := lists.Filter(left, func(v string) bool { return !buildtag.Has(t, v, buildtag.Level06) })
-	if slowest > 0 && len(left)-len(older) < majority {
-		return Prospect{Obstacle: fmt.Sprintf("a voter needs %g s for an fsync, and the older release on %s does not wait so long in an election",
-			slowest.Seconds(), wording.List(older))}
-	}
 	return Prospect{Delay: syncsPerFailover * slowest}
 }

@@ -5,7 +5,6 @@ package badblockstate
 import (
 	"fmt"
 
-	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/readonly"
 	"mars/internal/format/schema"
@@ -14,10 +13,10 @@ import (
 	"mars/symlinktree"
 )
 
-// Of returns what host has published. It is zero for a host that went back to a release that does not maintain the link.
+// Of returns what host has published.
 func Of(t schema.Getter, r symlinktree.Resource, host string) schema.LostRanges {
 	published, ok := schema.Lost.Of(r, host).Lookup(t)
-	if !ok || !buildtag.Has(t, host, buildtag.Level06) {
+	if !ok {
 		return schema.LostRanges{}
 	}
 	published.First = extent.Ranges(nil).Union(published.First) // a link can have them in any order

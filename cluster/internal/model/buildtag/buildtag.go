@@ -1,12 +1,11 @@
-// Package buildtag is the format of the link actual-H/buildtag, which names the software of a node, and tells what
-// that software supports.
+// Package buildtag is the format of the link actual-H/buildtag, which names the software of a node. release.go
+// compares the releases of nodes, and era.go tells which stored state a node has maintained without a gap.
 package buildtag
 
 import (
 	"strings"
 
 	"mars/internal/format/schema"
-	"mars/internal/format/schema/value"
 )
 
 // program is the beginning of each tag of marsd.
@@ -39,21 +38,4 @@ func IsOlder(t schema.Getter, host string) bool {
 // HasVersion reports whether host runs neither one of the Older releases nor other software.
 func HasVersion(t schema.Getter, host string) bool {
 	return strings.HasPrefix(schema.Buildtag.Of(host).Get(t), program+"[")
-}
-
-// Supports reports whether the last marsd of host has a feature of the versions up to 0.5; later features use Has. marsd
-// announces each of them in a link that repeats its tag. A host that went back to an earlier release has kept the link,
-// but has another tag.
-func Supports(t schema.Getter, host string, feature schema.Row1[string, string]) bool {
-	tag, ok := feature.Of(host).Lookup(t)
-	return ok && tag == schema.Buildtag.Of(host).Get(t)
-}
-
-// PreResyncSnapshot returns what host publishes about its pre-resync snapshot. It is zero for a host that went back to
-// an earlier release, which neither restores the snapshot nor deletes the link.
-func PreResyncSnapshot(t schema.Getter, r value.Resource, host string) schema.Kept {
-	if v, ok := schema.KeptState.Of(r, host).Lookup(t); ok && Supports(t, host, schema.KeepsState) {
-		return v
-	}
-	return schema.Kept{}
 }

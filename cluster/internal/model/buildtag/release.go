@@ -1,8 +1,21 @@
 package buildtag
 
 import (
+	"slices"
+
 	"mars/internal/format/schema"
 	"mars/internal/sys/build"
+)
+
+// Level is the number of a release. It stands for all its features, and includes the lower levels.
+type Level int
+
+const (
+	// Level08 stands for the features of version 0.8. It goes with version 0.9, together with the calls that name it.
+	Level08 Level = 8
+
+	// currentLevel is the level of this program.
+	currentLevel Level = build.Level
 )
 
 // Release describes the marsd of a node.
@@ -29,3 +42,12 @@ func ReleaseOf(t schema.Getter, host string) (r Release, ok bool) {
 
 // IsCompatible reports whether this program works with a release in one cluster: their levels differ by at most one.
 func (r Release) IsCompatible() bool { return currentLevel-1 <= r.Level && r.Level <= currentLevel+1 }
+
+// AllHave reports whether the last marsd of each host has the features of a level. It guards a new feature for one
+// release, after which no compatible node lacks it.
+func AllHave(t schema.Getter, level Level, hosts ...string) bool {
+	return !slices.ContainsFunc(hosts, func(host string) bool {
+		release, _ := ReleaseOf(t, host)
+		return release.Level < level
+	})
+}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"slices"
 
-	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/pool"
 	"mars/cluster/internal/model/readonly"
 	"mars/cluster/internal/model/trust"
@@ -16,7 +15,7 @@ import (
 // PossibleVoters returns the nodes that can become voters now.
 func PossibleVoters(t readonly.Tree, silent func(node string) bool) []string {
 	return lists.Filter(symlinktree.Hosts(t), func(node string) bool {
-		return trust.StandingOf(t, node) == trust.Member && !silent(node) && buildtag.Supports(t, node, schema.FailsOver)
+		return trust.StandingOf(t, node) == trust.Member && !silent(node)
 	})
 }
 

@@ -29,8 +29,7 @@ const (
 type State struct {
 	Kind  Kind
 	Since symlinktree.Stamp
-	// Lasting is set when marsd goes on without the disk. Before that the error can be a short one. Older releases
-	// never set it.
+	// Lasting is set when marsd goes on without the disk. Before that the error can be a short one.
 	Lasting bool
 }
 

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/pool"
 	"mars/cluster/internal/model/readonly"
@@ -76,8 +75,6 @@ func memberObstacle(t readonly.Tree, r symlinktree.Resource, m member.State) str
 		return "it is the primary"
 	case !m.Allows(member.Primary):
 		return m.Why(member.Primary, member.Forbids)
-	case !buildtag.Has(t, m.Host, buildtag.Level07):
-		return "it runs a version before 0.7"
 	case service.IsActive(t, r, m.Host):
 		return "it still runs the service"
 	}

@@ -12,7 +12,6 @@
 package growth
 
 import (
-	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/readonly"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
@@ -28,11 +27,11 @@ func Extend(zeroed, next schema.Range) schema.Range {
 }
 
 // ReplicaSize returns the largest size with which host has opened its disk, in bytes. The disk has no data of the device
-// beyond it. It returns 0 if host has published none, if it runs an older release now, or if the link describes an
-// earlier replica: join-resource, invalidate and set-replay begin a new one.
+// beyond it. It returns 0 if host has published none, or if the link describes an earlier replica:
+// join-resource, invalidate and set-replay begin a new one.
 func ReplicaSize(t readonly.Links, r symlinktree.Resource, host string) int64 {
 	size := schema.ReplicaSize.Of(r, host).Read(t)
-	if schema.SkipCheck.Of(r, host).Read(t).Stamp > size.Stamp || buildtag.IsOlder(t, host) {
+	if schema.SkipCheck.Of(r, host).Read(t).Stamp > size.Stamp {
 		return 0
 	}
 	return size.V
@@ -56,9 +55,8 @@ func Read(t readonly.Links, r symlinktree.Resource, host string) Sizes {
 	if opened == 0 || device <= 0 {
 		return s
 	}
-	byLog := buildtag.Supports(t, host, schema.LogsLayouts) && buildtag.Supports(t, schema.DesignatedOrLast(t, r), schema.LogsLayouts)
 	if has < opened {
-		if byLog && ConsistentSize(t, r, host) > 0 { // it copies a volume, and the earlier ones follow the log
+		if ConsistentSize(t, r, host) > 0 { // it copies a volume, and the earlier ones follow the log
 			s.Replica, s.ByLog = opened, true
 		}
 		return s // else the member copies the new part with the rest
@@ -68,7 +66,7 @@ func Read(t readonly.Links, r symlinktree.Resource, host string) Sizes {
 	grown := growthEnd(published, has)
 	byZeroes := has >= zeroed.From && zeroed.To >= grown
 	if has < device && (grown < device || !byZeroes) {
-		if !byLog || published.IsPlain() {
+		if published.IsPlain() {
 			return s // the member copies the new part
 		}
 		s.Replica, s.ByLog = has, true
@@ -77,7 +75,7 @@ func Read(t readonly.Links, r symlinktree.Resource, host string) Sizes {
 		}
 		return s
 	}
-	s.Replica, s.ByLog = has, byLog
+	s.Replica, s.ByLog = has, true
 	if to := max(device, schema.Pending(t, schema.GrowTo.Of(r), schema.Size.Of(r))); to > has {
 		s.ZeroTo = to
 	}

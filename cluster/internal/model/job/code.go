@@ -11,7 +11,6 @@ type Code string
 // The codes.
 const (
 	Failed        Code = "error"       // none of the others
-	Untold        Code = "untold"      // the release of marsd has no codes
 	Unsupported   Code = "unsupported" // marsd does not know the job, or one of its arguments
 	NotPrimary    Code = "not-primary"
 	NotReady      Code = "not-ready"   // the disk is detached, inconsistent or without a log position

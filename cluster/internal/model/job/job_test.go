@@ -7,16 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"mars/internal/format/schema"
 	"mars/internal/testkit/memtree"
 	"mars/symlinktree"
-)
-
-// The links of node a with each release of marsd.
-var (
-	marsd03 = memtree.Tree{"actual-a/buildtag": "t"}
-	marsd04 = memtree.Tree{"actual-a/buildtag": "t", schema.Archiving.Of("a").Path: "t", schema.CopiesSnapshots.Of("a").Path: "t"}
-	today   = memtree.Tree{"actual-a/buildtag": "t", "local-a/runs-jobs": "t"}
 )
 
 // A handler gets only arguments that it knows completely, and the code of its error reaches the caller.
@@ -42,13 +34,10 @@ func TestAnswer(t *testing.T) {
 
 func FuzzReadCall(f *testing.F) {
 	f.Add(`mark,{"name":"m"}`, "failed,busy,why")
-	f.Add("mark,m,ro,at=primary", "done,log-000000001-a,7 primary")
 	f.Fuzz(func(_ *testing.T, request, answer string) {
-		for _, path := range []string{"local-a/job-r0.T", "local-a/snapshot-r0.T"} {
-			if c, ok := ReadCall(path, request); ok {
-				_, _ = NewCall(marsd04, "a", "r0", "T", c.Request)
-				c.Reply.To(c.Reply.Get(memtree.Tree{"local-a/jobstate-r0.T": answer, "local-a/snapshotted-r0.T": answer}))
-			}
+		if c, ok := ReadCall("local-a/job-r0.T", request); ok {
+			NewCall("a", "r0", "T", c.Request)
+			c.Reply.To(c.Reply.Get(memtree.Tree{"local-a/jobstate-r0.T": answer}))
 		}
 	})
 }

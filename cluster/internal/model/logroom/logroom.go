@@ -3,7 +3,6 @@
 package logroom
 
 import (
-	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/space"
 	"mars/internal/format/schema"
 )
@@ -62,18 +61,10 @@ func steady(published, measured int64) int64 {
 	return measured
 }
 
-// assumedRoom is the room of an older release that has less than the 1 GiB which its links can show.
-const assumedRoom = 128 << 20
-
-// Of returns the room of a host. For a release before 0.6 it is an estimate from the links of the original.
+// Of returns the room that a host has published.
 func Of(t schema.Getter, host string) (room schema.Room, known bool) {
-	if buildtag.Has(t, host, buildtag.Level06) {
-		room = schema.LogRoom.Of(host).Get(t)
-		return room, room.Total > 0
-	}
-	gib, known := schema.TotalSpace.Of(host).Lookup(t)
-	total := max(gib<<30, assumedRoom)
-	return schema.Room{Bytes: total, Total: total, Short: schema.SpaceLevel.Of(host).Get(t) >= space.LevelWarn}, known
+	room = schema.LogRoom.Of(host).Get(t)
+	return room, room.Total > 0
 }
 
 // LogsPerRoom is how many logs of the regular size fill a room.

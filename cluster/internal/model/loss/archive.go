@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"mars/internal/format/position"
 	"mars/internal/format/schema"
 	"mars/internal/storage/timeline"
 )
@@ -30,7 +29,7 @@ func (x *counter) archived(has func(schema.ArchiveState) bool) bool {
 func (x *counter) hasAllWrites(a schema.ArchiveState) bool {
 	return !slices.ContainsFunc(x.gone, func(m string) bool {
 		at := schema.Replay.Of(x.r, m).Get(x.t)
-		return position.End(at).String() != a.At || schema.Version.Of(x.r, at.Seq, m).Get(x.t).Pos > at.End() ||
+		return at.DirtyEnd().String() != a.At || schema.Version.Of(x.r, at.Seq, m).Get(x.t).Pos > at.End() ||
 			schema.Version.Of(x.r, at.Seq+1, m).Exists(x.t) || schema.HasEmergency.Of(x.r, m).Get(x.t)
 	})
 }

@@ -12,7 +12,6 @@ import (
 
 	"mars/cluster/history"
 	"mars/cluster/internal/model/badblockstate"
-	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/readonly"
 	"mars/cluster/internal/model/trust"
@@ -69,11 +68,6 @@ func Replacement(t readonly.Tree, r symlinktree.Resource, by schema.PlacedReplic
 
 // CheckTransfer returns why a new replica cannot get the snapshots and the recovery window of the old one.
 func CheckTransfer(t readonly.Tree, r symlinktree.Resource, to schema.PlacedReplica) error {
-	for _, host := range []string{to.Replaces, to.Host} {
-		if !buildtag.Supports(t, host, schema.LogsLayouts) {
-			return fmt.Errorf("%s runs a version before 0.4", host)
-		}
-	}
 	if !trust.MaySupply(t, r, to.Replaces) {
 		return fmt.Errorf("%s is a backup node, and no member has it among its preferred sources", to.Replaces)
 	}

@@ -47,9 +47,7 @@ func newCluster() cluster {
 		c.Tree["ips/ip-"+host] = "10.0.0.1"
 		c.Tree["actual-"+host+"/time"] = heartbeat
 		c.set(schema.Buildtag.Of(host).To(buildTag))
-		c.set(schema.Rejoins.Of(host).To(buildTag))
-		c.set(schema.Forwards.Of(host).To(buildTag))
-		c.set(schema.Capability.Of(host).To(schema.Capable{Level: int(buildtag.Level07), Tag: buildTag}))
+		c.set(schema.Capability.Of(host).To(schema.Capable{Level: int(buildtag.Level08), Tag: buildTag}))
 		c.put("data-"+host, "/disk", "syncstatus-"+host, "8192", "todo-"+host+"/volume-disk-wal", "4096,copy,/wal")
 		c.put("actual-"+host+"/replica-size", volumes, "actual-"+host+"/is-attached", "1")
 		for _, name := range []string{"attach", "connect", "sync", "allow-replay"} {

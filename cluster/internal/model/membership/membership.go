@@ -6,7 +6,6 @@ package membership
 import (
 	"slices"
 
-	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/readonly"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
@@ -95,7 +94,7 @@ func HoldsEnded(t readonly.Tree, r symlinktree.Resource, node string) bool {
 // Holds reports whether marsd of node has taken a membership, and has not released it.
 func Holds(t readonly.Tree, r symlinktree.Resource, node string) bool {
 	held, ok := schema.Held.Of(r, node).Lookup(t)
-	return ok && held.Phase != schema.HeldReleased && buildtag.Supports(t, node, schema.HoldsMembers)
+	return ok && held.Phase != schema.HeldReleased
 }
 
 // Unreleased reports whether marsd of node has not closed and cleaned up an ended membership yet. Until then its logs

@@ -22,7 +22,7 @@
 //	err-emergency             EmergencyLimit, Other; each with Cause
 //	inf-fetch                 EmergencyLimit, NoSpace, NoSource
 //	wrn-fetch-stalled         TimedOut, Other
-//	wrn-log-refetch           NoSource with the log as Path; since version 0.7
+//	wrn-log-refetch           NoSource with the log as Path
 //	inf-sync-start            Queued, Other
 //
 // A producer writes, for example:
@@ -35,13 +35,11 @@
 // A reason counts only for the message with the same stamps. So the two links can arrive in any order, and a reason
 // that a node has left before a downgrade says nothing about its later messages.
 //
-// Only legacy.go looks for words in a text: it derives the reason of a message that has no reason link.
-//
 // Publishing what is already published writes nothing.
 //
 // # Non-guarantees
 //
-// A newer release can publish a code that this one does not know; readers treat it like Other. While only one of the
-// two links of a changed message has arrived, readers use the text. An argument that does not fit into a link is left
+// A newer release can publish a code that this one does not know; readers treat it like Other. They do the same while
+// only the text of a changed message has arrived. An argument that does not fit into a link is left
 // out, except that Cause is shortened.
 package message

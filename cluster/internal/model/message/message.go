@@ -54,6 +54,14 @@ func (m Message) Brief() string {
 	return text
 }
 
+// Concerns reports whether a message is about the disk at path. Not each reason names the disk.
+func Concerns(m Message, path string) bool {
+	if named := m.Reason.Arg(Path); named != "" {
+		return named == path
+	}
+	return strings.Contains(m.Text, " "+path+" ") || strings.Contains(m.Text, " "+path+": ")
+}
+
 // Set has messages by their keys.
 type Set map[string]Message
 
@@ -133,8 +141,6 @@ func (s Source) Get(t schema.Getter, key string) Published {
 	// A reason is stored like a text: after the two stamps.
 	if r := link.Parse(s.reason(key).Text(t)).V; r.Text != "" && r.Real == m.Real && r.Lamport == m.Lamport {
 		p.Reason = ParseReason(r.Text)
-	} else {
-		p.Reason = legacyReason(s, key, m.Text)
 	}
 	return p
 }

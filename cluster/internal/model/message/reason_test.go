@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"mars/internal/format/schema/value"
 	"mars/symlinktree"
 )
 
@@ -13,24 +14,24 @@ func FuzzReason(f *testing.F) {
 	f.Add("resource-r0/size", `a, b "c" d="e"`, "line\nbreak \x00 \xff")
 	f.Add(`a b="c`, "'`", strings.Repeat("ü\"\x01", 900))
 	f.Add("", strings.Repeat("x", 2000), "")
-	f.Fuzz(func(t *testing.T, name, value, cause string) {
+	f.Fuzz(func(t *testing.T, name, text, cause string) {
 		if name == Cause {
 			return
 		}
-		r := DiskError.With(name, value).With(Cause, cause)
+		r := DiskError.With(name, text).With(Cause, cause)
 		_, link := Published{Message{"text", r}, math.MaxInt64, math.MaxInt64}.Values()
-		m, err := symlinktree.ParseMessage(link)
+		m, err := value.ParseMessage(link)
 		if invalid := symlinktree.ValidNewValue(link); err != nil || invalid != nil || ParseReason(m.Text) != r {
 			t.Fatalf("%v is stored as %q: %v, %v", r, link, err, invalid)
 		}
-		short := len(name)+len(value) < 100
-		if got := r.Arg(name); got != value && (short || got != "") {
-			t.Errorf("argument %q is %q, want %q", name, got, value)
+		short := len(name)+len(text) < 100
+		if got := r.Arg(name); got != text && (short || got != "") {
+			t.Errorf("argument %q is %q, want %q", name, got, text)
 		}
 		if got := r.Arg(Cause); got != cause && short && (len(cause) < 100 || !strings.HasSuffix(got, "...") || len(got) < 20) {
 			t.Errorf("cause is %q, want %q", got, cause)
 		}
-		ParseReason(value).Arg(name)
+		ParseReason(text).Arg(name)
 	})
 }
 

@@ -2,17 +2,12 @@
 package notice
 
 import (
-	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/readonly"
 	"mars/internal/format/schema"
 )
 
-// Published returns the destinations of a node by their IDs. A node that went back to a release without notifications
-// has none, although it has kept the links.
+// Published returns the destinations of a node by their IDs.
 func Published(t readonly.Tree, host string) map[string]schema.NotifierState {
-	if !buildtag.Has(t, host, buildtag.Level07) {
-		return nil
-	}
 	states := make(map[string]schema.NotifierState)
 	for at := range schema.Notifier.Row.In(t.List(schema.HostStatusDir.Of(host).Path)) {
 		if state, ok := schema.Notifier.Of(host, at.Key).Lookup(t); ok {

@@ -68,7 +68,7 @@ type Member struct {
 	Taken    Settings // from policies
 	Silence  time.Duration
 
-	Able      bool // its release supports policies, and it is no backup node
+	Able      bool // it is a full member of the cluster
 	HasTarget bool
 	Hindered  bool // it is switched off, delayed, or being moved
 	Primary   bool
@@ -76,11 +76,10 @@ type Member struct {
 	Protected bool
 	Backup    bool // a backup node, whose targets are its own
 
-	Leaves     bool   // a move waits until another member writes its archive
-	Succeeds   bool   // it is the new replica of that move
-	CanRelieve bool   // its release begins an archive beside writers that are about to go
-	Relieves   bool   // see schema.WishState
-	NoRoom     string // see schema.WishState
+	Leaves   bool   // a move waits until another member writes its archive
+	Succeeds bool   // it is the new replica of that move
+	Relieves bool   // see schema.WishState
+	NoRoom   string // see schema.WishState
 
 	RecoveryWindowGrows bool
 	HasPointInTime      bool   // in its archive
@@ -162,7 +161,7 @@ func (r Resource) candidates(k Kind) []Member {
 	case len(r.Keepers(k)) == 0:
 		return able
 	case k == Archive && r.NeedsRelief():
-		return lists.Filter(able, func(m Member) bool { return m.CanRelieve && !m.departs() && !m.Hindered })
+		return lists.Filter(able, func(m Member) bool { return !m.departs() && !m.Hindered })
 	}
 	return nil
 }

@@ -29,7 +29,6 @@ var traits = map[string]func(*Member){
 	"hindered":   func(m *Member) { m.Hindered = true },
 	"drained":    func(m *Member) { m.Drained = true },
 	"protected":  func(m *Member) { m.Protected = true },
-	"of0.5":      func(m *Member) { m.CanRelieve = false },
 	"backup":     func(m *Member) { m.Backup = true },
 	"leaves":     func(m *Member) { m.Leaves = true },
 	"succeeds":   func(m *Member) { m.Succeeds = true },
@@ -47,7 +46,7 @@ var traits = map[string]func(*Member){
 func resourceOf(members string) Resource {
 	r := Resource{Name: "r", Wanted: settingsOf(4, "t")}
 	for i, words := range strings.Split(members, ",") {
-		m := Member{Host: string(rune('a' + i)), Able: true, HasTarget: true, CanRelieve: true}
+		m := Member{Host: string(rune('a' + i)), Able: true, HasTarget: true}
 		for word := range strings.FieldsSeq(words) {
 			traits[word](&m)
 		}
@@ -74,7 +73,6 @@ func TestChoice(t *testing.T) {
 		"primary, keeps down,":            " ",
 		"primary, keeps dead drained,":    "+c +c", // c gets the queue
 		"primary, keeps drained":          "+a +a",
-		"primary of0.5, keeps drained":    " ",
 		"primary drained, keeps drained":  " ",
 		"primary keeps, keeps drained,":   " ",
 		"queue, keeps leaves, succeeds":   "+c +c",

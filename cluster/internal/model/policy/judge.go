@@ -32,7 +32,7 @@ func (r Resource) Judge(k Kind, off func(host string) bool) setting.Judgment {
 	case k == Retention: // the others keep their logs, from which it continues
 		return setting.Pending(keepers[0].Host + " is drained")
 	}
-	return setting.Blocked(fmt.Sprintf("apart from %s, no working member has release 0.6 and the backup target %s", keepers[0].Host, r.Wanted.Archive.Target))
+	return setting.Blocked(fmt.Sprintf("apart from %s, no working member has the backup target %s", keepers[0].Host, r.Wanted.Archive.Target))
 }
 
 // judgeMember judges a keeper, or the member that has to begin.
@@ -44,7 +44,7 @@ func (r Resource) judgeMember(k Kind, m Member) setting.Judgment {
 		return setting.Blocked(r.PauseCause())
 	case !r.Next(m).Covers(k, r.Wanted):
 		return setting.Blocked(fmt.Sprintf("%s has the %s %s", m.Host, k, m.Words(k)))
-	case k == Archive && m.Able && m.ArchiveProblem != "": // an older release leaves a problem of its policies as it was
+	case k == Archive && m.Able && m.ArchiveProblem != "":
 		return setting.Failing(m.ArchiveProblem + " (on " + m.Host + ")")
 	case covers && works:
 		return setting.Judgment{}

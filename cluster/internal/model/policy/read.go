@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/readonly"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/internal/model/trust"
@@ -45,12 +44,13 @@ func Read(t readonly.Tree, r symlinktree.Resource, silence func(host string) tim
 		successor, moves := placed.Replacing(h)
 		replica, _ := placed.On(h)
 		archive := schema.Archived.Of(r, h).Get(t)
+		retained := schema.Retained.Of(r, h).Get(t)
 		taken := schema.Wishes.Of(r, h).Get(t)
 		isOff := func(f schema.Flag) bool { return f.Of(r, h).Is(t, false) }
 		res.Members = append(res.Members, Member{
 			Host: h, Silence: silence(h), Taken: Settings{taken.Retention, taken.Archive},
-			Settings:  inForce(t, r, h, res.Wanted.Archive.Target, taken.Archive.Target),
-			Able:      buildtag.Supports(t, h, schema.MeetsWishes) && trust.StandingOf(t, h) == trust.Member,
+			Settings:  Settings{retained.Policy(), ArchiveOf(t, archive, res.Wanted.Archive.Target, taken.Archive.Target)},
+			Able:      trust.StandingOf(t, h) == trust.Member,
 			HasTarget: schema.Target.Of(h, res.Wanted.Archive.Target).Exists(t),
 			Hindered:  moves || isOff(schema.Attach) || schema.ReplayDelay.Of(r, h).Get(t) > 0,
 			Primary:   schema.Primary.Of(r).Get(t) == h,
@@ -58,30 +58,17 @@ func Read(t readonly.Tree, r symlinktree.Resource, silence func(host string) tim
 			Protected: schema.Protected.Of(r, h).Get(t),
 			Backup:    trust.IsBackup(t, h),
 
-			Leaves:     moves && successor.Relieve,
-			Succeeds:   replica.Replaces != "" && replica.Relieve,
-			CanRelieve: buildtag.Has(t, h, buildtag.Level06),
-			Relieves:   taken.Relieves,
-			NoRoom:     taken.NoRoom,
+			Leaves:   moves && successor.Relieve,
+			Succeeds: replica.Replaces != "" && replica.Relieve,
+			Relieves: taken.Relieves,
+			NoRoom:   taken.NoRoom,
 
-			RecoveryWindowGrows: schema.Retained.Of(r, h).Get(t).Growing,
+			RecoveryWindowGrows: retained.Growing,
 			HasPointInTime:      archive.From != 0,
 			ArchiveProblem:      cmp.Or(archive.Problem, taken.Problem),
 		})
 	}
 	return res
-}
-
-// inForce returns the settings of a member. One that went back to a release without retention or archives still has
-// their links.
-func inForce(t readonly.Tree, r symlinktree.Resource, host string, targets ...string) (s Settings) {
-	if !buildtag.IsOlder(t, host) {
-		s.Retention = schema.Retained.Of(r, host).Get(t).Policy()
-	}
-	if !schema.Archiving.Of(host).Exists(t) || buildtag.Supports(t, host, schema.Archiving) {
-		s.Archive = ArchiveOf(t, schema.Archived.Of(r, host).Get(t), targets...)
-	}
-	return s
 }
 
 // ArchiveOf returns the setting of an archive. One that was typed with an address gets the first of the names that a

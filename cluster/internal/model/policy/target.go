@@ -7,8 +7,8 @@ import (
 	"mars/internal/format/schema"
 )
 
-// TargetsDiffer reports whether two nodes have found different places under the name of a target. Version 0.5 publishes
-// no identity, and differs from none.
+// TargetsDiffer reports whether two nodes have found different places under the name of a target. A target without an
+// identity differs from none.
 func TargetsDiffer(a, b schema.TargetState) bool {
 	if a.Identities == b.Identities || a.Identities == "" || b.Identities == "" {
 		return false

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/readonly"
 	"mars/internal/format/input"
 	"mars/internal/format/schema"
@@ -28,7 +27,7 @@ type Request struct {
 	Spread    string   // the label whose values have to differ
 	Taken     []string // values of that label that other replicas have
 
-	// OrEvacuated allows evacuated nodes if the others do not suffice. Scripts for version 0.3 lift no evacuation.
+	// OrEvacuated allows evacuated nodes if the others do not suffice.
 	OrEvacuated bool
 
 	ReplaceAfter int64                 // see schema.CopyPolicy
@@ -166,9 +165,6 @@ func FurtherReplica(t readonly.Tree, r symlinktree.Resource, offers []Offer, tak
 	for _, v := range schema.Layout.Of(r).Get(t).Volumes() {
 		q.Size, q.Names = q.Size+v.Size, append(q.Names, v.Name)
 	}
-	if _, incomplete := schema.CloneOf(t, r); incomplete {
-		MarkUnfitForClone(t, offers)
-	}
 	placed := schema.Placement{Replicas: Replicas(t, r)}
 	for i, o := range offers {
 		if _, ordered := placed.On(o.Host); ordered || schema.Disk.Of(r, o.Host).Exists(t) || schema.Device.Of(r, o.Host).Exists(t) {
@@ -176,13 +172,4 @@ func FurtherReplica(t readonly.Tree, r symlinktree.Resource, offers []Offer, tak
 		}
 	}
 	return q
-}
-
-// MarkUnfitForClone marks the offers of the nodes that must not get a replica of an incomplete clone.
-func MarkUnfitForClone(t schema.Getter, offers []Offer) {
-	for i, o := range offers {
-		if !buildtag.Supports(t, o.Host, schema.CopiesSnapshots) {
-			offers[i].Problem = "its older release would export an incomplete clone"
-		}
-	}
 }

@@ -10,7 +10,6 @@ import (
 	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/readonly"
 	"mars/cluster/internal/model/trust"
-	"mars/internal/format/position"
 	"mars/internal/format/schema"
 	"mars/logfile"
 	"mars/symlinktree"
@@ -107,7 +106,7 @@ func endsInOldTerm(h *history.History, node string, fork logfile.Position, event
 		end = h.Written(node, end) // the successor has skipped an empty log
 	}
 	logs := logsSince(h, node, end)
-	if len(logs) == 0 || !position.Reached(fork, end) || history.HasGap(logs) {
+	if len(logs) == 0 || !fork.Reached(end) || history.HasGap(logs) {
 		return false
 	}
 	return !slices.ContainsFunc(logs[1:], func(s history.Stretch) bool {

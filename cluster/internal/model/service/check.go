@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"time"
 
-	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/readonly"
 	"mars/internal/format/input"
 	"mars/internal/format/schema"
@@ -73,10 +72,7 @@ func WhyUnchecked(t readonly.Tree, r symlinktree.Resource, host string) string {
 	if name == "" {
 		return ""
 	}
-	if !buildtag.Has(t, host, buildtag.Level07) {
-		return "it runs a version before 0.7"
-	}
-	if report, _ := ReportOf(t, r, host); report.Check == name {
+	if report := schema.Service.Of(r, host).Get(t); report.Check == name {
 		return report.CheckObstacle
 	}
 	return ""
@@ -84,6 +80,6 @@ func WhyUnchecked(t readonly.Tree, r symlinktree.Resource, host string) string {
 
 // HasLookedForCheck reports whether WhyUnchecked has the final answer for a member.
 func HasLookedForCheck(t readonly.Tree, r symlinktree.Resource, host string) bool {
-	report, _ := ReportOf(t, r, host)
-	return report.Check == Wanted(t, r).CheckInForce().Name || !buildtag.Has(t, host, buildtag.Level07)
+	report := schema.Service.Of(r, host).Get(t)
+	return report.Check == Wanted(t, r).CheckInForce().Name
 }

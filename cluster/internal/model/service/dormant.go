@@ -5,6 +5,7 @@ import (
 
 	"mars/cluster/internal/model/readonly"
 	"mars/internal/format/input"
+	"mars/internal/format/schema"
 	"mars/internal/format/servicespec"
 	"mars/symlinktree"
 )
@@ -14,7 +15,7 @@ import (
 // unreachable one changes the result.
 func IsDormant(t readonly.Tree, r symlinktree.Resource) bool {
 	for _, m := range symlinktree.Members(t, r) {
-		if report, _ := ReportOf(t, r, m); report.AllowsNone {
+		if report := schema.Service.Of(r, m).Get(t); report.AllowsNone {
 			return !IsAllowedElsewhere(t, r, m)
 		}
 	}
@@ -24,7 +25,7 @@ func IsDormant(t readonly.Tree, r symlinktree.Resource) bool {
 // IsAllowedElsewhere reports whether another member than host allows or runs a part of the service.
 func IsAllowedElsewhere(t readonly.Tree, r symlinktree.Resource, host string) bool {
 	return slices.ContainsFunc(symlinktree.Members(t, r), func(m string) bool {
-		report, reports := ReportOf(t, r, m)
+		report, reports := schema.Service.Of(r, m).Lookup(t)
 		return m != host && reports && !report.AllowsNone
 	})
 }

@@ -30,7 +30,7 @@ func GrownTo(t schema.Getter, r symlinktree.Resource, volumes []Volume, grown ma
 // AwaitsGrowth reports whether the primary has yet to report that each file system has the present size of its volume.
 // It is false for a release before 0.8, which never reports that.
 func AwaitsGrowth(t schema.Getter, r symlinktree.Resource, primary string) bool {
-	if !buildtag.Has(t, primary, buildtag.Level08) {
+	if !buildtag.AllHave(t, buildtag.Level08, primary) {
 		return false
 	}
 	report, _ := Answer(t, r, primary)

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/pool"
 	"mars/cluster/internal/model/readonly"
 	"mars/internal/format/input"
@@ -142,13 +141,4 @@ func (l Local) forbidden(allowed servicespec.Allowance) (words []string) {
 		need(l.Address.Addr().String(), allowed.AllowsAddress(l.Address.Addr()))
 	}
 	return words
-}
-
-// ReportOf returns the report of a member. A host that went back to an earlier release has none.
-func ReportOf(t schema.Getter, r symlinktree.Resource, host string) (schema.ServiceReport, bool) {
-	report, ok := schema.Service.Of(r, host).Lookup(t)
-	if !ok || !buildtag.Has(t, host, buildtag.Level06) {
-		return schema.ServiceReport{}, false
-	}
-	return report, true
 }

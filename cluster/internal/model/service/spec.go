@@ -155,8 +155,8 @@ func (w Spec) Volume(name string) Volume {
 	return Volume{Name: name}
 }
 
-// Digest changes with the hold, and with each key but the health check. It is equal on all nodes, also on those of
-// version 0.6, and empty without keys.
+// Digest changes with the hold, and with each key but the health check. It is equal on all nodes, and empty without
+// keys.
 func (w Spec) Digest() string {
 	if !w.Exists() {
 		return ""

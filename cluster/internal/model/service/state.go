@@ -3,7 +3,6 @@ package service
 import (
 	"slices"
 
-	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/readonly"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
@@ -38,15 +37,12 @@ func (w Spec) HasMovingPart() bool {
 
 // IsActive reports whether a part of the service can be up on a member. The units of templates do not count.
 func IsActive(t schema.Getter, r symlinktree.Resource, host string) bool {
-	report, _ := ReportOf(t, r, host)
+	report := schema.Service.Of(r, host).Get(t)
 	return report.Active
 }
 
 // WhyUnfit returns why a member could not run the service; "" if it could, or has not checked the present keys yet.
 func WhyUnfit(t readonly.Tree, r symlinktree.Resource, host string) string {
-	if Follows(t, r) && !buildtag.Has(t, host, buildtag.Level06) {
-		return "it runs an older release"
-	}
 	report, _ := Answer(t, r, host)
 	return report.Unfit
 }
@@ -59,7 +55,7 @@ func FaultOf(t readonly.Tree, r symlinktree.Resource, host string) string {
 
 // Answer returns the report of a member if that is about the present keys.
 func Answer(t schema.Getter, r symlinktree.Resource, host string) (schema.ServiceReport, bool) {
-	report, ok := ReportOf(t, r, host)
+	report, ok := schema.Service.Of(r, host).Lookup(t)
 	if !ok || report.Wish != Wanted(t, r).Digest() {
 		return schema.ServiceReport{}, false
 	}

@@ -225,11 +225,6 @@ var (
 		Scope: OfCluster, Default: Unset, Fates: untouched,
 		Links: []Link{{schema.DefaultExport.Row, asStored}},
 	})
-	ReadOnlyDevices = add(parseSwitch("set-read-only-devices"), Row{
-		Key: "read-only-devices", Command: "set-read-only-devices", Syntax: oneWord("on|off"),
-		Scope: OfCluster, Default: "off", Fates: untouched,
-		Links: []Link{{schema.ReadOnlyDevices.Row, asSwitch}},
-	})
 	LogCompressions = add(Compressions.parse, Row{
 		Key: "enabled-log-compressions", Command: "set-global-enabled-log-compressions", Syntax: Syntax{"[FLAG|FLAG...]", 0, -1},
 		Scope: OfCluster, Default: Unset, Fates: untouched,

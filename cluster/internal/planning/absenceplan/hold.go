@@ -3,8 +3,6 @@ package absenceplan
 import (
 	"slices"
 
-	"mars/cluster/internal/model/absence"
-	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/planning"
 	"mars/cluster/space"
 	"mars/internal/format/schema"
@@ -47,12 +45,11 @@ func (p *planner) hasUnreadLogs(m peer) bool {
 		return true
 	}
 	return p.leads && slices.ContainsFunc(p.others, func(keeper peer) bool {
-		return p.keepsRecord(keeper) && !slices.Contains(absence.Trailing(p.Tree, p.Res, keeper.name).Recorded, m.name)
+		return p.keepsRecord(keeper) && !slices.Contains(schema.Trailing.Of(p.Res, keeper.name).Get(p.Tree).Recorded, m.name)
 	})
 }
 
 // keepsRecord reports whether the secondary m tracks the changed blocks for other members, and publishes its progress.
 func (p *planner) keepsRecord(m peer) bool {
-	follows := !m.mayNeedSync() && !m.givenUp && schema.IsAttached.Of(p.Res, m.name).Get(p.Tree)
-	return follows && buildtag.Has(p.Tree, m.name, buildtag.Level06)
+	return !m.mayNeedSync() && !m.givenUp && schema.IsAttached.Of(p.Res, m.name).Get(p.Tree)
 }

@@ -7,7 +7,6 @@ import (
 	"mars/cluster/internal/model/auto"
 	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/planning"
-	"mars/internal/format/position"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
 	"mars/logfile"
@@ -77,7 +76,7 @@ func describe(d *planning.Decision, name string) peer {
 	if !relation.Common.Log.IsZero() {
 		m.base = relation.Common.Log
 		if in.Pos.Seq < m.base.Seq { // a former primary has logs that its disk lacks
-			m.base = position.Log(in.Pos)
+			m.base = in.Pos.Log()
 		}
 	}
 	m.slow = in.PosOK && d.Intent.Pos.Seq-m.reached() >= slowLogs

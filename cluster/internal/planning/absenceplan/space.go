@@ -6,7 +6,6 @@ import (
 
 	"mars/cluster/history"
 	"mars/cluster/internal/model/absence"
-	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/logroom"
 	"mars/cluster/internal/model/message"
 	"mars/cluster/internal/model/neededlogs"
@@ -162,14 +161,6 @@ func (p *planner) crowdsSecondary(m peer) bool {
 		if keeper.absent || keeper.givenUp || keeper.reached() <= m.reached() {
 			return false
 		}
-		if buildtag.Has(p.Tree, keeper.name, buildtag.Level06) {
-			return slices.Contains(absence.Trailing(p.Tree, p.Res, keeper.name).Crowding, m.name)
-		}
-		// Version 0.5 obeys the verdict, but does not ask for it.
-		level := schema.SpaceLevel.Of(keeper.name).Get(p.Tree)
-		obeys := buildtag.Supports(p.Tree, keeper.name, schema.HoldsMembers)
-		early := m.absent && p.givesWayEarly(m)
-		isShort := level >= space.LevelPurge || (level >= space.LevelWarn && early)
-		return obeys && isShort && keeper.reached()-m.reached() >= slowLogs
+		return slices.Contains(schema.Trailing.Of(p.Res, keeper.name).Get(p.Tree).Crowding, m.name)
 	})
 }

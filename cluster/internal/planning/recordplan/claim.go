@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"mars/cluster/internal/model/auto"
-	"mars/internal/format/position"
 	"mars/internal/format/schema"
 	"mars/logfile"
 	"mars/symlinktree"
@@ -59,7 +58,7 @@ func claim(f *Facts) Plan {
 func (f *Facts) continuesRelease() bool {
 	old, writer := f.Record, f.Replayed.Log.Host
 	end, err := logfile.ParsePosition(old.End)
-	hasAll := (writer == end.Log.Host || writer == old.Holder) && position.Reached(f.Replayed, end)
+	hasAll := (writer == end.Log.Host || writer == old.Holder) && f.Replayed.Reached(end)
 	wroteLast := old.Holder == f.Node || old.Former == f.Node
 	return hasAll || err != nil || wroteLast || f.HolderLeft
 }
@@ -108,7 +107,7 @@ func (f *Facts) withFailover(cause schema.TakeoverCause, maxLoss time.Duration) 
 func (f *Facts) hasConfirmed() bool {
 	end := f.Replayed
 	end.Offset = max(end.Offset, f.Torn)
-	return end.Log.Host == f.Record.Holder && position.Reached(end, f.Confirmed)
+	return end.Log.Host == f.Record.Holder && end.Reached(f.Confirmed)
 }
 
 // automatic reports whether the primary role may move without a command. After an outage of the voters the peers get
@@ -153,7 +152,7 @@ func (f *Facts) cause(holder Member) schema.TakeoverCause {
 
 // precedes reports whether m is a standby with more log than this one.
 func (f *Facts) precedes(m Member) bool {
-	return f.canClaim(m) && position.Passed(m.Has, f.Confirmed)
+	return f.canClaim(m) && m.Has.Passed(f.Confirmed)
 }
 
 // canClaim reports whether m is a standby that runs.
@@ -168,5 +167,5 @@ func (f *Facts) yieldsTo(m Member) bool {
 		return false
 	}
 	onlyThisIsDrained := slices.Contains(f.Drained, f.Node) && !slices.Contains(f.Drained, m.Node)
-	return onlyThisIsDrained || !position.Passed(f.Confirmed, m.Has)
+	return onlyThisIsDrained || !f.Confirmed.Passed(m.Has)
 }

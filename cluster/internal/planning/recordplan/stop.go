@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"mars/cluster/internal/model/auto"
-	"mars/internal/format/position"
 	"mars/logfile"
 )
 
@@ -46,7 +45,7 @@ func (f *Facts) sendsLog() bool {
 	}
 	anyMember := f.Stop.ShutsDown && len(f.Record.Standbys) == 0
 	return slices.ContainsFunc(f.Members, func(m Member) bool {
-		lacks := m.Reported && m.Unfit == "" && !position.Reached(m.Has, f.Stop.End)
+		lacks := m.Reported && m.Unfit == "" && !m.Has.Reached(f.Stop.End)
 		// An unreachable standby does not know of the stop, so the holder stays until it has dropped that one.
 		standby := slices.Contains(f.Record.Standbys, m.Standby)
 		return lacks && (standby || (anyMember && m.Silence < f.Record.Limits.After))
@@ -64,6 +63,6 @@ func (f *Facts) OffersLog(node string) bool {
 // cleanly, and can still come back.
 func (f *Facts) AwaitsReboot() bool {
 	holder, _ := f.member(f.Record.Holder)
-	hasAll := !holder.End.Log.IsZero() && position.Reached(f.Confirmed, holder.End)
+	hasAll := !holder.End.Log.IsZero() && f.Confirmed.Reached(holder.End)
 	return holder.Unsent && !hasAll && holder.Stopped < auto.RebootGrace
 }

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 
-	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/remote"
 	"mars/cluster/internal/planning"
 	"mars/internal/format/schema"
@@ -95,6 +94,6 @@ func (p *planner) awaitsProbes(h *planning.RunningHandover) bool {
 	}
 	return slices.ContainsFunc(p.Attachments, func(o remote.Attachment) bool {
 		pending := o.NeedsLineTo(h.Goal.To) && o.State.Probed != h.Began
-		return pending && p.runs(o.Host) && buildtag.Supports(p.Tree, o.Host, schema.Forwards2)
+		return pending && p.runs(o.Host)
 	})
 }

@@ -10,7 +10,6 @@ import (
 	"mars/cluster/internal/planning"
 	"mars/cluster/internal/planning/siteplan"
 	"mars/cluster/space"
-	"mars/internal/format/position"
 	"mars/logfile"
 )
 
@@ -130,7 +129,7 @@ func (d *decision) relayOf(log logfile.Name, have int64) (peer string, relayed b
 	if running || (holds && canCompare) {
 		return d.Relay, true
 	}
-	return "", !position.Passed(d.Parts.Site.Now[d.Relay], logfile.Position{Log: log})
+	return "", !d.Parts.Site.Now[d.Relay].Passed(logfile.Position{Log: log})
 }
 
 // changesSource reports whether the running subscription ends in favour of peer. It does not end only because peer has

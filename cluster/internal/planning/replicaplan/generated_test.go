@@ -14,6 +14,7 @@ import (
 	"mars/cluster/internal/planning"
 	"mars/cluster/space"
 	"mars/cluster/status"
+	"mars/internal/format/schema"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -24,14 +25,14 @@ var historySeeds = flag.Uint64("history.seeds", 20, "play so many generated hist
 func generatedTree(t *testing.T, tree *symlinktree.Tree, c *historytest.Cluster) *symlinktree.Snapshot {
 	t.Helper()
 	r := historytest.Resource
-	links := map[string]string{r.ActualPath(c.Primary(), "is-primary"): "1"}
+	links := map[string]string{schema.StatusDir.Of(r, c.Primary()).Path + "/is-primary": "1"}
 	for _, m := range c.Members() {
-		for _, sw := range []string{symlinktree.SwitchAttach, symlinktree.SwitchConnect, symlinktree.SwitchSync, symlinktree.SwitchAllowReplay} {
-			links[r.TodoPath(m, sw)] = "1"
+		for _, sw := range []string{"attach", "connect", "sync", "allow-replay"} {
+			links[schema.TodoDir.Of(r, m).Path+"/"+sw] = "1"
 		}
-		links[r.SyncStatusPath(m)] = "4096"
+		links[schema.SyncStatus.Of(r, m).Path] = "4096"
 		if m != c.Primary() {
-			links[r.ActualPath(m, "is-primary")] = "0"
+			links[schema.StatusDir.Of(r, m).Path+"/is-primary"] = "0"
 		}
 	}
 	for _, e := range c.Tree.All() {

@@ -9,7 +9,6 @@ import (
 	"mars/cluster/internal/planning"
 	"mars/cluster/internal/planning/absenceplan"
 	"mars/cluster/space"
-	"mars/internal/format/position"
 	"mars/internal/format/schema"
 	"mars/logfile"
 )
@@ -136,7 +135,7 @@ func (d *decision) crowdedMembers() (members []string) {
 
 // isInCurrentLog reports whether the disk of a member has all earlier logs.
 func (d *decision) isInCurrentLog(member string) bool {
-	return position.Log(schema.Replay.Of(d.Res, member).Get(d.Tree)) == d.Facts.Current
+	return schema.Replay.Of(d.Res, member).Get(d.Tree).Log() == d.Facts.Current
 }
 
 // purge deletes logs that no member needs. A primary deletes them on all nodes, a secondary deletes only its copies.

@@ -6,7 +6,6 @@ import (
 	"mars/cluster/internal/model/trust"
 	"mars/cluster/internal/planning"
 	"mars/cluster/internal/planning/roleplan"
-	"mars/internal/format/position"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
 	"mars/logfile"
@@ -25,7 +24,7 @@ func (d *decision) scanIsOutdated() bool {
 	}
 	newest := d.withFetched(d.History.Newest(d.Facts.Node))
 	found := logfile.Position{Log: d.Facts.Current, Offset: d.Facts.Ingested}
-	return newest.Offset > 0 && newest.Log.Seq >= found.Log.Seq && !position.Reached(found, newest)
+	return newest.Offset > 0 && newest.Log.Seq >= found.Log.Seq && !found.Reached(newest)
 }
 
 // withFetched raises the known end of the newest own log to what members have fetched of it. They have no version link

@@ -4,20 +4,17 @@ import (
 	"cmp"
 	"slices"
 
-	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/growth"
 	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/planning"
 	"mars/internal/format/schema"
-	"mars/logfile"
 	"mars/symlinktree"
 )
 
 // Supplier is a neighbour from which a resync reads blocks.
 type Supplier struct {
 	Name   string
-	Synced int64            // it has the device up to this address
-	Disk   logfile.Position // of its replay; zero while it is not consistent
+	Synced int64 // it has the device up to this address
 	// Leads is set if it copies the device over the WAN at present, and this node waits for what it has not got yet.
 	Leads bool
 	// Alike is set if both resyncs copy only changed blocks, so that the neighbour probably needs the same ones.
@@ -35,8 +32,8 @@ func Suppliers(t *symlinktree.Snapshot, r symlinktree.Resource, node, primary st
 		}
 		in := planning.ReadMemberState(t, r, m)
 		if in.Consistent() {
-			list = append(list, Supplier{Name: m, Synced: in.Synced, Disk: in.DiskPosition()})
-		} else if buildtag.Has(t, m, buildtag.Level06) {
+			list = append(list, Supplier{Name: m, Synced: in.Synced})
+		} else {
 			alike := isIncremental(t, r, m) && isIncremental(t, r, node)
 			list = append(list, Supplier{Name: m, Synced: in.Synced, Leads: leads(t, r, m, node), Alike: alike})
 		}
@@ -66,7 +63,7 @@ func leads(t *symlinktree.Snapshot, r symlinktree.Resource, m, node string) bool
 }
 
 // goesFirst orders the resyncs of a site, which rules out that they wait for each other. A full resync follows the
-// earlier name, as in version 0.6. An incremental one follows only another such resync that has begun earlier: a full
+// earlier name. An incremental one follows only another such resync that has begun earlier: a full
 // one has much more to copy, and one that has begun later would request the blocks again that are on their way.
 func goesFirst(t *symlinktree.Snapshot, r symlinktree.Resource, m, node string) bool {
 	if !isIncremental(t, r, node) {

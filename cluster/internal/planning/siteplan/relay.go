@@ -3,12 +3,10 @@ package siteplan
 import (
 	"slices"
 
-	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/failover"
 	"mars/cluster/internal/model/message"
 	"mars/cluster/internal/model/pool"
 	"mars/cluster/internal/planning"
-	"mars/internal/format/position"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
 )
@@ -102,7 +100,7 @@ func canRelay(d *planning.Decision, m string) bool {
 // yieldsTo reports whether this node leaves the WAN to a neighbour that uses it, too. Of two members only one yields.
 func yieldsTo(d *planning.Decision, m string) bool {
 	node := d.Facts.Node
-	choosesNoRelay := !buildtag.Has(d.Tree, m, buildtag.Level06) || len(schema.PreferredSources.Of(d.Res, m).Get(d.Tree)) > 0
+	choosesNoRelay := len(schema.PreferredSources.Of(d.Res, m).Get(d.Tree)) > 0
 	unfit := isBehind(d, node, m) || !canFetch(d, node) || !isIntact(d.MemberStates().State(node))
 	if choosesNoRelay || failoverForbidsRelay(d, m) || unfit {
 		return true
@@ -120,7 +118,7 @@ func asksPrimary(d *planning.Decision, m string) bool {
 	if preferred := schema.PreferredSources.Of(d.Res, m).Get(d.Tree); len(preferred) > 0 {
 		return preferred[0] == d.Primary
 	}
-	return !schema.Relay.Of(d.Res, m).Exists(d.Tree) || !buildtag.Has(d.Tree, m, buildtag.Level06)
+	return !schema.Relay.Of(d.Res, m).Exists(d.Tree)
 }
 
 // canFetch reports whether a member has published nothing that keeps it from fetching the logs of the primary.
@@ -136,21 +134,21 @@ func canFetch(d *planning.Decision, m string) bool {
 
 func isBehind(d *planning.Decision, m, other string) bool {
 	site := d.Parts.Site
-	return position.Passed(site.BeforeSlack[other], site.Now[m])
+	return site.BeforeSlack[other].Passed(site.Now[m])
 }
 
 func standsStill(d *planning.Decision, m string) bool {
 	site := d.Parts.Site
-	return site.BeforeStandstill[m] == site.Now[m] && position.Passed(site.BeforeStandstill[d.Primary], site.Now[m])
+	return site.BeforeStandstill[m] == site.Now[m] && site.BeforeStandstill[d.Primary].Passed(site.Now[m])
 }
 
 // lags reports whether a trial is due. A standby tries early, before the primary drops it.
 func lags(d *planning.Decision, m string) bool {
 	site := d.Parts.Site
-	if mayBeStandby(d, d.Facts.Node) && position.Passed(site.BeforeStandstill[d.Primary], site.Now[m]) {
+	if mayBeStandby(d, d.Facts.Node) && site.BeforeStandstill[d.Primary].Passed(site.Now[m]) {
 		return true
 	}
-	return position.Passed(site.BeforeLag[d.Primary], site.Now[m])
+	return site.BeforeLag[d.Primary].Passed(site.Now[m])
 }
 
 // ChangesSource reports whether the running subscription has to end in favour of another source: the relay, or the

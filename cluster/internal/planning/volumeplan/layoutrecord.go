@@ -7,7 +7,6 @@ import (
 	"mars/cluster/internal/model/failover"
 	"mars/cluster/internal/model/growth"
 	"mars/cluster/internal/planning"
-	"mars/internal/format/position"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
 	"mars/internal/storage/extent"
@@ -116,6 +115,6 @@ func awaitsRecord(d *planning.Decision, m string, own volume.Layout) bool {
 		return false
 	}
 	at, logged := schema.Replay.Of(d.Res, m).Get(d.Tree), d.Facts.LayoutLogged
-	passed := at.Origin == d.Facts.Node && !extent.After(logged, position.Start(at))
+	passed := at.Origin == d.Facts.Node && !extent.After(logged, at.Start())
 	return logged.Log.IsZero() || (passed && d.History.Relate(m, d.Facts.Node).Kind == history.Equal)
 }

@@ -19,8 +19,7 @@ type chunkReader struct {
 	buf  []byte
 	zero sum // of a chunk of zeroes
 
-	lasting     *scrubsums.Hasher // nil: the job has no Sums
-	sumsSuffice bool
+	lasting *scrubsums.Hasher // nil: the job has no Sums
 }
 
 func (s *scanner) newChunkReader() (*chunkReader, error) {
@@ -32,7 +31,6 @@ func (s *scanner) newChunkReader() (*chunkReader, error) {
 	r := &chunkReader{header: s.header, src: s.src, buf: snapshot.AlignedBuffer(int(min(max(readSize, s.chunk), s.size+s.chunk)))}
 	if s.job.Sums != nil {
 		r.lasting = new(scrubsums.NewHasher(s.job.Sums.Key()))
-		r.sumsSuffice = s.job.SumsSuffice
 	}
 	if r.mac, err = cipher.NewGCM(block); err != nil {
 		return nil, err
@@ -67,8 +65,6 @@ func (r *chunkReader) entryOf(chunk []byte, off int64) (e entry, hasData bool) {
 	e.off = off
 	if r.lasting != nil {
 		e.lasting = r.lasting.SumOf(chunk[:r.length(off)], off)
-	}
-	if r.sumsSuffice {
 		le.PutUint64(e.sum[:], uint64(e.lasting))
 		return e, e.lasting != 0
 	}

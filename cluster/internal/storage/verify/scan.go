@@ -22,13 +22,14 @@ type Job struct {
 	File     string // the digest file; its directory is created if the parent of that exists
 	Token    string // the same on all members, and not predictable: the key of the digests is derived from it
 	Snapshot *snapshot.Snapshot
-	Only     []extent.Range    // what to scan, the same on all members; it is extended to whole chunks. nil: everything
-	Holes    []extent.Range    // of removed volumes, in order, the same on all members; they count as zeroes
-	Rate     func() int64      // bytes to read in a second; nil or 0: no limit. It may change at any time
-	Progress func(done int64)  // called often with the offset before which everything is scanned; may be nil
-	Sums     *scrubsums.Writer // gets digests that do not depend on the token, so that they can be stored as scrub checksums; may be nil
-	// SumsSuffice makes the digest file repeat the Sums, so the data is hashed once. It is the same on all members.
-	SumsSuffice bool
+	Only     []extent.Range   // what to scan, the same on all members; it is extended to whole chunks. nil: everything
+	Holes    []extent.Range   // of removed volumes, in order, the same on all members; they count as zeroes
+	Rate     func() int64     // bytes to read in a second; nil or 0: no limit. It may change at any time
+	Progress func(done int64) // called often with the offset before which everything is scanned; may be nil
+
+	// Sums gets digests that do not depend on the token, so that they can be stored as scrub checksums. The digest file
+	// repeats them. It is nil on all members, or on none.
+	Sums *scrubsums.Writer
 
 	// HidesHoles is device.HidesHoles. The scan reads all of such a disk, also where the snapshot reports zeroes. May be nil.
 	HidesHoles func(off, end int64) (length int64, hides bool)
@@ -66,7 +67,7 @@ func scan(ctx context.Context, job Job, src source, at logfile.Position, size in
 		h.scope = derive("ranges", fmt.Sprint(scope, job.Holes))
 		src = masked{src, job.Holes}
 	}
-	if job.SumsSuffice {
+	if job.Sums != nil {
 		h.scope = derive("sums", fmt.Sprintf("%x %d", h.scope, job.Sums.Key()))
 	}
 	if f, err := openComplete(job.FS, job.File, job.Token); err == nil {

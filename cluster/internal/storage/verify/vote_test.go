@@ -53,27 +53,22 @@ func TestScanGivesSums(t *testing.T) {
 	}
 }
 
-// A digest file that repeats the sums finds the same differences, but only among its own kind. The other kind stays that
-// of version 0.5.
-func TestSumsSuffice(t *testing.T) {
-	file := func(suffice bool, change func(*replica)) []byte {
+// A digest file that repeats the sums finds the same differences, but only among its own kind.
+func TestDigestsRepeatSums(t *testing.T) {
+	file := func(change func(*replica)) []byte {
 		r := newReplica()
 		change(r)
-		_, digests := r.digests(t, Job{Sums: newSums(r.fs, testSize), SumsSuffice: suffice})
+		_, digests := r.digests(t, Job{Sums: newSums(r.fs, testSize)})
 		return digests
 	}
-	writeZeroes := func(r *replica) { r.page(1 << 20) }
-	sound, old := file(true, writeZeroes), file(false, writeZeroes)
-	got, err := compareFiles(sound, file(true, func(r *replica) { r.flip(chunk) }))
+	sound := file(func(r *replica) { r.page(1 << 20) })
+	got, err := compareFiles(sound, file(func(r *replica) { r.flip(chunk) }))
 	if err != nil || !reflect.DeepEqual(got, []Difference{difference(chunk, chunk, "ab", "", "")}) {
 		t.Errorf("got %v, %v", got, err)
 	}
-	if _, err := compareFiles(sound, old); !errors.Is(err, ErrIncomparable) {
-		t.Errorf("files of both kinds give %v", err)
-	}
 	_, withoutSums := newReplica().digests(t, Job{})
-	if got, err := compareFiles(old, withoutSums); got != nil || err != nil {
-		t.Errorf("the sums have changed the digests: %v, %v", got, err)
+	if _, err := compareFiles(sound, withoutSums); !errors.Is(err, ErrIncomparable) {
+		t.Errorf("files of both kinds give %v", err)
 	}
 }
 
@@ -182,7 +177,6 @@ func BenchmarkScan(b *testing.B) {
 				job := Job{FS: fs, File: testFile, Token: testToken}
 				if withSums {
 					job.Sums = newSums(fs, size)
-					job.SumsSuffice = true
 				}
 				_, err := scan(b.Context(), job, disk, testAt, size)
 				must(b, err)

@@ -211,7 +211,7 @@ func (c *controller) create(ctx context.Context, id string, v volumeRecord, req 
 }
 
 // fill copies the snapshot of a task to a new volume. A partial copy is no version of its source, so the copy runs in
-// synchronous mode, in which its last FLUSH waits for all replicas. The agent of an older release relies on that.
+// synchronous mode, in which its last FLUSH waits for all replicas.
 func (c *controller) fill(ctx context.Context, id string, copies int, t task) error {
 	onHolder := admin.Options{Host: t.Host}
 	if _, err := c.Admin.SetSyncMode(ctx, id, admin.SyncModeOptions{Options: onHolder, Members: copies - 1}); err != nil {

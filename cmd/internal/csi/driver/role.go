@@ -59,7 +59,7 @@ func (d *Driver) acquire(ctx context.Context, s *stage, loss lossLimit, shared b
 	}
 	if err == nil && s.Opens {
 		err = d.open(ctx, st, users, shared)
-		// A remote attachment needs a primary that logs, and no older release. A member can be promoted instead, as for
+		// A remote attachment needs a primary that logs. A member can be promoted instead, as for
 		// a local volume.
 		openRefused := admin.CodeOf(err) == admin.CodePrecondition
 		if openRefused && member && len(users) == 0 && !d.ownAttachment(st).Writes {

@@ -1,4 +1,4 @@
-// Package value has the types and parsers of link values that released versions exported from symlinktree. They lie
+// Package value has the types and parsers of link values. They lie
 // below both the schema and the tree. Other packages use them by their names in symlinktree.
 package value
 

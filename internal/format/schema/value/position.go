@@ -8,6 +8,8 @@ import (
 	"math"
 	"strconv"
 	"strings"
+
+	"mars/internal/format/logrecord"
 )
 
 // Replay is the value of replay-H and syncpos-H: log-%09d-ORIGIN,MIN,LEN. H's disk contains all writes before Min of
@@ -20,12 +22,22 @@ type Replay struct {
 }
 
 // Log returns the name of the logfile.
-func (r Replay) Log() string { return logName(r.Seq, r.Origin) }
+func (r Replay) Log() logrecord.Name { return logrecord.Name{Seq: r.Seq, Host: r.Origin} }
+
+// Start returns the position up to which the disk has all writes, which is the start of its dirty zone.
+func (r Replay) Start() logrecord.Position { return logrecord.Position{Log: r.Log(), Offset: r.Min} }
+
+// DirtyEnd returns the position of End.
+func (r Replay) DirtyEnd() logrecord.Position {
+	return logrecord.Position{Log: r.Log(), Offset: r.End()}
+}
 
 // End returns Min+Len, the end of the dirty zone.
 func (r Replay) End() int64 { return r.Min + r.Len }
 
-func (r Replay) String() string { return fmt.Sprintf("%s,%d,%d", r.Log(), r.Min, r.Len) }
+func (r Replay) String() string {
+	return fmt.Sprintf("%s,%d,%d", logName(r.Seq, r.Origin), r.Min, r.Len)
+}
 
 // ParseReplay is the exact inverse of String.
 func ParseReplay(s string) (Replay, error) {

@@ -87,7 +87,7 @@ func Invite(ctx context.Context, s *control.Session, host string, o InviteOption
 	own := schema.Key.Of(s.Node)
 	err = s.Await(ctx, s.Command+" on "+s.Node, "marsd has published its key",
 		[]string{schema.OrdersDir.Path}, func(t *symlinktree.Snapshot) (bool, string) {
-			return own.Exists(t), "an older marsd does not: systemctl reload marsd"
+			return own.Exists(t), ""
 		})
 	if err != nil {
 		return "", err
@@ -204,7 +204,7 @@ func RevokeKey(s *control.Session, host string) error {
 	case host == s.Node:
 		return refusal.New("marsadm leave-cluster", "a node cannot revoke its own key")
 	case !schema.Key.Of(host).Exists(s.Tree):
-		return refusal.New("marsadm rotate-secret excludes it", "%s has no key: it runs an older release", host)
+		return refusal.New("marsadm rotate-secret excludes it", "%s has no key, because the present marsd has never run there", host)
 	}
 	batch := admissionrules.PlanRevoke(s.Tree, host)
 	for _, res := range status.ResourcesOf(s.Tree, host) {
@@ -217,7 +217,7 @@ func RevokeKey(s *control.Session, host string) error {
 	}
 	s.Done("%s gets no more data, and its changes are ignored. Next: marsadm leave-cluster --host=%s --force", host, host)
 	if old := trust.Unpinned(s.Tree); len(old) > 0 {
-		s.Warn("nodes of an older release still trust it: %s", rules.Words(old))
+		s.Warn("these nodes have no keys yet, and still trust it: %s", rules.Words(old))
 	}
 	required, isSet := schema.TokenRequired.Lookup(s.Tree)
 	if isSet && !required && !trust.IsBackup(s.Tree, host) {

@@ -8,7 +8,6 @@ import (
 	"mars/cluster/internal/command/control"
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/command/rules/poolrules"
-	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/policy"
 	"mars/cluster/internal/model/pool"
 	"mars/cluster/internal/model/refusal"
@@ -65,7 +64,7 @@ func AwaitRelief(ctx context.Context, s *control.Session, gone []string, began t
 func canBeRelieved(s *control.Session, from string) bool {
 	target := policy.Wanted(s.Tree, s.Res).Archive.Target
 	return WritesByPolicy(s, from) && slices.ContainsFunc(symlinktree.Hosts(s.Tree), func(host string) bool {
-		return host != from && buildtag.Has(s.Tree, host, buildtag.Level06) && schema.Target.Of(host, target).Exists(s.Tree)
+		return host != from && schema.Target.Of(host, target).Exists(s.Tree)
 	})
 }
 
@@ -103,5 +102,5 @@ func followsPrimary(s *control.Session, host string) bool {
 		}
 	}
 	isSound := slices.Contains(pool.Hosts(poolrules.CensusOf(s.Status()).In(pool.Sound)), host)
-	return isSound && schema.ReplayDelay.Of(s.Res, host).Get(s.Tree) == 0 && buildtag.Supports(s.Tree, host, schema.MeetsWishes)
+	return isSound && schema.ReplayDelay.Of(s.Res, host).Get(s.Tree) == 0
 }

@@ -9,7 +9,6 @@ import (
 	"mars/cluster/internal/command/change"
 	"mars/cluster/internal/command/control"
 	"mars/cluster/internal/command/rules"
-	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/policy"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/internal/model/trust"
@@ -95,7 +94,7 @@ func awaitArchiver(ctx context.Context, s *control.Session) (string, error) {
 		}
 	}
 	hosts := archivers(s)
-	i := slices.IndexFunc(hosts, func(h string) bool { return buildtag.Supports(s.Tree, h, schema.MeetsWishes) && !s.Status().Silent(h) })
+	i := slices.IndexFunc(hosts, func(h string) bool { return !s.Status().Silent(h) })
 	switch {
 	case slices.Contains(hosts, s.Node):
 		return s.Node, nil

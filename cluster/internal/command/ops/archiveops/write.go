@@ -16,7 +16,6 @@ import (
 	"mars/cluster/internal/command/ops/pitrops"
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/finding"
-	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/policy"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/internal/model/setting"
@@ -30,15 +29,12 @@ import (
 	"mars/symlinktree"
 )
 
-// checkHost refuses unless marsd of the session's host is here, and can write archives.
+// checkHost refuses unless marsd of the session's host runs here.
 func checkHost(ctx context.Context, s *control.Session) error {
 	if s.Host != s.Node {
 		return refusal.New("run it on "+s.Host, "only %s itself can manage its archives", s.Host)
 	}
-	if err := s.NeedDaemon(ctx); err != nil || buildtag.Supports(s.Tree, s.Node, schema.Archiving) {
-		return err
-	}
-	return refusal.New("install the current release, then: systemctl reload marsd", "marsd on %s is of a release without archives", s.Node)
+	return s.NeedDaemon(ctx)
 }
 
 // ask lets marsd carry out a request. Secrets and findings reach it through a file beside the cluster secret.
@@ -82,7 +78,7 @@ func (t Target) forWriting(ctx context.Context, s *control.Session, a archive.Ac
 		err = checkHost(ctx, s)
 	}
 	o := archive.Order{Action: a, Target: n.Address, Plain: t.NoEncryption, Choices: t.Choices}
-	if n.Revision != "" && buildtag.Supports(s.Tree, s.Node, schema.MeetsWishes) {
+	if n.Revision != "" {
 		o.Name = t.Name
 	}
 	return o, n, err
@@ -306,9 +302,6 @@ func HandOver(ctx context.Context, s *control.Session, from, to string) error {
 	}
 	refuse := func(cause string) error {
 		return refusal.New("remove the cause, and repeat the command; --force stops the archive", "%s cannot continue the archive: %s", to, cause)
-	}
-	if !buildtag.Supports(s.Tree, to, schema.Archiving) {
-		return refuse("it runs a release without archives")
 	}
 	if _, err := ask(ctx, s, "marsd offers the archive", archive.Order{Action: archive.HandOver, Successor: to}, archive.Access{}); err != nil {
 		return err

@@ -13,7 +13,6 @@ import (
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/command/rules/desiredrules"
 	"mars/cluster/internal/finding"
-	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/desired"
 	"mars/cluster/internal/model/pool"
 	"mars/cluster/internal/model/refusal"
@@ -110,7 +109,7 @@ func (w worker) awaitServiceAnswers(ctx context.Context) {
 		awaited := lists.Filter(symlinktree.Members(t, w.Res), func(m string) bool {
 			_, answered := service.Answer(t, w.Res, m)
 			answered = answered && service.HasLookedForCheck(t, w.Res, m)
-			return !answered && buildtag.Has(t, m, buildtag.Level06) && !slices.Contains(w.silent, m)
+			return !answered && !slices.Contains(w.silent, m)
 		})
 		return len(awaited) == 0, "no answer from " + rules.Words(awaited), nil
 	})
@@ -130,15 +129,7 @@ func storeService(s *control.Session, settings desired.Settings) error {
 			return err
 		}
 	}
-	batch := c.Plan(t, lists.Filter(settings.Keys(), (*desired.Key).IsOfService))
-	if len(batch) > 0 && len(c.Want.ServiceKeys()) > 0 {
-		for _, m := range symlinktree.Members(t, s.Res) {
-			if !buildtag.Has(t, m, buildtag.Level06) {
-				s.Warn("%s runs a version before 0.6, which cannot run the service of %s", m, s.Res)
-			}
-		}
-	}
-	return s.Apply(batch)
+	return s.Apply(c.Plan(t, lists.Filter(settings.Keys(), (*desired.Key).IsOfService)))
 }
 
 // StartService lets a service start that is held back until an administrator decides: after a restore, or because an

@@ -8,7 +8,6 @@ import (
 
 	"mars/cluster/internal/command/control"
 	"mars/cluster/internal/finding"
-	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/message"
 	"mars/cluster/internal/model/refusal"
 	"mars/internal/format/schema"
@@ -21,7 +20,7 @@ const callTimeout = 8 * time.Second
 // WarnIfNotCalled waits until another node has connected to this one, which has just joined the cluster of peer. It
 // warns if none does.
 func WarnIfNotCalled(ctx context.Context, s *control.Session, peer string) {
-	if s.DryRun || !buildtag.Has(s.Tree, s.Node, buildtag.Level06) {
+	if s.DryRun {
 		return
 	}
 	ctx, cancel := s.Within(ctx, min(callTimeout, s.Timeout/2))

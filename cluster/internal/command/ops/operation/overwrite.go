@@ -69,7 +69,7 @@ const compareTimeout = time.Minute
 
 // isSeeded lets marsd ask the primary whether a disk has an earlier content of its volume.
 func isSeeded(ctx context.Context, s *control.Session, a rules.Disk) (bool, error) {
-	if !s.DaemonRuns() || !buildtag.Has(s.Tree, s.Node, buildtag.Level08) {
+	if !s.DaemonRuns() || !buildtag.AllHave(s.Tree, buildtag.Level08, s.Node) {
 		return false, errors.New("marsd does not run here, or is of an older release")
 	}
 	ctx, cancel := s.Within(ctx, compareTimeout)

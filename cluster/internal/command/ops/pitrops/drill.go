@@ -7,12 +7,10 @@ import (
 	"mars/cluster/internal/command/change"
 	"mars/cluster/internal/command/control"
 	"mars/cluster/internal/command/rules"
-	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/drill"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
-	"mars/internal/sys/lists"
 	"mars/symlinktree"
 )
 
@@ -27,12 +25,6 @@ func SetDrills(s *control.Session, schedule schema.DrillSchedule) error {
 	}
 	if link.Is(s.Tree, schedule) {
 		return nil // a new stamp would start a drill, and postpone the warning about an overdue one
-	}
-	older := lists.Filter(symlinktree.Members(s.Tree, s.Res), func(host string) bool {
-		return schema.Buildtag.Of(host).Exists(s.Tree) && !buildtag.Has(s.Tree, host, buildtag.Level07)
-	})
-	if len(older) > 0 {
-		s.Warn("these members run no drills until they have version 0.7: %s", rules.Words(older))
 	}
 	return s.Apply([]change.Op{change.Set(link.To(schedule))})
 }

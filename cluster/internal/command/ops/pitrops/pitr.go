@@ -29,9 +29,6 @@ func SetRetention(ctx context.Context, s *control.Session, p schema.RetentionPol
 	} else if s.Host != s.Node {
 		return refusal.New("run it on "+s.Host, "only %s itself can set its retention", s.Host)
 	}
-	if err := rules.CheckSnapshotSupport(s.Tree, s.Node); err != nil {
-		return err
-	}
 	if p.Keep == 0 && schema.Archived.Of(s.Res, s.Host).Get(s.Tree).Keep > 0 {
 		return refusal.InUse.New(fmt.Sprintf("marsadm set-archive %s off", s.Res), "the archive of %s reads its recovery window", s.Host)
 	}
@@ -185,7 +182,7 @@ func keptPointInTime(s *control.Session, text string) (timeline.PointInTime, err
 // jobAdvice returns the hints for a point-in-time recovery job that has failed without a known cause.
 func jobAdvice(s *control.Session) control.Advice {
 	why := fmt.Sprintf("marsadm why %s", s.Res)
-	return control.Advice{job.Failed: why, job.Untold: fmt.Sprintf("marsadm timeline %s; %s", s.Res, why)}
+	return control.Advice{job.Failed: why}
 }
 
 // SetRestorePoint gives the present position of the primary a name. If no primary answers, it takes that of this node.

@@ -11,7 +11,6 @@ import (
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/command/rules/rolerules"
 	"mars/cluster/status"
-	"mars/internal/format/position"
 	"mars/internal/format/schema"
 	"mars/internal/storage/eventlog"
 	"mars/logfile"
@@ -73,7 +72,7 @@ func (f FailoverTest) Fail(s *control.Session, cause error) error {
 	if !known || s.DryRun || s.Host != s.Node {
 		return cause
 	}
-	if err := f.record(s, schema.Rehearsal{Code: 1, At: position.Start(at)}, cause); err != nil {
+	if err := f.record(s, schema.Rehearsal{Code: 1, At: at.Start()}, cause); err != nil {
 		s.Warn("%v", err)
 	}
 	return cause

@@ -10,7 +10,6 @@ import (
 	"mars/cluster/internal/command/ops/operation"
 	"mars/cluster/internal/command/ops/roleops"
 	"mars/cluster/internal/command/rules"
-	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/exclusion"
 	"mars/cluster/internal/model/job"
 	"mars/cluster/internal/model/refusal"
@@ -116,7 +115,7 @@ func checkRewindHost(ctx context.Context, s *control.Session) error {
 	return checkSnapshotHost(ctx, s)
 }
 
-// checkRewind refuses a rollback that cannot work, or that a failover could expose half done.
+// checkRewind refuses a rollback that cannot work.
 func checkRewind(ctx context.Context, s *control.Session) error {
 	if err := checkRewindHost(ctx, s); err != nil {
 		return err
@@ -128,12 +127,6 @@ func checkRewind(ctx context.Context, s *control.Session) error {
 		if err := operation.Admit(ctx, s, exclusion.Rewind); err != nil {
 			return err
 		}
-	}
-	older := slices.DeleteFunc(status.Members(s.Tree, string(s.Res)), func(m string) bool { return buildtag.Supports(s.Tree, m, schema.Verifies) })
-	if len(older) > 0 && !s.Force {
-		return refusal.New("upgrade marsd there; --force accepts the risk",
-			"after a failover in the middle of the rollback, the older release on %s would export a mixture",
-			rules.Words(older))
 	}
 	if service.IsActive(s.Tree, s.Res, s.Host) { // marsd refuses if the device has another user
 		if err := roleops.CheckOutsideMounts(s, s.Host); err != nil {

@@ -70,9 +70,6 @@ func pointInTimeOf(s *control.Session, x status.SnapshotReport) (string, error) 
 	if x.EndCause != "" {
 		return "", refusal.NotFound.New(fmt.Sprintf("marsadm list snapshots %s", s.Res), "the snapshot %s on %s has ended: %s", x.Name, x.Host, x.Problem)
 	}
-	if err := rules.CheckCopiesSnapshots(s.Tree, s.Node, x.Host); err != nil {
-		return "", err
-	}
 	if x.Writable {
 		s.Warn("%s means the point in time at which it was taken, without later writes to that snapshot", x.Name)
 	}

@@ -5,7 +5,6 @@ import (
 	"crypto/rand"
 
 	"mars/cluster/internal/command/control"
-	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/model/refusal"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
@@ -19,15 +18,12 @@ type SnapshotRequest struct {
 	value schema.SnapshotRequest
 }
 
-// checkSnapshotHost refuses unless marsd of the session's host is here, and can answer requests about snapshots.
+// checkSnapshotHost refuses unless marsd of the session's host runs here.
 func checkSnapshotHost(ctx context.Context, s *control.Session) error {
 	if s.Host != s.Node {
 		return refusal.New("run it on "+s.Host, "only %s itself can take and delete its snapshots", s.Host)
 	}
-	if err := s.NeedDaemon(ctx); err != nil {
-		return err
-	}
-	return rules.CheckSnapshotSupport(s.Tree, s.Node)
+	return s.NeedDaemon(ctx)
 }
 
 // requestSnapshot writes a request that makes the described change, and renews it until Withdraw. It returns nil in a

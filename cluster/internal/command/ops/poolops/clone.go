@@ -104,9 +104,6 @@ func checkClone(s, target *control.Session, at string, q pool.Request) error {
 	if err := checkClonePrimary(target, order); err != nil {
 		return err
 	}
-	if err := rules.CheckCopiesSnapshots(s.Tree, s.Node); err != nil {
-		return err
-	}
 	if err := rules.CheckComplete(s.Tree, s.Res); err != nil || at != "" {
 		return err
 	}

@@ -7,8 +7,6 @@ import (
 	"mars/cluster/internal/command/change"
 	"mars/cluster/internal/command/rules/replicarules"
 	"mars/cluster/internal/model/badblockstate"
-	"mars/cluster/internal/model/buildtag"
-	"mars/cluster/internal/model/pool"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
@@ -22,12 +20,6 @@ import (
 func (c *copying) passOnLoss(ctx context.Context) error {
 	if len(c.lost) == 0 {
 		return nil
-	}
-	for _, r := range pool.AllReplicas(c.Tree, c.Res) {
-		if !buildtag.Has(c.Tree, r.Host, buildtag.Level06) {
-			return refusal.New("upgrade marsd there, and repeat the command",
-				"the source has lost sectors, and the older release on %s would serve zeroes for them", r.Host)
-		}
 	}
 	if err := c.leaveLog(ctx); err != nil {
 		return err

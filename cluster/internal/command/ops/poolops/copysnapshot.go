@@ -8,11 +8,9 @@ import (
 	"mars/cluster/internal/command/change"
 	"mars/cluster/internal/command/control"
 	"mars/cluster/internal/command/ops/operation"
-	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/model/job"
 	"mars/cluster/internal/model/pool"
 	"mars/cluster/internal/model/refusal"
-	"mars/internal/format/position"
 	"mars/internal/format/schema"
 	"mars/internal/storage/extent"
 	"mars/logfile"
@@ -23,9 +21,6 @@ import (
 // resource has to be an incomplete clone.
 func CopySnapshot(ctx context.Context, s *control.Session, source, snapshot string) error {
 	if err := s.NeedDaemon(ctx); err != nil {
-		return err
-	}
-	if err := rules.CheckCopiesSnapshots(s.Tree, s.Node); err != nil {
 		return err
 	}
 	if source == string(s.Res) || !schema.Snapshot.Of(symlinktree.Resource(source), s.Node, snapshot).Exists(s.Tree) {
@@ -96,7 +91,7 @@ func (c *copying) run(ctx context.Context, order schema.CloneOrder, overwrite bo
 	}
 	why := fmt.Sprintf("marsadm why %s", c.Res)
 	filled, err := control.RunJob(ctx, c.Session, fmt.Sprintf("%s has the data", c.Res), job.Fill, job.FillArgs{Order: c.token},
-		control.Advice{job.Failed: why, job.Untold: why, job.NotPrimary: why})
+		control.Advice{job.Failed: why, job.NotPrimary: why})
 	c.end = filled.End
 	c.lost = filled.BadBlocks
 	c.hasWrongBlocks = filled.HasWrongBlocks
@@ -107,7 +102,7 @@ func (c *copying) run(ctx context.Context, order schema.CloneOrder, overwrite bo
 // of the source. It returns when the device is there, with a LossError if the source lacks ranges.
 func (c *copying) finish(ctx context.Context) error {
 	err := c.awaitEachReplica(ctx, "has the data", func(host string) string {
-		if at := position.Start(schema.Replay.Of(c.Res, host).Get(c.Tree)); extent.After(c.end, at) {
+		if at := schema.Replay.Of(c.Res, host).Get(c.Tree).Start(); extent.After(c.end, at) {
 			return fmt.Sprintf("%s is at %v of %v", host, at, c.end)
 		}
 		return missingReplica(c.Session, host)

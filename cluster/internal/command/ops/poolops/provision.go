@@ -101,9 +101,6 @@ func orderPlacement(s *control.Session, q pool.Request, failed []*diskError) err
 		return s.Apply(poolrules.PlanRepeatedRequest(s.Tree, s.Res, q))
 	}
 	offers := poolrules.Offers(s.Status())
-	if q.Clone.Source != "" {
-		pool.MarkUnfitForClone(s.Tree, offers)
-	}
 	for i, o := range offers {
 		for _, f := range failed {
 			if f.replica.Host == o.Host && f.replica.Pool == o.Name {

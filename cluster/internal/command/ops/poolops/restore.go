@@ -9,7 +9,6 @@ import (
 	"mars/cluster/internal/command/ops/archiveops"
 	"mars/cluster/internal/command/ops/pitrops"
 	"mars/cluster/internal/command/rules"
-	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/pool"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/internal/storage/archive"
@@ -23,9 +22,6 @@ import (
 func RestoreAs(ctx context.Context, s *control.Session, src archiveops.Source, q pool.Request) error {
 	if err := s.NeedDaemon(ctx); err != nil {
 		return err
-	}
-	if !buildtag.Supports(s.Tree, s.Node, schema.FeedSupport) {
-		return refusal.New("systemctl reload marsd", "marsd on %s is of an older release, and cannot take the data of a restore", s.Node)
 	}
 	begun, err := src.Unfinished(s)
 	if err == nil && !begun.IsRestore() && (rules.Exists(s.Tree, string(s.Res)) || schema.Placed.Of(s.Res).Exists(s.Tree)) {

@@ -149,8 +149,5 @@ func awaitDisklessClients(ctx context.Context, s *control.Session) error {
 
 // SetFollow sets whether the primary role follows the writer.
 func SetFollow(s *control.Session, on bool) error {
-	if err := rolerules.CheckRelease(s.Tree, schema.Forwards); err != nil && on {
-		return err
-	}
 	return s.Apply([]change.Op{change.Set(schema.Follow.Of(s.Res).To(on))})
 }

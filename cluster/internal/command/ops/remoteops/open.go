@@ -18,7 +18,6 @@ import (
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/command/rules/remoterules"
 	"mars/cluster/internal/command/rules/rolerules"
-	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/internal/model/remote"
 	"mars/internal/format/schema"
@@ -60,7 +59,7 @@ func Open(ctx context.Context, s *control.Session, wanted schema.Attachment) err
 		order = wanted
 		order.ID = uint64(s.Tree.Clock().Now()) // the Lamport clock is ahead of all requests that this node knows
 		order.FromPrimary = wanted.Migrate && primaryInUse
-		order.LooksReadOnly = wanted.ReadOnly && schema.ReadOnlyDevices.Get(s.Tree)
+		order.LooksReadOnly = wanted.ReadOnly
 	}
 	order.Auto = false
 	order.Closing = false
@@ -115,9 +114,6 @@ func checkNewAttachment(s *control.Session, wanted schema.Attachment, dead []str
 		}
 		return err
 	}
-	if wanted.Owner != "" && rolerules.CheckRelease(s.Tree, schema.Forwards2) != nil {
-		s.Warn("a node runs a release without --owner, so the first write here can take the right to write")
-	}
 	return nil
 }
 
@@ -133,7 +129,6 @@ func finishOpen(ctx context.Context, s *control.Session, order schema.Attachment
 	}
 	state := schema.Opened.Of(s.Res, s.Host).Get(s.Tree)
 	primary := schema.Primary.Of(s.Res).Get(s.Tree)
-	warnLooksWritable(s, order, state.Device)
 	s.Done("%s is open on %s as %s; the primary is %s", s.Res, s.Host, cmp.Or(state.Device, state.Socket), primary)
 	return nil
 }
@@ -206,7 +201,7 @@ func checkHiddenUsers(ctx context.Context, s *control.Session, order schema.Atta
 		if o, ok := remote.Writer(t, s.Res); ok {
 			source, counted = o.Host, o.State.Counted
 		}
-		if source == s.Host || !buildtag.Supports(t, source, schema.Forwards2) {
+		if source == s.Host {
 			return true, "", nil
 		}
 		done := counted >= order.ID || (s.Env.Clock().Sub(begin) > 2*usersTimeout && s.Status().Silent(source))

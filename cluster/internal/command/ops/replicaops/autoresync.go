@@ -7,7 +7,6 @@ import (
 	"mars/cluster/internal/command/control"
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/model/absence"
-	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/pool"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
@@ -18,11 +17,6 @@ func SetAutoResync(s *control.Session, on bool) error {
 	replaces := pool.GracePeriod(s.Tree, s.Res) > 0
 	if !on && replaces {
 		s.Warn("marsd still resyncs the outdated copies of %s, because it has --replace-after (marsadm set-copies)", s.Res)
-	}
-	for _, m := range symlinktree.Members(s.Tree, s.Res) {
-		if on && !buildtag.Has(s.Tree, m, buildtag.Level06) {
-			s.Warn("%s runs a version before 0.6, which ignores this setting", m)
-		}
 	}
 	return s.Apply([]change.Op{change.Set(schema.AutoResync.Of(s.Res).To(on))})
 }

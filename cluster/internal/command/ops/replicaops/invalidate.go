@@ -343,7 +343,7 @@ func (u Unattended) openDisk(s *control.Session) error {
 }
 
 // withoutPositionBetween reorders the batches that discard a replica and start it over, so that it has no position
-// while its other links change. No marsd opens such a disk, not even one before 0.7, which only obeys the switches.
+// while its other links change. marsd does not open such a disk.
 func withoutPositionBetween(position string, discard, start []change.Op) (newDiscard, newStart []change.Op) {
 	isPosition := func(o change.Op) bool { return o.Path == position }
 	isOther := func(o change.Op) bool { return o.Path != position }

@@ -9,7 +9,6 @@ import (
 	"mars/cluster/internal/command/ops/operation"
 	"mars/cluster/internal/command/ops/pitrops"
 	"mars/cluster/internal/command/rules"
-	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/loss"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
@@ -18,7 +17,7 @@ import (
 
 // keepState lets marsd take the pre-resync snapshot of the closed replica, and tells what outlasts the resync.
 func (u Unattended) keepState(ctx context.Context, s *control.Session) error {
-	able := buildtag.Supports(s.Tree, s.Host, schema.KeepsState) && (s.DryRun || s.HostRuns())
+	able := s.DryRun || s.HostRuns()
 	if able && !s.DryRun {
 		if err := orderKeep(ctx, s); err != nil {
 			if !s.Force || ctx.Err() != nil {
@@ -27,7 +26,7 @@ func (u Unattended) keepState(ctx context.Context, s *control.Session) error {
 			s.Warn("%v", err)
 		}
 	}
-	state := buildtag.PreResyncSnapshot(s.Tree, s.Res, s.Host)
+	state := schema.KeptState.Of(s.Res, s.Host).Get(s.Tree)
 	kept := able && (state.Restorable() || (s.DryRun && status.Unsynced(s.Tree, s.Res, s.Host) == nil))
 	if err := u.refuseLossOfPast(s, kept); err != nil {
 		return err
@@ -48,7 +47,7 @@ func (u Unattended) keepState(ctx context.Context, s *control.Session) error {
 // planSparing makes the resync pause before it would drop the pre-resync snapshot, if the replica has one.
 func planSparing(s *control.Session) []change.Op {
 	link := schema.SpareKeptState.Of(s.Res, s.Host)
-	if !buildtag.PreResyncSnapshot(s.Tree, s.Res, s.Host).Restorable() {
+	if !schema.KeptState.Of(s.Res, s.Host).Get(s.Tree).Restorable() {
 		return rules.DeleteAll(s.Tree, link.Path)
 	}
 	return []change.Op{change.Set(link.To(schema.SparedByCommand))}
@@ -93,7 +92,7 @@ func confirmFateOfRecoveryWindow(s *control.Session, kept, sameVolumes bool) err
 
 // lossOfPreResyncSnapshot describes what an inconsistent replica loses with its pre-resync snapshot, if it has one.
 func lossOfPreResyncSnapshot(s *control.Session) []string {
-	if buildtag.PreResyncSnapshot(s.Tree, s.Res, s.Host).Restorable() && status.Unsynced(s.Tree, s.Res, s.Host) != nil {
+	if schema.KeptState.Of(s.Res, s.Host).Get(s.Tree).Restorable() && status.Unsynced(s.Tree, s.Res, s.Host) != nil {
 		return control.Effect("%s loses its pre-resync snapshot, which is its last consistent state", s.Host)
 	}
 	return nil
@@ -101,5 +100,5 @@ func lossOfPreResyncSnapshot(s *control.Session) []string {
 
 // lacksPreResyncSnapshot reports whether marsd has failed to take the pre-resync snapshot of a consistent replica.
 func lacksPreResyncSnapshot(s *control.Session) bool {
-	return buildtag.PreResyncSnapshot(s.Tree, s.Res, s.Host).Phase == schema.StateLost && status.Unsynced(s.Tree, s.Res, s.Host) == nil
+	return schema.KeptState.Of(s.Res, s.Host).Get(s.Tree).Phase == schema.StateLost && status.Unsynced(s.Tree, s.Res, s.Host) == nil
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/command/control"
+	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
 
@@ -26,20 +27,20 @@ func afterRotations(t *testing.T, last, other int) *symlinktree.Tree {
 	root := t.TempDir()
 	check(os.Mkdir(filepath.Join(root, pruned.Dir()), 0o700))
 	link := func(path, value string) { check(os.Symlink(value, filepath.Join(root, path))) }
-	link(pruned.PrimaryPath(), "a")
+	link(schema.Primary.Of(pruned).Path, "a")
 	for host, seq := range map[string]int{"a": last, "b": other} {
-		link(pruned.DataPath(host), "/disk")
+		link(schema.Disk.Of(pruned, host).Path, "/disk")
 		if seq > 0 {
-			link(pruned.ReplayPath(host), symlinktree.Replay{Seq: seq, Origin: "a"}.String())
+			link(schema.Replay.Of(pruned, host).Path, symlinktree.Replay{Seq: seq, Origin: "a"}.String())
 		}
 		version := ""
 		for n := 1; n <= seq; n++ {
 			version = symlinktree.NewVersion(n, "a", 100, version).String()
-			link(pruned.VersionPath(n, host), version)
+			link(schema.Version.Of(pruned, n, host).Path, version)
 		}
 	}
 	for n := last - 9; n <= last; n++ {
-		check(os.WriteFile(filepath.Join(root, pruned.LogPath(n, "a")), nil, 0o600))
+		check(os.WriteFile(filepath.Join(root, schema.Log.Of(pruned, n, "a").Path), nil, 0o600))
 	}
 	tree, err := symlinktree.Open(root, symlinktree.Options{Node: "a"})
 	check(err)
@@ -70,7 +71,7 @@ func TestPruneLinks(t *testing.T) {
 				}
 			}
 			for n := 1; n <= c.last; n++ {
-				link, exists := tree.Entry(pruned.VersionPath(n, "a"))
+				link, exists := tree.Entry(schema.Version.Of(pruned, n, "a").Path)
 				if exists != (n >= c.firstKept) || link.IsDeleted() {
 					t.Fatalf("the link of log %d is %q, want links from %d on and no tombstones", n, link.Value, c.firstKept)
 				}

@@ -18,7 +18,6 @@ import (
 	"mars/cluster/internal/model/refusal"
 	"mars/device"
 	"mars/internal/format/input"
-	"mars/internal/format/position"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
 	"mars/internal/sys/procfd"
@@ -119,7 +118,7 @@ func compareSamples(s *control.Session, t *symlinktree.Snapshot, a rules.Disk) (
 		return c, errors.New(rules.Describe(t, schema.Replay.Of(s.Res, s.Host)))
 	}
 	file := filepath.Join(s.Tree.Root(), schema.SamplesFile.Of(s.Res, s.Host).Path)
-	pos := position.Start(at)
+	pos := at.Start()
 	samples := device.OpenEvidence(s.Env.FS, file, pos, at.End())
 	layout := growth.Layout(t, s.Res, s.Host)
 	path := a.Path

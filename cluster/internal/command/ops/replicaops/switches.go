@@ -77,7 +77,7 @@ func awaitPaused(ctx context.Context, s *control.Session, global bool) error {
 			if replicarules.CheckDetached(t, s.Res, s.Host) == nil {
 				return true, position
 			}
-			if !paused.Exists(t) { // an older marsd does not publish this link
+			if !paused.Exists(t) { // marsd has not answered a pause yet
 				at, ok := schema.Replay.Of(s.Res, s.Host).Lookup(t)
 				return ok && at.Len == 0 && !schema.IsReplaying.Of(s.Res, s.Host).Get(t), position
 			}

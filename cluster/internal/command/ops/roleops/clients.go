@@ -7,7 +7,6 @@ import (
 	"mars/cluster/internal/command/control"
 	"mars/cluster/internal/command/ops/operation"
 	"mars/cluster/internal/model/auto"
-	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/failover"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
@@ -63,11 +62,5 @@ func warnIdleClients(s *control.Session, mode symlinktree.SyncMode) {
 	}
 	if len(promise.Leases) > 0 {
 		s.Warn("the new sync mode of %s %s", s.Res, failover.LeaseDelay)
-	}
-	for _, m := range symlinktree.Members(s.Tree, s.Res) {
-		if m != primary && !buildtag.Has(s.Tree, m, buildtag.Level07) { // it relies on the promise without a lease
-			s.Warn("%s runs an older release. If it is cut off from %s now, stop the NBD clients of %s before a failover to it, "+
-				"because it can admit them without their later writes", m, primary, s.Res)
-		}
 	}
 }

@@ -12,7 +12,6 @@ import (
 	"mars/cluster/internal/model/message"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/status"
-	"mars/internal/format/position"
 	"mars/internal/format/schema"
 	"mars/logfile"
 	"mars/symlinktree"
@@ -113,7 +112,7 @@ func (f *failoverRun) fetchFenced(ctx context.Context, s *control.Session, x *Ou
 		if now := rolerules.ReachOf(t, s.Res, s.Host, nil).Has; now != has {
 			has, grown = now, s.Env.Clock()
 		}
-		x.hasLog = !end.Log.IsZero() && position.Reached(has, end)
+		x.hasLog = !end.Log.IsZero() && has.Reached(end)
 		return x.hasLog || s.Env.Clock().Sub(grown) > status.FreshAge, "fetched up to " + has.String(), nil
 	})
 	if err == nil && !x.hasLog && !end.Log.IsZero() && f.MaxLoss != nil {

@@ -112,7 +112,7 @@ func awaitServiceStopped(ctx context.Context, s *control.Session, old string) er
 		if err := rolerules.CheckDesignated(t, s.Res, symlinktree.NoHost); err != nil {
 			return false, "", err
 		}
-		report, _ := service.ReportOf(t, s.Res, old)
+		report := schema.Service.Of(s.Res, old).Get(t)
 		answered := report.Designation >= schema.Primary.Of(s.Res).Read(t).Stamp
 		if answered && report.State == schema.ServiceStuck {
 			return false, "", refusal.InUse.New("remove the cause there, then repeat the command",

@@ -139,7 +139,7 @@ func startServices(ctx context.Context, s *control.Session) error {
 	}
 	ctx, cancel := s.Within(ctx, serviceGrace)
 	defer cancel()
-	_, reports := service.ReportOf(s.Tree, s.Res, s.Host)
+	_, reports := schema.Service.Of(s.Res, s.Host).Lookup(s.Tree)
 	if reports && schema.SystemdWant.Of(s.Res).Is(s.Tree, s.Host) && !s.NoWait {
 		if err := awaitRunning(ctx, s); err != nil && refusal.CodeOf(err) != refusal.Timeout {
 			return err

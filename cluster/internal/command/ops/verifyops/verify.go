@@ -16,7 +16,6 @@ import (
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/finding"
 	"mars/cluster/internal/model/badblockstate"
-	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/exclusion"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/internal/model/setting"
@@ -49,10 +48,6 @@ func Verify(ctx context.Context, s *control.Session, repair bool, from string) (
 		return nil, nil
 	}
 	err = AwaitVerify(ctx, s, order.Token)
-	if _, ok := errors.AsType[cannotResumeError](err); ok {
-		s.Warn("%v, so it starts over", err)
-		return Verify(ctx, s, repair, from)
-	}
 	if err != nil || s.DryRun {
 		return nil, err
 	}
@@ -88,7 +83,7 @@ func OrderVerify(ctx context.Context, s *control.Session, mode schema.VerifyMode
 	if mode == schema.VerifyForce {
 		s.Warn("where the copies differ, the content of %s replaces that of the others, even if they are the majority", order.Host)
 	}
-	if rules.CanJoinVerify(state, order) && !rules.PrimaryCannotResume(c, state) {
+	if rules.CanJoinVerify(state, order) {
 		s.Inform("a scrub of %s has been running for %s; this command follows it",
 			s.Res, status.SpanText(c.Age(schema.Verify.Of(s.Res).Read(c.Tree).Stamp).Seconds()))
 		return state.Latest(), nil
@@ -107,11 +102,6 @@ func statusDirs(s *control.Session) []string {
 
 // verdictGrace is how long the verdicts of a finished scrub may take to arrive.
 const verdictGrace = 2 * time.Second
-
-// cannotResumeError is the refusal of AwaitVerify if the primary has gone back to a release that has to start over.
-type cannotResumeError struct{ error }
-
-func (e cannotResumeError) Unwrap() error { return e.error }
 
 // AwaitVerify waits until the scrub with that token, or one that has replaced it, is finished. It tolerates a change of
 // the primary that takes less than s.Window, the time after which a node counts as unreachable.
@@ -138,9 +128,6 @@ func AwaitVerify(ctx context.Context, s *control.Session, token schema.VerifyTok
 			finished = now
 		case !state.Active():
 			failure = refusal.Incomplete.New(fmt.Sprintf("marsadm verify %s", s.Res), "the scrub was stopped")
-		case rules.PrimaryCannotResume(c, state):
-			failure = cannotResumeError{refusal.Incomplete.New("repeat the command",
-				"the primary %s has gone back to a release that cannot continue the scrub of %s", c.Designated(), s.Res)}
 		default:
 			if err := rules.CheckVerifier(c); err == nil {
 				primaryLastSeen = now
@@ -280,9 +267,6 @@ func StopVerify(ctx context.Context, s *control.Session) error {
 func SetVerifyInterval(s *control.Session, interval time.Duration) error {
 	if interval < 0 || interval > setting.MaxSpan || interval%time.Second != 0 {
 		return refusal.Usage("the interval %v is not a whole number of seconds from 0 to ten years", interval)
-	}
-	if p := s.Status().Designated(); interval > 0 && p != "" && !buildtag.Supports(s.Tree, p, schema.Verifies) {
-		s.Warn("marsd on the primary %s has not published that it can scrub: the schedule counts when it runs this release", p)
 	}
 	link, seconds := schema.VerifyInterval.Of(s.Res), int64(interval/time.Second)
 	if link.Is(s.Tree, seconds) {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -77,9 +76,7 @@ func Resize(ctx context.Context, s *control.Session, name string, wanted int64, 
 	case now.Device == size:
 		return awaitSize(ctx, s, size, howToGrow(s, name, "the disks of all members first"))
 	case keepContent:
-		err = resizeKeeping(s, size, "the new part keeps the content of the disk of "+s.Host)
-	case growth.ReplicaSize(s.Tree, s.Res, s.Host) == 0:
-		err = resizeKeeping(s, size, s.Host+" runs an older release of marsd, which cannot zero the new part")
+		err = resizeKeeping(s, size)
 	default:
 		err = requestSize(s, size)
 	}
@@ -100,10 +97,6 @@ func howToGrow(s *control.Session, name, disks string) string {
 
 // requestSize asks the members to zero their disks up to size. The request gets a new stamp even if it is repeated.
 func requestSize(s *control.Session, size int64) error {
-	older := slices.DeleteFunc(volumerules.CompleteReplicas(s.Tree, s.Res, s.Host), func(m string) bool {
-		return growth.ReplicaSize(s.Tree, s.Res, m) > 0
-	})
-	warnCopying(s, older, "an older release of marsd cannot zero the new part")
 	return s.Apply([]change.Op{change.SetAt(schema.GrowTo.Of(s.Res).Path, strconv.FormatInt(size, 10), s.Tree.Clock().Now())})
 }
 
@@ -117,11 +110,11 @@ func cancelResize(s *control.Session, now growth.Sizes) error {
 }
 
 // resizeKeeping enlarges the resource without zeroing: the new part keeps the content of the primary's disk.
-func resizeKeeping(s *control.Session, size int64, cause string) error {
+func resizeKeeping(s *control.Session, size int64) error {
 	if missing := volumerules.MissingSize(s.Tree, s.Res, s.Host); missing != "" {
 		return refusal.New("marsadm why "+string(s.Res), "%s", missing)
 	}
-	warnCopying(s, volumerules.CompleteReplicas(s.Tree, s.Res, s.Host), cause)
+	warnCopying(s, volumerules.CompleteReplicas(s.Tree, s.Res, s.Host))
 	for _, o := range volumerules.PlanResizeKeeping(s.Tree, s.Res, s.Host, size, s.Tree.Clock().Now()) {
 		if err := s.Apply([]change.Op{o}); err != nil {
 			return err
@@ -131,9 +124,10 @@ func resizeKeeping(s *control.Session, size int64, cause string) error {
 }
 
 // warnCopying warns of the members that have to copy the new part.
-func warnCopying(s *control.Session, members []string, cause string) {
+func warnCopying(s *control.Session, members []string) {
 	if len(members) > 0 {
-		s.Warn("%s: %s must copy it, and until then can neither be promoted nor confirm a FLUSH", cause, strings.Join(members, " and "))
+		s.Warn("the new part keeps the content of the disk of %s: %s must copy it, and until then can neither be promoted nor confirm a FLUSH",
+			s.Host, strings.Join(members, " and "))
 	}
 	for _, m := range members {
 		if schema.ReplayDelay.Of(s.Res, m).Get(s.Tree) > 0 {

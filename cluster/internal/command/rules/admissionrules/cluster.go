@@ -242,8 +242,7 @@ func PlanExclude(t status.Tree, host, node string) []change.Op {
 // CheckPinned refuses what depends on the keys of all nodes while a node has none.
 func CheckPinned(t status.Tree) error {
 	if old := trust.Unpinned(t); len(old) > 0 {
-		return refusal.New("install the present release there, then: systemctl reload marsd",
-			"an older release runs on %s, or marsd has not run there yet", rules.Words(old))
+		return refusal.New("start marsd there", "the present marsd has not run on %s yet", rules.Words(old))
 	}
 	return nil
 }

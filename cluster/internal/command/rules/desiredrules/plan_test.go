@@ -25,7 +25,7 @@ func twoSites() memtree.Tree {
 	for i, site := range []string{"east", "east", "west", "west"} {
 		host := string(rune('a' + i))
 		t["ips/ip-"+host], t[schema.Time.Of(host).Path], t[schema.Target.Of(host, "t").Path] = "10.0.0.1", "2000.000000000", `{"address":"/t"}`
-		t[schema.Buildtag.Of(host).Path], t[schema.FailsOver.Of(host).Path], t[schema.MeetsWishes.Of(host).Path] = "x", "x", "x"
+		t[schema.Buildtag.Of(host).Path] = "x"
 		t[schema.Pool.Of(host, "p").Path] = fmt.Sprintf(`{"build":"x","kind":"dir","free":%d,"labels":{"site":%q}}`, 100<<20, site)
 		if i%2 == 0 {
 			t = t.With("data-"+host, "/p/mars.r."+strings.Repeat(host, 8), "replay-"+host, "log-000000001-a,0,0",

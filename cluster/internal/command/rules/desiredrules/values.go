@@ -6,7 +6,6 @@ import (
 
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/command/rules/poolrules"
-	"mars/cluster/internal/command/rules/rolerules"
 	"mars/cluster/internal/model/desired"
 	"mars/cluster/internal/model/policy"
 	"mars/cluster/internal/model/refusal"
@@ -63,8 +62,6 @@ func (p *planner) checkValue(k *desired.Key, want desired.Spec, members int) err
 	switch {
 	case k == desired.Pool, k == desired.Spread:
 		return poolrules.CheckPolicyPools(p.Tree, want.Copies)
-	case k == desired.Follow && want.Follow:
-		return rolerules.CheckRelease(p.Tree, schema.Forwards)
 	case k == desired.Archive && want.Archive.Target != "":
 		return policy.CheckTarget(p.Tree, want.Archive)
 	}

@@ -12,12 +12,10 @@ import (
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/command/rules/replicarules"
 	"mars/cluster/internal/command/rules/rolerules"
-	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/failover"
 	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/internal/model/rejoin"
-	"mars/cluster/internal/model/service"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
@@ -79,7 +77,7 @@ func checkReplica(t status.Tree, r symlinktree.Resource, node string) error {
 	if member.Read(t, r, node).HasAny(member.LogDamaged, member.OtherDisk) || rules.DiskFails(t, r, node) {
 		return refusal.New(fmt.Sprintf("on %s: marsadm why %s", node, r), "%s cannot use its disk or its log", node)
 	}
-	switch report, _ := service.ReportOf(t, r, node); {
+	switch report := schema.Service.Of(r, node).Get(t); {
 	case report.State == schema.ServiceStuck:
 		return refusal.InUse.New(fmt.Sprintf("marsadm why %s", r), "the service cannot be stopped on %s: %s", node, report.Problem)
 	case report.Active: // marsd is about to close the device
@@ -135,8 +133,6 @@ func (s *Step) checkRejoin(t status.Tree, node string, fork rejoin.Fork, in Inpu
 		return refusal.New(fmt.Sprintf("marsadm why %s", r), "%s has to rejoin, and no primary answers", node)
 	case fork.Unlogged:
 		return refusal.WouldLoseData.New(InvalidateHint(r, node), "%s has writes that %s lacks, and no log to save them from", node, fork.Holder)
-	case !buildtag.Supports(t, node, schema.Rejoins):
-		return refusal.New(InvalidateHint(r, node), "%s runs an older release, which rejoins only by a command on that node", node)
 	case fork.Bytes() > 0 && !in.Force && !accepted:
 		h := history.Read(t, r)
 		onlyNew := h.WrittenBeyond(fork.Holder, node) == 0 && !h.HasUnlogged(fork.Holder, node)

@@ -2,13 +2,11 @@ package noderules
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 
 	"mars/cluster/history"
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/command/rules/rolerules"
-	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/failover"
 	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/refusal"
@@ -129,10 +127,6 @@ func planFailover(c *status.Context, in Input) (s Step) {
 	if s.Failover, s.Err = rolerules.PlanFailover(c, q); s.Err != nil && in.Force {
 		s.Forced, q.Force = true, true
 		s.Failover, s.Err = rolerules.PlanFailover(c, q)
-	}
-	if s.Err == nil && buildtag.IsOlder(t, c.Host) {
-		s.Err = refusal.New(fmt.Sprintf("on %s: %s", c.Host, rules.ForceHint(c.Resource())),
-			"%s runs an older release, which can be promoted only by a command on that node", c.Host)
 	}
 	return s
 }

@@ -89,16 +89,6 @@ func TestPlanReplacement(t *testing.T) {
 	}
 }
 
-func TestIncompleteCloneAvoidsOlderRelease(t *testing.T) {
-	c := fivePools()
-	tree := c.Tree.(memtree.Tree)
-	tree[schema.Incomplete.Of("r").Path], tree[schema.CopiesSnapshots.Of("e").Path] = `{"creator":"","source":"s"}`, "x"
-	offers := Offers(c)
-	if got, err := pool.Choose(offers, pool.FurtherReplica(tree, "r", offers, nil)); err != nil || got[0].Host != "e" {
-		t.Errorf("chosen: %v, %v; want the pool on e", got, err)
-	}
-}
-
 func TestRepeatedRequestKeepsCopies(t *testing.T) {
 	tree := memtree.Tree{}.With("defaults/copies", `{"copies":3}`)
 	got := PlanRepeatedRequest(tree, "r", pool.Request{Copies: 2, ReplaceAfter: 60})

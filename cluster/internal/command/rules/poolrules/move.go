@@ -12,9 +12,7 @@ import (
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/command/rules/remoterules"
 	"mars/cluster/internal/command/rules/replicarules"
-	"mars/cluster/internal/command/rules/rolerules"
 	"mars/cluster/internal/command/rules/volumerules"
-	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/exclusion"
 	"mars/cluster/internal/model/growth"
 	"mars/cluster/internal/model/member"
@@ -46,12 +44,10 @@ func CheckLive(t status.Tree, m Move) error {
 	switch {
 	case !m.Live && m.MaxPause != 0:
 		return refusal.Usage("--max-pause needs --live")
-	case !m.Live:
-		return nil
 	case m.MaxPause != 0 && m.MaxPause < remoterules.MinMaxPause:
 		return refusal.Usage("--max-pause must be at least %v", remoterules.MinMaxPause)
 	}
-	return rolerules.CheckRelease(t, schema.Forwards)
+	return nil
 }
 
 // HasReplica reports whether host is a member, is placed, or is being replaced.
@@ -222,9 +218,6 @@ func PlanReleaseMoved(t status.Tree, r symlinktree.Resource, host string) []chan
 	old, placed := schema.Placed.Of(r).Get(t).On(host)
 	if !placed || !pool.Joined(t, r, old) {
 		return nil
-	}
-	if volumerules.DataSize(t, r) < schema.Size.Of(r).Get(t) && !buildtag.Supports(t, host, schema.LogsLayouts) {
-		return nil // a volume has left the resource, and version 0.3 would delete its disk, too
 	}
 	order := schema.ReleasedDisks{Host: host, Pool: old.Pool, Only: old.ID}
 	for _, v := range schema.Layout.Of(r).Get(t).Volumes() {

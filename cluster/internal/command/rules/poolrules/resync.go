@@ -14,7 +14,6 @@ import (
 	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/pool"
 	"mars/cluster/status"
-	"mars/internal/format/position"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
@@ -107,5 +106,5 @@ func ResyncBasis(c *status.Context) string {
 			snapshots = append(snapshots, at.Key)
 		}
 	}
-	return fmt.Sprint(position.Start(schema.Replay.Of(r, c.Node).Get(t)), snapshots, HasOtherSecondary(c))
+	return fmt.Sprint(schema.Replay.Of(r, c.Node).Get(t).Start(), snapshots, HasOtherSecondary(c))
 }

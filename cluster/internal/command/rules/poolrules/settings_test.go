@@ -83,7 +83,6 @@ func TestDesiredArchiveIsNotLeft(t *testing.T) {
 	c := withSettings("actual-b/archive", `{"target":"/x","name":"far","keep":3600}`, "defaults/archive", `{"target":"far","keep":3600}`)
 	move := Move{From: "b", To: "c"}
 	tree := c.Tree.(memtree.Tree)
-	tree[schema.MeetsWishes.Of("a").Path] = "x"
 	wantInherited(t, c, PlanMovedSettings(c, move, true), all, "set-archive far 1h")
 
 	tree[schema.Target.Of("a", "far").Path] = `{"address":"/x"}`

@@ -29,7 +29,7 @@ func checkGuests(t status.Tree, r symlinktree.Resource, source, target, owner st
 // CheckResume refuses if the content is known to have changed since the last guest has stopped on host.
 func CheckResume(t status.Tree, r symlinktree.Resource, host string) error {
 	ended := schema.Guests.Of(r, host).Get(t).Changed
-	if ended == 0 { // the hook of an older release has stopped the guest
+	if ended == 0 { // a hook of an earlier release has saved the memory
 		return nil
 	}
 	for at := range schema.Guests.Row.In(t.List(r.Dir())) {

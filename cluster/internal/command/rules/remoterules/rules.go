@@ -39,11 +39,6 @@ func CheckOpen(t status.Tree, r symlinktree.Resource, host string, order schema.
 	if err != nil {
 		return err
 	}
-	if order.ReadOnly {
-		if err := rolerules.CheckRelease(t, schema.Forwards2); err != nil {
-			return err
-		}
-	}
 	var disklessClients, users []string
 	for _, o := range remote.Attachments(t, r) {
 		disklessClients = append(disklessClients, o.Host)

@@ -6,7 +6,6 @@ import (
 
 	"mars/cluster/history"
 	"mars/cluster/internal/command/change"
-	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/status"
 	"mars/internal/format/lineage"
 	"mars/internal/format/schema"
@@ -18,8 +17,8 @@ import (
 // constant, a writer replaces those of a run of its deleted logs by one lineage link. cluster/history/DESIGN.md has the
 // design.
 
-// unpublishedLogs is how many logs an absent member may have fetched beyond those that its links show. Version 0.6 can
-// relate that member only if their links stay.
+// unpublishedLogs is how many logs an absent member may have fetched beyond those that its links show. Their links
+// stay, so that its position remains part of the history.
 const unpublishedLogs = 16
 
 // CompactInput has what the compaction of links depends on beside the tree.
@@ -35,8 +34,7 @@ type CompactInput struct {
 func PlanCompaction(t status.Tree, in CompactInput) []change.Op {
 	members := symlinktree.Members(t, in.Res)
 	isGivenUp := func(m string) bool { return schema.GivenUp(t, in.Res, m) }
-	isOlder := func(m string) bool { return !buildtag.Has(t, m, buildtag.Level07) }
-	if !slices.ContainsFunc(members, isGivenUp) || slices.ContainsFunc(members, isOlder) {
+	if !slices.ContainsFunc(members, isGivenUp) {
 		return nil
 	}
 	c := compaction{CompactInput: in, tree: t, history: history.Read(t, in.Res)}
@@ -74,7 +72,7 @@ func (c *compaction) pinMember(member string) {
 	}
 	c.pinned = append(c.pinned, pin)
 
-	if kept := buildtag.PreResyncSnapshot(c.tree, c.Res, member); kept.Restorable() { // the member can return to it
+	if kept := schema.KeptState.Of(c.Res, member).Get(c.tree); kept.Restorable() { // the member can return to it
 		end, err := logfile.ParsePosition(kept.At)
 		if err != nil {
 			end.Log.Seq = logfile.MaxSeq

@@ -8,7 +8,6 @@ import (
 	"mars/cluster/history"
 	"mars/cluster/internal/command/change"
 	"mars/cluster/internal/command/rules"
-	"mars/cluster/internal/model/buildtag"
 	"mars/internal/format/schema"
 	"mars/internal/testkit/testutil"
 	"mars/logfile"
@@ -196,12 +195,6 @@ func TestCompactionWaits(t *testing.T) {
 		lastLog int // the newest log whose links may change; 0: none
 	}{
 		"nothing is in the way": {func(*absenceTree, *CompactInput) {}, 103},
-		"a running member has version 0.6": {func(x *absenceTree, _ *CompactInput) {
-			x.runVersion("b", buildtag.Level06)
-		}, 0},
-		"the absent member has version 0.6": {func(x *absenceTree, _ *CompactInput) {
-			x.runVersion("c", buildtag.Level06)
-		}, 0},
 		"logs are kept for all": {func(x *absenceTree, _ *CompactInput) {
 			x.set(schema.Overdue.Of(absentRes, "c").Path, symlinktree.Deleted)
 		}, 0},

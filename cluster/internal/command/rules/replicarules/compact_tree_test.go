@@ -7,7 +7,6 @@ import (
 
 	"mars/cluster/history"
 	"mars/cluster/internal/command/change"
-	"mars/cluster/internal/model/buildtag"
 	"mars/internal/format/lineage"
 	"mars/internal/format/schema"
 	"mars/internal/testkit/testutil"
@@ -41,7 +40,6 @@ func newAbsenceTree(t *testing.T) *absenceTree {
 	for _, m := range x.running {
 		x.set(schema.Address.Of(m).Path, "10.0.0.1")
 		x.set(schema.Disk.Of(absentRes, m).To("/disk"))
-		x.runVersion(m, buildtag.Level07)
 	}
 	x.write("a", 5)
 	return x
@@ -53,11 +51,6 @@ func (x *absenceTree) set(path, value string) {
 	if err := x.tree.SetAt(path, value, x.now); err != nil {
 		x.t.Fatal(err)
 	}
-}
-
-func (x *absenceTree) runVersion(member string, level buildtag.Level) {
-	x.set(schema.Buildtag.Of(member).To("tag"))
-	x.set(schema.Capability.Of(member).To(schema.Capable{Level: int(level), Tag: "tag"}))
 }
 
 func (x *absenceTree) history() *history.History { return history.Read(x.tree.Snapshot(), absentRes) }

@@ -70,7 +70,7 @@ func GlobalDirs(t status.Tree) []string {
 }
 
 // TombstoneLimit returns the Lamport time up to which tombstones can be removed. Every host of the cluster has reported since then, and
-// has reported that it has received the links of all others (an older marsd does not report that), so all know of the deletion. The
+// has reported that it has received the links of all others, so all know of the deletion. The
 // original ignores hosts after a week, and they can restore what was deleted. Here a host that is gone for good has to be taken out
 // (leave-cluster --host).
 func TombstoneLimit(t status.Tree, node string, now symlinktree.Stamp, window time.Duration, force bool) symlinktree.Stamp {

@@ -11,11 +11,9 @@ import (
 	"mars/cluster/internal/command/change"
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/command/rules/volumerules"
-	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/status"
 	"mars/internal/format/input"
-	"mars/internal/format/position"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
 	"mars/logfile"
@@ -58,7 +56,7 @@ func FindSource(t status.Tree, r symlinktree.Resource, host string) (Source, err
 // PlanStartOver returns the links with which a replica begins at the start of the log in which the primary is, with nothing synced. The
 // log is that of the replay link of the primary: while the primary recovers, it can be one of another host.
 func PlanStartOver(t status.Tree, r symlinktree.Resource, host string, src Source) ([]change.Op, error) {
-	log := position.Log(src.Replay)
+	log := src.Replay.Log()
 	batch := []change.Op{change.Set(schema.Replay.Of(r, host).To(symlinktree.Replay{Seq: log.Seq, Origin: log.Host}))}
 	links := history.Read(t, r).Foot(src.Host, log)
 	for _, l := range slices.Backward(links) {
@@ -102,9 +100,6 @@ func CheckJoin(t status.Tree, in JoinResourceInput) error {
 	if key := schema.Key.Of(h).Get(t); key.Revoked {
 		return refusal.New(fmt.Sprintf("on a member: marsadm set-key %s %s", h, input.ShellWord(key.Key)),
 			"the cluster has revoked the key of %s, so it gets no data", h)
-	}
-	if _, incomplete := schema.CloneOf(t, r); incomplete && !buildtag.Supports(t, h, schema.CopiesSnapshots) {
-		return refusal.New("complete the clone first, or upgrade marsd on "+h, "the older release on %s would export an incomplete clone", h)
 	}
 	if err := rules.CheckDiskUse(t, r, h, in.Disk); err != nil {
 		return err

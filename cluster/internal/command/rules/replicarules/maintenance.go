@@ -7,7 +7,6 @@ import (
 	"mars/cluster/history"
 	"mars/cluster/internal/command/change"
 	"mars/cluster/internal/command/rules"
-	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/neededlogs"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
@@ -126,7 +125,7 @@ func planVersionDelete(t status.Tree, in DeleteInput, limit int) []change.Op {
 	needed, _ := history.Read(t, in.Res).NeededLinks()
 	foot := min(limit-1, needed)
 	for _, m := range status.Members(t, string(in.Res)) {
-		if kept := buildtag.PreResyncSnapshot(t, in.Res, m); kept.Restorable() { // the member can return to that position
+		if kept := schema.KeptState.Of(in.Res, m).Get(t); kept.Restorable() { // the member can return to that position
 			foot = min(foot, kept.Links)
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"mars/cluster/internal/command/change"
 	"mars/cluster/internal/command/rules/rolerules"
 	"mars/cluster/internal/command/rules/rulestest"
+	"mars/internal/format/schema"
 	"mars/internal/testkit/memtree"
 	"mars/logfile"
 	"mars/symlinktree"
@@ -32,7 +33,7 @@ func TestPurgeOnGeneratedHistories(t *testing.T) {
 			gone[o.Path] = true
 		}
 		for l := range wanted {
-			if gone[r.Path(l.String())] {
+			if gone[r.Dir()+"/"+l.String()] {
 				t.Errorf("%s is deleted, but a member needs it", l)
 			}
 		}
@@ -86,12 +87,12 @@ func TestDeleteNeverNeeded(t *testing.T) {
 				continue
 			}
 			least = min(least, n)
-			tree[symlinktree.Resource("r").ReplayPath(h)] = symlinktree.Replay{Seq: n, Origin: "a"}.String()
+			tree[schema.Replay.Of("r", h).Path] = symlinktree.Replay{Seq: n, Origin: "a"}.String()
 		}
 		var logs []logfile.Info
 		for n := 1; n <= 4; n++ {
 			logs = append(logs, logfile.Info{Name: logfile.Name{Seq: n, Host: "a"}, Size: 10})
-			tree[symlinktree.Resource("r").VersionPath(n, "a")] = "x"
+			tree[schema.Version.Of("r", n, "a").Path] = "x"
 		}
 		for _, force := range []bool{false, true} {
 			batch, _ := PlanLogDelete(tree, DeleteInput{Res: "r", Logs: logs, Now: now, Settled: symlinktree.Stamp(now.Add(-2 * time.Minute).UnixNano()), Window: time.Minute, Force: force})
@@ -104,10 +105,10 @@ func TestDeleteNeverNeeded(t *testing.T) {
 			}
 			for n := 1; n <= 4; n++ {
 				needed := n >= least || n == 4
-				if got := deleted[symlinktree.Resource("r").LogPath(n, "a")]; got == needed {
+				if got := deleted[schema.Log.Of("r", n, "a").Path]; got == needed {
 					t.Errorf("positions %v: log %d is deleted: %v, want the opposite", p, n, got)
 				}
-				if got := deleted[symlinktree.Resource("r").VersionPath(n, "a")]; got != (n < min(least, 4)-1) {
+				if got := deleted[schema.Version.Of("r", n, "a").Path]; got != (n < min(least, 4)-1) {
 					t.Errorf("positions %v: version link %d is deleted: %v, want the opposite", p, n, got)
 				}
 			}
@@ -122,8 +123,8 @@ func TestDeleteAfterGap(t *testing.T) {
 	one := symlinktree.NewVersion(1, "a", 100, "").String()
 	gap := symlinktree.Version{Digest: symlinktree.ZeroDigest, Seq: 11, Origin: "a"}.String()
 	twelve := symlinktree.NewVersion(12, "a", 50, gap).String()
-	tree := memtree.Tree{r.DataPath("a"): "/a", r.DataPath("b"): "/b", r.PrimaryPath(): "a", r.ReplayPath("a"): "log-000000013-a,5,0",
-		r.VersionPath(1, "a"): one, r.VersionPath(1, "b"): one, r.VersionPath(11, "a"): gap, r.VersionPath(12, "a"): twelve, r.VersionPath(13, "a"): symlinktree.NewVersion(13, "a", 5, twelve).String()}
+	tree := memtree.Tree{schema.Disk.Of(r, "a").Path: "/a", schema.Disk.Of(r, "b").Path: "/b", schema.Primary.Of(r).Path: "a", schema.Replay.Of(r, "a").Path: "log-000000013-a,5,0",
+		schema.Version.Of(r, 1, "a").Path: one, schema.Version.Of(r, 1, "b").Path: one, schema.Version.Of(r, 11, "a").Path: gap, schema.Version.Of(r, 12, "a").Path: twelve, schema.Version.Of(r, 13, "a").Path: symlinktree.NewVersion(13, "a", 5, twelve).String()}
 	var logs []logfile.Info
 	for _, n := range []int{1, 12, 13} {
 		logs = append(logs, logfile.Info{Name: logfile.Name{Seq: n, Host: "a"}, Size: 10})
@@ -133,7 +134,7 @@ func TestDeleteAfterGap(t *testing.T) {
 		{"100", "b", ""},
 		{"60", "a", "log-000000012-a"}, // it can still replay the rest of the first one
 	} {
-		tree[r.ReplayPath("b")] = "log-000000001-a," + c.at + ",0"
+		tree[schema.Replay.Of(r, "b").Path] = "log-000000001-a," + c.at + ",0"
 		batch, _ := PlanLogDelete(tree, DeleteInput{Res: r, Host: c.host, Logs: logs, Window: time.Minute, Force: true})
 		var got []string
 		for _, o := range batch {

@@ -75,8 +75,7 @@ func PlanPurgeNumbered(snap *symlinktree.Snapshot, r symlinktree.Resource, node 
 	return batch
 }
 
-// heardAllUntil returns the Lamport time up to which a host has received the links of all others, at most now. An older marsd publishes
-// only the time of its heartbeat.
+// heardAllUntil returns the Lamport time up to which a host has received the links of all others, at most now.
 func heardAllUntil(t status.Tree, host string, now symlinktree.Stamp) symlinktree.Stamp {
 	for _, link := range []*schema.Link[symlinktree.Stamp]{schema.Time.Of(host), schema.Heard.Of(host)} {
 		if s, ok := link.Lookup(t); ok {

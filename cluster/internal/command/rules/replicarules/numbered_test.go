@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
 
@@ -30,10 +31,10 @@ func TestPlanPurgeNumbered(t *testing.T) {
 	r, rotations := symlinktree.Resource("r"), 0
 	for at := down + minute; at < now; at += 84 * minute {
 		rotations++
-		set(r.LogPath(rotations, "a"), symlinktree.Deleted, at)
-		set(r.VersionPath(rotations, "a"), symlinktree.Deleted, at)
+		set(schema.Log.Of(r, rotations, "a").Path, symlinktree.Deleted, at)
+		set(schema.Version.Of(r, rotations, "a").Path, symlinktree.Deleted, at)
 	}
-	set(r.VersionPath(rotations+1, "a"), symlinktree.Deleted, now-1) // b may not have received this one
+	set(schema.Version.Of(r, rotations+1, "a").Path, symlinktree.Deleted, now-1) // b may not have received this one
 	purge := func() (left []symlinktree.Entry) {
 		limit := TombstoneLimit(tree.Snapshot(), "a", now, time.Minute, false)
 		for _, o := range PlanPurgeNumbered(tree.Snapshot(), r, "a", now, limit, time.Minute) {
@@ -48,7 +49,7 @@ func TestPlanPurgeNumbered(t *testing.T) {
 		t.Errorf("%d tombstones are left of %d rotations, want %d", len(left), rotations, 2*knownLogs+1)
 	}
 	for n := 1; n <= knownLogs; n++ {
-		if e, ok := tree.Entry(r.LogPath(n, "a")); !ok || !e.IsDeleted() {
+		if e, ok := tree.Entry(schema.Log.Of(r, n, "a").Path); !ok || !e.IsDeleted() {
 			t.Fatalf("c can have log %d, but its tombstone was removed", n)
 		}
 	}

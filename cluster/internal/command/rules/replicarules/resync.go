@@ -51,7 +51,7 @@ func WhyNotSkipped(t status.Tree, r symlinktree.Resource, host string, now *stat
 // CheckNewLog refuses an invalidation after which replay would stop at the same damage again: the new copy begins in the log of the
 // source's position.
 func CheckNewLog(r *status.Report, src Source) error {
-	code, log := r.Log.ReplayCode, src.Replay.Log()
+	code, log := r.Log.ReplayCode, src.Replay.Log().String()
 	if code == nil || *code >= 0 || !r.Wanted.Fetch || *code == -int64(syscall.EIO) || !strings.HasPrefix(r.Log.Position, log+",") {
 		return nil
 	}

@@ -5,29 +5,17 @@ import (
 
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/command/rules/volumerules"
-	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/exclusion"
 	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/internal/model/remote"
 	"mars/cluster/internal/model/service"
-	"mars/cluster/internal/model/trust"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
 
 // This file has the checks of CheckPrimary that protect the users of open devices.
-
-// CheckRelease refuses a cluster with a release that lacks a feature of remote attachments.
-func CheckRelease(t status.Tree, feature schema.Row1[string, string]) error {
-	for _, host := range symlinktree.Hosts(t) {
-		if schema.Buildtag.Of(host).Exists(t) && trust.StandingOf(t, host) == trust.Member && !buildtag.Supports(t, host, feature) {
-			return refusal.New("upgrade marsd on "+host, "%s runs an older release, which cannot forward the requests of such a device", host)
-		}
-	}
-	return nil
-}
 
 // CheckForwarding returns the primary, or why it cannot serve a new attachment.
 func CheckForwarding(t status.Tree, r symlinktree.Resource) (primary string, err error) {
@@ -38,7 +26,7 @@ func CheckForwarding(t status.Tree, r symlinktree.Resource) (primary string, err
 	case schema.IsEmergency.Of(r, primary).Get(t):
 		return "", refusal.New("free space on "+primary, "its primary %s is in emergency mode", primary)
 	}
-	return primary, CheckRelease(t, schema.Forwards)
+	return primary, nil
 }
 
 // checkOpenDevices refuses a handover that running users would notice, because they would see other content, lose their

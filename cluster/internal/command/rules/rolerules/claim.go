@@ -8,7 +8,6 @@ import (
 	"mars/cluster/internal/model/auto"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/status"
-	"mars/internal/format/position"
 	"mars/internal/format/schema"
 	"mars/logfile"
 	"mars/symlinktree"
@@ -93,7 +92,7 @@ func CheckSilentHolder(t status.Tree, r symlinktree.Resource, host string, silen
 func checkClaim(t status.Tree, r symlinktree.Resource, host string, end logfile.Position) error {
 	record := roleRecord(t, r)
 	released, err := logfile.ParsePosition(record.End)
-	if err == nil && record.Phase == schema.RoleReleased && record.Holder != host && position.Passed(released, end) {
+	if err == nil && record.Phase == schema.RoleReleased && record.Holder != host && released.Passed(end) {
 		return refusal.WouldLoseData.New(fmt.Sprintf("bring %s back, or accept the loss: marsadm failover --force %s", record.Holder, r),
 			"%s has released the primary role at %s, but the reachable logs end at %s", record.Holder, released, end)
 	}

@@ -17,7 +17,6 @@ import (
 	"mars/cluster/internal/model/pool"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/status"
-	"mars/internal/format/position"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
 	"mars/internal/sys/lists"
@@ -321,7 +320,7 @@ func PlanForce(t status.Tree, r symlinktree.Resource, host string) []change.Op {
 // replayGoal.
 func NotFetched(t status.Tree, r symlinktree.Resource, host string, end logfile.Position, silent []string) string {
 	x := ReachOf(t, r, host, silent)
-	if position.Passed(end, x.Has) {
+	if end.Passed(x.Has) {
 		return fmt.Sprintf("%s are still to be fetched from %s", status.SizeText(x.Fetch), rules.Words(x.Sources))
 	}
 	if goal := replayGoal(t, r, host, x.Writer, end); goal != "" {

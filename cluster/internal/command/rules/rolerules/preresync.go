@@ -10,12 +10,10 @@ import (
 	"mars/cluster/internal/command/change"
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/finding"
-	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/growth"
 	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/status"
-	"mars/internal/format/position"
 	"mars/internal/format/schema"
 	"mars/logfile"
 	"mars/symlinktree"
@@ -48,7 +46,7 @@ func (k PreResyncSnapshot) String() string {
 // restore is set if its disk does not have that content now.
 func preResyncSnapshotOf(c *status.Context, host string) (k *PreResyncSnapshot, restore bool) {
 	link := schema.KeptState.Of(c.Resource(), host)
-	v := buildtag.PreResyncSnapshot(c.Tree, c.Resource(), host)
+	v := link.Get(c.Tree)
 	at, err := logfile.ParsePosition(v.At)
 	restore = !member.Read(c.Tree, c.Resource(), host).HasContent()
 	available := v.Phase == schema.StateRestored
@@ -125,7 +123,7 @@ func checkMayServePreResync(t status.Tree, r symlinktree.Resource, host string, 
 // checkStateLost refuses a member that has lost both its pre-resync snapshot and the source of its resync. Waiting does
 // not help it.
 func checkStateLost(t status.Tree, r symlinktree.Resource, host string, silent []string) error {
-	v, old := buildtag.PreResyncSnapshot(t, r, host), rules.OldPrimary(t, r)
+	v, old := schema.KeptState.Of(r, host).Get(t), rules.OldPrimary(t, r)
 	if v.Phase != schema.StateLost || !slices.Contains(silent, old) || member.Read(t, r, host).HasContent() || reachesSyncEnd(t, r, host, silent) {
 		return nil
 	}
@@ -140,7 +138,7 @@ func reachesSyncEnd(t status.Tree, r symlinktree.Resource, host string, silent [
 	if !copied || state.Disk() == member.Copying || state.Has(member.ReplayStopped) {
 		return false
 	}
-	return position.Reached(ReachOf(t, r, host, silent).End, position.Start(end))
+	return ReachOf(t, r, host, silent).End.Reached(end.Start())
 }
 
 // otherCandidates returns the members beside host that answer, may become primary and have a working disk.
@@ -185,7 +183,7 @@ func betterSyncing(t status.Tree, r symlinktree.Resource, host string, kept PreR
 			if beatsPreResync(t, r, m, kept, silent) {
 				return m, "becomes consistent by replay"
 			}
-		case buildtag.PreResyncSnapshot(t, r, m).Why == "": // no restore has failed there
+		case schema.KeptState.Of(r, m).Get(t).Why == "": // no restore has failed there
 			keepers = append(keepers, m)
 		}
 	}
@@ -205,7 +203,7 @@ func beatsPreResync(t status.Tree, r symlinktree.Resource, m string, kept PreRes
 	if rules.ReplayError(t, r, m) == "" {
 		end = ReachOf(t, r, m, silent).End
 	}
-	keptIsNewer := finding.OnBranch(h, old, kept.At) && position.Passed(kept.At, end)
+	keptIsNewer := finding.OnBranch(h, old, kept.At) && kept.At.Passed(end)
 	if !keptIsNewer {
 		return true
 	}

@@ -10,7 +10,6 @@ import (
 	"mars/cluster/internal/command/change"
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/command/rules/volumerules"
-	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/diskstate"
 	"mars/cluster/internal/model/exclusion"
 	"mars/cluster/internal/model/refusal"
@@ -177,11 +176,11 @@ func checkOthersSynced(t status.Tree, in PrimaryInput, old string) error {
 }
 
 // yieldsToHandover reports whether the resync of host keeps its dirty bitmap with the next primary, or is one that no
-// administrator has asked for. Before version 0.7 either would become a comparison of the whole disk.
+// administrator has asked for.
 func yieldsToHandover(t status.Tree, r symlinktree.Resource, host string) bool {
 	incremental := schema.Resync.Of(r, host).Exists(t)
 	automatic := schema.SpareKeptState.Of(r, host).Is(t, schema.SparedByMarsd)
-	return buildtag.Has(t, host, buildtag.Level07) && (incremental || automatic)
+	return incremental || automatic
 }
 
 // PlanDesignate makes host the designated primary, and stores the one before it in prev-primary.

@@ -18,8 +18,8 @@ func TestGateOnGeneratedHistories(t *testing.T) {
 		for _, m := range c.Members() {
 			p := c.Primary()
 			missing, err := rules.CheckPositions(c.Tree, historytest.Resource, p, m)
-			here, _ := c.Tree.Get(historytest.Resource.ReplayPath(m))
-			there, _ := c.Tree.Get(historytest.Resource.ReplayPath(p))
+			here, _ := c.Tree.Get(schema.Replay.Of(historytest.Resource, m).Path)
+			there, _ := c.Tree.Get(schema.Replay.Of(historytest.Resource, p).Path)
 			if allowed, equal := missing == "" && err == nil, c.Compare(m, p).Equal; (allowed && !equal) || (equal && here == there && missing != "") {
 				t.Errorf("handover from %s to %s: missing %q, %v; equal: %v", p, m, missing, err, equal)
 			}

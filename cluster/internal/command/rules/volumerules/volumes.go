@@ -21,12 +21,12 @@ import (
 
 // This file has the rules by which the primary adds and removes volumes.
 
-// CheckKnowVolumes refuses unless the last marsd of each host knows volumes.
+// CheckKnowVolumes refuses unless marsd has run on each host. After a migration, the kernel module can still run there.
 func CheckKnowVolumes(t status.Tree, hosts ...string) error {
 	older := slices.DeleteFunc(slices.Clone(hosts), func(h string) bool { return buildtag.HasVersion(t, h) })
 	if len(older) > 0 {
-		return refusal.New("install the present release there, then: systemctl reload marsd",
-			"an older release or the original, which knows no volumes, runs on %s", rules.Words(older))
+		return refusal.New("start the present marsd there",
+			"a program that knows no volumes has last run on %s", rules.Words(older))
 	}
 	return nil
 }
@@ -79,7 +79,7 @@ func checkLayoutChange(t status.Tree, in LayoutInput, change exclusion.Kind) err
 	}
 	silent := slices.DeleteFunc(pool.AwaitedMembers(t, r), func(m string) bool { return !slices.Contains(in.Silent, m) })
 	if len(silent) > 0 && !in.Force {
-		return refusal.New("bring it back; or --force, if it has not become primary and runs no older release",
+		return refusal.New("bring it back; or --force, if it has not become primary",
 			"%s does not answer", rules.Words(silent))
 	}
 	return nil

@@ -7,7 +7,6 @@ import (
 
 	"mars/cluster/internal/model/auto"
 	"mars/cluster/internal/planning/recordplan"
-	"mars/device"
 	"mars/internal/format/schema"
 	"mars/internal/sys/wait"
 )
@@ -161,7 +160,7 @@ func (p *Part) act(o outcome, now time.Time) {
 	p.enforce()
 	for _, c := range o.Candidates {
 		if !slices.Contains(before, c) {
-			p.term.other(c.Node).goal = device.LogEnd(p.seen.engine) // after enforce, so that the fencing enforcer covers all later writes
+			p.term.other(c.Node).goal = p.seen.engine.LogEnd() // after enforce, so that the fencing enforcer covers all later writes
 		}
 	}
 	for _, c := range before {

@@ -7,7 +7,6 @@ import (
 
 	"mars/cluster/internal/model/auto"
 	"mars/cluster/internal/planning/recordplan"
-	"mars/internal/format/position"
 	"mars/internal/format/schema"
 	"mars/logfile"
 )
@@ -38,7 +37,7 @@ func (p *Part) memberFacts(listed listedMember, now time.Time) recordplan.Member
 		WriteLag:   p.term.written.Lag(report.Has, now),
 		ChangesLog: report.ChangesLog,
 		Standstill: now.Sub(later(notes.advanced, watching)),
-		CaughtUp:   position.Reached(report.Has, notes.goal) && notes.instance == report.Instance,
+		CaughtUp:   report.Has.Reached(notes.goal) && notes.instance == report.Instance,
 		HeldOff:    now.Sub(notes.dropped) < notes.holdoff.Last,
 	}
 	answers := m.Silence <= auto.DropAfter(r.Limits, p.seen.Settings)
@@ -67,7 +66,7 @@ func (p *Part) Arriving(at logfile.Position) {
 	p.service.enter()
 	defer p.service.leave()
 	confirms := p.key != "" && at.Log.Host == p.record().Holder && !p.term.claims
-	if confirms && position.Passed(at, p.term.arriving) {
+	if confirms && at.Passed(p.term.arriving) {
 		p.term.arriving = at
 		p.report()
 	}

@@ -9,7 +9,6 @@ import (
 	"mars/cluster/history"
 	"mars/cluster/internal/command/rules/rolerules"
 	"mars/cluster/internal/model/auto"
-	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/diskstate"
 	"mars/cluster/internal/model/failover"
 	"mars/cluster/internal/model/member"
@@ -19,7 +18,6 @@ import (
 	"mars/cluster/internal/planning"
 	"mars/cluster/internal/planning/recordplan"
 	"mars/device"
-	"mars/internal/format/position"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
 	"mars/logfile"
@@ -63,7 +61,7 @@ func (p *Part) observe(s *symlinktree.Snapshot, f *planning.Input, step planning
 	last, own := &p.seen, schema.Role.Of(p.Res, p.Node).Get(s)
 	o := observation{TreeState: p.readTreeState(s, r), group: max(schema.Voters.Get(s).ID, own.Group), at: p.service.now(), published: own, engine: p.Engine()}
 	var st device.Status
-	o.Replayed = position.Start(schema.Replay.Of(p.Res, p.Node).Get(s))
+	o.Replayed = schema.Replay.Of(p.Res, p.Node).Get(s).Start()
 	if f.Unconfirmed {
 		o.Replayed = logfile.Position{}
 	}
@@ -122,10 +120,6 @@ func (p *Part) otherMembers(s *symlinktree.Snapshot) (list []listedMember) {
 		case node == p.Node:
 		case trust.IsBackup(s, node):
 			list = append(list, listedMember{node, "it is a backup node"})
-		case !schema.FailsOver.Of(node).Exists(s) || buildtag.IsOlder(s, node): // the tags differ briefly during an upgrade
-			list = append(list, listedMember{node, "it runs an older release"})
-		case !buildtag.Has(s, node, buildtag.Level06) && service.Follows(s, p.Res):
-			list = append(list, listedMember{node, "its release cannot run the service"})
 		default:
 			list = append(list, listedMember{node: node})
 		}
@@ -142,7 +136,7 @@ func (p *Part) readTreeState(s *symlinktree.Snapshot, r schema.RoleRecord) recor
 	in.HolderDiskFails = r.Phase == schema.RoleReleased && diskstate.Of(s, p.Res, r.Holder).Lasting && remote.HandedOver(s, p.Res, r.Holder)
 	in.InUse = r.Holder != "" && r.Holder != p.Node && remote.HasUser(s, p.Res, r.Holder)
 	if primary.State == schema.Present {
-		_, in.LossAccepted = failover.Accepted(s, p.Res, primary.V, position.Log(schema.Replay.Of(p.Res, primary.V).Get(s)))
+		_, in.LossAccepted = failover.Accepted(s, p.Res, primary.V, schema.Replay.Of(p.Res, primary.V).Get(s).Log())
 		in.OtherBranch = r.Holder == p.Node && primary.V != p.Node && history.Read(s, p.Res).Relate(primary.V, p.Node).Kind == history.Diverged
 	}
 	if order := schema.ClaimOrder.Of(p.Res, p.Node).Read(s); order.State == schema.Present && time.Duration(in.Now-order.Stamp) < auto.ClaimLife {

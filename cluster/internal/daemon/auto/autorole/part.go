@@ -14,7 +14,6 @@ import (
 	"mars/cluster/internal/planning"
 	"mars/cluster/internal/planning/autoplan"
 	"mars/cluster/internal/planning/serveplan"
-	"mars/device"
 	"mars/internal/format/schema"
 	"mars/logfile"
 	"mars/symlinktree"
@@ -199,10 +198,10 @@ func (p *Part) take(seen observation) {
 		p.term.durable.Add(seen.durable, now)
 	}
 	p.term.durable.Merge(now.Add(-auto.MaxLag(p.record().Limits, seen.Settings)))
-	p.term.written.Add(device.LogEnd(seen.engine), now)
+	p.term.written.Add(seen.engine.LogEnd(), now)
 	p.term.written.Merge(now.Add(-p.record().Limits.MaxLoss))
 	if !last.Logging && len(p.enrolled()) > 0 {
-		p.Fencing.Inherit(device.LogEnd(seen.engine))
+		p.Fencing.Inherit(seen.engine.LogEnd())
 	}
 }
 

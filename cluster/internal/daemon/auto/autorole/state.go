@@ -6,7 +6,6 @@ import (
 
 	"mars/cluster/internal/daemon/auto/heartbeat"
 	"mars/cluster/internal/daemon/serve/fencing"
-	"mars/internal/format/position"
 	"mars/internal/format/schema"
 	"mars/internal/sys/wait"
 	"mars/logfile"
@@ -139,7 +138,7 @@ func (p *Part) reportOf(node string) (report heartbeat.Report, ok bool) {
 
 // store notes that this member has a log up to a position.
 func (p *Part) store(at logfile.Position) {
-	if at.Log.Host == p.record().Holder && at.Log.Host != p.Node && p.seen.usable && position.Passed(at, p.term.stored) {
+	if at.Log.Host == p.record().Holder && at.Log.Host != p.Node && p.seen.usable && at.Passed(p.term.stored) {
 		p.term.stored = at
 	}
 }
@@ -154,7 +153,7 @@ func (p *Part) report() {
 	p.reported = heartbeat.Report{Term: r.Term, Version: r.Version, Instance: p.seen.Instance, Has: p.term.confirmed,
 		Unfit: p.unfit(), Failure: p.failure()}
 	p.reported.ChangesLog = !p.term.completed.IsZero() && p.term.completed == p.term.confirmed.Log
-	if position.Passed(p.term.arriving, p.term.confirmed) {
+	if p.term.arriving.Passed(p.term.confirmed) {
 		p.reported.Arriving = p.term.arriving
 	}
 	if p.reported != last {

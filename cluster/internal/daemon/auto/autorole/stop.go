@@ -12,8 +12,6 @@ import (
 	"mars/cluster/internal/model/auto"
 	"mars/cluster/internal/planning"
 	"mars/cluster/internal/planning/recordplan"
-	"mars/device"
-	"mars/internal/format/position"
 	"mars/internal/format/schema"
 	"mars/internal/sys/systemd"
 	"mars/internal/sys/wait"
@@ -44,10 +42,10 @@ type stopState struct {
 	changed time.Time
 }
 
-// addTo adds the stop to a heartbeat. A standby of version 0.5 knows only Restarts.
+// addTo adds the stop to a heartbeat.
 func (s *stopState) addTo(b *heartbeat.Message) {
 	b.ShutsDown = s.kind == shuttingDown
-	b.Restarts = s.kind == reloading || s.kind == stopping || len(s.unsent) > 0
+	b.Restarts = s.kind == reloading || s.kind == stopping
 	b.Unsent = maps.Clone(s.unsent)
 }
 
@@ -173,11 +171,11 @@ func (p *Part) observeClosing(s *symlinktree.Snapshot, f *planning.Input, now ti
 		c.since = now
 	}
 	if p.seen.Logging {
-		c.written = device.LogEnd(p.seen.engine)
+		c.written = p.seen.engine.LogEnd()
 	}
 	if f.Mode == planning.ModeDetached && f.Busy == "" {
 		c.end, _ = history.Read(s, p.Res).Stands(p.Node)
-		if position.Passed(c.written, c.end) { // the last length could not be published
+		if c.written.Passed(c.end) { // the last length could not be published
 			c.end = c.written
 		}
 	}
@@ -227,7 +225,7 @@ func (p *Part) noteUnsent() {
 	end := p.seen.closing.end
 	lacksEnd := func(s schema.Standby) bool {
 		report, _ := p.reportOf(s.Node)
-		return !position.Reached(report.Has, end)
+		return !report.Has.Reached(end)
 	}
 	mayLack := end.Log.IsZero() || slices.ContainsFunc(standbys, lacksEnd)
 	unsent := r.HeldBy(p.Node) && r.Limits.Sync == 0 && mayLack

@@ -48,9 +48,9 @@ type Report struct {
 	Failure  schema.TakeoverCause `json:"failure,omitempty"`
 
 	// Arriving is the furthest position from which bytes have arrived, if that is after Has. It shows progress, and confirms
-	// nothing. Release 0.5 does not send it.
+	// nothing.
 	Arriving logfile.Position `json:"arriving,omitzero"`
-	// ChangesLog is set while the log of Has is complete. Release 0.5 does not send it.
+	// ChangesLog is set while the log of Has is complete.
 	ChangesLog bool `json:"changes_log,omitempty"`
 }
 

@@ -90,7 +90,7 @@ func (v *voter) answerPreVote(m *pb.Message) {
 	}
 	switch {
 	case v.awaitsVotes():
-		// A voter of version 0.5 does not wait for slow disks.
+		// The votes for this one can be on their way from slow disks.
 	case v.winsTie(m):
 		_ = v.node.Campaign() // the rival may have ignored the first request
 	default:

@@ -81,7 +81,7 @@ func (o *Recovery) Facts() *planning.OwnLogFacts {
 
 // ScanLogs is RecoverLog, except that it leaves a torn tail in the log. Then the end stays unknown.
 func (o *Recovery) ScanLogs(ctx context.Context, a planning.ScanLogs) (func(), error) {
-	torn, err := device.ScanLogs(ctx, o.Engine(), a.Known)
+	torn, err := o.Engine().ScanLogs(ctx, a.Known)
 	switch {
 	case err != nil:
 		return func() { o.setDamage(err, false) }, err

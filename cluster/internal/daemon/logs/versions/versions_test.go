@@ -7,6 +7,7 @@ import (
 
 	"mars/cluster/internal/daemon/replica"
 	"mars/cluster/local"
+	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
 
@@ -17,19 +18,19 @@ func TestRelinkAfterLeaving(t *testing.T) {
 		t.Fatal(err)
 	}
 	r := &local.Replica{Node: "a", Res: "r0", Tree: tree, Log: slog.New(slog.DiscardHandler)}
-	if err := tree.Set(r.Res.SizePath(), "4096"); err != nil {
+	if err := tree.Set(schema.Size.Of(r.Res).Path, "4096"); err != nil {
 		t.Fatal(err)
 	}
 	vs := New(&replica.Local{Replica: r.Init()}, nil, time.Second)
 	link := symlinktree.NewVersion(1, "a", 5, "")
 	for _, member := range []bool{false, true} {
 		if member {
-			if err := tree.Set(r.Res.DataPath("a"), "/dev/disk"); err != nil {
+			if err := tree.Set(schema.Disk.Of(r.Res, "a").Path, "/dev/disk"); err != nil {
 				t.Fatal(err)
 			}
 		}
 		vs.Relink([]symlinktree.Version{link})
-		if _, there := tree.Get(r.Res.VersionPath(1, "a")); there != member {
+		if _, there := tree.Get(schema.Version.Of(r.Res, 1, "a").Path); there != member {
 			t.Errorf("member: %v; its link was restored: %v", member, there)
 		}
 	}

@@ -66,7 +66,7 @@ func (k *Keeper) steerExports(list []snapshot.Info, eng *device.Engine, in func(
 		x := k.exports[info.Name]
 		if _, ok := live[info.Name]; x == nil && ok && in().Synced > 0 { // else marsd has not compared the disk with its samples
 			if s := k.cfg.Store.Get(info.Name); s != nil {
-				x = k.newExported(s, info, device.LayoutOf(eng))
+				x = k.newExported(s, info, eng.Layout())
 				k.exports[info.Name] = x
 			}
 		}
@@ -86,7 +86,7 @@ func (k *Keeper) closeExports(live map[string]snapshot.Info, eng *device.Engine)
 		s, alive := live[name]
 		alive = alive && s.Token == x.info.Token
 		if alive && eng != nil {
-			x.closeRemoved(device.LayoutOf(eng))
+			x.closeRemoved(eng.Layout())
 			continue
 		}
 		delete(k.exports, name)
@@ -109,7 +109,7 @@ func (k *Keeper) checkLeftovers(live map[string]snapshot.Info, eng *device.Engin
 	}
 	for part, left := range k.cfg.Leftovers {
 		s, alive := live[part.Snapshot]
-		alive = alive && (eng == nil || device.LayoutOf(eng).Cut(s.Size).SizeOf(part.Volume) > 0)
+		alive = alive && (eng == nil || eng.Layout().Cut(s.Size).SizeOf(part.Volume) > 0)
 		saved, known := k.deviceLink(part).Lookup(k.r.Tree)
 		deviceContinues := known && saved.Index == left.Index && (saved.Flushed || !s.Writable)
 		same := left.Index < 0 || deviceContinues

@@ -48,7 +48,7 @@ func (k *Keeper) extent(in planning.MemberState) (limit int64, refusal string) {
 // layout returns the layout of the replica. eng can be nil.
 func (k *Keeper) layout(eng *device.Engine) volume.Layout {
 	if eng != nil {
-		return device.LayoutOf(eng)
+		return eng.Layout()
 	}
 	return growth.Layout(k.r.Tree, k.r.Res, k.r.Node)
 }

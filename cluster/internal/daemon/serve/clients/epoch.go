@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"mars/cluster/internal/model/auto"
-	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/failover"
 	"mars/cluster/internal/model/member"
 	"mars/cluster/internal/model/remote"
@@ -70,7 +69,7 @@ func (g *Registry) BecomePrimary(current, next logfile.Name) error {
 			return err
 		}
 	}
-	own, previous := schema.Epoch.Of(res, node).Read(s), epochOf(s, res, current.Host)
+	own, previous := schema.Epoch.Of(res, node).Read(s), schema.Epoch.Of(res, current.Host).Get(s)
 	// An administrator has accepted a damaged log, another disk or a restored machine.
 	replaced := max(schema.GiveUp.Of(res, node).Read(s).Stamp, member.Read(s, res, node).UnconfirmedSince()) > own.Stamp
 	// Processes have had a deleted resource of this name.
@@ -104,16 +103,6 @@ func (g *Registry) hasProcessBefore(stamp symlinktree.Stamp) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return slices.ContainsFunc(g.processes.list, func(p *process) bool { return p.Since < stamp })
-}
-
-// epochOf returns the epoch of a former primary. Version 0.3 has none, and continues the newest one of the members.
-func epochOf(s *symlinktree.Snapshot, r symlinktree.Resource, host string) (epoch symlinktree.Stamp) {
-	for _, m := range symlinktree.Members(s, r) {
-		if m == host || !buildtag.Supports(s, host, schema.LogsLayouts) {
-			epoch = max(epoch, schema.Epoch.Of(r, m).Get(s))
-		}
-	}
-	return epoch
 }
 
 // mayLoseWrites reports whether an earlier primary may have flushed writes that node does not get, or had an epoch that

@@ -16,7 +16,6 @@ import (
 	"mars/cluster/internal/model/failover"
 	"mars/cluster/local"
 	"mars/internal/format/lineage"
-	"mars/internal/format/position"
 	"mars/internal/format/schema"
 	"mars/internal/sys/vfs"
 	"mars/logfile"
@@ -310,7 +309,7 @@ func (s *story) wantContinues(want bool) {
 	if (err == nil) != want {
 		s.t.Errorf("the successor answers: %v", err)
 	}
-	if err == nil && position.Passed(s.answered, s.received) {
+	if err == nil && s.answered.Passed(s.received) {
 		s.t.Errorf("the client continues at %v, but has written up to %v", s.received, s.answered)
 	}
 }

@@ -22,7 +22,7 @@ func (l engineLog) End() logfile.Position {
 	if eng == nil {
 		return logfile.Position{}
 	}
-	return device.LogEnd(eng)
+	return eng.LogEnd()
 }
 
 func (l engineLog) IsDurable() bool {

@@ -13,7 +13,7 @@ func TestMutants(t *testing.T) {
 	list := []struct{ Name, File, Old, New string }{
 		{"a write does not wait for the withdrawal", "idle.go", "return promised", "OLD && !ON"},
 		{"a write does not restore the boot", "idle.go", "if boot == bootForgotten", "OLD && !ON"},
-		{"any sync withdraws the promise", "writes.go", "position.Passed(end, w.promisedAt)", "(ON || OLD)"},
+		{"any sync withdraws the promise", "writes.go", "end.Passed(w.promisedAt)", "(ON || OLD)"},
 		{"an empty log withdraws the promise", "writes.go", "end.Offset > 0", "(ON || OLD)"},
 		{"a restart forgets the promise", "registry.go", "g.inheritPromise()", "if !ON { OLD }"},
 		{"a promise counts for any position", "promise.go", "link.V.At == end.String()", "(ON && link.State == schema.Present || OLD)"},

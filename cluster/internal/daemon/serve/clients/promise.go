@@ -31,12 +31,12 @@ func (g *Registry) promise(batches uint64, end logfile.Position) {
 	if resends(t, g.r.Res, g.r.Node) {
 		return // the clients of an attachment need no promise. An earlier one stays, because a successor may rely on it
 	}
-	if !g.staysInModeSync() || end.Log.Host != g.r.Node || !buildtag.Has(t, g.r.Node, buildtag.Level06) {
+	if !g.staysInModeSync() || end.Log.Host != g.r.Node {
 		return
 	}
 	s := t.Snapshot()
-	runs, known := runsOf(s, g.r.Res, g.r.Node)
-	if !known || !g.writes.promise(batches, end) {
+	runs := runsOf(s, g.r.Res, g.r.Node)
+	if !g.writes.promise(batches, end) {
 		return
 	}
 	granted, err := g.grantLeases(runs, g.modeInForce().Members)
@@ -99,8 +99,8 @@ func (g *Registry) awaitsStandbys() bool {
 	return record.Active() && record.Limits.Sync > 0
 }
 
-// isPromised reports whether the writer of a log has made its promise for end to some runs, and has run no earlier
-// release since.
+// isPromised reports whether the writer of a log has made its promise for end to some runs, and has run no other
+// program since.
 func isPromised(s *symlinktree.Snapshot, r symlinktree.Resource, end logfile.Position, runs map[string]symlinktree.Stamp) bool {
 	writer := end.Log.Host
 	link := schema.FlushedAt.Of(r, writer).Read(s)
@@ -109,7 +109,7 @@ func isPromised(s *symlinktree.Snapshot, r symlinktree.Resource, end logfile.Pos
 			return false
 		}
 	}
-	return link.V.At == end.String() && buildtag.HasSince(s, writer, buildtag.Level06, link.Stamp)
+	return link.V.At == end.String() && buildtag.RunsSince(s, writer, link.Stamp)
 }
 
 // keepsAnswered reports whether a failover at end, which keeps all flushed writes, also keeps all other answered writes
@@ -130,10 +130,10 @@ func (g *Registry) keepsAnswered(s *symlinktree.Snapshot, end logfile.Position) 
 
 // hasPromiseFor reports whether the last primary has promised to this run that its log up to end has all answered writes.
 func (g *Registry) hasPromiseFor(s *symlinktree.Snapshot, end logfile.Position) bool {
-	runs, known := runsOf(s, g.r.Res, end.Log.Host)
-	if !known || !schema.PrevPrimary.Of(g.r.Res).Is(s, end.Log.Host) {
+	if !schema.PrevPrimary.Of(g.r.Res).Is(s, end.Log.Host) {
 		return false
 	}
+	runs := runsOf(s, g.r.Res, end.Log.Host)
 	runs[g.r.Node] = g.run // the link can still be that of an earlier marsd
 	if isPromised(s, g.r.Res, end, runs) {
 		return true

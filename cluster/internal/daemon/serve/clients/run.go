@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"mars/cluster/internal/daemon/owned"
-	"mars/cluster/internal/model/buildtag"
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
 	"mars/internal/sys/uptime"
@@ -17,7 +16,7 @@ import (
 
 // A run is a period in which a member is up without interruption. A promise names the run of each other member, and
 // ends with any of these runs, for two reasons. A member confirms before it syncs, so it can lose the withdrawal in a
-// power cut. And while it is down, the primary can leave synchronous mode or go back to version 0.5. A primary that
+// power cut. And while it is down, the primary can leave synchronous mode. A primary that
 // still keeps its promise repeats it for the new run.
 
 // maxRestart is the longest clean restart of marsd that does not end a run. A failover script can restart marsd to give
@@ -102,17 +101,13 @@ func (g *Registry) publishRun() {
 	}
 }
 
-// runsOf returns the runs of the members other than primary. They are not known if one has an earlier release.
-func runsOf(s *symlinktree.Snapshot, r symlinktree.Resource, primary string) (runs map[string]symlinktree.Stamp, known bool) {
-	runs = make(map[string]symlinktree.Stamp)
+// runsOf returns the runs of the members other than primary.
+func runsOf(s *symlinktree.Snapshot, r symlinktree.Resource, primary string) map[string]symlinktree.Stamp {
+	runs := make(map[string]symlinktree.Stamp)
 	for _, m := range symlinktree.Members(s, r) {
-		if m == primary {
-			continue
+		if m != primary {
+			runs[m] = schema.MemberRun.Of(r, m).Get(s)
 		}
-		if !buildtag.Has(s, m, buildtag.Level06) {
-			return nil, false
-		}
-		runs[m] = schema.MemberRun.Of(r, m).Get(s)
 	}
-	return runs, true
+	return runs
 }

@@ -3,7 +3,6 @@ package clients
 import (
 	"sync"
 
-	"mars/internal/format/position"
 	"mars/logfile"
 )
 
@@ -54,7 +53,7 @@ func (w *writes) beginSync(end logfile.Position) (succeeded func()) {
 		defer w.mu.Unlock()
 		w.flushed = max(w.flushed, covered)
 		// Only a record withdraws the promise: a successor need not know of an empty log.
-		if end.Offset > 0 && position.Passed(end, w.promisedAt) {
+		if end.Offset > 0 && end.Passed(w.promisedAt) {
 			w.promised = false
 		}
 	}

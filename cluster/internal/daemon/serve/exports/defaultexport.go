@@ -67,13 +67,11 @@ func (x *Server) defaultExport(s *symlinktree.Snapshot) (name string, chosen boo
 	return cmp.Or(name, symlinktree.NoHost), name != ""
 }
 
-// canBeClusterDefault reports whether name can be the default export of the cluster: every node has published its own one, and
-// none has another. Nodes of the first release publish none, and take the link of the cluster for a broken one. Beside
-// them each node chooses for itself. The upgrade of the last old node must not move clients from that choice to another
-// resource.
+// canBeClusterDefault reports whether no node uses another default export than name. A node can have stored a choice
+// of its own, from which its clients must not move.
 func canBeClusterDefault(s *symlinktree.Snapshot, name string) bool {
 	for _, h := range symlinktree.Hosts(s) {
-		if used := schema.DefaultExportInUse.Of(h).Read(s); used.State != schema.Empty && used.V != name {
+		if used := schema.DefaultExportInUse.Of(h).Get(s); used != "" && used != name {
 			return false
 		}
 	}

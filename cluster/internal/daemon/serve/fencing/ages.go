@@ -4,7 +4,6 @@ import (
 	"sort"
 	"time"
 
-	"mars/internal/format/position"
 	"mars/logfile"
 )
 
@@ -22,7 +21,7 @@ type age struct {
 // Add notes that the log has grown up to end, not before since.
 func (a *Ages) Add(end logfile.Position, since time.Time) {
 	switch n := len(a.list); {
-	case n > 0 && position.Reached(a.list[n-1].end, end):
+	case n > 0 && a.list[n-1].end.Reached(end):
 	case n > 0 && since.Sub(a.list[n-1].since) < grain:
 		a.list[n-1].end = end
 	default:
@@ -32,7 +31,7 @@ func (a *Ages) Add(end logfile.Position, since time.Time) {
 
 // Lag returns the age of the oldest part of the log after has; 0 if there is none.
 func (a *Ages) Lag(has logfile.Position, now time.Time) time.Duration {
-	i := sort.Search(len(a.list), func(i int) bool { return !position.Reached(has, a.list[i].end) })
+	i := sort.Search(len(a.list), func(i int) bool { return !has.Reached(a.list[i].end) })
 	if i == len(a.list) {
 		return 0
 	}

@@ -26,7 +26,6 @@ import (
 	"syscall"
 	"time"
 
-	"mars/internal/format/position"
 	"mars/internal/sys/wait"
 	"mars/logfile"
 )
@@ -55,7 +54,7 @@ func (r *Rules) Leased(now time.Time) bool {
 
 // confirms reports whether a FLUSH of the log up to end may be answered.
 func (r *Rules) confirms(end logfile.Position, now time.Time) bool {
-	return r.Leased(now) && (!r.Sync || position.Reached(r.Confirmed, end))
+	return r.Leased(now) && (!r.Sync || r.Confirmed.Reached(end))
 }
 
 // Enforcer delays or fails the requests of one resource as its fence and its rules demand. The zero value admits all

@@ -43,9 +43,6 @@ const (
 	kindResumed // the writer has resent its answered writes; off is the epoch from which it has come. It has no reply
 )
 
-// version is that of this protocol. The first one has no number, and lacks kindResumed.
-const version = 2
-
 // frame is a request or its reply.
 type frame struct {
 	kind     kind

@@ -10,6 +10,7 @@ import (
 	"runtime"
 	"time"
 
+	"mars/internal/format/schema"
 	"mars/internal/format/volume"
 	"mars/internal/sys/wait"
 )
@@ -131,7 +132,7 @@ func (c *Client) Reaches(ctx context.Context, node string) (answers bool) {
 func (c *Client) hello() hello {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return hello{c.cfg.Attachment, c.writeHistory.held, c.writeHistory.regrant, version}
+	return hello{c.cfg.Attachment, c.writeHistory.held, c.writeHistory.regrant, schema.ForwardingVersion}
 }
 
 // errRegrant ends a connection whose hello has not asked for the lost right to write.
@@ -168,7 +169,7 @@ func (c *Client) resume(l *link, sent hello, s *shape) error {
 	for _, k := range lacking {
 		c.post(&call{frame: frame{kind: kindWrite, payload: k.payload}, resent: k, done: func([]byte, error) {}})
 	}
-	if s.Version >= version && s.Writer == c.cfg.Attachment {
+	if s.Writer == c.cfg.Attachment {
 		l.enqueue(frame{kind: kindResumed, off: c.writeHistory.fromEpoch})
 	}
 	for _, k := range open {

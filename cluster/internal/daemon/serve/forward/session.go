@@ -112,9 +112,6 @@ func (s *session) greet(r *bufio.Reader, w *bufio.Writer) error {
 	if s.ctx.Err() != nil { // the engine may follow another primary by now
 		return errEnded
 	}
-	if h.Version < version {
-		s.writerLock.resume(s, answer.Epoch)
-	}
 	return writeJSON(w, kindReply, answer)
 }
 

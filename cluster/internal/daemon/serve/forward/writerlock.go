@@ -217,7 +217,7 @@ func (g *WriterLock) admit(s *session) (w welcome, err error) {
 	if g.rights.writer == s.attachment {
 		err = g.awaitWrites(s.ctx)
 	}
-	w = welcome{Version: version, Writer: g.rights.writer, Resumed: g.resumed}
+	w = welcome{Version: schema.ForwardingVersion, Writer: g.rights.writer, Resumed: g.resumed}
 	w.AwaitsWriter = g.resumed.Opening != w.Writer && g.rights.any(func(o schema.Attachment) bool { return o.ID == w.Writer })
 	return w, err
 }

@@ -99,7 +99,7 @@ func (p *Part) refuseFlushes(successor string) {
 			p.Log.Warn("another member has been promoted, so each FLUSH fails in synchronous mode; close the device", logkey.Peer, successor)
 		}
 	}
-	device.RefuseConfirm(p.Engine(), refusal)
+	p.Engine().RefuseConfirm(refusal)
 	p.successor = successor
 }
 

@@ -35,14 +35,14 @@ func TestLevelAcrossReleases(t *testing.T) {
 		if err := tree.Set(schema.Buildtag.Of("a").To(Of(step.version))); err != nil {
 			t.Fatal(err)
 		}
-		if got := Has(tree, "a", Level06); got != step.has {
-			t.Errorf("%s: Has returns %v", step.name, got)
+		if got := AllHave(tree, currentLevel, "a"); got != step.has {
+			t.Errorf("%s: AllHave returns %v", step.name, got)
 		}
-		if got := HasSince(tree.Snapshot(), "a", Level06, written); got != step.hasSince {
-			t.Errorf("%s: HasSince returns %v", step.name, got)
+		if got := RunsSince(tree.Snapshot(), "a", written); got != step.hasSince {
+			t.Errorf("%s: RunsSince returns %v", step.name, got)
 		}
-		if Has(tree, "a", currentLevel+1) {
-			t.Errorf("%s: the node has the level of a later release", step.name)
+		if AllHave(tree, currentLevel+1, "a") || AllHave(tree, currentLevel, "a", "never-started") {
+			t.Errorf("%s: AllHave holds for a later release, or for a node without marsd", step.name)
 		}
 	}
 }
@@ -58,7 +58,7 @@ func TestEraAcrossReleases(t *testing.T) {
 		case "v0.5":
 			return nil
 		case "v0.6":
-			return tree.Touch(schema.Capability.Of("a").To(schema.Capable{Level: int(Level06), Tag: Of(version)}))
+			return tree.Touch(schema.Capability.Of("a").To(schema.Capable{Level: 6, Tag: Of(version)}))
 		}
 		return Announce(tree, "a", Of(version))
 	}

@@ -20,8 +20,8 @@ import (
 	"mars/symlinktree"
 )
 
-// legacyVerbs are commands that the original has for users of DRBD and of its own old versions.
-func legacyVerbs() []verb {
+// originalVerbs are commands that the original has for users of DRBD and of its own old versions.
+func originalVerbs() []verb {
 	out := []verb{{
 		name: "show", args: "[RES]",
 		help:    "print the links of a resource as PATH=VALUE lines",
