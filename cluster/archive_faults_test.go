@@ -99,7 +99,7 @@ func TestArchiveKeepsEachBackup(t *testing.T) {
 		x.order(first, "done")
 
 		os.Rename(x.target, x.target+"~")
-		x.order(first, "no,")
+		x.order(first, "failed,")
 		want("missing")
 		os.Rename(x.target+"~", x.target)
 		learn := archive.Order{Action: archive.Learn, Target: x.target}

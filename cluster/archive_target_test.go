@@ -31,7 +31,7 @@ func TestArchiveKnowsItsTarget(t *testing.T) {
 		x.writer.await("refuses the target", func() bool { return strings.Contains(x.state().Problem, "another target") })
 		x.pass(time.Second)
 		set := archive.Order{Action: archive.Set, Target: x.target, Policy: policy, Interval: time.Second, Choices: archive.Choices{Full: true, Shorten: true}}
-		x.order(set, "no,")
+		x.order(set, "failed,")
 		if x.objects("*") != nil {
 			t.Fatal("the other target has", x.objects("*"))
 		}

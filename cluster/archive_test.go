@@ -37,7 +37,7 @@ func newArchived(t *testing.T, policy archive.Policy, names ...string) archived 
 func (x archived) order(o archive.Order, want string) {
 	x.t.Helper()
 	text, _ := json.Marshal(o)
-	x.writer.order("archive,-,ro,at="+string(text), want)
+	x.writer.job("archive,"+string(text), want)
 }
 
 // store fills a block with its number, and returns the position when the archive has it.
@@ -215,7 +215,7 @@ func TestArchiveOfWrongCopy(t *testing.T) {
 		x.writer.flip(5 << 20)
 		x.nodes[0].verify(schema.VerifyCompare, "a equal, b equal, c different odd")
 		at := x.store(1)
-		x.order(order, "no,the image cannot be stored")
+		x.order(order, "failed,the image cannot be stored")
 		if !x.has(at, 1) {
 			t.Error("the archive lacks a write")
 		}

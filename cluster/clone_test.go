@@ -25,7 +25,7 @@ func TestFillClone(t *testing.T) {
 		}
 		link := schema.Incomplete.Of("r0")
 		a.put(link.To(schema.CloneOrder{Source: "source", Snapshot: "s", Token: "T"}))
-		o, fill := a.newOrder(), "fill,T,ro"
+		o, fill := a.newJob("r0"), job.Fill.Request(job.FillArgs{Order: "T"}).String()
 		bad.free.Store(31 * mib)
 		o.await(fill, "wait,the copy waits for space")
 		bad.free.Store(64 * mib)

@@ -45,7 +45,7 @@ func testSyncStartsOverAfterFork(t *testing.T, whole bool) {
 	fill(t, dev, '1')
 	b.join("r0", "a")
 	b.await("is in sync", func() bool { return settled(a, b, "r0") })
-	a.put("defaults-a/"+"traffic-limit-"+"sync", "1024")
+	a.put("defaults-a/traffic-limit-"+"sync", "1024")
 	c.join("r0", "a")
 	c.await("has the log", func() bool { return c.get(d0+"replay-c") == a.get(d0+"replay-a") })
 	c.put(d0+"todo-c/sync", "0", d0+"todo-c/connect", "0")
@@ -84,7 +84,7 @@ func testSyncStartsOverAfterFork(t *testing.T, whole bool) {
 	dev = a.device("r0")
 	defer dev.Close()
 
-	a.put("defaults-a/"+"traffic-limit-"+"sync", "0")
+	a.put("defaults-a/traffic-limit-"+"sync", "0")
 	c.put(d0+"todo-c/sync", "1", d0+"todo-c/connect", "1")
 	c.await("is in sync", func() bool { return settled(a, c, "r0") })
 	if want := contentSum(t, dev); c.diskSum() != want {

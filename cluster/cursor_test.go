@@ -24,7 +24,7 @@ func testStoppedSyncKeepsNewCursor(t *testing.T) {
 	}
 	a.create("r0")
 	a.device("r0").Close()
-	a.put("defaults-a/"+"traffic-limit-"+"sync", "1024")
+	a.put("defaults-a/traffic-limit-"+"sync", "1024")
 	b.join("r0", "a")
 	b.await("has copied a part", func() bool { return value.LeadingInt(b.get(d0+"syncstatus-b")) > 0 })
 
@@ -35,7 +35,7 @@ func testStoppedSyncKeepsNewCursor(t *testing.T) {
 	if v := b.get(d0 + "syncstatus-b"); v != "0" {
 		t.Errorf("the new disk is empty, and the next sync begins at %s, want 0", v)
 	}
-	a.put("defaults-a/"+"traffic-limit-"+"sync", "0")
+	a.put("defaults-a/traffic-limit-"+"sync", "0")
 	b.put(d0+"todo-b/attach", "1")
 	b.await("is in sync", func() bool { return settled(a, b, "r0") })
 	if b.diskSum() != a.diskSum() {
@@ -50,7 +50,7 @@ func testSyncGoesByItsCursor(t *testing.T) {
 	a, b := newPair(t, func(a, b *testNode) { small(a, b) })
 	a.create("r0")
 	a.device("r0").Close()
-	a.put("defaults-a/"+"traffic-limit-"+"sync", "1024")
+	a.put("defaults-a/traffic-limit-"+"sync", "1024")
 	img := make([]byte, size)
 	rand.NewChaCha8([32]byte{1}).Read(img)
 	dev := a.device("r0")
@@ -61,6 +61,6 @@ func testSyncGoesByItsCursor(t *testing.T) {
 	b.await("has copied a part", func() bool { return value.LeadingInt(b.get(d0+"syncstatus-b")) > 0 })
 	b.put(d0+"syncstatus-b", "0")
 	b.await("has begun again", func() bool { return strings.Count(b.logs.String(), "from=0 size=") == 2 })
-	a.put("defaults-a/"+"traffic-limit-"+"sync", "0")
+	a.put("defaults-a/traffic-limit-"+"sync", "0")
 	b.await("is in sync", func() bool { return settled(a, b, "r0") && b.diskSum() == a.diskSum() })
 }

@@ -15,7 +15,7 @@ import (
 	"mars/symlinktree"
 )
 
-const defaultExportLink = "defaults/" + "nbd-default-export"
+const defaultExportLink = "defaults/nbd-default-export"
 
 // dialDefault connects to the NBD port without an export name, and returns the export that it gets.
 func (n *testNode) dialDefault() (export string, err error) {
@@ -72,7 +72,7 @@ func TestDefaultExport(t *testing.T) {
 	n.device("r0").Close()
 	n.wantDefault("r0")
 	n.awaitLink(defaultExportLink, "r0")
-	n.awaitLink("actual-a/"+"nbd-default-export", "r0")
+	n.awaitLink("actual-a/nbd-default-export", "r0")
 
 	// r1 replaces r0.
 	n.put("resource-r0/primary", symlinktree.NoHost)
@@ -101,19 +101,18 @@ func TestDefaultExport(t *testing.T) {
 	n.wantDefault("r1")
 }
 
-// Nodes of the first release report the cluster-wide link as invalid. While the cluster has any, the choice is stored
-// in local-a.
-func TestDefaultExportBesideOldNodes(t *testing.T) {
+// While another node uses another default export, as it has stored earlier, each node chooses for itself.
+func TestDefaultExportBesideOtherChoice(t *testing.T) {
 	t.Parallel()
 	n := newTestNodes(t, "a")["a"]
 	n.withPort()
 	n.makeDisk('A')
-	n.put("ips/ip-old", "127.0.0.99", "actual-old/buildtag", Version)
+	n.put("ips/ip-old", "127.0.0.99", "actual-old/nbd-default-export", "r1")
 	n.start()
 	n.create("r0")
 	n.device("r0").Close()
 	n.wantDefault("r0")
-	local := "local-a/" + "nbd-default-export"
+	local := "local-a/nbd-default-export"
 	if v, w := n.get(defaultExportLink), n.get(local); v != "" || w != "r0" {
 		t.Errorf("the cluster-wide link is %q, want none; the local one is %q, want r0", v, w)
 	}
@@ -122,14 +121,8 @@ func TestDefaultExportBesideOldNodes(t *testing.T) {
 	n.start()
 	n.device("r0").Close()
 	n.wantDefault("r0")
-	// The old node has chosen r1 meanwhile: its clients must not get r0.
-	n.put("actual-old/"+"nbd-default-export", "r1")
-	n.wantDefault("r0")
-	if v, w := n.get(defaultExportLink), n.get(local); v != "" || w != "r0" {
-		t.Errorf("beside a node with r1 the cluster-wide link is %q, want none; the local one is %q, want r0", v, w)
-	}
-	n.put("actual-old/"+"nbd-default-export", symlinktree.NoHost)
-	n.await("the link of the cluster after the upgrade", func() bool { n.wantDefault("r0"); return n.get(defaultExportLink) == "r0" })
+	n.put("actual-old/nbd-default-export", symlinktree.NoHost)
+	n.await("the link of the cluster", func() bool { n.wantDefault("r0"); return n.get(defaultExportLink) == "r0" })
 	if v := n.get(local); v != "" {
 		t.Errorf("%s is still %q", local, v)
 	}

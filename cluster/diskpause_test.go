@@ -171,7 +171,7 @@ func TestOrdersWaitForPausingDisk(t *testing.T) {
 		time.AfterFunc(diskPause, storage.hold(t))
 		a.order("take,s,ro", "taken,")
 		time.AfterFunc(diskPause, storage.hold(t))
-		a.order("archive,-,ro,at="+string(backup), "done")
+		a.job("archive,"+string(backup), "done")
 	})
 }
 

@@ -37,7 +37,7 @@ func TestStaleSockets(t *testing.T) {
 	}
 	stale, foreign, served := left("r0.sock", false), left("other.sock", false), left("r1.sock", true)
 	n.start()
-	n.awaitLink("resource-r0/actual-a/"+"nbd-socket", stale)
+	n.awaitLink("resource-r0/actual-a/nbd-socket", stale)
 	if _, err := os.Lstat(stale); !os.IsNotExist(err) {
 		t.Errorf("%s is still there (%v)", stale, err)
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"mars/cluster/history"
+	"mars/cluster/internal/model/job"
 	"mars/internal/format/schema"
 	"mars/internal/storage/snapshot"
 	"mars/internal/testkit/overlay"
@@ -87,7 +88,7 @@ func TestRepairByLog(t *testing.T) {
 		if a.byteAt(off+8192) != 'A'^1 || b.byteAt(off+8192) != 'A' {
 			t.Error("the repair has changed an undecided sector")
 		}
-		a.order("restore-kept,a,ro,at="+a.lastRepair(), "done,2 of 2 kept sectors")
+		a.job(a.restoreKept("a"), `done,"2 of 2 kept sectors`)
 	})
 }
 
@@ -119,7 +120,7 @@ func TestKeptLogDecides(t *testing.T) {
 		pointInTime := a.logEnd()
 		b.flip(off)
 		v.writeBlock(off, 'Y')
-		a.order(rewindTo(pointInTime), "no,(b) the recovery point on b contradicts the retained log")
+		a.job(rewindTo(pointInTime), "failed,(b) the recovery point on b contradicts the retained log")
 	})
 }
 
@@ -135,7 +136,7 @@ func TestRepairKeepsOverwritten(t *testing.T) {
 		v.wantByte(off, 'A'^1)
 		v.writeBlock(later, 'N')
 		for i, member := range []string{"b", "a"} {
-			a.order("restore-kept,"+member+",ro,at="+a.lastRepair(), "done,1 of 2 kept sectors")
+			a.job(a.restoreKept(member), `done,"1 of 2 kept sectors`)
 			v.writeBlock(0, 'Z')
 			v.wantByte(off, 'A'^byte(i))
 			v.wantByte(later, 'N')
@@ -227,9 +228,9 @@ func TestRewindAsksWitnesses(t *testing.T) {
 			a.awaitLink(d0+"todo-c/allow-replay", on)
 		}
 		allowReplay("0")
-		a.order(rewindTo(pointInTime), "no,a and b have different data for that point in time")
+		a.job(rewindTo(pointInTime), "failed,a and b have different data for that point in time")
 		allowReplay("1")
-		a.order(rewindTo(pointInTime), "done,")
+		a.job(rewindTo(pointInTime), "done,")
 		v.wantByte(off, 'A')
 	})
 }
@@ -240,12 +241,12 @@ func TestRewindKeepsItsTarget(t *testing.T) {
 	fakeTime(t, func(t *testing.T) {
 		r := newRewound(t)
 		r.allHave(r.sum, r.c)
-		r.a.order("measure,-,ro,at="+r.old.String(), "done,")
+		r.a.job(rewindRequest(job.RewindArgs{Moment: r.old.String(), Measure: true}), "done,")
 		line := r.c.pitr().Timeline()
 		limit := line.Bytes + size/2
 		r.c.put(schema.Retention.Of("r0", "c").To(schema.RetentionPolicy{Keep: time.Hour, MaxSize: limit}))
 		r.c.await("has the limit", func() bool { return r.c.pitr().Timeline().Policy.MaxSize == limit })
-		r.a.order(rewindTo(line.Points[0].At), "no,(c) the rollback can push its recovery point")
+		r.a.job(rewindTo(line.Points[0].At), "failed,(c) the rollback can push its recovery point")
 		if r.a.firstContent() != r.sum {
 			t.Error("the refused rewind has changed the device")
 		}
@@ -264,4 +265,9 @@ func TestLastCopyMutants(t *testing.T) {
 	} {
 		t.Run(test, func(t *testing.T) { testutil.Detects(t, p, "-run=^"+test+"$") })
 	}
+}
+
+// restoreKept returns the request that restores what the last repair has overwritten on a member.
+func (n *testNode) restoreKept(member string) string {
+	return job.RestoreKept.Request(job.RestoreKeptArgs{Repair: n.lastRepair(), Member: member}).String()
 }

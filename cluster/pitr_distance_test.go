@@ -42,9 +42,9 @@ func (v verified) wantTrips(begin time.Time, limit int) {
 }
 
 // awaitWaiting returns when the command and the status tell that the rollback waits for c.
-func (r *rewound) awaitWaiting(o snapshotOrder) {
+func (r *rewound) awaitWaiting(o order) {
 	const text = "waiting for c, which does not answer"
-	o.await(rewindTo(r.old), string(schema.SnapshotWaits)+","+text)
+	o.await(rewindTo(r.old), string(schema.JobWaits)+","+text)
 	r.a.await("publishes that it waits", func() bool { return schema.Rewinding.Of("r0", "a").Get(r.a.node.tree).Text == text })
 }
 
@@ -54,7 +54,7 @@ func TestRewindRoundTrips(t *testing.T) {
 		r := newRewound(t)
 		r.allHave(r.sum, r.nodes...)
 		r.linkAll(farLink)
-		o := r.a.newOrder()
+		o := r.a.newJob("r0")
 		r.a.await("begins", func() bool { o.touch(rewindTo(r.old)); return r.a.pitr().Rewinding() != nil })
 		begin := time.Now()
 		o.await(rewindTo(r.old), "done,")
@@ -116,7 +116,7 @@ func TestRewindManyRanges(t *testing.T) {
 		want := b.recoveryWindowSum(old, blocks*8192)
 		v.linkAll(farLink)
 		begin := time.Now()
-		a.order(rewindTo(old), "done,")
+		a.job(rewindTo(old), "done,")
 		v.wantTrips(begin, 30)
 		if disk, err := os.ReadFile(a.disk); digestOf(disk) != want {
 			t.Errorf("the disk lacks the old content: %v", err)

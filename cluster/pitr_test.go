@@ -182,14 +182,15 @@ func newRewound(t *testing.T) *rewound {
 	return r
 }
 
-// rewindTo returns the request of a released marsadm.
-func rewindTo(at logfile.Position) string { return "rewind,-,ro,at=" + at.String() }
+func rewindRequest(args job.RewindArgs) string { return job.Rewind.Request(args).String() }
+
+func rewindTo(at logfile.Position) string { return rewindRequest(job.RewindArgs{Moment: at.String()}) }
 
 // beginSlowly starts a rollback, and returns when all members have a part of its writes on their disks.
-func (r *rewound) beginSlowly() snapshotOrder {
+func (r *rewound) beginSlowly() order {
 	r.c.put(schema.TrafficLimit.Of("c", "sync").To(1024))
 	r.c.await("has the last write", func() bool { return r.c.diskSum() == r.sum })
-	o := r.a.newOrder()
+	o := r.a.newJob("r0")
 	o.touch(rewindTo(r.old))
 	for _, n := range r.nodes {
 		n.await("has a mixture", func() bool { o.touch(rewindTo(r.old)); time.Sleep(200 * time.Millisecond); return n.diskSum() != r.sum })
@@ -221,22 +222,22 @@ func TestRewind(t *testing.T) {
 	fakeTime(t, func(t *testing.T) {
 		r := newRewound(t)
 		client := r.a.device("r0")
-		r.a.order(rewindTo(r.old), "no,the device is in use")
+		r.a.job(rewindTo(r.old), "failed,the device is in use")
 		rewind := job.Rewind.Request(job.RewindArgs{Moment: r.old.String()})
 		r.a.failsJob(rewind, job.InUse)
 		r.b.failsJob(rewind, job.NotPrimary)
 		r.a.failsJob(job.Rewind.Request(job.RewindArgs{Moment: "missing", Measure: true}), job.NoPointInTime)
 		client.Close()
 		r.a.awaitLink(d0+"actual-a/open-count", "0")
-		r.b.order(rewindTo(r.old), "no,b is not the primary")
-		r.a.order("measure,-,ro,at=missing", "no,(c) missing is outside the recovery window")
-		r.a.order(rewindTo(r.old), "done,")
+		r.b.job(rewindTo(r.old), "failed,b is not the primary")
+		r.a.job(rewindRequest(job.RewindArgs{Moment: "missing", Measure: true}), "failed,(c) missing is outside the recovery window")
+		r.a.job(rewindTo(r.old), "done,")
 		if r.a.firstContent() != r.oldSum {
 			t.Fatal("the device lacks the old content")
 		}
 		r.allHave(r.oldSum, r.nodes...)
 		r.a.awaitLink(d0+"actual-a/open-count", "0")
-		r.a.order(rewindTo(r.present), "done,")
+		r.a.job(rewindTo(r.present), "done,")
 		r.allHave(r.sum, r.nodes...)
 		if syncs := strings.Count(r.b.logs.String(), "from=0 size="); syncs != 1 {
 			t.Errorf("b has begun %d syncs, want only that of its join", syncs)
@@ -268,22 +269,22 @@ func TestRewindAfterRepair(t *testing.T) {
 		onBoth := writePointInTime()
 		b.flip(off)
 		a.verify(schema.VerifyCompare, "a equal, b different odd, c equal")
-		const refused = "no,(b) a scrub has found the copy of b different"
-		a.order(rewindTo(onlyOnB), refused)
+		const refused = "failed,(b) a scrub has found the copy of b different"
+		a.job(rewindTo(onlyOnB), refused)
 		a.verify(schema.VerifyRepair, "a equal, b repaired, c equal")
 		repaired := writePointInTime()
 		a.verify(schema.VerifyCompare, "a equal, b equal, c equal")
-		a.order(rewindTo(onlyOnB), refused)
-		a.order(rewindTo(onBoth), "done,")
+		a.job(rewindTo(onlyOnB), refused)
+		a.job(rewindTo(onBoth), "done,")
 		if a.byteAt(off) != 'A' {
 			t.Fatal("the rewind has taken the wrong bit of b, although c has the moment")
 		}
 		c.stop()
-		a.order(rewindTo(repaired), "done,")
+		a.job(rewindTo(repaired), "done,")
 		if a.byteAt(off) != 'A' {
 			t.Fatal("a moment of b after the repair has the wrong bit")
 		}
-		a.order("force-rewind,-,ro,at="+onlyOnB.String(), "done,")
+		a.job(rewindRequest(job.RewindArgs{Moment: onlyOnB.String(), Force: true}), "done,")
 		if a.byteAt(off) == 'A' {
 			t.Fatal("the past of b lacks the wrong bit, so this test proves nothing")
 		}
@@ -292,26 +293,26 @@ func TestRewindAfterRepair(t *testing.T) {
 
 // An interrupted rollback is completed or undone before a client can connect.
 func TestRewindIsInterrupted(t *testing.T) {
-	withdraw := func(o snapshotOrder) { o.n.edit(func(tr *symlinktree.Tree) error { return tr.Unlink(o.path()) }) }
-	for name, interrupt := range map[string]func(r *rewound, o snapshotOrder) (primary *testNode, others []*testNode){
-		"marsadm ends": func(r *rewound, o snapshotOrder) (*testNode, []*testNode) { withdraw(o); return r.a, r.nodes },
-		"marsd is killed": func(r *rewound, o snapshotOrder) (*testNode, []*testNode) {
+	withdraw := func(o order) { o.n.edit(func(tr *symlinktree.Tree) error { return tr.Unlink(o.path) }) }
+	for name, interrupt := range map[string]func(r *rewound, o order) (primary *testNode, others []*testNode){
+		"marsadm ends": func(r *rewound, o order) (*testNode, []*testNode) { withdraw(o); return r.a, r.nodes },
+		"marsd is killed": func(r *rewound, o order) (*testNode, []*testNode) {
 			r.a.kill()
 			withdraw(o)
 			r.a.start()
 			return r.a, r.nodes
 		},
-		"marsadm ends while the source is dead": func(r *rewound, o snapshotOrder) (*testNode, []*testNode) {
+		"marsadm ends while the source is dead": func(r *rewound, o order) (*testNode, []*testNode) {
 			r.c.kill()
 			r.awaitWaiting(o)
 			withdraw(o)
 			return r.a, r.nodes[:2]
 		},
-		"handover": func(r *rewound, _ snapshotOrder) (*testNode, []*testNode) {
+		"handover": func(r *rewound, _ order) (*testNode, []*testNode) {
 			r.b.put(d0+"primary", "b")
 			return r.b, r.nodes
 		},
-		"failover to a member without the past": func(r *rewound, _ snapshotOrder) (*testNode, []*testNode) {
+		"failover to a member without the past": func(r *rewound, _ order) (*testNode, []*testNode) {
 			r.a.kill()
 			r.c.kill()
 			r.b.force()
@@ -358,7 +359,7 @@ func TestRewindIsStuck(t *testing.T) {
 			return r.a.get(d0+"syncstatus-a") == fmt.Sprint(size) && strings.HasPrefix(r.a.get(schema.Rewinding.Of("r0", "a").Path), "stuck")
 		})
 		r.c.put(schema.TrafficLimit.Of("c", "sync").To(0))
-		r.b.order(rewindTo(r.old), "done,")
+		r.b.job(rewindTo(r.old), "done,")
 		r.allHave(r.oldSum, r.nodes...)
 	})
 }
@@ -419,7 +420,7 @@ func TestPITRKeepsDiscardedBranch(t *testing.T) {
 		}
 		b.awaitLink(d0+"actual-b/open-count", "0")
 		b.await("knows the timeline", func() bool { return b.get(schema.Retained.Of("r0", "a").Path) != "" })
-		b.order(rewindTo(lost), "done,")
+		b.job(rewindTo(lost), "done,")
 		a.await("has the branch again", func() bool { return a.diskSum() == lostSum && b.diskSum() == lostSum })
 	})
 }

@@ -109,7 +109,7 @@ func (n *testNode) offer(base string) string {
 		}
 		return nil
 	})
-	n.put("local-"+n.name+"/"+"resync-"+"r0", base)
+	n.put("local-"+n.name+"/resync-"+"r0", base)
 	n.await("answers", func() bool { return n.get(answer) != "" })
 	return n.get(answer)
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"mars/cluster/internal/model/job"
 	"mars/cluster/internal/model/verifystate"
 	"mars/cluster/internal/storage/archive"
 	"mars/internal/format/schema"
@@ -53,7 +54,7 @@ func (n *testNode) hasChanged() bool {
 // undoRepair writes the only sector that the last repair has kept of a member.
 func (v verified) undoRepair(member string) {
 	a := v.nodes[0]
-	a.order("restore-kept,"+member+",ro,at="+a.lastRepair(), "done,1 of 1 kept sectors")
+	a.job(a.restoreKept(member), `done,"1 of 1 kept sectors`)
 }
 
 // Two copies know the right one, also after writes, another log and a restart. A write voids the digest of its chunk.
@@ -259,9 +260,7 @@ func TestCloneChecksSource(t *testing.T) {
 		a.create("clone")
 		a.device("clone").Close()
 		a.put(schema.Incomplete.Of("clone").To(schema.CloneOrder{Source: "r0", Snapshot: "s", Token: "T"}))
-		order := a.newOrder()
-		order.res = "clone"
-		order.await("fill,T,ro", "done,")
+		a.newJob("clone").await(job.Fill.Request(job.FillArgs{Order: "T"}).String(), "done,")
 		want := bytes.Repeat([]byte{'A'}, size)
 		copy(want[mib:], pattern('W'))
 		if a.diskSum() != digestOf(want) {

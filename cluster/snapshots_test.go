@@ -18,28 +18,36 @@ import (
 	"mars/symlinktree"
 )
 
-// snapshotOrder is a request about a snapshot, as marsadm makes it.
-type snapshotOrder struct {
-	n     *testNode
-	res   string
-	token string
+// order is a request to marsd, as marsadm makes it.
+type order struct {
+	n      *testNode
+	path   string
+	answer func() string
 }
 
-func (n *testNode) newOrder() snapshotOrder { return snapshotOrder{n, "r0", rand.Text()} }
+// newOrder returns a request about a snapshot of r0.
+func (n *testNode) newOrder() order {
+	token := rand.Text()
+	reply := schema.SnapshotReply.Of(n.name, "r0", token)
+	return order{n, schema.SnapshotAsk.Of(n.name, "r0", token).Path, func() string { return n.get(reply.Path) }}
+}
 
-func (o snapshotOrder) path() string { return schema.SnapshotAsk.Of(o.n.name, o.res, o.token).Path }
+// newJob returns a request for a job. Its answer is the state and the text, without the code of a failure.
+func (n *testNode) newJob(res string) order {
+	token := rand.Text()
+	return order{n, schema.JobAsk.Of(n.name, res, token).Path, func() string {
+		a := schema.JobReply.Of(n.name, res, token).Get(n.node.tree)
+		return string(a.State) + "," + a.Text
+	}}
+}
 
-func (o snapshotOrder) touch(text string) {
+func (o order) touch(text string) {
 	o.n.t.Helper()
-	o.n.edit(func(tr *symlinktree.Tree) error { return tr.Touch(o.path(), text) })
-}
-
-func (o snapshotOrder) answer() string {
-	return o.n.get(schema.SnapshotReply.Of(o.n.name, o.res, o.token).Path)
+	o.n.edit(func(tr *symlinktree.Tree) error { return tr.Touch(o.path, text) })
 }
 
 // await renews the request until its answer begins with want.
-func (o snapshotOrder) await(text, want string) {
+func (o order) await(text, want string) {
 	o.n.t.Helper()
 	var touched time.Time
 	defer func() {
@@ -56,12 +64,23 @@ func (o snapshotOrder) await(text, want string) {
 	})
 }
 
-// order makes a request, waits for the answer, and withdraws the request.
+// run makes the request, waits for the answer, and withdraws the request.
+func (o order) run(text, want string) {
+	o.n.t.Helper()
+	o.await(text, want)
+	o.n.edit(func(tr *symlinktree.Tree) error { return tr.Unlink(o.path) })
+}
+
+// order runs a request about a snapshot of r0.
 func (n *testNode) order(text, want string) {
 	n.t.Helper()
-	o := n.newOrder()
-	o.await(text, want)
-	n.edit(func(tr *symlinktree.Tree) error { return tr.Unlink(o.path()) })
+	n.newOrder().run(text, want)
+}
+
+// job runs a job for r0.
+func (n *testNode) job(request, want string) {
+	n.t.Helper()
+	n.newJob("r0").run(request, want)
 }
 
 // snapshotOf returns the state of a snapshot of r0 on a host, as n knows it.
@@ -228,7 +247,7 @@ func testSnapshotLease(t *testing.T) {
 	if a.snapshotOf("a", "tmp").At == "" {
 		t.Fatal("the snapshot is gone although its request was renewed")
 	}
-	a.await("ends the lease", func() bool { return a.get(o.path()) == "" && o.answer() == "" && len(a.snapshotFiles()) == 0 })
+	a.await("ends the lease", func() bool { return a.get(o.path) == "" && o.answer() == "" && len(a.snapshotFiles()) == 0 })
 	o.await("keep,tmp,rw", "ended,marsadm has not renewed")
 
 	o = a.newOrder()
@@ -238,7 +257,7 @@ func testSnapshotLease(t *testing.T) {
 	abandoned.touch("take,late,ro")
 	a.start()
 	o.await("release,tmp,rw", "ended,marsd was restarted")
-	a.await("drops the request of a killed marsadm", func() bool { return a.get(abandoned.path()) == "" })
+	a.await("drops the request of a killed marsadm", func() bool { return a.get(abandoned.path) == "" })
 	if len(a.snapshotFiles()) > 0 || a.snapshotOf("a", "tmp").At != "" {
 		t.Errorf("there is a snapshot: %v", a.snapshotFiles())
 	}

@@ -180,7 +180,7 @@ func TestPITROfVolumes(t *testing.T) {
 	a.await("knows the timeline", func() bool { return a.get(schema.Retained.Of("r0", "b").Path) != "" })
 	rewind := func(at logfile.Position, data, wal byte) {
 		t.Helper()
-		a.order(rewindTo(at), "done,")
+		a.job(rewindTo(at), "done,")
 		for name, fill := range map[string]byte{"r0": data, "r0.wal": wal} {
 			c := a.dialExport(name)
 			wantBlock(t, c, 0, fill)

@@ -123,7 +123,7 @@ var notDrawn = map[string]string{
 	`create-(cluster|uuid)|(join|merge)-cluster.*|split-cluster|lowlevel-.*`:                                    "a scenario has one cluster",
 	`invite|set-(key|backup|admission)|rotate-secret`:                                                           "all simulated nodes have fixed keys",
 	`fake-sync|set-replay|set-link|delete-file`:                                                                 "an expert overrules the checks, so no result is promised",
-	`consistent|rehearse|bisect|set-(activation|read-only-devices)|set-systemd-.*|systemd-.*|(at|de)tach-fuse`:  "it needs other programs or the kernel",
+	`consistent|rehearse|bisect|set-activation|set-systemd-.*|systemd-.*|(at|de)tach-fuse`:                      "it needs other programs or the kernel",
 	`set-filesystem`: "a simulated volume has no file system",
 	`start-service`:  "no drawn step holds a service back; TestServiceAdvice runs it",
 	`reset-pool`:     "a simulated node keeps its storage",

@@ -22,8 +22,8 @@ func TestHeartbeatIsNoAnswer(t *testing.T) {
 	r.env.Clock = func() time.Time { // marsd answers when marsadm reads the clock, so a busy machine uses up no timeout
 		_, err := tree.Rescan("local-hostb")
 		must(t, err)
-		if trigger := schema.LocalDir.Of("hostb").Path + "/trigger"; hasLink(tree, trigger) {
-			must(t, tree.Unlink(trigger))
+		if ask := schema.AskRequest.Of("hostb").Path; hasLink(tree, ask) {
+			must(t, tree.Unlink(ask))
 			asked++
 			if asked > 1 {
 				must(t, tree.Set("resource-new/size", "1048576"))

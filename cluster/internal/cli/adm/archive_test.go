@@ -52,7 +52,6 @@ func newArchivingRig(t *testing.T) *rig {
 	r := newRig(t, "hosta")
 	r.use("pair")
 	r.startDaemon("alive")
-	r.put("actual-hosta/buildtag -> t\nactual-hosta/archives -> t\nlocal-hosta/can-snapshot -> t")
 	r.ok("archive", "key", "$DIR/keys")
 	return r
 }

@@ -36,7 +36,7 @@ func TestDetachFuseAfterUmount(t *testing.T) {
 	r.put(`resource-r0/local-hosta/attach-fuse -> 1
 		resource-r0/actual-hosta/block-device -> /dev/mars/r0
 		resource-r0/actual-hosta/device-users -> mounted on /srv (ext4)`)
-	r.startDaemon(fmt.Sprintf("%s=%d => resource-r0/actual-hosta/block-device=(none)", schema.Trigger.Of("hosta").Path, control.ExchangeChanges))
+	r.startDaemon(fmt.Sprintf("%s=%d => resource-r0/actual-hosta/block-device=(none)", schema.AskRequest.Of("hosta").Path, control.ExchangeChanges))
 	if res := r.run("detach-fuse", "r0"); res.code != ExitDone {
 		t.Errorf("exit %d, want success: %s", res.code, res.err)
 	}

@@ -18,7 +18,7 @@ func TestUsersHaveLeft(t *testing.T) {
 			r.put("resource-r0/actual-hosta/open-count -> 1")
 			rules := obedient
 			if left {
-				rules = "local-hosta/trigger=3 => resource-r0/actual-hosta/open-count=0\n" + rules
+				rules = "local-hosta/ask=3 => resource-r0/actual-hosta/open-count=0\n" + rules
 			}
 			r.startDaemon(rules)
 			res := r.run(command, "r0")
@@ -42,7 +42,7 @@ func TestKernelStillWrites(t *testing.T) {
 			if ends { // one step after marsd was asked
 				rules = `resource-r0/actual-hosta/if-flying=0 => resource-r0/actual-hosta/open-count=0
 resource-r0/actual-hosta/if-flying=0 => resource-r0/actual-hosta/device-users=(none)
-local-` + c.node + `/trigger=3 => resource-r0/actual-hosta/if-flying=0
+local-` + c.node + `/ask=3 => resource-r0/actual-hosta/if-flying=0
 ` + rules
 			}
 			r.startDaemon(rules)
@@ -124,7 +124,7 @@ func TestWaitUmountAsks(t *testing.T) {
 	r := newRig(t, "hosta")
 	r.use("pair")
 	r.put("resource-r0/actual-hosta/open-count -> 0")
-	r.startDaemon("local-hosta/trigger=3 => resource-r0/actual-hosta/open-count=1")
+	r.startDaemon("local-hosta/ask=3 => resource-r0/actual-hosta/open-count=1")
 	if res := r.run("wait-umount", "r0", "--timeout=1"); res.code != ExitTimeout {
 		t.Errorf("exit %d, want a timeout: %s", res.code, res.err)
 	}

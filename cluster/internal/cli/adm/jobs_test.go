@@ -29,21 +29,19 @@ func answerJob(tree *symlinktree.Tree, e symlinktree.Entry) (isJob, acted bool) 
 	return true, true
 }
 
-// The advice after a failed job follows from its code. The code of the command stays as released.
+// The advice after a failed job follows from its code.
 func TestJobAdvice(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, "hosta")
 	r.use("pair")
 	r.startDaemon("")
-	for _, c := range []struct{ runsJobs, code, hint string }{
-		{"t", "error", `"marsadm why r0"`},
-		{"t", "no-moment", `"marsadm timeline r0"`},
-		{"t", "in-use", "unmount the device"},
-		{"t", "unsupported", "systemctl reload marsd"},
-		{"t", "later", "no luck"},
-		{"another", "in-use", `"marsadm timeline r0; marsadm why r0"`},
+	for _, c := range []struct{ code, hint string }{
+		{"error", `"marsadm why r0"`},
+		{"no-moment", `"marsadm timeline r0"`},
+		{"in-use", "unmount the device"},
+		{"unsupported", "systemctl reload marsd"},
+		{"later", "no luck"},
 	} {
-		r.put("actual-hosta/buildtag -> t\nlocal-hosta/can-snapshot -> t\nlocal-hosta/runs-jobs -> " + c.runsJobs)
 		res := r.run("mark", "r0", "fail-"+c.code, "--json")
 		if res.code != 1 || !strings.Contains(res.out, c.hint) || !strings.Contains(res.out, `"precondition"`) {
 			t.Errorf("%+v: exit code %d: %s%s", c, res.code, res.out, res.err)

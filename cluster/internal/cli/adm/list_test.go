@@ -33,7 +33,6 @@ var settingCases = map[string]struct{ args, link, want string }{
 	"set-global-nbd-default-export":       {args: "r0", want: "r0"},
 	"set-global-sync-limit-value":         {args: "2", want: "2"},
 	"set-link":                            {args: "x userspace/a", want: "x userspace/a"},
-	"set-read-only-devices":               {args: "on", want: "on"},
 	"set-replay-delay":                    {args: "r0 604800", want: "7d"},
 	"set-resource-traffic-limit":          {args: "r0 sync 2048", want: "sync 2M"},
 	"set-retention":                       {args: "r0 7d --daily=30 --max-size=2G --no-wait", want: "7d --daily 30 --max-size 2G"},

@@ -223,7 +223,6 @@ get-sync-mode,get-replay-delay,get-block-size,get-check-limits r0  | R R n n n n
 get-emergency-limit,get-connect-pref-list,get-disabled-digests r0  | R R n n n n n n n n n n n n
 set-global-sync-limit-value,set-sync-limit-value 2                 | R D D D D D D D D D D D D D
 get-global-sync-limit-value,get-sync-limit-value                   | R R n n n n n n n n n n n n
-set-read-only-devices on                                           | R D D D D D D D D D D D D D
 set-global-nbd-default-export r0                                   | R D D D D D D D D D D D D D
 get-global-nbd-default-export                                      | n n n n n n n n n n n n n n
 set-global-enabled-log-compressions COMPRESS_LZ4                   | R D D D D D D D D D D D D D

@@ -20,11 +20,7 @@ func threeMembers(t *testing.T, links string) *rig {
 
 // bootedWithoutAddress returns a node whose role can return, and which cannot run the service.
 func bootedWithoutAddress(t *testing.T) *rig {
-	r := threeMembers(t, `actual-hosta/buildtag -> tag
-actual-hosta/capability -> {"level":6,"tag":"tag"}
-actual-hostb/buildtag -> tag
-actual-hostb/capability -> {"level":6,"tag":"tag"}
-resource-r0/defaults/service-units -> db.service
+	r := threeMembers(t, `resource-r0/defaults/service-units -> db.service
 resource-r0/defaults/home -> {"node":"hostb","holders":["hostb","hosta"]}
 resource-r0/actual-hostb/service -> {"wish":"646fe8a61435","state":"stopped","unfit":"no interface"}`)
 	r.startDaemon(`resource-r0/primary=(none) => resource-r0/actual-hosta/if-on=0
@@ -66,9 +62,7 @@ func TestFailbackRefusesUnfitNode(t *testing.T) {
 
 func TestRemovalOfArchiveWriter(t *testing.T) {
 	const deadWriter = `actual-hostc/time -> $NOW-300
-resource-r0/actual-hostc/archive -> {"target":"/archive","name":"offsite","keep":86400,"interval":10}
-actual-hostb/buildtag -> marsd-userspace[0.6]
-actual-hostb/meets-wishes -> marsd-userspace[0.6]`
+resource-r0/actual-hostc/archive -> {"target":"/archive","name":"offsite","keep":86400,"interval":10}`
 	const target = "\n" + `actual-hostb/target-offsite -> {"address":"/archive","revision":"1"}`
 	const wanted = "\n" + `resource-r0/defaults/archive -> {"target":"offsite","keep":86400}`
 	for name, c := range map[string]struct {

@@ -334,7 +334,8 @@ func (r *rig) startDaemon(text string) *daemon {
 	// A heartbeat can be the reaction to an earlier trigger. If a rule depends on a request for changes, the simulated
 	// marsd therefore publishes when it has answered one, as marsd does.
 	trigger := schema.Trigger.Of(r.node).Path
-	answers := slices.ContainsFunc(rules, func(u rule) bool { return u.ifPath == trigger })
+	ask := schema.AskRequest.Of(r.node).Path
+	answers := slices.ContainsFunc(rules, func(u rule) bool { return u.ifPath == trigger || u.ifPath == ask })
 	publishAnswer := func() {
 		if answers {
 			_ = tree.Touch(schema.Answered.Of(r.node).To(tree.Clock().Now()))
@@ -361,8 +362,12 @@ func (r *rig) startDaemon(text string) *daemon {
 				}
 			}
 			// A heartbeat follows the changes that it covers.
-			if code, ok := tree.Get(trigger); ok {
-				_ = tree.Unlink(trigger)
+			for _, request := range []string{trigger, ask} {
+				code, ok := tree.Get(request)
+				if !ok {
+					continue
+				}
+				_ = tree.Unlink(request)
 				if code == strconv.Itoa(control.ExchangeChanges) || code == strconv.Itoa(control.ExchangeTrees) {
 					publishAnswer()
 				}
@@ -372,6 +377,9 @@ func (r *rig) startDaemon(text string) *daemon {
 			}
 			_ = tree.Unlink(schema.LocalDir.Of(r.node).Path + "/pull")
 			for _, e := range tree.List("local-" + r.node) {
+				if schema.Find(e.Path).Row == schema.WakeRequest.Row {
+					_ = tree.Unlink(e.Path)
+				}
 				acted = answerSnapshots(tree, e) || acted
 				if res, ok := strings.CutPrefix(e.Path, schema.LocalDir.Of(r.node).Path+"/hold-"); ok {
 					answer := schema.LocalDir.Of(r.node).Path + "/held-" + res

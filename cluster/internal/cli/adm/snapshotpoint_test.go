@@ -7,8 +7,7 @@ import (
 
 func TestSnapshotAsPointInTime(t *testing.T) {
 	const early, late = ` -> {"at":"log-000000001-hosta,0"}`, ` -> {"at":"log-000000001-hosta,4096"}`
-	r := pairRig(t, "hosta", "resource-r0/mark-m -> 1795409841.000000000,log-000000001-hosta,4096\n"+
-		"actual-hosta/buildtag -> t\nactual-hosta/copies-snapshots -> t\nlocal-hosta/can-snapshot -> t")
+	r := pairRig(t, "hosta", "resource-r0/mark-m -> 1795409841.000000000,log-000000001-hosta,4096\n")
 	for _, link := range []string{"hosta/snapshot-m" + early, "hosta/snapshot-15m" + early, "hosta/snapshot-two" + early,
 		"hostb/snapshot-two" + late, "hostb/snapshot-far" + late, `hosta/timeline -> {"keep":3600}`,
 		`hosta/snapshot-lost -> {"at":"log-000000001-hosta,0","ended":"space"}`} {

@@ -23,10 +23,8 @@ func currentPair(t *testing.T, node string, trees ...string) *rig {
 	}
 	for _, host := range []string{"hosta", "hostb"} {
 		r.put(fmt.Sprintf(`actual-%[1]s/buildtag -> %[2]s
-actual-%[1]s/meets-wishes -> %[2]s
-actual-%[1]s/capability -> {"level":6,"tag":%[2]q}
 actual-%[1]s/pool-p -> {"build":%[2]q,"kind":"dir","limit":1073741824,"backing":1073741824,"free":1073741824}
-actual-%[1]s/target-t -> {"address":"/a"}`, host, "marsd-userspace[0.6]"))
+actual-%[1]s/target-t -> {"address":"/a"}`, host, "marsd-userspace[test]"))
 	}
 	return r
 }

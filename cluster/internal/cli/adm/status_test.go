@@ -180,19 +180,18 @@ func TestStatusOfSmallSpaceOnPeer(t *testing.T) {
 	for _, c := range []struct {
 		freeGiB, totalGiB int
 		room              schema.Room
-		links, want       string
+		want              string
 	}{
-		{0, 1, roomy, "", "at least 448 MiB free"},
-		{0, 0, roomy, "", "at least 448 MiB free"},
-		{0, 1, short, "", "less than 1 GiB free"},
-		{0, 1, roomy, "actual-hostb/buildtag -> old", "less than 1 GiB free"},
-		{0, 80, roomy, "", "less than 1 GiB free"},
-		{71, 80, roomy, "", "71 GiB of 80 GiB free"},
+		{0, 1, roomy, "at least 448 MiB free"},
+		{0, 0, roomy, "at least 448 MiB free"},
+		{0, 1, short, "less than 1 GiB free"},
+		{0, 80, roomy, "less than 1 GiB free"},
+		{71, 80, roomy, "71 GiB of 80 GiB free"},
 	} {
 		r := currentPair(t, "hosta")
 		path, room := schema.LogRoom.Of("hostb").To(c.room)
 		r.put(path + " -> " + room)
-		r.put(fmt.Sprintf("actual-hostb/rest-space -> %d\nactual-hostb/total-space -> %d\n%s", c.freeGiB, c.totalGiB, c.links))
+		r.put(fmt.Sprintf("actual-hostb/rest-space -> %d\nactual-hostb/total-space -> %d", c.freeGiB, c.totalGiB))
 		if out := r.run("status").out; !strings.Contains(out, c.want) {
 			t.Errorf("%+v:\n%s", c, out)
 		}

@@ -9,9 +9,6 @@ import (
 	"mars/internal/format/schema"
 )
 
-// canVerify makes hosta a marsd of this release.
-const canVerify = "actual-hosta/buildtag -> marsd-userspace[v1]\nactual-hosta/verifies -> marsd-userspace[v1]"
-
 // verifyRig returns three members whose primary answers each order with the verdicts, or never if there are none.
 func verifyRig(t *testing.T, verdicts map[string]schema.VerifyVerdict) *rig {
 	r := newRig(t, "hostb")
@@ -114,8 +111,7 @@ func TestVerifyOfLostSector(t *testing.T) {
 	if res := r.run("verify", "r0"); res.code != ExitDifferent || !strings.Contains(res.err, "--repair") {
 		t.Errorf("with a source: %+v", res)
 	}
-	r.put(`actual-hosta/capability -> {"level":6,"tag":"marsd-userspace[v1]"}
-resource-r0/actual-hosta/lost -> {"bytes":512,"first":[{"Off":8192,"Len":512}]}`)
+	r.put(`resource-r0/actual-hosta/lost -> {"bytes":512,"first":[{"Off":8192,"Len":512}]}`)
 	if res := r.run("verify", "r0"); res.code != ExitDifferent || strings.Contains(res.err, "--repair") {
 		t.Errorf("without a source: %+v", res)
 	}

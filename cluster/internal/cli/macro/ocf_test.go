@@ -41,7 +41,7 @@ func TestOCFState(t *testing.T) {
 		{equal, "resource-r/actual-a/is-attached -> 0\nresource-r/actual-a/msg-err-attach" + message, "score=0 "},
 		{equal, "resource-r/data-a -> .deleted", "code=7 score=0 role=none "},
 		{[]string{"a 1b100: 1b100", "b 1b900: 1b900"}, "resource-r/version-000000001-b -> " + strings.Repeat("1", 32) + ",log-000000001-b,900: @1130", "score=60 "},
-		{[]string{"a 1a100: 1a100", "b 2b50: 2b50<1a80 1a80"}, "", "score=0 role=secondary max_loss= fence=b resume=0 sending=0 reason=split brain"},
+		{[]string{"a 1a100: 1a100", "b 2b50: 2b50<1a80 1a80"}, "", "score=0 role=secondary max_loss= fence=b resume=0 sending=0 reason=it is on another branch"},
 	} {
 		tree := chain(t, tc.history...)
 		maps.Copy(tree, parseTree(t, healthy+"\n"+tc.links))

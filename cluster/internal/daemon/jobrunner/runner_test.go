@@ -124,23 +124,20 @@ var stories = map[string]func(r *rig){
 	},
 }
 
-// The guarantees hold for today's requests and for released ones.
 func TestRunner(t *testing.T) {
-	for link, text := range map[string]string{"job": `unmark,{"name":"m"}`, "snapshot": "unmark,m,ro"} {
-		for name, story := range stories {
-			t.Run(link+"/"+name, func(t *testing.T) {
-				synctest.Test(t, func(t *testing.T) {
-					tree, err := symlinktree.Open(t.TempDir(), symlinktree.Options{})
-					r := &rig{t: t, tree: tree, end: make(chan error), atStop: context.Canceled}
-					r.must(err)
-					r.call, _ = job.ReadCall("local-a/"+link+"-r0.T", text)
-					r.start()
-					defer r.close()
-					r.renew()
-					r.want(1, 1, "wait")
-					story(r)
-				})
+	for name, story := range stories {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				tree, err := symlinktree.Open(t.TempDir(), symlinktree.Options{})
+				r := &rig{t: t, tree: tree, end: make(chan error), atStop: context.Canceled}
+				r.must(err)
+				r.call, _ = job.ReadCall("local-a/job-r0.T", `unmark,{"name":"m"}`)
+				r.start()
+				defer r.close()
+				r.renew()
+				r.want(1, 1, "wait")
+				story(r)
 			})
-		}
+		})
 	}
 }

@@ -18,7 +18,7 @@ var withoutKey = map[string]string{
 		replay-delay disk replay`,
 	"only its node may set it":                     "retention protection archive allowed-units systemd-unit target",
 	"it follows the role":                          "systemd-want",
-	"it depends on the node, the line or a client": "traffic-limit sync-limit enabled-net-compressions nbd-default-export read-only-devices",
+	"it depends on the node, the line or a client": "traffic-limit sync-limit enabled-net-compressions nbd-default-export",
 	"a file or an archive must not admit nodes":    "key backup admission",
 	"marsd ignores it":                             "disabled-digests enabled-log-compressions disabled-log-digests disabled-net-digests link",
 }

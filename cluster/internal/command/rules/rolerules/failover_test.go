@@ -20,7 +20,7 @@ func TestPlanFailover(t *testing.T) {
 	rotated := rulestest.ThreeMembers.With(rulestest.StandsAt("a", 2, "a", 500, first(900))...).With(rulestest.Holding("b", 1, "a", 900, "")...).With(rulestest.Holding("b", 2, "a", 200, first(900))...)
 	forked := rulestest.ThreeMembers.With(rulestest.StandsAt("b", 2, "b", 50, first(600))...).With("primary", "b", "actual-b/is-primary", "1", "actual-a/is-primary", "0")
 	outdated := rotated.With("defaults/overdue-c", `{"given_up":true,"log":1,"outdated":true,"for_space":true}`)
-	syncMode := rulestest.ThreeMembers.With("actual-a/"+"sync-mode", "sync,1")
+	syncMode := rulestest.ThreeMembers.With("actual-a/sync-mode", "sync,1")
 	limit := func(d time.Duration) *time.Duration { return &d }
 	aDead := []string{"a"}
 	for _, c := range []struct {
@@ -36,7 +36,7 @@ func TestPlanFailover(t *testing.T) {
 		{"on the fuller survivor", "b", rulestest.ThreeMembers, FailoverInput{Silent: aDead}, "takeover from a up to log-000000001-a,600, fetch 0 from [], lose 300"},
 		{"on the other one, with the same loss", "c", rulestest.ThreeMembers, FailoverInput{Silent: aDead}, "takeover from a up to log-000000001-a,600, fetch 300 from [b], lose 300"},
 		{"the fuller one is silent, too", "c", rulestest.ThreeMembers, FailoverInput{Silent: []string{"a", "b"}}, "takeover from a up to log-000000001-a,300, fetch 0 from [], lose 600"},
-		{"it was installed again", "c", rulestest.ThreeMembers.With("actual-b/"+"unconfirmed", "1"), FailoverInput{Silent: aDead}, "takeover from a up to log-000000001-a,300, fetch 0 from [], lose 600"},
+		{"it was installed again", "c", rulestest.ThreeMembers.With("actual-b/unconfirmed", "1"), FailoverInput{Silent: aDead}, "takeover from a up to log-000000001-a,300, fetch 0 from [], lose 600"},
 		{"it has a later log that it has not replayed", "c", rotated, FailoverInput{Silent: aDead}, "takeover from a up to log-000000002-a,200, fetch 800 from [b], lose 300"},
 		{"... and keeps the logs that the primary has deleted", "c", outdated, FailoverInput{Silent: aDead}, "takeover from a up to log-000000002-a,200, fetch 800 from [b], lose 300"},
 		{"... until it has replayed them", "c", outdated.With("replay-b", "log-000000002-a,200,0"), FailoverInput{Silent: aDead}, "would-lose-data: b has writes that c lacks and cannot fetch"},
@@ -49,7 +49,7 @@ func TestPlanFailover(t *testing.T) {
 		{"mode sync without the confirming member", "c", syncMode, FailoverInput{Silent: []string{"a", "b"}}, "takeover from a up to log-000000001-a,300, fetch 0 from [], lose 600"},
 		{"mode sync while that member is copied again", "c", syncMode.With("syncstatus-b", "0").With(rulestest.StandsAt("b", 1, "a", 0, "")...), FailoverInput{Silent: aDead}, "takeover from a up to log-000000001-a,300, fetch 0 from [], lose 600"},
 		{"a designated member still waits", "c", rulestest.ThreeMembers.With("primary", "b"), FailoverInput{Silent: aDead}, "takeover from a up to log-000000001-a,600, fetch 300 from [b], lose 300"},
-		{"mode near", "b", syncMode.With("actual-a/"+"sync-mode", "near,1,100"), FailoverInput{Silent: aDead}, "takeover from a up to log-000000001-a,600, fetch 0 from [], lose 300"},
+		{"mode near", "b", syncMode.With("actual-a/sync-mode", "near,1,100"), FailoverInput{Silent: aDead}, "takeover from a up to log-000000001-a,600, fetch 0 from [], lose 300"},
 		{"the last primary in a split brain", "b", forked.With("primary", symlinktree.NoHost, "userspace/last-primary", "b", "actual-b/is-primary", "0"), FailoverInput{MaxLoss: limit(0)}, "takeover from b up to log-000000002-b,50, fetch 0 from [], lose 0"},
 		{"the winning branch of a split brain", "c", forked, FailoverInput{Silent: []string{"b"}}, "takeover from b up to log-000000001-a,600, fetch 300 from [a], lose 50"},
 
@@ -60,7 +60,7 @@ func TestPlanFailover(t *testing.T) {
 		{"the fuller member is detached", "c", rulestest.ThreeMembers.With("actual-b/is-attached", "0"), FailoverInput{Silent: aDead}, "would-lose-data: its disk is detached"},
 		{"the same by force", "c", rulestest.ThreeMembers.With("actual-b/is-attached", "0"), FailoverInput{Silent: aDead, Force: true}, "takeover from a up to log-000000001-a,300, fetch 0 from [], lose 600"},
 		{"it has joined after the log that is needed", "c", rotated.With("skip-check-b", "2"), FailoverInput{Silent: aDead}, "would-lose-data: b has writes that c lacks and cannot fetch"},
-		{"the reinstalled primary may have more", "b", rulestest.ThreeMembers.With("actual-a/"+"unconfirmed", "1"), FailoverInput{}, "would-lose-data: the old disk of a"},
+		{"the reinstalled primary may have more", "b", rulestest.ThreeMembers.With("actual-a/unconfirmed", "1"), FailoverInput{}, "would-lose-data: the old disk of a"},
 		{"an unfinished full sync", "c", rulestest.ThreeMembers.With("syncstatus-c", "0"), FailoverInput{Silent: aDead, Force: true}, "precondition: c has not finished syncing"},
 		{"a detached disk", "c", rulestest.ThreeMembers.With("todo-c/attach", "0"), FailoverInput{Silent: aDead}, "precondition: the disk is detached"},
 		{"replay has stopped", "c", rulestest.ThreeMembers.With("actual-c/replay-code", "-5"), FailoverInput{Silent: aDead}, "precondition: replay has stopped"},
@@ -109,7 +109,7 @@ func TestFailoverOverDamagedLog(t *testing.T) {
 
 // TestUnknownWrites: a forced failover names each member of which the tree may not tell everything, and no other.
 func TestUnknownWrites(t *testing.T) {
-	steppedDown := rulestest.ThreeMembers.With("primary", symlinktree.NoHost, "actual-a/is-primary", "0", "actual-a/"+"known-order", "1000.000000000")
+	steppedDown := rulestest.ThreeMembers.With("primary", symlinktree.NoHost, "actual-a/is-primary", "0", "actual-a/known-order", "1000.000000000")
 	const a, b = "what a has written since shortly before its last contact, 30s ago", "whether b, which does not answer, has more"
 	for _, c := range []struct {
 		name         string
@@ -119,7 +119,7 @@ func TestUnknownWrites(t *testing.T) {
 		{"the primary is silent", rulestest.ThreeMembers, []string{"a"}, []string{a}},
 		{"both others are", rulestest.ThreeMembers, []string{"a", "b"}, []string{a, b}},
 		{"it had confirmed its demotion", steppedDown, []string{"a"}, nil},
-		{"it had not", steppedDown.With("actual-a/"+"known-order", "999.000000000"), []string{"a"}, []string{a}},
+		{"it had not", steppedDown.With("actual-a/known-order", "999.000000000"), []string{"a"}, []string{a}},
 		{"it answers and has clients", rulestest.ThreeMembers.With("actual-a/open-count", "1"), nil, []string{"a still serves its clients: all that they write from now on"}},
 	} {
 		f, err := PlanFailover(failoverContext(c.tree, "c"), FailoverInput{Silent: c.silent, Force: true})

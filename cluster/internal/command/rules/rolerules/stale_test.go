@@ -15,7 +15,7 @@ func TestStaleFailover(t *testing.T) {
 	three := rulestest.ThreeMembers
 	paused := three.With("todo-c/connect", "0")
 	outdated := three.With("defaults/overdue-c", `{"given_up":true,"log":1,"outdated":true}`)
-	syncMode := three.With("actual-a/"+"sync-mode", "sync,1")
+	syncMode := three.With("actual-a/sync-mode", "sync,1")
 	onlyA := FailoverInput{Silent: []string{"a"}}
 	alone := FailoverInput{Silent: []string{"a", "b"}}
 	const modeInDoubt = "has stayed in synchronous mode"
