@@ -55,6 +55,7 @@ type clusterOptions struct {
 	sites []packetpath.Site // by node
 	args  []string          // further arguments of every marsd
 	apart bool              // only directories, no cluster and no marsd
+	dir   string            // "" = a new working directory
 	mars  []int64           // size of the filesystem for each node's /mars; 0 = a directory
 }
 
@@ -72,6 +73,9 @@ func WithArgs(args ...string) Option {
 // Apart creates nodes that are not in a cluster and do not run.
 func Apart() Option { return func(o *clusterOptions) { o.apart = true } }
 
+// InDir puts the nodes into a directory that the caller creates and removes.
+func InDir(dir string) Option { return func(o *clusterOptions) { o.dir = dir } }
+
 // WithMars gives the /mars of each node a filesystem of the given size; 0 = a directory.
 func WithMars(bytes ...int64) Option {
 	return func(o *clusterOptions) { o.mars = bytes }
@@ -82,9 +86,13 @@ func WithMars(bytes ...int64) Option {
 func NewCluster(t testing.TB, n int, opts ...Option) *Cluster {
 	t.Helper()
 	testutil.DependOnSources()
-	c := &Cluster{T: t, Dir: WorkDir(t)}
+	c := &Cluster{T: t}
 	for _, o := range opts {
 		o(&c.opt)
+	}
+	c.Dir = c.opt.dir
+	if c.Dir == "" {
+		c.Dir = WorkDir(t)
 	}
 	var addrs []string
 	switch {

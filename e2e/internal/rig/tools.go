@@ -16,6 +16,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/klauspost/compress/zstd"
+
 	"mars/internal/sys/vfs"
 	"mars/internal/testkit/oracle/logoracle"
 	"mars/internal/testkit/testutil"
@@ -85,10 +87,11 @@ func Unpack(t testing.TB, archive string, to func(name string) string) {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	z, err := gzip.NewReader(f)
+	z, err := decompress(f)
 	if err != nil {
 		t.Fatal(err)
 	}
+	defer z.Close()
 	for tr := tar.NewReader(z); ; {
 		h, err := tr.Next()
 		if errors.Is(err, io.EOF) {
@@ -113,6 +116,18 @@ func Unpack(t testing.TB, archive string, to func(name string) string) {
 			t.Fatal(err)
 		}
 	}
+}
+
+// decompress reads a file with the suffix .zst or .gz.
+func decompress(f *os.File) (io.ReadCloser, error) {
+	if filepath.Ext(f.Name()) != ".zst" {
+		return gzip.NewReader(f)
+	}
+	z, err := zstd.NewReader(f)
+	if err != nil {
+		return nil, err
+	}
+	return z.IOReadCloser(), nil
 }
 
 // Same fails the test if the contents differ.
