@@ -15,7 +15,7 @@ import (
 // TestReleasedArchives: today's marsadm lists, checks and restores the backups and archives of a released version. Each
 // moment has the bytes that the devices had. The short tier restores only the newest moment.
 func TestReleasedArchives(t *testing.T) {
-	for _, version := range rig.ReleasedSince("45bfaed") {
+	for _, version := range []string{release04, release05, release06, release07} {
 		for _, target := range []string{"plain", "encrypted", "backups"} {
 			t.Run(version+"/"+target, func(t *testing.T) {
 				t.Parallel()

@@ -91,10 +91,10 @@ func write(c *rig.Cluster, n *rig.Node, res, text string, sums map[string]string
 // the released version opens them, too, whether marsd was stopped or killed. The short tier leaves out the downgrade,
 // for which the released programs have to be built, the orderly stop, and the versions between the oldest and the newest.
 func TestReleasedTree(t *testing.T) {
-	for _, version := range rig.Released {
+	for _, version := range rig.Released[:slices.Index(rig.Released, release07)+1] {
 		for _, killed := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s/killed=%v", version, killed), func(t *testing.T) {
-				isOldestOrNewest := version == rig.Released[0] || version == rig.PreviousRelease
+				isOldestOrNewest := version == rig.Released[0] || version == release07
 				if !killed || !isOldestOrNewest {
 					testutil.Long(t)
 				}

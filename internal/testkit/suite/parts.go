@@ -73,6 +73,8 @@ var (
 	// upgrades has the tests that change the release of a cluster, or compare releases under faults.
 	upgrades = []string{"e2e/released/upgrade_*", "e2e/released/downgrade_*", "e2e/released/faults_*",
 		"e2e/released/stored_*", "e2e/released/service_*", "e2e/released/fuse_*"}
+	// samples has the tests that open the stored data of each release.
+	samples = []string{"e2e/released/samples_*"}
 	// distance has the tests of real programs over a long line.
 	distance = []string{"e2e/replication/distance_*"}
 	// auto has the tests of real programs with automatic failover.
@@ -120,9 +122,10 @@ var e2eGroups = []part{
 	{name: "distance", budget: 2 * minute, tests: distance},
 	{name: "archive", budget: 2 * minute, tests: []string{"e2e/archive"}},
 	{name: "power", budget: 4 * minute, tests: []string{"e2e/power"}},
-	{name: "trust", budget: 5 * minute, tests: []string{"e2e/released", "e2e/admission", "e2e/status"}, except: slices.Concat(releasedManuals, upgrades)},
+	{name: "trust", budget: 5 * minute, tests: []string{"e2e/released", "e2e/admission", "e2e/status"}, except: slices.Concat(releasedManuals, upgrades, samples)},
 	{name: "notify", budget: 3 * minute, tests: []string{"e2e/notify", "e2e/events"}},
 	{name: "upgrades", budget: 3 * minute, tests: upgrades},
+	{name: "samples", budget: 6 * minute, tests: samples},
 	{name: "manuals", budget: 3 * minute, tests: releasedManuals},
 	{name: "csi", budget: 3 * minute, tests: []string{"e2e/csi"}},
 }
