@@ -70,7 +70,7 @@ type Mutant struct {
 }
 
 // Mutants are the mistakes that MutantPatches contains.
-var Mutants = slices.Concat(preResyncSnapshotMutants, handoverMutants, ageMutants, autoMutants, absenceMutants, crowdMutants, identityMutants, serviceMutants, policyMutants, sectorMutants, []Mutant{
+var Mutants = slices.Concat(preResyncSnapshotMutants, handoverMutants, ageMutants, autoMutants, absenceMutants, crowdMutants, identityMutants, serviceMutants, policyMutants, sectorMutants, StoredDataMutants(), []Mutant{
 	{"older-stamp-wins", "in the merge of two trees the older stamp wins"},
 	{"tombstones-lost", "a merge forgets tombstones"},
 	{"sync-source-by-name", "a sync that starts again trusts the name of its source, whatever history the source has now"},
@@ -101,7 +101,7 @@ var Mutants = slices.Concat(preResyncSnapshotMutants, handoverMutants, ageMutant
 
 // MutantPatches builds all Mutants into the product; Select chooses the active one when the program starts.
 func MutantPatches() []Patch {
-	return slices.Concat(preResyncSnapshotPatches(), handoverPatches(), agePatches(), autoPatches(), absencePatches(), crowdPatches(), identityPatches(), servicePatches(), policyPatches(), sectorPatches(), []Patch{
+	return slices.Concat(preResyncSnapshotPatches(), handoverPatches(), agePatches(), autoPatches(), absencePatches(), crowdPatches(), identityPatches(), servicePatches(), policyPatches(), sectorPatches(), storedDataPatches(), []Patch{
 		{File: "internal/sys/vfs/mutant.go", New: vfsMutants},
 		{File: "symlinktree/tree.go", Old: " wins: newer,", New: ` wins: func(a, b Entry) bool {
 	switch vfs.Mutant {

@@ -62,7 +62,7 @@ func TestProductMutants(t *testing.T) {
 	}
 	for _, mutant := range overlay.Mutants {
 		m := mutant.Name
-		if slices.Contains(mutantsOfE2E, m) {
+		if slices.Contains(mutantsOfE2E, m) || slices.Contains(overlay.StoredDataMutants(), mutant) {
 			continue
 		}
 		t.Run(m, func(t *testing.T) {
