@@ -3,6 +3,7 @@ package released
 import (
 	"fmt"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"time"
 
@@ -25,7 +26,11 @@ var backupsFeature = feature{
 	},
 	check: func(x *scene) {
 		x.wantDevices("newest", x.a, x.volumes("")...)
-		if listed := x.a.Adm("status", x.res, "--json"); !strings.Contains(listed, x.target()) {
+
+		// A backup to another target lets hosta publish the status of all its backups anew.
+		x.a.Adm("backup", x.res, x.target()+"-other")
+		listed := x.a.Adm("status", x.res, "--json")
+		if !strings.Contains(listed, strconv.Quote(x.target())) {
 			x.t.Errorf("hosta has forgotten its backup:\n%s", listed)
 		}
 		wantRestore(x, "incremental")

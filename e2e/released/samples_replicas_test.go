@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"os"
+	"regexp"
 	"strings"
 
 	"mars/cluster/fullsync"
@@ -101,9 +102,23 @@ var lastWriteFeature = feature{
 		}
 	},
 	check: func(x *scene) {
+		wantMembership(x)
 		x.wantDevices("newest", x.a, x.res)
 		x.wantReplica(x.b)
 	},
+}
+
+// wantMembership waits until hosta serves the device, and fails at once if marsd takes the stored membership for ended.
+// The memberships of early releases have no ID.
+func wantMembership(x *scene) {
+	x.t.Helper()
+	ended := regexp.MustCompile(`the membership has ended.*resource=` + x.res + `\b`)
+	x.a.WaitFor("serves "+x.res, func() bool {
+		if ended.MatchString(x.a.Log()) {
+			x.t.Fatal("hosta has ended its membership")
+		}
+		return x.serves(x.a, x.res)
+	})
 }
 
 // poolsFeature is a resource in pools with two volumes, which has grown.

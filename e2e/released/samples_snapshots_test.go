@@ -93,28 +93,49 @@ func isSnapshotDropped(x *scene, n *rig.Node, snapshot string) bool {
 	return true
 }
 
+// scratchBlock is the block that is written in a snapshot with checksums.
+const scratchBlock = 7
+
 // snapshotSumsFeature is a writable snapshot, whose written blocks have checksums.
 var snapshotSumsFeature = feature{
 	name: "snapshot-sums", since: release06,
-	record: func(x *scene) {
-		x.create(sampleDiskSize)
-		x.a.Adm("snapshot", x.res, "writable", "--writable")
-		x.write(x.a, x.res+"@writable", "scratch", 7, 1)
-		x.expectDevices("written", x.a, x.res+"@writable")
-	},
+	record: recordSnapshotSums,
 	check: func(x *scene) {
-		device := x.res + "@writable"
-		if !awaitSnapshot(x, x.a, "writable") {
-			x.t.Fatal("hosta has lost the snapshot")
-		}
-		x.wantDevices("written", x.a, device)
+		device := awaitWritableSnapshot(x)
+
+		// The damage comes before the first read, because a read gives a block a checksum if it has none.
 		scratch := x.files(x.a, "local-hosta/snapshot-*.new")[0]
-		at := bytes.Index(rig.ReadFile(x.t, scratch), blockText(device, "scratch", 7))
+		at := bytes.Index(rig.ReadFile(x.t, scratch), blockText(device, "scratch", scratchBlock))
 		rig.FlipBit(x.t, scratch, int64(at))
-		if canRead(x, x.a, device, 7*sampleBlock) {
-			x.t.Error("the checksums of the snapshot do not notice a flipped bit")
+		if canRead(x, x.a, device, scratchBlock*sampleBlock) {
+			x.t.Fatal("the checksums of the snapshot do not notice a flipped bit")
 		}
+		rig.FlipBit(x.t, scratch, int64(at))
+		x.wantDevices("written", x.a, device)
 	},
+}
+
+func recordSnapshotSums(x *scene) {
+	x.create(sampleDiskSize)
+	x.a.Adm("snapshot", x.res, "writable", "--writable")
+	writeScratchBlock(x, "scratch")
+}
+
+// writeScratchBlock writes to the snapshot of recordSnapshotSums, and stores its content under the name "written".
+func writeScratchBlock(x *scene, label string) {
+	x.t.Helper()
+	device := x.res + "@writable"
+	x.write(x.a, device, label, scratchBlock, 1)
+	x.expectDevices("written", x.a, device)
+}
+
+// awaitWritableSnapshot waits until hosta serves the snapshot of recordSnapshotSums, and returns its device.
+func awaitWritableSnapshot(x *scene) string {
+	x.t.Helper()
+	if !awaitSnapshot(x, x.a, "writable") {
+		x.t.Fatal("hosta has lost the snapshot")
+	}
+	return x.res + "@writable"
 }
 
 // canRead reports whether the read of one block succeeds.

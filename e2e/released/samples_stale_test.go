@@ -1,6 +1,10 @@
 package released
 
-import "mars/e2e/internal/rig"
+import (
+	"strings"
+
+	"mars/e2e/internal/rig"
+)
 
 // In the samples of this file, the nodes went back to a release that does not maintain some stored state. Today's marsd
 // must not trust that state. A run of the kernel module leaves the same situation.
@@ -10,6 +14,8 @@ var staleSnapshotSample = sample{release: release03, backTo: release02, features
 	name: "snapshot",
 	record: func(x *scene) {
 		x.create(sampleDiskSize, x.b)
+		beginEmptyLog(x)
+		expectPosition(x)
 		rig.FlipBit(x.t, x.disk(x.b), 0) // so the resync changes a block of the snapshot
 		x.b.Adm("snapshot", x.res, "stale")
 	},
@@ -18,6 +24,7 @@ var staleSnapshotSample = sample{release: release03, backTo: release02, features
 		x.b.Adm("invalidate", x.res)
 		x.awaitView(x.b, "is-consistent", "1")
 	},
+	afterEnd: wantSamePosition,
 	check: func(x *scene) {
 		if awaitSnapshot(x, x.b, "stale") {
 			x.t.Error("hostb serves the stale snapshot")
@@ -34,14 +41,70 @@ var staleBitmapSample = sample{release: release05, backTo: release04, features: 
 	check:     resyncAfterEmergency,
 }}}
 
-// staleSumsSample has scrub checksums of version 0.6, whose change tracking version 0.5 has not continued.
-var staleSumsSample = sample{release: release06, backTo: release05, features: []feature{{
-	name:      "scrub-sums",
-	record:    recordScrubSums,
-	afterBack: func(x *scene) { x.wantDevices("intact", x.a, x.res) },
+// staleSumsSample has checksums of version 0.6, which version 0.5 has not maintained. Only their era shows that.
+var staleSumsSample = sample{release: release06, backTo: release05, features: []feature{staleScrubSums, staleSnapshotSums}}
+
+// staleScrubSums has scrub checksums whose change tracking version 0.5 has not continued.
+var staleScrubSums = feature{
+	name: "scrub-sums",
+	record: func(x *scene) {
+		recordScrubSums(x)
+		x.a.Adm("secondary", x.res) // as a primary, version 0.5 would begin a new log
+		expectPosition(x)
+	},
+	afterEnd: wantSamePosition,
 	check: func(x *scene) {
+		x.a.Adm("primary", x.res)
 		x.wantDevices("intact", x.a, x.res)
 		rig.FlipBit(x.t, x.disk(x.a), sumsFlipAt)
-		rig.WantSaid(x.a, rig.VerifyDifferent, "there is no majority", "verify", x.res)
+		_, said, code := x.a.Try("verify", x.res)
+		if code != rig.VerifyDifferent {
+			x.t.Fatalf("verify has the exit code %d: %s", code, said)
+		}
+		if !strings.Contains(said, "there is no majority") {
+			x.t.Errorf("the stale checksums decide between the copies: %s", said)
+		}
 	},
-}}}
+}
+
+// staleSnapshotSums is a writable snapshot with a block that version 0.5 has written again, without its checksum.
+var staleSnapshotSums = feature{
+	name:      "snapshot-sums",
+	record:    recordSnapshotSums,
+	afterBack: func(x *scene) { writeScratchBlock(x, "unchecked") },
+	check: func(x *scene) {
+		device := awaitWritableSnapshot(x)
+		if !canRead(x, x.a, device, scratchBlock*sampleBlock) {
+			x.t.Fatal("a stale checksum rejects an intact block")
+		}
+		x.wantDevices("written", x.a, device)
+	},
+}
+
+// beginEmptyLog moves hosta and hostb to the start of a new log. Version 0.2 continues an empty log after a restart.
+func beginEmptyLog(x *scene) {
+	x.t.Helper()
+	x.a.Adm("log-rotate", x.res)
+	for _, n := range []*rig.Node{x.a, x.b} {
+		n.WaitFor("is at the start of a log", func() bool { return strings.HasSuffix(x.link(n, "replay-"+n.Name), ",0,0") })
+	}
+}
+
+// expectPosition stores the position of hosta and hostb. It has to stay, because a new position would reveal the run of
+// the earlier release by itself.
+func expectPosition(x *scene) {
+	x.t.Helper()
+	x.settle(x.a, x.b)
+	x.expect("position", []byte(x.link(x.a, "replay-hosta")))
+}
+
+// wantSamePosition checks that hosta and hostb are still at the position of expectPosition.
+func wantSamePosition(x *scene) {
+	x.t.Helper()
+	want := string(x.expected("position"))
+	for _, n := range []*rig.Node{x.a, x.b} {
+		if got := x.link(n, "replay-"+n.Name); got != want {
+			x.t.Errorf("%s has moved from %s to %s", n.Name, want, got)
+		}
+	}
+}
