@@ -8,6 +8,7 @@ import (
 	"sync"
 	"testing"
 
+	"mars/e2e/internal/rig"
 	"mars/internal/testkit/overlay"
 	"mars/internal/testkit/testutil"
 )
@@ -35,7 +36,7 @@ var catches = []catch{
 	{"incomplete-device-stays", fullSample(release04, true), "half-restore", "serves the incomplete restore"},
 	{"upgrade-begins-era", fullSample(release07, true), "scrub-sums", "no majority"},
 	{"upgrade-begins-era", fullSample(release06, false), "snapshot-sums", "do not notice a flipped bit"},
-	{"scrub-era-ignored", staleSumsSample, "scrub-sums", "the stale checksums decide"},
+	{"scrub-era-ignored", staleSumsSample, "scrub-sums", "exit code 0"},
 	{"snapshot-era-ignored", staleSumsSample, "snapshot-sums", "rejects an intact block"},
 	{"stale-snapshots-kept", staleSnapshotSample, "snapshot", "serves the stale snapshot"},
 	{"stale-bitmap-trusted", staleBitmapSample, "bitmap", "the disk of hostb"},
@@ -43,7 +44,7 @@ var catches = []catch{
 	{"target-needs-identity", fullSample(release04, false), "backups", "has no archive"},
 	{"old-backup-status-lost", fullSample(release04, true), "backups", "has forgotten its backup"},
 	{"member-needs-id", fullSample(release01, false), "last-write", "has ended its membership"},
-	{"record-needs-images", fullSample(release06, false), "scrub-sums", "exit code 4"},
+	{"record-needs-images", fullSample(release06, false), "scrub-sums", "changed while it was closed"},
 	{"present-units-refused", fullSample(release02, true), "units", "allows the units"},
 	{"old-pool-is-new", fullSample(release03, true), "unmounted", "below the mount point"},
 }
@@ -56,6 +57,7 @@ func TestSampleMutants(t *testing.T) {
 			t.Errorf("no check is meant to notice %s", m.Name)
 		}
 	}
+	rig.VariantBin(t) // the build takes minutes, during which no subtest should hold the directory of a sample
 	for _, c := range catches {
 		t.Run(c.mutant+"/"+c.feature, func(t *testing.T) {
 			t.Parallel()

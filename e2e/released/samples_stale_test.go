@@ -44,26 +44,25 @@ var staleBitmapSample = sample{release: release05, backTo: release04, features: 
 // staleSumsSample has checksums of version 0.6, which version 0.5 has not maintained. Only their era shows that.
 var staleSumsSample = sample{release: release06, backTo: release05, features: []feature{staleScrubSums, staleSnapshotSums}}
 
-// staleScrubSums has scrub checksums whose change tracking version 0.5 has not continued.
+// staleScrubSums has scrub checksums whose change tracking version 0.5 has not continued. The disks stay closed
+// under that version. It would change their modification times, and so reveal its run without the era.
 var staleScrubSums = feature{
 	name: "scrub-sums",
 	record: func(x *scene) {
 		recordScrubSums(x)
-		x.a.Adm("secondary", x.res) // as a primary, version 0.5 would begin a new log
+		x.a.Adm("secondary", x.res)
 		expectPosition(x)
+		x.a.Adm("down", x.res)
+		x.b.Adm("down", x.res)
 	},
 	afterEnd: wantSamePosition,
 	check: func(x *scene) {
+		x.a.Adm("up", x.res)
+		x.b.Adm("up", x.res)
 		x.a.Adm("primary", x.res)
 		x.wantDevices("intact", x.a, x.res)
 		rig.FlipBit(x.t, x.disk(x.a), sumsFlipAt)
-		_, said, code := x.a.Try("verify", x.res)
-		if code != rig.VerifyDifferent {
-			x.t.Fatalf("verify has the exit code %d: %s", code, said)
-		}
-		if !strings.Contains(said, "there is no majority") {
-			x.t.Errorf("the stale checksums decide between the copies: %s", said)
-		}
+		rig.WantSaid(x.a, rig.VerifyDifferent, "no majority", "verify", x.res, "--repair")
 	},
 }
 
