@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"mars/e2e/internal/rig"
+	"mars/internal/sys/lists"
 	"mars/internal/testkit/overlay"
 	"mars/internal/testkit/testutil"
 )
@@ -24,21 +25,36 @@ func openSample(t *testing.T, s sample, mutant string) *rig.Cluster {
 	c := newSampleCluster(t, s)
 	rig.Unpack(t, s.file(), func(name string) string { return filepath.Join(c.Dir, name) })
 	rig.Readdress(c.Nodes...)
-	heartbeats := map[*rig.Node]string{}
 	for _, n := range c.Nodes {
 		if mutant != "" {
 			n.UseVariant(overlay.Select(mutant))
 		}
 		n.Args = append(n.Args, sampleEventsAge)
-		heartbeats[n] = heartbeatOf(n)
 	}
+	startTogether(t, c)
+	return c
+}
+
+// startTogether starts marsd on all nodes, and waits until each knows that the others run.
+func startTogether(t testing.TB, c *rig.Cluster) {
+	t.Helper()
+	stored := lists.Map(c.Nodes, heartbeatOf)
 	for _, n := range c.Nodes {
 		n.StartNoWait()
 	}
-	for n, stored := range heartbeats {
-		n.WaitFor("publishes a heartbeat", func() bool { return heartbeatOf(n) != stored })
+	for i, n := range c.Nodes {
+		reporting(t, n).WaitFor("publishes a heartbeat", func() bool { return heartbeatOf(n) != stored[i] })
 	}
-	return c
+	for _, n := range c.Nodes {
+		reporting(t, n).Adm("wait-cluster")
+	}
+}
+
+// reporting returns a copy of a node whose steps fail t. The copy must not start a marsd.
+func reporting(t testing.TB, n *rig.Node) *rig.Node {
+	clone := *n
+	clone.T = t
+	return &clone
 }
 
 func heartbeatOf(n *rig.Node) string { return n.Link("actual-" + n.Name + "/time") }

@@ -105,6 +105,13 @@ var lastWriteFeature = feature{
 		wantMembership(x)
 		x.wantDevices("newest", x.a, x.res)
 		x.wantReplica(x.b)
+
+		// The state opens again after today's marsd has continued it.
+		x.write(x.a, x.res, "again", 110, 30)
+		x.expectDevices("again", x.a, x.res)
+		x.restart()
+		x.wantDevices("again", x.a, x.res)
+		x.wantReplica(x.b)
 	},
 }
 

@@ -24,18 +24,29 @@ type scene struct {
 	t       testing.TB
 	sample  sample
 	res     string // the resource of the feature
-	dir     string // of the cluster
-	a, b, c *rig.Node
+	cluster *rig.Cluster
+	a, b, c *rig.Node // copies that fail t; only restart may start a marsd
 }
 
-// newScene returns a scene whose steps fail t. Its nodes are copies, so it must not start a marsd.
+// newScene returns a scene whose steps fail t.
 func newScene(t testing.TB, c *rig.Cluster, s sample, f feature) *scene {
-	node := func(i int) *rig.Node {
-		n := *c.Nodes[i]
-		n.T = t
-		return &n
-	}
-	return &scene{t: t, sample: s, res: f.name, dir: c.Dir, a: node(0), b: node(1), c: node(2)}
+	x := &scene{t: t, sample: s, res: f.name, cluster: c}
+	x.copyNodes()
+	return x
+}
+
+func (x *scene) copyNodes() {
+	x.a = reporting(x.t, x.cluster.Nodes[0])
+	x.b = reporting(x.t, x.cluster.Nodes[1])
+	x.c = reporting(x.t, x.cluster.Nodes[2])
+}
+
+// restart kills marsd on all nodes, and starts it again.
+func (x *scene) restart() {
+	x.t.Helper()
+	endSample(x.cluster, sample{killed: true})
+	startTogether(x.t, x.cluster)
+	x.copyNodes()
 }
 
 func (x *scene) nodes() []*rig.Node { return []*rig.Node{x.a, x.b, x.c} }
@@ -59,7 +70,7 @@ func (x *scene) files(n *rig.Node, pattern string) []string {
 func (x *scene) disk(n *rig.Node) string { return n.Path(x.res + ".img") }
 
 // target returns the path of a backup target of the feature.
-func (x *scene) target() string { return filepath.Join(x.dir, "targets", x.res) }
+func (x *scene) target() string { return filepath.Join(x.cluster.Dir, "targets", x.res) }
 
 // create makes the resource on own disks, and fills it. hosta is its primary.
 func (x *scene) create(size int64, secondaries ...*rig.Node) {
@@ -187,7 +198,7 @@ func (x *scene) fill(n *rig.Node, device, label string) {
 
 // expectedPath returns the file in the sample that has something which the recorder has seen.
 func (x *scene) expectedPath(name string) string {
-	return filepath.Join(x.dir, "expected", x.res, name)
+	return filepath.Join(x.cluster.Dir, "expected", x.res, name)
 }
 
 // expect stores what a check has to find.

@@ -25,7 +25,6 @@ var keysFeature = feature{
 		}
 	},
 	check: func(x *scene) {
-		x.a.Adm("wait-cluster")
 		for _, n := range x.nodes() {
 			key, stored := keyOf(n, n), string(x.expected(n.Name))
 			if key == "" {

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"mars/e2e/internal/rig"
+	"mars/internal/format/schema"
+	"mars/symlinktree"
 )
 
 // The features of this file are operations that a release has begun, and that today's programs have to finish.
@@ -25,20 +27,35 @@ var unfinishedRestoreFeature = feature{
 		clone := x.res + "-clone"
 		if x.sample.release == release04 {
 			renewRestoreMarker(x)
-			x.awaitDevice(x.a, clone)
+			awaitUnusedDevice(x, clone)
 		}
 		rig.WantSaid(x.a, 1, "has no device", restoreAsArgs(x)...)
 		if x.serves(x.a, clone) {
 			x.t.Fatal("hosta serves the incomplete restore")
 		}
+		rig.WantSaid(x.a, 1, "incomplete", "snapshot", clone, "early")
 		flipBackup(x)
 		x.a.Adm(restoreAsArgs(x)...)
 		x.wantDevices("source", x.a, clone)
+		rig.WantSaid(x.a, 1, "exists already", restoreAsArgs(x)...)
+		rig.WantSaid(x.a, 0, "async", "get-sync-mode", clone)
 	},
 }
 
 func restoreAsArgs(x *scene) []string {
 	return []string{"restore", x.target(), "--as=" + x.res + "-clone", "--on=hosta,hostb"}
+}
+
+// awaitUnusedDevice waits until hosta serves a resource, and until marsadm can see that the clients of this wait have gone.
+func awaitUnusedDevice(x *scene, res string) {
+	x.t.Helper()
+	x.awaitDevice(x.a, res)
+	link := schema.OpenCount.Of(symlinktree.Resource(res), x.a.Name).Path
+	isUnused := func() bool { return x.a.Link(link) == "0" }
+	client := x.a.Dial(res)
+	x.a.WaitFor("counts a client of "+res, func() bool { return !isUnused() })
+	client.Close()
+	x.a.WaitFor("counts no client of "+res, isUnused)
 }
 
 // flipBackup damages the data in the largest object of the target, or repairs it again.
