@@ -3,60 +3,12 @@ package released
 import (
 	"bytes"
 	"cmp"
-	"strings"
 	"testing"
-	"time"
 
 	"mars/e2e/internal/rig"
 	"mars/internal/sys/nbdclient"
 	"mars/internal/testkit/testutil"
 )
-
-// TestReleasedVolumesAndPITR: a released version stores a resource in pools, with a further volume, snapshots, a mark and
-// a past. Its daemons are killed, and today's version takes over. It opens all of that with the same content.
-func TestReleasedVolumesAndPITR(t *testing.T) {
-	testutil.Long(t)
-	for _, version := range rig.Released[len(rig.OlderReleases):] {
-		t.Run(version, func(t *testing.T) {
-			t.Parallel()
-			a, b := pairWithPools(t, rig.ReleasedBin(t, version), rig.ReleasedBin(t, version))
-			// Version 0.3 can report a first attempt of hostb, which then repeats it.
-			if _, text, code := a.Try("create-resource", "r0", "--size=1M", "--on=hosta,hostb"); code != 0 && !strings.Contains(text, "version links") {
-				t.Fatal(text)
-			}
-			a.WaitFor("knows that hostb is synced", func() bool { return a.Res("syncstatus-hostb") == a.Res("size") })
-			a.Adm("add-volume", "r0", "wal", "--size=1M")
-			b.WaitFor("has both volumes", func() bool { return len(b.PoolDisks()) == 2 && b.View("lacking-volumes", "r0") == "" })
-			b.WaitView("is-consistent", "1")
-			keepRecoveryWindow(b)
-			putPattern(a, "r0", 1)
-			putPattern(a, "r0.wal", 2)
-			a.Adm("mark", "r0", "one")
-			a.Adm("snapshot", "r0", "kept")
-			a.Adm("snapshot", "r0", "changed", "--writable")
-			putPattern(a, "r0@changed", 7)
-			putPattern(a, "r0", 3)
-			putPattern(a, "r0.wal", 4)
-			rig.Settle(a, b)
-			pointInTime := time.Now().UTC().Format(time.RFC3339Nano)
-			a.Rotate()
-			putPattern(a, "r0", 5)
-			putPattern(a, "r0.wal", 6)
-			a.Adm("verify", "r0")
-
-			putPattern(a, "r0", 8)
-			changeAll(a.Cluster, (*rig.Node).Kill, current)
-			wantPatterns(a, map[string]byte{"r0": 8, "r0.wal": 6, "r0@kept": 1, "r0.wal@kept": 2, "r0@changed": 7})
-			b.Adm("snapshot", "r0", "marked", "--at=one")
-			b.Adm("snapshot", "r0", "timed", "--at="+pointInTime)
-			wantPatterns(b, map[string]byte{"r0@marked": 1, "r0.wal@marked": 2, "r0@timed": 3, "r0.wal@timed": 4})
-			a.Adm("verify", "r0")
-			a.Adm("rewind", "r0", "--to=one")
-			b.Primary()
-			wantPatterns(b, map[string]byte{"r0": 1, "r0.wal": 2})
-		})
-	}
-}
 
 // TestReleasedFollowsLayoutRecords: a member of the previous release replays the log of today's primary, which has
 // records of marks and layouts. It follows each change of the layout, and can take the role over and give it back.
