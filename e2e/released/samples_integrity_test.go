@@ -37,6 +37,9 @@ var scrubSumsFeature = feature{
 	record: recordScrubSums,
 	check: func(x *scene) {
 		x.wantDevices("intact", x.a, x.res)
+		if x.hasLogged(x.a, "another program may have written") { // the scrub that follows would renew the checksums
+			x.t.Fatal("hosta takes its disk for edited")
+		}
 		rig.FlipBit(x.t, x.disk(x.a), sumsFlipAt)
 		x.a.Adm("verify", x.res, "--repair")
 		x.wantDevices("intact", x.a, x.res)

@@ -44,7 +44,7 @@ var catches = []catch{
 	{"target-needs-identity", fullSample(release04, false), "backups", "has no archive"},
 	{"old-backup-status-lost", fullSample(release04, true), "backups", "has forgotten its backup"},
 	{"member-needs-id", fullSample(release01, false), "last-write", "has ended its membership"},
-	{"record-needs-images", fullSample(release06, false), "scrub-sums", "changed while it was closed"},
+	{"record-needs-images", fullSample(release06, false), "scrub-sums", "takes its disk for edited"},
 	{"present-units-refused", fullSample(release02, true), "units", "allows the units"},
 	{"old-pool-is-new", fullSample(release03, true), "unmounted", "below the mount point"},
 }

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"os"
-	"regexp"
 	"strings"
 
 	"mars/cluster/fullsync"
@@ -119,9 +118,8 @@ var lastWriteFeature = feature{
 // The memberships of early releases have no ID.
 func wantMembership(x *scene) {
 	x.t.Helper()
-	ended := regexp.MustCompile(`the membership has ended.*resource=` + x.res + `\b`)
 	x.a.WaitFor("serves "+x.res, func() bool {
-		if ended.MatchString(x.a.Log()) {
+		if x.hasLogged(x.a, "the membership has ended") {
 			x.t.Fatal("hosta has ended its membership")
 		}
 		return x.serves(x.a, x.res)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -54,6 +55,12 @@ func (x *scene) nodes() []*rig.Node { return []*rig.Node{x.a, x.b, x.c} }
 // link returns the value of a link of the resource on a node.
 func (x *scene) link(n *rig.Node, name string) string {
 	return n.Link("resource-" + x.res + "/" + name)
+}
+
+// hasLogged reports whether the marsd of a node has logged a message about the resource.
+func (x *scene) hasLogged(n *rig.Node, message string) bool {
+	pattern := regexp.QuoteMeta(message) + `.* resource=` + x.res + `\s`
+	return regexp.MustCompile(pattern).MatchString(n.Log())
 }
 
 // files returns the paths in the directory of the resource on a node that match a pattern.
