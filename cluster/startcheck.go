@@ -9,6 +9,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"syscall"
 	"time"
 
@@ -56,7 +57,7 @@ func (c *Config) checkReleases(secrets []transport.Secret) error {
 	if err != nil {
 		return err
 	}
-	hosts := peers.IncompatibleHosts(tree, c.Node)
+	hosts := slices.DeleteFunc(symlinktree.Hosts(tree), func(host string) bool { return host == c.Node })
 	own, _ := buildtag.ReleaseOf(tree, c.Node)
 	if len(hosts) == 0 || own.Level == buildtag.Current().Level {
 		return nil

@@ -11,6 +11,9 @@ import (
 // release of the other one before its first request.
 const releaseFormat = "marsd level %d version %s"
 
+// maxVersionLength limits the text that a peer can put into the messages of this node.
+const maxVersionLength = 64
+
 // ownRelease returns the organizational unit of this program.
 func ownRelease() string { return fmt.Sprintf(releaseFormat, build.Level, build.Version()) }
 
@@ -21,7 +24,7 @@ func (c *Credential) readRelease(leaf *x509.Certificate) {
 		var level int
 		var version string
 		if _, err := fmt.Sscanf(unit, releaseFormat, &level, &version); err == nil {
-			c.Level, c.Version = level, version
+			c.Level, c.Version = level, version[:min(len(version), maxVersionLength)]
 		}
 	}
 }

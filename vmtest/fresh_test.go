@@ -1,7 +1,6 @@
 package vmtest
 
 import (
-	"strings"
 	"testing"
 
 	"mars/internal/testkit/testutil"
@@ -57,17 +56,9 @@ func (n *Node) checkReadOnlyAttachment() {
 	const write = "dd if=/dev/zero of=$dev bs=4096 count=1 oflag=direct conv=fsync"
 	const isReadOnly = "test $(blockdev --getro $dev) = 1; dd if=$dev of=/dev/null bs=4096 count=1 iflag=direct"
 	n.waitUsers(noUsers)
-	if r := n.TryAdm("open-device", "r0", "--read-only"); r.Code != 0 || !strings.Contains(r.Stderr, "set-read-only-devices on") {
-		n.t.Fatalf("open-device: exit code %d, want 0 and the name of the setting: %s", r.Code, r.Stderr)
-	}
-	n.onDevice("test $(blockdev --getro $dev) = 0; ! " + write)
-	n.Adm("close-device", "r0")
-
-	n.Adm("set-read-only-devices", "on")
 	n.Adm("open-device", "r0", "--read-only")
 	n.onDevice(isReadOnly)
 
-	n.Adm("set-read-only-devices", "off") // it counts only for later openings
 	n.KillMarsd()
 	n.StartMarsd()
 	n.WaitDevice()

@@ -438,46 +438,6 @@ func TestOnlyLocalUnitsStart(t *testing.T) {
 	}
 }
 
-// A cluster of a release without node keys pins them after its upgrade, and its units still start.
-func TestTrustAfterUpgrade(t *testing.T) {
-	testutil.Long(t)
-	for _, version := range rig.OlderReleases {
-		t.Run(version, func(t *testing.T) {
-			t.Parallel()
-			c := rig.NewCluster(t, 3, rig.Apart(), rig.WithArgs(rig.FastArgs...))
-			a, b, last := c.Nodes[0], c.Nodes[1], c.Nodes[2]
-			for _, n := range c.Nodes {
-				n.Bin = rig.ReleasedBin(t, version)
-			}
-			c.Form()
-			rig.Replicate(a, last, rig.MiB)
-			last.Hand("ln -sfn app.service resource-r0/systemd-start-unit")
-			for _, n := range c.Nodes {
-				n.Stop()
-				n.Bin = rig.Bin
-			}
-			a.Start()
-			b.Start()
-			a.WaitFor("says that a key is missing", func() bool {
-				out, _, _ := a.Try("status")
-				return strings.Contains(out, "no key is pinned for hostc")
-			})
-			rig.WantSaid(a, 1, "an older release runs on hostc", "invite", "hostd", "--backup", "r0")
-
-			last.Start()
-			a.WaitFor("has pinned all keys", func() bool { out, _, _ := a.Try("status"); return !strings.Contains(out, "no key is pinned") })
-			if got := last.Res("local-hostc/units"); got != "app.service" {
-				t.Errorf("the allowed units are %q", got)
-			}
-			b.SpoilLink("resource-r0/data-hostc", "/etc/passwd")
-			logs(a, "ignoring links that the peer may not write")
-			a.Adm("wait-resource", "r0", "is-device")
-			rig.WriteAt(t, a, 0, 'U')
-			last.WaitFor("has the write", func() bool { return stores(last, 'U') })
-		})
-	}
-}
-
 // A node stops at once while it merges a large tree, and takes no more links than its limit.
 func TestFloodOfLinks(t *testing.T) {
 	testutil.Long(t)

@@ -9,8 +9,8 @@ import (
 	"mars/internal/testkit/testutil"
 )
 
-// TestAdviceRefusedPrimary: the secondary skips a release. marsd --check refuses that. After a restart the two nodes
-// refuse each other, and the primary does not count as down.
+// TestAdviceRefusedPrimary: the secondary skips a release. marsd --check refuses that, and marsadm changes nothing
+// beside the old marsd. After a restart the two nodes refuse each other, and the primary does not count as down.
 func TestAdviceRefusedPrimary(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
@@ -27,6 +27,7 @@ func TestAdviceRefusedPrimary(t *testing.T) {
 	if said, err := b.Marsd("--check").CombinedOutput(); err == nil || !strings.Contains(string(said), "hosta runs version") {
 		t.Errorf("marsd --check accepts the upgrade beside a running hosta: %v: %s", err, said)
 	}
+	rig.WantSaid(b, 1, "which cannot work with version", "set-sync-durable", "r0", "on")
 	b.Stop()
 	b.Start()
 	image := a.OverwriteAll(rig.MiB, 'B')

@@ -183,43 +183,6 @@ func TestSnapshotEmergency(t *testing.T) {
 	rig.EqualDisks(t, image, a, disks)
 }
 
-// TestSnapshotAndReleasedVersion: a released marsd does not save old data. If it has written the disk, as primary or
-// as secondary, the snapshots have ended after the upgrade. Meanwhile marsadm refuses to take one.
-func TestSnapshotAndReleasedVersion(t *testing.T) {
-	testutil.Long(t)
-	t.Parallel()
-	for _, version := range rig.OlderReleases {
-		t.Run(version, func(t *testing.T) {
-			c := rig.NewCluster(t, 2, rig.WithArgs(rig.FastArgs...))
-			a, b := c.Nodes[0], c.Nodes[1]
-			_, disks := rig.Replicate(a, b, rig.MiB)
-			a.OverwriteAll(rig.MiB, 'A')
-			rig.Settle(a, b)
-			for _, n := range c.Nodes {
-				n.Adm("snapshot", "r0", "old")
-				n.Stop()
-			}
-			c.RunVersion(version)
-			a.Adm("wait-resource", "r0", "is-device")
-			image := a.OverwriteAll(rig.MiB, 'B')
-			rig.Settle(a, b)
-			for _, n := range c.Nodes {
-				n.Bin = rig.Bin
-				if _, said, code := n.Try("snapshot", "r0", "new", "--timeout=60"); code != 1 || !strings.Contains(said, "cannot") {
-					t.Errorf("snapshot with marsd %s: exit code %d, want 1: %s", version, code, said)
-				}
-				n.Stop()
-			}
-			c.RunVersion("")
-			for _, n := range c.Nodes {
-				hasEnded(n, "old", "other-disk")
-				rig.Same(t, "a new snapshot on "+n.Name, n.TakeSnapshot("new"), image)
-			}
-			rig.EqualDisks(t, image, a, disks)
-		})
-	}
-}
-
 // TestSnapshotLostFile: a snapshot whose file was removed while marsd was stopped has ended. The resource works.
 func TestSnapshotLostFile(t *testing.T) {
 	testutil.Long(t)

@@ -52,40 +52,6 @@ func TestReleasedArchives(t *testing.T) {
 	}
 }
 
-// TestReleasedBackupsContinue: a backup with groups lies on that of a released version. That version refuses to restore it,
-// deletes nothing that it needs, and begins a new base after a downgrade.
-func TestReleasedBackupsContinue(t *testing.T) {
-	testutil.Long(t)
-	t.Parallel()
-	a, dir := rig.NewCluster(t, 1, rig.WithArgs(rig.FastArgs...)).Nodes[0], rig.WorkDir(t)
-	today, released, target := a.Bin, rig.ReleasedBin(t, "45bfaed"), dir+"/backups"
-	run := func(bin string) {
-		a.Stop()
-		a.Bin = bin
-		a.Start()
-		a.Adm("wait-resource", "r0", "is-device")
-	}
-	a.CreateResource(a.Disk("disk", 96*rig.MiB))
-	run(released)
-	a.Adm("backup", "r0", target)
-	run(today)
-	image := a.FillDevice("r0", 96*rig.MiB, 'x')
-	restore := func() {
-		a.Adm("restore", target, dir+"/restored", "--force")
-		rig.Same(t, "the restored disk", rig.ReadFile(t, dir+"/restored"), image)
-	}
-	rig.WantSaid(a, 0, "of changes", "backup", "r0", target)
-	rig.WantSaid(a, 0, "of changes", "backup", "r0", target)
-	run(released)
-	rig.WantSaid(a, 1, "has the format 2", "restore", target, dir+"/restored")
-	rig.WantSaid(a, 1, "has the format 2", "archive", "prune", target, "1s", "--force")
-	a.Bin = today
-	restore()
-	a.Bin = released
-	rig.WantSaid(a, 0, "as a full backup", "backup", "r0", target)
-	restore()
-}
-
 // recordedPointsInTime returns the SHA-256 of both devices for each moment that the file lists for a target.
 func recordedPointsInTime(t *testing.T, file, target string) map[string][]string {
 	sums := map[string][]string{}

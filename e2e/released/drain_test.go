@@ -83,13 +83,13 @@ func (x crampedArchive) wantLaterWrites() {
 	operator.IsFine(x.a.Cluster)
 }
 
-// TestReleasedDrainKeepsArchive: drain, restart and failback leave room for the archive, as in version 0.5.
+// TestReleasedDrainKeepsArchive: drain, restart and failback leave room for the archive.
 func TestReleasedDrainKeepsArchive(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
 
-	t.Run("the target was sized for version 0.5", func(t *testing.T) {
-		x := newCrampedArchive(t, "f9df46d")
+	t.Run("the target has room for one archive", func(t *testing.T) {
+		x := newCrampedArchive(t, rig.PreviousRelease)
 		x.upgrade()
 		rig.WantSaid(x.a, 5, "archiving pauses until hostb is back", "drain", "hostb")
 		x.a.Adm("archive", "wait", "r0") // the drained node still writes it

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"fmt"
 	"os"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -20,9 +19,6 @@ type faultStory struct {
 	// play returns what the client or the script has seen.
 	play func(c *rig.Cluster) string
 	want string
-	// regressions has the beginning of the wrong result of each release that is known to have one. These releases are
-	// the negative controls of the story.
-	regressions map[string]string
 }
 
 // The results of the stories.
@@ -33,23 +29,20 @@ const (
 )
 
 var faultStories = []faultStory{
-	{name: "pausing disk", nodes: 1, play: pauseOnlyDisk, want: clientContinues,
-		regressions: map[string]string{"f9df46d": clientFails}},
-	{name: "failover without loss", nodes: 2, play: failOverWithoutLoss, want: clientContinues,
-		regressions: map[string]string{"f9df46d": clientFails}},
+	{name: "pausing disk", nodes: 1, play: pauseOnlyDisk, want: clientContinues},
+	{name: "failover without loss", nodes: 2, play: failOverWithoutLoss, want: clientContinues},
 	{name: "failover with loss", nodes: 2, play: failOverWithLoss, want: clientFails},
 	{name: "restart", nodes: 1, play: restartUnderClients, want: clientContinues},
-	{name: "month of backups", nodes: 2, play: backUpForMonth, want: scriptSucceeds,
-		regressions: map[string]string{"f9df46d": "check exits with 1"}},
+	{name: "month of backups", nodes: 2, play: backUpForMonth, want: scriptSucceeds},
 }
 
-// TestReleasedFaults plays each story with the releases from 0.4 on, and with today's programs. Clients and scripts see
-// the same result with all of them.
+// TestReleasedFaults plays each story with the previous release, and with today's programs. Clients and scripts see
+// the same result with both.
 func TestReleasedFaults(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
 	for _, story := range faultStories {
-		for _, version := range slices.Concat(rig.ReleasedSince("45bfaed"), []string{current}) {
+		for _, version := range []string{rig.PreviousRelease, current} {
 			t.Run(story.name+"/"+version, func(t *testing.T) {
 				t.Parallel()
 				c := rig.NewCluster(t, story.nodes, rig.Apart())
@@ -57,14 +50,10 @@ func TestReleasedFaults(t *testing.T) {
 					install(n, version)
 				}
 				c.Form()
-				want, regressed := story.regressions[version]
-				if !regressed {
-					want = story.want
-				}
 				got := story.play(c)
 				t.Log(got)
-				if !strings.HasPrefix(got, want) {
-					t.Errorf("%s; want: %s", got, want)
+				if !strings.HasPrefix(got, story.want) {
+					t.Errorf("%s; want: %s", got, story.want)
 				}
 			})
 		}

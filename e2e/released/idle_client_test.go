@@ -18,7 +18,7 @@ func TestIdleClientOfCutOffPrimary(t *testing.T) {
 	testutil.Long(t)
 	testutil.Program(t, "qemu-io")
 	t.Parallel()
-	for version, admits := range map[string]bool{"f9df46d": false, "e04bd93": true, current: false} {
+	for version, admits := range map[string]bool{"e04bd93": true, current: false} {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			// Each node has its own loopback interface, so the client has the same address on both.
@@ -32,12 +32,10 @@ func TestIdleClientOfCutOffPrimary(t *testing.T) {
 			a.Adm("wait-cluster")
 			writeAndVanish(c, a, "write -f -P 1 0 4k")
 			b.WaitFor("knows the client", func() bool { return b.Res("actual-hosta/client-127.0.0.1") != "" })
-			if version != "f9df46d" {
-				b.WaitFor("knows that the client is idle", func() bool {
-					promise := schema.FlushedAt.Of("r0", a.Name).Parse(b.Res("actual-hosta/flushed-at")).V
-					return promise.At != "" && !strings.HasSuffix(promise.At, ",0") && (version != current || len(promise.Leases) > 0)
-				})
-			}
+			b.WaitFor("knows that the client is idle", func() bool {
+				promise := schema.FlushedAt.Of("r0", a.Name).Parse(b.Res("actual-hosta/flushed-at")).V
+				return promise.At != "" && !strings.HasSuffix(promise.At, ",0") && (version != current || len(promise.Leases) > 0)
+			})
 
 			c.Isolate(a)
 			a.Adm("set-sync-mode", "r0", "async")

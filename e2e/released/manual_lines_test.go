@@ -26,7 +26,7 @@ var (
 func manualLines(t testing.TB, version string) (lines []string) {
 	marsadm := filepath.Join(rig.ReleasedBin(t, version), "marsadm")
 	text := rig.Tool(t, "git", "-C", rig.Repository, "grep", "-h", "marsadm ", version, "--", "*.md", ":!*COMMANDS.md")
-	commands := releasedInterface(t, version).commands
+	commands := releasedInterface(t).commands
 	for _, command := range commands {
 		help, _ := exec.Command(marsadm, "help", command).Output() // a refused command has no help
 		_, example, _ := strings.Cut(string(help), "\nExample:")
@@ -44,20 +44,12 @@ func manualLines(t testing.TB, version string) (lines []string) {
 	if len(lines) < len(commands)/2 {
 		t.Fatalf("the manual of %s has only %d command lines", version, len(lines))
 	}
-	return slices.Compact(slices.Sorted(slices.Values(append(lines, scriptLines[version]...))))
+	return slices.Compact(slices.Sorted(slices.Values(lines)))
 }
-
-// scriptLines are calls that a version has accepted, in forms that its manual does not show.
-var scriptLines = map[string][]string{"f0946ea": {
-	"view-role r0 --host=hostb --host=hosta",
-	"create-resource spare --size 4M --copies 2",
-	"rehearse r0 --timeout=100 -- true",
-}, "f9df46d": {
-	"set-voters hosta hostb hostc",
-}}
 
 // notRun matches the lines that the comparison leaves out.
 var notRun = regexp.MustCompile(strings.Join([]string{
+	`^set-read-only-devices`,       // the changelog withdraws it
 	`-fuse |systemd-|^setup`,       // they change /dev, /etc or systemd of the machine
 	`s3://|^join-cluster hosta$`,   // they need a server
 	`^notify-test`,                 // it needs a destination

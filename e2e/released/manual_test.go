@@ -18,31 +18,28 @@ import (
 	"mars/internal/testkit/testutil"
 )
 
-// TestReleasedManuals types each command line of the released manuals in two clusters: one of the first version that
-// shows the line, and one of today. Exit code, printed values, orders in the tree, and data have to be equal.
+// TestReleasedManuals types each command line of the last released manual in two clusters: one of that release, and
+// one of today. Exit code, printed values, orders in the tree, and data have to be equal.
 func TestReleasedManuals(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
-	seen := map[string]bool{}
-	for _, version := range rig.Released {
-		groups := make([][]string, len(situations))
-		for _, line := range manualLines(t, version) {
-			if !seen[line] && !notRun.MatchString(line) {
-				i := slices.IndexFunc(situations, func(s situation) bool { return regexp.MustCompile("^(" + s.lines + ")").MatchString(line) })
-				groups[i], seen[line] = append(groups[i], line), true
-			}
-		}
-		for i, s := range situations {
-			together := 1
-			if s.again != "" {
-				together = len(seen)
-			}
-			for lines := range slices.Chunk(groups[i], together) {
-				t.Run(version+" "+strings.ReplaceAll(lines[0], "/", "_"), func(t *testing.T) { compareLines(t, version, s, lines) })
-			}
+	version := rig.PreviousRelease
+	groups := make([][]string, len(situations))
+	for _, line := range manualLines(t, version) {
+		if !notRun.MatchString(line) {
+			i := slices.IndexFunc(situations, func(s situation) bool { return regexp.MustCompile("^(" + s.lines + ")").MatchString(line) })
+			groups[i] = append(groups[i], line)
 		}
 	}
-	t.Logf("%d lines", len(seen))
+	for i, s := range situations {
+		together := 1
+		if s.again != "" {
+			together = max(1, len(groups[i]))
+		}
+		for lines := range slices.Chunk(groups[i], together) {
+			t.Run(strings.ReplaceAll(lines[0], "/", "_"), func(t *testing.T) { compareLines(t, version, s, lines) })
+		}
+	}
 }
 
 func compareLines(t *testing.T, version string, s situation, lines []string) {
@@ -78,7 +75,7 @@ func compareLines(t *testing.T, version string, s situation, lines []string) {
 func TestReleasedManualsNotice(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
-	old, today := twoStages(t, "f0946ea", single+marked)
+	old, today := twoStages(t, rig.PreviousRelease, single+marked)
 	for _, c := range [][3]string{
 		{"set-verify-interval r0 90m", "set-verify-interval r0 90d", "verify-interval"},
 		{"get-verify-interval r0", "get-verify-interval r0", "output"},
@@ -115,7 +112,6 @@ var sites = []string{"east", "west", "north", "south"}
 
 // newStage makes the machines whose addresses a text has. Those of hostx and of a moved node stand for the fourth.
 func newStage(t *testing.T, programs, version, text string) *stage {
-	pools := !slices.Contains(rig.OlderReleases, version)
 	count := 1
 	for _, a := range address.FindAllString(text, -1) {
 		count = min(4, max(count, int(a[len(a)-1]-'0')))
@@ -127,9 +123,7 @@ func newStage(t *testing.T, programs, version, text string) *stage {
 	}
 	for i, n := range s.Nodes {
 		n.Bin, names = programs, append(names, fmt.Sprint("10.0.0.", i+1), n.Addr)
-		if pools {
-			n.OfferPool("limit=10G site=" + sites[i])
-		}
+		n.OfferPool("limit=10G site=" + sites[i])
 	}
 	s.toTest = strings.NewReplacer(names...)
 	var back []string

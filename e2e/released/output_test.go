@@ -14,36 +14,20 @@ import (
 	"mars/internal/testkit/testutil"
 )
 
-// TestReleasedOutput: on the trees of a released version, today's marsadm prints the same JSON and the same views as
+// TestReleasedOutput: on the trees of the previous release, today's marsadm prints the same JSON and the same views as
 // that version.
 func TestReleasedOutput(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
-	for i, version := range rig.Released {
-		t.Run(version, func(t *testing.T) {
-			old, offered := rig.ReleasedBin(t, version), releasedInterface(t, version)
-			x := troubledCluster(t, old)
-			if version == "f0946ea" {
-				findsHostList(x.Nodes[2])
-			}
-			for _, n := range x.Nodes {
-				for _, d := range lasting(func() []difference {
-					before, today, after := output(n, old, offered), output(n, rig.Bin, offered), output(n, old, offered)
-					return slices.DeleteFunc(compareValues(before, today, after), func(d difference) bool { return isAccepted(d, rig.Released[i:]) })
-				}) {
-					t.Errorf("%s: %v", n.Name, d)
-				}
-			}
-		})
-	}
-}
-
-// findsHostList is a negative control: the comparison finds the list of hosts that f0946ea prints in action_host.
-func findsHostList(n *rig.Node) {
-	v := values{}
-	v.addJSON(n.T, "status", n.Adm("status", "split", "--json"))
-	if list := compareValues(v, v, v); len(list) != 1 || list[0].kind != noNode || isAccepted(list[0], rig.Released) {
-		n.T.Errorf("differences %v, want one for action_host", list)
+	old, offered := rig.ReleasedBin(t, rig.PreviousRelease), releasedInterface(t)
+	x := troubledCluster(t, old)
+	for _, n := range x.Nodes {
+		for _, d := range lasting(func() []difference {
+			before, today, after := output(n, old, offered), output(n, rig.Bin, offered), output(n, old, offered)
+			return compareValues(before, today, after)
+		}) {
+			t.Errorf("%s: %v", n.Name, d)
+		}
 	}
 }
 
@@ -151,27 +135,22 @@ func hasFinalState(n *rig.Node) bool {
 
 // scriptInterface is what a version offers to scripts.
 type scriptInterface struct {
-	commands   []string
-	documents  map[string]bool   // names of its JSON documents
-	views      map[string]string // the JSON key of each view
-	conditions bool              // its problems have the key condition
+	commands  []string
+	documents map[string]bool   // names of its JSON documents
+	views     map[string]string // the JSON key of each view
 }
 
-// releasedInterface reads the list that TestReleasedInterface has recorded for a version.
-func releasedInterface(t testing.TB, version string) scriptInterface {
+// releasedInterface reads the list that TestReleasedInterface has recorded for the previous release.
+func releasedInterface(t testing.TB) scriptInterface {
 	s := scriptInterface{documents: map[string]bool{}, views: map[string]string{}}
-	for line := range strings.Lines(string(rig.ReadFile(t, "../../cluster/internal/cli/adm/testdata/released/"+version+".txt"))) {
+	for line := range strings.Lines(string(rig.ReadFile(t, "../../cluster/internal/cli/adm/testdata/released.txt"))) {
 		switch f := strings.Fields(line); f[0] {
 		case "json":
 			s.documents[f[1]] = true
-			s.conditions = s.conditions || strings.HasSuffix(f[2], ".condition")
 		case "view":
 			s.views[f[1]] = f[2]
 		case "command":
 			s.commands = append(s.commands, f[1])
-			if f[1] == "history" { // the list of a87efb3 lacks the keys of these documents
-				s.documents["history"], s.documents["status"] = true, true
-			}
 		}
 	}
 	return s
@@ -190,9 +169,6 @@ func output(n *rig.Node, programs string, offered scriptInterface) values {
 	limits := []string{"--check-used=100:100", "--check-free=1:0", "--check-silent=3600:3600", "--check-lag=3600:3600"}
 	document := func(name string, args ...string) {
 		out, _, _ := n.Try(slices.Concat(options, limits, []string{"--json"}, args)...)
-		if !offered.conditions { // this key must not identify an entry then
-			out = strings.ReplaceAll(out, `"condition":`, `"later_key":`)
-		}
 		v.addJSON(n.T, name, out)
 	}
 	for _, args := range [][]string{{"view", all}, {"check", all}, {"tree"}, {"history", all},
@@ -209,9 +185,6 @@ func output(n *rig.Node, programs string, offered scriptInterface) values {
 	}
 	if offered.documents["result"] {
 		document("result", "verify", "unknown")
-	}
-	if programs != rig.Bin {
-		v.keepFirstHosts(n.Name)
 	}
 
 	// One marsadm evaluates all views. One view of each type also runs as a command, on the node that lags.
@@ -237,21 +210,4 @@ func output(n *rig.Node, programs string, offered scriptInterface) values {
 		}
 	}
 	return v
-}
-
-// keepFirstHosts reduces the lists of hosts that f0946ea prints on a node to their first host. Today that host has the
-// first entry.
-func (v values) keepFirstHosts(node string) {
-	for path, value := range v {
-		text, _ := value.(string)
-		if strings.HasSuffix(path, ".action_host") {
-			v[path], _, _ = strings.Cut(text, ", ")
-		}
-		if reason, ok := strings.CutSuffix(path, ".next_command"); ok && hostList.MatchString(text) {
-			v[path] = hostList.ReplaceAllString(text, "on $1: ")
-			if own, ok := strings.CutPrefix(v[path].(string), "on "+node+": "); ok {
-				v[path], v[reason+".waits_for"] = own, ""
-			}
-		}
-	}
 }

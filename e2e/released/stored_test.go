@@ -12,18 +12,6 @@ import (
 // The tests of this file let a release store the state of a feature that version 0.6 has added. Today's programs
 // continue with that state, and so does the release after a downgrade.
 
-// forReleasesSince06 runs a long test for each release from version 0.6 on.
-func forReleasesSince06(t *testing.T, test func(t *testing.T, release string)) {
-	testutil.Long(t)
-	t.Parallel()
-	for _, release := range rig.ReleasedSince("e04bd93") {
-		t.Run(release, func(t *testing.T) {
-			t.Parallel()
-			test(t, release)
-		})
-	}
-}
-
 // formWith installs a version on all nodes, and forms their cluster.
 func formWith(c *rig.Cluster, version string) {
 	for _, n := range c.Nodes {
@@ -35,73 +23,75 @@ func formWith(c *rig.Cluster, version string) {
 // TestReleasedResync: the logs of an absent member were replaced by change tracking. The dirty bitmap survives an upgrade
 // and a downgrade, so the resync compares only the changed blocks.
 func TestReleasedResync(t *testing.T) {
-	forReleasesSince06(t, func(t *testing.T, release string) {
-		x := rig.NewAbsence(t, func(x *rig.Absence) {
-			for _, n := range x.Nodes {
-				install(n, release)
-			}
-		})
-		x.A.ResyncByHand()
-		for _, next := range []string{current, release} {
-			x.C.Adm("down", "r0")
-			x.Overwrite(x.A, 3*rig.AbsenceMars/2, x.B)
-			x.C.Adm("up", "r0")
-			operator.Finds(x.A, "copy-outdated", nil)
-
-			changeAll(x.Cluster, (*rig.Node).Kill, next)
-			x.A.Primary()
-			x.Overwrite(x.A, rig.AbsenceHot, x.B)
-			operator.Finds(x.A, "copy-outdated", nil)
-			x.C.Adm("invalidate", "r0")
-			x.AwaitReturn(x.A)
-			x.WantExactSync()
+	testutil.Long(t)
+	t.Parallel()
+	release := rig.PreviousRelease
+	x := rig.NewAbsence(t, func(x *rig.Absence) {
+		for _, n := range x.Nodes {
+			install(n, release)
 		}
 	})
+	x.A.ResyncByHand()
+	for _, next := range []string{current, release} {
+		x.C.Adm("down", "r0")
+		x.Overwrite(x.A, 3*rig.AbsenceMars/2, x.B)
+		x.C.Adm("up", "r0")
+		operator.Finds(x.A, "copy-outdated", nil)
+
+		changeAll(x.Cluster, (*rig.Node).Kill, next)
+		x.A.Primary()
+		x.Overwrite(x.A, rig.AbsenceHot, x.B)
+		operator.Finds(x.A, "copy-outdated", nil)
+		x.C.Adm("invalidate", "r0")
+		x.AwaitReturn(x.A)
+		x.WantExactSync()
+	}
 }
 
 // TestReleasedLostSectors: a replica was synced from the only copy, which has a bad sector. In each version it fails the
 // reads of that sector instead of returning zeroes, until a write replaces the sector.
 func TestReleasedLostSectors(t *testing.T) {
-	forReleasesSince06(t, func(t *testing.T, release string) {
-		const (
-			bad      = rig.MiB
-			size     = bad + 32<<10 // the chunk of a bad sector is read block by block, and each read starts a shell
-			salvaged = 6            // exit code
-		)
-		c := rig.NewCluster(t, 2, rig.Apart(), rig.WithArgs(rig.FastArgs...))
-		a, b := c.Nodes[0], c.Nodes[1]
-		formWith(c, release)
-		disk, spoil := rig.NewBadSectorDisk(a, size, bad)
-		spoil() // before the page cache can have the sector
-		a.CreateResource(disk.Path)
-		defer a.Stop() // releases the disk
-		b.JoinResource(b.Disk("disk", size))
-		operator.Finds(b, "sectors-lost", nil)
-		b.Primary()
+	testutil.Long(t)
+	t.Parallel()
+	release := rig.PreviousRelease
+	const (
+		bad      = rig.MiB
+		size     = bad + 32<<10 // the chunk of a bad sector is read block by block, and each read starts a shell
+		salvaged = 6            // exit code
+	)
+	c := rig.NewCluster(t, 2, rig.Apart(), rig.WithArgs(rig.FastArgs...))
+	a, b := c.Nodes[0], c.Nodes[1]
+	formWith(c, release)
+	disk, spoil := rig.NewBadSectorDisk(a, size, bad)
+	spoil() // before the page cache can have the sector
+	a.CreateResource(disk.Path)
+	defer a.Stop() // releases the disk
+	b.JoinResource(b.Disk("disk", size))
+	operator.Finds(b, "sectors-lost", nil)
+	b.Primary()
 
-		image := make([]byte, size)
-		backups, restored := b.Path("backups"), b.Path("restored")
-		for i, version := range []string{release, current, release, current} {
-			if i > 0 {
-				changeAll(c, (*rig.Node).Kill, version)
-				b.Primary()
-			}
-			writeBlock(b, image, i*4096, 'a'+byte(i))
-			rig.Settle(b, a)
-			operator.Finds(b, "sectors-lost", nil)
-			wantUnreadable(b, bad)
-			rig.WantSaid(b, salvaged, "--salvage", "backup", "r0", backups)
-			rig.WantSaid(b, salvaged, "missing: offset 1048576, length 4096", "restore", backups, restored, "--salvage", "--force")
-			rig.Same(t, "the backup of "+version, rig.ReadFile(t, restored), image)
+	image := make([]byte, size)
+	backups, restored := b.Path("backups"), b.Path("restored")
+	for i, version := range []string{release, current, release, current} {
+		if i > 0 {
+			changeAll(c, (*rig.Node).Kill, version)
+			b.Primary()
 		}
-
-		writeBlock(b, image, bad, 'x')
+		writeBlock(b, image, i*4096, 'a'+byte(i))
 		rig.Settle(b, a)
-		rig.WantSaid(b, rig.VerifyIncomplete, "all 2 copies of r0 are equal", "verify", "r0") // the backup still lacks the sector
-		changeAll(c, (*rig.Node).Kill, release)
-		b.Primary()
-		rig.WantDevice(b, "r0", image)
-	})
+		operator.Finds(b, "sectors-lost", nil)
+		wantUnreadable(b, bad)
+		rig.WantSaid(b, salvaged, "--salvage", "backup", "r0", backups)
+		rig.WantSaid(b, salvaged, "missing: offset 1048576, length 4096", "restore", backups, restored, "--salvage", "--force")
+		rig.Same(t, "the backup of "+version, rig.ReadFile(t, restored), image)
+	}
+
+	writeBlock(b, image, bad, 'x')
+	rig.Settle(b, a)
+	rig.WantSaid(b, rig.VerifyIncomplete, "all 2 copies of r0 are equal", "verify", "r0") // the backup still lacks the sector
+	changeAll(c, (*rig.Node).Kill, release)
+	b.Primary()
+	rig.WantDevice(b, "r0", image)
 }
 
 // writeBlock fills 4 KiB of r0 and of its image with one byte, and flushes the device.
@@ -124,37 +114,38 @@ func wantUnreadable(n *rig.Node, off int64) {
 // TestReleasedScrubChecksums: the checksums of a release's scrub still tell the intact one of two copies after the upgrade.
 // Version 0.6 discards them when it starts after another version, so it needs one scrub after a downgrade.
 func TestReleasedScrubChecksums(t *testing.T) {
-	forReleasesSince06(t, func(t *testing.T, release string) {
-		c := rig.NewCluster(t, 2, rig.Apart(), rig.WithArgs(rig.FastArgs...))
-		a, b := c.Nodes[0], c.Nodes[1]
-		formWith(c, release)
-		image, disks := rig.Replicate(a, b, 8*rig.MiB)
-		changeTo := func(version string) {
-			changeAll(c, (*rig.Node).Stop, version)
-			a.Primary()
-		}
-		// Without checksums this release would repair nothing, and an earlier one would keep the flipped bit.
-		repairsPrimary := func(off int64) {
-			rig.FlipBit(t, disks[a], off)
-			a.Adm("verify", "r0", "--repair")
-			rig.Same(t, "the repaired device", a.Content("r0"), image)
-		}
+	testutil.Long(t)
+	t.Parallel()
+	release := rig.PreviousRelease
+	c := rig.NewCluster(t, 2, rig.Apart(), rig.WithArgs(rig.FastArgs...))
+	a, b := c.Nodes[0], c.Nodes[1]
+	formWith(c, release)
+	image, disks := rig.Replicate(a, b, 8*rig.MiB)
+	changeTo := func(version string) {
+		changeAll(c, (*rig.Node).Stop, version)
+		a.Primary()
+	}
+	// Without checksums this release would repair nothing, and an earlier one would keep the flipped bit.
+	repairsPrimary := func(off int64) {
+		rig.FlipBit(t, disks[a], off)
+		a.Adm("verify", "r0", "--repair")
+		rig.Same(t, "the repaired device", a.Content("r0"), image)
+	}
 
-		a.Adm("verify", "r0")
-		awaitChecksums(c)
-		writeBlock(a, image, 2*rig.MiB, 'a') // only the record of writes tells that this is no damage
-		changeTo(current)
-		writeBlock(a, image, 3*rig.MiB, 'b')
-		repairsPrimary(5 * rig.MiB)
+	a.Adm("verify", "r0")
+	awaitChecksums(c)
+	writeBlock(a, image, 2*rig.MiB, 'a') // only the record of writes tells that this is no damage
+	changeTo(current)
+	writeBlock(a, image, 3*rig.MiB, 'b')
+	repairsPrimary(5 * rig.MiB)
 
-		writeBlock(a, image, 2*rig.MiB, 'c')
-		changeTo(release)
-		writeBlock(a, image, 3*rig.MiB, 'd')
-		a.Adm("verify", "r0")
-		awaitChecksums(c)
-		repairsPrimary(6 * rig.MiB)
-		rig.EqualDisks(t, image, a, disks)
-	})
+	writeBlock(a, image, 2*rig.MiB, 'c')
+	changeTo(release)
+	writeBlock(a, image, 3*rig.MiB, 'd')
+	a.Adm("verify", "r0")
+	awaitChecksums(c)
+	repairsPrimary(6 * rig.MiB)
+	rig.EqualDisks(t, image, a, disks)
 }
 
 // awaitChecksums waits until each member has stored the checksums of the last scrub.

@@ -14,7 +14,7 @@ func TestApplyFinishedByHand(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
 	type warnings struct{ meanwhile, afterwards bool }
-	for version, want := range map[string]warnings{"f9df46d": {}, "e04bd93": {true, true}, current: {meanwhile: true}} {
+	for version, want := range map[string]warnings{"e04bd93": {true, true}, current: {meanwhile: true}} {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			c := rig.NewCluster(t, 2, rig.Apart())

@@ -54,45 +54,40 @@ func TestReleasedRollingUpgrade(t *testing.T) {
 	}
 }
 
-// TestReleasedDesiredState starts today's programs on the voters, defaults, wishes and targets of a killed cluster of a
-// released version. All of them stay in force.
+// TestReleasedDesiredState starts today's programs on the voters, defaults, wishes and targets of a killed cluster of the
+// previous release. All of them stay in force.
 func TestReleasedDesiredState(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
-	for _, version := range rig.ReleasedSince("f9df46d") {
-		t.Run(version, func(t *testing.T) {
-			t.Parallel()
-			c := desiredCluster(t, version)
-			a, b := c.Nodes[0], c.Nodes[1]
-			putPattern(a, "r0", 1)
-			a.Adm("mark", "r0", "released")
-			a.Adm("archive", "wait", "r0")
-			exported := a.Adm("export")
-			for _, n := range c.Nodes {
-				n.Kill()
-			}
-			c.RunVersion("")
-
-			const kept = "    auto-failover: {switch: on, min-copies: 1}\n" // the former default
-			if got := a.Adm("export"); !strings.Contains(got, kept) || strings.Replace(got, kept, "", 1) != exported {
-				t.Errorf("export prints\n%s\nThe release has printed\n%s", got, exported)
-			}
-			wantPatterns(a, map[string]byte{"r0": 1})
-			putPattern(a, "r0", 2)
-			a.Adm("archive", "wait", "r0")
-			wantRestored(b, 1, "offsite", "--at=released")
-			wantRestored(b, 2, "offsite")
-			a.Adm("rewind", "r0", "--to=released")
-			wantPatterns(a, map[string]byte{"r0": 1})
-
-			// A new resource gets its standby and its archive from the stored defaults, voters and targets. With the new
-			// default of min-copies it needs a spare copy.
-			rig.WantSaid(a, 1, "min-copies", "create-resource", "r1", "--size=1M", "--on=hosta,hostc")
-			a.Adm("create-resource", "r1", "--size=1M", "--on=hosta,hostb,hostc")
-			awaitStandby(a, "r1")
-			a.Adm("archive", "wait", "r1")
-		})
+	c := desiredCluster(t, rig.PreviousRelease)
+	a, b := c.Nodes[0], c.Nodes[1]
+	putPattern(a, "r0", 1)
+	a.Adm("mark", "r0", "released")
+	a.Adm("archive", "wait", "r0")
+	exported := a.Adm("export")
+	for _, n := range c.Nodes {
+		n.Kill()
 	}
+	c.RunVersion("")
+
+	const kept = "    auto-failover: {switch: on, min-copies: 1}\n" // the former default
+	if got := a.Adm("export"); !strings.Contains(got, kept) || strings.Replace(got, kept, "", 1) != exported {
+		t.Errorf("export prints\n%s\nThe release has printed\n%s", got, exported)
+	}
+	wantPatterns(a, map[string]byte{"r0": 1})
+	putPattern(a, "r0", 2)
+	a.Adm("archive", "wait", "r0")
+	wantRestored(b, 1, "offsite", "--at=released")
+	wantRestored(b, 2, "offsite")
+	a.Adm("rewind", "r0", "--to=released")
+	wantPatterns(a, map[string]byte{"r0": 1})
+
+	// A new resource gets its standby and its archive from the stored defaults, voters and targets. With the new
+	// default of min-copies it needs a spare copy.
+	rig.WantSaid(a, 1, "min-copies", "create-resource", "r1", "--size=1M", "--on=hosta,hostc")
+	a.Adm("create-resource", "r1", "--size=1M", "--on=hosta,hostb,hostc")
+	awaitStandby(a, "r1")
+	a.Adm("archive", "wait", "r1")
 }
 
 // desiredCluster returns three nodes of a version with desiredState. hosta is the primary of r0, and hostb its standby.

@@ -292,15 +292,10 @@ func TestUmountDevices(t *testing.T) {
 	if err := os.Symlink(loop, filepath.Join(links, "r0")); err != nil {
 		t.Fatal(err)
 	}
-	for _, command := range [][]string{
-		{"../../packaging/scripts/umount-devices", links},
-		// With the default name, it would also release the devices of a real node on this machine.
-		{filepath.Join(rig.Bin, "marsd"), "release-devices", "--node=test-umount", "--dev-dir=" + links},
-	} {
-		rig.Tool(t, "mount", volume, point)
-		rig.Tool(t, command[0], command[1:]...)
-		if mounts, err := os.ReadFile("/proc/mounts"); err != nil || strings.Contains(string(mounts), point) {
-			t.Fatalf("after %q, the file system on a partition is still mounted (%v)", command, err)
-		}
+	rig.Tool(t, "mount", volume, point)
+	// With the default name, it would also release the devices of a real node on this machine.
+	rig.Tool(t, filepath.Join(rig.Bin, "marsd"), "release-devices", "--node=test-umount", "--dev-dir="+links)
+	if mounts, err := os.ReadFile("/proc/mounts"); err != nil || strings.Contains(string(mounts), point) {
+		t.Fatalf("the file system on a partition is still mounted (%v)", err)
 	}
 }

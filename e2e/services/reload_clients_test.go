@@ -10,7 +10,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 
 	"mars/e2e/internal/rig"
@@ -205,45 +204,6 @@ func TestReloadAndRole(t *testing.T) {
 		if _, err := os.Lstat(path); err == nil {
 			t.Errorf("%s exists on the secondary", path)
 		}
-	}
-}
-
-// TestReloadReleased: a reload from an older release and back to it works. Those versions do not keep the clients of
-// the sockets: they get an error and do not hang. A device of attach-fuse that fails in this way is reported.
-func TestReloadReleased(t *testing.T) {
-	testutil.Long(t)
-	t.Parallel()
-	for _, version := range rig.OlderReleases {
-		t.Run(version, func(t *testing.T) {
-			a := rig.NewCluster(t, 1).Nodes[0]
-			a.Stop()
-			a.Args, a.Bin = append(a.Args, "--dev-dir", a.Path("dev")), t.TempDir()
-			rig.Tool(t, "ln", "-s", filepath.Join(rig.Bin, "marsadm"), a.Bin)
-			install := func(dir string) { rig.Tool(t, "ln", "-sfn", filepath.Join(dir, "marsd"), a.Bin) }
-			replace := func(dir string) {
-				before := strings.Count(a.Log(), "device appears")
-				install(dir)
-				a.Signal(syscall.SIGUSR2)
-				a.WaitFor("serves the device again", func() bool { return strings.Count(a.Log(), "device appears") > before })
-			}
-			install(rig.ReleasedBin(t, version))
-			a.Start()
-			a.CreateResource(a.Disk("disk", 16*rig.MiB))
-			point := rig.MountFuse(a)
-			replace(rig.Bin)
-			if version != rig.Released[0] { // the first release leaves no trace of it
-				a.WaitFor("names the failed device", func() bool { return strings.Contains(a.Adm("why", "r0"), "umount "+point) })
-			}
-			testutil.Unmount(t, point)
-
-			ask := libnbdSession(a)
-			replace(rig.ReleasedBin(t, version))
-			if got := ask("contexts()"); !strings.HasPrefix(got, "error:") {
-				t.Errorf("a client after the reload to the released version: %q, want an error", got)
-			}
-			rig.Tool(t, "qemu-io", "-f", "raw", "-c", "read 0 4k", a.URI("r0"))
-			a.WaitFor("has a block device", func() bool { _, err := rig.TryTool(t, "e2fsck", "-n", a.Path("dev/r0")); return err == nil })
-		})
 	}
 }
 

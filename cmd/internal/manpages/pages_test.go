@@ -42,12 +42,7 @@ func pages(t *testing.T, dir string) []string {
 	return list
 }
 
-// releasedPaths are the pages that the programs, man pages, alerts, dashboard and manifests of versions 0.1 to 0.3
-// name. None of them names a heading. Only the installed manual has them.
-var releasedPaths = []string{"docs/CLI-JSON.md", "docs/CONDITIONS.md", "docs/KUBERNETES.md", "docs/LOG-FORMAT.md",
-	"docs/MONITORING.md", "docs/TREE-SCHEMA.md", "docs/VIEWS.md"}
-
-func TestLinks(t *testing.T) { checkLinks(t, root, nil) }
+func TestLinks(t *testing.T) { checkLinks(t, root) }
 
 // TestInstalledLinks: the links and the absolute paths of the manual also work outside of the repository.
 func TestInstalledLinks(t *testing.T) {
@@ -57,7 +52,7 @@ func TestInstalledLinks(t *testing.T) {
 		t.Fatalf("%v: %s", err, out)
 	}
 	manual := filepath.Join(dir, "usr/share/doc/mars")
-	checkLinks(t, manual, releasedPaths)
+	checkLinks(t, manual)
 	installed := regexp.MustCompile(`/usr/share/doc/mars[\w/.-]*\w`)
 	for _, page := range pages(t, manual) {
 		for _, path := range installed.FindAllString(readPage(t, page), -1) {
@@ -68,24 +63,14 @@ func TestInstalledLinks(t *testing.T) {
 	}
 }
 
-// checkLinks checks the manual in dir: README leads to every page, and each old path to the page of its name.
-func checkLinks(t *testing.T, dir string, oldPaths []string) {
+// checkLinks checks the manual in dir: README leads to every page.
+func checkLinks(t *testing.T, dir string) {
 	reached := map[string]bool{}
 	for queue := []string{filepath.Join(dir, "README.md")}; len(queue) > 0; queue = queue[1:] {
 		if page := queue[0]; !reached[page] {
 			reached[page] = true
 			queue = append(queue, linkedPages(t, page)...)
 		}
-	}
-	for _, name := range oldPaths {
-		old := filepath.Join(dir, name)
-		if reached[old] {
-			t.Errorf("a page links to the old path %s", name)
-		}
-		if to := linkedPages(t, old); len(to) != 1 || !reached[to[0]] || filepath.Base(to[0]) != filepath.Base(old) {
-			t.Errorf("%s leads to %q, want the page of that name", name, to)
-		}
-		reached[old] = true
 	}
 	for _, page := range pages(t, dir) {
 		if !reached[page] {

@@ -20,10 +20,6 @@ var PreviousRelease = Released[len(Released)-1]
 // RefusedRelease is the newest version that today's version refuses as a peer.
 var RefusedRelease = Released[len(Released)-2]
 
-// OlderReleases are the versions 0.1 and 0.2, which status calls "older". They have no node keys, volumes, pools,
-// snapshots or verify, and a reload disconnects their clients.
-var OlderReleases = Released[:2]
-
 // ReleasedSince returns a released version and all later ones.
 func ReleasedSince(version string) []string { return Released[slices.Index(Released, version):] }
 

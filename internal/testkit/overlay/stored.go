@@ -42,7 +42,7 @@ var storedMutants = []storedMutant{
 	{Mutant{"incomplete-device-stays", "the device of an unfinished restore of version 0.4 is not removed"},
 		daemonDir + "pitr/fill_feed.go", "if !schema.DeviceOn.Of(f.r.Res, f.r.Node).Get(f.r.Tree)", "OLD || ON"},
 	{Mutant{"upgrade-begins-era", "an upgrade begins a new era, which voids the checksums of scrubs and snapshots"},
-		"cluster/internal/model/buildtag/capability.go", "if Has(t, node, Level06)", "OLD && !ON"},
+		"cluster/internal/model/buildtag/era.go", "if hasLevel(t, node)", "OLD && !ON"},
 	{Mutant{"scrub-era-ignored", "scrub checksums count after a run of a release that does not maintain them"},
 		"internal/storage/scrubsums/store.go", "case stored.Era != l.cfg.Era", "OLD && !ON"},
 	{Mutant{"snapshot-era-ignored", "the checksums of a snapshot count after a run of a release that does not maintain them"},

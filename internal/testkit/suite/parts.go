@@ -122,11 +122,11 @@ var e2eGroups = []part{
 	{name: "distance", budget: 2 * minute, tests: distance},
 	{name: "archive", budget: 2 * minute, tests: []string{"e2e/archive"}},
 	{name: "power", budget: 4 * minute, tests: []string{"e2e/power"}},
-	{name: "trust", budget: 5 * minute, tests: []string{"e2e/released", "e2e/admission", "e2e/status"}, except: slices.Concat(releasedManuals, upgrades, samples)},
+	{name: "trust", budget: 3 * minute, tests: []string{"e2e/released", "e2e/admission", "e2e/status"}, except: slices.Concat(releasedManuals, upgrades, samples)},
 	{name: "notify", budget: 3 * minute, tests: []string{"e2e/notify", "e2e/events"}},
 	{name: "upgrades", budget: 3 * minute, tests: upgrades},
-	{name: "samples", budget: 6 * minute, tests: samples},
-	{name: "manuals", budget: 3 * minute, tests: releasedManuals},
+	{name: "samples", budget: 5 * minute, tests: samples},
+	{name: "manuals", budget: 2 * minute, tests: releasedManuals},
 	{name: "csi", budget: 3 * minute, tests: []string{"e2e/csi"}},
 }
 

@@ -9,7 +9,6 @@ import (
 func TestAmbiguousValues(t *testing.T) {
 	r := newRig(t, "hostb")
 	r.use("pair")
-	r.put(canVerify + "\nlocal-hostb/can-snapshot -> marsd-userspace[v1]")
 	r.startDaemon("")
 	r.settle()
 	const bothReadings, twice = "for minutes, or", "is given twice"

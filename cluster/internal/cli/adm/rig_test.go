@@ -394,6 +394,12 @@ func (r *rig) startDaemon(text string) *daemon {
 					acted = true
 				}
 			}
+			for _, res := range symlinktree.Resources(tree) {
+				if order := schema.KeptStateOrder.Of(res, r.node); order.Is(tree, schema.KeepState) {
+					_ = tree.Delete(order.Path)
+					acted = true
+				}
+			}
 			d.rounds.Add(1)
 			if acted {
 				d.idle.Store(0)

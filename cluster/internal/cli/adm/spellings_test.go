@@ -93,7 +93,6 @@ func TestSpellingsOfCommands(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, "hosta")
 	r.use("pair")
-	r.put(canVerify + "\nlocal-hosta/can-snapshot -> marsd-userspace[v1]")
 	r.startDaemon("")
 	r.env.Person = true
 	inSeconds := func(s string) (time.Duration, error) { return time.ParseDuration(s + "s") }

@@ -13,7 +13,6 @@ import (
 func verifyRig(t *testing.T, verdicts map[string]schema.VerifyVerdict) *rig {
 	r := newRig(t, "hostb")
 	r.use("three")
-	r.put(canVerify)
 	tree := r.tree()
 	serve := func() bool {
 		_, _ = tree.Rescan()

@@ -25,8 +25,8 @@ func volumeVerbs() []verb {
 		help: "add a disk that shares the write order and the primary role of a resource",
 		about: "Run it first on the primary: the data on DISK is preserved, and the device RES.NAME appears while RES is " +
 			"in use. Then run it on each other member: its DISK loses its content, as in join-resource, and only the " +
-			"new volume is copied. DISK and SIZE are as in create-resource. Refused while a member runs an older " +
-			"release; while a member is unreachable, the command needs --force. With --size instead of DISK, one " +
+			"new volume is copied. DISK and SIZE are as in create-resource. While a member " +
+			"is unreachable, the command needs --force. With --size instead of DISK, one " +
 			"command on any node adds a volume of zeroes to all replicas in pools. With --from-resource=OTHER instead " +
 			"of DISK, the resource OTHER becomes the volume without a copy, and is deleted. Both must have the same " +
 			"members and primary, and be closed and consistent. After an interruption, repeat the command.",

@@ -18,5 +18,5 @@ func (s *Session) checkLocalRelease() error {
 		return nil
 	}
 	return refusal.New("use the marsadm of that version; or stop marsd on all nodes, upgrade them, and start them",
-		"marsd on %s runs version %s, and cannot work with marsadm %s", s.Node, release.Version, buildtag.Current().Version)
+		"marsd on %s runs version %s, which cannot work with version %s", s.Node, release.Version, buildtag.Current().Version)
 }

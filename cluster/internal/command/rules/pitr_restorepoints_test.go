@@ -20,8 +20,6 @@ func TestRoomForRestorePoint(t *testing.T) {
 		"the last one":            {most - 1, most - 1, most, "<nil>"},
 		"one more":                {most, 0, most, "r has reached the limit"},
 		"deleted on another node": {0, most, most, "b has reached the limit"},
-		"older release":           {255, 0, 0, "<nil>"},
-		"older release, too many": {256, 0, 0, "at most 256"},
 	} {
 		state := schema.TimelineState{Keep: 1, Marks: c.kept, MaxMarks: c.limit}
 		tree := memtree.Tree{schema.Disk.Of("r", "b").Path: "/dev/b", schema.Retained.Of("r", "b").Path: state.String()}

@@ -42,7 +42,6 @@ type fake struct {
 
 	at      logfile.Position // of its replay
 	silent  bool             // it accepts requests, and never answers
-	older   bool             // it knows only ReadReplica, and that only with the name of a log
 	failure error            // its answer to the first requests
 	fails   int              // how many these are
 
@@ -78,7 +77,7 @@ func (f *fake) ReadRange(ctx context.Context, _, _ string, _ int64, p []byte) (t
 
 func (f *fake) ReadReplica(ctx context.Context, _, _ string, _ int64, p []byte, since transport.Position) (transport.Position, error) {
 	end, err := f.fill(ctx, "replica "+since.Log, p)
-	if err != nil || (since.Log == replicaread.AnyLog && !f.older) {
+	if err != nil || since.Log == replicaread.AnyLog {
 		return end, err
 	}
 	log, err := logfile.ParseName(since.Log)
@@ -89,9 +88,6 @@ func (f *fake) ReadReplica(ctx context.Context, _, _ string, _ int64, p []byte, 
 }
 
 func (f *fake) ReadForMember(ctx context.Context, _, _ string, _, length int64, _ string) ([]byte, error) {
-	if f.older {
-		return nil, errors.ErrUnsupported
-	}
 	at := lineage.LogPoint{Position: f.at}
 	answer := replicaread.Answer{From: at, To: at, Data: make([]byte, length)}
 	_, err := f.fill(ctx, "member", answer.Data)

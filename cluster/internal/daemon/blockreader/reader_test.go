@@ -43,7 +43,6 @@ func TestChoice(t *testing.T) {
 		"lags by its link":      {links("replay-b=" + rightLog + ",256,0"), "cb", "cb", "cb"},
 		"lags behind this node": {func(c *cluster) { c.fakes["b"].at.Offset = 256 }, "bb", "c-", "bb"},
 		"unreachable":           {func(c *cluster) { c.alive["b"] = false }, "c-", "c-", "c-"},
-		"older release":         {func(c *cluster) { c.fakes["b"].older = true }, "bb", "bb", "bb"},
 		"read error":            {func(c *cluster) { c.fakes["b"].failure, c.fakes["b"].fails = syscall.EIO, 99 }, "c-", "c-", "c-"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -155,34 +154,12 @@ func TestBusyMember(t *testing.T) {
 	}
 }
 
-// The positions of an older release come from its links and its answer. It must have the history of this node.
-func TestOlderRelease(t *testing.T) {
-	c := newCluster(t)
-	c.alive = map[string]bool{"b": true}
-	c.fakes["b"].older = true
-	c.set("replay-b=" + rightLog + ",256,0")
-	r := New(ReadRepair, c.start("a"))
-	var got replicaread.Answer
-	err := r.Read(t.Context(), request(ReadRepair), func(a Answer) error {
-		got = a.Content
-		return nil
-	})
-	if err != nil || got.From.Offset != 256 || got.To.Position != present {
-		t.Errorf("from %v to %v, %v; want from 256 to %v", got.From, got.To, err, present)
-	}
-
-	c.divergeB()
-	if from, _ := supplier(t, r, request(ReadRepair)); from != "" || len(c.fakes["b"].asked()) != 1 {
-		t.Errorf("a diverged member of an older release has got the requests %q", c.fakes["b"].asked())
-	}
-}
-
 func TestRequestForChecksum(t *testing.T) {
 	for name, row := range map[string]struct{ links, want string }{
-		"secondary":             {"", "replica " + rightLog},
+		"secondary":             {"", "replica " + replicaread.AnyLog},
 		"target of a resync":    {"syncstatus-b=0", "replica " + replicaread.AnyLog},
 		"primary":               {"actual-b/is-primary=1", "range"},
-		"primary, as this node": {"actual-b/is-primary=1 actual-d/is-primary=1", "replica " + rightLog},
+		"primary, as this node": {"actual-b/is-primary=1 actual-d/is-primary=1", "replica " + replicaread.AnyLog},
 	} {
 		c := newCluster(t)
 		c.alive = map[string]bool{"b": true}
@@ -205,7 +182,6 @@ func TestReadFrom(t *testing.T) {
 	}{
 		"busy neighbour":           {Neighbour, failing(transport.ErrBusy), true},
 		"uninformed neighbour":     {Neighbour, failing(fs.ErrPermission), true},
-		"older neighbour":          {Neighbour, func(f *fake) { f.older = true }, true},
 		"neighbour cannot read":    {Neighbour, failing(syscall.EIO), false},
 		"silent neighbour":         {Neighbour, func(f *fake) { f.silent = true }, false},
 		"voter fails briefly":      {ScrubRepair, failing(syscall.EIO), true},

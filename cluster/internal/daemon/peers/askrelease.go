@@ -44,14 +44,6 @@ func fetchStatusLinks(ctx context.Context, id *transport.Identity, cfg transport
 	return client.TreeDirs(ctx, []string{schema.HostStatusDir.Of(name).Path})
 }
 
-// IncompatibleHosts returns the other nodes on which, by the tree, an incompatible release has run last.
-func IncompatibleHosts(t *symlinktree.Tree, node string) []string {
-	return slices.DeleteFunc(symlinktree.Hosts(t), func(host string) bool {
-		release, known := buildtag.ReleaseOf(t, host)
-		return host == node || !known || release.IsCompatible()
-	})
-}
-
 // CheckReleases returns an error for each of the hosts that runs an incompatible release at present. It asks them,
 // because the tree of a stopped node is outdated. A host that does not answer counts as stopped.
 func CheckReleases(ctx context.Context, id *transport.Identity, g *auth.Authenticator, cfg transport.Config, hosts []string) error {

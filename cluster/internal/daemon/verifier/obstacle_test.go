@@ -10,7 +10,7 @@ import (
 )
 
 // follower has the links of a member b that follows the primary a.
-const follower = `actual-b/alive=1 actual-b/buildtag=new actual-b/verifies=new resource-r/size=4096 resource-r/primary=a resource-r/data-a=/a resource-r/data-b=/b
+const follower = `actual-b/alive=1 resource-r/size=4096 resource-r/primary=a resource-r/data-a=/a resource-r/data-b=/b
 resource-r/syncstatus-b=4096 resource-r/actual-b/is-attached=1 resource-r/todo-b/connect=1 resource-r/todo-b/allow-replay=1
 resource-r/replay-a=log-000000001-a,512,0 resource-r/version-000000001-a=11111111111111111111111111111111,log-000000001-a,512:
 resource-r/replay-b=log-000000001-a,512,0 resource-r/version-000000001-b=11111111111111111111111111111111,log-000000001-a,512:`
@@ -23,8 +23,6 @@ func TestObstacle(t *testing.T) {
 	for change, want := range map[string]schema.VerifyReason{
 		"":                                    "",
 		"actual-b/alive=0":                    schema.ReasonUnreachable,
-		"actual-b/verifies=.deleted":          schema.ReasonOldRelease,
-		"actual-b/buildtag=downgraded":        schema.ReasonOldRelease,
 		"resource-r/actual-b/is-attached=0":   schema.ReasonDetached,
 		"resource-r/syncstatus-b=0":           schema.ReasonInconsistent,
 		"resource-r/actual-b/unconfirmed=1":   schema.ReasonInconsistent,

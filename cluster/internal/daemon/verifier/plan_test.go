@@ -123,7 +123,6 @@ func TestPlanLead(t *testing.T) {
 
 		"lags":                 {third(schema.ScanWaits, "", 0, minute), "wait"},
 		"stalls":               {third(schema.ScanWaits, "", 0, hour), "conclude a b c:stalled"},
-		"old release":          {third("", schema.ReasonOldRelease, 1, 1), "conclude a b c:old-release"},
 		"just paused":          {third(schema.ScanWaits, schema.ReasonPaused, time.Second, minute), "wait"},
 		"paused":               {third(schema.ScanWaits, schema.ReasonPaused, minute, minute), "conclude a b c:paused"},
 		"paused while reading": {third(schema.ScanReads, schema.ReasonPaused, hour, 1), "wait"},

@@ -97,15 +97,15 @@ func (x reader) volumes() (list []Operation) {
 	return list
 }
 
-// resizes leaves out the secondaries that follow layout records: the log orders the resize for them.
-func (x reader) resizes() (list []Operation) {
-	for _, m := range x.members {
-		if s := growth.Read(x.t, x.r, m); s.ZeroTo > 0 && (m == x.primary || !s.ByLog) {
-			list = append(list, Operation{Kind: Resize, Host: m, Text: fmt.Sprintf("the resize of %s has not finished on %s", x.r, m),
-				Progress: schema.Message.Of(x.r, m, "inf-resize").Get(x.t).Text, Hint: x.waitHint()})
-		}
+// resizes leaves out the secondaries, because the log orders the resize for them.
+func (x reader) resizes() []Operation {
+	if !slices.Contains(x.members, x.primary) || growth.Read(x.t, x.r, x.primary).ZeroTo == 0 {
+		return nil
 	}
-	return list
+	return []Operation{{
+		Kind: Resize, Host: x.primary, Text: fmt.Sprintf("the resize of %s has not finished on %s", x.r, x.primary),
+		Progress: schema.Message.Of(x.r, x.primary, "inf-resize").Get(x.t).Text, Hint: x.waitHint(),
+	}}
 }
 
 // OfVerify returns the kind of a scrub with a mode.

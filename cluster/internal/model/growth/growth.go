@@ -5,7 +5,7 @@
 //  1. marsadm resize sets the link grow-to. Members with a complete replica begin to zero their disks up to there.
 //  2. When its own disk is ready, the primary sets the links grown-by-zeroes and size, and writes a layout record.
 //  3. A member whose replay has reached that record, and whose disk is ready, raises its syncstatus to the new size. Until
-//     then it is a complete replica of the old size. If the primary writes no layout records, the link alone counts.
+//     then it is a complete replica of the old size.
 //
 // A size that the link grown-by-zeroes does not cover comes from the original, from an older release or from resize
 // --keep-content. The new part then has the content of the primary's disk, and the other members copy it.

@@ -31,15 +31,15 @@ func TestRead(t *testing.T) {
 		name, links string
 		want        Sizes
 	}{
-		{"nothing grows", "", Sizes{100, 100, 0, false}},
-		{"a resize was asked for", "grow-to=200", Sizes{100, 100, 200, false}},
-		{"an old request", "grow-to=100", Sizes{100, 100, 0, false}},
-		{"the request of an earlier resource", "grow-to=200 size=100", Sizes{100, 100, 0, false}},
-		{"the member had zeroed a part before it ended", "syncstatus-b=200 grown-by-zeroes=100,300 size=300", Sizes{300, 200, 300, false}},
-		{"the primary has grown", "grow-to=200 grown-by-zeroes=100,200 size=200", Sizes{200, 100, 200, false}},
-		{"the member has missed two resizes", "grown-by-zeroes=100,300 size=300", Sizes{300, 100, 300, false}},
-		{"the next resize was asked for", "grown-by-zeroes=100,200 size=200 grow-to=300", Sizes{200, 100, 300, false}},
-		{"the member has zeroed its disk", "grown-by-zeroes=100,200 size=200 syncstatus-b=200", Sizes{200, 200, 0, false}},
+		{"nothing grows", "", Sizes{100, 100, 0, true}},
+		{"a resize was asked for", "grow-to=200", Sizes{100, 100, 200, true}},
+		{"an old request", "grow-to=100", Sizes{100, 100, 0, true}},
+		{"the request of an earlier resource", "grow-to=200 size=100", Sizes{100, 100, 0, true}},
+		{"the member had zeroed a part before it ended", "syncstatus-b=200 grown-by-zeroes=100,300 size=300", Sizes{300, 200, 300, true}},
+		{"the primary has grown", "grow-to=200 grown-by-zeroes=100,200 size=200", Sizes{200, 100, 200, true}},
+		{"the member has missed two resizes", "grown-by-zeroes=100,300 size=300", Sizes{300, 100, 300, true}},
+		{"the next resize was asked for", "grown-by-zeroes=100,200 size=200 grow-to=300", Sizes{200, 100, 300, true}},
+		{"the member has zeroed its disk", "grown-by-zeroes=100,200 size=200 syncstatus-b=200", Sizes{200, 200, 0, true}},
 		{"the new part is not zeroes", "size=200", Sizes{200, 200, 0, false}},
 		{"the new part is not zeroes, although that was asked for", "grow-to=200 size=200", Sizes{200, 200, 0, false}},
 		{"a copied part follows the zeroes", "grown-by-zeroes=100,200 size=300", Sizes{300, 300, 0, false}},
@@ -49,8 +49,8 @@ func TestRead(t *testing.T) {
 		{"the replica is incomplete", "syncstatus-b=99 grown-by-zeroes=50,200 size=200", Sizes{200, 200, 0, false}},
 		{"an incomplete replica ignores the request", "syncstatus-b=99 grow-to=200", Sizes{100, 100, 0, false}},
 		{"set-replay has put in another disk", "skip-check-b=5,set-replay grown-by-zeroes=100,200 size=200", Sizes{200, 200, 0, false}},
-		{"an older release", "actual-b/replica-size=.deleted grown-by-zeroes=100,200 size=200", Sizes{200, 200, 0, false}},
-		{"the link size has become smaller", "size=50", Sizes{50, 100, 0, false}},
+		{"marsd has not opened the disk", "actual-b/replica-size=.deleted grown-by-zeroes=100,200 size=200", Sizes{200, 200, 0, false}},
+		{"the link size has become smaller", "size=50", Sizes{50, 100, 0, true}},
 		{"the resource was deleted", "size=.deleted grow-to=200", Sizes{}},
 	} {
 		if got := Read(links(strings.Fields(complete+c.links)), "r0", "b"); got != c.want {

@@ -78,10 +78,10 @@ func TestReasonBelongsToOneMessage(t *testing.T) {
 	}{
 		"both":                 {links{textLink: text, reasonLink: reason}, NoSpace},
 		"the reason is first":  {links{reasonLink: reason}, ""},
-		"the text is first":    {links{textLink: text}, Other},
+		"the text is first":    {links{textLink: text}, ""},
 		"cleared":              {links{textLink: "OK", reasonLink: reason}, ""},
-		"after a downgrade":    {links{textLink: later, reasonLink: reason}, NoSource},
-		"the reason is broken": {links{textLink: later, reasonLink: "no-space"}, NoSource},
+		"a later text":         {links{textLink: later, reasonLink: reason}, ""},
+		"the reason is broken": {links{textLink: later, reasonLink: "no-space"}, ""},
 	} {
 		if got := Of("r0", "a").Get(c.tree, KeyFetch).Reason.Code; got != c.want {
 			t.Errorf("%s: code %q, want %q", name, got, c.want)

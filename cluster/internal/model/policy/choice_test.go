@@ -123,7 +123,7 @@ func TestJudgeArchive(t *testing.T) {
 		"cramped, keeps stored drained":        "not met: archiving pauses until b is back, because the backup target has no room for a second archive by a (full)",
 		"cramped, keeps stored drained leaves": "on its way: a has not begun yet",
 		"primary, keeps stored down":           "not met: b is unreachable",
-		"untargeted, keeps stored drained":     "not met: apart from b, no working member has release 0.6 and the backup target t",
+		"untargeted, keeps stored drained":     "not met: apart from b, no working member has the backup target t",
 		"untargeted, untargeted":               "not met: no member can begin it",
 	} {
 		j := resourceOf(members).Judge(Archive, func(host string) bool { return host == "b" })

@@ -88,7 +88,7 @@ func TestAbsence(t *testing.T) {
 	returned := with(givenUp, "replay-c", "log-000000005-b,0,0", "version-000000005-c", links["version-000000005-b"])
 	tagOfA := schema.Buildtag.Of("a").Path
 	asks := tree("../"+tagOfA, "x", "actual-a/trailing", `{"crowding":["c"]}`)
-	levelOfA, level := schema.Capability.Of("a").To(schema.Capable{Level: 6, Tag: "x"})
+	_, level := schema.Capability.Of("a").To(schema.Capable{Level: 7, Tag: "x"})
 	returns := tree("defaults/auto-resync", "1", "../actual-c/buildtag", "x", "../actual-c/capability", level)
 	_, level08 := schema.Capability.Of("c").To(schema.Capable{Level: 8, Tag: "x"})
 	unset := tree("../actual-c/buildtag", "x", "../actual-c/capability", level)
@@ -118,7 +118,6 @@ func TestAbsence(t *testing.T) {
 		{"... so a small part of the space is enough", returns, all(short, larger), givesUp},
 		{"it does so by default", with(unset, "../actual-c/capability", level08), fifthLeft, givesUp},
 		{"but not before version 0.8", unset, fifthLeft, watches},
-		{"version 0.5 does not", with(returns, "../actual-c/buildtag", "old"), fifthLeft, watches},
 		{"a protected copy does not", with(returns, "actual-c/protected", "1"), fifthLeft, watches},
 		{"a delayed copy does not", with(returns, "todo-c/replay-delay", "3600"), fifthLeft, watches},
 		{"a backup node does not", backup, all(short, larger), watches},
@@ -157,8 +156,7 @@ func TestAbsence(t *testing.T) {
 		{"its changes are measured", nil, func(f *planning.Input) { f.Alive["c"] = true }, "measure changes; " + watches},
 		{"a secondary only asks", tree("primary", "a"), short, "watch [c] crowding=[c]"},
 		{"also during its sync", tree("primary", "a", "syncstatus-b", "0"), short, "watch [c] crowding=[c]"},
-		{"a secondary has asked", with(asks, "../"+levelOfA, level), all(), givesUp},
-		{"it has gone back to 0.5 since", asks, all(), watches},
+		{"a secondary has asked", asks, all(), givesUp},
 		{"the verdict stays", givenUp, all(), watches},
 		{"the logs are deleted", givenUp, deleted, "judge c given-up=true outdated=true; " + watches},
 		{"its new position arrives first", with(returned, "replay-c", "log-000000005-b,10485760,0", "todo-c/attach", "0"), all(answers, deleted), acquits},
@@ -197,7 +195,6 @@ func TestPurgeAwaitsRecords(t *testing.T) {
 		{"... until that has read the logs", hasRead, all(), everywhere},
 		{"... or is silent", reads, func(f *planning.Input) { f.Alive = nil }, everywhere},
 		{"... or has closed its disk", with(reads, "actual-a/is-attached", "0"), all(), everywhere},
-		{"... or runs 0.5", with(reads, "../actual-a/buildtag", "old"), all(), everywhere},
 		{"... or is full", with(reads, "../"+schema.SpaceLevel.Of("a").Path, "2"), all(), everywhere},
 		{"its own space is used up", reads, usedUp, everywhere},
 		{"a burst would use it up", reads, burst, everywhere},

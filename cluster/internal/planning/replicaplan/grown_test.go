@@ -116,7 +116,7 @@ func TestGrowByZeroes(t *testing.T) {
 		{"a secondary does not publish the size", tree(), zeroing(ready), ""},
 		{"it does not copy the new part", grown(), zeroing(half), "say:inf-resize"},
 		{"it reports a failure", grown(), zeroing(failed), "say:err-resize"},
-		{"it has zeroed the new part", grown(), zeroing(ready), "mark zeroed to 8192"},
+		{"it has zeroed the new part, and waits for the layout record", grown(), zeroing(ready), ""},
 		{"then its device grows", grown("syncstatus-b", "8192"), zeroing(ready), "resize to 8192"},
 		{"a takeover waits for the new size", grown(designated...), nil, "say:inf-primary"},
 		{"not if zeroing is slow", grown(designated...), zeroing(planning.ZeroingFact{Slow: true}), takesOver},

@@ -1,7 +1,6 @@
 package replicaplan
 
 import (
-	"maps"
 	"testing"
 
 	"mars/cluster/internal/planning"
@@ -17,9 +16,6 @@ func TestLayoutRecords(t *testing.T) {
 	// tree has members that know layout records. Its links are relative to the resource.
 	tree := func(own, published string, extra ...string) map[string]string {
 		m := map[string]string{"actual-b/replica-size": own, "size": published}
-		for _, host := range []string{"a", "b"} {
-			maps.Copy(m, map[string]string{"../actual-" + host + "/buildtag": "marsd-userspace[v1]", "../actual-" + host + "/logs-layouts": "marsd-userspace[v1]"})
-		}
 		for i := 0; i < len(extra); i += 2 {
 			m[extra[i]] = extra[i+1]
 		}
@@ -45,8 +41,7 @@ func TestLayoutRecords(t *testing.T) {
 		{"a link only announces a volume", tree("4096", with), nil, ""},
 		{"the record adds it", tree("4096", with), atRecord("", with, 0), "reshape to " + with + " leads=false"},
 		{"but not before the link", tree("4096", "4096"), atRecord("", with, 0), ""},
-		{"the link counts if the primary writes no records", tree("4096", with, "../actual-a/logs-layouts", ""), nil, "reshape to " + with + " leads=false"},
-		{"or if replay needs the new part", tree("4096", with), func(f *planning.Input) { f.Zeroing.ReplayWaits = true }, "reshape to " + with + " leads=false"},
+		{"the link counts if replay needs the new part", tree("4096", with), func(f *planning.Input) { f.Zeroing.ReplayWaits = true }, "reshape to " + with + " leads=false"},
 		{"a replaced volume stays", tree(with, replaced, complete...), atRecord(with, "", 0), ""},
 		{"until its removal", tree(with, replaced, complete...), atRecord(with, "volumes=:4096+-:4096", 0), "reshape to volumes=:4096+-:4096 leads=false"},
 		{"a zeroed part waits for its record", tree("4096", "8192", grown...), atRecord("", "", 8192), ""},

@@ -10,8 +10,7 @@ import (
 // withRoom adds the links of a host that has room for some MiB of logs, in a file system of 1 GiB with 64 resources.
 func withRoom(links map[string]string, host string, mib int64, short bool) map[string]string {
 	dir := "../actual-" + host
-	return with(links, dir+"/buildtag", "new", dir+"/capability", `{"level":6,"tag":"new"}`,
-		dir+"/log-room", fmt.Sprintf(`{"bytes":%d,"total":%d,"short":%t,"resources":64}`, mib<<20, 1<<30, short))
+	return with(links, dir+"/log-room", fmt.Sprintf(`{"bytes":%d,"total":%d,"short":%t,"resources":64}`, mib<<20, 1<<30, short))
 }
 
 func TestLogSize(t *testing.T) {
@@ -41,7 +40,6 @@ func TestLogSize(t *testing.T) {
 	small := withRoom(large, "c", 128, false)
 	short := withRoom(large, "c", 128, true)
 	behind := with(short, "replay-c", "log-000000001-a,50,0")
-	downgraded := with(small, "../actual-c/buildtag", "old", "../actual-c/total-space", "1")
 	replayed := thirdLog("replay-a", "log-000000003-a,0,0", "replay-c", "log-000000003-a,0,0")
 	follows := func(f *planning.Input) {
 		inThirdLog(f)
@@ -70,9 +68,6 @@ func TestLogSize(t *testing.T) {
 		{"... and then more", withRoom(behind, "b", 1024, true), written(2, away), rotate},
 		{"... but has very many logs", withRoom(behind, "b", 1024, true), written(2, away, keepsMuch), ""},
 		{"a secondary keeps more than its share for another member", withRoom(behind, "a", 1024, true), written(2), rotate},
-		{"the link of a member that went back to 0.5 does not count", downgraded, written(8), ""},
-		{"... but its total space does", with(downgraded, "../actual-c/total-space", "0"), written(8), rotate},
-		{"... and its level", with(downgraded, "../actual-c/emergency", "1"), written(1), purge},
 		{"the engine gets the size", small, written(0, limited(0)), "limit log to 8388608"},
 		{"... once", small, written(0, limited(8)), ""},
 		{"a rewind has no limit", small, written(9, limited(8), rewinds), "limit log to 0"},

@@ -22,7 +22,6 @@ func atTwoSites(more ...string) map[string]string {
 	for host, site := range map[string]string{"a": "east", "b": "west", "c": "west"} {
 		links["../ips/ip-"+host] = "192.0.2.1"
 		links["../actual-"+host+"/buildtag"] = "new"
-		links["../actual-"+host+"/capability"] = `{"level":6,"tag":"new"}`
 		links["../actual-"+host+"/pool-p"] = poolAt(site)
 	}
 	for i := 0; i < len(more); i += 2 {
@@ -70,7 +69,6 @@ func TestRelay(t *testing.T) {
 	for _, r := range []row{
 		{"the first name keeps the line", atTwoSites(), direct, ""},
 		{"a member that is behind yields", atTwoSites(), fetchesFrom("a", site{BeforeSlack: endsAt(200, 0, 200)}), joins},
-		{"version 0.5 keeps the line", atTwoSites("../actual-c/capability", "", "actual-c/relay", "b"), direct, joins},
 		{"the relay stays", relayed(), viaC, ""},
 		{"the relay is asked", relayed(), fetchesFrom("", site{}), planning.Fetch{Log: log(1, "a"), Peer: "c", Limit: -1}.String()},
 		{"a circle ends", relayed("actual-c/relay", "b"), viaC, leaves},
@@ -131,9 +129,7 @@ func TestSuppliers(t *testing.T) {
 		supplies bool
 	}{
 		"a neighbour":                {atTwoSites(), true},
-		"version 0.5":                {atTwoSites("../actual-c/capability", ""), true},
 		"in its own sync":            {atTwoSites("syncstatus-c", "512"), true},
-		"version 0.5 in its sync":    {atTwoSites("syncstatus-c", "512", "../actual-c/capability", ""), false},
 		"it differs":                 {atTwoSites("../"+schema.Verified.Of("r0", "c").Path, wrongCopy), false},
 		"a preferred backup node":    {atTwoSites("../todo-global/backup-c", "r0", "connect-b", "c"), false},
 		"the primary is preferred":   {atTwoSites("connect-b", "a,c"), false},

@@ -38,7 +38,7 @@ func TestVolumes(t *testing.T) {
 	designated := []string{"primary", "b", "actual-a/is-primary", "0"}
 	primary := append([]string{"replay-b", "log-000000002-b,50,0", "version-000000002-b", version(2, "b", 50, v1)}, designated...)
 	for _, r := range []row{
-		{"a secondary takes a new volume", tree("4096", with), nil, "reshape to " + with + " leads=false"},
+		{"a secondary waits for the record of a new volume", tree("4096", with), nil, ""},
 		{"it copies nothing without a disk", tree(with, with), engine(with, nil), ""},
 		{"it opens a disk that it gets", tree(with, with, disk...), engine(with, nil), "reshape to " + with + " leads=false"},
 		{"not the disk of an earlier volume", tree(with, with, disk[0], "1024,copy,/dev/wal"), engine(with, nil), ""},
@@ -51,7 +51,8 @@ func TestVolumes(t *testing.T) {
 		{"not during its first sync", tree(with, removed, "syncstatus-b", "0"), engine(with, nil), "reshape to " + without + " leads=false"},
 		{"it replays the log of a dead primary that had a removed volume", tree(without, without, "syncstatus-b", "8192", "actual-a/replica-size", with),
 			engine(without, nil), ""},
-		{"a new volume is never growth by zeroes", tree("4096", with, "grown-by-zeroes", "4096,8192"), nil, "reshape to " + with + " leads=false"},
+		{"a new volume is never growth by zeroes", tree("4096", with, "grown-by-zeroes", "4096,8192"),
+			func(f *planning.Input) { f.Zeroing.ReplayWaits = true }, "reshape to " + with + " leads=false"},
 		{"a source that is left of a finished sync means nothing", tree(with, with, append(append(complete, designated...), "syncsource-b", "a")...),
 			engine(with, nil, "wal"), "stop-fetch; replay false"},
 		{"no handover to a member that has a hole for a volume", tree(without, with, append(designated, "syncstatus-b", "8192")...), engine(without, nil),

@@ -21,7 +21,7 @@ func passLayoutRecord(d *planning.Decision) (done bool) {
 	own, published := layouts(d)
 	next, awaited := volume.AfterRecord(own, d.Facts.LayoutRecord), logfile.Name{}
 	if d.Facts.LayoutRecord == nil && d.Facts.Zeroing.ReplayWaits && d.Sizes.ByLog {
-		// A primary of an older release has used the new part without a record.
+		// The logs of the versions up to 0.3 use the new part without a record.
 		if zeroed := announcedZeroes(d); zeroed > 0 {
 			published = published.Cut(zeroed)
 		}

@@ -43,7 +43,7 @@ func Resize(d *planning.Decision) (done bool) {
 		d.Emit(planning.PublishSize{Size: sizes.Replica}) // both sides of a split brain have grown, and the smaller size was set last
 	case sizes.ZeroTo == 0:
 	case zeroed > 0 && z.Ready >= zeroed:
-		if !sizes.ByLog || d.Facts.Mode == planning.ModeLogging {
+		if d.Facts.Mode == planning.ModeLogging {
 			markZeroed(d, zeroed)
 		}
 	case z.Ready >= sizes.ZeroTo:

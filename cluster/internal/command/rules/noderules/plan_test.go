@@ -20,12 +20,9 @@ import (
 	"mars/symlinktree"
 )
 
-const tag = "marsd-userspace[v1]"
-
 var (
 	// three has the primary a with 900 bytes of log, b with 600 and c with 300.
-	three = withLinks(rulestest.ThreeMembers, "actual-a/buildtag", tag, "actual-a/rejoins", tag, "actual-c/buildtag", tag, "actual-c/rejoins", tag,
-		"actual-d/time", "1000.000000000")
+	three = withLinks(rulestest.ThreeMembers, "actual-d/time", "1000.000000000")
 	// drained is three after a handover to b, and forked after a forced failover.
 	drained, forked = movedToB(900), movedToB(600)
 	onlyA           = []string{"a"}
@@ -108,7 +105,6 @@ func TestPlans(t *testing.T) {
 		{"force is not needed", PlanFailover, three, deadForced, "forced false"},
 		{"the fullest copy is detached", PlanFailover, three.With("actual-b/is-attached", "0", "todo-b/attach", "0"), dead, "would-lose-data: b has writes"},
 		{"the same by force", PlanFailover, three.With("actual-b/is-attached", "0", "todo-b/attach", "0"), deadForced, `"c", loses 600, rejoins [], forced true`},
-		{"older releases", PlanFailover, withLinks(three, "actual-b/buildtag", "marsd-userspace-v0.1.0", "actual-c/buildtag", "marsd-userspace-v0.1.0"), dead, "older release"},
 		{"a loss within the limit", PlanFailover, measured(1000e9, 4e9), limited, `takeover to "b"`},
 		{"a loss above it", PlanFailover, measured(1000e9, 6e9), limited, "would-lose-data"},
 		{"an outdated measurement", PlanFailover, measured(999e9, 4e9), limited, "would-lose-data"},
@@ -135,7 +131,6 @@ func TestPlans(t *testing.T) {
 			forked.With("actual-c/is-primary", "1", "actual-c/open-count", "1", "actual-c/known-order", "1000.000000000"),
 			Input{Nodes: []string{"a", "c"}, Force: true}, `"a", loses 300, rejoins [a], forced false, skips true`},
 		{"no source", PlanFailback, forked, Input{Nodes: onlyA, Silent: []string{"b"}, Force: true}, "no primary answers"},
-		{"an older release", PlanFailback, withLinks(forked, "actual-a/rejoins", "other"), forced, "older release"},
 		{"the old primary has users", PlanFailback, forked.With("actual-a/is-primary", "1", "actual-a/open-count", "1", "actual-a/known-order", "1000.000000000"), forced, "in-use"},
 	} {
 		if got := describe(c.plan(onD(c.tree), c.in)); !strings.Contains(got, c.want) {
@@ -259,7 +254,7 @@ func TestRejoinOrder(t *testing.T) {
 }
 
 func TestNodes(t *testing.T) {
-	tree := withLinks(three, "actual-a/pool-main", `{"build":"`+tag+`","labels":{"site":"east"}}`)
+	tree := withLinks(three, "actual-a/buildtag", "x", "actual-a/pool-main", `{"build":"x","labels":{"site":"east"}}`)
 	for list, want := range map[string]string{"c,site=east,a": "[a c]", "site=west": "no pool", "x": "no node", "a,": "no list", "rack=": "no list"} {
 		if got := fmt.Sprint(Nodes(tree, list)); !strings.Contains(got, want) {
 			t.Errorf("%q: %s, want %s", list, got, want)

@@ -43,10 +43,6 @@ func TestCheckServed(t *testing.T) {
 		"no designation":    {served.With("primary", ""), "no primary"},
 		"no actual primary": {served.With("actual-a/is-primary", "0"), "no primary"},
 		"emergency":         {served.With("actual-a/is-emergency", "1"), "emergency mode"},
-		"this release":      {withLinks(served, memtree.Tree{"actual-c/buildtag": "new", "actual-c/forwards": "new"}), ""},
-		"older release":     {withLinks(served, memtree.Tree{"actual-c/buildtag": "old"}), "c runs an older release"},
-		"downgrade":         {withLinks(served, memtree.Tree{"actual-c/buildtag": "old", "actual-c/forwards": "new"}), "older release"},
-		"older backup node": {withLinks(served, memtree.Tree{"actual-d/buildtag": "old"}), ""},
 	} {
 		wantRefusal(t, name+", open", CheckOpen(c.tree, "r", "b", schema.Attachment{}), c.want)
 		wantRefusal(t, name+", live", checkLive(c.tree, "b", false), c.want)
@@ -86,8 +82,6 @@ func TestCheckOpen(t *testing.T) {
 func TestCheckOpenReadOnly(t *testing.T) {
 	reader, migrates := schema.Attachment{ReadOnly: true}, served.With("actual-a/open-count", "1", "open-b", `{"id":"5"}`)
 	wantRefusal(t, "beside a migration", CheckOpen(migrates, "r", "c", reader), "")
-	older := withLinks(served, memtree.Tree{"actual-a/buildtag": "old", "actual-a/forwards": "old"})
-	wantRefusal(t, "older release", CheckOpen(older, "r", "c", reader), "a runs an older release")
 }
 
 func TestCheckLive(t *testing.T) {

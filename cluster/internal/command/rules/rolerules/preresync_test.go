@@ -16,17 +16,13 @@ func TestPlanPreResyncSnapshot(t *testing.T) {
 		return []string{"actual-c/kept-state", schema.Kept{Phase: phase, At: fmt.Sprint("log-000000001-a,", offset), Time: 990e9}.String()}
 	}
 	keeps := rulestest.ThreeMembers.With(state(schema.StateKept, 200)...)
-	for _, m := range []string{"b", "c"} {
-		keeps["actual-"+m+"/buildtag"], keeps["actual-"+m+"/keeps-state"] = "new", "new"
-	}
 	syncs, second := keeps.With("syncstatus-c", "0"), time.Second
 	with := func(tree memtree.Tree, m string, v schema.Kept) memtree.Tree {
 		v.Phase = schema.StateKept
 		return tree.With("syncstatus-"+m, "0", "actual-"+m+"/kept-state", v.String())
 	}
 	const late, discarded = "log-000000001-a,800", "log-000000007-c,100"
-	newerB, downgraded := with(syncs, "b", schema.Kept{At: late}), syncs.With()
-	downgraded["actual-c/buildtag"] = "old"
+	newerB := with(syncs, "b", schema.Kept{At: late})
 	restored := keeps.With(state(schema.StateRestored, 300)...)
 	alone, withB := FailoverInput{Silent: []string{"a", "b"}, Force: true}, FailoverInput{Silent: []string{"a"}, Force: true}
 	for _, c := range []struct {
@@ -59,7 +55,6 @@ func TestPlanPreResyncSnapshot(t *testing.T) {
 		{"b cannot restore", with(syncs, "b", schema.Kept{At: late, Why: "error"}), withB, "restore true"},
 		{"b is protected", newerB.With("actual-b/protected", "1"), withB, "restore true"},
 		{"b reaches its sync end", syncs.With("syncpos-b", "log-000000001-a,500,0", "replay-b", "log-000000001-a,400,0"), withB, "b becomes consistent"},
-		{"after a downgrade", downgraded, alone, "c has not finished syncing"},
 		{"b has later logs", restored.With("syncstatus-b", "0"), withB, "restore false, lose 300"},
 		{"the primary is back at a repeat", restored, FailoverInput{Force: true}, "a answers again"},
 		{"the primary is back by then", keeps, FailoverInput{Force: true, Restored: &PreResyncSnapshot{}}, "a answers again"},

@@ -125,7 +125,6 @@ func TestOthersSynced(t *testing.T) {
 		{"an incremental one", current.With("resync-c", "token"), true},
 		{"an automatic one", current.With("todo-c/spare-kept-state", "1"), true},
 		{"a full one that keeps its snapshot", current.With("todo-c/spare-kept-state", "2"), false},
-		{"an older version would lose its bitmap", tree.With("resync-c", "token"), false},
 		{"from a primary whose device grows", tree.With("syncstatus-a", "512"), false},
 		{"without a source", tree.With("syncstatus-a", "512", "actual-a/is-primary", "0"), true},
 	} {

@@ -176,8 +176,6 @@ func (s *story) step(name string) {
 		s.step("restart-c")
 	case "restart-c":
 		s.must(s.b.Tree.Set(schema.MemberRun.Of("r", "c").To(s.b.Tree.Clock().Now())))
-	case "c-goes-back":
-		s.must(s.b.Tree.Set(schema.Buildtag.Of("c").To(buildtag.Of("v0.5"))))
 	case "go-back":
 		s.must(s.a.Tree.Set(schema.Buildtag.Of("a").To(buildtag.Of("v0.5"))))
 	case "hand-over-to-c":
@@ -372,7 +370,6 @@ func TestIdleClientAfterFailover(t *testing.T) {
 		"idle cut stop-b async write much-later restart-b": false,
 		"idle cut stop-b async write reboot-b":             false,
 		"idle cut stop-b restart-b async write restart-b":  false,
-		"join-c idle cut c-goes-back":                      false,
 
 		"idle cut async write":               true, // a keeps its mode, so the write waits
 		"idle cut near,1,50 write":           true,
