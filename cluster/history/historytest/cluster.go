@@ -526,9 +526,6 @@ func (c *Cluster) Compare(a, b string) (t Truth) {
 // Mark returns the present time of the simulation, and begins a time without Restored.
 func (c *Cluster) Mark() symlinktree.Stamp { c.restored = false; return c.Tree.now }
 
-// Restored reports whether a member has joined, left or begun again since Mark.
-func (c *Cluster) Restored() bool { return c.restored }
-
 // Lost reports whether a version link was deleted that no other member has.
 func (c *Cluster) Lost() bool { return c.lost }
 

@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"mars/cluster/fullsync"
-	"mars/internal/format/granule"
 	"mars/internal/format/schema/value"
 )
 
@@ -88,13 +87,6 @@ func (x *Absence) AwaitReturn(primary *Node) {
 func (x *Absence) WantExactSync() {
 	x.C.T.Helper()
 	x.wantCompared(int64(AbsenceHot + x.rounds*64<<10))
-}
-
-// WantSyncOfRegions checks that the last sync of C has compared only the regions that Overwrite has changed.
-func (x *Absence) WantSyncOfRegions() {
-	x.C.T.Helper()
-	last := int64(x.rareBlock()) / granule.MinRegion
-	x.wantCompared((last + 1) * granule.MinRegion)
 }
 
 // rareBlock returns the offset of the block that only the latest round writes.
