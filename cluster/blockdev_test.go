@@ -552,6 +552,7 @@ func (f *fakeFuse) Attach(spec kernel.Spec) export.BlockDevice {
 }
 
 func (f *fakeFuse) CleanUp()                           { f.mu.Lock(); f.cleaned++; f.mu.Unlock() }
+func (f *fakeFuse) NoteDead(string, string)            {}
 func (f *fakeFuse) Look()                              {}
 func (f *fakeFuse) Dead(string) (string, kernel.Users) { return "", kernel.Users{} }
 func (f *fakeFuse) get() *fakeFuseDevice {

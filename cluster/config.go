@@ -115,8 +115,8 @@ type Config struct {
 	Network transport.Network // sockets of data and gossip
 	// deadlines and limits of connections; zero fields mean their defaults
 	Transport  transport.Config
-	Identity   *transport.Identity                                                // instead of one made from the secret
-	OpenExport func(resource string, eng *device.Engine) (export.Exported, error) // instead of an NBD export
+	Identity   *transport.Identity                                // instead of one made from the secret
+	OpenExport func(device.ExportConfig) (export.Exported, error) // instead of an NBD export
 	// sizes of the parts that resyncs compare and copy; equal on all nodes
 	SyncSizes device.SyncSizes
 	// instead of one of PageCache bytes; it may be smaller than these can be

@@ -28,8 +28,8 @@ func testDemoteWritesBackFirst(t *testing.T) {
 	a := newTestNodes(t, "a")["a"]
 	a.cfg.WritebackAge = 10 * time.Hour
 	open, diskAtStop := a.cfg.OpenExport, make(chan digest, 1)
-	a.cfg.OpenExport = func(resource string, eng *device.Engine) (export.Exported, error) {
-		x, err := open(resource, eng)
+	a.cfg.OpenExport = func(cfg device.ExportConfig) (export.Exported, error) {
+		x, err := open(cfg)
 		return watchedExport{x, sync.OnceFunc(func() { diskAtStop <- a.diskSum() })}, err
 	}
 	a.makeDisk('A')

@@ -57,13 +57,14 @@ func (n *testNode) inMemory(network *faultnet.Network, ip string) {
 	n.cfg.Network.Listen, n.cfg.Network.ListenPacket, n.cfg.Network.Dial = host.Listen, host.ListenPacket, host.Dial
 	n.files = eventfs.New()
 	n.cfg.FS, n.cfg.TreePoll = n.files, 50*time.Millisecond // a test's own file layer may have no events
-	n.cfg.OpenExport = func(resource string, eng *device.Engine) (export.Exported, error) {
+	n.cfg.OpenExport = func(cfg device.ExportConfig) (export.Exported, error) {
+		resource := cfg.Resource
 		l, err := host.Listen("", ip+":0")
 		if err != nil {
 			return nil, err
 		}
 		x := &memoryExport{name: resource, l: l, server: nbd.NewServer(nbd.Config{Log: n.cfg.Log})}
-		if err := x.server.Add(nbd.Export{Name: resource, Backend: eng.Backend()}); err != nil {
+		if err := x.server.Add(nbd.Export{Name: resource, Backend: cfg.Engine.Backend()}); err != nil {
 			l.Close()
 			return nil, err
 		}

@@ -95,12 +95,12 @@ type EngineConfig struct {
 	Written   *RegionTracker     // regions written, for an incremental resync when logs are gone; nil: not recorded
 	Evidence  *Evidence          // digests that recognise the disk; nil: not collected
 	Empty     emptymap.Owner     // for the map of empty ranges of block devices; zero: none is kept
-	Agreed    *scrubsums.Store   // for the scrub checksums; zero: there are none
+	Agreed    *scrubsums.Store   // for the scrub checksums; nil: there are none
 	Lineage   *lineage.Tracker   // checks and records what each log continues; nil: neither is done
 	Snapshots *snapshot.Store    // keeps the old content of the disk for snapshots; nil: there are none
 	PageCache *pagecache.Budget  // limits what writes to Disk leave in the page cache, and sizes the steps of writeback; nil: no limit
 	Transfers *window.Budget     // limits the memory of resyncs, together with other transfers; nil: each has its own limit
-	Replicas  replicaread.Source // answer the reads that the disk or a log cannot; zero: these fail
+	Replicas  replicaread.Source // answer the reads that the disk or a log cannot; nil: these fail
 	Now       func() time.Time   // wall clock, for the stamps of records
 	Log       *slog.Logger
 

@@ -13,7 +13,6 @@ import (
 	"mars/device/internal/report"
 	"mars/device/internal/syncer"
 	"mars/device/internal/writeback"
-	"mars/internal/format/volume"
 	"mars/internal/storage/extent"
 	"mars/internal/sys/pagecache"
 	"mars/logfile"
@@ -59,7 +58,7 @@ func (e *Engine) assemble(from logfile.Position, dirtyEnd int64, beforeOverwrite
 		Report: e.rep, Index: e.idx, Logs: repairedLogs, Writeback: e.wb, Writer: e.diskWriter, Lineage: cfg.Lineage,
 		Host: cfg.Host, Now: cfg.Now, RecordAge: cfg.RecordAge, IndexLimit: cfg.IndexLimit, RepairInterval: cfg.RepairInterval,
 		Size:       e.Size,
-		Layout:     func() volume.Layout { return e.Layout() },
+		Layout:     e.Layout,
 		Allowed:    func() bool { return e.inMode(Idle, Replaying) },
 		Recovering: func() bool { return e.inMode(Recovering) },
 	})
@@ -96,11 +95,11 @@ func (e *Engine) assemble(from logfile.Position, dirtyEnd int64, beforeOverwrite
 // prepareForFailure creates the parts that notice a failure of the disk, and that read without it.
 func (e *Engine) prepareForFailure(logs logio.Logs) {
 	cfg := &e.cfg
-	if replicas := cfg.Replicas; replicas != nil {
+	if cfg.Replicas != nil {
 		e.readRepair = readrepair.New(e.ctx, readrepair.Config{
-			Report: e.rep, Index: e.idx, Logs: logs, Disk: cfg.Disk, Lineage: cfg.Lineage, Replicas: replicas,
+			Report: e.rep, Index: e.idx, Logs: logs, Disk: cfg.Disk, Lineage: cfg.Lineage, Replicas: cfg.Replicas,
 			IndexLimit: cfg.IndexLimit, DiskDeadline: cfg.DiskDeadline, Unlogged: e.bypass.On, ReadOwn: e.readOwn, Rewrite: e.Rewrite,
-			Layout:     func() volume.Layout { return e.Layout() },
+			Layout:     e.Layout,
 			Writer:     e.diskWriter,
 			Read:       e.readRepaired,
 			Unreadable: func() bool { return e.prober.failed.Load() && e.disk.Hang() == nil },

@@ -46,8 +46,7 @@ func (e *Engine) connectScrubSums(next disk.Hook) disk.Hook {
 // attachScrubSums is called when the parts exist, and before they run.
 func (e *Engine) attachScrubSums(from logfile.Position, dirtyEnd int64) {
 	if l := e.cfg.Agreed; l != nil {
-		owner := e.cfg.Empty
-		l.Attach(scrubSumsDisk{e}, e.onBranch(from.Log, max(from.Offset, dirtyEnd)), owner.Unlogged || owner.Replaced)
+		l.Attach(scrubSumsDisk{e}, e.onBranch(from.Log, max(from.Offset, dirtyEnd)), e.cfg.Empty.Unlogged || e.cfg.Empty.Replaced)
 	}
 }
 

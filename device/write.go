@@ -52,7 +52,7 @@ func (e *Engine) Backlog() int64 { return e.idx.Backlog() }
 // In emergency mode they go to the disk instead (StartBypass).
 func (e *Engine) Submit(ops []request.Op) error { return e.writes.Submit(ops) }
 
-// minBlock is the size of the smallest request that clients may send, in bytes.
+// MinBlock is the size of the smallest request that clients may send, in bytes.
 func (e *Engine) MinBlock() uint32 {
 	if e.cfg.ZeroesAsWrites {
 		return logging.SectorSize

@@ -150,7 +150,7 @@ type fakeHandler struct {
 	refusal  error         // of reports
 	slow     time.Duration // duration of a range read
 	touched  func(size int64, since Position) ([]byte, error)
-	sectors  []byte // of ChangedSectors
+	sectors  []byte // of Changes
 	open     atomic.Int64
 }
 
@@ -255,15 +255,11 @@ func (h *fakeHandler) ReadRange(ctx context.Context, _, resource string, off int
 	return h.end, nil
 }
 
-func (h *fakeHandler) Changes(_ context.Context, _, resource string, size int64, since Position) ([]byte, error) {
+func (h *fakeHandler) Changes(_ context.Context, _, resource string, size int64, since Position) (bitmap, sectors []byte, err error) {
 	if h.touched == nil {
-		return nil, fmt.Errorf("no map of %s: %w", resource, fs.ErrNotExist)
+		return nil, nil, fmt.Errorf("no map of %s: %w", resource, fs.ErrNotExist)
 	}
-	return h.touched(size, since)
-}
-
-func (h *fakeHandler) ChangedSectors(ctx context.Context, peer, resource string, size int64, since Position) (bitmap, sectors []byte, err error) {
-	bitmap, err = h.Changes(ctx, peer, resource, size, since)
+	bitmap, err = h.touched(size, since)
 	return bitmap, h.sectors, err
 }
 

@@ -25,13 +25,13 @@ import (
 // secret, and starts gossip afterwards.
 var ErrNoUUID = errors.New("cluster uuid is not known yet")
 
-// Preset is a set of gossip intervals, see memberlist's Default...Config.
+// Preset is a set of gossip intervals, see memberlist's Default...Config. With the zero value, a failure is detected
+// within about 5 s.
 type Preset int
 
 const (
-	PresetLAN   Preset = iota // a failure is detected within about 5 s
-	PresetWAN                 // 30 s; fewer packets, longer round trips
-	PresetLocal               // tests and demos on one machine
+	PresetWAN   Preset = iota + 1 // 30 s; fewer packets, longer round trips
+	PresetLocal                   // tests and demos on one machine
 )
 
 // GossipConfig are the settings of Gossip. Zero durations mean those of the preset.

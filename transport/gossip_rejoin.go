@@ -3,9 +3,6 @@ package transport
 import (
 	"context"
 	"math/rand/v2"
-	"net"
-	"net/netip"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -15,26 +12,6 @@ import (
 
 // DefaultPort is the gossip port. The data port is the next one.
 const DefaultPort = 7777
-
-// SplitAddr returns the gossip and the data address for the value of an ips/ip-NODE link, ADDR or ADDR:PORT.
-func SplitAddr(value string) (gossip, data string, err error) {
-	host, port := value, DefaultPort
-	if _, err := netip.ParseAddr(strings.Trim(value, "[]")); err == nil {
-		host = strings.Trim(value, "[]")
-	} else if h, p, err := net.SplitHostPort(value); err == nil {
-		host = h
-		n, err := strconv.ParseUint(p, 10, 16)
-		if err != nil || n == 0 || n == 65535 {
-			return "", "", &net.AddrError{Err: "port must be 1 to 65534", Addr: value}
-		}
-		port = int(n)
-	}
-	incompleteIPv6 := strings.Contains(host, ":") && !strings.Contains(host, "::") && strings.Count(host, ":") < 7
-	if host == "" || strings.ContainsAny(host, " /[]") || incompleteIPv6 {
-		return "", "", &net.AddrError{Err: "want ADDR or ADDR:PORT", Addr: value}
-	}
-	return net.JoinHostPort(host, strconv.Itoa(port)), net.JoinHostPort(host, strconv.Itoa(port+1)), nil
-}
 
 // maxJoins is the maximum of joins that run at the same time; each can take long. joinsPerRound is the maximum that
 // start together: a node that has joined one member learns the others from it.

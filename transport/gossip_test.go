@@ -395,24 +395,6 @@ func TestGossipConfig(t *testing.T) {
 	g.Close()
 }
 
-func TestSplitAddr(t *testing.T) {
-	for _, c := range []struct{ in, gossip, data string }{
-		{"10.0.0.1", "10.0.0.1:7777", "10.0.0.1:7778"},
-		{"10.0.0.1:9000", "10.0.0.1:9000", "10.0.0.1:9001"},
-		{"host-a.example", "host-a.example:7777", "host-a.example:7778"},
-		{"host-a:80", "host-a:80", "host-a:81"},
-		{"fe80::1", "[fe80::1]:7777", "[fe80::1]:7778"},
-		{"[fe80::1]", "[fe80::1]:7777", "[fe80::1]:7778"},
-		{"[fe80::1]:5", "[fe80::1]:5", "[fe80::1]:6"},
-		{in: ""}, {in: ":7777"}, {in: "a:b:c"}, {in: "a:0"}, {in: "a:65535"}, {in: "a:x"}, {in: "a b"}, {in: "a/b:1"},
-	} {
-		g, d, err := SplitAddr(c.in)
-		if g != c.gossip || d != c.data || (err == nil) != (c.gossip != "") {
-			t.Errorf("%q: %q %q %v", c.in, g, d, err)
-		}
-	}
-}
-
 func TestHintCodec(t *testing.T) {
 	w := wireHint{hashNode(strings.Repeat("n", 63)), 1 << 60, Hint{Epoch: 1<<64 - 1, Seq: 2, Digest: [16]byte{3, 15: 4}}}
 	b := w.append(nil)

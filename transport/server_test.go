@@ -554,7 +554,7 @@ func TestCongestionAuto(t *testing.T) {
 func TestChanges(t *testing.T) {
 	w := newRealWorld(t, testConfig())
 	ctx, since := t.Context(), Position{"log-000000003-hosta", 77}
-	if _, err := w.peer.Changes(ctx, "r", 1<<30, 2048, since); !errors.Is(err, fs.ErrNotExist) {
+	if _, _, err := w.peer.Changes(ctx, "r", 1<<30, 2048, since); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("Changes of an unknown resource: %v, want ErrNotExist", err)
 	}
 	want := randomBytes(21, MaxChanges)
@@ -566,23 +566,19 @@ func TestChanges(t *testing.T) {
 	}
 	for _, known := range []string{"", "sectors"} {
 		w.h.sectors = []byte(known)
-		bitmap, sectors, err := w.peer.ChangedSectors(ctx, "r", 1<<41, int64(len(want)), since)
+		bitmap, sectors, err := w.peer.Changes(ctx, "r", 1<<41, int64(len(want)), since)
 		if err != nil || !bytes.Equal(bitmap, want) || string(sectors) != known {
-			t.Errorf("ChangedSectors: %d bytes and %q, %v; want the bitmap and %q", len(bitmap), sectors, err, known)
+			t.Errorf("Changes: %d bytes and %q, %v; want the bitmap and %q", len(bitmap), sectors, err, known)
 		}
 	}
-	got, err := w.peer.Changes(ctx, "r", 1<<41, int64(len(want)), since)
-	if err != nil || !bytes.Equal(got, want) {
-		t.Errorf("the received bitmap differs: %v", err)
-	}
-	if _, err := w.peer.Changes(ctx, "r", 1<<41, 100, since); !errors.Is(err, ErrCorrupt) {
+	if _, _, err := w.peer.Changes(ctx, "r", 1<<41, 100, since); !errors.Is(err, ErrCorrupt) {
 		t.Errorf("bitmap of another length: %v, want ErrCorrupt", err)
 	}
 	for _, c := range []struct {
 		size, length int64
 		log          string
 	}{{0, 1, since.Log}, {1 << 41, MaxChanges + 1, since.Log}, {1 << 41, 10, "../x"}, {1 << 41, 10, ""}} {
-		if _, err := w.peer.Changes(ctx, "r", c.size, c.length, Position{Log: c.log}); !errors.Is(err, ErrRefused) {
+		if _, _, err := w.peer.Changes(ctx, "r", c.size, c.length, Position{Log: c.log}); !errors.Is(err, ErrRefused) {
 			t.Errorf("%+v: %v, want ErrRefused", c, err)
 		}
 	}

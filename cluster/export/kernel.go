@@ -121,6 +121,8 @@ type FuseMaker interface {
 	Look()
 	// Dead returns a failed device of the resource that is still in use, with its users; "" if there is none.
 	Dead(resource string) (path string, users kernel.Users)
+	// NoteDead adds such a device, which an earlier marsd has found.
+	NoteDead(resource, path string)
 }
 
 // FuseDevices returns devices that are made of nbdfuse and loop devices.

@@ -41,7 +41,7 @@ type changeMap struct {
 	// Copied is set if the disk has the complete copy of a resync whose end replay has not reached. It can have parts
 	// of all writes from Base up to there, so the source must have these writes.
 	Copied logfile.Position `json:"copied,omitzero"`
-	// Sectors is device.EncodeSectors of the map. Version 0.5 drops it when it adds to the map.
+	// Sectors is DirtyBitmap.EncodeSectors of the map. Version 0.5 drops it when it adds to the map.
 	Sectors []byte `json:"sectors,omitempty"`
 	// Confined is set if the resync writes only to the regions of the map. Early versions also copy short ranges between
 	// them, and drop this field when they add to the map.
@@ -62,7 +62,7 @@ const maxMapFile = transport.MaxChanges + sectorset.MaxEncoded*4/3 + 4096
 
 // addChanges adds the regions that the source has written. fs.ErrNotExist: the source does not know them.
 func (s *Syncer) addChanges(ctx context.Context, p *transport.Peer, m *changeMap) error {
-	b, sectors, err := p.ChangedSectors(ctx, string(s.res), m.Size, device.DirtyBitmapLen(m.Size, s.cfg.Sizes.Fine),
+	b, sectors, err := p.Changes(ctx, string(s.res), m.Size, device.DirtyBitmapLen(m.Size, s.cfg.Sizes.Fine),
 		transport.Position{Log: m.Base.Log.String(), Offset: m.Base.Offset})
 	if err != nil {
 		return err
@@ -178,15 +178,9 @@ func (s *Syncer) loadMap(token string) (*changeMap, error) {
 	return m, nil
 }
 
-// Changes returns the regions that this primary has written since base. fs.ErrNotExist: they are unknown. It can be
-// called from any goroutine.
-func (s *Syncer) Changes(ctx context.Context, size int64, base logfile.Position) ([]byte, error) {
-	bitmap, _, err := s.ChangedSectors(ctx, size, base)
-	return bitmap, err
-}
-
-// ChangedSectors is Changes that also returns the result of device.EncodeSectors.
-func (s *Syncer) ChangedSectors(ctx context.Context, size int64, base logfile.Position) (bitmap, sectors []byte, err error) {
+// Changes returns the regions and the sectors that this primary has written since base. fs.ErrNotExist: they are
+// unknown. It can be called from any goroutine.
+func (s *Syncer) Changes(ctx context.Context, size int64, base logfile.Position) (bitmap, sectors []byte, err error) {
 	eng := s.r.Engine()
 	if eng == nil || eng.Status().Mode != device.Logging {
 		return nil, nil, fmt.Errorf("%s does not write %s now", s.node, s.res)

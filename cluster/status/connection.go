@@ -1,6 +1,7 @@
 package status
 
 import (
+	"cmp"
 	"net"
 	"slices"
 	"strings"
@@ -59,7 +60,7 @@ func (c *Context) checkConnection(from, to string) connection {
 	since := c.Since(m.Real, l.source)
 	started := c.Age(c.view().Stamp(schema.Alive.Of(to).Path))
 	l.broken = since >= minOutage && (started < 0 || started >= minOutage)
-	l.reason = ": " + dialSteps().ReplaceAllString(m.Reason.Arg(message.Cause), "")
+	l.reason = ": " + dialSteps().ReplaceAllString(cmp.Or(m.Reason.Arg(message.Cause), m.Text), "")
 	l.rejected = slices.Contains([]message.Code{message.OtherKey, message.KeyRejected, message.NotInvited}, m.Reason.Code)
 	k := c.Contact(to)
 	heardSince := k.Heard && !k.Ended && k.Silence+FreshAge < since

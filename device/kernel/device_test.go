@@ -404,15 +404,7 @@ func TestOneConnection(t *testing.T) {
 	}
 }
 
-func TestSavedIndex(t *testing.T) {
-	if m, err := ParseSavedIndex("12,abc-d"); err != nil || m != (SavedIndex{12, "abc-d"}) || m.String() != "12,abc-d" {
-		t.Errorf("12,abc-d is parsed as %v, %v", m, err)
-	}
-	for _, bad := range []string{"", "1", "1,", "-1,x", "x,y", "01,x", "9999999,x", "(none)"} {
-		if m, err := ParseSavedIndex(bad); err == nil {
-			t.Errorf("%q is parsed as %v, want an error", bad, m)
-		}
-	}
+func TestOlderThan(t *testing.T) {
 	for release, old := range map[string]bool{"5.13.19-amd64\n": true, "5.14.0": false, "6.1.0-18": false, "4.19.0": true, "10.0": false, "nonsense": false} {
 		if olderThan(release, 5, 14) != old {
 			t.Errorf("%q is older than 5.14: %v, want %v", release, !old, old)

@@ -100,16 +100,6 @@ type SavedIndex struct {
 
 func (m SavedIndex) String() string { return fmt.Sprintf("%d,%s", m.Index, m.Boot) }
 
-// ParseSavedIndex parses the result of String.
-func ParseSavedIndex(s string) (m SavedIndex, err error) {
-	index, boot, ok := strings.Cut(s, ",")
-	n, ok2 := nbdIndex("nbd" + index)
-	if !ok || !ok2 || n > maxIndex || boot == "" {
-		return m, fmt.Errorf("%q is not INDEX,BOOT of a block device", s)
-	}
-	return SavedIndex{n, boot}, nil
-}
-
 // Remember returns what a node must store to find the device with this index again.
 func (k *Kernel) Remember(index int) SavedIndex { return SavedIndex{index, k.cfg.Files.Boot()} }
 

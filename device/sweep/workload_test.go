@@ -111,7 +111,7 @@ type run struct {
 	next int          // number of the last log for which a rotation was drawn
 
 	segments  int         // of the layout, as far as tasks have been drawn
-	reshaping atomic.Bool // device.Reshape runs
+	reshaping atomic.Bool // Engine.Reshape runs
 
 	logs   map[int][]byte // content of all logs, also of deleted ones
 	source [][]byte       // the logs that a secondary fetches

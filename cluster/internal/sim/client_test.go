@@ -46,8 +46,9 @@ type session struct {
 
 type span struct{ off, len int64 }
 
-// openExport is Config.OpenExport: it makes the device.
-func (inc *incarnation) openExport(name string, eng *device.Engine) (export.Exported, error) {
+// openExport is Config.OpenExport: it makes the device, and starts the application.
+func (inc *incarnation) openExport(cfg device.ExportConfig) (export.Exported, error) {
+	name, eng := cfg.Resource, cfg.Engine
 	if inc.isDead() {
 		return nil, errors.New("the machine is dead")
 	}
@@ -70,13 +71,9 @@ func (inc *incarnation) openExport(name string, eng *device.Engine) (export.Expo
 	w.sessions = append(w.sessions, s)
 	w.mu.Unlock()
 	w.note("device appears on %s, log %s, history %d", s.n.name, s.log, s.hist.id)
+	s.dev = cfg.Space
+	w.work.Go(s.application)
 	return s, nil
-}
-
-// UseSpace is called by marsd after openExport. It starts the application.
-func (s *session) UseSpace(route device.Space) {
-	s.dev = route
-	s.w.work.Go(s.application)
 }
 
 func (s *session) Path() string { return "sim:" + s.n.name }

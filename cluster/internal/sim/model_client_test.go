@@ -31,9 +31,6 @@ type clientRegistry interface {
 	BeginSync() (succeeded func())
 }
 
-// UseRegistry is called by marsd.
-func (d *modelDevice) UseRegistry(r device.ClientRegistry) { d.clients = r.(clientRegistry) }
-
 // flushAsClient is flush for a client of the port.
 func (d *modelDevice) flushAsClient() bool {
 	succeeded := d.clients.BeginSync()

@@ -51,14 +51,9 @@ type modelDevice struct {
 	waitingReads atomic.Int32 // reads of readAsClient that have no answer yet
 }
 
-// openModelDevice is Config.OpenExport.
-func (inc *incarnation) openModelDevice(name string, _ *device.Engine) (export.Exported, error) {
-	return &modelDevice{n: inc.n, inc: inc, name: name}, nil
-}
-
-// UseSpace is called by marsd after UseRegistry. The device of the first volume stands for all.
-func (d *modelDevice) UseSpace(route device.Space) {
-	d.route = route.(*forward.Route)
+// openModelDevice is Config.OpenExport. The device of the first volume stands for all.
+func (inc *incarnation) openModelDevice(cfg device.ExportConfig) (export.Exported, error) {
+	d := &modelDevice{n: inc.n, inc: inc, name: cfg.Resource, clients: cfg.Clients.(clientRegistry), route: cfg.Space.(*forward.Route)}
 	// An opener can get an engine later, of which marsd tells no export. The registry has the replica with that engine.
 	field := reflect.ValueOf(d.clients).FieldByName("r")
 	d.replica = reflect.NewAt(field.Type().Elem(), field.UnsafePointer()).Interface().(*local.Replica)
@@ -70,6 +65,7 @@ func (d *modelDevice) UseSpace(route device.Space) {
 	} else if !d.inc.isDead() {
 		m.devices[d.n] = d
 	}
+	return d, nil
 }
 
 func (d *modelDevice) Path() string  { return "sim:" + d.n.name }

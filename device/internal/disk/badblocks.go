@@ -14,7 +14,8 @@ import (
 // A bad block is a range whose content no member could supply. It behaves like a bad sector: reads fail until it is
 // written.
 
-// TrackBadBlocks gives d its list of bad blocks. It is called after d has got its volumes, and before d is used.
+// TrackBadBlocks gives a disk its list of bad blocks: the ranges that no member could supply. Reads fail there until the
+// range is written. Call it after Map, and before the disk is used. Without the list, a resync fails at such a range.
 func (d *Disk) TrackBadBlocks(cfg badblocks.Config) (err error) {
 	d.badBlocks, err = badblocks.Open(cfg, d.readIgnoringLoss)
 	return err

@@ -48,3 +48,6 @@ const ForwardingVersion = 2
 
 // RollbackSinceKey is how version 0.7 names the parameter "since" when it asks for the data of a rollback.
 const RollbackSinceKey = "reach"
+
+// SectorsKey is a constant parameter of the request for a dirty bitmap. Without it, version 0.7 leaves out the sectors.
+const SectorsKey = "sectors"

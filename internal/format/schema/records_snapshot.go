@@ -12,8 +12,7 @@ import (
 	"mars/internal/format/volume"
 )
 
-// SnapshotOrder is what a SnapshotRequest asks for. Versions 0.3 and 0.4 have further operations, which package job
-// reads.
+// SnapshotOrder is what a SnapshotRequest asks for.
 type SnapshotOrder string
 
 // The operations. The request for a temporary snapshot is first OrderBorrow, then OrderKeep, and at last OrderRelease,

@@ -56,7 +56,7 @@ var (
 			"and on request, a minute apart")
 	Answered = ofHost("actual-H/answered", stamp, marsd, Ours,
 		"when H began to read its tree for its last answer to a request for changes. A node that has this link and a newer `time` has all "+
-			"that was written on H before. Nodes of the first release answer by `time` alone")
+			"that was written on H before")
 	NewestEvent = ofHost("actual-H/events", stamp, marsd, Ours,
 		"the number of the newest entry of H in the event log. Nodes that lack it copy the events of H")
 	Alive              = ofHost("actual-H/alive", boolean, marsd, 0, "whether marsd runs; it stays 1 during `marsd reload`")
@@ -64,8 +64,7 @@ var (
 	Features           = ofHost("actual-H/features", features, marsd, 0, "what H can do")
 	Usable             = ofHost("actual-H/usable", features, marsd, 0, "what H can use")
 	DefaultExportInUse = ofHost("actual-H/nbd-default-export", name, marsd, Ours,
-		"the default export that H uses. The first release reports `defaults/nbd-default-export` as broken, so marsd writes that link "+
-			"only when all nodes have this one")
+		"the default export that H uses. marsd writes `defaults/nbd-default-export` only while no node uses another one")
 	Secrets = ofHost("actual-H/secrets", list, marsd, Ours,
 		"fingerprints of the cluster secrets that H uses, the presented one first; two during `marsadm rotate-secret`")
 	Buildtag = ofHost("actual-H/buildtag", text, marsd, 0,

@@ -40,7 +40,7 @@ var (
 var (
 	SnapshotAsk = ofHostKeys("local-H/snapshot-R.TOKEN",
 		snapshotRequest, by("snapshot, snapshot-delete, rehearse, bisect, clone"), Request,
-		"take or delete a snapshot of R; in 0.3 and 0.4 also a job. It counts while it is touched every 10 seconds; "+
+		"take or delete a snapshot of R. It counts while it is touched every 10 seconds; "+
 			"a temporary snapshot is deleted with it")
 	SnapshotReply = ofHostKeys("local-H/snapshotted-R.TOKEN", snapshotAnswer, marsd, 0,
 		"the answer. It stays as long as the request, which is carried out only once")

@@ -42,8 +42,8 @@ var elsewhere = map[string]string{
 	"protected-removed":   "e2e TestAdviceProtectedRemoved",
 	"last-copy-elsewhere": "e2e TestAdviceLastCopy",
 	"last-copy":           "e2e TestAdviceLastCopy", "snapshot-dir-missing": "e2e TestAdviceMissingDirectory",
-	"network-saturated": "status/network-saturated.txt",                                   // only status shows it
-	"old-trust":         "e2e TestTrustAfterUpgrade", "backup-node": "e2e TestBackupNode", // only status shows them
+	"network-saturated": "status/network-saturated.txt",                             // only status shows it
+	"old-trust":         "status/unpinned.txt", "backup-node": "e2e TestBackupNode", // only status shows them
 }
 
 // eachTree calls visit for each tree of the views, why and check in testdata.

@@ -76,14 +76,8 @@ func (h *Handler) Zeros(ctx context.Context, peer, resource string, off, length 
 	return w.Syncer.Zeros(ctx, off, length)
 }
 
-// Changes returns the bitmap of the regions that were written since a position.
-func (h *Handler) Changes(ctx context.Context, peer, resource string, size int64, since transport.Position) ([]byte, error) {
-	bitmap, _, err := h.ChangedSectors(ctx, peer, resource, size, since)
-	return bitmap, err
-}
-
-// ChangedSectors returns the regions and the sectors that were written since a position.
-func (h *Handler) ChangedSectors(ctx context.Context, peer, resource string, size int64, since transport.Position) (bitmap, sectors []byte, err error) {
+// Changes returns the regions and the sectors that were written since a position.
+func (h *Handler) Changes(ctx context.Context, peer, resource string, size int64, since transport.Position) (bitmap, sectors []byte, err error) {
 	w, err := h.content(peer, resource)
 	if err != nil {
 		return nil, nil, err
@@ -92,7 +86,7 @@ func (h *Handler) ChangedSectors(ctx context.Context, peer, resource string, siz
 	if err != nil {
 		return nil, nil, err
 	}
-	return w.Syncer.ChangedSectors(ctx, size, base)
+	return w.Syncer.Changes(ctx, size, base)
 }
 
 // ReadDigestFile reads the digests that a scrub has computed here.

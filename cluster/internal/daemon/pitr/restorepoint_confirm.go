@@ -47,11 +47,16 @@ func (p *Controller) askForConfirmation(ctx context.Context, at logfile.Position
 		return errNoPrimary
 	}
 	for {
-		answer, err := p.askBriefly(ctx, peer, url.Values{confirmKey: {at.String()}})
+		answer, err := p.askBriefly(ctx, peer, confirmQuery(at))
 		if err != nil || answer != stillWaiting {
 			return err
 		}
 	}
+}
+
+// confirmQuery returns the question. It also has presentKey, because a diskless client may ask no other kind.
+func confirmQuery(at logfile.Position) url.Values {
+	return url.Values{presentKey: {""}, confirmKey: {at.String()}}
 }
 
 // serveConfirm answers askForConfirmation.

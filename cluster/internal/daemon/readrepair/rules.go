@@ -21,7 +21,7 @@ import (
 	"mars/transport"
 )
 
-// Answer answers the read of another member; see device.ReadForMember.
+// Answer answers the read of another member; see Engine.ReadForMember.
 func (x *Replicas) Answer(ctx context.Context, member string, r extent.Range, since string) ([]byte, error) {
 	eng := x.r.Engine()
 	if err := x.checkOwn(eng, r); err != nil {

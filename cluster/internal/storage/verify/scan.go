@@ -31,7 +31,7 @@ type Job struct {
 	// repeats them. It is nil on all members, or on none.
 	Sums *scrubsums.Writer
 
-	// HidesHoles is device.HidesHoles. The scan reads all of such a disk, also where the snapshot reports zeroes. May be nil.
+	// HidesHoles is Engine.HidesHoles. The scan reads all of such a disk, also where the snapshot reports zeroes. May be nil.
 	HidesHoles func(off, end int64) (length int64, hides bool)
 }
 

@@ -83,7 +83,7 @@ func matching(ballots []ballot, digest scrubsums.Sum) []ballot {
 	if digest == scrubsums.Unknown {
 		return ballots
 	}
-	matches := make(map[entry]bool) // a member of version 0.5 has no sums, but can have the content of another one
+	matches := make(map[entry]bool) // a ballot without a sum can have the content of another one
 	for _, b := range ballots {
 		if b.sum != scrubsums.Unknown {
 			matches[b.content] = b.sum == digest

@@ -1,5 +1,4 @@
-// Package value has the types and parsers of link values. They lie
-// below both the schema and the tree. Other packages use them by their names in symlinktree.
+// Package value has the types and parsers of link values. They lie below both the schema and the tree.
 package value
 
 import (

@@ -35,7 +35,7 @@ func Move(ctx context.Context, s *control.Session, m poolrules.Move) error {
 		return &refusal.UsageError{Reason: fmt.Sprintf("a replica cannot move from %s to the same node", m.From),
 			Hint: fmt.Sprintf("for new disks, leave the resource there, and run: marsadm join-resource %s --pool POOL", s.Res)}
 	}
-	if err := poolrules.CheckLive(s.Tree, m); err != nil {
+	if err := poolrules.CheckLive(m); err != nil {
 		return err
 	}
 	s.AskRunning(ctx)
@@ -311,7 +311,7 @@ func takeRole(ctx context.Context, s *control.Session, m poolrules.Move) error {
 // Evacuate moves all replicas of m.From to other nodes, and keeps new ones away. After a failure it
 // goes on with the other resources. It uses no evacuated node, which may be about to be wiped.
 func Evacuate(ctx context.Context, s *control.Session, m poolrules.Move) error {
-	if err := poolrules.CheckLive(s.Tree, m); err != nil {
+	if err := poolrules.CheckLive(m); err != nil {
 		return err
 	}
 	host := m.From

@@ -40,7 +40,7 @@ type Move struct {
 }
 
 // CheckLive refuses the options of a live move before its copy, which can take long.
-func CheckLive(t status.Tree, m Move) error {
+func CheckLive(m Move) error {
 	switch {
 	case !m.Live && m.MaxPause != 0:
 		return refusal.Usage("--max-pause needs --live")

@@ -13,7 +13,7 @@ import (
 // has expired. So such a client continues only if it has moved to the successor by then.
 
 // mustReconnect replaces the epoch of such a client in the record of the successor. It counts as the current epoch only
-// on that node, and only until the time in the link reconnect-by. Other members and earlier releases refuse the client.
+// on that node, and only until the time in the link reconnect-by. Other members refuse the client.
 const mustReconnect symlinktree.Stamp = 2
 
 func (g *Registry) reconnectBy() *schema.Link[symlinktree.Stamp] {

@@ -38,7 +38,7 @@ type Config struct {
 	Log   *slog.Logger
 
 	// The simulation replaces the sockets by these.
-	OpenExport func(resource string, eng *device.Engine) (export.Exported, error)
+	OpenExport func(device.ExportConfig) (export.Exported, error)
 	Listen     func(network, addr string) (net.Listener, error)
 }
 
@@ -98,14 +98,7 @@ func (x *Server) NewRegistry(r *local.Replica) *clients.Registry {
 // Open opens the export of a volume. It completes cfg with the settings of the node.
 func (x *Server) Open(cfg device.ExportConfig, waiting *inherited.Device) (export.Exported, error) {
 	if x.cfg.OpenExport != nil {
-		e, err := x.cfg.OpenExport(cfg.Resource, cfg.Engine)
-		if user, ok := e.(interface{ UseRegistry(device.ClientRegistry) }); ok && err == nil {
-			user.UseRegistry(cfg.Clients)
-		}
-		if user, ok := e.(interface{ UseSpace(device.Space) }); ok && err == nil {
-			user.UseSpace(cfg.Space)
-		}
-		return e, err
+		return x.cfg.OpenExport(cfg)
 	}
 	e, err := x.serve(cfg, waiting)
 	if err != nil {

@@ -94,13 +94,12 @@ func (d *Devices) Adopt() {
 // recallDeadDevices finds the devices of attach-fuse that an earlier marsd has removed although they were in use. Only
 // its last message names them.
 func (d *Devices) recallDeadDevices() {
-	f, ok := d.cfg.FuseDevices.(interface{ NoteDead(resource, path string) })
-	if !ok {
+	if d.cfg.FuseDevices == nil {
 		return
 	}
 	for _, r := range symlinktree.Resources(d.tree.Snapshot()) {
 		if path := message.Of(r, d.cfg.Node).Get(d.tree, message.KeyDeadDevice).Reason.Arg(message.Path); path != "" {
-			f.NoteDead(string(r), path)
+			d.cfg.FuseDevices.NoteDead(string(r), path)
 		}
 	}
 }
