@@ -71,9 +71,9 @@ func (e *Engine) doubts(pc *extent.Piece) bool {
 	return suspect
 }
 
-// ReadForPrimary returns the answer of a secondary to a primary that cannot read a range: its content as it is, and its
+// readForPrimary returns the answer of a secondary to a primary that cannot read a range: its content as it is, and its
 // position. It does not wait for replay. The caller checks that the disk is consistent.
-func (e *Engine) ReadForPrimary(off, length int64) ([]byte, error) {
+func (e *Engine) readForPrimary(off, length int64) ([]byte, error) {
 	a, err := e.answer(off, length, Idle, Replaying)
 	if err != nil {
 		return nil, err
@@ -83,10 +83,10 @@ func (e *Engine) ReadForPrimary(off, length int64) ([]byte, error) {
 
 // ReadForMember answers any member that wants the content of a range at the position since, which has the form
 // LOG,OFFSET,IDENTITY. A primary answers, too. The answer names the bytes that this node has written after that
-// position. If since is empty, the answer is that of ReadForPrimary.
+// position. If since is empty, the answer is that of readForPrimary.
 func (e *Engine) ReadForMember(ctx context.Context, off, length int64, since string) ([]byte, error) {
 	if since == "" {
-		return e.ReadForPrimary(off, length)
+		return e.readForPrimary(off, length)
 	}
 	wanted, err := lineage.ParseLogPoint(since)
 	if err != nil {

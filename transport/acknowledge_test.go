@@ -119,7 +119,8 @@ func TestLostReportIsNoticed(t *testing.T) {
 	}
 }
 
-func TestReportsToOlderRelease(t *testing.T) {
+// Without a standing connection, each report is a request.
+func TestReportsWithoutStandingConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, testConfig())
 		synctest.Wait()
@@ -140,8 +141,8 @@ func TestReportsToOlderRelease(t *testing.T) {
 			time.Sleep(frequentReports)
 		}
 		w.wantReports(t, 0, 1, 2, 3, 4)
-		if attempts != 1 {
-			t.Errorf("%d attempts to open a standing connection, want 1", attempts)
+		if attempts == 0 {
+			t.Error("no attempt to open a standing connection was made")
 		}
 	})
 }

@@ -571,8 +571,10 @@ func TestChanges(t *testing.T) {
 			t.Errorf("Changes: %d bytes and %q, %v; want the bitmap and %q", len(bitmap), sectors, err, known)
 		}
 	}
+	want = want[:99]
+	w.h.sectors = nil
 	if _, _, err := w.peer.Changes(ctx, "r", 1<<41, 100, since); !errors.Is(err, ErrCorrupt) {
-		t.Errorf("bitmap of another length: %v, want ErrCorrupt", err)
+		t.Errorf("a short bitmap: %v, want ErrCorrupt", err)
 	}
 	for _, c := range []struct {
 		size, length int64

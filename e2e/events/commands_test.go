@@ -201,16 +201,19 @@ func TestInterruptedRollback(t *testing.T) {
 	rig.WriteAt(t, a, 0, 'X')
 	b.Freeze() // the rollback waits for this member
 	rewind := a.Marsadm(t.Context(), "rewind", "r0", "--to", "good")
+	var said strings.Builder
+	rewind.Stdout = &said
 	if err := realnode.Spawn(rewind); err != nil {
 		t.Fatal(err)
 	}
 	await(a, "the rollback", func(e event) bool { return e.Command == "rewind" })
 	_ = rewind.Process.Signal(os.Interrupt) // it can have ended
-	want := "succeeded"
-	if rewind.Wait() != nil {
-		want = "interrupted"
-	}
+	_ = rewind.Wait()                       // a signal also ends a marsadm that has done its work, so only its output tells the result
 	b.Thaw()
+	want := "interrupted"
+	if strings.Contains(said.String(), "has the content of") {
+		want = "succeeded"
+	}
 	if e := awaitCommand(b, "rewind", "--to=good"); e.Result != want {
 		t.Errorf("%+v, want the result %s", e, want)
 	}

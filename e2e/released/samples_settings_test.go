@@ -183,7 +183,7 @@ var votersFeature = feature{
 	afterEnd: expectExport,
 	check: func(x *scene) {
 		wantExport(x)
-		primary, standby := awaitRoles(x)
+		primary, _ := awaitRoles(x)
 		x.wantDevices("newest", primary, x.res)
 		x.write(primary, x.res, "today", 3, 10)
 		x.expectDevices("today", primary, x.res)
@@ -195,7 +195,7 @@ var votersFeature = feature{
 			rig.Same(x.t, "the archive, compared with "+name, rig.ReadFile(x.t, restored), x.image(name, 0))
 		}
 
-		primary, standby = awaitRoles(x)
+		primary, standby := awaitRoles(x)
 		primary.Kill()
 		x.wantDevices("today", standby, x.res)
 	},

@@ -50,7 +50,6 @@ type farTransfer struct {
 	size        int64
 	theirs, own stripedDisk
 	from, to    *Store
-	released    bool         // the sender answers as version 0.4
 	fault       func() error // of the line
 
 	requests, bytes atomic.Int64
@@ -87,13 +86,7 @@ func (x *farTransfer) ask(ctx context.Context, text string) ([]byte, error) {
 	if err := errors.Join(json.Unmarshal([]byte(text), &r), wait.Sleep(ctx, farRoundTrip), x.fault()); err != nil {
 		return nil, err
 	}
-	if x.released && (r.Kind == askRegions || (r.Kind == askDigests && len(r.Ranges) > 1)) {
-		return nil, errors.ErrUnsupported
-	}
 	answer, err := AnswerTransfer(ctx, x.from, text)
-	if x.released && r.Kind == askOffer {
-		answer = bytes.Replace(answer, []byte(`,"regions":true`), nil, 1)
-	}
 	x.requests.Add(1)
 	x.bytes.Add(int64(len(answer)))
 	return answer, err
@@ -127,12 +120,10 @@ func (x *farTransfer) check() {
 func TestTransferRoundTrips(t *testing.T) {
 	for name, c := range map[string]struct {
 		size, stripes, length int64
-		released              bool
 		trips, requests       int64
 	}{
 		"much data":       {size: 128 << 20, stripes: 2, length: 16 << 20, trips: 8, requests: 60},
 		"empty terabytes": {size: 8 << 40, stripes: 128, length: blockSize, trips: 8, requests: 16},
-		"version 0.4":     {size: 64 << 30, stripes: 4, length: blockSize, released: true, trips: 40, requests: 270},
 		"many regions":    {size: 64 << 30, stripes: maxRegions, length: blockSize, trips: 60, requests: 600},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -141,7 +132,6 @@ func TestTransferRoundTrips(t *testing.T) {
 			}
 			synctest.Test(t, func(t *testing.T) {
 				x, begin := newFarTransfer(t, c.size, c.stripes, c.length), time.Now()
-				x.released = c.released
 				must(t, x.run(t.Context()))
 				trips := int64(time.Since(begin) / farRoundTrip)
 				t.Logf("%d round trips, %d requests, %d bytes", trips, x.requests.Load(), x.bytes.Load())

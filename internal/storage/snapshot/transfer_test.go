@@ -106,21 +106,19 @@ func TestTransfer(t *testing.T) {
 	must(t, cmp.Or(m.run(), m.hasAll(m.to)))
 }
 
-// A receiver of version 0.4 gets each delta as a table, with its regions of zeroes. A sender of that version has
-// tables.
-func TestTransferBetweenFormats(t *testing.T) {
-	for _, formats := range [][2]int{{listFormat, tableFormat}, {tableFormat, listFormat}} {
-		seed := testutil.Seed(t)
-		m := &moved{from: &windowWorld{world: newWorld(t, seed)}, to: &windowWorld{world: newWorld(t, seed+1)}, asked: func() error { return nil }}
-		m.from.format, m.to.format, m.to.lastID = formats[0], formats[1], 100
-		_, first := m.from.take(Spec{Name: "first"})
-		m.from.overwrite(30, 2*regionBlocks-28)
-		_, second := m.from.take(Spec{Name: "second"})
-		m.from.overwrite(400, 300)
-		must(t, cmp.Or(m.run(), hasContent(m.to.Get("first"), first), hasContent(m.to.Get("second"), second)))
-		if m.to.Get("first").own.list != nil {
-			t.Errorf("formats %v: the copy has no table", formats)
-		}
+// Deltas that versions 0.3 and 0.4 have stored stay tables in a transfer.
+func TestTransferOfTables(t *testing.T) {
+	seed := testutil.Seed(t)
+	m := &moved{from: &windowWorld{world: newWorld(t, seed)}, to: &windowWorld{world: newWorld(t, seed+1)}, asked: func() error { return nil }}
+	m.from.format = tableFormat
+	m.to.lastID = 100
+	_, first := m.from.take(Spec{Name: "first"})
+	m.from.overwrite(30, 2*regionBlocks-28)
+	_, second := m.from.take(Spec{Name: "second"})
+	m.from.overwrite(400, 300)
+	must(t, cmp.Or(m.run(), hasContent(m.to.Get("first"), first), hasContent(m.to.Get("second"), second)))
+	if m.to.Get("first").own.list != nil {
+		t.Error("the copy has no table")
 	}
 }
 

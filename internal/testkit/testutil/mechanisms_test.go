@@ -30,7 +30,7 @@ var mechanisms = []mechanism{
 	{
 		job: "reads blocks from another member", owner: "cluster/internal/daemon/blockreader",
 		// The request ReadReplica has five arguments. The methods of that name that answer it have four.
-		byHand: regexp.MustCompile(`\.ReadReplica\(([^,\n]+, ){4}|\.ReadFor(Member|Primary)\(`),
+		byHand: regexp.MustCompile(`\.ReadReplica\(([^,\n]+, ){4}|\.ReadForMember\(`),
 		others: []string{"transport/", "cluster/internal/daemon/readrepair/rules.go"},
 		sample: `_, err := client.ReadReplica(ctx, string(s.res), off, p, since)`,
 	},

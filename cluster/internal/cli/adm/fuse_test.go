@@ -70,7 +70,7 @@ func TestResizeBesideFuse(t *testing.T) {
 	dev := filepath.Join(t.TempDir(), "r0")
 	r.put("$DIR/disk-a = 100663296\nresource-r0/actual-hosta/is-primary -> 1\nresource-r0/actsize-hosta -> 100663296\nresource-r0/actsize-hostb -> 100663296\n" +
 		"resource-r0/local-hosta/attach-fuse -> 1\nresource-r0/actual-hosta/block-device -> " + dev)
-	r.startDaemon("")
+	r.startDaemon("resource-r0/grow-to=100663296 => resource-r0/size=100663296")
 	for _, c := range []struct {
 		size int64
 		said string

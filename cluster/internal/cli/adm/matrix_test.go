@@ -195,7 +195,7 @@ rotate-secret                                                      | R R R R R R
 invite hostx --backup r0                                           | R R R R R R R R R R R R R R
 set-key hostb none                                                 | R R R R R R R R R R R R R R
 set-backup hostb r0                                                | R R R R R R R R R R R R R R
-set-voters hosta hostb hostc                                       | R R R R R R R R R R R R R R
+set-voters hosta hostb hostc --no-wait                             | R D R R R R R R R R R R R R
 set-admission token                                                | R R R R R R R R R R R R R R
 set-protection r0 on                                               | R R R R R R R R R R R R R R
 cron                                                               | R D D D D D D D D D D D D D
@@ -214,7 +214,7 @@ get-traffic-limit                                                  | n n n n n n
 attach-fuse r0                                                     | R D D D D D D D D D D D D D
 detach-fuse r0                                                     | R n n n n n n n n n n n n n
 set-block-size r0 4096                                             | R R D D D D D D D D D D D D
-verify r0                                                          | R R R R R R R R R R R R R R
+verify r0 --no-wait                                                | R R D D D D D D D R R R D D
 verify-stop,get-verify-interval r0                                 | R R n n n n n n n n n n n n
 set-verify-interval r0 7d                                          | R R D D D D D D D D D D D D
 set-replay-delay r0 60                                             | R R D D D D D D D D D D D D

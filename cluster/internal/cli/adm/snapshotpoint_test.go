@@ -21,7 +21,7 @@ func TestSnapshotAsPointInTime(t *testing.T) {
 		"snapshot r0 x --at=15m":      "is a snapshot and a time",
 		"snapshot r0 x --at=far":      "run it on hostb",
 		"rewind r0 --to=two":          "r0@two@hosta or r0@two@hostb",
-		"rewind r0 --to=r0@two@hostb": "hostb is of an older release",
+		"rewind r0 --to=r0@two@hostb": "",
 		"rewind r0 --to=lost":         "has ended",
 		"rewind r0 --to=r0@none":      "no member has the snapshot",
 	} {

@@ -146,7 +146,7 @@ func TestStatusOfManual(t *testing.T) {
 			{Host: "hosta", Primary: true, State: &status.ReplicaState{WriteRate: writes}}, {Host: "hostb", Lag: &lag, Rest: &rest, State: &status.ReplicaState{Sync: sync, DiskState: "UpToDate", ReplicationState: "Replaying"}}}}
 	}
 	left := 200.0
-	sum := &status.Summary{Level: "WARNING", Nodes: []status.NodeSummary{node("hosta", 3, 76, "0.6.0"), node("hostb", 0, 71, "0.6.0")},
+	sum := &status.Summary{Level: "WARNING", Nodes: []status.NodeSummary{node("hosta", 3, 76, "0.8.0"), node("hostb", 0, 71, "0.8.0")},
 		Problems: []status.Problem{{Level: "WARNING", Resources: []string{"r2"}, Text: "hostb is syncing its disk, 12.500 GiB left, about 3 min at 64.000 MiB/s",
 			Effect: "hostb cannot be promoted until it has finished. Watch that the remaining amount shrinks", Command: "marsadm view --watch r2", On: "hostb"}},
 		Resources: []status.ResourceSummary{

@@ -17,6 +17,6 @@ func (s *Session) checkLocalRelease() error {
 	if schema.Capability.Of(s.Node).Read(s.Tree).Stamp > schema.Buildtag.Of(s.Node).Read(s.Tree).Stamp {
 		return nil
 	}
-	return refusal.New("use the marsadm of that version; or stop marsd on all nodes, upgrade them, and start them",
+	return refusal.New("install the former release again; or stop marsd on all nodes, upgrade them, and start them",
 		"marsd on %s runs version %s, which cannot work with version %s", s.Node, release.Version, buildtag.Current().Version)
 }

@@ -71,7 +71,7 @@ func (x *Server) defaultExport(s *symlinktree.Snapshot) (name string, chosen boo
 // of its own, from which its clients must not move.
 func canBeClusterDefault(s *symlinktree.Snapshot, name string) bool {
 	for _, h := range symlinktree.Hosts(s) {
-		if used := schema.DefaultExportInUse.Of(h).Get(s); used != "" && used != name {
+		if used := schema.DefaultExportInUse.Of(h).Read(s); used.State == schema.Present && used.V != name {
 			return false
 		}
 	}
