@@ -28,6 +28,9 @@ func TestAdviceRefusedPrimary(t *testing.T) {
 		t.Errorf("marsd --check accepts the upgrade beside a running hosta: %v: %s", err, said)
 	}
 	rig.WantSaid(b, 1, "which cannot work with version", "set-sync-durable", "r0", "on")
+	if _, said, _ := b.Try("status"); !strings.Contains(said, "marsadm changes nothing here") {
+		t.Errorf("status does not warn of the old marsd: %s", said)
+	}
 	b.Stop()
 	b.Start()
 	image := a.OverwriteAll(rig.MiB, 'B')
@@ -35,6 +38,7 @@ func TestAdviceRefusedPrimary(t *testing.T) {
 	a.WaitFor("logs the advice", func() bool { return strings.Contains(a.Log(), "upgrade marsd on hosta") })
 	rig.WantSaid(b, 1, "it is not down", "failover", "r0", "--yes")
 	rig.WantSaid(b, 1, "it is not down", "primary", "r0", "--yes")
+	rig.WantSaid(b, 0, "it is not down", "primary", "r0", "--force", "--dry-run")
 	if strings.Contains(a.Log(), "cluster secret") {
 		t.Error("hosta takes the refusal for a wrong secret")
 	}

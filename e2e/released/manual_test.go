@@ -239,8 +239,8 @@ var (
 	orderLink = regexp.MustCompile(`^(ips|userspace)/|defaults|todo-\w+/(attach|connect|sync|allow-replay|replay-delay|emergency-limit)$|` +
 		`/(primary|retention|protected|verify-interval|sync-mode|token-required|backup-host.|is-primary|connect-\w+|device-host.)$`)
 	objectLink = regexp.MustCompile(`/(size$|deleted$|data-|mark|snapshot-[a-z-]+$|rehearsed|target-|origin$)`)
-	// uniqueID matches the identity of a group of voters, which differs between clusters.
-	uniqueID = regexp.MustCompile(`"id":"\d+"`)
+	// uniqueID matches the identity of a group of voters or of a pool disk, which differs between clusters.
+	uniqueID = regexp.MustCompile(`"id":"\d+"|"disk":"\w+"`)
 )
 
 func (s *stage) run(letter, line string) outcome {

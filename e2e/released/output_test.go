@@ -200,6 +200,9 @@ func output(n *rig.Node, programs string, offered scriptInterface) values {
 	parts := strings.Split(n.Adm(append(options, "view", all, "--macro="+macro+mark+mark+mark)...), mark)[1:]
 	for part := range slices.Chunk(parts, 3) {
 		name, res, text := part[0], part[1], strings.TrimSpace(part[2])
+		if name == "ocf-state" {
+			text, _, _ = strings.Cut(text, "reason=") // text for people
+		}
 		path := "%" + name + "[" + res + "]." + offered.views[name]
 		if number, err := strconv.ParseFloat(text, 64); err == nil {
 			v[path] = number

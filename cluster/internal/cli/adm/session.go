@@ -63,11 +63,19 @@ func expert(op func(context.Context, *control.Session) error) func(context.Conte
 
 func (s *session) print(format string, args ...any) { s.out.write(fmt.Sprintf(format, args...)) }
 
-// open opens the tree for a verb.
+// open opens the tree for a verb. Beside an incompatible marsd, it refuses a verb that changes something.
 func (s *session) open(v *verb) error {
 	err := s.Open(v.access())
 	if s.Tree != nil && s.HostNamed && s.Host != s.Node && !v.readOnly && rules.CheckHost(s.Tree, s.Host, s.Force) == nil {
 		s.err.write(fmt.Sprintf("ATTENTION: acting on behalf of host '%s'\n", s.Host))
+	}
+	if err != nil || s.Tree == nil {
+		return err
+	}
+	err = s.CheckLocalRelease()
+	if err != nil && !v.changes() {
+		s.Warn("%v, so marsadm changes nothing here", err)
+		return nil
 	}
 	return err
 }

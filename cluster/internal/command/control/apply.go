@@ -27,7 +27,7 @@ func (s *Session) Apply(batch []change.Op) error {
 	if len(batch) == 0 {
 		return nil
 	}
-	if err := s.checkLocalRelease(); err != nil {
+	if err := s.CheckLocalRelease(); err != nil {
 		return err
 	}
 	if err := rules.CheckAuthority(s.Tree, s.Node, batch); err != nil && s.Command != "cron" { // it cleans up each tree

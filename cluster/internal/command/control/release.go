@@ -6,9 +6,9 @@ import (
 	"mars/internal/format/schema"
 )
 
-// checkLocalRelease refuses a change while the marsd of this node is of an incompatible release, which would misread or
+// CheckLocalRelease refuses a change while the marsd of this node is of an incompatible release, which would misread or
 // ignore it.
-func (s *Session) checkLocalRelease() error {
+func (s *Session) CheckLocalRelease() error {
 	release, known := buildtag.ReleaseOf(s.Tree, s.Node)
 	if !known || release.IsCompatible() || !s.daemonLocks() || !s.DaemonRuns() {
 		return nil

@@ -48,7 +48,7 @@ func (s *Session) Confirm(change string) error {
 
 // Request removes the answers to an earlier request, and writes a request that marsd carries out once.
 func (s *Session) Request(path, text string, oldAnswers ...string) (*Request, error) {
-	if err := s.checkLocalRelease(); err != nil {
+	if err := s.CheckLocalRelease(); err != nil {
 		return nil, err
 	}
 	for _, old := range oldAnswers {

@@ -135,9 +135,12 @@ func admitRoleChange(ctx context.Context, s *control.Session, old string, dead [
 	if err := rolerules.CheckSilentHolder(s.Tree, s.Res, s.Host, dead); err != nil {
 		return err
 	}
-	if !s.Force && !rules.Serves(s.Tree, s.Res, s.Host) {
-		if err := rolerules.CheckNoneRefused(s.Status(), old, dead); err != nil {
+	if err := rolerules.CheckNoneRefused(s.Status(), old, dead); err != nil && !rules.Serves(s.Tree, s.Res, s.Host) {
+		if !s.Force {
 			return err
+		}
+		if !failover { // a failover has its own warning
+			s.Warn("%v", err)
 		}
 	}
 	if err := rolerules.CheckReachable(s.Tree, s.Res, old, dead); err != nil {
