@@ -9,8 +9,7 @@ import (
 	"mars/cluster/internal/command/rules/replicarules"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
-	"mars/internal/testkit/overlay"
-	"mars/internal/testkit/testutil"
+	"mars/internal/testkit/mutants"
 	"mars/symlinktree"
 )
 
@@ -130,10 +129,11 @@ func testRestoreEndsInvalidation(t *testing.T) {
 	}
 }
 
-// TestSwitchMutant is the negative control of TestInvalidationLeavesSwitches.
-func TestSwitchMutant(t *testing.T) {
-	testutil.Long(t)
-	writesSwitch := overlay.Patch{File: "cluster/internal/controller/autoresync/invalidation.go",
-		Old: "!now.V && now.Stamp == begun", New: "!now.V && now.Stamp >= begun"}
-	testutil.Detects(t, writesSwitch, "-run=TestInvalidationLeavesSwitches")
+// switchMutants are the negative control of TestInvalidationLeavesSwitches.
+var switchMutants = mutants.Group{
+	Run: "TestInvalidationLeavesSwitches",
+	Mutants: []mutants.Mutant{
+		{Name: "marsd turns on a switch that the administrator has turned off",
+			In: "autoresync.resyncer.oldSwitches", Old: "!now.V && now.Stamp == begun", New: "!now.V && now.Stamp >= begun"},
+	},
 }

@@ -10,7 +10,7 @@ import (
 	"mars/cluster/internal/model/job"
 	"mars/internal/format/schema"
 	"mars/internal/storage/snapshot"
-	"mars/internal/testkit/overlay"
+	"mars/internal/testkit/mutants"
 	"mars/internal/testkit/testutil"
 )
 
@@ -253,18 +253,21 @@ func TestRewindKeepsItsTarget(t *testing.T) {
 	})
 }
 
-// TestLastCopyMutants is the negative control of the tests above.
-func TestLastCopyMutants(t *testing.T) {
-	testutil.Soak(t)
-	for test, p := range map[string]overlay.Patch{
-		"TestRepairByLog":         {File: "cluster/internal/daemon/verifier/contested.go", Old: "return p.from, true", New: "return members[:1], true"},
-		"TestRepairDoesNotGuess":  {File: "cluster/internal/daemon/verifier/judge.go", Old: "return d.Most", New: "return []string{node}"},
-		"TestKeptLogDecides":      {File: "cluster/internal/daemon/verifier/logged.go", Old: "maps.Copy(sums, kept)", New: "maps.Copy(kept, sums)"},
-		"TestCopyIsNoSecondVote":  {File: "cluster/internal/daemon/verifier/judge.go", Old: "stays && verifystate", New: "!stays && verifystate"},
-		"TestRewindAsksWitnesses": {File: "cluster/internal/daemon/pitr/crosscheck.go", Old: "sum.Write(then[at:end])", New: ""},
-	} {
-		t.Run(test, func(t *testing.T) { testutil.Detects(t, p, "-run=^"+test+"$") })
-	}
+// lastCopyMutants are the negative control of the tests above.
+var lastCopyMutants = mutants.Group{
+	Needs: func(t *testing.T) { testutil.Soak(t) },
+	Mutants: []mutants.Mutant{
+		{Name: "the log does not choose the source", Run: "^TestRepairByLog$",
+			In: "verifier.piece.sourcesOf", Old: "return p.from, true", New: "return members[:1], true"},
+		{Name: "a tie goes to this node", Run: "^TestRepairDoesNotGuess$",
+			In: "verifier.sources", Old: "return d.Most", New: "return []string{node}"},
+		{Name: "kept logs have no say", Run: "^TestKeptLogDecides$",
+			In: "verifier.repairer.lastWrites", Old: "maps.Copy(sums, kept)", New: "maps.Copy(kept, sums)"},
+		{Name: "a copy is a second vote", Run: "^TestCopyIsNoSecondVote$",
+			In: "verifier.inherited", Old: "stays && verifystate", New: "!OLD"},
+		{Name: "a rollback is not compared with other members", Run: "^TestRewindAsksWitnesses$",
+			In: "pitr.Controller.digestOf", Old: "sum.Write(then[at:end])", New: ""},
+	},
 }
 
 // restoreKept returns the request that restores what the last repair has overwritten on a member.

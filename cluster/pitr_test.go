@@ -15,7 +15,7 @@ import (
 	"mars/internal/storage/snapshot"
 	"mars/internal/storage/timeline"
 	"mars/internal/sys/nbdclient"
-	"mars/internal/testkit/overlay"
+	"mars/internal/testkit/mutants"
 	"mars/internal/testkit/testutil"
 	"mars/logfile"
 	"mars/symlinktree"
@@ -425,16 +425,13 @@ func TestPITRKeepsDiscardedBranch(t *testing.T) {
 	})
 }
 
-// TestPITRMutants is the negative control of the tests above.
-func TestPITRMutants(t *testing.T) {
-	testutil.Long(t)
-	for name, c := range map[string]struct {
-		overlay.Patch
-		test string
-	}{
-		"the device appears inside a rewind": {overlay.Patch{File: "cluster/internal/planning/replicaplan/primary.go", Old: "!d.Facts.Exported && !d.Facts.Withheld", New: "!d.Facts.Exported && (!d.Facts.Withheld || d.Facts.Node == \"b\")"}, "TestRewindIsInterrupted"},
-		"a moment lacks its last write":      {overlay.Patch{File: "internal/storage/snapshot/overlay.go", Old: "refused == nil {", New: "refused == nil && rec.End() < seg.End {"}, "TestPITRIsExact"},
-	} {
-		t.Run(name, func(t *testing.T) { testutil.Detects(t, c.Patch, "-run=^"+c.test+"$") })
-	}
+// pitrMutants are the negative control of the tests above.
+var pitrMutants = mutants.Group{
+	Mutants: []mutants.Mutant{
+		{Name: "the device appears inside a rewind", Run: "^TestRewindIsInterrupted$",
+			In: "replicaplan.decision.Serve", Old: "!d.Facts.Exported && !d.Facts.Withheld",
+			New: `!d.Facts.Exported && (!d.Facts.Withheld || d.Facts.Node == "b")`},
+		{Name: "a moment lacks its last write", Run: "^TestPITRIsExact$",
+			In: "snapshot.logIndex.add", Old: "refused == nil {", New: "refused == nil && rec.End() < seg.End {"},
+	},
 }

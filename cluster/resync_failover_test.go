@@ -8,7 +8,7 @@ import (
 	"mars/device"
 	"mars/internal/format/schema"
 	"mars/internal/format/schema/value"
-	"mars/internal/testkit/overlay"
+	"mars/internal/testkit/mutants"
 	"mars/internal/testkit/testutil"
 )
 
@@ -197,12 +197,10 @@ func TestResyncDropsBitmapWithFakedPrimary(t *testing.T) {
 	})
 }
 
-func TestResyncFailoverMutant(t *testing.T) {
-	testutil.Long(t)
-	keepsCursor := overlay.Patch{
-		File: "cluster/fullsync/sync.go",
-		Old:  "s.own.cursor.Set(usable)",
-		New:  "s.own.cursor.Set(max(usable, s.r.Intent().Synced))",
-	}
-	testutil.Detects(t, keepsCursor, "-run=TestResyncKeepsBitmapWithNewPrimary/lost")
+var resyncFailoverMutants = mutants.Group{
+	Run: "TestResyncKeepsBitmapWithNewPrimary/lost",
+	Mutants: []mutants.Mutant{
+		{Name: "copied blocks outlast a failover",
+			In: "fullsync.Syncer.prepare", Old: "s.own.cursor.Set(usable)", New: "s.own.cursor.Set(max(usable, s.r.Intent().Synced))"},
+	},
 }

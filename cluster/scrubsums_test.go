@@ -11,7 +11,7 @@ import (
 	"mars/cluster/internal/storage/archive"
 	"mars/internal/format/schema"
 	"mars/internal/storage/snapshot"
-	"mars/internal/testkit/overlay"
+	"mars/internal/testkit/mutants"
 	"mars/internal/testkit/testutil"
 )
 
@@ -269,17 +269,20 @@ func TestCloneChecksSource(t *testing.T) {
 	})
 }
 
-// TestScrubSumsMutants is the negative control of the tests above, and of TestSingleFaults.
-func TestScrubSumsMutants(t *testing.T) {
-	testutil.Soak(t)
-	const daemon = "cluster/internal/daemon/"
-	for test, p := range map[string]overlay.Patch{
-		"TestSingleFaults":               {File: daemon + "verifier/steps.go", Old: "if e.digestsDecide(", New: "if !e.digestsDecide("},
-		"TestEditedPrimaryIsNotReverted": {File: daemon + "verifier/remember.go", Old: " && !e.cfg.ScrubSums.Edited()", New: ""},
-		"TestEditedImageWins":            {File: "internal/storage/scrubsums/store.go", Old: ", l.imagesEdited():", New: ":"},
-		"TestBackupChecksSource":         {File: daemon + "archiver/image.go", Old: "w.cfg.ScrubSums.CheckSnapshot(ctx, snap, w.noteWrong)", New: "snap"},
-		"TestCloneChecksSource":          {File: "internal/storage/snapshot/shared.go", Old: "shared := false", New: "shared := true"},
-	} {
-		t.Run(test, func(t *testing.T) { testutil.DetectsIn(t, testutil.TierAll, p, "-run=^"+test+"$") })
-	}
+// scrubSumsMutants are the negative control of the tests above, and of TestSingleFaults.
+var scrubSumsMutants = mutants.Group{
+	LongForms: true,
+	Needs:     func(t *testing.T) { testutil.Soak(t) },
+	Mutants: []mutants.Mutant{
+		{Name: "digests decide when they cannot", Run: "^TestSingleFaults$",
+			In: "verifier.env.compare", Old: "if e.digestsDecide(", New: "if !e.digestsDecide("},
+		{Name: "an offline edit is reverted", Run: "^TestEditedPrimaryIsNotReverted$",
+			In: "verifier.env.digestsDecide", Old: " && !e.cfg.ScrubSums.Edited()", New: ""},
+		{Name: "an edited image goes unnoticed", Run: "^TestEditedImageWins$",
+			In: "scrubsums.Store.findGap", Old: ", l.imagesEdited():", New: ":"},
+		{Name: "a backup does not check its source", Run: "^TestBackupChecksSource$",
+			In: "archiver.writer.readPart", Old: "w.cfg.ScrubSums.CheckSnapshot(ctx, snap, w.noteWrong)", New: "snap"},
+		{Name: "a clone does not check its source", Run: "^TestCloneChecksSource$",
+			In: "snapshot.SharesDisk", Old: "shared := false", New: "shared := true"},
+	},
 }

@@ -11,7 +11,7 @@ import (
 	"mars/cluster/internal/planning/siteplan"
 	"mars/internal/format/schema"
 	"mars/internal/sys/nbdclient"
-	"mars/internal/testkit/overlay"
+	"mars/internal/testkit/mutants"
 	"mars/internal/testkit/testutil"
 )
 
@@ -155,10 +155,12 @@ func TestSiteCopyHasContentOfPrimary(t *testing.T) {
 	})
 }
 
-func TestSiteMutant(t *testing.T) {
-	testutil.Long(t)
-	trustsNeighbour := overlay.Patch{File: "cluster/fullsync/neighbour.go", Old: "!bytes.HasPrefix(sums, sum)", New: "!bytes.HasPrefix(sum, sum)"}
-	testutil.Detects(t, trustsNeighbour, "-run=TestSiteCopyHasContentOfPrimary")
+var siteMutants = mutants.Group{
+	Run: "TestSiteCopyHasContentOfPrimary",
+	Mutants: []mutants.Mutant{
+		{Name: "the content of a neighbour is not checked",
+			In: "fullsync.differingPieces", Old: "!bytes.HasPrefix(sums, sum)", New: "!bytes.HasPrefix(sum, sum)"},
+	},
 }
 
 func TestSiteCopyOutlastsNeighbour(t *testing.T) {

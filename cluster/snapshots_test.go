@@ -13,7 +13,7 @@ import (
 	"mars/internal/format/schema"
 	"mars/internal/storage/snapshot"
 	"mars/internal/sys/nbdclient"
-	"mars/internal/testkit/overlay"
+	"mars/internal/testkit/mutants"
 	"mars/internal/testkit/testutil"
 	"mars/symlinktree"
 )
@@ -390,16 +390,12 @@ func TestSnapshotDirIsChecked(t *testing.T) {
 	}
 }
 
-// TestKeeperMutants: the tests notice a device that hides lost writes, and snapshots that cause emergency mode.
-func TestKeeperMutants(t *testing.T) {
-	testutil.Long(t)
-	for _, m := range []struct{ name, file, old, new, test string }{
-		{"a writable device survives a kill", "cluster/internal/daemon/pitr/snapshots/steer.go", "(saved.Flushed || !s.Writable)", `s.Name != ""`, "TestSnapshotKernelDevices"},
-		{"snapshots end after the level has risen", "cluster/internal/daemon/freespace/monitor.go",
-			"m.cfg.SnapshotRoom.Make(", "defer m.cfg.SnapshotRoom.Make(", "TestSnapshotYieldsSpace"},
-	} {
-		t.Run(m.name, func(t *testing.T) {
-			testutil.Detects(t, overlay.Patch{File: m.file, Old: m.old, New: m.new}, "-run="+m.test)
-		})
-	}
+// keeperMutants: the tests notice a device that hides lost writes, and snapshots that cause emergency mode.
+var keeperMutants = mutants.Group{
+	Mutants: []mutants.Mutant{
+		{Name: "a writable device survives a kill", Run: "TestSnapshotKernelDevices",
+			In: "snapshots.Keeper.checkLeftovers", Old: "(saved.Flushed || !s.Writable)", New: `s.Name != ""`},
+		{Name: "snapshots end after the level has risen", Run: "TestSnapshotYieldsSpace",
+			In: "freespace.Monitor.Measure", Old: "m.cfg.SnapshotRoom.Make(", New: "defer OLD"},
+	},
 }

@@ -19,7 +19,7 @@ import (
 	"mars/internal/sys/nbdclient"
 	"mars/internal/sys/vfs"
 	"mars/internal/testkit/eventfs"
-	"mars/internal/testkit/overlay"
+	"mars/internal/testkit/mutants"
 	"mars/internal/testkit/testutil"
 	"mars/symlinktree"
 )
@@ -512,14 +512,12 @@ func TestVerifySchedule(t *testing.T) {
 	})
 }
 
-// TestVerifyMutants: the tests above detect a wrong verdict and a wrong repair.
-func TestVerifyMutants(t *testing.T) {
-	testutil.Long(t)
-	const dir = "cluster/internal/daemon/verifier/"
-	for name, p := range map[string]overlay.Patch{
-		"digests are not compared":       {File: dir + "plan_lead.go", Old: "a.Digest == b.Digest && ", New: ""},
-		"the odd primary repairs others": {File: dir + "judge.go", Old: "preferred && order.Mode == schema.VerifyForce && ", New: "preferred && "},
-	} {
-		t.Run(name, func(t *testing.T) { testutil.Detects(t, p, "-run=TestVerifyFindsAndRepairs") })
-	}
+// verifyMutants: the tests above detect a wrong verdict and a wrong repair.
+var verifyMutants = mutants.Group{
+	Run: "TestVerifyFindsAndRepairs",
+	Mutants: []mutants.Mutant{
+		{Name: "digests are not compared", In: "verifier.sameContent", Old: "a.Digest == b.Digest && ", New: ""},
+		{Name: "the odd primary repairs others",
+			In: "verifier.sources", Old: "preferred && order.Mode == schema.VerifyForce && ", New: "preferred && "},
+	},
 }

@@ -15,7 +15,7 @@ import (
 	"mars/device/nbd"
 	"mars/internal/storage/snapshot"
 	"mars/internal/testkit/crashfs"
-	"mars/internal/testkit/overlay"
+	"mars/internal/testkit/mutants"
 	"mars/internal/testkit/testutil"
 	"mars/logfile"
 )
@@ -329,21 +329,21 @@ func TestBarrierInDump(t *testing.T) {
 	}
 }
 
-// The tests of marks and rewrites detect each of these mistakes.
-func TestVerifyMutants(t *testing.T) {
-	testutil.Long(t)
-	const extent, logging = "internal/storage/extent/", "device/internal/logging/"
-	for name, m := range map[string]overlay.Patch{
-		"snapshot one record late": {File: extent + "barrier.go", Old: "\tif token == \"\" {\n\t\treturn false\n\t}\n\tl := x.newest()\n\tl.Barrier = token\n",
+// barrierMutants: the tests of marks and rewrites detect each of these mistakes.
+var barrierMutants = mutants.Group{
+	Run: "^Test(Barrier|Rewrite)",
+	Mutants: []mutants.Mutant{
+		{Name: "snapshot one record late",
+			In: "extent.Index.endAtBarrier", Old: "\tif token == \"\" {\n\t\treturn false\n\t}\n\tl := x.newest()\n\tl.Barrier = token\n",
 			New: "\tl := x.newest()\n\tif token != \"\" || l.Barrier == \"\" {\n\t\tl.Barrier = token\n\t\treturn false\n\t}\n"},
-		"snapshot in a dirty zone":    {File: "device/internal/writeback/cycle.go", Old: "l.EndPos(), l.End == w.announced)", New: "l.EndPos(), true)"},
-		"joined layers keep the mark": {File: extent + "index.go", Old: "l.Barrier = y.Barrier", New: ""},
-		"restart forgets marks":       {File: "device/internal/logio/read.go", Old: "extent.BarrierOf(rec)", New: `""`},
-		"delay forgets marks":         {File: "device/internal/replay/loop.go", Old: "y.x, y.barrier)", New: `y.x, "")`},
-		"rewrite ignores clients":     {File: logging + "append.go", Old: "l.watches.note(placed)", New: ""},
-		"rewrite is not atomic":       {File: logging + "rewrite.go", Old: "r.mu.Lock()\n\tdefer r.mu.Unlock()", New: "r.mu.RLock()\n\tdefer r.mu.RUnlock()"},
-		"rewrite spans an emergency":  {File: logging + "rewrite.go", Old: "r.starts != r.Log.starts", New: "false"},
-	} {
-		t.Run(name, func(t *testing.T) { testutil.Detects(t, m, "-run=^Test(Barrier|Rewrite)", "-failfast") })
-	}
+		{Name: "snapshot in a dirty zone",
+			In: "writeback.Writeback.writeMemtable", Old: "l.EndPos(), l.End == w.announced)", New: "l.EndPos(), true)"},
+		{Name: "joined layers keep the mark", In: "extent.Index.JoinTrims", Old: "l.Barrier = y.Barrier", New: ""},
+		{Name: "restart forgets marks", In: "logio.Logs.Fill", Old: "extent.BarrierOf(rec)", New: `""`},
+		{Name: "delay forgets marks", In: "replay.Replayer.ingest", Old: "y.x, y.barrier)", New: `y.x, "")`},
+		{Name: "rewrite ignores clients", In: "logging.Log.onAppend", Old: "l.watches.note(placed)", New: ""},
+		{Name: "rewrite is not atomic",
+			In: "logging.rewrite.appendPiece", Old: "r.mu.Lock()\n\tdefer r.mu.Unlock()", New: "r.mu.RLock()\n\tdefer r.mu.RUnlock()"},
+		{Name: "rewrite spans an emergency", In: "logging.rewrite.appendPiece", Old: "r.starts != r.Log.starts", New: "false"},
+	},
 }

@@ -9,8 +9,7 @@ import (
 
 	"mars/device/nbd"
 	"mars/internal/testkit/crashfs"
-	"mars/internal/testkit/overlay"
-	"mars/internal/testkit/testutil"
+	"mars/internal/testkit/mutants"
 )
 
 // flushDuringStop submits a FLUSH while StopLogging waits for the last sync of the log, lets that sync fail, and
@@ -45,10 +44,12 @@ func TestFlushWhileLoggingStops(t *testing.T) {
 	wantErr(t, flushDuringStop(t), syscall.EIO, "failed after")
 }
 
-// TestFlushWhileLoggingStopsMutant: the test above notices when FLUSH does not wait for the last sync of the log.
-func TestFlushWhileLoggingStopsMutant(t *testing.T) {
-	testutil.Long(t)
-	noLastSync := overlay.Patch{File: "device/internal/logging/stop.go", Old: "if w != nil && l.failed.Load() == nil {\n\t\tif _, err := w.Finish(); err != nil {\n",
-		New: "if false {\n\t\tif _, err := w.Finish(); err != nil {\n"}
-	testutil.Detects(t, noLastSync, "-run=TestFlushWhileLoggingStops$")
+// closeLogMutants: the test above notices when FLUSH does not wait for the last sync of the log.
+var closeLogMutants = mutants.Group{
+	Run: "TestFlushWhileLoggingStops$",
+	Mutants: []mutants.Mutant{
+		{Name: "a FLUSH does not wait for the last sync of the log",
+			In: "logging.Log.close", Old: "if w != nil && l.failed.Load() == nil {\n\t\tif _, err := w.Finish(); err != nil {\n",
+			New: "if false {\n\t\tif _, err := w.Finish(); err != nil {\n"},
+	},
 }

@@ -14,7 +14,7 @@ import (
 
 	"mars/device/nbd"
 	"mars/internal/testkit/crashfs"
-	"mars/internal/testkit/overlay"
+	"mars/internal/testkit/mutants"
 	"mars/internal/testkit/testutil"
 	"mars/logfile"
 )
@@ -210,11 +210,13 @@ func TestSyncWhileReplaying(t *testing.T) {
 	}
 }
 
-// Negative control: if full sync ignores the marks of replay and writeback, it overwrites newer writes.
-func TestSyncWhileReplayingMutant(t *testing.T) {
-	testutil.Long(t)
-	ignoreMarks := overlay.Patch{File: "device/internal/disk/overwritefilter.go", Old: "if !touched {", New: "if !touched || true {"}
-	testutil.Detects(t, ignoreMarks, "-run=TestSyncWhileReplaying$", "-count=5", "-failfast")
+// syncWhileReplayingMutants: if full sync ignores the marks of replay and writeback, it overwrites newer writes.
+var syncWhileReplayingMutants = mutants.Group{
+	Run:   "TestSyncWhileReplaying$",
+	Flags: []string{"-test.count=5"},
+	Mutants: []mutants.Mutant{
+		{Name: "a sync overwrites newer writes", In: "disk.Chunk.beginWrite", Old: "if !touched {", New: "if !touched || true {"},
+	},
 }
 
 // syncHotBlock runs a full sync from a source that writes to one block during each request. A request takes so long

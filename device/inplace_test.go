@@ -249,13 +249,14 @@ func TestInPlaceStalledReaderAfterHandover(t *testing.T) {
 	}
 }
 
-func TestMutantsOfLocate(t *testing.T) {
-	testutil.Long(t)
-	mutants.Check(t, "device", "^TestInPlace", []mutants.Mutant{
-		{Name: "a logged range has a place", File: "inplace.go", Old: "first.Log != nil", New: "(OLD && !ON)"},
-		{Name: "only the start of a range counts", File: "inplace.go", Old: "first.Len < length", New: "(OLD && !ON)"},
-		{Name: "a distrusted range has a place", File: "inplace.go", Old: "b.doubts(&first)", New: "(OLD && !ON)"},
-		{Name: "a reply outlasts a sync", File: "internal/disk/sync.go", Old: "w.dev.revokeSplices()", New: "if !ON { OLD }"},
-		{Name: "a reply outlasts its disk", File: "internal/disk/backing.go", Old: "d.spliced.Revoke()", New: "if !ON { OLD }"},
-	})
+var inPlaceMutants = mutants.Group{
+	Run:       "^TestInPlace",
+	LongForms: true,
+	Mutants: []mutants.Mutant{
+		{Name: "a logged range has a place", In: "device.Backend.Locate", Old: "first.Log != nil", New: "(OLD && false)"},
+		{Name: "only the start of a range counts", In: "device.Backend.Locate", Old: "first.Len < length", New: "(OLD && false)"},
+		{Name: "a distrusted range has a place", In: "device.Backend.Locate", Old: "b.doubts(&first)", New: "(OLD && false)"},
+		{Name: "a reply outlasts a sync", In: "disk.Writer.BeginSync", Old: "w.dev.revokeSplices()", New: "if false { OLD }"},
+		{Name: "a reply outlasts its disk", In: "disk.backing.closeBlocking", Old: "d.spliced.Revoke()", New: "if false { OLD }"},
+	},
 }

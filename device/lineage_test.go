@@ -10,8 +10,7 @@ import (
 	"mars/device/nbd"
 	"mars/internal/format/lineage"
 	"mars/internal/testkit/crashfs"
-	"mars/internal/testkit/overlay"
-	"mars/internal/testkit/testutil"
+	"mars/internal/testkit/mutants"
 	"mars/logfile"
 )
 
@@ -184,18 +183,22 @@ func TestLineageAfterFailedSync(t *testing.T) {
 	}
 }
 
-// TestLineageMutants: the tests above detect the loss of each check.
-func TestLineageMutants(t *testing.T) {
-	testutil.Long(t)
-	for _, m := range []overlay.Patch{
-		{File: "device/internal/replay/loop.go", Old: "if err == nil && rec.Offset == 0 {", New: "if false {"},
-		{File: "device/internal/replay/replay.go", Old: "r.cfg.Lineage.Continue(cur, name); err != nil {", New: "r.cfg.Lineage.Continue(cur, name); false {"},
-		{File: "device/internal/replay/loop.go", Old: "r.cfg.Lineage.Resume(pos.Log); err != nil {", New: "r.cfg.Lineage.Resume(pos.Log); false {"},
-		{File: "device/internal/replay/recover.go", Old: "r.cfg.Lineage.Continue(end, next); err != nil {", New: "r.cfg.Lineage.Continue(end, next); false {"},
-		{File: "device/internal/writeback/cycle.go", Old: "w.cfg.Lineage.Save(applied.Log)", New: "error(nil)"},
-	} {
-		t.Run(m.Old, func(t *testing.T) {
-			testutil.Detects(t, m, "-run=^TestLineage", "-skip=Mutants")
-		})
-	}
+// lineageMutants: the tests above detect the loss of each check.
+var lineageMutants = mutants.Group{
+	Run: "^TestLineage",
+	Mutants: []mutants.Mutant{
+		{Name: "the first record is not checked",
+			In: "replay.Replayer.ingest", Old: "if err == nil && rec.Offset == 0 {", New: "if false {"},
+		{Name: "replay continues in any log",
+			In: "replay.Replayer.NextLog", Old: "r.cfg.Lineage.Continue(cur, name); err != nil {",
+			New: "r.cfg.Lineage.Continue(cur, name); false {"},
+		{Name: "replay resumes in any log",
+			In: "replay.Replayer.ingest", Old: "r.cfg.Lineage.Resume(pos.Log); err != nil {",
+			New: "r.cfg.Lineage.Resume(pos.Log); false {"},
+		{Name: "recovery continues in any log",
+			In: "replay.recovery.run", Old: "r.cfg.Lineage.Continue(end, next); err != nil {",
+			New: "r.cfg.Lineage.Continue(end, next); false {"},
+		{Name: "the lineage is not saved",
+			In: "writeback.Writeback.writeMemtable", Old: "w.cfg.Lineage.Save(applied.Log)", New: "error(nil)"},
+	},
 }

@@ -14,7 +14,7 @@ import (
 	"mars/internal/format/replicaread"
 	"mars/internal/storage/extent"
 	"mars/internal/storage/snapshot"
-	"mars/internal/testkit/overlay"
+	"mars/internal/testkit/mutants"
 	"mars/internal/testkit/testutil"
 )
 
@@ -340,27 +340,37 @@ func TestLagIsNotScanned(t *testing.T) {
 	}
 }
 
-// Negative controls of the tests of bad sectors and damaged records.
-func TestReadRepairMutants(t *testing.T) {
-	testutil.Long(t)
-	const dir = "device/internal/"
-	for test, mistake := range map[string]overlay.Patch{
-		"TestBadSectorAtOwnPosition":        {File: dir + "readrepair/overlay.go", Old: "unknown = a.Changed", New: "unknown = nil"},
-		"TestBadSectorOverwrittenMeanwhile": {File: dir + "disk/repair.go", Old: "untouched.Bytes() < int64(len(p))", New: "untouched.Bytes() < 0"},
-		"TestBadSectorBesideWrites":         {File: dir + "writeback/repair.go", Old: "bad.Subtract(logged)", New: "logged[:0]"},
-		"TestRepairedAcrossRestart":         {File: dir + "readrepair/sound.go", Old: "decodeSound(b))", New: "decodeSound(b[:0]))"},
-		"TestRepairedRangeIsNotEmpty":       {File: dir + "disk/badblocks.go", Old: "forget(added...)", New: "forget()"},
-		"TestPartialOutageLosesNothing":     {File: dir + "disk/badblocks.go", Old: "d.checkConfined(block)", New: "checkAlive(d)"},
-		"TestReadSparesBlockForRepair":      {File: dir + "readrepair/repair.go", Old: "list.Subtract(spared)", New: "list"},
-		"TestStripeOutageLosesNothing":      {File: dir + "disk/confined.go", Old: "d.errorsRepeat(block.Off)", New: "false"},
-		"TestReturnBySyncRepairsLoss":       {File: dir + "syncer/badblocks.go", Old: "r.only", New: "nil"},
-		"TestReturnBySyncAfterCrash":        {File: dir + "disk/writer.go", Old: "cfg.Regions.dropSavedSectors()", New: ""},
-		"TestRecoveryRepairsLog":            {File: "logfile/fill.go", Old: "(f, size, block)", New: "(f, size, fillStep)"},
-		"TestRecoveryRefusesNamesake":       {File: dir + "readrepair/records.go", Old: "HasPrefix(records, header)", New: "HasPrefix(records, nil)"},
-		"TestBadSectorInOnlyLog":            {File: dir + "logio/sector.go", Old: "if !confined {", New: "if !confined && size < 0 {"},
-		"TestLagIsNotScanned":               {File: dir + "readrepair/readrepair.go", Old: "cfg.Index.KeepOutline()", New: ""},
-		"TestDamagedRecord":                 {File: dir + "logio/read.go", Old: "return x.Extract(p, log, s.Mode, record)", New: "clear(record); return nil"},
-	} {
-		t.Run(test, func(t *testing.T) { testutil.Detects(t, mistake, "-run", "^"+test+"$") })
-	}
+// readRepairMutants are the negative control of the tests of bad sectors and damaged records.
+var readRepairMutants = mutants.Group{
+	Mutants: []mutants.Mutant{
+		{Name: "later writes of the replica count", Run: "^TestBadSectorAtOwnPosition$",
+			In: "readrepair.Reader.moveTo", Old: "unknown = a.Changed", New: "unknown = nil"},
+		{Name: "a repair overwrites a newer write", Run: "^TestBadSectorOverwrittenMeanwhile$",
+			In: "disk.BlockRepair.writeUntouched", Old: "untouched.Bytes() < int64(len(p))", New: "untouched.Bytes() < 0"},
+		{Name: "the rest of a block is not asked for", Run: "^TestBadSectorBesideWrites$",
+			In: "writeback.Writeback.wholeBlock", Old: "bad.Subtract(logged)", New: "logged[:0]"},
+		{Name: "a restart forgets repairs", Run: "^TestRepairedAcrossRestart$",
+			In: "readrepair.intactRanges.load", Old: "decodeSound(b))", New: "decodeSound(b[:0]))"},
+		{Name: "a repaired range stays empty", Run: "^TestRepairedRangeIsNotEmpty$",
+			In: "disk.Writer.Lose", Old: "forget(added...)", New: "forget()"},
+		{Name: "a partial outage counts as bad sectors", Run: "^TestPartialOutageLosesNothing$",
+			In: "disk.Writer.fillBadBlocks", Old: "d.checkConfined(block)", New: "checkAlive(d)"},
+		{Name: "a read spares no block", Run: "^TestReadSparesBlockForRepair$",
+			In: "readrepair.Reader.repair", Old: "list.Subtract(spared)", New: "list"},
+		{Name: "the outage of a stripe counts as bad sectors", Run: "^TestStripeOutageLosesNothing$",
+			In: "disk.Disk.checkConfined", Old: "d.errorsRepeat(block.Off)", New: "false"},
+		{Name: "a sync takes over a loss", Run: "^TestReturnBySyncRepairsLoss$",
+			In: "syncer.run.skipBadBlocks", Old: "r.only", New: "nil"},
+		{Name: "saved sectors outlast a crash", Run: "^TestReturnBySyncAfterCrash$",
+			In: "disk.NewWriter", Old: "cfg.Regions.dropSavedSectors()", New: ""},
+		{Name: "a damaged end counts as zeroes", Run: "^TestRecoveryRepairsLog$",
+			In: "logfile.Length", Old: "(f, size, block)", New: "(f, size, fillStep)"},
+		{Name: "a log of the same name supplies records", Run: "^TestRecoveryRefusesNamesake$",
+			In: "readrepair.Reader.isSameLog", Old: "HasPrefix(records, header)", New: "HasPrefix(records, nil)"},
+		{Name: "an outage counts as a bad sector of the log", Run: "^TestBadSectorInOnlyLog$",
+			In: "logio.Logs.HasBadSector", Old: "if !confined {", New: "if !confined && size < 0 {"},
+		{Name: "the lag is scanned", Run: "^TestLagIsNotScanned$", In: "readrepair.New", Old: "cfg.Index.KeepOutline()", New: ""},
+		{Name: "a repaired record reads as zeroes", Run: "^TestDamagedRecord$",
+			In: "logio.Logs.Read", Old: "return x.Extract(p, log, s.Mode, record)", New: "clear(record); return nil"},
+	},
 }

@@ -191,14 +191,19 @@ func TestDirectAppendsOnFileSystems(t *testing.T) {
 	}
 }
 
-func TestMutantsOfTheTail(t *testing.T) {
-	testutil.Long(t)
-	mutants.Check(t, "logfile", "^TestTail", []mutants.Mutant{
-		{Name: "the memory outlives a removed file", File: "chain.go", Old: "c.tail.Drop(f.name)", New: "if !ON { OLD }"},
-		{Name: "the memory hides a mended record", File: "chain_repair.go", Old: "c.tail.Drop(name)", New: "if !ON { OLD }"},
-		{Name: "the last page stays in memory only", File: "direct.go",
-			Old: "rest, err := f.appendCached(", New: "if ON { return len(p), nil }; OLD"},
-		{Name: "a failed direct write counts", File: "direct.go",
-			Old: "return done, err", New: "if ON { return len(p), nil }; OLD"},
-	})
+var tailMutants = mutants.Group{
+	Run:       "^TestTail",
+	LongForms: true,
+	Mutants: []mutants.Mutant{
+		{Name: "the memory outlives a removed file", In: "logfile.Chain.forget", Old: "c.tail.Drop(f.name)", New: "if false { OLD }"},
+		{Name: "the memory hides a mended record", In: "logfile.Chain.Mend", Old: "c.tail.Drop(name)", New: "if false { OLD }"},
+		{Name: "the last page stays in memory only",
+			In: "logfile.chainFile.appendDirect", Old: "rest, err := f.appendCached(", New: "return len(p), nil; OLD"},
+		{Name: "a failed direct write counts",
+			In: "logfile.chainFile.appendDirect", Old: "return done, err", New: "return len(p), nil; OLD"},
+	},
+}
+
+func TestCodeMutants(t *testing.T) {
+	mutants.Check(t, tailMutants)
 }

@@ -3,35 +3,49 @@ package history
 import (
 	"testing"
 
-	"mars/internal/testkit/overlay"
-	"mars/internal/testkit/testutil"
+	"mars/internal/testkit/mutants"
 )
 
-// TestMutants: the tests with generated histories detect each broken rule.
-func TestMutants(t *testing.T) {
-	testutil.Long(t)
-	for _, m := range []struct{ name, file, old, new string }{
-		{"a gap after a fork is ignored", "only.go", "s.afterGap && s.log.Seq > common", "false"},
-		{"a fork is ignored", "relate.go", "case i > 0 && j > 0:", "case false:"},
-		{"a member with own writes after a fork counts as behind", "relate.go", "case at > s.end:\n\t\treturn Diverged", "case false:\n\t\treturn Diverged"},
-		{"a gap is ignored", "relate.go", "if l.sections[j-1].afterGap {", "if false {"},
-		{"a lower bound counts as the end of a log", "unrecorded.go", "atLeast: found == lowerBound", "atLeast: false"},
-		{"only links of the member itself show its history", "unrecorded.go", "v.host != by ||", "by != host || v.host != by ||"},
-		{"logs that are not replayed yet are ignored", "history.go", "return section{log: nameOf(v), end: v.Pos}, true", "return next, false"},
-		{"replay continues after the fork", "way.go", "w.End = s.end", "w.End = -1"},
-		{"replay overtakes the designated primary", "way.go", "w.End = tip.end", "w.End = -1"},
-		{"any writer of the log is followed", "way.go", "case i == 0 && tip.log.Host == w.Head:", "case i == 0:"},
-		{"a replica before a gap keeps all logs", "needed.go", ".Kind == BeforeGap", ".Kind == Diverged"},
-		{"a disk that is behind its logs needs no version links", "needed.go", "seq == 0 || disk < seq", "seq == 0"},
-		{"at a fork any branch is followed", "sharedway.go", "log.End, fork = min(log.End, s.end), true", "log.End, fork = min(log.End, s.end), false"},
-		{"without a designated primary replay continues after a fork", "sharedway.go", "first.End = from.Offset", "first.End = -1"},
-		{"the lineage is ignored", "ancestry.go", "link, recorded := h.Lineage(at.log); recorded {", "link, recorded := h.Lineage(at.log); recorded && false {"},
-		{"a recorded gap is ignored", "ancestry.go", "at.afterGap = link.Gap", "at.afterGap = false"},
-		{"a log in the history of a member is discarded", "discarded.go", "h.ancestry(m).without(logs)", "logs"},
-		{"version links of the common log are enough", "needed.go", "a.sections[min(i+1, len(a.sections)-1)]", "a.sections[i]"},
-	} {
-		t.Run(m.name, func(t *testing.T) {
-			testutil.Detects(t, overlay.Patch{File: "cluster/history/" + m.file, Old: m.old, New: m.new}, "-history.seeds=100", "-failfast", "-skip=^TestMutants$")
-		})
-	}
+// ruleMutants: the tests with generated histories detect each broken rule.
+var ruleMutants = mutants.Group{
+	Run:   "^Test(Path|Reused|Outdated|Discarded|Relate|NoFalse|Missing|OtherLog|SharedWay|Follows|HistoryHas|Since|Way|Needed)",
+	Flags: []string{"-history.seeds=100"},
+	Mutants: []mutants.Mutant{
+		{Name: "a gap after a fork is ignored", In: "history.History.HasUnlogged", Old: "s.afterGap && s.log.Seq > common", New: "false"},
+		{Name: "a fork is ignored", In: "history.History.relateInLog", Old: "case i > 0 && j > 0:", New: "case false:"},
+		{Name: "a member with own writes after a fork counts as behind",
+			In: "history.ahead", Old: "case at > s.end:\n\t\treturn Diverged", New: "case false:\n\t\treturn Diverged"},
+		{Name: "a gap is ignored", In: "history.ahead", Old: "if l.sections[j-1].afterGap {", New: "if false {"},
+		{Name: "a lower bound counts as the end of a log",
+			In: "history.History.derivedBefore", Old: "atLeast: found == lowerBound", New: "atLeast: false"},
+		{Name: "only links of the member itself show its history",
+			In: "history.History.predecessor", Old: "v.host != by ||", New: "by != host || OLD"},
+		{Name: "logs that are not replayed yet are ignored",
+			In: "history.History.nextOwnLog", Old: "return section{log: nameOf(v), end: v.Pos}, true", New: "return next, false"},
+		{Name: "replay continues after the fork", In: "history.History.toHead", Old: "w.End = s.end", New: "w.End = -1"},
+		{Name: "replay overtakes the designated primary", In: "history.History.toHead", Old: "w.End = tip.end", New: "w.End = -1"},
+		{Name: "any writer of the log is followed",
+			In: "history.History.toHead", Old: "case i == 0 && tip.log.Host == w.Head:", New: "case i == 0:"},
+		{Name: "a replica before a gap keeps all logs", In: "history.History.Needs", Old: ".Kind == BeforeGap", New: ".Kind == Diverged"},
+		{Name: "a disk that is behind its logs needs no version links",
+			In: "history.History.NeededLinks", Old: "seq == 0 || disk < seq", New: "seq == 0"},
+		{Name: "at a fork any branch is followed",
+			In: "history.sharedPath", Old: "log.End, fork = min(log.End, s.end), true",
+			New: "log.End, fork = min(log.End, s.end), false"},
+		{Name: "without a designated primary replay continues after a fork",
+			In: "history.History.sharedWay", Old: "first.End = from.Offset", New: "first.End = -1"},
+		{Name: "the lineage is ignored",
+			In: "history.History.traceBack", Old: "link, recorded := h.Lineage(at.log); recorded {",
+			New: "link, recorded := h.Lineage(at.log); recorded && false {"},
+		{Name: "a recorded gap is ignored",
+			In: "history.History.recordedBefore", Old: "at.afterGap = link.Gap", New: "at.afterGap = false"},
+		{Name: "a log in the history of a member is discarded",
+			In: "history.History.Discarded", Old: "h.ancestry(m).without(logs)", New: "logs"},
+		{Name: "version links of the common log are enough",
+			In: "history.seqBeforeCommon", Old: "a.sections[min(i+1, len(a.sections)-1)]", New: "a.sections[i]"},
+	},
+}
+
+func TestCodeMutants(t *testing.T) {
+	mutants.Check(t, ruleMutants)
 }

@@ -3,21 +3,20 @@ package kernel
 import (
 	"testing"
 
-	"mars/internal/testkit/overlay"
-	"mars/internal/testkit/testutil"
+	"mars/internal/testkit/mutants"
 )
 
-// TestMutants: each test detects a missed user, or a device that is not fresh.
-func TestMutants(t *testing.T) {
-	testutil.Long(t)
-	for test, mistake := range map[string]overlay.Patch{
-		"TestUsersFindTargets": {File: "device/kernel/users.go",
-			Old: "f.targets(disks, out)", New: ""},
-		"TestDeviceStartsFresh": {File: "device/kernel/connect.go",
-			Old: "d.needsReset = true", New: ""},
-		"TestHeldOmitsRemovedDevice": {File: "device/kernel/kernel.go",
-			Old: "!ok || k.wasRemoved(resource, index)", New: "!ok"},
-	} {
-		t.Run(test, func(t *testing.T) { testutil.Detects(t, mistake, "-run="+test) })
-	}
+// deviceMutants: each test detects a missed user, or a device that is not fresh.
+var deviceMutants = mutants.Group{
+	Mutants: []mutants.Mutant{
+		{Name: "targets are no users", Run: "TestUsersFindTargets", In: "kernel.files.users", Old: "f.targets(disks, out)", New: ""},
+		{Name: "a device keeps its settings", Run: "TestDeviceStartsFresh",
+			In: "kernel.Device.connect", Old: "d.needsReset = true", New: ""},
+		{Name: "a removed device counts as held", Run: "TestHeldOmitsRemovedDevice",
+			In: "kernel.Kernel.Held", Old: "!ok || k.wasRemoved(resource, index)", New: "!ok"},
+	},
+}
+
+func TestCodeMutants(t *testing.T) {
+	mutants.Check(t, deviceMutants)
 }

@@ -171,7 +171,7 @@ func rotateFirst(m *mutant, f *mutantFile) error {
 	return m.settle()
 }
 
-func mutants() []*mutant {
+func wrapperMutants() []*mutant {
 	return []*mutant{
 		{name: "the log is not synced", workload: "mixed", datasync: skipLog},
 		{name: "the log is not synced with durability always", workload: "overlap", mode: device.DurabilityAlways, datasync: skipLog},
@@ -222,7 +222,7 @@ func mutants() []*mutant {
 // Negative control: the sweep finds each of these faults, and logs at which point.
 func TestMutants(t *testing.T) {
 	seed := testutil.Seed(t)
-	for _, m := range mutants() {
+	for _, m := range wrapperMutants() {
 		t.Run(m.name, func(t *testing.T) {
 			if m.rare {
 				testutil.Long(t)

@@ -15,8 +15,7 @@ import (
 	"mars/internal/storage/snapshot"
 	"mars/internal/storage/timeline"
 	"mars/internal/testkit/crashfs"
-	"mars/internal/testkit/overlay"
-	"mars/internal/testkit/testutil"
+	"mars/internal/testkit/mutants"
 	"mars/logfile"
 )
 
@@ -119,17 +118,21 @@ func skipOldData(m *mutant, f *mutantFile) error {
 	return f.File.Datasync()
 }
 
-// Negative control: the sweep finds mistakes in saving old data. TestMutants has the mistakes of the file layer.
-func TestSnapshotMutants(t *testing.T) {
-	testutil.Long(t)
-	for name, mistake := range map[string]overlay.Patch{
-		"old data is saved too late": {File: "device/internal/disk/cycle.go", Old: "	if hook := w.cfg.BeforeOverwrite; hook != nil {",
-			New: "	if hook := w.cfg.BeforeOverwrite; hook != nil {\nfor off := range ranges { w.dev.WriteAt(make([]byte, 512), off); break }"},
-		"old data is saved twice":  {File: "internal/storage/snapshot/save.go", Old: "has == absent && part.n > 0", New: "has <= withData && part.n > 0"},
-		"the log is kept too late": {File: "device/follower.go", Old: "End: l.End, Writes", New: "End: l.Start, Writes"},
-		"the position is published before it is recorded": {File: "internal/storage/snapshot/position.go", Old: "	s.change.Lock()\n	var err error\n",
-			New: "	err := publish()\n	s.change.Lock()\n"},
-	} {
-		t.Run(name, func(t *testing.T) { testutil.Detects(t, mistake, "-run", "^TestSweep$/././snapshots") })
-	}
+// snapshotMutants: the sweep finds mistakes in saving old data. TestMutants has the mistakes of the file layer.
+var snapshotMutants = mutants.Group{
+	Run: "^TestSweep$/././snapshots",
+	Mutants: []mutants.Mutant{
+		{Name: "old data is saved too late",
+			In: "disk.Writer.BeginCycle", Old: "\tif hook := w.cfg.BeforeOverwrite; hook != nil {",
+			New: "OLD\nfor off := range ranges { w.dev.WriteAt(make([]byte, 512), off); break }"},
+		{Name: "old data is saved twice",
+			In: "snapshot.saver.saveUnsaved", Old: "has == absent && part.n > 0", New: "has <= withData && part.n > 0"},
+		{Name: "the log is kept too late", In: "device.follower.BeforeMemtable", Old: "End: l.End, Writes", New: "End: l.Start, Writes"},
+		{Name: "the position is published before it is recorded",
+			In: "snapshot.Store.Move", Old: "\ts.change.Lock()\n\tvar err error\n", New: "\terr := publish()\n\ts.change.Lock()\n"},
+	},
+}
+
+func TestCodeMutants(t *testing.T) {
+	mutants.Check(t, snapshotMutants)
 }

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"mars/e2e/internal/rig"
-	"mars/internal/testkit/overlay"
+	"mars/internal/testkit/mutants"
 	"mars/internal/testkit/realnode"
 	"mars/internal/testkit/testutil"
 )
@@ -47,7 +47,7 @@ func TestYearMutants(t *testing.T) {
 	} {
 		t.Run(m.name, func(t *testing.T) {
 			var found strings.Builder
-			y := newYear(t, 1<<30, 5, overlay.Select(m.name))
+			y := newYear(t, 1<<30, 5, mutants.Select(m.name))
 			y.fault = func(format string, args ...any) { fmt.Fprintf(&found, format+"\n", args...) }
 			y.run(m.months)
 			t.Logf("found:\n%s", &found)

@@ -11,8 +11,8 @@ import (
 	"mars/e2e/internal/rig"
 	"mars/internal/format/schema/value"
 	"mars/internal/sys/pagecache"
+	"mars/internal/testkit/mutants"
 	"mars/internal/testkit/oracle"
-	"mars/internal/testkit/overlay"
 	"mars/internal/testkit/testutil"
 )
 
@@ -66,7 +66,7 @@ func TestPowerCutInPartsMutant(t *testing.T) {
 func partSize(limit int64) int64 { return pagecache.Window(pagecache.New(limit)) }
 
 // sweepParts records a load of large writes, with a writeback cycle in several parts. The cuts begin with that cycle.
-// inCycle is the index of its middle in the history. mutant is empty, or one of overlay.Mutants.
+// inCycle is the index of its middle in the history. mutant is empty, or one of mutants.Product.
 func sweepParts(t *testing.T, fs rig.FileSystem, mutant string, limit int64) (s *sweep, inCycle int) {
 	t.Helper()
 	const size = 32 * rig.MiB
@@ -79,7 +79,7 @@ func sweepParts(t *testing.T, fs rig.FileSystem, mutant string, limit int64) (s 
 	n.Bin = rig.PlainBin(t)
 	n.Args = append(slices.Clone(n.Args), "--writeback-age", "1h", "--log-rotate-size", "0")
 	if mutant != "" {
-		n.UseVariant(overlay.Select(mutant))
+		n.UseVariant(mutants.Select(mutant))
 	}
 	fs.Size = 1024 * rig.MiB
 	s = prepareSweepOf(t, n, fs, size, oracle.Profile{InFlight: 8, MinLen: 4096, MaxLen: 1 * rig.MiB, Align: 512, FlushEvery: 32})

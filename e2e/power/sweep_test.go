@@ -14,8 +14,8 @@ import (
 	"mars/e2e/internal/crashdisk"
 	"mars/e2e/internal/rig"
 	"mars/e2e/internal/scenario"
+	"mars/internal/testkit/mutants"
 	"mars/internal/testkit/oracle"
-	"mars/internal/testkit/overlay"
 	"mars/internal/testkit/testutil"
 )
 
@@ -214,7 +214,7 @@ func TestPowerCutMutants(t *testing.T) {
 		t.Parallel()
 		c := rig.NewCluster(t, 1, rig.Apart(), rig.WithArgs(rig.FastArgs...))
 		n := c.Nodes[0]
-		n.UseVariant(overlay.Select("logs-not-synced"))
+		n.UseVariant(mutants.Select("logs-not-synced"))
 		s := runSweep(t, n, rig.Ext4, 2*time.Second)
 		tried := 0
 		var found error
@@ -256,7 +256,7 @@ func rotateAndCut(t *testing.T, mutant string) error {
 	c := rig.NewCluster(t, 1, rig.Apart(), rig.WithArgs(rig.FastArgs...))
 	n := c.Nodes[0]
 	if mutant != "" {
-		n.UseVariant(overlay.Select(mutant))
+		n.UseVariant(mutants.Select(mutant))
 	}
 	var clock uint64
 	p := newPower(t, n, rig.Ext4, bytes.NewReader(make([]byte, 4*rig.MiB)), func() uint64 { clock++; return clock })

@@ -9,7 +9,7 @@ import (
 
 	"mars/e2e/internal/rig"
 	"mars/internal/sys/lists"
-	"mars/internal/testkit/overlay"
+	"mars/internal/testkit/mutants"
 	"mars/internal/testkit/testutil"
 )
 
@@ -19,7 +19,7 @@ const (
 	sampleEventsAge = "--events-age=87600h"
 )
 
-// openSample unpacks a sample, and starts today's marsd on all nodes together. mutant is "" or one of overlay.Mutants.
+// openSample unpacks a sample, and starts today's marsd on all nodes together. mutant is "" or one of mutants.Product.
 func openSample(t *testing.T, s sample, mutant string) *rig.Cluster {
 	t.Helper()
 	c := newSampleCluster(t, s)
@@ -27,7 +27,7 @@ func openSample(t *testing.T, s sample, mutant string) *rig.Cluster {
 	rig.Readdress(c.Nodes...)
 	for _, n := range c.Nodes {
 		if mutant != "" {
-			n.UseVariant(overlay.Select(mutant))
+			n.UseVariant(mutants.Select(mutant))
 		}
 		n.Args = append(n.Args, sampleEventsAge)
 	}

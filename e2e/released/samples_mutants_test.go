@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"mars/e2e/internal/rig"
-	"mars/internal/testkit/overlay"
+	"mars/internal/testkit/mutants"
 	"mars/internal/testkit/testutil"
 )
 
@@ -21,7 +21,7 @@ type catch struct {
 	says    string // a part of the first failure; so a timeout on a busy machine does not count
 }
 
-// catches has at least one entry for each of overlay.StoredDataMutants.
+// catches has at least one entry for each of mutants.StoredData.
 var catches = []catch{
 	{"history-needs-lineage", fullSample(release01, true), "split-brain", "reports no split brain"},
 	{"first-key-not-pinned", fullSample(release02, false), "keys", "has pinned no key"},
@@ -52,7 +52,7 @@ var catches = []catch{
 // TestSampleMutants removes one reader of stored data at a time. A check of a sample has to fail for the expected reason.
 func TestSampleMutants(t *testing.T) {
 	testutil.Long(t)
-	for _, m := range overlay.StoredDataMutants() {
+	for _, m := range mutants.StoredData {
 		if !slices.ContainsFunc(catches, func(c catch) bool { return c.mutant == m.Name }) {
 			t.Errorf("no check is meant to notice %s", m.Name)
 		}

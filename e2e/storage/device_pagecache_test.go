@@ -6,7 +6,7 @@ import (
 
 	"mars/e2e/internal/rig"
 	"mars/e2e/internal/scenario"
-	"mars/internal/testkit/overlay"
+	"mars/internal/testkit/mutants"
 	"mars/internal/testkit/testutil"
 )
 
@@ -60,7 +60,7 @@ func TestPageCacheInFullSync(t *testing.T) {
 			a, b := c.Nodes[0], c.Nodes[1]
 			a.Bin, b.Bin = rig.PlainBin(t), rig.PlainBin(t)
 			if !limited {
-				b.UseVariant(overlay.Select("sync-reads-stay-cached"))
+				b.UseVariant(mutants.Select("sync-reads-stay-cached"))
 			}
 			c.Form()
 			source, target := a.RandomDisk("disk", size), b.RandomDisk("disk", size)

@@ -19,7 +19,7 @@ import (
 
 // This file checks P27 at each look of the model: at most one node answers, and a takeover loses no more than was allowed.
 
-// autoMutants has the scenario and the rule that notice each mistake of overlay.Mutants about automatic failover.
+// autoMutants has the scenario and the rule that notice each mistake of mutants.Product about automatic failover.
 var autoMutants = map[string]struct{ scenario, rule string }{
 	"lease-too-long":        {"auto-partition", "P27-fence"},        // invariant 1
 	"loss-unbounded":        {"auto-partition", "P27-loss"},         // 2

@@ -170,7 +170,7 @@ func (m *model) hasStoredPointInTime(n *node) bool {
 	return slices.ContainsFunc(a.Chains, func(c *archive.Chain) bool { return c.Host == n.name && len(c.Spans()) > 0 })
 }
 
-// policyMutants has the scenario and the rule that notice each mistake of overlay.Mutants about wishes.
+// policyMutants has the scenario and the rule that notice each mistake of mutants.Product about wishes.
 var policyMutants = map[string]struct{ scenario, rule string }{
 	"removed-voter-counts":  {"calm-removed-voter", "calm"},
 	"drained-writer-counts": {"calm-drained-writer", "calm"},

@@ -14,7 +14,7 @@ import (
 
 // This file draws guests that migrate and users that no count shows, and checks which of them has the right to write.
 
-// handoverMutants has the scenario and the rule that notice each mistake of overlay.Mutants about handovers.
+// handoverMutants has the scenario and the rule that notice each mistake of mutants.Product about handovers.
 var handoverMutants = map[string]struct{ scenario, rule string }{
 	"wrong-copy-serves":       {"opening-wrong-copy", "P23"},
 	"openers-not-asked":       {"opening-without-line", "must"},

@@ -25,7 +25,7 @@ type namesakes struct {
 	stored  []byte // likewise, of the last backup
 }
 
-// identityMutants has the scenario and the rule that notice each mistake of overlay.Mutants about unwritten resources.
+// identityMutants has the scenario and the rule that notice each mistake of mutants.Product about unwritten resources.
 var identityMutants = map[string]struct{ scenario, rule string }{
 	"writes-count-as-marks": {"namesake-with-data", "identity"},
 	"proof-outlives-log":    {"namesake-with-data", "identity"},

@@ -192,7 +192,7 @@ func (n *node) readReplicaOf(res symlinktree.Resource) (state, error) {
 	return s, nil
 }
 
-// maintain runs the controllers that marsd starts by cli.Maintain. Only the nodes of a scenario have a pool. As in
+// maintain runs the controllers that marsd starts beside the node. Only the nodes of a scenario have a pool. As in
 // marsd, cron is off by default; only the scenarios of crowds turn it on.
 func (inc *incarnation) maintain(ctx context.Context, aliveWindow time.Duration) {
 	select {

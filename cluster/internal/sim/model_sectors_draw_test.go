@@ -19,7 +19,7 @@ func TestScenariosOfSectors(t *testing.T) {
 	family{seed: nth, fixed: 6, onlyFixed: true}.test(t)
 }
 
-// sectorMutants has the scenario and the rule that notice each mistake of overlay.Mutants about sectors and bits.
+// sectorMutants has the scenario and the rule that notice each mistake of mutants.Product about sectors and bits.
 var sectorMutants = map[string]struct{ scenario, rule string }{
 	"older-block-served":      {"disk-fails-beside-lagging-replica", "read"},
 	"block-not-completed":     {"sector-beside-write-and-flipped-log", "P31-silent"},

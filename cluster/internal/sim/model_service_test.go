@@ -15,7 +15,7 @@ import (
 
 // This file checks P30: the service runs on the primary, and nowhere else.
 
-// serviceMutants has the scenario and the rule that notice each mistake of overlay.Mutants about services.
+// serviceMutants has the scenario and the rule that notice each mistake of mutants.Product about services.
 var serviceMutants = map[string]struct{ scenario, rule string }{
 	"failed-stop-ignored":   {"service-handover", "P30-twice"},
 	"failed-start-ignored":  {"service-handover", "P30-done"},

@@ -124,7 +124,7 @@ func (f *mutantFile) WriteAt(p []byte, off int64) (int, error) {
 	return f.File.WriteAt(p, off)
 }
 
-func mutants() []*mutant {
+func wrapperMutants() []*mutant {
 	return []*mutant{
 		{name: "a replica publishes its position before its disk is flushed", rules: []string{"P4", "P3"}, file: func(f *mutantFile) *mutantFile {
 			f.noSync = f.name == diskPath
@@ -289,7 +289,7 @@ func TestMutants(t *testing.T) {
 		"a handover does not wait for the old primary",
 		"a side of a split brain does not know the other",
 	)
-	for _, m := range mutants() {
+	for _, m := range wrapperMutants() {
 		cases.run(m.name, func(t *testing.T) {
 			notice(t, m)
 		})

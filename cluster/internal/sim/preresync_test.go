@@ -100,7 +100,7 @@ func TestInterruptedRestore(t *testing.T) {
 	}
 }
 
-// preResyncSnapshotMutants has the story that notices each mistake of overlay.Mutants about the kept state.
+// preResyncSnapshotMutants has the story that notices each mistake of mutants.Product about the kept state.
 var preResyncSnapshotMutants = map[string]string{
 	"state-not-kept":           preResyncSnapshotStories["old primary"],
 	"sync-saves-nothing":       preResyncSnapshotStories["old primary"],

@@ -64,7 +64,7 @@ func TestShrink(t *testing.T) {
 		return
 	}
 	testutil.Long(t)
-	m := mutants()[0]
+	m := wrapperMutants()[0]
 	for seed := uint64(1); ; seed++ {
 		s := newSchedule(seed)
 		r := run(t, s, m.options())

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"mars/internal/sys/pagecache"
-	"mars/internal/testkit/overlay"
+	"mars/internal/testkit/mutants"
 	"mars/internal/testkit/testutil"
 )
 
@@ -78,9 +78,16 @@ func TestSmallCacheIsUsed(t *testing.T) {
 	}
 }
 
-// Negative control: the simulation notices a primary that keeps the blocks which it has sent.
-func TestSmallCacheMutant(t *testing.T) {
-	testutil.Long(t)
-	mistake := overlay.Patch{File: "cluster/internal/daemon/dataport/servedlog.go", Old: "loan.Bytes, loan.Return", New: "loan.Bytes, func() {}"}
-	testutil.DetectsIn(t, testutil.TierAll, mistake, "-run=TestSmallCacheIsUsed")
+// smallCacheMutants: the simulation notices a primary that keeps the blocks which it has sent.
+var smallCacheMutants = mutants.Group{
+	Run:       "TestSmallCacheIsUsed",
+	LongForms: true,
+	Mutants: []mutants.Mutant{
+		{Name: "a primary keeps the blocks that it has sent",
+			In: "dataport.servedLog.lend", Old: "loan.Bytes, loan.Return", New: "loan.Bytes, func() {}"},
+	},
+}
+
+func TestCodeMutants(t *testing.T) {
+	mutants.Check(t, smallCacheMutants)
 }

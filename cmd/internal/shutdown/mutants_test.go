@@ -3,25 +3,24 @@ package shutdown
 import (
 	"testing"
 
-	"mars/internal/testkit/overlay"
-	"mars/internal/testkit/testutil"
+	"mars/internal/testkit/mutants"
 )
 
-// TestMutants: each test detects a shutdown that loses writes or does not end.
-func TestMutants(t *testing.T) {
-	testutil.Long(t)
-	for test, mistake := range map[string]overlay.Patch{
-		"TestRelease/slow_unit": {File: "cmd/internal/shutdown/shutdown.go",
-			Old: "if unitsStop(ctx) {", New: "if unitsStop(ctx) && false {"},
-		"TestRelease/process_can_still_need": {File: "cmd/internal/shutdown/shutdown.go",
-			Old: "r.awaitProcesses(ctx)", New: ""},
-		"TestRelease/ignores_SIGTERM": {File: "cmd/internal/shutdown/shutdown.go",
-			Old: "r.signal(p.PID, syscall.SIGKILL)", New: ""},
-		"TestRelease/busy_loop": {File: "cmd/internal/shutdown/shutdown.go",
-			Old: "r.flush()", New: ""},
-		"TestLockHolderEndsWithItsUnit": {File: "cmd/internal/shutdown/lock.go",
-			Old: "return found", New: "return found && false"},
-	} {
-		t.Run(test, func(t *testing.T) { testutil.Detects(t, mistake, "-run="+test) })
-	}
+// releaseMutants: each test detects a shutdown that loses writes or does not end.
+var releaseMutants = mutants.Group{
+	Mutants: []mutants.Mutant{
+		{Name: "a slow unit is not awaited", Run: "TestRelease/slow_unit",
+			In: "shutdown.awaitUnits", Old: "if unitsStop(ctx) {", New: "if unitsStop(ctx) && false {"},
+		{Name: "processes are not awaited", Run: "TestRelease/process_can_still_need",
+			In: "shutdown.releaseOn", Old: "r.awaitProcesses(ctx)", New: ""},
+		{Name: "no process is killed", Run: "TestRelease/ignores_SIGTERM",
+			In: "shutdown.release.endProcesses", Old: "r.signal(p.PID, syscall.SIGKILL)", New: ""},
+		{Name: "nothing is flushed", Run: "TestRelease/busy_loop", In: "shutdown.releaseOn", Old: "r.flush()", New: ""},
+		{Name: "the holder of a lock is not found", Run: "TestLockHolderEndsWithItsUnit",
+			In: "shutdown.lockHolderAfter", Old: "return found", New: "OLD && false"},
+	},
+}
+
+func TestCodeMutants(t *testing.T) {
+	mutants.Check(t, releaseMutants)
 }

@@ -351,16 +351,20 @@ func TestFlushCoversBatch(t *testing.T) {
 	}
 }
 
-func TestMutantsOfBatches(t *testing.T) {
-	testutil.Long(t)
-	batchesOnFile(t, t.TempDir())
-	pausableDevice(t)
-	mutants.Check(t, "device/internal/disk", "^TestBatch(Bypasses|Keeps|Repeats|DoesNot|On)", []mutants.Mutant{
-		{Name: "a failed write counts", File: "batch.go", Old: "result.Bytes == int64(len(r.Data))", New: "(OLD || ON)"},
-		{Name: "stale pages stay", File: "batch.go", Old: "return b.disk.block", New: "OLD && !ON"},
-		{Name: "cached blocks are dropped", File: "batch.go", Old: "d.uncached(r.Off+b.shift, len(r.Data))", New: "(OLD || ON)"},
-		{Name: "a truncated file grows", File: "batch.go", Old: "last.Err = b.disk.checkWrite(", New: "if ON { return true }; OLD"},
-		{Name: "any file system gets direct writes", File: "batch.go", Old: "!d.gainsDirect", New: "(OLD && !ON)"},
-		{Name: "a batch crosses volumes", File: "batch.go", Old: "p.Len == span.Len", New: "OLD || ON"},
-	})
+var batchMutants = mutants.Group{
+	Run:       "^TestBatch(Bypasses|Keeps|Repeats|DoesNot|On)",
+	LongForms: true,
+	Needs: func(t *testing.T) {
+		batchesOnFile(t, t.TempDir())
+		pausableDevice(t)
+	},
+	Mutants: []mutants.Mutant{
+		{Name: "a failed write counts", In: "disk.batch.writeTogether", Old: "result.Bytes == int64(len(r.Data))", New: "(OLD || true)"},
+		{Name: "stale pages stay", In: "disk.batch.hasStalePages", Old: "return b.disk.block", New: "OLD && false"},
+		{Name: "cached blocks are dropped",
+			In: "disk.batch.directRuns", Old: "d.uncached(r.Off+b.shift, len(r.Data))", New: "(OLD || true)"},
+		{Name: "a truncated file grows", In: "disk.batch.checkEnd", Old: "last.Err = b.disk.checkWrite(", New: "return true; OLD"},
+		{Name: "any file system gets direct writes", In: "disk.batch.directRuns", Old: "!d.gainsDirect", New: "(OLD && false)"},
+		{Name: "a batch crosses volumes", In: "disk.Cycle.WriteBatch", Old: "p.Len == span.Len", New: "OLD || true"},
+	},
 }

@@ -111,14 +111,18 @@ func TestCachedReadsEndWithDisk(t *testing.T) {
 	})
 }
 
-func TestMutantsOfCachedReads(t *testing.T) {
-	testutil.Long(t)
-	batchesOnFile(t, t.TempDir())
-	mutants.Check(t, "device/internal/disk", "^TestCachedRead", []mutants.Mutant{
-		{Name: "a miss is tried", File: "cachedread.go", Old: "d.residency.hasAll(off, end)", New: "OLD || ON"},
-		{Name: "a read ahead is continued", File: "cachedread.go", Old: "d.readAheads.follow(off, end, &d.residency)", New: "OLD && !ON"},
-		{Name: "a sequential reader stays slow", File: "readahead.go", Old: "cache.has(end+maxReadAhead)", New: "OLD && !ON"},
-		{Name: "one cached page is enough", File: "residency.go", Old: "cached == pagesIn(end-off)", New: "(OLD || (ON && cached > 0))"},
-		{Name: "the mapping stays", File: "backing.go", Old: "d.residency.close()", New: "if !ON { OLD }"},
-	})
+var cachedReadMutants = mutants.Group{
+	Run:       "^TestCachedRead",
+	LongForms: true,
+	Needs: func(t *testing.T) {
+		batchesOnFile(t, t.TempDir())
+	},
+	Mutants: []mutants.Mutant{
+		{Name: "a miss is tried", In: "disk.backing.readCached", Old: "d.residency.hasAll(off, end)", New: "OLD || true"},
+		{Name: "a read ahead is continued",
+			In: "disk.backing.readCached", Old: "d.readAheads.follow(off, end, &d.residency)", New: "OLD && false"},
+		{Name: "a sequential reader stays slow", In: "disk.readAheads.follow", Old: "cache.has(end+maxReadAhead)", New: "OLD && false"},
+		{Name: "one cached page is enough", In: "disk.residency.hasAll", Old: "cached == pagesIn(end-off)", New: "(OLD || cached > 0)"},
+		{Name: "the mapping stays", In: "disk.backing.closeBlocking", Old: "d.residency.close()", New: "if false { OLD }"},
+	},
 }

@@ -152,13 +152,16 @@ func TestColdReadsStartWithoutWaiting(t *testing.T) {
 	}
 }
 
-func TestMutantsOfColdReads(t *testing.T) {
-	testutil.Long(t)
-	batchesOnFile(t, t.TempDir())
-	pausableDevice(t)
-	mutants.Check(t, "device/internal/disk", "^TestCold", []mutants.Mutant{
-		{Name: "a short read counts", File: "readqueue.go", Old: "bytes == int64(len(r.Data))", New: "OLD || ON"},
-		{Name: "busy memory is given back", File: "readqueue.go", Old: "r.Outcome = inplace.Abandoned", New: "if !ON { OLD }"},
-		{Name: "the cache never fills", File: "cold.go", Old: "return !known", New: "OLD || ON"},
-	})
+var coldReadMutants = mutants.Group{
+	Run:       "^TestCold",
+	LongForms: true,
+	Needs: func(t *testing.T) {
+		batchesOnFile(t, t.TempDir())
+		pausableDevice(t)
+	},
+	Mutants: []mutants.Mutant{
+		{Name: "a short read counts", In: "disk.readQueue.endRead", Old: "bytes == int64(len(r.Data))", New: "OLD || true"},
+		{Name: "busy memory is given back", In: "disk.readQueue.abandon", Old: "r.Outcome = inplace.Abandoned", New: "if false { OLD }"},
+		{Name: "the cache never fills", In: "disk.backing.Cold", Old: "return !known", New: "OLD || true"},
+	},
 }

@@ -13,7 +13,7 @@ import (
 	"mars/internal/storage/extent"
 	"mars/internal/sys/vfs"
 	"mars/internal/testkit/crashfs"
-	"mars/internal/testkit/overlay"
+	"mars/internal/testkit/mutants"
 	"mars/internal/testkit/testutil"
 	"mars/logfile"
 )
@@ -146,15 +146,12 @@ func TestSecondTrimOfBlockDevice(t *testing.T) {
 	}
 }
 
-// Negative control: the tests above notice each missing check.
-func TestEmptyMutants(t *testing.T) {
-	testutil.Long(t)
-	for _, patch := range []overlay.Patch{
-		{File: "empty.go", Old: " || t.dev.Epoch() != t.epoch"},
-		{File: "empty.go", Old: "flushed = append(flushed, c)"},
-		{File: "cycle.go", Old: "c.w.dev.emptyTracker().writing(off, int64(len(p)))"},
-	} {
-		patch.File = "device/internal/disk/" + patch.File
-		testutil.Detects(t, patch, "-run=TestOrderOfZeroingWritingAndFlushing")
-	}
+// emptyMutants: the tests above notice each missing check.
+var emptyMutants = mutants.Group{
+	Run: "TestOrderOfZeroingWritingAndFlushing",
+	Mutants: []mutants.Mutant{
+		{Name: "the epoch of the disk is ignored", In: "disk.emptyTracker.learn", Old: " || t.dev.Epoch() != t.epoch", New: ""},
+		{Name: "a flush forgets its zeroes", In: "disk.emptyTracker.learn", Old: "flushed = append(flushed, c)", New: ""},
+		{Name: "a written range stays empty", In: "disk.Cycle.write", Old: "c.w.dev.emptyTracker().writing(off, int64(len(p)))", New: ""},
+	},
 }

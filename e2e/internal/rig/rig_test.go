@@ -27,7 +27,11 @@ func TestHarnessSeesCrash(t *testing.T) {
 
 // TestVariantPatchesFit: the sources still have the lines that the long tests change.
 func TestVariantPatchesFit(t *testing.T) {
-	if _, err := overlay.Write(t.TempDir(), variantPatches()); err != nil {
+	patches, err := variantPatches()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := overlay.Write(t.TempDir(), patches); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"mars/internal/testkit/mutants"
 	"mars/internal/testkit/overlay"
 	"mars/internal/testkit/realnode"
 	"mars/internal/testkit/testutil"
@@ -15,13 +16,18 @@ import (
 
 // variantPatches returns the changes of the programs that tests need, except those of the clocks. A variable of the
 // environment activates each of them, because a build for each would take a minute.
-func variantPatches() []overlay.Patch {
-	return slices.Concat(overlay.MutantPatches(), fillPatches, batchPatches, memoryPatches, skipPatches, rotationPatches())
+func variantPatches() ([]overlay.Patch, error) {
+	mistakes, err := mutants.Patches(mutants.Product)
+	return slices.Concat(fillPatches, batchPatches, memoryPatches, skipPatches, rotationPatches(), mistakes), err
 }
 
 // buildVariants builds the programs with variantPatches into dir. On a known release of Go, it patches the clocks, too.
 func buildVariants(dir string) error {
-	goCommand, patches := []string{"go"}, variantPatches()
+	patches, err := variantPatches()
+	if err != nil {
+		return err
+	}
+	goCommand := []string{"go"}
 	if tc, err := overlay.FindToolchain(); err == nil {
 		goCommand, patches = tc.Go, append(patches, tc.ClockPatches()...)
 	} else if !errors.Is(err, overlay.ErrUnknownRelease) {

@@ -8,7 +8,7 @@ import (
 	"mars/internal/storage/extent"
 	"mars/internal/sys/vfs"
 	"mars/internal/testkit/crashfs"
-	"mars/internal/testkit/overlay"
+	"mars/internal/testkit/mutants"
 	"mars/internal/testkit/testutil"
 )
 
@@ -221,17 +221,22 @@ func TestRecordStaysSmall(t *testing.T) {
 	w.wantKnown("2345")
 }
 
-func TestMutants(t *testing.T) {
-	testutil.Long(t)
-	for name, m := range map[string]overlay.Patch{
-		"the record is not synced":    {File: "record.go", Old: "vfs.File.Datasync", New: "func(vfs.File) error { return nil }"},
-		"a dropped mark loses writes": {File: "record.go", Old: "r.intervals[0].written.addSet(r.intervals[1].written)", New: ""},
-		"the position does not count": {File: "store.go", Old: "!slices.Contains(stored.Ends[:], end.String())", New: `slices.Contains(stored.Ends[:], "")`},
-		"writeback is an edit":        {File: "store.go", Old: "l.record.Images = new(imageFingerprint)", New: ""},
-		"a difference is remembered":  {File: "renew.go", Old: " && !disputed.Overlaps(chunk)", New: ""},
-		"a sync is not corrected":     {File: "check.go", Old: "copy(part, right[common.Off-d.Off:])", New: ""},
-	} {
-		m.File = "internal/storage/scrubsums/" + m.File
-		t.Run(name, func(t *testing.T) { testutil.Detects(t, m, "-failfast") })
-	}
+var storeMutants = mutants.Group{
+	Run: "^Test(Check|Overruled|Write|Times|OwnWrites|Record|Signs|Change|Disputed|Gaps|Closed|PowerCut)",
+	Mutants: []mutants.Mutant{
+		{Name: "the record is not synced",
+			In: "scrubsums.record.appendToFile", Old: "vfs.File.Datasync", New: "func(vfs.File) error { return nil }"},
+		{Name: "a dropped mark loses writes",
+			In: "scrubsums.record.begin", Old: "r.intervals[0].written.addSet(r.intervals[1].written)", New: ""},
+		{Name: "the position does not count",
+			In: "scrubsums.Store.findGap", Old: "!slices.Contains(stored.Ends[:], end.String())",
+			New: `slices.Contains(stored.Ends[:], "")`},
+		{Name: "writeback is an edit", In: "scrubsums.Store.expectWrites", Old: "l.record.Images = new(imageFingerprint)", New: ""},
+		{Name: "a difference is remembered", In: "scrubsums.Store.Adopt", Old: " && !disputed.Overlaps(chunk)", New: ""},
+		{Name: "a sync is not corrected", In: "scrubsums.checked.ReadAt", Old: "copy(part, right[common.Off-d.Off:])", New: ""},
+	},
+}
+
+func TestCodeMutants(t *testing.T) {
+	mutants.Check(t, storeMutants)
 }

@@ -13,7 +13,7 @@ import (
 	"mars/internal/format/logrecord"
 	"mars/internal/storage/timeline"
 	"mars/internal/testkit/crashfs"
-	"mars/internal/testkit/overlay"
+	"mars/internal/testkit/mutants"
 	"mars/internal/testkit/testutil"
 )
 
@@ -142,16 +142,16 @@ func TestFlippedKeptLog(t *testing.T) {
 	}
 }
 
-// Negative controls of the checks in this file.
-func TestFlippedMutants(t *testing.T) {
-	testutil.Long(t)
-	const dir = "internal/storage/"
-	for test, mistake := range map[string]overlay.Patch{
-		"TestFlippedOwnWrite":        {File: dir + "snapshot/sumfile.go", Old: "want != noSum &&", New: "want == noSum &&"},
-		"TestDamagedBlockIsRepaired": {File: dir + "snapshot/repair.go", Old: "version) == at.sum", New: "version) != 0"},
-		"TestFlippedCatalog":         {File: dir + "snapshot/catalog.go", Old: "\t\treturn errChecksum", New: "\t\treturn nil"},
-		"TestFlippedKeptLog":         {File: "internal/format/logrecord/single.go", Old: "sum == h.seal", New: "sum != 0"},
-	} {
-		t.Run(test, func(t *testing.T) { testutil.Detects(t, mistake, "-run", "^"+test+"$") })
-	}
+// flippedMutants are the negative control of the checks in this file.
+var flippedMutants = mutants.Group{
+	Mutants: []mutants.Mutant{
+		{Name: "checksums are not compared", Run: "^TestFlippedOwnWrite$",
+			In: "snapshot.sumFile.check", Old: "want != noSum &&", New: "want == noSum &&"},
+		{Name: "any version repairs a block", Run: "^TestDamagedBlockIsRepaired$",
+			In: "snapshot.Snapshot.repair", Old: "version) == at.sum", New: "version) != 0"},
+		{Name: "the catalog is not checked", Run: "^TestFlippedCatalog$",
+			In: "snapshot.verifyChecksum", Old: "\t\treturn errChecksum", New: "\t\treturn nil"},
+		{Name: "a kept record is not checked", Run: "^TestFlippedKeptLog$",
+			In: "logrecord.IsSealedWrite", Old: "sum == h.seal", New: "sum != 0"},
+	},
 }

@@ -11,7 +11,7 @@ import (
 
 	"mars/internal/format/logrecord"
 	"mars/internal/testkit/crashfs"
-	"mars/internal/testkit/overlay"
+	"mars/internal/testkit/mutants"
 	"mars/internal/testkit/testutil"
 )
 
@@ -245,21 +245,21 @@ func TestModel(t *testing.T) {
 	}
 }
 
-// TestModelFindsMistakes is the negative control of TestModel.
-func TestModelFindsMistakes(t *testing.T) {
-	testutil.Long(t)
-	const dir = "internal/storage/snapshot/"
-	for name, mistake := range map[string]overlay.Patch{
-		"old data is saved twice":          {File: dir + "save.go", Old: "has == absent && part.n > 0", New: "has <= withData && part.n > 0"},
-		"the map comes before its data":    {File: dir + "table.go", Old: "\t}\n\treturn f.file.Datasync()", New: "\t}\n\treturn nil"},
-		"the header comes before its data": {File: dir + "entrylist.go", Old: "err := file.Datasync(); err", New: "err := error(nil); err"},
-		"entries are not durable":          {File: dir + "entrylist.go", Old: "\treturn file.Datasync()", New: "\treturn nil"},
-		"a table hides older lists":        {File: dir + "chain.go", Old: "if t.followsList {", New: "if false {"},
-		"a merge overwrites older content": {File: dir + "merge.go", Old: "to.file.blockMap(), from.file.blockMap()", New: "from.file.blockMap(), to.file.blockMap()"},
-		"scratch space is not a change":    {File: dir + "extents.go", Old: "older.over(between)", New: "between"},
-	} {
-		t.Run(name, func(t *testing.T) {
-			testutil.DetectsIn(t, testutil.TierAll, mistake, "-run", "^TestModel$", "-failfast")
-		})
-	}
+// modelMutants are the negative control of TestModel.
+var modelMutants = mutants.Group{
+	Run:       "^TestModel$",
+	LongForms: true,
+	Mutants: []mutants.Mutant{
+		{Name: "old data is saved twice",
+			In: "snapshot.saver.saveUnsaved", Old: "has == absent && part.n > 0", New: "has <= withData && part.n > 0"},
+		{Name: "the map comes before its data",
+			In: "snapshot.table.prepare", Old: "\t}\n\treturn f.file.Datasync()", New: "\t}\n\treturn nil"},
+		{Name: "the header comes before its data",
+			In: "snapshot.entryList.seal", Old: "err := file.Datasync(); err", New: "err := error(nil); err"},
+		{Name: "entries are not durable", In: "snapshot.entryList.seal", Old: "\treturn file.Datasync()", New: "\treturn nil"},
+		{Name: "a table hides older lists", In: "snapshot.Store.chainOf", Old: "if t.followsList {", New: "if false {"},
+		{Name: "a merge overwrites older content",
+			In: "snapshot.merger.copy", Old: "to.file.blockMap(), from.file.blockMap()", New: "from.file.blockMap(), to.file.blockMap()"},
+		{Name: "scratch space is not a change", In: "snapshot.Snapshot.ChangedSince", Old: "older.over(between)", New: "between"},
+	},
 }

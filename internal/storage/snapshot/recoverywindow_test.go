@@ -19,7 +19,7 @@ import (
 	"mars/internal/format/logrecord"
 	"mars/internal/storage/timeline"
 	"mars/internal/testkit/crashfs"
-	"mars/internal/testkit/overlay"
+	"mars/internal/testkit/mutants"
 	"mars/internal/testkit/testutil"
 	"mars/logfile"
 )
@@ -306,19 +306,21 @@ func (w *windowWorld) step(n int) {
 	}
 }
 
-// TestPITRModelFindsMistakes is the negative control of TestPITRModel.
-func TestPITRModelFindsMistakes(t *testing.T) {
-	testutil.Long(t)
-	for name, mistake := range map[string]overlay.Patch{
-		"the end of a kept log is not durable": {File: "internal/storage/timeline/segment.go", Old: "	if err := f.file.Datasync(); err != nil {\n		return err\n	}\n	f.End,", New: "	f.End,"},
-		"a grown part shows later writes":      {File: "internal/storage/snapshot/overlay.go", Old: "clear(p[min(max(0, base-off), int64(len(p))):])", New: ""},
-		"TRIM is not applied":                  {File: "internal/storage/snapshot/overlay.go", Old: "if f == nil {", New: "if f == nil || !piece.HasData() {"},
-		"the log of a mark is removed":         {File: "internal/storage/snapshot/recoverywindow.go", Old: "if seg.ID != 0 {\n				used", New: "if seg.ID != 0 && snap.isPoint() {\n				used"},
-	} {
-		t.Run(name, func(t *testing.T) {
-			testutil.DetectsIn(t, testutil.TierAll, mistake, "-run", "^TestPITRModel$", "-failfast")
-		})
-	}
+// pitrModelMutants are the negative control of TestPITRModel.
+var pitrModelMutants = mutants.Group{
+	Run:       "^TestPITRModel$",
+	LongForms: true,
+	Mutants: []mutants.Mutant{
+		{Name: "the end of a kept log is not durable",
+			In: "timeline.SegmentFile.Extend", Old: "\tif err := f.file.Datasync(); err != nil {\n\t\treturn err\n\t}\n\tf.End,",
+			New: "\tf.End,"},
+		{Name: "a grown part shows later writes",
+			In: "snapshot.logIndex.apply", Old: "clear(p[min(max(0, base-off), int64(len(p))):])", New: ""},
+		{Name: "TRIM is not applied", In: "snapshot.logIndex.apply", Old: "if f == nil {", New: "if f == nil || !piece.HasData() {"},
+		{Name: "the log of a mark is removed",
+			In: "snapshot.RecoveryWindow.stored", Old: "if seg.ID != 0 {\n\t\t\t\tused",
+			New: "if seg.ID != 0 && snap.isPoint() {\n\t\t\t\tused"},
+	},
 }
 
 // After the retention only the last base snapshot of each day remains, and a restore point. They keep no other log.

@@ -150,11 +150,17 @@ func TestPipesAreLimitedAndReturned(t *testing.T) {
 	}
 }
 
-func TestMutants(t *testing.T) {
-	testutil.Long(t)
-	mutants.Check(t, "internal/sys/splice", "^TestSend", []mutants.Mutant{
-		{Name: "the last byte does not wait", File: "send.go", Old: "setSendBuffer(socket, 0)", New: "if ON { return nil }; OLD"},
-		{Name: "a few bytes count as none", File: "send.go", Old: "memory <= 1", New: "OLD || ON"},
-		{Name: "the last byte is no copy", File: "send.go", Old: "lastByte, err := last.readByte()", New: "if ON { return last.send(socket, 1) }; OLD"},
-	})
+var sendMutants = mutants.Group{
+	Run:       "^TestSend",
+	LongForms: true,
+	Mutants: []mutants.Mutant{
+		{Name: "the last byte does not wait", In: "splice.awaitReceipt", Old: "setSendBuffer(socket, 0)", New: "return nil; OLD"},
+		{Name: "a few bytes count as none", In: "splice.awaitReceipt", Old: "memory <= 1", New: "OLD || true"},
+		{Name: "the last byte is no copy",
+			In: "splice.Pages.Send", Old: "lastByte, err := last.readByte()", New: "return last.send(socket, 1); OLD"},
+	},
+}
+
+func TestCodeMutants(t *testing.T) {
+	mutants.Check(t, sendMutants)
 }

@@ -1,73 +1,34 @@
-// Package mutants builds several mistakes into the tests of one package, so that they share one compilation.
+// Package mutants builds deliberate mistakes into the product, to prove that the tests notice them.
+//
+// A mutant names a function and a piece of its text, so it follows the function from file to file. For a test build,
+// the function gets a second body with the mistake. The variable MARS_MUTANT chooses that body when the program
+// starts. So one build serves all mutants, and neither the sources nor the released programs contain any.
+//
+// Check runs the mutants of one package. Product has those that only whole clusters show.
 package mutants
 
-import (
-	"bytes"
-	"fmt"
-	"os"
-	"os/exec"
-	"path"
-	"path/filepath"
-	"slices"
-	"strings"
-	"testing"
+// Mutant is a deliberate mistake.
+type Mutant struct {
+	Name string
+	Edit
+	// Also has the other edits of a mistake that needs several.
+	Also []Edit
 
-	"mars/internal/testkit/overlay"
-	"mars/internal/testkit/testutil"
-)
-
-// Mutant replaces the text Old of a file with New. In New, OLD stands for that text, and ON for the condition that the
-// mutant is active.
-type Mutant = struct{ Name, File, Old, New string }
-
-// Check fails unless the tests of the current package that match pattern pass without a mutant, and fail with each of
-// list. dir is the directory of that package, relative to the root of the module.
-func Check(t *testing.T, dir, pattern string, list []Mutant) {
-	t.Helper()
-	program := build(t, dir, list)
-	run := func(mutant string, tier testutil.Tier) ([]byte, error) {
-		cmd := exec.Command(program, "-test.run="+pattern, "-test.failfast", "-test.timeout="+testutil.TimeLeft(t).String())
-		cmd.Env = append(os.Environ(), "MARS_MUTANT="+mutant, "MARS_TESTS="+tier.String(), "MARS_SEED=1")
-		return cmd.CombinedOutput()
-	}
-	if out, err := run("", testutil.TierShort); err != nil {
-		t.Fatalf("without a mutant: %v\n%s", err, out)
-	}
-	for _, m := range list {
-		out, err := run(m.Name, testutil.TierAll) // a random test ends at its first failure
-		if !bytes.Contains(out, []byte("--- FAIL")) || bytes.Contains(out, []byte("panic:")) {
-			t.Errorf("no test notices that %s: %v\n%s", m.Name, err, out)
-		}
-	}
+	// Run is a pattern of the tests that must fail. It takes the place of that of the group.
+	Run string
+	// Panics says that the tests notice the mistake by a panic. Otherwise a panic counts as a fault of the mutant.
+	Panics bool
 }
 
-// selectorOf returns the file from which the package in dir learns the active mutant.
-func selectorOf(dir string) overlay.Patch {
-	text := fmt.Sprintf(`package %s; import "os"; var activeMutant = os.Getenv("MARS_MUTANT")`, path.Base(dir))
-	return overlay.Patch{File: path.Join(dir, "mutant.go"), New: text}
+// Edit replaces a piece of a function.
+type Edit struct {
+	// In names the function, as "package.Function" or "package.Type.Method".
+	In string
+	// Old must occur once in the body. If it is empty, New has statements that run before the body.
+	Old string
+	// New takes the place of Old. In it, OLD stands for that text.
+	New string
 }
 
-// build compiles the tests with all mutants, and returns the program. The variable MARS_MUTANT activates one of them.
-func build(t *testing.T, dir string, list []Mutant) (program string) {
-	t.Helper()
-	var patches []overlay.Patch
-	for _, m := range list {
-		file := path.Join(dir, m.File)
-		selector := selectorOf(path.Dir(file))
-		if !slices.Contains(patches, selector) {
-			patches = append(patches, selector)
-		}
-		text := strings.NewReplacer("OLD", m.Old, "ON", fmt.Sprintf("(activeMutant == %q)", m.Name)).Replace(m.New)
-		patches = append(patches, overlay.Patch{File: file, Old: m.Old, New: text})
-	}
-	flag, err := overlay.Write(t.TempDir(), patches)
-	if err != nil {
-		t.Fatal(err)
-	}
-	program = filepath.Join(t.TempDir(), "test")
-	out, err := exec.Command("go", "test", "-c", "-vet=off", "-ldflags=-s -w", flag, "-o", program).CombinedOutput()
-	if err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
-	return program
-}
+// selector is the variable of the environment that has the name of the active mutant.
+const selector = "MARS_MUTANT"

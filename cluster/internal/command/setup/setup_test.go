@@ -21,7 +21,7 @@ import (
 	"mars/cluster/internal/storage/archive/store/storetest"
 	"mars/internal/format/schema"
 	"mars/internal/sys/vfs"
-	"mars/internal/testkit/overlay"
+	"mars/internal/testkit/mutants"
 	"mars/internal/testkit/testutil"
 	"mars/symlinktree"
 )
@@ -396,9 +396,14 @@ func FuzzInvitation(f *testing.F) {
 	})
 }
 
-// Negative control: the model notices that a volume with data is formatted.
-func TestMutantFormatsAgain(t *testing.T) {
-	testutil.Long(t)
-	testutil.Detects(t, overlay.Patch{File: "cluster/internal/command/setup/volume.go", Old: `case content == "":`, New: "case true:"},
-		"-run=TestVolumeFinishedByHand")
+// volumeMutants: the model notices that a volume with data is formatted.
+var volumeMutants = mutants.Group{
+	Run: "TestVolumeFinishedByHand",
+	Mutants: []mutants.Mutant{
+		{Name: "a volume with data is formatted", In: "setup.logicalVolume.create", Old: `case content == "":`, New: "case true:"},
+	},
+}
+
+func TestCodeMutants(t *testing.T) {
+	mutants.Check(t, volumeMutants)
 }

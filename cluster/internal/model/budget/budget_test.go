@@ -5,8 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"mars/internal/testkit/overlay"
-	"mars/internal/testkit/testutil"
+	"mars/internal/testkit/mutants"
 )
 
 // huge is the need of a resync that does not fit as a whole.
@@ -87,16 +86,15 @@ func TestResyncsNeverBlockEachOther(t *testing.T) {
 	}
 }
 
-// TestBudgetMutants is the negative control of TestResyncsNeverBlockEachOther.
-func TestBudgetMutants(t *testing.T) {
-	testutil.Long(t)
-	const file = "cluster/internal/model/budget/budget.go"
-	for name, mistake := range map[string]overlay.Patch{
-		"no room for logs":      {File: file, Old: "return capacity / 2, capacity / 4", New: "return capacity / 2, capacity / 2"},
-		"the largest one waits": {File: file, Old: "held < largest && all-largest+bytes", New: "all-largest+bytes"},
-	} {
-		t.Run(name, func(t *testing.T) { testutil.Detects(t, mistake, "-run=TestResyncsNeverBlockEachOther") })
-	}
+// budgetMutants are the negative control of TestResyncsNeverBlockEachOther.
+var budgetMutants = mutants.Group{
+	Run: "TestResyncsNeverBlockEachOther",
+	Mutants: []mutants.Mutant{
+		{Name: "no room for logs",
+			In: "budget.Use.limits", Old: "return capacity / 2, capacity / 4", New: "return capacity / 2, capacity / 2"},
+		{Name: "the largest one waits",
+			In: "budget.Use.CheckGrowth", Old: "held < largest && all-largest+bytes", New: "all-largest+bytes"},
+	},
 }
 
 func TestOnlyResourceHasNoLimit(t *testing.T) {
@@ -118,4 +116,8 @@ func TestSizeLimitsCapacity(t *testing.T) {
 	if got := (Use{Size: 100, Free: 90, Logs: 70}).Room().Limit; got != 50 {
 		t.Errorf("one resync may take %d of 100 bytes, want 50", got)
 	}
+}
+
+func TestCodeMutants(t *testing.T) {
+	mutants.Check(t, budgetMutants)
 }

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"mars/internal/testkit/overlay"
+	"mars/internal/testkit/mutants"
 	"mars/internal/testkit/testutil"
 )
 
@@ -56,30 +56,27 @@ var mutantsOfE2E = []string{
 // TestProductMutants runs the product with one mistake at a time. The simulation must detect each of them.
 func TestProductMutants(t *testing.T) {
 	testutil.Long(t)
-	binary, err := build(testutil.Toolchain(t), t.TempDir(), overlay.MutantPatches())
+	patches, err := mutants.Patches(mutants.Product)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, mutant := range overlay.Mutants {
+	binary, err := build(testutil.Toolchain(t), t.TempDir(), patches)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, mutant := range mutants.Product {
 		m := mutant.Name
-		if slices.Contains(mutantsOfE2E, m) || slices.Contains(overlay.StoredDataMutants(), mutant) {
+		if slices.Contains(mutantsOfE2E, m) || mutants.Has(mutants.StoredData, m) {
 			continue
 		}
 		t.Run(m, func(t *testing.T) {
 			cmd := exec.Command(binary, "-test.run=^TestProductMutant$", "-test.v", "-sim.share=0/1", "-sim.mutant="+m)
-			cmd.Dir, cmd.Env = "..", append(os.Environ(), overlay.Select(m))
+			cmd.Dir, cmd.Env = "..", append(os.Environ(), mutants.Select(m))
 			out, err := cmd.CombinedOutput()
 			if err != nil {
 				t.Fatalf("%v\n%s", err, out)
 			}
 			t.Logf("%s", out)
 		})
-	}
-}
-
-// TestPatchesFit: the sources still have the lines that the mutants change.
-func TestPatchesFit(t *testing.T) {
-	if _, err := overlay.Write(t.TempDir(), overlay.MutantPatches()); err != nil {
-		t.Fatal(err)
 	}
 }

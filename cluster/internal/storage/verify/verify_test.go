@@ -24,7 +24,7 @@ import (
 	"mars/internal/storage/snapshot"
 	"mars/internal/sys/vfs"
 	"mars/internal/testkit/crashfs"
-	"mars/internal/testkit/overlay"
+	"mars/internal/testkit/mutants"
 	"mars/internal/testkit/testutil"
 	"mars/logfile"
 )
@@ -458,20 +458,21 @@ func FuzzCompare(f *testing.F) {
 	})
 }
 
-// The tests detect each of these mistakes.
-func TestMutants(t *testing.T) {
-	testutil.Long(t)
-	for name, m := range map[string]overlay.Patch{
-		"release before the sync": {File: "scan.go", Old: "\tif err := s.out.sync(); err != nil {", New: "\ts.src.Release(s.out.scanned)\n\tif err := s.out.sync(); err != nil {"},
-		"hole rounded up":         {File: "plan.go", Old: "zero && s.roundDown(off+n) > off {\n\t\treturn min(s.roundDown(", New: "zero {\n\t\treturn min(s.roundUp("},
-		"distant ranges joined":   {File: "differences.go", Old: "l.open.End() == d.Off && ", New: ""},
-		"half is a majority":      {File: "vote.go", Old: "2*votes[b.content] > total", New: "2*votes[b.content] >= total"},
-		"digests do not count":    {File: "vote.go", Old: "matching(ballots, remembered(members, r))", New: "ballots"},
-		"a new copy has a vote":   {File: "vote.go", Old: "majority(candidates, voterOf)", New: "majority(candidates, itself)"},
-	} {
-		m.File = "cluster/internal/storage/verify/" + m.File
-		t.Run(name, func(t *testing.T) { testutil.Detects(t, m, "-failfast") })
-	}
+// compareMutants: the tests detect each of these mistakes.
+var compareMutants = mutants.Group{
+	Run: "^Test(ScanAndCompare|Holes|HugeSparse|ResumeAfter|ManyDifferences|ScanGives|DigestsRepeat|Attribute|Outnumbered)",
+	Mutants: []mutants.Mutant{
+		{Name: "release before the sync",
+			In: "verify.scanner.sync", Old: "\tif err := s.out.sync(); err != nil {", New: "\ts.src.Release(s.out.scanned)\nOLD"},
+		{Name: "hole rounded up",
+			In: "verify.scanner.findData", Old: "zero && s.roundDown(off+n) > off {\n\t\treturn min(s.roundDown(",
+			New: "zero {\n\t\treturn min(s.roundUp("},
+		{Name: "distant ranges joined", In: "verify.differenceList.add", Old: "l.open.End() == d.Off && ", New: ""},
+		{Name: "half is a majority", In: "verify.majority", Old: "2*votes[b.content] > total", New: "2*votes[b.content] >= total"},
+		{Name: "digests do not count", In: "verify.attribute", Old: "matching(ballots, remembered(members, r))", New: "ballots"},
+		{Name: "a new copy has a vote",
+			In: "verify.attribute", Old: "majority(candidates, voterOf)", New: "majority(candidates, itself)"},
+	},
 }
 
 // readSummary returns the summary of a digest file, if that is complete and has this token.
@@ -482,4 +483,8 @@ func readSummary(fsys vfs.FS, file, token string) (Summary, bool) {
 	}
 	defer f.Close()
 	return summarize(f.header, f.trailer), true
+}
+
+func TestCodeMutants(t *testing.T) {
+	mutants.Check(t, compareMutants)
 }

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"mars/internal/testkit/crashfs"
-	"mars/internal/testkit/overlay"
+	"mars/internal/testkit/mutants"
 	"mars/internal/testkit/testutil"
 )
 
@@ -230,18 +230,18 @@ func FuzzFile(f *testing.F) {
 	})
 }
 
-// TestModelFindsMistakes is the negative control of TestModel.
-func TestModelFindsMistakes(t *testing.T) {
-	testutil.Long(t)
-	const dir = "internal/storage/snapshot/blockindex/"
-	for name, mistake := range map[string]overlay.Patch{
-		"a file after a gap counts":    {File: dir + "recover.go", Old: "w.from != w.delta.indexed || ", New: ""},
-		"the tag is ignored":           {File: dir + "run.go", Old: " && p.Tag == le.Uint64(b[8:])", New: ""},
-		"a long entry hides in a page": {File: dir + "build.go", Old: "max(bounds.End, it.End)", New: "it.End"},
-		"lookups do not wait":          {File: dir + "lookup.go", Old: "slices.ContainsFunc(x.behind, deltas.has)", New: "false"},
-	} {
-		t.Run(name, func(t *testing.T) {
-			testutil.DetectsIn(t, testutil.TierAll, mistake, "-run", "^TestModel$", "-failfast")
-		})
-	}
+// modelMutants are the negative control of TestModel.
+var modelMutants = mutants.Group{
+	Run:       "^TestModel$",
+	LongForms: true,
+	Mutants: []mutants.Mutant{
+		{Name: "a file after a gap counts", In: "blockindex.run.continuesLists", Old: "w.from != w.delta.indexed || ", New: ""},
+		{Name: "the tag is ignored", In: "blockindex.run.open", Old: " && p.Tag == le.Uint64(b[8:])", New: ""},
+		{Name: "a long entry hides in a page", In: "blockindex.builder.finishPage", Old: "max(bounds.End, it.End)", New: "it.End"},
+		{Name: "lookups do not wait", In: "blockindex.Index.lookup", Old: "slices.ContainsFunc(x.behind, deltas.has)", New: "false"},
+	},
+}
+
+func TestCodeMutants(t *testing.T) {
+	mutants.Check(t, modelMutants)
 }

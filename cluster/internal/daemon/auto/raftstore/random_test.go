@@ -13,7 +13,7 @@ import (
 	"mars/internal/sys/wait"
 	"mars/internal/testkit/crashfs"
 	"mars/internal/testkit/faultnet"
-	"mars/internal/testkit/overlay"
+	"mars/internal/testkit/mutants"
 	"mars/internal/testkit/testutil"
 )
 
@@ -251,20 +251,20 @@ func TestOracleFindsLostChanges(t *testing.T) {
 	}
 }
 
-func TestMutants(t *testing.T) {
-	testutil.Long(t)
-	const dir = "cluster/internal/daemon/auto/raftstore/"
-	for name, m := range map[string]overlay.Patch{
-		"no comparison":  {File: dir + "table.go", Old: "t.Entries[e.Key].Version != e.Version", New: "false"},
-		"late calls":     {File: dir + "table.go", Old: " || c.Number <= s.Number", New: ""},
-		"earlier starts": {File: dir + "table.go", Old: " && s.Index == c.Session", New: ""},
-		"no sync":        {File: dir + "store.go", Old: "s.files[file].Datasync()", New: "nil"},
-		"early answers":  {File: dir + "saver.go", Old: "done := make(chan error, 1)", New: "done := make(chan error, 1); v.send(b.held)"},
-		"early leader":   {File: dir + "voter.go", Old: "kind == pb.MsgVoteResp", New: "false"},
-		"restored store": {File: dir + "members.go", Old: "d.Serials[v.id] > v.serials[v.id]", New: "false"},
-	} {
-		t.Run(name, func(t *testing.T) {
-			testutil.Detects(t, m, "-run=^Test(RandomFaults|Forgetful|Delayed|LateCalls|Durable)", "-count=3", "-failfast")
-		})
-	}
+var voterMutants = mutants.Group{
+	Run:   "^Test(RandomFaults|Forgetful|Delayed|LateCalls|Durable)",
+	Flags: []string{"-test.count=3"},
+	Mutants: []mutants.Mutant{
+		{Name: "no comparison", In: "raftstore.table.apply", Old: "t.Entries[e.Key].Version != e.Version", New: "false"},
+		{Name: "late calls", In: "raftstore.table.apply", Old: " || c.Number <= s.Number", New: ""},
+		{Name: "earlier starts", In: "raftstore.table.apply", Old: " && s.Index == c.Session", New: ""},
+		{Name: "no sync", In: "raftstore.store.write", Old: "s.files[file].Datasync()", New: "nil"},
+		{Name: "early answers", In: "raftstore.voter.save", Old: "done := make(chan error, 1)", New: "OLD; v.send(b.held)"},
+		{Name: "early leader", In: "raftstore.voter.step", Old: "kind == pb.MsgVoteResp", New: "false"},
+		{Name: "restored store", In: "raftstore.voter.meet", Old: "d.Serials[v.id] > v.serials[v.id]", New: "false"},
+	},
+}
+
+func TestCodeMutants(t *testing.T) {
+	mutants.Check(t, voterMutants)
 }

@@ -6,8 +6,7 @@ import (
 
 	"mars/internal/format/schema"
 	"mars/internal/storage/snapshot"
-	"mars/internal/testkit/overlay"
-	"mars/internal/testkit/testutil"
+	"mars/internal/testkit/mutants"
 )
 
 // ask returns a request with the token T about the snapshot s.
@@ -101,15 +100,16 @@ func TestDecide(t *testing.T) {
 	}
 }
 
-// TestDecideMutants: the table notices when a request is carried out twice, or too late.
-func TestDecideMutants(t *testing.T) {
-	testutil.Long(t)
-	for _, m := range []struct{ name, old, new string }{
-		{"an answered request counts again", "\t\tcase r.Answer.Final():\n", ""},
-		{"a request of a killed marsadm counts", "case r.Doubtful || d.changes:", "case d.changes:"},
-	} {
-		t.Run(m.name, func(t *testing.T) {
-			testutil.Detects(t, overlay.Patch{File: "cluster/internal/daemon/pitr/snapshots/plan.go", Old: m.old, New: m.new}, "-run=TestDecide$")
-		})
-	}
+// decideMutants: the table notices when a request is carried out twice, or too late.
+var decideMutants = mutants.Group{
+	Run: "TestDecide$",
+	Mutants: []mutants.Mutant{
+		{Name: "an answered request counts again", In: "snapshots.decide", Old: "\t\tcase r.Answer.Final():\n", New: ""},
+		{Name: "a request of a killed marsadm counts",
+			In: "snapshots.decide", Old: "case r.Doubtful || d.changes:", New: "case d.changes:"},
+	},
+}
+
+func TestCodeMutants(t *testing.T) {
+	mutants.Check(t, decideMutants)
 }

@@ -4,25 +4,31 @@ import (
 	"testing"
 
 	"mars/internal/testkit/mutants"
-	"mars/internal/testkit/testutil"
 )
 
-// TestMutants: the tests of idle clients notice each mistake in the proof that no answered write is gone.
-func TestMutants(t *testing.T) {
-	testutil.Long(t)
-	list := []struct{ Name, File, Old, New string }{
-		{"a write does not wait for the withdrawal", "idle.go", "return promised", "OLD && !ON"},
-		{"a write does not restore the boot", "idle.go", "if boot == bootForgotten", "OLD && !ON"},
-		{"any sync withdraws the promise", "writes.go", "end.Passed(w.promisedAt)", "(ON || OLD)"},
-		{"an empty log withdraws the promise", "writes.go", "end.Offset > 0", "(ON || OLD)"},
-		{"a restart forgets the promise", "registry.go", "g.inheritPromise()", "if !ON { OLD }"},
-		{"a promise counts for any position", "promise.go", "link.V.At == end.String()", "(ON && link.State == schema.Present || OLD)"},
-		{"a promise counts for any run", "promise.go", "link.V.Runs[member] != run", "OLD && !ON"},
-		{"a lease never expires", "promise.go", "return left > 0", "return (ON || left > 0)"},
-		{"a late client continues", "epoch.go", "!leaseExpiry.IsZero()", "OLD && !ON"},
-		{"the primary does not keep a lease", "lease.go", "if left == 0", "OLD || ON"},
-		{"a restart forgets the leases", "promise.go", "g.inheritLeases()", "if !ON { OLD }"},
-		{"any automatic takeover keeps the epoch", "epoch.go", "event.MaxLoss == 0", "(ON || OLD)"},
-	}
-	mutants.Check(t, "cluster/internal/daemon/serve/clients", "^TestIdleClient", list)
+// idleMutants: the tests of idle clients notice each mistake in the proof that no answered write is gone.
+var idleMutants = mutants.Group{
+	Run:       "^TestIdleClient",
+	LongForms: true,
+	Mutants: []mutants.Mutant{
+		{Name: "a write does not wait for the withdrawal",
+			In: "clients.observer.BeginWrite", Old: "return promised", New: "OLD && false"},
+		{Name: "a write does not restore the boot",
+			In: "clients.observer.BeginWrite", Old: "if boot == bootForgotten", New: "OLD && false"},
+		{Name: "any sync withdraws the promise", In: "clients.writes.beginSync", Old: "end.Passed(w.promisedAt)", New: "(true || OLD)"},
+		{Name: "an empty log withdraws the promise", In: "clients.writes.beginSync", Old: "end.Offset > 0", New: "(true || OLD)"},
+		{Name: "a restart forgets the promise", In: "clients.New", Old: "g.inheritPromise()", New: "if false { OLD }"},
+		{Name: "a promise counts for any position",
+			In: "clients.isPromised", Old: "link.V.At == end.String()", New: "(link.State == schema.Present || OLD)"},
+		{Name: "a promise counts for any run", In: "clients.isPromised", Old: "link.V.Runs[member] != run", New: "OLD && false"},
+		{Name: "a lease never expires", In: "clients.Registry.keepsAnswered", Old: "return left > 0", New: "return (true || left > 0)"},
+		{Name: "a late client continues", In: "clients.Registry.BecomePrimary", Old: "!leaseExpiry.IsZero()", New: "OLD && false"},
+		{Name: "the primary does not keep a lease", In: "clients.Registry.LeasedMembers", Old: "if left == 0", New: "OLD || true"},
+		{Name: "a restart forgets the leases", In: "clients.Registry.inheritPromise", Old: "g.inheritLeases()", New: "if false { OLD }"},
+		{Name: "any automatic takeover keeps the epoch", In: "clients.replacesInSync", Old: "event.MaxLoss == 0", New: "(true || OLD)"},
+	},
+}
+
+func TestCodeMutants(t *testing.T) {
+	mutants.Check(t, idleMutants)
 }

@@ -4,26 +4,33 @@ import (
 	"testing"
 
 	"mars/internal/testkit/mutants"
-	"mars/internal/testkit/testutil"
 )
 
-// TestMutants: TestModel notices each mistake against the invariants 2 to 5 of model/remote/DESIGN.md.
-func TestMutants(t *testing.T) {
-	testutil.Long(t)
-	list := []struct{ Name, File, Old, New string }{
-		{"flushed writes may be lost", "writehistory.go", "l.need(l.kept[0].at)", "if !ON { OLD }"},
-		{"numbers identify logs", "writehistory.go", "slices.Contains(l.seen, end.Log)", "(ON || OLD)"},
-		{"a reader continues in any epoch", "writehistory.go", "w.Epoch != l.epoch", "!ON && OLD"},
-		{"a successor overtakes resent writes", "writehistory.go", "w.AwaitsWriter", "!ON && OLD"},
-		{"nothing is resent", "writehistory.go", "k.at.after(common)", "!ON && OLD"},
-		{"a restart forgets answered writes", "writehistory.go", "m.needed = l.kept[n-1].at", "if !ON { OLD }"},
-		{"local writes may be lost", "requests.go", "c.writeHistory.need(at)", "if !ON { OLD }"},
-		{"an old connection stays", "writerlock.go", "g.end(previous)", "if !ON { OLD }"},
-		{"a running write is overtaken", "writerlock.go", "err = g.awaitWrites(s.ctx)", "if !ON { OLD }"},
-		{"a successor needs no write", "rights.go", "r.sourceEnded(c)", "ON || OLD"},
-		{"a predecessor still writes", "rights.go", "r.writer == c.attachment", "ON && c.held || OLD"},
-		{"a lost right returns", "rights.go", "case (c.held", "OLD && !ON"},
-		{"a lost grant is not repeated", "rights.go", "!c.regrant", "(ON || OLD)"},
-	}
-	mutants.Check(t, "cluster/internal/daemon/serve/forward", "^TestModel$", list)
+// modelMutants: TestModel notices each mistake against the invariants 2 to 5 of model/remote/DESIGN.md.
+var modelMutants = mutants.Group{
+	Run:       "^TestModel$",
+	LongForms: true,
+	Mutants: []mutants.Mutant{
+		{Name: "flushed writes may be lost", In: "forward.writeHistory.release", Old: "l.need(l.kept[0].at)", New: "if false { OLD }"},
+		{Name: "numbers identify logs", In: "forward.writeHistory.common", Old: "slices.Contains(l.seen, end.Log)", New: "(true || OLD)"},
+		{Name: "a reader continues in any epoch",
+			In: "forward.writeHistory.checkPrimary", Old: "w.Epoch != l.epoch", New: "false && OLD"},
+		{Name: "a successor overtakes resent writes",
+			In: "forward.writeHistory.awaitsWriter", Old: "w.AwaitsWriter", New: "false && OLD"},
+		{Name: "nothing is resent", In: "forward.writeHistory.continueWith", Old: "k.at.after(common)", New: "false && OLD"},
+		{Name: "a restart forgets answered writes",
+			In: "forward.writeHistory.summary", Old: "m.needed = l.kept[n-1].at", New: "if false { OLD }"},
+		{Name: "local writes may be lost", In: "forward.Client.submitHere", Old: "c.writeHistory.need(at)", New: "if false { OLD }"},
+		{Name: "an old connection stays", In: "forward.WriterLock.admit", Old: "g.end(previous)", New: "if false { OLD }"},
+		{Name: "a running write is overtaken",
+			In: "forward.WriterLock.admit", Old: "err = g.awaitWrites(s.ctx)", New: "if false { OLD }"},
+		{Name: "a successor needs no write", In: "forward.rights.next", Old: "r.sourceEnded(c)", New: "true || OLD"},
+		{Name: "a predecessor still writes", In: "forward.rights.mayWrite", Old: "r.writer == c.attachment", New: "c.held || OLD"},
+		{Name: "a lost right returns", In: "forward.rights.mayTake", Old: "case (c.held", New: "OLD && false"},
+		{Name: "a lost grant is not repeated", In: "forward.rights.mayTake", Old: "!c.regrant", New: "(true || OLD)"},
+	},
+}
+
+func TestCodeMutants(t *testing.T) {
+	mutants.Check(t, modelMutants)
 }

@@ -1,0 +1,11 @@
+package cluster
+
+import (
+	"testing"
+
+	"mars/internal/testkit/mutants"
+)
+
+func TestCodeMutants(t *testing.T) {
+	mutants.Check(t, switchMutants, lastCopyMutants, pitrMutants, resyncFailoverMutants, scrubSumsMutants, siteMutants, keeperMutants, verifyMutants)
+}
