@@ -24,8 +24,8 @@ INSTALL := install -D -m 644
 DOCDIR   = $(DESTDIR)$(PREFIX)/share/doc/mars
 # The manual, and the sources to which it links. They keep their paths, so that the links work.
 MANUAL   = README.md CHANGELOG.md CONTRIBUTING.md docs/*.md docs/*/*.md docs/*.png docs/*.svg \
-           $(shell find cluster/internal -name DESIGN.md) internal/storage/badblocks/DESIGN.md internal/storage/logtail/DESIGN.md \
-           cluster/status/DESIGN.md internal/storage/snapshot/DESIGN.md cluster/admin/doc.go cluster/admin/example_test.go \
+           $(shell find cluster/internal -name DESIGN.md) docs/internals/design/badblocks.md docs/internals/design/logtail.md \
+           docs/internals/design/status.md docs/internals/design/snapshot.md cluster/admin/doc.go cluster/admin/example_test.go \
            cluster/internal/cli/adm/differences.md
 
 install-doc: ## the manual and its examples
@@ -81,7 +81,7 @@ release: ## the packages of a tagged commit with dist/SHA256SUMS, and its interf
 	@$(MAKE) --no-print-directory interfaces
 
 interfaces: ## records the Go API, commands, options, views and JSON keys of this commit, which the next release must keep
-	$(GO) test ./cluster/admin ./cluster/internal/cli/adm ./cmd/marsd -run '^TestReleased(API|Interface|Flags)$$' -record-released
+	$(GO) test ./cluster/admin ./cmd/marsadm/cli ./cmd/marsd -run '^TestReleased(API|Interface|Flags)$$' -record-released
 
 IMAGE      ?= localhost/mars:latest
 IMAGE_FILE ?= dist/mars-image.tar
@@ -149,7 +149,7 @@ demo:
 
 man: ## docs/man, packaging/completion, the schema of cluster.yaml, and the generated pages and tables in docs
 	$(GO) run ./cmd/internal/manpages
-	$(GO) run ./cluster/internal/cli/jsonschema
+	$(GO) run ./cmd/internal/jsonschema
 
 FUZZTIME ?= 30s
 fuzz: ## each fuzz target for FUZZTIME

@@ -5,7 +5,7 @@ import (
 	"os"
 	"time"
 
-	"mars/internal/format/schema/value"
+	"mars/internal/format/value"
 	"mars/internal/testkit/packetpath"
 	"mars/internal/testkit/realnode"
 )

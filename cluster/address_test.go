@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"mars/cluster/internal/daemon/peers"
+	"mars/cluster/daemon/peers"
 	"mars/symlinktree"
 )
 

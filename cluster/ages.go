@@ -3,7 +3,7 @@ package cluster
 import (
 	"path/filepath"
 
-	"mars/cluster/internal/model/elapsed"
+	"mars/cluster/model/elapsed"
 	"mars/internal/format/schema"
 )
 

@@ -7,9 +7,10 @@ import (
 	"testing"
 	"time"
 
-	"mars/cluster/internal/model/archivestate"
-	"mars/cluster/internal/storage/archive"
+	"mars/cluster/model/job"
+	"mars/cluster/model/policy"
 	"mars/internal/format/schema"
+	"mars/internal/storage/archive"
 )
 
 // compared runs a scrub that finds the disks equal, and checks the result for the archive and the backup.
@@ -28,10 +29,10 @@ func (x archived) compared(want schema.VerifyOutcome) {
 // images have it.
 func TestArchiveIsVerified(t *testing.T) {
 	fakeTime(t, func(t *testing.T) {
-		x := newArchived(t, archive.Policy{Keep: time.Hour}, "a", "b")
+		x := newArchived(t, schema.ArchiveRetention{Keep: time.Hour}, "a", "b")
 		backup := x
 		backup.target = t.TempDir()
-		order := archive.Order{Action: archive.BackUp, Target: backup.target}
+		order := job.ArchiveOrder{Action: job.ArchiveBackUp, Target: backup.target}
 		x.order(order, "done")
 		for i, value := range []string{"B", "A"} { // the second change takes the first one back
 			for _, n := range x.nodes {
@@ -56,7 +57,7 @@ func TestArchiveIsVerified(t *testing.T) {
 // TestArchiveReadsBack: marsd finds damaged data without any command, and stores it again.
 func TestArchiveReadsBack(t *testing.T) {
 	fakeTime(t, func(t *testing.T) {
-		x := newArchived(t, archive.Policy{Keep: 7 * 24 * time.Hour}, "a")
+		x := newArchived(t, schema.ArchiveRetention{Keep: 7 * 24 * time.Hour}, "a")
 		base := x.objects("day")[0]
 		data, _ := os.ReadFile(base)
 		data[len(data)-1]++
@@ -72,12 +73,12 @@ func TestArchiveReadsBack(t *testing.T) {
 // TestArchiveKeepsEachBackup: each way to find a loss reaches the status, and another target changes nothing about it.
 func TestArchiveKeepsEachBackup(t *testing.T) {
 	fakeTime(t, func(t *testing.T) {
-		x := newArchived(t, archive.Policy{Keep: time.Hour}, "a", "b")
+		x := newArchived(t, schema.ArchiveRetention{Keep: time.Hour}, "a", "b")
 		x.target = t.TempDir()
-		first := archive.Order{Action: archive.BackUp, Target: x.target, MaxAge: new(time.Hour)}
-		second := archive.Order{Action: archive.BackUp, Target: t.TempDir()}
-		shown := func(o archive.Order) archivestate.Backup {
-			return archivestate.BackupIn(x.writer.node.workers.Get("r0").Tree, "r0", "b", o.Target)
+		first := job.ArchiveOrder{Action: job.ArchiveBackUp, Target: x.target, MaxAge: new(time.Hour)}
+		second := job.ArchiveOrder{Action: job.ArchiveBackUp, Target: t.TempDir()}
+		shown := func(o job.ArchiveOrder) policy.Backup {
+			return policy.BackupIn(x.writer.node.workers.Get("r0").Tree, "r0", "b", o.Target)
 		}
 		want := func(problem string) {
 			t.Helper()
@@ -102,7 +103,7 @@ func TestArchiveKeepsEachBackup(t *testing.T) {
 		x.order(first, "failed,")
 		want("missing")
 		os.Rename(x.target+"~", x.target)
-		learn := archive.Order{Action: archive.Learn, Target: x.target}
+		learn := job.ArchiveOrder{Action: job.ArchiveLearn, Target: x.target}
 		x.order(learn, "done")
 		want("")
 
@@ -114,7 +115,7 @@ func TestArchiveKeepsEachBackup(t *testing.T) {
 		os.WriteFile(learn.AccessFile, text, 0o600)
 		x.order(learn, "done")
 		want("lost")
-		x.order(archive.Order{Action: archive.Off, Target: x.target}, "done")
+		x.order(job.ArchiveOrder{Action: job.ArchiveOff, Target: x.target}, "done")
 		if shown(first).Target != "" || shown(second).To == 0 {
 			t.Errorf("after off: %+v and %+v", shown(first), shown(second))
 		}

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"mars/cluster/internal/storage/archive"
 	"mars/internal/format/schema"
+	"mars/internal/storage/archive"
 	"mars/internal/sys/vfs"
 )
 

@@ -11,14 +11,16 @@ import (
 	"testing"
 	"time"
 
-	"mars/cluster/internal/storage/archive"
+	"mars/cluster/model/job"
+	"mars/internal/format/schema"
+	"mars/internal/storage/archive"
 	"mars/internal/sys/vfs"
 )
 
 // TestArchiveKnowsItsTarget: another target in the same place gets nothing before Create. Then both can alternate.
 func TestArchiveKnowsItsTarget(t *testing.T) {
 	fakeTime(t, func(t *testing.T) {
-		policy := archive.Policy{Keep: 24 * time.Hour}
+		policy := schema.ArchiveRetention{Keep: 24 * time.Hour}
 		x, spare := newArchived(t, policy, "a"), t.TempDir()
 		other, _, _ := archive.Access{}.Open(spare, vfs.OS, time.Now)
 		swap := func() {
@@ -30,12 +32,12 @@ func TestArchiveKnowsItsTarget(t *testing.T) {
 		x.writeBlock(4096, 1)
 		x.writer.await("refuses the target", func() bool { return strings.Contains(x.state().Problem, "another target") })
 		x.pass(time.Second)
-		set := archive.Order{Action: archive.Set, Target: x.target, Policy: policy, Interval: time.Second, Choices: archive.Choices{Full: true, Shorten: true}}
+		set := job.ArchiveOrder{Action: job.ArchiveSet, Target: x.target, Policy: policy, Interval: time.Second, ArchiveChoices: job.ArchiveChoices{Full: true, Shorten: true}}
 		x.order(set, "failed,")
 		if x.objects("*") != nil {
 			t.Fatal("the other target has", x.objects("*"))
 		}
-		set.Choices = archive.Choices{Create: true}
+		set.ArchiveChoices = job.ArchiveChoices{Create: true}
 		x.order(set, "done")
 		for block := byte(2); block < 5; block++ {
 			if !x.has(x.store(block), block) {
@@ -70,10 +72,10 @@ func (f *fullFS) ReadDir(name string) ([]fs.DirEntry, error) {
 // TestArchiveInFullTarget: marsd does not list a full target for each attempt, and deletes what has expired without a notice.
 func TestArchiveInFullTarget(t *testing.T) {
 	fakeTime(t, func(t *testing.T) {
-		policy := archive.Policy{Keep: 24 * time.Hour}
+		policy := schema.ArchiveRetention{Keep: 24 * time.Hour}
 		x := newArchived(t, policy, "a")
 		full := &fullFS{FS: x.writer.cfg.FS, dir: x.target, file: x.objects("day")[0]}
-		x.order(archive.Order{Action: archive.Set, Target: x.target, Policy: policy, Interval: time.Second, Force: true}, "done")
+		x.order(job.ArchiveOrder{Action: job.ArchiveSet, Target: x.target, Policy: policy, Interval: time.Second, Force: true}, "done")
 		x.store(1)
 		x.writer.cfg.FS = full
 		x.pass(time.Second)
@@ -93,12 +95,12 @@ func TestArchiveInFullTarget(t *testing.T) {
 
 func TestArchiveOffStoresLastWrites(t *testing.T) {
 	fakeTime(t, func(t *testing.T) {
-		policy := archive.Policy{Keep: 24 * time.Hour}
+		policy := schema.ArchiveRetention{Keep: 24 * time.Hour}
 		x := newArchived(t, policy, "a")
-		x.order(archive.Order{Action: archive.Set, Target: x.target, Policy: policy, Interval: 10 * time.Minute}, "done")
+		x.order(job.ArchiveOrder{Action: job.ArchiveSet, Target: x.target, Policy: policy, Interval: 10 * time.Minute}, "done")
 		x.store(1)
 		x.writeBlock(2*4096, 2)
-		x.order(archive.Order{Action: archive.Off}, "done")
+		x.order(job.ArchiveOrder{Action: job.ArchiveOff}, "done")
 		if !x.has(x.writer.logEnd(), 2) {
 			t.Error("the archive lacks the last write")
 		}

@@ -10,8 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"mars/cluster/internal/storage/archive"
+	"mars/cluster/model/job"
 	"mars/internal/format/schema"
+	"mars/internal/storage/archive"
 	"mars/internal/storage/snapshot"
 	"mars/internal/storage/timeline"
 	"mars/internal/sys/vfs"
@@ -25,16 +26,16 @@ type archived struct {
 	target string
 }
 
-func newArchived(t *testing.T, policy archive.Policy, names ...string) archived {
+func newArchived(t *testing.T, policy schema.ArchiveRetention, names ...string) archived {
 	x := archived{verified: newVerified(t, nil, names...), target: t.TempDir()}
 	x.writer = x.nodes[len(names)-1]
 	x.writer.retain()
-	x.order(archive.Order{Action: archive.Set, Target: x.target, Policy: policy, Interval: time.Second}, "done")
-	x.order(archive.Order{Action: archive.Wait}, "done")
+	x.order(job.ArchiveOrder{Action: job.ArchiveSet, Target: x.target, Policy: policy, Interval: time.Second}, "done")
+	x.order(job.ArchiveOrder{Action: job.ArchiveWait}, "done")
 	return x
 }
 
-func (x archived) order(o archive.Order, want string) {
+func (x archived) order(o job.ArchiveOrder, want string) {
 	x.t.Helper()
 	text, _ := json.Marshal(o)
 	x.writer.job("archive,"+string(text), want)
@@ -44,7 +45,7 @@ func (x archived) order(o archive.Order, want string) {
 func (x archived) store(block byte) logfile.Position {
 	x.t.Helper()
 	x.writeBlock(int64(block)*4096, block)
-	x.order(archive.Order{Action: archive.Wait}, "done")
+	x.order(job.ArchiveOrder{Action: job.ArchiveWait}, "done")
 	return x.nodes[0].logEnd()
 }
 
@@ -124,7 +125,7 @@ func (x archived) has(at logfile.Position, last byte) bool {
 // TestArchiveOverDays: marsd adds steps and days that have only the changes, and deletes expired writes.
 func TestArchiveOverDays(t *testing.T) {
 	fakeTime(t, func(t *testing.T) {
-		x := newArchived(t, archive.Policy{Keep: 24 * time.Hour}, "a")
+		x := newArchived(t, schema.ArchiveRetention{Keep: 24 * time.Hour}, "a")
 		var pointsInTime []logfile.Position
 		for range 12 {
 			x.pass(9 * time.Hour)
@@ -146,9 +147,9 @@ func TestArchiveOverDays(t *testing.T) {
 func TestArchiveAtStop(t *testing.T) {
 	for _, names := range [][]string{{"a"}, {"a", "b"}} {
 		runInFakeTime(t, strings.Join(names, ""), func(t *testing.T) {
-			policy := archive.Policy{Keep: 24 * time.Hour}
+			policy := schema.ArchiveRetention{Keep: 24 * time.Hour}
 			x := newArchived(t, policy, names...)
-			x.order(archive.Order{Action: archive.Set, Target: x.target, Policy: policy, Interval: 10 * time.Minute}, "done")
+			x.order(job.ArchiveOrder{Action: job.ArchiveSet, Target: x.target, Policy: policy, Interval: 10 * time.Minute}, "done")
 			x.store(1)
 			x.writer.await("has a current archive", func() bool { return x.state().Current })
 			x.writeBlock(2*4096, 2)
@@ -172,7 +173,7 @@ func TestArchiveAtStop(t *testing.T) {
 // and the archive gets the marks within it.
 func TestArchiveAfterLongOutage(t *testing.T) {
 	fakeTime(t, func(t *testing.T) {
-		x := newArchived(t, archive.Policy{Keep: 7 * 24 * time.Hour}, "a")
+		x := newArchived(t, schema.ArchiveRetention{Keep: 7 * 24 * time.Hour}, "a")
 		before := x.store(1)
 		os.Rename(x.target, x.target+".away")
 		marks := map[byte]logfile.Position{}
@@ -207,10 +208,10 @@ func TestArchiveAfterLongOutage(t *testing.T) {
 // TestArchiveOfWrongCopy: a member whose copy differs stores the log, but no image.
 func TestArchiveOfWrongCopy(t *testing.T) {
 	fakeTime(t, func(t *testing.T) {
-		x := newArchived(t, archive.Policy{Keep: time.Hour}, "a", "b", "c")
+		x := newArchived(t, schema.ArchiveRetention{Keep: time.Hour}, "a", "b", "c")
 		backup := x
 		backup.target = t.TempDir()
-		order := archive.Order{Action: archive.BackUp, Target: backup.target}
+		order := job.ArchiveOrder{Action: job.ArchiveBackUp, Target: backup.target}
 		x.agree("a equal, b equal, c equal") // so each copy has a vote
 		x.writer.flip(5 << 20)
 		x.nodes[0].verify(schema.VerifyCompare, "a equal, b equal, c different odd")
@@ -232,7 +233,7 @@ func TestArchiveOfWrongCopy(t *testing.T) {
 // recovery points between its last image and the repair are flagged, and later ones are not.
 func TestArchiveOfRepairedCopy(t *testing.T) {
 	fakeTime(t, func(t *testing.T) {
-		x := newArchived(t, archive.Policy{Keep: time.Hour}, "a", "b")
+		x := newArchived(t, schema.ArchiveRetention{Keep: time.Hour}, "a", "b")
 		wrong := x.store(1)
 		repaired := x.store(2)
 		x.writer.put(schema.Differed.Of("r0", "b").To(repaired))

@@ -4,8 +4,8 @@ import (
 	"context"
 	"log/slog"
 
-	"mars/cluster/internal/command/change"
-	"mars/cluster/internal/daemon/auto/autorole"
+	"mars/cluster/command/change"
+	"mars/cluster/daemon/autorole"
 	"mars/symlinktree"
 )
 

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/cluster/internal/command/rules/replicarules"
+	"mars/cluster/command/rules"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
 	"mars/internal/testkit/mutants"
@@ -15,7 +15,7 @@ import (
 
 // switches returns the switches of r0 on the node, with their stamps.
 func (n *testNode) switches() []schema.Value[bool] {
-	return lists.Map(replicarules.CloseOrder, func(sw schema.Flag) schema.Value[bool] { return sw.Of("r0", n.name).Read(n.node.tree) })
+	return lists.Map(rules.CloseOrder, func(sw schema.Flag) schema.Value[bool] { return sw.Of("r0", n.name).Read(n.node.tree) })
 }
 
 // killDuringRejoin kills a right after its rejoin has discarded the replica.
@@ -47,7 +47,7 @@ func testInvalidationLeavesSwitches(t *testing.T) {
 	a.awaitLink(schema.Resyncing.Of("r0", "a").Path, "")
 	a.awaitLink(actualA+"is-attached", "1")
 	for i, now := range a.switches() {
-		sw := replicarules.CloseOrder[i]
+		sw := rules.CloseOrder[i]
 		if paused := sw == schema.AllowSync; now.V == paused || (!paused && now.Stamp != before[i].Stamp) {
 			t.Errorf("%s is %+v, and was %+v", sw.Of("r0", "a").Path, now, before[i])
 		}
@@ -64,7 +64,7 @@ func testInvalidationOfOlderRelease(t *testing.T) {
 	x.killDuringRejoin()
 	x.a.edit(func(tr *symlinktree.Tree) error {
 		begun := schema.Resyncing.Of("r0", "a").Read(tr).Stamp
-		for _, sw := range replicarules.CloseOrder {
+		for _, sw := range rules.CloseOrder {
 			if err := tr.SetAt(sw.Of("r0", "a").Path, "0", begun); err != nil {
 				return err
 			}
@@ -134,6 +134,6 @@ var switchMutants = mutants.Group{
 	Run: "TestInvalidationLeavesSwitches",
 	Mutants: []mutants.Mutant{
 		{Name: "marsd turns on a switch that the administrator has turned off",
-			In: "autoresync.resyncer.oldSwitches", Old: "!now.V && now.Stamp == begun", New: "!now.V && now.Stamp >= begun"},
+			In: "controller.resyncer.oldSwitches", Old: "!now.V && now.Stamp == begun", New: "!now.V && now.Stamp >= begun"},
 	},
 }

@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"mars/cluster/export"
-	"mars/cluster/internal/daemon/replica"
-	"mars/cluster/internal/daemon/worker"
+	"mars/cluster/daemon/export"
+	"mars/cluster/daemon/replica"
+	"mars/cluster/daemon/worker"
 	"mars/device/kernel"
 	"mars/device/nbd"
 	"mars/internal/format/schema"

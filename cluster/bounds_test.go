@@ -7,14 +7,13 @@ import (
 	"testing"
 	"time"
 
-	"mars/cluster/export"
-	"mars/cluster/fetch"
-	"mars/cluster/fullsync"
-	"mars/cluster/internal/daemon/peers"
-	"mars/cluster/internal/daemon/serve/syncmode"
-	"mars/cluster/internal/daemon/worker"
-	"mars/cluster/internal/planning/replicaplan"
-	"mars/cluster/local"
+	"mars/cluster/daemon/export"
+	"mars/cluster/daemon/fetch"
+	"mars/cluster/daemon/peers"
+	"mars/cluster/daemon/replica"
+	"mars/cluster/daemon/resync"
+	"mars/cluster/daemon/worker"
+	"mars/cluster/plan"
 	"mars/internal/testkit/testutil"
 	"mars/transport"
 )
@@ -28,7 +27,7 @@ func TestDocumentedBounds(t *testing.T) {
 	maps.Copy(known, map[string]time.Duration{
 		"failoverLinksDelay": worker.FailoverLinksDelay,
 		"nudgeTimeout":       peers.NudgeTimeout, "lastReportTimeout": fetch.LastReportTimeout, "mergeProbeTimeout": peers.ProbeTimeout,
-		"offerDeadline": fullsync.OfferDeadline, "maxHoldoff": worker.MaxHoldoff,
+		"offerDeadline": resync.OfferDeadline, "maxHoldoff": worker.MaxHoldoff,
 		"feedDrainTimeout": peers.DrainTimeout, "gossipLeaveTimeout": peers.LeaveTimeout, "leavePatience": export.LeavePatience, "exportPatience": export.Patience,
 		"shutdownTimeout": worker.StopTimeout, "RejoinInterval": peers.RejoinRetries * c.RetryMax,
 	})
@@ -48,10 +47,10 @@ func TestDocumentedBounds(t *testing.T) {
 		t.Error("the documentation has the intervals of another preset")
 	}
 	retry := c.RetryMax / time.Second
-	for _, text := range []string{fmt.Sprintf("sends nothing for %d x %d s", local.StallRetries, retry), fmt.Sprintf("at least %d x `RetryMax`", peers.ContactRetries),
+	for _, text := range []string{fmt.Sprintf("sends nothing for %d x %d s", replica.StallRetries, retry), fmt.Sprintf("at least %d x `RetryMax`", peers.ContactRetries),
 		fmt.Sprintf("asked last for %d x %d s", fetch.DistrustTries, retry),
-		fmt.Sprintf("fetched again %d times at once", replicaplan.MaxRefetches), fmt.Sprintf("then every %d x %d s", fetch.SlowRefetch, retry),
-		fmt.Sprintf("not answered for %d s", syncmode.WaitScans*c.Scan/time.Second)} {
+		fmt.Sprintf("fetched again %d times at once", plan.MaxRefetches), fmt.Sprintf("then every %d x %d s", fetch.SlowRefetch, retry),
+		fmt.Sprintf("not answered for %d s", worker.WaitScans*c.Scan/time.Second)} {
 		if !strings.Contains(section, text) {
 			t.Errorf("the documentation lacks %q", text)
 		}

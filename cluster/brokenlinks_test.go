@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"mars/cluster/internal/model/message"
-	"mars/cluster/local"
+	"mars/cluster/daemon/replica"
+	"mars/cluster/model/message"
 	"mars/internal/format/schema"
 	"mars/internal/sys/vfs"
 	"mars/symlinktree"
@@ -157,7 +157,7 @@ func TestLinkFilter(t *testing.T) {
 		}
 	}
 	var log strings.Builder
-	v := &local.Filter{Log: slog.New(slog.NewTextHandler(&log, nil))}
+	v := &replica.Filter{Log: slog.New(slog.NewTextHandler(&log, nil))}
 	clean := func() *symlinktree.Snapshot {
 		return v.Clean(tree.Snapshot(), []string{"resource-r", "resource-r/todo-a"})
 	}

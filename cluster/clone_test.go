@@ -4,7 +4,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"mars/cluster/internal/model/job"
+	"mars/cluster/model/job"
 	"mars/internal/format/schema"
 	"mars/internal/storage/snapshot"
 	"mars/symlinktree"

@@ -14,9 +14,9 @@ import (
 	"testing"
 	"time"
 
-	"mars/cluster/fullsync"
-	"mars/cluster/internal/daemon/peers"
-	"mars/internal/format/schema/value"
+	"mars/cluster/daemon/peers"
+	"mars/cluster/daemon/resync"
+	"mars/internal/format/value"
 	"mars/internal/sys/nbdclient"
 	"mars/internal/sys/vfs"
 	"mars/internal/testkit/faultnet"
@@ -552,8 +552,8 @@ func testResizeByLinks(t *testing.T) {
 	b.awaitLink("resource-r0/syncstatus-b", fmt.Sprint(larger))
 	var same, different int64
 	compared := b.get("resource-r0/verifystatus-b")
-	if _, err := fmt.Sscanf(compared, "%d,%d", &same, &different); err != nil || same+different != (larger-size)/fullsync.VerifyUnit {
-		t.Errorf("compared while growing: %q, want the %d units of the new part", compared, (larger-size)/fullsync.VerifyUnit)
+	if _, err := fmt.Sscanf(compared, "%d,%d", &same, &different); err != nil || same+different != (larger-size)/resync.VerifyUnit {
+		t.Errorf("compared while growing: %q, want the %d units of the new part", compared, (larger-size)/resync.VerifyUnit)
 	}
 	b.await("has the new part", func() bool {
 		p := make([]byte, 4096)

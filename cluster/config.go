@@ -13,18 +13,16 @@ import (
 	"strconv"
 	"time"
 
-	"mars/cluster/export"
-	"mars/cluster/internal/daemon/peers"
-	"mars/cluster/internal/planning"
-	"mars/cluster/space"
+	"mars/cluster/daemon/export"
+	"mars/cluster/daemon/peers"
+	"mars/cluster/model/space"
+	"mars/cluster/plan"
 	"mars/device"
 	"mars/device/kernel"
-	"mars/internal/format/notifyspec"
-	"mars/internal/format/servicespec"
+	"mars/internal/format/conf"
 	"mars/internal/storage/eventlog"
 	"mars/internal/sys/pagecache"
 	"mars/internal/sys/vfs"
-	"mars/internal/sys/vfs/timedfs"
 	"mars/symlinktree"
 	"mars/transport"
 )
@@ -44,7 +42,7 @@ type Config struct {
 	NBDTCP     string // ADDR:PORT of an additional NBD listener for all exports, "" = off
 	NBDTLS     NBDTLS // of that listener
 	// NBDDefaultExport is the resource for clients of that listener that name no export; "" = the one in the tree
-	// (exports.Server.DefaultExport).
+	// (export.Server.DefaultExport).
 	NBDDefaultExport string
 
 	NBDGroup        int   // ID of a group that may use the sockets; 0 = none
@@ -111,7 +109,7 @@ type Config struct {
 	Now func() time.Time // wall clock; tests make it jump
 	Log *slog.Logger
 
-	// Replaced by the cluster simulation (cluster/internal/sim). Zero values mean the real ones.
+	// Replaced by the cluster simulation (cluster/sim). Zero values mean the real ones.
 	Network transport.Network // sockets of data and gossip
 	// deadlines and limits of connections; zero fields mean their defaults
 	Transport  transport.Config
@@ -185,7 +183,7 @@ func DefaultConfig(root, node string) Config {
 		SecretFile:    "/etc/mars/secret",
 		NBDDir:        "/run/mars",
 		LogFormat:     LogNative,
-		LogRotateSize: planning.DefaultRotateSize,
+		LogRotateSize: plan.DefaultRotateSize,
 		MaxLinks:      defaultMaxLinks,
 		Gossip:        true,
 		Reserves:      space.DefaultReserves(),
@@ -210,7 +208,7 @@ func DefaultConfig(root, node string) Config {
 		DiskDeadline:  device.DefaultEngineConfig().DiskDeadline,
 
 		NBDDeadTimeout: kernel.DefaultConfig().DeadConn,
-		NotifyDelay:    notifyspec.DefaultDelay,
+		NotifyDelay:    conf.DefaultNotifyDelay,
 		EventsAge:      eventlog.DefaultAge,
 
 		FS:  vfs.OS,
@@ -287,10 +285,10 @@ func (c *Config) validateParts(bad func(format string, args ...any)) {
 	if err := c.NBDTLS.validate(); err != nil {
 		bad("%w", err)
 	}
-	if _, err := servicespec.ParseAllowance(c.AllowServices); err != nil {
+	if _, err := conf.ParseAllowance(c.AllowServices); err != nil {
 		bad("allowed services: %w", err)
 	}
-	if _, err := notifyspec.Parse(c.Notify, c.NotifyHeartbeat); err != nil {
+	if _, err := conf.ParseDestinations(c.Notify, c.NotifyHeartbeat); err != nil {
 		bad("notifications: %w", err)
 	}
 	if c.NotifyDelay != 0 && (c.NotifyDelay < time.Second || c.NotifyDelay > time.Hour) {
@@ -436,5 +434,5 @@ func (c *Config) roomFS() vfs.FS {
 	if c.SnapshotDir == "" {
 		return c.FS
 	}
-	return timedfs.New(c.FS, c.SnapshotDir, roomTimeout, func() bool { return true })
+	return vfs.NewTimed(c.FS, c.SnapshotDir, roomTimeout, func() bool { return true })
 }

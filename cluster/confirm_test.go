@@ -9,13 +9,12 @@ import (
 	"testing"
 	"time"
 
-	"mars/cluster/export"
+	"mars/cluster/daemon/export"
 	"mars/internal/format/nbdproto"
 	"mars/internal/format/schema"
-	"mars/internal/format/schema/value"
-
+	"mars/internal/format/value"
+	"mars/internal/sys/linux"
 	"mars/internal/sys/nbdclient"
-	"mars/internal/sys/uptime"
 	"mars/internal/testkit/testutil"
 	"mars/symlinktree"
 )
@@ -152,7 +151,7 @@ func TestLeaveWithoutMembers(t *testing.T) {
 	k.mount(0)
 	a.put("resource-r0/sync-mode", "sync,1")
 	a.awaitLink(actualA+"sync-mode", "sync,1")
-	a.put(boot, uptime.Boot())
+	a.put(boot, linux.BootID())
 	a.await("has read the link", func() bool { _, ok := a.node.tree.Get(boot); return ok })
 	k.mustWrite(0, "x")
 	a.stop()

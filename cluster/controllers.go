@@ -4,19 +4,16 @@ import (
 	"context"
 	"log/slog"
 
-	"mars/cluster/internal/command/control"
-	"mars/cluster/internal/controller"
-	"mars/cluster/internal/controller/autoresync"
-	"mars/cluster/internal/controller/drills"
-	"mars/cluster/internal/controller/runner"
+	"mars/cluster/command/control"
+	"mars/cluster/controller"
 	"mars/symlinktree"
 )
 
-// runControllers runs the commands that every node needs, and that nobody gives. cli.Maintain runs the others.
+// runControllers runs the commands that every node needs, and that nobody gives. marsd starts the others.
 func (n *Node) runControllers(ctx context.Context) {
 	host := controller.Host{
-		Resyncs: autoresync.Host{SaveLog: n.logSaver.Save, Room: n.snapshotRoom.ResyncRoom, Wake: n.wakeWorker},
-		Drills:  drills.Host{Try: n.services.Drill, Room: n.snapshotRoom.ResyncRoom},
+		Resyncs: controller.ResyncHost{SaveLog: n.logSaver.Save, Room: n.snapshotRoom.ResyncRoom, Wake: n.wakeWorker},
+		Drills:  controller.DrillHost{Try: n.services.Drill, Room: n.snapshotRoom.ResyncRoom},
 	}
 	controller.RunReplication(ctx, n.commands(n.log), host)
 }
@@ -28,6 +25,6 @@ func (n *Node) wakeWorker(r symlinktree.Resource) {
 }
 
 // commands returns what marsd needs to run operations of marsadm on its own tree.
-func (n *Node) commands(log *slog.Logger) runner.Node {
-	return runner.Node{Tree: n.tree, Env: control.Env{FS: n.cfg.FS, Now: n.cfg.Now}, Log: log}
+func (n *Node) commands(log *slog.Logger) controller.Node {
+	return controller.Node{Tree: n.tree, Env: control.Env{FS: n.cfg.FS, Now: n.cfg.Now}, Log: log}
 }

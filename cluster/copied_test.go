@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"mars/device"
-	"mars/internal/format/schema/value"
+	"mars/internal/format/value"
 	"mars/internal/testkit/testutil"
 )
 

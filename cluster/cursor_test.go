@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"mars/internal/format/schema/value"
+	"mars/internal/format/value"
 )
 
 // marsadm detaches a disk that is being synced, and sets the cursor to 0 for a new disk. The resync that ends shortly

@@ -10,9 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"mars/cluster/internal/planning"
-	"mars/cluster/internal/planning/replicaplan"
-	"mars/internal/format/schema/value"
+	"mars/cluster/plan"
+	"mars/internal/format/value"
 	"mars/internal/sys/nbdclient"
 	"mars/internal/testkit/logdamage"
 	"mars/internal/testkit/testutil"
@@ -41,7 +40,7 @@ func flip(t *testing.T, path string, at int64) {
 func noSplit(t *testing.T, nodes ...*testNode) {
 	t.Helper()
 	for _, n := range nodes {
-		if v := n.get("resource-r0/actual-" + n.name + "/msg-" + planning.ReasonSplitBrain); v != "" && v != "OK" {
+		if v := n.get("resource-r0/actual-" + n.name + "/msg-" + plan.ReasonSplitBrain); v != "" && v != "OK" {
 			t.Errorf("%s reports a split brain: %s", n.name, v)
 		}
 	}
@@ -108,7 +107,7 @@ func TestDamagedOwnLog(t *testing.T) {
 			})
 			a.awaitLink("resource-r0/actual-a/replay-code", "-74,10101")
 			a.await("names the command that helps", func() bool {
-				m := a.get("resource-r0/actual-a/msg-" + planning.ReasonReplayStop)
+				m := a.get("resource-r0/actual-a/msg-" + plan.ReasonReplayStop)
 				return strings.Contains(m, at.String()) && strings.Contains(m, "checksum") && strings.Contains(m, "marsadm primary --force r0")
 			})
 			// Neither the older switch alone nor consent to another loss is enough.
@@ -126,7 +125,7 @@ func TestDamagedOwnLog(t *testing.T) {
 			}
 			a.awaitLink("resource-r0/actual-a/log-damage", "0")
 			a.awaitLink("resource-r0/actual-a/log-recovered", "1")
-			if seq := a.node.workers.Get("r0").Engine().Status().Current.Seq; seq != at.Log.Seq+later+replicaplan.HoleDistance {
+			if seq := a.node.workers.Get("r0").Engine().Status().Current.Seq; seq != at.Log.Seq+later+plan.HoleDistance {
 				t.Errorf("continues in log %d, want a gap of replicaplan.HoleDistance", seq)
 			}
 			b.put("resource-r0/todo-b/connect", "1")
@@ -134,7 +133,7 @@ func TestDamagedOwnLog(t *testing.T) {
 			flush(t, c)
 			want := contentSum(t, c)
 			b.await("reports the gap", func() bool {
-				return strings.Contains(b.get("resource-r0/actual-b/msg-"+planning.ReasonHole), "marsadm invalidate r0")
+				return strings.Contains(b.get("resource-r0/actual-b/msg-"+plan.ReasonHole), "marsadm invalidate r0")
 			})
 			b.invalidate("r0", "a")
 			b.await("is copied", func() bool { return settled(a, b, "r0") && b.diskSum() == want })

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/cluster/export"
+	"mars/cluster/daemon/export"
 	"mars/device"
 )
 

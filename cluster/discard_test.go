@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/cluster/internal/daemon/logs/logfiles"
+	"mars/cluster/daemon/logs"
 	"mars/internal/format/lineage"
 	"mars/internal/format/schema"
 	"mars/logfile"
@@ -74,7 +74,7 @@ func TestStaleCopy(t *testing.T) {
 			if list := b.discardedLogs(); len(list) != 1 {
 				t.Fatalf("discarded logs: %v, want the old copy", list)
 			}
-			const message = d0 + "actual-b/msg-" + logfiles.KeyStaleCopy
+			const message = d0 + "actual-b/msg-" + logs.KeyStaleCopy
 			file := b.discardedLogs()[0]
 			b.await("names the file", func() bool { return strings.Contains(b.get(message), file) })
 			if err := os.Remove(file); err != nil {

@@ -11,8 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/cluster/internal/model/job"
-	"mars/cluster/internal/storage/archive"
+	"mars/cluster/model/job"
 	"mars/device/nbd"
 	"mars/internal/format/schema"
 	"mars/internal/storage/snapshot"
@@ -165,7 +164,7 @@ func TestCloneWaitsForPausingDisk(t *testing.T) {
 }
 
 func TestOrdersWaitForPausingDisk(t *testing.T) {
-	backup, _ := json.Marshal(archive.Order{Action: archive.BackUp, Target: t.TempDir()})
+	backup, _ := json.Marshal(job.ArchiveOrder{Action: job.ArchiveBackUp, Target: t.TempDir()})
 	fakeTime(t, func(t *testing.T) {
 		a, storage := onlyCopy(t)
 		time.AfterFunc(diskPause, storage.hold(t))

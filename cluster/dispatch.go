@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"mars/cluster/internal/daemon/peers"
-	"mars/cluster/internal/daemon/worker"
-	"mars/cluster/internal/model/policy"
+	"mars/cluster/daemon/peers"
+	"mars/cluster/daemon/worker"
+	"mars/cluster/model/policy"
 	"mars/internal/format/schema"
 	"mars/internal/sys/wait"
 	"mars/symlinktree"

@@ -1,6 +1,6 @@
 // Package cluster runs one node of a cluster. It configures, connects, starts and stops the parts in internal/daemon,
 // which exchange the symlink tree with the peers, and bring each resource of this node to the state that the tree asks
-// for. See DESIGN.md beside this file.
+// for. See docs/internals/design/node.md beside this file.
 //
 // # From a link to an action
 //
@@ -10,7 +10,7 @@
 //     internal/daemon/merge merges it.
 //  2. dispatch.go wakes the worker of R. It passes no data.
 //  3. internal/daemon/worker runs a round: it collects the links and the state of the replica.
-//  4. replicaplan.Decide returns the actions. It is pure.
+//  4. plan.Decide returns the actions. It is pure.
 //  5. The worker executes them, and writes the status links.
 //
 // The result of an action is a fact of the next round; no step calls an earlier one.

@@ -3,7 +3,7 @@ package cluster
 import (
 	"cmp"
 
-	"mars/cluster/internal/daemon/events"
+	"mars/cluster/daemon/events"
 	"mars/cluster/status"
 	"mars/internal/storage/eventlog"
 	"mars/symlinktree"

@@ -6,7 +6,7 @@ import (
 	"net"
 	"os"
 
-	"mars/cluster/internal/daemon/serve/exports"
+	"mars/cluster/daemon/export"
 	"mars/device/nbd"
 	"mars/internal/sys/logkey"
 	"mars/transport"
@@ -17,7 +17,7 @@ func (c *Config) nbdConfig() nbd.Config {
 }
 
 func (n *Node) openExports() error {
-	n.exports = exports.New(exports.Config{
+	n.exports = export.NewServer(export.ServerConfig{
 		Node: n.cfg.Node, Dir: n.cfg.NBDDir, Group: n.cfg.NBDGroup, NBD: n.cfg.nbdConfig(), DefaultExport: n.cfg.NBDDefaultExport,
 		Tree: n.tree, Links: n.links, Log: n.log, OpenExport: n.cfg.OpenExport, Listen: n.cfg.Network.Listen,
 	})

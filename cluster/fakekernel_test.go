@@ -18,7 +18,7 @@ import (
 	"github.com/pojntfx/go-nbd/pkg/protocol"
 	"golang.org/x/sys/unix"
 
-	"mars/cluster/export"
+	"mars/cluster/daemon/export"
 	"mars/device/kernel"
 	"mars/internal/format/nbdproto"
 	"mars/internal/sys/nbdclient"

@@ -9,8 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"mars/cluster/export"
-	"mars/cluster/export/exporttest"
+	"mars/cluster/daemon/export"
+	"mars/cluster/daemon/export/exporttest"
 	"mars/device"
 	"mars/device/nbd"
 	"mars/internal/sys/nbdclient"

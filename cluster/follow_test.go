@@ -12,7 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"mars/cluster/internal/daemon/peers"
+	"mars/cluster/daemon/peers"
 	"mars/internal/format/schema"
 	"mars/internal/testkit/crashfs"
 	"mars/internal/testkit/faultnet"

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"mars/cluster/internal/daemon/nodestatus"
-	"mars/internal/format/schema/value"
+	"mars/cluster/daemon"
+	"mars/internal/format/value"
 	"mars/symlinktree"
 )
 
@@ -44,9 +44,9 @@ func testHeardLink(t *testing.T) {
 
 	deaf.Store(true)
 	b.start()
-	later.Store(int64(2 * nodestatus.HeardStep))
+	later.Store(int64(2 * daemon.HeardStep))
 	a.put("userspace/word", "1")
-	said := symlinktree.Stamp(time.Now().Add(2 * nodestatus.HeardStep).UnixNano())
+	said := symlinktree.Stamp(time.Now().Add(2 * daemon.HeardStep).UnixNano())
 	a.put("local-a/trigger", "3")
 	a.await("has a heartbeat of b", func() bool { return stamp("actual-b/time") > said && stamp("actual-b/heard") > 0 })
 	if at := stamp("actual-b/heard"); at >= said {

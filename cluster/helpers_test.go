@@ -1,7 +1,7 @@
 package cluster
 
 import (
-	"mars/cluster/space"
+	"mars/cluster/model/space"
 	"mars/logfile"
 	"mars/symlinktree"
 )

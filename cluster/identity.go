@@ -5,8 +5,8 @@ import (
 	"os"
 	"path/filepath"
 
-	"mars/cluster/internal/daemon/admission/secrets"
-	"mars/cluster/internal/model/message"
+	"mars/cluster/daemon/admission"
+	"mars/cluster/model/message"
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
 	"mars/symlinktree"
@@ -41,7 +41,7 @@ func (n *Node) openIdentity() error {
 	if n.cfg.Secret != "" {
 		return nil
 	}
-	n.secrets, err = secrets.Open(secrets.Config{
+	n.secrets, err = admission.OpenSecrets(admission.SecretsConfig{
 		Node: n.cfg.Node, File: n.cfg.SecretFile, Load: n.cfg.secrets, Identity: n.id, Scan: n.cfg.Scan,
 		Links: n.links, Tree: n.tree, Log: n.log, Messages: n.messages(),
 	})

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/cluster/internal/daemon/worker"
+	"mars/cluster/daemon/worker"
 )
 
 // TestIdle: workers do not check an idle resource, on primary and secondary. A change that does not wake the worker is

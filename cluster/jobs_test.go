@@ -3,7 +3,7 @@ package cluster
 import (
 	"testing"
 
-	"mars/cluster/internal/model/job"
+	"mars/cluster/model/job"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )

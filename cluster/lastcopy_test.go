@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"mars/cluster/history"
-	"mars/cluster/internal/model/job"
+	"mars/cluster/model/history"
+	"mars/cluster/model/job"
 	"mars/internal/format/schema"
 	"mars/internal/storage/snapshot"
 	"mars/internal/testkit/mutants"
@@ -258,13 +258,13 @@ var lastCopyMutants = mutants.Group{
 	Needs: func(t *testing.T) { testutil.Soak(t) },
 	Mutants: []mutants.Mutant{
 		{Name: "the log does not choose the source", Run: "^TestRepairByLog$",
-			In: "verifier.piece.sourcesOf", Old: "return p.from, true", New: "return members[:1], true"},
+			In: "scrub.piece.sourcesOf", Old: "return p.from, true", New: "return members[:1], true"},
 		{Name: "a tie goes to this node", Run: "^TestRepairDoesNotGuess$",
-			In: "verifier.sources", Old: "return d.Most", New: "return []string{node}"},
+			In: "scrub.sources", Old: "return d.Most", New: "return []string{node}"},
 		{Name: "kept logs have no say", Run: "^TestKeptLogDecides$",
-			In: "verifier.repairer.lastWrites", Old: "maps.Copy(sums, kept)", New: "maps.Copy(kept, sums)"},
+			In: "scrub.repairer.lastWrites", Old: "maps.Copy(sums, kept)", New: "maps.Copy(kept, sums)"},
 		{Name: "a copy is a second vote", Run: "^TestCopyIsNoSecondVote$",
-			In: "verifier.inherited", Old: "stays && verifystate", New: "!OLD"},
+			In: "scrub.inherited", Old: "stays && verifystate", New: "!OLD"},
 		{Name: "a rollback is not compared with other members", Run: "^TestRewindAsksWitnesses$",
 			In: "pitr.Controller.digestOf", Old: "sum.Write(then[at:end])", New: ""},
 	},

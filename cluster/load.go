@@ -3,7 +3,7 @@ package cluster
 import (
 	"time"
 
-	"mars/cluster/internal/command/machine"
+	"mars/cluster/command/control"
 	"mars/cluster/status"
 	"mars/device"
 	"mars/internal/sys/latency"
@@ -50,5 +50,5 @@ func (n *Node) CacheUsage() CacheUsage { return CacheUsage(pagecache.UsageOf(n.p
 
 // StatusContext returns the inputs for one report about the node that has its tree on this machine.
 func StatusContext(tree *symlinktree.Tree, node string) *status.Context {
-	return machine.Context(tree, node).InForce()
+	return control.StatusContext(tree, node).InForce()
 }

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/format/schema/value"
+	"mars/internal/format/value"
 	"mars/internal/testkit/eventfs"
 	"mars/internal/testkit/testutil"
 )

@@ -3,7 +3,7 @@ package cluster
 import (
 	"testing"
 
-	"mars/cluster/internal/model/message"
+	"mars/cluster/model/message"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )

@@ -11,33 +11,25 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"mars/cluster/internal/daemon/admission/auth"
-	"mars/cluster/internal/daemon/admission/secrets"
-	"mars/cluster/internal/daemon/admission/signing"
-	"mars/cluster/internal/daemon/auto/autorole"
-	"mars/cluster/internal/daemon/events"
-	"mars/cluster/internal/daemon/freespace"
-	"mars/cluster/internal/daemon/logs/logfiles"
-	"mars/cluster/internal/daemon/merge"
-	"mars/cluster/internal/daemon/nodestatus"
-	"mars/cluster/internal/daemon/notifier"
-	"mars/cluster/internal/daemon/peers"
-	"mars/cluster/internal/daemon/pitr/snapshots"
-	"mars/cluster/internal/daemon/rootwatch"
-	"mars/cluster/internal/daemon/serve/exports"
-	"mars/cluster/internal/daemon/serve/leftovers"
-	"mars/cluster/internal/daemon/services"
-	"mars/cluster/internal/daemon/services/triggers"
-	"mars/cluster/internal/daemon/worker"
-	"mars/cluster/internal/model/elapsed"
-	"mars/cluster/internal/model/treefault"
-	"mars/cluster/local"
-	"mars/cluster/space"
+	"mars/cluster/daemon"
+	"mars/cluster/daemon/admission"
+	"mars/cluster/daemon/autorole"
+	"mars/cluster/daemon/events"
+	"mars/cluster/daemon/export"
+	"mars/cluster/daemon/logs"
+	"mars/cluster/daemon/notifier"
+	"mars/cluster/daemon/peers"
+	"mars/cluster/daemon/replica"
+	"mars/cluster/daemon/services"
+	"mars/cluster/daemon/snapshots"
+	"mars/cluster/daemon/worker"
+	"mars/cluster/model/elapsed"
+	"mars/cluster/model/message"
+	"mars/cluster/model/space"
 	"mars/internal/format/schema"
 	"mars/internal/storage/eventlog"
 	"mars/internal/sys/logkey"
 	"mars/internal/sys/pagecache"
-	"mars/internal/sys/stuck"
 	"mars/internal/sys/wait"
 	"mars/symlinktree"
 	"mars/transport"
@@ -65,29 +57,29 @@ type Node struct {
 	// The parts. None of them knows the Node; parts.go gives them what they need.
 	workers       *worker.Set
 	peers         *peers.Set
-	root          *rootwatch.Watch
-	status        *nodestatus.Publisher
+	root          *daemon.RootWatch
+	status        *daemon.StatusPublisher
 	notifier      *notifier.Notifier
 	events        *events.Keeper
 	eventQueue    *eventlog.Queue
-	exports       *exports.Server
-	leftovers     *leftovers.Devices
-	secrets       *secrets.Keeper // nil: there is no file that can change
-	merger        *merge.Merger
-	signatures    *signing.Keeper
-	authenticator *auth.Authenticator
+	exports       *export.Server
+	leftovers     *export.Leftovers
+	secrets       *admission.Secrets // nil: there is no file that can change
+	merger        *peers.Merger
+	signatures    *admission.Keys
+	authenticator *admission.Authenticator
 	auto          *autorole.Service
 	services      services.Host
-	triggers      *triggers.Writer
+	triggers      *services.TriggerWriter
 	space         *space.Watch
-	spaceMonitor  *freespace.Monitor
+	spaceMonitor  *daemon.SpaceMonitor
 	snapshotRoom  *snapshots.Room
-	logSaver      *logfiles.Saver
+	logSaver      *logs.Saver
 	pageCache     *pagecache.Budget
 	linkAges      *elapsed.Links
 
-	filter  local.Filter // for the links of the cluster
-	linksMu sync.Mutex   // passes the snapshots to filter in order
+	filter  replica.Filter // for the links of the cluster
+	linksMu sync.Mutex     // passes the snapshots to filter in order
 
 	abandoned atomic.Bool
 	wg        sync.WaitGroup // shutdown waits for it
@@ -111,7 +103,7 @@ func NewNode(cfg Config) (*Node, error) {
 	n.filter.Log = n.log
 	n.filter.KeepIn(cfg.FS, cfg.Root, schema.HostLastValidFile.Of(cfg.Node).Path)
 	n.workers = worker.NewSet(n.workerConfig())
-	n.leftovers = leftovers.New(leftovers.Config{Node: cfg.Node, Log: n.log, BlockDevices: cfg.BlockDevices, FuseDevices: cfg.FuseDevices})
+	n.leftovers = export.NewLeftovers(export.LeftoversConfig{Node: cfg.Node, Log: n.log, BlockDevices: cfg.BlockDevices, FuseDevices: cfg.FuseDevices})
 	n.peers = peers.New(n.peersConfig())
 	n.notifier = notifier.New(cfg.notifySettings())
 	n.pageCache = cfg.CacheBudget
@@ -121,7 +113,7 @@ func NewNode(cfg Config) (*Node, error) {
 	n.snapshotRoom = &snapshots.Room{
 		FS: cfg.roomFS(), Root: cfg.Root, Dir: cfg.SnapshotDir, Reserve: n.space.SnapshotReserve, Users: n.workers.SpaceUsers,
 	}
-	n.logSaver = &logfiles.Saver{FS: cfg.FS, Root: cfg.Root, Now: cfg.Now, Log: n.log, CheckRoom: n.snapshotRoom.Check}
+	n.logSaver = &logs.Saver{FS: cfg.FS, Root: cfg.Root, Now: cfg.Now, Log: n.log, CheckRoom: n.snapshotRoom.Check}
 	n.workers.SetRotateSize(cfg.LogRotateSize)
 	n.workers.SetVerifyRate(cfg.VerifyRate)
 	return n, nil
@@ -142,7 +134,7 @@ func (n *Node) Tree() *symlinktree.Tree { return n.openedTree.Load() }
 // Run serves until ctx ends, then stops cleanly: devices released, checkpoints
 // written, alive=0 published (not after HandOver). It returns the first fatal error, or nil.
 func (n *Node) Run(ctx context.Context) error {
-	root, err := rootwatch.Open(n.rootConfig())
+	root, err := daemon.OpenRootWatch(n.rootConfig())
 	if err != nil {
 		return err
 	}
@@ -228,10 +220,10 @@ func (n *Node) Run(ctx context.Context) error {
 	close(n.stopping)
 	limit := 2 * (worker.StopTimeout + 5*worker.StopGrace)
 	if n.root.Hangs() {
-		limit = rootwatch.WriteLimit
+		limit = daemon.RootWriteLimit
 	}
-	if !new(stuck.CallTimeout).Do(limit, n.shutdown) {
-		return fmt.Errorf("no clean stop in %s: %w", n.cfg.Root, treefault.ErrHangs)
+	if !new(wait.CallTimeout).Do(limit, n.shutdown) {
+		return fmt.Errorf("no clean stop in %s: %w", n.cfg.Root, message.ErrTreeHangs)
 	}
 	if err := context.Cause(ctx); err != nil && !errors.Is(err, context.Canceled) {
 		if errors.Is(err, transport.ErrDuplicate) { // the service manager restarts it, and each greeting interrupts the machine that stays
@@ -298,14 +290,14 @@ func (n *Node) openTree() error {
 		return fmt.Errorf("open tree %s: %w", n.cfg.Root, err)
 	}
 	n.tree = tree
-	n.signatures = signing.Open(signing.Config{Node: n.cfg.Node, FS: n.cfg.FS, Log: n.log, Tree: tree})
-	n.authenticator = &auth.Authenticator{Node: n.cfg.Node, Tree: tree, Now: n.cfg.Now, Log: n.log, Secrets: n.cfg.secrets}
-	n.merger = merge.New(n.mergeConfig())
+	n.signatures = admission.OpenKeys(admission.KeysConfig{Node: n.cfg.Node, FS: n.cfg.FS, Log: n.log, Tree: tree})
+	n.authenticator = &admission.Authenticator{Node: n.cfg.Node, Tree: tree, Now: n.cfg.Now, Log: n.log, Secrets: n.cfg.secrets}
+	n.merger = peers.NewMerger(n.mergeConfig())
 	n.peers.Attach(tree, n.merger, n.signatures, n.authenticator)
 	n.auto = n.newAutoService()
-	n.status = nodestatus.New(n.statusConfig())
-	n.spaceMonitor = freespace.New(n.spaceConfig())
-	n.triggers = triggers.New(triggers.Config{Node: n.cfg.Node, Root: n.cfg.Root, Tree: tree, Log: n.log, Repeat: n.cfg.RetryMax})
+	n.status = daemon.NewStatusPublisher(n.statusConfig())
+	n.spaceMonitor = daemon.NewSpaceMonitor(n.spaceConfig())
+	n.triggers = services.NewTriggerWriter(services.TriggerConfig{Node: n.cfg.Node, Root: n.cfg.Root, Tree: tree, Log: n.log, Repeat: n.cfg.RetryMax})
 	n.openedTree.Store(tree)
 	return nil
 }
@@ -368,7 +360,7 @@ func (n *Node) listen() (net.Listener, error) {
 }
 
 // put writes a status link of this node; a failure is logged, and the next round tries again.
-func (n *Node) put(path, value string) { local.Put(n.tree, n.log, path, value) }
+func (n *Node) put(path, value string) { replica.Put(n.tree, n.log, path, value) }
 
 func (n *Node) watch(ctx context.Context) {
 	if err := n.tree.Watch(ctx); err != nil && ctx.Err() == nil {

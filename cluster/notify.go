@@ -4,14 +4,14 @@ import (
 	"cmp"
 	"context"
 
-	"mars/cluster/internal/daemon/notifier"
+	"mars/cluster/daemon/notifier"
 	"mars/cluster/status"
-	"mars/internal/format/notifyspec"
+	"mars/internal/format/conf"
 )
 
 func (c *Config) notifySettings() notifier.Settings {
-	destinations, _ := notifyspec.Parse(c.Notify, c.NotifyHeartbeat) // Validate has checked them
-	return notifier.Settings{Destinations: destinations, Delay: cmp.Or(c.NotifyDelay, notifyspec.DefaultDelay)}
+	destinations, _ := conf.ParseDestinations(c.Notify, c.NotifyHeartbeat) // Validate has checked them
+	return notifier.Settings{Destinations: destinations, Delay: cmp.Or(c.NotifyDelay, conf.DefaultNotifyDelay)}
 }
 
 func (n *Node) runNotifier(ctx context.Context) {

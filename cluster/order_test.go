@@ -13,9 +13,9 @@ import (
 	"testing"
 	"time"
 
-	"mars/cluster/internal/daemon/worker"
+	"mars/cluster/daemon/worker"
 	"mars/internal/format/schema"
-	"mars/internal/format/schema/value"
+	"mars/internal/format/value"
 	"mars/internal/sys/vfs"
 	"mars/internal/testkit/faultnet"
 	"mars/symlinktree"

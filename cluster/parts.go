@@ -4,15 +4,11 @@ import (
 	"path/filepath"
 	"slices"
 
-	"mars/cluster/internal/daemon/dataport"
-	"mars/cluster/internal/daemon/freespace"
-	"mars/cluster/internal/daemon/merge"
-	"mars/cluster/internal/daemon/nodestatus"
-	"mars/cluster/internal/daemon/peers"
-	"mars/cluster/internal/daemon/rootwatch"
-	"mars/cluster/internal/daemon/worker"
-	"mars/cluster/internal/model/message"
-	"mars/cluster/local"
+	"mars/cluster/daemon"
+	"mars/cluster/daemon/peers"
+	"mars/cluster/daemon/replica"
+	"mars/cluster/daemon/worker"
+	"mars/cluster/model/message"
 	"mars/device"
 	"mars/symlinktree"
 )
@@ -52,18 +48,18 @@ func (n workerNode) Abandoned() bool              { return n.abandoned.Load() }
 func (n workerNode) PublishFormerResources()      { n.status.PublishFormerResources() }
 
 // rootConfig returns what package rootwatch gets of this node.
-func (n *Node) rootConfig() rootwatch.Config {
+func (n *Node) rootConfig() daemon.RootWatchConfig {
 	c := &n.cfg
-	return rootwatch.Config{
+	return daemon.RootWatchConfig{
 		Root: c.Root, FS: c.FS, Log: n.log, DiskDeadline: c.DiskDeadline, Poll: c.Heartbeat,
 		Peers: n.peers, Workers: n.workers, Spawn: n.wg.Go,
 	}
 }
 
 // statusConfig returns what package nodestatus gets of this node.
-func (n *Node) statusConfig() nodestatus.Config {
+func (n *Node) statusConfig() daemon.StatusPublisherConfig {
 	c := &n.cfg
-	return nodestatus.Config{
+	return daemon.StatusPublisherConfig{
 		Node: c.Node, Root: c.Root, Build: c.Build, FS: c.FS, Now: c.Now, Log: n.log,
 		Heartbeat: c.Heartbeat, MaxLinks: c.maxLinks(), AllowServices: c.AllowServices,
 		BlockDevices: c.BlockDevices, FuseDevices: c.FuseDevices, SecretDir: filepath.Dir(c.SecretFile),
@@ -74,9 +70,9 @@ func (n *Node) statusConfig() nodestatus.Config {
 }
 
 // spaceConfig returns what package freespace gets of this node.
-func (n *Node) spaceConfig() freespace.Config {
+func (n *Node) spaceConfig() daemon.SpaceMonitorConfig {
 	c := &n.cfg
-	return freespace.Config{
+	return daemon.SpaceMonitorConfig{
 		Node: c.Node, Root: c.Root, FS: c.FS, Tree: n.tree, Log: n.log,
 		Interval: c.SpaceInterval, Reserves: c.Reserves, Throttles: c.Throttle.StartPercent != 0,
 		Space: n.space, SnapshotRoom: n.snapshotRoom, Workers: n.workers,
@@ -84,8 +80,8 @@ func (n *Node) spaceConfig() freespace.Config {
 }
 
 // newHandler returns the handler of the data port.
-func (n *Node) newHandler() *dataport.Handler {
-	return dataport.New(dataport.Config{
+func (n *Node) newHandler() *daemon.DataPort {
+	return daemon.NewDataPort(daemon.DataPortConfig{
 		Node: n.cfg.Node, Tree: n.tree, Peers: n.peers, Workers: n.workers, Auto: n.auto, Events: n.events,
 		Poll: n.cfg.Publish, RootHangs: n.root.Hangs, AnswerNudge: n.status.AnswerNudge,
 	})
@@ -119,11 +115,11 @@ func (n *Node) peersConfig() peers.Config {
 }
 
 // mergeConfig returns what package merge gets of this node.
-func (n *Node) mergeConfig() merge.Config {
-	return merge.Config{
+func (n *Node) mergeConfig() peers.MergerConfig {
+	return peers.MergerConfig{
 		Node: n.cfg.Node, Root: n.cfg.Root, FS: n.cfg.FS, Log: n.log, Tree: n.tree, Ages: n.linkAges, AliveWindow: n.cfg.AliveWindow,
 		Signatures: n.signatures, MaxLinks: n.cfg.maxLinks(),
-		Replica: func(r symlinktree.Resource) merge.Replica {
+		Replica: func(r symlinktree.Resource) peers.MergeReplica {
 			if w := n.workers.Get(r); w != nil {
 				return mergeReplica{w.Replica}
 			}
@@ -135,8 +131,8 @@ func (n *Node) mergeConfig() merge.Config {
 	}
 }
 
-// mergeReplica is the replica of a worker as merge.Replica.
-type mergeReplica struct{ *local.Replica }
+// mergeReplica is the replica of a worker as peers.MergeReplica.
+type mergeReplica struct{ *replica.Replica }
 
 func (r mergeReplica) Open() bool { return r.Engine() != nil }
 

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"mars/cluster/internal/daemon/worker"
-	"mars/cluster/internal/model/verifystate"
+	"mars/cluster/daemon/worker"
+	"mars/cluster/model/verifystate"
 	"mars/internal/format/schema"
 	"mars/internal/storage/snapshot"
 	"mars/internal/testkit/faultnet"

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/cluster/internal/model/job"
+	"mars/cluster/model/job"
 	"mars/internal/format/schema"
 	"mars/internal/storage/snapshot"
 	"mars/internal/storage/timeline"
@@ -429,7 +429,7 @@ func TestPITRKeepsDiscardedBranch(t *testing.T) {
 var pitrMutants = mutants.Group{
 	Mutants: []mutants.Mutant{
 		{Name: "the device appears inside a rewind", Run: "^TestRewindIsInterrupted$",
-			In: "replicaplan.decision.Serve", Old: "!d.Facts.Exported && !d.Facts.Withheld",
+			In: "plan.decision.Serve", Old: "!d.Facts.Exported && !d.Facts.Withheld",
 			New: `!d.Facts.Exported && (!d.Facts.Withheld || d.Facts.Node == "b")`},
 		{Name: "a moment lacks its last write", Run: "^TestPITRIsExact$",
 			In: "snapshot.logIndex.add", Old: "refused == nil {", New: "refused == nil && rec.End() < seg.End {"},

@@ -6,8 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"mars/cluster/internal/storage/archive"
+	"mars/cluster/model/job"
 	"mars/internal/format/schema"
+	"mars/internal/storage/archive"
 	"mars/internal/sys/vfs"
 	"mars/internal/testkit/testutil"
 )
@@ -69,7 +70,7 @@ func TestPolicyOnlyLengthens(t *testing.T) {
 				t.Fatalf("after change %d: %+v, with the full images %q", i, x.state(), bases)
 			}
 		}
-		x.order(archive.Order{Action: archive.Off}, "done")
+		x.order(job.ArchiveOrder{Action: job.ArchiveOff}, "done")
 		s, key, _ := archive.Access{}.Open(x.target, vfs.OS, time.Now)
 		listed, err := archive.Open(t.Context(), s, archive.ResourceDir("r0", a.get("uuid")), key, time.Time{})
 		if err != nil {

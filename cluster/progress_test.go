@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/cluster/internal/daemon/worker"
+	"mars/cluster/daemon/worker"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )

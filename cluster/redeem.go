@@ -10,8 +10,8 @@ import (
 	"slices"
 	"strings"
 
-	"mars/cluster/internal/daemon/peers"
-	"mars/cluster/internal/model/trust"
+	"mars/cluster/daemon/peers"
+	"mars/cluster/model/trust"
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
 	"mars/symlinktree"

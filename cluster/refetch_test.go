@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"mars/cluster/fetch"
-	"mars/cluster/internal/planning"
+	"mars/cluster/daemon/fetch"
+	"mars/cluster/plan"
 	"mars/internal/testkit/testutil"
 	"mars/symlinktree"
 )
@@ -33,7 +33,7 @@ func testRefetchAfterRepair(t *testing.T) {
 	repair() // the first call damages the log
 	b.put("resource-r0/todo-b/connect", "1")
 	b.await("reports the damage, and stops fetching", func() bool {
-		stop, refetch := b.get("resource-r0/actual-b/msg-"+planning.ReasonReplayStop), b.get("resource-r0/actual-b/msg-"+planning.ReasonRefetch)
+		stop, refetch := b.get("resource-r0/actual-b/msg-"+plan.ReasonReplayStop), b.get("resource-r0/actual-b/msg-"+plan.ReasonRefetch)
 		return strings.Contains(refetch, "the source is damaged, too") && strings.Contains(stop, "marsadm invalidate r0") && !strings.Contains(stop+refetch, "--force")
 	})
 	code := func() symlinktree.Entry { e, _ := b.node.tree.Entry("resource-r0/actual-b/replay-code"); return e }
@@ -44,7 +44,7 @@ func testRefetchAfterRepair(t *testing.T) {
 	}
 	repair()
 	b.await("takes the repaired log in", func() bool { return settled(a, b, "r0") && b.diskSum() == want })
-	for _, m := range []string{planning.ReasonReplayStop, planning.ReasonRefetch} {
+	for _, m := range []string{plan.ReasonReplayStop, plan.ReasonRefetch} {
 		b.awaitLink("resource-r0/actual-b/msg-"+m, "OK")
 	}
 }

@@ -15,11 +15,11 @@ import (
 	"testing"
 	"time"
 
-	"mars/cluster/fullsync"
-	"mars/cluster/internal/daemon/logs/logfiles"
-	"mars/cluster/internal/model/auto"
+	"mars/cluster/daemon/logs"
+	"mars/cluster/daemon/resync"
+	"mars/cluster/model/failover"
 	"mars/internal/format/schema"
-	"mars/internal/format/schema/value"
+	"mars/internal/format/value"
 	"mars/internal/sys/lists"
 	"mars/internal/sys/nbdclient"
 	"mars/internal/sys/vfs"
@@ -35,7 +35,7 @@ type rejoinFS struct {
 }
 
 func (f *rejoinFS) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File, error) {
-	if filepath.Base(name) == logfiles.SavingFile && (f.full.Load() || f.dead.Load()) {
+	if filepath.Base(name) == logs.SavingFile && (f.full.Load() || f.dead.Load()) {
 		return nil, syscall.ENOSPC
 	}
 	return f.FS.OpenFile(name, flag, perm)
@@ -136,7 +136,7 @@ func (n *testNode) awaitStandby(standby *testNode) {
 	n.t.Helper()
 	n.await("has the standby "+standby.name, func() bool {
 		record := schema.Role.Of("r0", n.name).Get(n.node.tree)
-		return record.HeldBy(n.name) && slices.Contains(auto.Names(record.Standbys), standby.name)
+		return record.HeldBy(n.name) && slices.Contains(failover.StandbyNames(record.Standbys), standby.name)
 	})
 }
 
@@ -151,7 +151,7 @@ func (n *testNode) awaitRejoin(holder *testNode, lost string) {
 		return settled(holder, n, "r0") && n.get(schema.Resyncing.Of("r0", n.name).Path) == "" && n.diskSum() == holder.diskSum()
 	})
 	same, different, _ := strings.Cut(n.get(d0+"verifystatus-"+n.name), ",")
-	if compared := (value.LeadingInt(same) + value.LeadingInt(different)) * fullsync.VerifyUnit; compared > size/8 {
+	if compared := (value.LeadingInt(same) + value.LeadingInt(different)) * resync.VerifyUnit; compared > size/8 {
 		n.t.Errorf("%s has compared %d bytes", n.name, compared)
 	}
 	state := n.rejoinState()
@@ -295,7 +295,7 @@ func TestServicesOfCutOffPrimary(t *testing.T) {
 		runInFakeTime(t, kind, func(t *testing.T) {
 			x := newVotingTrio(t, nil)
 			a := x.a
-			deposed := func() bool { return auto.Deposed(a.node.tree.Snapshot(), "r0", "a") }
+			deposed := func() bool { return failover.Deposed(a.node.tree.Snapshot(), "r0", "a") }
 			a.put(d0+"systemd-start-unit", "app.service", d0+"systemd-want", "a")
 			client := a.device("r0")
 			if kind != "in use" {

@@ -1,6 +1,6 @@
 package cluster
 
-import "mars/cluster/export"
+import "mars/cluster/daemon/export"
 
 // HandOver makes Run end for a successor: all devices stay, and Run returns with their sockets open. Call it before the
 // context is cancelled. Handed returns the sockets afterwards.

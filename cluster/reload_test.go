@@ -9,9 +9,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"mars/cluster/export"
+	"mars/cluster/daemon/export"
 	"mars/device/nbd"
-	"mars/internal/format/handover"
+	"mars/internal/format/nbdproto"
 	"mars/symlinktree"
 )
 
@@ -23,7 +23,7 @@ func (n *testNode) inheritClient(r symlinktree.Resource) (disconnected func() bo
 		n.t.Fatal(err)
 	}
 	n.t.Cleanup(func() { unix.Close(pair[0]) })
-	n.cfg.Inherited[r] = append(n.cfg.Inherited[r], nbd.Handed{Kind: handover.Client, Socket: os.NewFile(uintptr(pair[1]), "nbd")})
+	n.cfg.Inherited[r] = append(n.cfg.Inherited[r], nbd.Handed{Kind: nbdproto.HandedClient, Socket: os.NewFile(uintptr(pair[1]), "nbd")})
 	return func() bool {
 		_, _, err := unix.Recvfrom(pair[0], make([]byte, 1), unix.MSG_DONTWAIT)
 		return err == nil

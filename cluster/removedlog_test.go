@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"mars/cluster/internal/daemon/logs/switcher"
-	"mars/cluster/internal/planning"
+	"mars/cluster/daemon/logs"
+	"mars/cluster/plan"
 )
 
 // The log that a primary is writing is removed. The primary continues in the next log, and writes the removed one again
@@ -40,9 +40,9 @@ func testRemovedLog(t *testing.T, lost bool) {
 		t.Fatal(err)
 	}
 	a.await("continues in the next log", func() bool { return strings.HasPrefix(a.get(d0+"replay-a"), "log-000000002-a") })
-	key := switcher.KeyLogRemoved
+	key := logs.KeyLogRemoved
 	if lost {
-		key = planning.ReasonLogLost
+		key = plan.ReasonLogLost
 	}
 	msg := d0 + "actual-a/msg-" + key
 	a.await("names the removed log", func() bool { return strings.Contains(a.get(msg), "log-000000001-a") })

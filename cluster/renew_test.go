@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/cluster/internal/daemon/nodestatus"
+	"mars/cluster/daemon"
 	"mars/symlinktree"
 )
 
@@ -42,17 +42,17 @@ func TestRenewStatusLinks(t *testing.T) {
 		}
 		return names
 	}
-	if names := renewed(0, nodestatus.SlowRenewals*nodestatus.RenewInterval, time.Second); len(names) > 0 {
+	if names := renewed(0, daemon.SlowRenewals*daemon.RenewInterval, time.Second); len(names) > 0 {
 		t.Errorf("the primary renews %v, but marsadm why reads from the link since when it is primary", names)
 	}
 	a.put("resource-r0/primary", symlinktree.NoHost)
 	a.awaitLink(d+"is-primary", "0")
 	for _, step := range []time.Duration{time.Second, 5 * time.Second} { // the second: a busy machine skips heartbeats
-		if names := renewed(0, nodestatus.SlowRenewals*nodestatus.RenewInterval, step); len(names) != 3 {
+		if names := renewed(0, daemon.SlowRenewals*daemon.RenewInterval, step); len(names) != 3 {
 			t.Errorf("steps of %v: only %v are renewed, want 3 links", step, names)
 		}
-		for i := range time.Duration(nodestatus.SlowRenewals) {
-			if names := renewed(i*nodestatus.RenewInterval, (i+1)*nodestatus.RenewInterval, step); !slices.Contains(names, "is-primary") {
+		for i := range time.Duration(daemon.SlowRenewals) {
+			if names := renewed(i*daemon.RenewInterval, (i+1)*daemon.RenewInterval, step); !slices.Contains(names, "is-primary") {
 				t.Errorf("steps of %v: is-primary is not renewed in interval %d", step, i)
 			}
 		}
@@ -80,7 +80,7 @@ func testStatusLinksStayFresh(t *testing.T) {
 // A primary renews nothing. Its links are valid again before the new designation is 30 s old, which the original's
 // marsadm waits for, wherever the turns of the resource fall.
 func TestStatusLinksOfAFormerPrimary(t *testing.T) {
-	for _, serves := range []time.Duration{70 * time.Second, 70*time.Second + nodestatus.RenewInterval} {
+	for _, serves := range []time.Duration{70 * time.Second, 70*time.Second + daemon.RenewInterval} {
 		runInFakeTime(t, serves.String(), func(t *testing.T) {
 			a := newTestNodes(t, "a")["a"]
 			a.cfg.Heartbeat, a.cfg.AliveWindow = time.Second, time.Minute

@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"mars/cluster/internal/model/pool"
+	"mars/cluster/model/pool"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )

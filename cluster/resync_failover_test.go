@@ -4,10 +4,10 @@ import (
 	"strings"
 	"testing"
 
-	"mars/cluster/internal/planning"
+	"mars/cluster/plan"
 	"mars/device"
 	"mars/internal/format/schema"
-	"mars/internal/format/schema/value"
+	"mars/internal/format/value"
 	"mars/internal/testkit/mutants"
 	"mars/internal/testkit/testutil"
 )
@@ -173,7 +173,7 @@ func TestResyncAfterReplayOfLostWrites(t *testing.T) {
 		if compared := s.c.comparedBytes(); compared < size {
 			t.Errorf("only %d bytes were compared", compared)
 		}
-		if state := planning.ReadMemberState(s.c.node.tree.Snapshot(), "r0", "c"); state.Consistent() {
+		if state := plan.ReadMemberState(s.c.node.tree.Snapshot(), "r0", "c"); state.Consistent() {
 			t.Error("c counts as consistent, although its replay has left the history of the primary")
 		}
 		s.c.leave()
@@ -201,6 +201,6 @@ var resyncFailoverMutants = mutants.Group{
 	Run: "TestResyncKeepsBitmapWithNewPrimary/lost",
 	Mutants: []mutants.Mutant{
 		{Name: "copied blocks outlast a failover",
-			In: "fullsync.Syncer.prepare", Old: "s.own.cursor.Set(usable)", New: "s.own.cursor.Set(max(usable, s.r.Intent().Synced))"},
+			In: "resync.Syncer.prepare", Old: "s.own.cursor.Set(usable)", New: "s.own.cursor.Set(max(usable, s.r.Intent().Synced))"},
 	},
 }

@@ -13,9 +13,9 @@ import (
 	"testing"
 	"time"
 
-	"mars/cluster/fullsync"
+	"mars/cluster/daemon/resync"
 	"mars/device"
-	"mars/internal/format/schema/value"
+	"mars/internal/format/value"
 	"mars/internal/sys/nbdclient"
 	"mars/internal/sys/vfs"
 	"mars/internal/testkit/testutil"
@@ -121,7 +121,7 @@ func (n *testNode) resync(base string, pri *testNode) (compared int64) {
 	n.invalidate("r0", pri.name)
 	n.await("is in sync", func() bool { return settled(pri, n, "r0") && n.get(d0+"resync-"+n.name) == "" })
 	same, different, _ := strings.Cut(n.get(d0+"verifystatus-"+n.name), ",")
-	return (value.LeadingInt(same) + value.LeadingInt(different)) * fullsync.VerifyUnit
+	return (value.LeadingInt(same) + value.LeadingInt(different)) * resync.VerifyUnit
 }
 
 // prepareResync closes the disk, and makes the next resync compare only what can differ since base.

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/cluster/internal/model/verifystate"
+	"mars/cluster/model/verifystate"
 	"mars/internal/format/schema"
 )
 

@@ -6,9 +6,8 @@ import (
 	"slices"
 	"testing"
 
-	"mars/cluster/internal/model/job"
-	"mars/cluster/internal/model/verifystate"
-	"mars/cluster/internal/storage/archive"
+	"mars/cluster/model/job"
+	"mars/cluster/model/verifystate"
 	"mars/internal/format/schema"
 	"mars/internal/storage/snapshot"
 	"mars/internal/testkit/mutants"
@@ -232,7 +231,7 @@ func TestBackupChecksSource(t *testing.T) {
 		x.agree("a equal, b equal")
 		x.writeBlock(4096, 1)
 		x.writer.flip(oldData)
-		x.order(archive.Order{Action: archive.BackUp, Target: x.target}, "done")
+		x.order(job.ArchiveOrder{Action: job.ArchiveBackUp, Target: x.target}, "done")
 		if !x.has(x.nodes[0].logEnd(), 1) || !x.writer.hasChanged() {
 			t.Error("the backup is missing, or has not reported the flipped bit")
 		}
@@ -275,9 +274,9 @@ var scrubSumsMutants = mutants.Group{
 	Needs:     func(t *testing.T) { testutil.Soak(t) },
 	Mutants: []mutants.Mutant{
 		{Name: "digests decide when they cannot", Run: "^TestSingleFaults$",
-			In: "verifier.env.compare", Old: "if e.digestsDecide(", New: "if !e.digestsDecide("},
+			In: "scrub.env.compare", Old: "if e.digestsDecide(", New: "if !e.digestsDecide("},
 		{Name: "an offline edit is reverted", Run: "^TestEditedPrimaryIsNotReverted$",
-			In: "verifier.env.digestsDecide", Old: " && !e.cfg.ScrubSums.Edited()", New: ""},
+			In: "scrub.env.digestsDecide", Old: " && !e.cfg.ScrubSums.Edited()", New: ""},
 		{Name: "an edited image goes unnoticed", Run: "^TestEditedImageWins$",
 			In: "scrubsums.Store.findGap", Old: ", l.imagesEdited():", New: ":"},
 		{Name: "a backup does not check its source", Run: "^TestBackupChecksSource$",

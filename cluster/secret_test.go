@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"mars/cluster/internal/model/message"
+	"mars/cluster/model/message"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 	"mars/transport"

@@ -4,13 +4,13 @@ import (
 	"context"
 	"path/filepath"
 
-	"mars/cluster/internal/daemon/services"
-	"mars/cluster/internal/daemon/services/machine"
-	"mars/cluster/internal/daemon/worker"
-	"mars/cluster/internal/model/growth"
-	"mars/cluster/internal/model/pool"
+	"mars/cluster/daemon/services"
+	"mars/cluster/daemon/services/machine"
+	"mars/cluster/daemon/worker"
+	"mars/cluster/model/diskstate"
+	"mars/cluster/model/pool"
+	"mars/internal/format/conf"
 	"mars/internal/format/schema"
-	"mars/internal/format/servicespec"
 	"mars/internal/sys/lists"
 	"mars/internal/sys/logkey"
 	"mars/symlinktree"
@@ -18,7 +18,7 @@ import (
 
 // openServices finds what an earlier marsd has left of services. It removes those of resources that get no worker.
 func (n *Node) openServices(ctx context.Context) {
-	allowed, _ := servicespec.ParseAllowance(n.cfg.AllowServices) // Validate has checked it
+	allowed, _ := conf.ParseAllowance(n.cfg.AllowServices) // Validate has checked it
 	runDir, _ := filepath.Abs(filepath.Join(n.cfg.NBDDir, ".services-"+n.cfg.Node))
 	n.services = machine.NewHost(services.Config{
 		Node: n.cfg.Node, Root: n.cfg.Root, FS: n.cfg.FS, RunDir: runDir, Allowed: allowed, HasDriver: n.cfg.BlockDevices != nil,
@@ -48,7 +48,7 @@ func (n *Node) storagePaths() []string {
 	for _, r := range symlinktree.Resources(t) {
 		paths = append(paths, schema.Disk.Of(r, n.cfg.Node).Get(t)) // a resource that is being created has no layout yet
 		for _, v := range schema.Layout.Of(r).Get(t).Volumes() {
-			paths = append(paths, growth.Disk(t, r, n.cfg.Node, v).Path)
+			paths = append(paths, diskstate.VolumeDisk(t, r, n.cfg.Node, v).Path)
 		}
 	}
 	return lists.Filter(paths, filepath.IsAbs)

@@ -12,8 +12,8 @@ import (
 	"syscall"
 	"testing"
 
-	"mars/cluster/internal/model/verifystate"
-	"mars/cluster/internal/storage/archive"
+	"mars/cluster/model/job"
+	"mars/cluster/model/verifystate"
 	"mars/internal/format/schema"
 	"mars/internal/storage/extent"
 	"mars/internal/storage/snapshot"
@@ -114,7 +114,7 @@ func TestBackupReadsLostBlockAgain(t *testing.T) {
 		faults := newSingleFaults(t)
 		x := archived{verified: faults.verified, target: t.TempDir(), writer: faults.nodes[0]}
 		backUp := func(block byte) (complete bool) {
-			x.order(archive.Order{Action: archive.BackUp, Target: x.target}, "done")
+			x.order(job.ArchiveOrder{Action: job.ArchiveBackUp, Target: x.target}, "done")
 			return x.has(x.writer.logEnd(), block)
 		}
 		x.writeBlock(4096, 1)

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/cluster/internal/planning/siteplan"
+	"mars/cluster/plan"
 	"mars/internal/format/schema"
 	"mars/internal/sys/nbdclient"
 	"mars/internal/testkit/mutants"
@@ -109,7 +109,7 @@ func TestSiteGetsDataOnce(t *testing.T) {
 		s.write(mib)
 		s.expectEqual(s.c)
 		fetched := time.Now()
-		s.b.await("is behind c", func() bool { return time.Since(fetched) > 2*siteplan.Slack*s.b.cfg.Scan })
+		s.b.await("is behind c", func() bool { return time.Since(fetched) > 2*plan.RelaySlack*s.b.cfg.Scan })
 		s.expectOnLine("the backlog of b", mib/10, func() {
 			s.b.put(d0+"todo-b/connect", "1")
 			s.expectEqual(s.b)
@@ -159,7 +159,7 @@ var siteMutants = mutants.Group{
 	Run: "TestSiteCopyHasContentOfPrimary",
 	Mutants: []mutants.Mutant{
 		{Name: "the content of a neighbour is not checked",
-			In: "fullsync.differingPieces", Old: "!bytes.HasPrefix(sums, sum)", New: "!bytes.HasPrefix(sum, sum)"},
+			In: "resync.differingPieces", Old: "!bytes.HasPrefix(sums, sum)", New: "!bytes.HasPrefix(sum, sum)"},
 	},
 }
 

@@ -396,6 +396,6 @@ var keeperMutants = mutants.Group{
 		{Name: "a writable device survives a kill", Run: "TestSnapshotKernelDevices",
 			In: "snapshots.Keeper.checkLeftovers", Old: "(saved.Flushed || !s.Writable)", New: `s.Name != ""`},
 		{Name: "snapshots end after the level has risen", Run: "TestSnapshotYieldsSpace",
-			In: "freespace.Monitor.Measure", Old: "m.cfg.SnapshotRoom.Make(", New: "defer OLD"},
+			In: "daemon.SpaceMonitor.Measure", Old: "m.cfg.SnapshotRoom.Make(", New: "defer OLD"},
 	},
 }

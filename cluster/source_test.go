@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/cluster/fetch"
+	"mars/cluster/daemon/fetch"
 	"mars/internal/sys/nbdclient"
 	"mars/internal/sys/vfs"
 	"mars/internal/testkit/faultnet"

@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"mars/cluster/internal/planning"
+	"mars/cluster/plan"
 	"mars/device"
-	"mars/internal/format/schema/value"
+	"mars/internal/format/value"
 	"mars/internal/sys/vfs"
 	"mars/internal/testkit/testutil"
 	"mars/symlinktree"
@@ -241,7 +241,7 @@ func TestDeletedLogBeforeGapIsNotMissing(t *testing.T) {
 		b.await("has asked for the deleted log", missing)
 
 		storage.link.Store(nil)
-		b.awaitMessage(planning.ReasonHole, "in no log")
+		b.awaitMessage(plan.ReasonHole, "in no log")
 		b.await("misses no log", func() bool { return !missing() })
 	})
 }

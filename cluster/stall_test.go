@@ -4,9 +4,9 @@ import (
 	"strings"
 	"testing"
 
-	"mars/cluster/fetch"
-	"mars/cluster/internal/planning"
-	"mars/internal/format/schema/value"
+	"mars/cluster/daemon/fetch"
+	"mars/cluster/plan"
+	"mars/internal/format/value"
 	"mars/internal/sys/vfs"
 	"mars/symlinktree"
 )
@@ -34,11 +34,11 @@ func testStalledFetchIsReported(t *testing.T) {
 
 	c.put(d0+"todo-c/connect", "1")
 	c.await("reports the stalled fetch", func() bool {
-		return strings.Contains(c.get(d0+"actual-c/msg-"+planning.ReasonFetchStalled), "from b stands at")
+		return strings.Contains(c.get(d0+"actual-c/msg-"+plan.ReasonFetchStalled), "from b stands at")
 	})
 	a.start()
 	c.await("fetches from the primary", func() bool { return c.source() == "a" && c.diskSum() == want })
-	c.awaitLink(d0+"actual-c/msg-"+planning.ReasonFetchStalled, symlinktree.MessageOK)
+	c.awaitLink(d0+"actual-c/msg-"+plan.ReasonFetchStalled, symlinktree.MessageOK)
 	if !strings.Contains(c.logs.String(), fetch.ErrStalled.Error()) {
 		t.Error("c has left its source for another reason")
 	}
@@ -55,9 +55,9 @@ func testStalledSyncIsReported(t *testing.T) {
 	release := bad.hold(t)
 	b.join("r0", "a")
 	b.await("reports the stalled sync", func() bool {
-		return strings.Contains(b.get(d0+"actual-b/msg-"+planning.ReasonSyncStalled), "no progress at 0 of")
+		return strings.Contains(b.get(d0+"actual-b/msg-"+plan.ReasonSyncStalled), "no progress at 0 of")
 	})
 	release()
 	b.await("is in sync", func() bool { return settled(a, b, "r0") && b.diskSum() == a.diskSum() })
-	b.awaitLink(d0+"actual-b/msg-"+planning.ReasonSyncStalled, symlinktree.MessageOK)
+	b.awaitLink(d0+"actual-b/msg-"+plan.ReasonSyncStalled, symlinktree.MessageOK)
 }

@@ -13,11 +13,11 @@ import (
 	"syscall"
 	"time"
 
-	"mars/cluster/internal/daemon/admission/auth"
-	"mars/cluster/internal/daemon/peers"
-	"mars/cluster/internal/model/buildtag"
+	"mars/cluster/daemon/admission"
+	"mars/cluster/daemon/peers"
+	"mars/cluster/model/buildtag"
 	"mars/internal/format/schema"
-	"mars/internal/sys/procfd"
+	"mars/internal/sys/linux"
 	"mars/symlinktree"
 	"mars/transport"
 )
@@ -79,7 +79,7 @@ func (c *Config) checkReleases(secrets []transport.Secret) error {
 		return err
 	}
 	log := slog.New(slog.DiscardHandler)
-	authenticator := &auth.Authenticator{Node: c.Node, Tree: tree, Now: time.Now, Log: log}
+	authenticator := &admission.Authenticator{Node: c.Node, Tree: tree, Now: time.Now, Log: log}
 	if err := peers.CheckReleases(context.Background(), id, authenticator, transport.Config{Log: log}, hosts); err != nil {
 		return fmt.Errorf("%w; stop marsd on all nodes, upgrade them, and start them", err)
 	}
@@ -95,7 +95,7 @@ func (c *Config) checkPort(what, addr string) error {
 	if !errors.Is(err, syscall.EADDRINUSE) {
 		return fmt.Errorf("%s: %w", what, err)
 	}
-	holder, found := procfd.Listener(addr)
+	holder, found := linux.ListeningProcess(addr)
 	if !found {
 		return fmt.Errorf("%s: %w", what, err)
 	}

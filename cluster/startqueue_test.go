@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"mars/cluster/internal/daemon/rootwatch"
-	"mars/cluster/internal/daemon/worker"
+	"mars/cluster/daemon"
+	"mars/cluster/daemon/worker"
 	"mars/internal/format/schema"
 	"mars/internal/sys/vfs"
 	"mars/symlinktree"
@@ -169,12 +169,12 @@ func (l *lateBeatFS) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File
 func TestBusyTreeIsNoFault(t *testing.T) {
 	for _, busy := range []bool{false, true} {
 		runInFakeTime(t, fmt.Sprint("busy=", busy), func(t *testing.T) {
-			const late = 2 * rootwatch.WriteLimit
+			const late = 2 * daemon.RootWriteLimit
 			files := &lateBeatFS{}
 			a, b := newPair(t, func(a, b *testNode) {
 				files.FS = a.cfg.FS
 				a.cfg.FS = files
-				b.cfg.AliveWindow = rootwatch.WriteLimit + time.Second
+				b.cfg.AliveWindow = daemon.RootWriteLimit + time.Second
 			})
 			b.await("hears a", func() bool { return b.node.peers.Alive()["a"] })
 			files.delay.Store(int64(late))

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/cluster/internal/model/message"
+	"mars/cluster/model/message"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"mars/cluster/internal/model/failover"
-	"mars/cluster/internal/model/message"
+	"mars/cluster/model/failover"
+	"mars/cluster/model/message"
 	"mars/internal/format/schema"
 	"mars/internal/sys/vfs"
 	"mars/internal/testkit/testutil"

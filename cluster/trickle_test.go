@@ -5,10 +5,10 @@ import (
 	"testing"
 	"time"
 
-	"mars/cluster/internal/cli/adm"
-	"mars/cluster/internal/command/control"
-	"mars/cluster/internal/daemon/worker"
+	"mars/cluster/command/control"
+	"mars/cluster/daemon/worker"
 	"mars/cluster/status"
+	"mars/cmd/marsadm/cli"
 	"mars/internal/format/schema"
 	"mars/internal/sys/nbdclient"
 	"mars/symlinktree"
@@ -71,8 +71,8 @@ func (p tricklePair) writeAndPoll() time.Duration {
 // adm returns the output of a command.
 func (n *testNode) adm(command string) (string, int) {
 	var out strings.Builder
-	env := adm.Env{Env: control.Env{FS: n.files, Getenv: func(string) string { return "" }, SyncAll: func() {}}}
-	code := adm.Run(n.t.Context(), append(strings.Fields(command), "--root", n.cfg.Root, "--node", n.name), &out, &out, env)
+	env := cli.Env{Env: control.Env{FS: n.files, Getenv: func(string) string { return "" }, SyncAll: func() {}}}
+	code := cli.Run(n.t.Context(), append(strings.Fields(command), "--root", n.cfg.Root, "--node", n.name), &out, &out, env)
 	return out.String(), code
 }
 

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/cluster/export"
+	"mars/cluster/daemon/export"
 	"mars/internal/format/schema"
 	"mars/internal/testkit/testutil"
 )

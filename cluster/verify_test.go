@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/cluster/internal/model/verifystate"
+	"mars/cluster/model/verifystate"
 	"mars/internal/format/schema"
 	"mars/internal/sys/nbdclient"
 	"mars/internal/sys/vfs"
@@ -516,8 +516,8 @@ func TestVerifySchedule(t *testing.T) {
 var verifyMutants = mutants.Group{
 	Run: "TestVerifyFindsAndRepairs",
 	Mutants: []mutants.Mutant{
-		{Name: "digests are not compared", In: "verifier.sameContent", Old: "a.Digest == b.Digest && ", New: ""},
+		{Name: "digests are not compared", In: "scrub.sameContent", Old: "a.Digest == b.Digest && ", New: ""},
 		{Name: "the odd primary repairs others",
-			In: "verifier.sources", Old: "preferred && order.Mode == schema.VerifyForce && ", New: "preferred && "},
+			In: "scrub.sources", Old: "preferred && order.Mode == schema.VerifyForce && ", New: "preferred && "},
 	},
 }

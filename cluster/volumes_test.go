@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"mars/cluster/internal/model/growth"
-	"mars/cluster/internal/planning"
+	"mars/cluster/model/diskstate"
+	"mars/cluster/plan"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
 	"mars/internal/sys/nbdclient"
@@ -81,7 +81,7 @@ func (n *testNode) awaitComplete(l volume.Layout) {
 	n.t.Helper()
 	n.await("has all of "+l.String(), func() bool {
 		s := n.node.tree.Snapshot()
-		return growth.Layout(s, "r0", n.name).Same(l) && growth.ConsistentSize(s, "r0", n.name) == l.Size()
+		return diskstate.Layout(s, "r0", n.name).Same(l) && diskstate.ConsistentSize(s, "r0", n.name) == l.Size()
 	})
 }
 
@@ -145,7 +145,7 @@ func TestVolumeIsAddedInUse(t *testing.T) {
 
 	data.Close()
 	a.put(d0+"primary", "b")
-	a.awaitMessage(planning.ReasonPrimary, "1 open connection") // wal keeps the primary role here
+	a.awaitMessage(plan.ReasonPrimary, "1 open connection") // wal keeps the primary role here
 	write(t, wal, 0, filled('3', 4096))
 	wal.Close()
 	wal = b.openVolume("wal")
@@ -203,7 +203,7 @@ func TestFailoverWithoutVolume(t *testing.T) {
 	data.Close()
 	a.stop()
 	b.put(d0+"primary", "b")
-	b.awaitMessage(planning.ReasonInconsistent, "no copy of wal")
+	b.awaitMessage(plan.ReasonInconsistent, "no copy of wal")
 	b.force()
 	data = b.device("r0")
 	defer data.Close()
@@ -252,7 +252,7 @@ func TestRemovalWaitsForClientsAndReplay(t *testing.T) {
 	b.awaitLink(d0+"actual-b/is-replaying", "0")
 	wal, with, without := a.openVolume("wal"), a.layout(), a.layout().Remove("wal")
 	a.put(schema.WantedLayout.Of("r0", "a").To(without))
-	a.awaitMessage(planning.ReasonResize, "r0.wal")
+	a.awaitMessage(plan.ReasonResize, "r0.wal")
 	write(t, wal, 0, filled('1', 4096))
 	wal.Close()
 	b.await("knows of the removal", func() bool { return b.layout().Same(without) })
@@ -268,7 +268,7 @@ func TestRemovalWaitsForClientsAndReplay(t *testing.T) {
 		n.awaitOnDisk(".wal", 0, filled('1', 4096)) // the last write before the removal
 	}
 	a.addVolume("wal") // its disk is free, and the old link of b does not apply
-	b.await("lacks the new wal", func() bool { return len(growth.Lacks(b.node.tree.Snapshot(), "r0", "b")) == 1 })
+	b.await("lacks the new wal", func() bool { return len(diskstate.Lacks(b.node.tree.Snapshot(), "r0", "b")) == 1 })
 	b.awaitLink(schema.Volume.Of("r0", "b", "wal").Path, "{}")
 }
 

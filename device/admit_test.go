@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"mars/device/internal/admit"
+	"mars/device/internal/logging"
 	"mars/device/nbd"
 	"mars/internal/testkit/crashfs"
 )
@@ -27,7 +27,7 @@ func primaryWithoutTimers(t *testing.T) (w *world, write func() error) {
 func TestEarlySync(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, write := primaryWithoutTimers(t)
-		for w.e.Status().LogEnd <= admit.Free {
+		for w.e.Status().LogEnd <= logging.Unthrottled {
 			if s := w.e.Status(); s.LogDurable > 0 {
 				t.Fatalf("the log was synced at %d bytes", s.LogDurable)
 			}
@@ -49,13 +49,13 @@ func TestWriterWaitsForFailingSync(t *testing.T) {
 			Delay: func(crashfs.Op) { time.Sleep(hang) }})
 		began := time.Now()
 		var err error
-		for i := 0; err == nil && i < 2*admit.Limit>>20; i++ {
+		for i := 0; err == nil && i < 2*logging.ThrottleLimit>>20; i++ {
 			err = write()
 		}
 		if took := time.Since(began); !errors.Is(err, syscall.EIO) || took != hang {
 			t.Errorf("got %v after %v, want EIO after %v", err, took, hang)
 		}
-		if end := w.e.Status().LogEnd; end > admit.Limit {
+		if end := w.e.Status().LogEnd; end > logging.ThrottleLimit {
 			t.Errorf("%d bytes were logged without a sync", end)
 		}
 	})

@@ -13,7 +13,7 @@ import (
 
 	"mars/device/internal/disk"
 	"mars/device/nbd"
-	"mars/internal/format/syncquery"
+	"mars/internal/format/blockquery"
 	"mars/internal/storage/badblocks"
 	"mars/internal/storage/extent"
 	"mars/internal/testkit/crashfs"
@@ -38,10 +38,10 @@ func agedWorld(t *testing.T, value byte, bad extent.Ranges) *world {
 // lossSource asks its engine for the bad blocks after a read error, as marsd does.
 type lossSource struct{ *lineSource }
 
-func (s lossSource) Ask(ctx context.Context, q syncquery.Query, dst []byte) ([]byte, logfile.Position, error) {
+func (s lossSource) Ask(ctx context.Context, q blockquery.SyncQuery, dst []byte) ([]byte, logfile.Position, error) {
 	answer, end, err := s.lineSource.Ask(ctx, q, dst)
 	if errors.Is(err, syscall.EIO) {
-		if end, err := syncquery.CheckBadBlocks(ctx, s.lineSource.Ask, q.Ranges); badblocks.IsLoss(err) {
+		if end, err := blockquery.CheckBadBlocks(ctx, s.lineSource.Ask, q.Ranges); badblocks.IsLoss(err) {
 			return dst, end, err
 		}
 	}

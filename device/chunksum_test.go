@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"testing"
 
-	"mars/internal/format/syncquery"
+	"mars/internal/format/blockquery"
 )
 
 // ChunkSum depends on the key, is zero for zeros, and can be told from the SHA-256 digest of an older source.
@@ -33,7 +33,7 @@ func TestChunkSum(t *testing.T) {
 				t.Errorf("%s: equal digests: %v, want %v", name, got, c.want)
 			}
 		}
-		if syncquery.IsUnkeyed(sum(key, p)) != (key == nil) {
+		if blockquery.IsUnkeyed(sum(key, p)) != (key == nil) {
 			t.Errorf("%s: the digest is taken for the other kind", name)
 		}
 	}

@@ -8,8 +8,8 @@ import (
 
 	"mars/internal/format/nbdproto"
 	"mars/internal/storage/extent"
-	"mars/internal/sys/aio"
 	"mars/internal/sys/inplace"
+	"mars/internal/sys/linux"
 	"mars/internal/sys/nbdclient"
 	"mars/internal/sys/pagecache"
 	"mars/internal/testkit/testutil"
@@ -46,7 +46,7 @@ func (s coldSpace) Locate(off, length int64) (inplace.Place, bool) {
 // replies is used up.
 func TestColdReads(t *testing.T) {
 	const reads, block, logged, lostBlock = 200, 4096, 30, 1
-	queue := aio.Take()
+	queue := linux.TakeAIOQueue()
 	if queue == nil {
 		testutil.Skip(t, "the kernel has no AIO")
 	}

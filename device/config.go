@@ -9,8 +9,8 @@ import (
 
 	"mars/device/internal/disk"
 	"mars/device/internal/report"
+	"mars/internal/format/blockquery"
 	"mars/internal/format/lineage"
-	"mars/internal/format/replicaread"
 	"mars/internal/storage/emptymap"
 	"mars/internal/storage/extent"
 	"mars/internal/storage/scrubsums"
@@ -92,16 +92,16 @@ type EngineConfig struct {
 	Chain     *logfile.Chain
 	Size      int64 // logical size in bytes, at most that of the disk
 	Journal   Journal
-	Written   *RegionTracker     // regions written, for an incremental resync when logs are gone; nil: not recorded
-	Evidence  *Evidence          // digests that recognise the disk; nil: not collected
-	Empty     emptymap.Owner     // for the map of empty ranges of block devices; zero: none is kept
-	Agreed    *scrubsums.Store   // for the scrub checksums; nil: there are none
-	Lineage   *lineage.Tracker   // checks and records what each log continues; nil: neither is done
-	Snapshots *snapshot.Store    // keeps the old content of the disk for snapshots; nil: there are none
-	PageCache *pagecache.Budget  // limits what writes to Disk leave in the page cache, and sizes the steps of writeback; nil: no limit
-	Transfers *window.Budget     // limits the memory of resyncs, together with other transfers; nil: each has its own limit
-	Replicas  replicaread.Source // answer the reads that the disk or a log cannot; nil: these fail
-	Now       func() time.Time   // wall clock, for the stamps of records
+	Written   *RegionTracker           // regions written, for an incremental resync when logs are gone; nil: not recorded
+	Evidence  *Evidence                // digests that recognise the disk; nil: not collected
+	Empty     emptymap.Owner           // for the map of empty ranges of block devices; zero: none is kept
+	Agreed    *scrubsums.Store         // for the scrub checksums; nil: there are none
+	Lineage   *lineage.Tracker         // checks and records what each log continues; nil: neither is done
+	Snapshots *snapshot.Store          // keeps the old content of the disk for snapshots; nil: there are none
+	PageCache *pagecache.Budget        // limits what writes to Disk leave in the page cache, and sizes the steps of writeback; nil: no limit
+	Transfers *window.Budget           // limits the memory of resyncs, together with other transfers; nil: each has its own limit
+	Replicas  blockquery.ReplicaSource // answer the reads that the disk or a log cannot; nil: these fail
+	Now       func() time.Time         // wall clock, for the stamps of records
 	Log       *slog.Logger
 
 	// RecordAge returns how long ago the record at a position was written, for SetReplayDelay. It must not block. nil: the

@@ -10,8 +10,7 @@ import (
 
 	"mars/device/internal/report"
 	"mars/device/internal/request"
-	"mars/device/internal/snapdev"
-	"mars/internal/format/replicaread"
+	"mars/internal/format/blockquery"
 	"mars/internal/storage/snapshot"
 	"mars/internal/testkit/crashfs"
 )
@@ -157,7 +156,7 @@ func TestWaitingReadUsesReturningReplica(t *testing.T) {
 		p := newPair(t)
 		want := p.a.content()
 		var usable atomic.Bool
-		p.onTheWay = func(a *replicaread.Answer) {
+		p.onTheWay = func(a *blockquery.Answer) {
 			if !usable.Load() {
 				a.To.Offset = 1 << 20
 			}
@@ -178,7 +177,7 @@ func TestSnapshotClientWaitsForPausingDisk(t *testing.T) {
 		w.primary()
 		snap, err := w.e.TakeSnapshot(t.Context(), snapshot.Spec{Name: "s", Writable: true})
 		must(t, err)
-		b := snapdev.New(snap, report.NewGracePeriod(t.Context()))
+		b := newSnapshotBackend(snap, report.NewGracePeriod(t.Context()))
 		synctest.Wait()
 		end := w.hang(crashfs.OpRead)
 		got := make([]byte, 4096)

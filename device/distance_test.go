@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"mars/device/nbd"
-	"mars/internal/format/syncquery"
+	"mars/internal/format/blockquery"
 	"mars/internal/sys/wait"
 	"mars/internal/sys/window"
 	"mars/internal/testkit/crashfs"
@@ -31,15 +31,15 @@ type lineSource struct {
 	sent     atomic.Int64
 }
 
-func (s *lineSource) Ask(ctx context.Context, q syncquery.Query, dst []byte) ([]byte, logfile.Position, error) {
+func (s *lineSource) Ask(ctx context.Context, q blockquery.SyncQuery, dst []byte) ([]byte, logfile.Position, error) {
 	if err := q.Check(); err != nil {
 		return nil, logfile.Position{}, err
 	}
-	if q.Kind == syncquery.Read && s.failFrom > 0 && q.Ranges[0].Off >= s.failFrom {
+	if q.Kind == blockquery.Read && s.failFrom > 0 && q.Ranges[0].Off >= s.failFrom {
 		return nil, logfile.Position{}, errors.Join(errOutage, wait.Sleep(ctx, 3*time.Second))
 	}
 	answer, end, err := s.e.AnswerQuery(ctx, q, dst)
-	if q.Kind == syncquery.Read && s.cutAfter > 0 && len(answer) > s.cutAfter {
+	if q.Kind == blockquery.Read && s.cutAfter > 0 && len(answer) > s.cutAfter {
 		return answer[:s.cutAfter], logfile.Position{}, errOutage
 	}
 	s.sent.Add(int64(len(answer)))

@@ -7,7 +7,6 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"mars/device/internal/confirm"
 	"mars/device/internal/disk"
 	"mars/device/internal/logging"
 	"mars/device/internal/logio"
@@ -44,7 +43,7 @@ type Engine struct {
 	writes       *logging.Router
 	logging      *logging.Log
 	bypass       *logging.Bypass
-	confirm      *confirm.Waiter
+	confirm      *logging.ConfirmWaiter
 	replay       *replay.Replayer
 	readRepair   *readrepair.Reader // nil: there are no replicas
 	syncer       *syncer.Syncer

@@ -15,11 +15,9 @@ import (
 
 	"mars/device/internal/report"
 	"mars/device/internal/request"
-	"mars/device/internal/snapdev"
-	"mars/device/internal/voldev"
 	"mars/device/kernel"
 	"mars/device/nbd"
-	"mars/internal/format/handover"
+	"mars/internal/format/nbdproto"
 	"mars/internal/format/volume"
 	"mars/internal/storage/snapshot"
 )
@@ -141,15 +139,15 @@ func (cfg *ExportConfig) served(timeout *report.GracePeriod) (nbd.Export, error)
 	if cfg.Snapshot == nil {
 		e.Description = "MARS resource " + name
 		e.NoTrim = !cfg.Space.Trims(cfg.Volume)
-		e.Backend = voldev.Paced{Backend: voldev.New(cfg.Space, cfg.Volume, layout), Pace: cfg.Space.HoldBack}
+		e.Backend = Paced{volumeBackend: NewVolumeBackend(cfg.Space, cfg.Volume, layout), Pace: cfg.Space.HoldBack}
 		return e, nil
 	}
 	if !strings.Contains(name, "@") { // clients must not take a snapshot for a resource
 		return nbd.Export{}, fmt.Errorf("%w: the export of a snapshot needs a name RESOURCE@NAME", syscall.EINVAL)
 	}
-	b := snapdev.New(cfg.Snapshot, timeout)
+	b := newSnapshotBackend(cfg.Snapshot, timeout)
 	e.Description = "MARS snapshot " + name
-	e.Backend = voldev.WithBitmaps(b, cfg.Volume, layout)
+	e.Backend = WithBitmaps(b, cfg.Volume, layout)
 	e.ReadOnly = !b.Writable()
 	e.NoDefault = true
 	return e, nil
@@ -232,7 +230,7 @@ func (x *Export) HandOver(ctx context.Context) (list []nbd.Handed) {
 	x.mu.Lock()
 	if s := x.socket; s != nil && s.reachable() {
 		if f, err := s.l.File(); err == nil {
-			list = append(list, nbd.Handed{Kind: handover.Listener, Socket: f, State: x.path})
+			list = append(list, nbd.Handed{Kind: nbdproto.HandedListener, Socket: f, State: x.path})
 			s.close()
 			x.socket = nil
 		}
@@ -245,7 +243,7 @@ func (x *Export) HandOver(ctx context.Context) (list []nbd.Handed) {
 // ones. It removes the socket of that process if it has another path.
 func (x *Export) Resume(list []nbd.Handed) error {
 	for _, h := range list {
-		if h.Kind == handover.Listener && h.State != x.path {
+		if h.Kind == nbdproto.HandedListener && h.State != x.path {
 			os.Remove(h.State)
 		}
 	}

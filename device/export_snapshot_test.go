@@ -15,7 +15,6 @@ import (
 	"testing"
 
 	"mars/device/internal/report"
-	"mars/device/internal/snapdev"
 	"mars/device/nbd"
 	"mars/internal/format/nbdproto"
 	"mars/internal/storage/snapshot"
@@ -178,7 +177,7 @@ func TestSnapshotMaps(t *testing.T) {
 	}
 
 	// A new snapshot with the name of a deleted one is not older.
-	b := snapdev.New(s.store.Get("wed"), report.NewGracePeriod(t.Context()))
+	b := newSnapshotBackend(s.store.Get("wed"), report.NewGracePeriod(t.Context()))
 	must(t, s.store.Delete("tue"))
 	s.take(snapshot.Spec{Name: "tue"})
 	_, err = b.DirtyExtents("tue", nil, 0, 4096, 1)

@@ -7,7 +7,7 @@ import (
 
 	"mars/device/internal/disk"
 	"mars/device/internal/syncer"
-	"mars/internal/format/syncquery"
+	"mars/internal/format/blockquery"
 	"mars/internal/sys/defaults"
 	"mars/logfile"
 )
@@ -63,7 +63,7 @@ func (e *Engine) FullSync(
 }
 
 // AnswerQuery appends the answer to a query of another member's resync. The position is that of ReadStable.
-func (e *Engine) AnswerQuery(ctx context.Context, q syncquery.Query, dst []byte) (answer []byte, end logfile.Position, err error) {
+func (e *Engine) AnswerQuery(ctx context.Context, q blockquery.SyncQuery, dst []byte) (answer []byte, end logfile.Position, err error) {
 	end, err = e.writes.Stable(ctx, func() error {
 		if err := e.checkRange(0, q.Ranges[len(q.Ranges)-1].End()); err != nil {
 			return err

@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"mars/device/nbd"
+	"mars/internal/format/blockquery"
 	"mars/internal/format/nbdproto"
-	"mars/internal/format/replicaread"
 	"mars/internal/storage/badblocks"
 	"mars/internal/storage/extent"
 	"mars/internal/sys/inplace"
@@ -157,7 +157,7 @@ func TestInPlaceErrorsPrecedeReply(t *testing.T) {
 			return os.Truncate(s.path, servedSize)
 		},
 		"wrong": func(s *servedFile) error {
-			s.replica.defects.Store(&replicaread.Defects{Suspect: last, Wrong: last})
+			s.replica.defects.Store(&blockquery.Defects{Suspect: last, Wrong: last})
 			return nil
 		},
 	} {

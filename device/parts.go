@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 
-	"mars/device/internal/confirm"
 	"mars/device/internal/disk"
 	"mars/device/internal/logging"
 	"mars/device/internal/logio"
@@ -73,7 +72,7 @@ func (e *Engine) assemble(from logfile.Position, dirtyEnd int64, beforeOverwrite
 			},
 		},
 	}}
-	e.confirm = confirm.New(e.rep, e.idx, cfg.Host)
+	e.confirm = logging.NewConfirmWaiter(e.rep, e.idx, cfg.Host)
 	e.logging = logging.NewLog(e.ctx, logging.Config{
 		Report: e.rep, Index: e.idx, Limits: cfg.indexLimits(), Logs: logs, Writeback: e.wb, Disk: cfg.Disk, Writer: e.diskWriter,
 		Confirm: e.confirm, Lineage: cfg.Lineage,

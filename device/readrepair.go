@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 
 	"mars/device/internal/readrepair"
+	"mars/internal/format/blockquery"
 	"mars/internal/format/lineage"
-	"mars/internal/format/replicaread"
 	"mars/internal/storage/extent"
 	"mars/logfile"
 )
@@ -92,7 +92,7 @@ func (e *Engine) ReadForMember(ctx context.Context, off, length int64, since str
 	if err != nil {
 		return nil, fmt.Errorf("read resource %s: %w", e.cfg.Resource, err)
 	}
-	var a replicaread.Answer
+	var a blockquery.Answer
 	if e.inMode(Logging) {
 		_, err = e.writes.Stable(ctx, func() (err error) {
 			a, err = e.answer(off, length, Logging)
@@ -110,7 +110,7 @@ func (e *Engine) ReadForMember(ctx context.Context, off, length int64, since str
 }
 
 // answer reads a range for another member, if the engine is in one of the modes.
-func (e *Engine) answer(off, length int64, modes ...Mode) (a replicaread.Answer, err error) {
+func (e *Engine) answer(off, length int64, modes ...Mode) (a blockquery.Answer, err error) {
 	check := func() error {
 		if !e.inMode(modes...) || e.diskWriter.Syncing() {
 			return e.rep.StateErr("read for another member", "this node is primary, or a resync is running")
@@ -125,7 +125,7 @@ func (e *Engine) answer(off, length int64, modes ...Mode) (a replicaread.Answer,
 	if err := check(); err != nil {
 		return a, err
 	}
-	a = replicaread.Answer{From: e.contentAt(e.idx.End), Data: make([]byte, length)}
+	a = blockquery.Answer{From: e.contentAt(e.idx.End), Data: make([]byte, length)}
 	if err := e.ReadOwn(a.Data, off); err != nil {
 		return a, err
 	}

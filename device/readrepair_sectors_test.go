@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"mars/device/nbd"
-	"mars/internal/format/replicaread"
+	"mars/internal/format/blockquery"
 	"mars/internal/storage/extent"
 	"mars/internal/storage/snapshot"
 	"mars/internal/testkit/mutants"
@@ -145,7 +145,7 @@ func TestBadSectorFromEarlierRelease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPair(t)
 		p.keepSnapshots(p.a)
-		p.onTheWay = func(a *replicaread.Answer) { *a = replicaread.Answer{From: a.From, To: a.To, Data: a.Data} }
+		p.onTheWay = func(a *blockquery.Answer) { *a = blockquery.Answer{From: a.From, To: a.To, Data: a.Data} }
 		p.settle(write(wornBlock, 1, 4096))
 		snap, err := p.a.e.TakeSnapshot(t.Context(), snapshot.Spec{Name: "s"})
 		must(t, err)
@@ -174,7 +174,7 @@ func TestBadSectorOverwrittenMeanwhile(t *testing.T) {
 			p.settle(write(wornBlock, 1, 4096))
 			want, op := p.a.content(), write(wornBlock, 2, 4096)
 			apply(want, &op)
-			p.onTheWay = func(*replicaread.Answer) {
+			p.onTheWay = func(*blockquery.Answer) {
 				if emergency {
 					must(t, p.a.e.StartBypass(t.Context(), name(3, "a"), func() error { return nil }))
 				}
@@ -291,7 +291,7 @@ func TestRepairedAcrossRestart(t *testing.T) {
 		_, err := p.a.disk.WriteAt([]byte("rot"), 1000)
 		must(t, err)
 		wrong := extent.Ranges{{Len: 64 << 10}}
-		p.defects.Store(&replicaread.Defects{Key: replicaread.Key{LogPoint: 1}, Suspect: wrong, Wrong: wrong})
+		p.defects.Store(&blockquery.Defects{Key: blockquery.Key{LogPoint: 1}, Suspect: wrong, Wrong: wrong})
 		p.settle(write(0, 1, 4096))
 		want := p.b.content()[:8192]
 		p.wantRead(want)
@@ -302,7 +302,7 @@ func TestRepairedAcrossRestart(t *testing.T) {
 		p.wantRead(p.b.content()[:8192+512])
 		_, err = p.read(8192, 4096)
 		wantErr(t, err, syscall.EIO, "a scrub has found")
-		p.defects.Store(&replicaread.Defects{Key: replicaread.Key{LogPoint: 2}, Suspect: wrong, Wrong: wrong})
+		p.defects.Store(&blockquery.Defects{Key: blockquery.Key{LogPoint: 2}, Suspect: wrong, Wrong: wrong})
 		_, err = p.read(0, 4096)
 		wantErr(t, err, syscall.EIO, "a scrub has found")
 	})

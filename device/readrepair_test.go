@@ -10,8 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"mars/internal/format/blockquery"
 	"mars/internal/format/lineage"
-	"mars/internal/format/replicaread"
 	"mars/internal/storage/extent"
 	"mars/internal/sys/vfs"
 	"mars/internal/testkit/crashfs"
@@ -22,11 +22,11 @@ import (
 // pair is a primary and a replica that read from each other.
 type pair struct {
 	a, b         *world
-	defects      atomic.Pointer[replicaread.Defects]
+	defects      atomic.Pointer[blockquery.Defects]
 	requests     atomic.Int64
 	apart        atomic.Bool
 	inconsistent atomic.Bool
-	onTheWay     func(*replicaread.Answer) // nil: nothing happens while an answer travels
+	onTheWay     func(*blockquery.Answer) // nil: nothing happens while an answer travels
 }
 
 const pairSize = 128 << 10
@@ -62,7 +62,7 @@ func newPairOf(t *testing.T, size int64) *pair {
 	return p
 }
 
-// partner is the replicaread.Source of one host of a pair.
+// partner is the blockquery.ReplicaSource of one host of a pair.
 type partner struct {
 	*pair
 	host  string
@@ -76,15 +76,15 @@ func (p partner) other() *world {
 	return p.a
 }
 
-func (p partner) Defects() *replicaread.Defects { return p.defects.Load() }
+func (p partner) Defects() *blockquery.Defects { return p.defects.Load() }
 
 func (p partner) Consistent() bool { return !p.inconsistent.Load() }
 
-func (p partner) RepairedFile() replicaread.File {
-	return replicaread.File{FS: p.state, Path: "/state/local/healed"}
+func (p partner) RepairedFile() blockquery.File {
+	return blockquery.File{FS: p.state, Path: "/state/local/healed"}
 }
 
-func (p partner) Read(ctx context.Context, q replicaread.Request, use func(replicaread.Answer) error) error {
+func (p partner) Read(ctx context.Context, q blockquery.Request, use func(blockquery.Answer) error) error {
 	p.requests.Add(1)
 	if p.apart.Load() {
 		return syscall.EHOSTUNREACH
@@ -97,7 +97,7 @@ func (p partner) Read(ctx context.Context, q replicaread.Request, use func(repli
 	if err != nil {
 		return err
 	}
-	a, err := replicaread.Decode(encoded, q.Len)
+	a, err := blockquery.DecodeAnswer(encoded, q.Len)
 	if err != nil {
 		return err
 	}
@@ -107,7 +107,7 @@ func (p partner) Read(ctx context.Context, q replicaread.Request, use func(repli
 	return use(a)
 }
 
-func (p partner) ReadLog(_ context.Context, log logfile.Name, r extent.Range, use func(replicaread.LogCopy) error) error {
+func (p partner) ReadLog(_ context.Context, log logfile.Name, r extent.Range, use func(blockquery.LogCopy) error) error {
 	if p.apart.Load() {
 		return syscall.EHOSTUNREACH
 	}
@@ -116,7 +116,7 @@ func (p partner) ReadLog(_ context.Context, log logfile.Name, r extent.Range, us
 		n, _ := p.other().chain.ReadAt(log, data, off)
 		return data[:n]
 	}
-	return use(replicaread.LogCopy{Start: read(0, lineage.MaxEncoded), Data: read(r.Off, r.Len)})
+	return use(blockquery.LogCopy{Start: read(0, lineage.MaxEncoded), Data: read(r.Off, r.Len)})
 }
 
 // follow lets the replica replay the rest of its log, and enter the next one.
@@ -157,7 +157,7 @@ func TestReadFromReplica(t *testing.T) {
 		p := newPair(t)
 		want := p.a.content()
 		p.a.failReads()
-		p.onTheWay = func(*replicaread.Answer) { time.Sleep(time.Duration(r.IntN(2)) * 5 * time.Millisecond) } // for writeback
+		p.onTheWay = func(*blockquery.Answer) { time.Sleep(time.Duration(r.IntN(2)) * 5 * time.Millisecond) } // for writeback
 		for i := range 600 {
 			switch x := r.IntN(10); {
 			case x == 0:
@@ -178,14 +178,14 @@ func TestReadFromReplica(t *testing.T) {
 }
 
 func TestReadFromReplicaOfOtherHistory(t *testing.T) {
-	change := func(f func(*replicaread.Answer)) func(*pair) { return func(p *pair) { p.onTheWay = f } }
+	change := func(f func(*blockquery.Answer)) func(*pair) { return func(p *pair) { p.onTheWay = f } }
 	bypass := func(p *pair) {
 		must(p.a.t, p.a.e.StartBypass(context.Background(), name(4, "a"), func() error { return nil }))
 	}
 	for what, prepare := range map[string]func(*pair){
-		"another log of that name": change(func(a *replicaread.Answer) { a.From.ID++ }),
-		"beyond the end of a log":  change(func(a *replicaread.Answer) { a.To.Offset += 1 << 20 }),
-		"a log of another node":    change(func(a *replicaread.Answer) { a.To.Position = logfile.Position{Log: name(2, "c"), Offset: 8} }),
+		"another log of that name": change(func(a *blockquery.Answer) { a.From.ID++ }),
+		"beyond the end of a log":  change(func(a *blockquery.Answer) { a.To.Offset += 1 << 20 }),
+		"a log of another node":    change(func(a *blockquery.Answer) { a.To.Position = logfile.Position{Log: name(2, "c"), Offset: 8} }),
 		"emergency mode":           bypass,
 		"before a gap":             func(p *pair) { bypass(p); must(p.a.t, p.a.e.StartLogging(name(4, "a"))) },
 		"a deleted log":            func(p *pair) { must(p.a.t, p.a.chain.Remove(name(1, "a"))) },
@@ -227,8 +227,8 @@ func TestReadFromReplicaReplacesWrongBlock(t *testing.T) {
 		_, err := p.a.disk.WriteAt([]byte("rot"), 5000)
 		must(t, err)
 		wrong := extent.Ranges{{Len: 64 << 10}}
-		p.defects.Store(&replicaread.Defects{Suspect: wrong, Wrong: wrong})
-		p.onTheWay = func(a *replicaread.Answer) { a.To.Offset = 1 << 20 }
+		p.defects.Store(&blockquery.Defects{Suspect: wrong, Wrong: wrong})
+		p.onTheWay = func(a *blockquery.Answer) { a.To.Offset = 1 << 20 }
 		_, err = p.read(4096, 4096)
 		wantErr(t, err, syscall.EIO, "a scrub has found")
 		must(t, p.a.e.Submit(ops(write(0, 7, 4096))))
@@ -255,7 +255,7 @@ func TestReadSparesBlockForRepair(t *testing.T) {
 		must(t, err)
 		edited := p.a.content()
 		wrong := extent.Ranges{{Len: 64 << 10}}
-		p.defects.Store(&replicaread.Defects{Suspect: wrong, Wrong: wrong})
+		p.defects.Store(&blockquery.Defects{Suspect: wrong, Wrong: wrong})
 		for range 2 {
 			p.wantRead(want)
 			time.Sleep(time.Second) // fake time: until a repair would have ended

@@ -11,7 +11,6 @@ import (
 	"testing"
 
 	"mars/device/internal/request"
-	"mars/device/internal/voldev"
 	"mars/device/nbd"
 	"mars/internal/format/volume"
 	"mars/internal/sys/vfs"
@@ -44,8 +43,8 @@ func (w volumeWorld) openWAL(t *testing.T) map[string]*Disk {
 	return map[string]*Disk{"wal": d}
 }
 
-func (w volumeWorld) backend(name string) *voldev.Backend {
-	return voldev.New(Backend{w.e}, name, func() volume.Layout { return w.e.Layout() })
+func (w volumeWorld) backend(name string) *volumeBackend {
+	return NewVolumeBackend(Backend{w.e}, name, func() volume.Layout { return w.e.Layout() })
 }
 
 // Requests across the border of two segments leave the volume between them alone.

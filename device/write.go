@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"syscall"
 
-	"mars/device/internal/confirm"
 	"mars/device/internal/logging"
 	"mars/device/internal/request"
 	"mars/logfile"
@@ -22,10 +21,10 @@ func (b Backend) Sync(done func(error)) { b.Engine.Flush(done) }
 // SyncNow implements request.Backend.
 func (b Backend) SyncNow() (done bool, err error) { return b.Engine.FlushNow() }
 
-// SyncWhen syncs like Sync, and also delays the answer until a condition holds; see confirm.Request. The fencing in
+// SyncWhen syncs like Sync, and also delays the answer until a condition holds; see logging.ConfirmRequest. The fencing in
 // marsd uses it and the next two methods.
 func (b Backend) SyncWhen(allowed func(end logfile.Position) (bool, error), done func(error)) {
-	b.writes.Flush(confirm.Request{Allowed: allowed, Done: done})
+	b.writes.Flush(logging.ConfirmRequest{Allowed: allowed, Done: done})
 }
 
 // RecheckFlushes is called when the condition of a SyncWhen may have changed.
@@ -66,14 +65,14 @@ func (e *Engine) FlushNow() (done bool, err error) { return e.writes.FlushNow() 
 
 // Flush calls done when everything is durable whose Submit has returned, on any connection: Backend.Sync. It does
 // not block.
-func (e *Engine) Flush(done func(error)) { e.writes.Flush(confirm.Request{Done: done}) }
+func (e *Engine) Flush(done func(error)) { e.writes.Flush(logging.ConfirmRequest{Done: done}) }
 
 // Confirm says for how many members a FLUSH or FUA waits, beyond this node's log: they must have received the log up to
 // there. The zero value waits for no member.
-type Confirm = confirm.Confirm
+type Confirm = logging.Confirm
 
 // ConfirmStatus is the present state of the confirmations.
-type ConfirmStatus = confirm.Status
+type ConfirmStatus = logging.ConfirmStatus
 
 // SetConfirm changes for how many members FLUSH and FUA wait. It also applies to requests that are already waiting. It
 // reports whether c differs from the present setting.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"mars/internal/format/schema/value"
+	"mars/internal/format/value"
 )
 
 // If a backup is restored into the tree while marsd runs, old values appear with their old times or with new ones. Each

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/format/schema/value"
+	"mars/internal/format/value"
 )
 
 func TestStampText(t *testing.T) {

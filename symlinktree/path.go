@@ -7,7 +7,7 @@ import (
 	"unicode/utf8"
 
 	"mars/internal/format/schema"
-	"mars/internal/format/schema/value"
+	"mars/internal/format/value"
 )
 
 // Limits for links on the disk and from peers.

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"mars/internal/format/schema"
-	"mars/internal/format/schema/value"
+	"mars/internal/format/value"
 )
 
 func TestValidName(t *testing.T) {

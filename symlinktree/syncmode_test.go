@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/format/schema/value"
+	"mars/internal/format/value"
 )
 
 func TestParseSyncMode(t *testing.T) {

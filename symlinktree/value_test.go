@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"mars/internal/format/schema"
-	"mars/internal/format/schema/value"
+	"mars/internal/format/value"
 )
 
 // The digests of version links equal those of md5sum.

@@ -4,7 +4,7 @@ import (
 	"net/netip"
 	"time"
 
-	"mars/internal/format/schema/value"
+	"mars/internal/format/value"
 )
 
 // The types of links and their values. Package value documents them.

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strconv"
 
+	"mars/internal/format/blockquery"
 	"mars/internal/format/schema"
-	"mars/internal/format/sectorset"
 )
 
 // changesReply returns the bitmap, followed by the sectors.
@@ -31,7 +31,7 @@ func (p *Peer) Changes(ctx context.Context, resource string, size, length int64,
 	if length < 1 || length > MaxChanges {
 		return nil, nil, p.wrapError(ctx, e, fmt.Errorf("%w: map of %d bytes", ErrRefused, length))
 	}
-	reply, err := p.bulkUpTo(ctx, e, "/v1/changes/", q, length+sectorset.MaxEncoded)
+	reply, err := p.bulkUpTo(ctx, e, "/v1/changes/", q, length+blockquery.MaxEncodedSectors)
 	if err != nil {
 		return nil, nil, err
 	}

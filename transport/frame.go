@@ -10,8 +10,6 @@ import (
 	"sync"
 
 	"github.com/pierrec/lz4/v4"
-
-	"mars/internal/sys/arrival"
 )
 
 // A frame is a header of 32 bytes and a payload of 0 to MaxFrame bytes, little
@@ -114,8 +112,8 @@ type frameReader struct {
 	decoder  *decoder   // nil: there is no zstd stream
 	hdr      [frameHeader]byte
 	buf      *[]byte
-	arrived  arrival.Observer
-	place    arrival.Placer // may be nil
+	arrived  ArrivalObserver
+	place    Placer // may be nil
 
 	pathHasRoom func() // is told of roomOnPath; may be nil
 }

@@ -17,7 +17,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"mars/internal/sys/quietlog"
+	"mars/internal/sys/crowd"
 	"mars/internal/sys/wait"
 )
 
@@ -123,7 +123,7 @@ func NewGossip(cfg GossipConfig) (*Gossip, error) {
 	cfg.setDefaults()
 	cfg.Log = cmp.Or(cfg.Log, slog.Default())
 	g := &Gossip{cfg: cfg, log: cfg.Log, hintChanged: make(chan struct{}, 1), members: map[string]member{}}
-	quiet := quietlog.New(cfg.Log, time.Minute)
+	quiet := crowd.NewQuietLogger(cfg.Log, time.Minute)
 	advertise, err := cfg.advertise()
 	if err != nil {
 		return nil, fmt.Errorf("gossip: %w", err)
@@ -190,7 +190,7 @@ func (c *GossipConfig) advertise() (netip.AddrPort, error) {
 	return netip.AddrPortFrom(ip, uint16(c.AdvertisePort)), nil
 }
 
-func (g *Gossip) memberlistConfig(quiet *quietlog.Logger) *memberlist.Config {
+func (g *Gossip) memberlistConfig(quiet *crowd.QuietLogger) *memberlist.Config {
 	c := &g.cfg
 	mc := c.memberlist()
 	mc.ProbeInterval = c.ProbeInterval
@@ -341,7 +341,7 @@ func (g *Gossip) updateMember(n *memberlist.Node, alive bool) {
 // gossipLog receives memberlist's log lines. It logs them for debugging, except those that an operator must act upon.
 type gossipLog struct {
 	log   *slog.Logger
-	quiet *quietlog.Logger
+	quiet *crowd.QuietLogger
 }
 
 func (w *gossipLog) Write(p []byte) (int, error) {

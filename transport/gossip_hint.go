@@ -10,7 +10,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"mars/internal/sys/quietlog"
+	"mars/internal/sys/crowd"
 )
 
 // A hint on the wire has 54 bytes, little endian:
@@ -97,7 +97,7 @@ type hintTable struct {
 	ownHint func() Hint
 	onHint  func(name string, h Hint) // must not block
 	queue   *memberlist.TransmitLimitedQueue
-	quiet   *quietlog.Logger
+	quiet   *crowd.QuietLogger
 
 	mu      sync.Mutex
 	now     func() time.Time

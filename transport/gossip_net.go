@@ -15,7 +15,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"mars/internal/sys/quietlog"
+	"mars/internal/sys/crowd"
 	"mars/internal/sys/wait"
 )
 
@@ -35,7 +35,7 @@ const maxGossipStreams = 256
 type gossipNet struct {
 	net       Network
 	log       *slog.Logger
-	quiet     *quietlog.Logger
+	quiet     *crowd.QuietLogger
 	listener  net.Listener
 	packets   net.PacketConn
 	advertise netip.AddrPort
@@ -51,7 +51,7 @@ type gossipNet struct {
 	inbound int
 }
 
-func newGossipNet(n Network, bind string, advertise netip.AddrPort, log *slog.Logger, quiet *quietlog.Logger) (*gossipNet, error) {
+func newGossipNet(n Network, bind string, advertise netip.AddrPort, log *slog.Logger, quiet *crowd.QuietLogger) (*gossipNet, error) {
 	if n.Listen == nil {
 		n.Listen = net.Listen
 	}

@@ -6,8 +6,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"mars/internal/sys/arrival"
 )
 
 // lentBlock is the size of the blocks of a fakeLog that lends. Every third one is only in its file.
@@ -40,7 +38,7 @@ func TestLogTravelsInPlace(t *testing.T) {
 			l.lends = true
 			l.sealed = true
 			placed := make([]byte, len(content))
-			ctx := arrival.WithPlacer(t.Context(), func(off int64, n int) []byte { return placed[off:][:n] })
+			ctx := WithPlacer(t.Context(), func(off int64, n int) []byte { return placed[off:][:n] })
 			got := &copyOf{t: t, real: l}
 			if err := w.peer.Log(ctx, "r", testLog, 0, got.deliver); err != nil || !bytes.Equal(got.data, content) {
 				t.Errorf("%s: the copy differs: %v", name, err)
@@ -64,7 +62,7 @@ func TestLogPlacesNoCompressedFrame(t *testing.T) {
 		l := w.h.log(text(50_000))
 		l.lends = true
 		l.sealed = true
-		ctx := arrival.WithPlacer(t.Context(), func(off int64, n int) []byte {
+		ctx := WithPlacer(t.Context(), func(off int64, n int) []byte {
 			t.Errorf("%d bytes for offset %d ask for a place", n, off)
 			return nil
 		})

@@ -19,7 +19,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"mars/internal/sys/quietlog"
+	"mars/internal/sys/crowd"
 )
 
 // Peer is the client for one other node. It opens connections only for requests and frequent reports. All methods may be called
@@ -31,7 +31,7 @@ type Peer struct {
 	cfg    Config
 	cfgErr error
 	tls    *tls.Config
-	quiet  *quietlog.Logger
+	quiet  *crowd.QuietLogger
 
 	ctx    context.Context
 	cancel context.CancelCauseFunc
@@ -63,7 +63,7 @@ func NewPeer(id *Identity, name, addr string, cfg Config) *Peer {
 	if err := checkName("node name", name); err != nil && p.cfgErr == nil {
 		p.cfgErr = err
 	}
-	p.quiet = quietlog.New(p.cfg.Log, p.cfg.LogInterval)
+	p.quiet = crowd.NewQuietLogger(p.cfg.Log, p.cfg.LogInterval)
 	p.tls = id.ClientTLS(name)
 	p.noCompression.Store(p.cfg.NoCompression)
 	p.ctx, p.cancel = context.WithCancelCause(context.Background())

@@ -10,8 +10,7 @@ import (
 	"strconv"
 	"time"
 
-	"mars/internal/sys/arrival"
-	"mars/transport/internal/bundle"
+	"mars/transport/internal/netpath"
 )
 
 // Log subscribes to one logfile from byte off. It calls deliver for consecutive pieces of the file, in order, without
@@ -41,8 +40,8 @@ func (p *Peer) Log(ctx context.Context, resource, log string, off int64,
 	defer x.done()
 	defer fr.release()
 	defer p.setIdle(x, false)
-	fr.place = arrival.PlacerOf(ctx)
-	var substreams *bundle.Reader
+	fr.place = PlacerOf(ctx)
+	var substreams *netpath.BundleReader
 	defer func() {
 		if substreams != nil {
 			cancel()
@@ -94,7 +93,7 @@ func (p *Peer) subscribe(ctx context.Context, e Error, query url.Values) (*excha
 		return nil, nil, err
 	}
 	x.setReadTimeout(silentHeartbeats * p.cfg.HeartbeatInterval)
-	return x, &frameReader{r: x.Body, decoders: decoders, arrived: arrival.ObserverOf(ctx)}, nil
+	return x, &frameReader{r: x.Body, decoders: decoders, arrived: ArrivalObserverOf(ctx)}, nil
 }
 
 // claimSubstream reports whether a subscription may take the connection of a former substream, which saves two round
@@ -106,9 +105,9 @@ func (p *Peer) claimSubstream() bool {
 }
 
 // readBundle returns the rest of a subscription that has become a bundle.
-func (p *Peer) readBundle(ctx context.Context, first *exchange, number string) *bundle.Reader {
+func (p *Peer) readBundle(ctx context.Context, first *exchange, number string) *netpath.BundleReader {
 	silence := silentHeartbeats * p.cfg.HeartbeatInterval
-	return bundle.NewReader(ctx, first.Body, p.cfg.LogConnections, silence, func(ctx context.Context) (io.ReadCloser, error) {
+	return netpath.NewBundleReader(ctx, first.Body, p.cfg.LogConnections, silence, func(ctx context.Context) (io.ReadCloser, error) {
 		x, err := p.start(ctx, request{class: ClassLog, method: "GET", path: "/v1/lane/" + number})
 		if err != nil {
 			return nil, err
@@ -134,7 +133,7 @@ func (b substreamBody) Close() error {
 func (fr *frameReader) nextLog(next, durable int64, part stripe) (frame, error) {
 	f, err := fr.next()
 	switch {
-	case errors.Is(err, bundle.ErrMalformed):
+	case errors.Is(err, netpath.ErrMalformedBundle):
 		return f, fmt.Errorf("%w: %v", ErrCorrupt, err)
 	case err != nil:
 		return f, truncated(err, "before the end of the log")

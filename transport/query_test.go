@@ -10,19 +10,19 @@ import (
 	"testing/synctest"
 	"time"
 
-	"mars/internal/format/syncquery"
+	"mars/internal/format/blockquery"
 	"mars/internal/storage/extent"
 	"mars/internal/sys/window"
 )
 
-func (h *fakeHandler) AnswerQuery(_ context.Context, _, _ string, q syncquery.Query, dst []byte) ([]byte, Position, error) {
+func (h *fakeHandler) AnswerQuery(_ context.Context, _, _ string, q blockquery.SyncQuery, dst []byte) ([]byte, Position, error) {
 	for _, r := range q.Ranges {
 		dst = append(dst, h.device[r.Off:r.End()]...)
 	}
 	return dst, h.end, nil
 }
 
-func checked(t *testing.T, q syncquery.Query) syncquery.Query {
+func checked(t *testing.T, q blockquery.SyncQuery) blockquery.SyncQuery {
 	if err := q.Check(); err != nil {
 		t.Error(err)
 	}
@@ -34,8 +34,8 @@ func TestQuery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, testConfig())
 		w.h.device, w.h.end = randomBytes(1, 2<<20), Position{Log: testLog, Offset: 77}
-		q := syncquery.Query{Kind: syncquery.Read}
-		for i := range int64(syncquery.MaxRanges) {
+		q := blockquery.SyncQuery{Kind: blockquery.Read}
+		for i := range int64(blockquery.MaxRanges) {
 			q.Ranges.Add(extent.Range{Off: 512 * i, Len: 256})
 		}
 		var got []byte
@@ -47,7 +47,7 @@ func TestQuery(t *testing.T) {
 		if err := w.peer.json(t.Context(), request{method: "POST", path: "/v1/query/r", body: q}, maxSmallBody, nil); !errors.Is(err, ErrRefused) {
 			t.Errorf("a read of 2 MiB: %v", err)
 		}
-		q.Kind = syncquery.Extents
+		q.Kind = blockquery.Extents
 		if _, err := w.peer.Query(t.Context(), "r", checked(t, q), func([]byte) {}); !errors.Is(err, ErrCorrupt) {
 			t.Errorf("an answer of 2 MiB: %v", err)
 		}
@@ -59,7 +59,7 @@ func (w *world) endlessSync(t *testing.T) (arrived *atomic.Int64, stop func()) {
 	w.h.device, arrived = randomBytes(1, 1<<20), new(atomic.Int64)
 	ctx, cancel := context.WithCancel(t.Context())
 	read := window.Job{Bytes: 1 << 20, FreesEarly: true, Run: func(ctx context.Context) error {
-		q := syncquery.Query{Kind: syncquery.Read, Ranges: extent.Ranges{{Len: 1 << 20}}}
+		q := blockquery.SyncQuery{Kind: blockquery.Read, Ranges: extent.Ranges{{Len: 1 << 20}}}
 		_, err := w.peer.Query(ctx, "r", checked(t, q), func(p []byte) { arrived.Add(int64(len(p))) })
 		return err
 	}}

@@ -7,12 +7,12 @@ import (
 	"net/url"
 	"strconv"
 
-	"mars/internal/format/replicaread"
+	"mars/internal/format/blockquery"
 )
 
 // readRepairer is a Handler that also answers reads for another member. Without it such requests fail with errors.ErrUnsupported.
 type readRepairer interface {
-	// ReadForMember returns an encoded replicaread.Answer.
+	// ReadForMember returns an encoded blockquery.Answer.
 	ReadForMember(ctx context.Context, peer, resource string, off, length int64, since string) ([]byte, error)
 }
 
@@ -23,8 +23,8 @@ func (c *call) readRepair() error {
 	if err != nil {
 		return err
 	}
-	if length > replicaread.MaxRead {
-		return fmt.Errorf("%w: range of %d bytes, at most %d", ErrRefused, length, replicaread.MaxRead)
+	if length > blockquery.MaxRead {
+		return fmt.Errorf("%w: range of %d bytes, at most %d", ErrRefused, length, blockquery.MaxRead)
 	}
 	h, ok := c.s.h.(readRepairer)
 	if !ok {
@@ -44,5 +44,5 @@ func (p *Peer) ReadForMember(ctx context.Context, resource string, off, length i
 		q.Set("since", since)
 	}
 	e := Error{Op: "read", Resource: resource, Offset: off}
-	return p.bulkUpTo(ctx, e, "/v1/rescue/", q, length+replicaread.MaxHeader)
+	return p.bulkUpTo(ctx, e, "/v1/rescue/", q, length+blockquery.MaxHeader)
 }

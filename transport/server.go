@@ -21,7 +21,6 @@ import (
 	"time"
 
 	"mars/internal/sys/crowd"
-	"mars/internal/sys/quietlog"
 	"mars/internal/sys/wait"
 	"mars/transport/internal/netpath"
 )
@@ -33,7 +32,7 @@ type Server struct {
 	cfg     Config
 	cfgErr  error
 	log     *slog.Logger
-	quiet   *quietlog.Logger
+	quiet   *crowd.QuietLogger
 	started time.Time
 	http    *http.Server
 
@@ -75,7 +74,7 @@ func NewServer(id *Identity, h Handler, cfg Config) *Server {
 		streams: map[string][]*stream{},
 	}
 	s.log = s.cfg.Log
-	s.quiet = quietlog.New(s.log, s.cfg.LogInterval)
+	s.quiet = crowd.NewQuietLogger(s.log, s.cfg.LogInterval)
 	s.sending.traffic.Limits = s.cfg.Limits
 	s.sending.peerRequests = s.cfg.MaxRequests - s.cfg.MaxRequests/4
 	s.sending.histories = newEncoderPool(historyWindow, maxHistories)

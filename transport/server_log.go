@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"mars/internal/sys/wait"
-	"mars/transport/internal/bundle"
 	"mars/transport/internal/netpath"
 )
 
@@ -115,10 +114,10 @@ type frameWriter struct {
 
 	flow             *netpath.Flow
 	rank             netpath.Rank
-	throttled        bool           // a limit of traffic has delayed the latest frame
-	sinceRoom        int            // bytes since the latest chance for roomOnPath
-	bundle           *bundle.Writer // nil while the reply has one connection
-	askForSubstreams func(left int) // is called with the unsent bytes of a frame; nil without a bundle
+	throttled        bool                  // a limit of traffic has delayed the latest frame
+	sinceRoom        int                   // bytes since the latest chance for roomOnPath
+	bundle           *netpath.BundleWriter // nil while the reply has one connection
+	askForSubstreams func(left int)        // is called with the unsent bytes of a frame; nil without a bundle
 }
 
 func (c *call) newFrameWriter(ctx context.Context) *frameWriter {

@@ -7,7 +7,7 @@ import (
 	"io/fs"
 	"strconv"
 
-	"mars/transport/internal/bundle"
+	"mars/transport/internal/netpath"
 )
 
 // On a WAN, one TCP connection is limited by its buffers, and slow after a lost packet. So a log subscription that
@@ -35,7 +35,7 @@ type bundleKey struct {
 
 // openBundle is a bundle that substreams can join.
 type openBundle struct {
-	*bundle.Writer
+	*netpath.BundleWriter
 	fail context.CancelCauseFunc // ends the subscription
 }
 
@@ -80,7 +80,7 @@ func (ls *logStream) considerBundle() error {
 	if err := ls.sendRaw(ls.header[:]); err != nil {
 		return err
 	}
-	ls.bundle = bundle.NewWriter(ls.flow, ls.c.asSubstream(), substreamIdleIntervals*ls.c.s.cfg.HeartbeatInterval, ls.fail)
+	ls.bundle = netpath.NewBundleWriter(ls.flow, ls.c.asSubstream(), substreamIdleIntervals*ls.c.s.cfg.HeartbeatInterval, ls.fail)
 	ls.askForSubstreams = func(left int) { ls.bundle.Ask(ls.neededSubstreams(left)) }
 	ls.c.s.bundles.Store(ls.offer.key, openBundle{ls.bundle, ls.fail})
 	return nil
@@ -94,8 +94,8 @@ func (ls *logStream) endBundle() {
 	}
 }
 
-func (c *call) asSubstream() bundle.Substream {
-	return bundle.Substream{Socket: c.conn.socket, Send: c.send}
+func (c *call) asSubstream() netpath.Substream {
+	return netpath.Substream{Socket: c.conn.socket, Send: c.send}
 }
 
 // substream lends the connection to a subscription of the same peer.

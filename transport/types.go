@@ -75,7 +75,7 @@ type Handler interface {
 	// Digests returns the device.ChunkSum of each chunk of the range.
 	Digests(ctx context.Context, peer, resource string, key []byte, off, length, chunk int64) ([][32]byte, Position, error)
 	// Changes returns which parts of the resource's device of size bytes may have changed since a position of its log,
-	// as device.DirtyBitmap with device.DirtyBitmapLen(size) bytes, and as an encoded sectorset.Set.
+	// as device.DirtyBitmap with device.DirtyBitmapLen(size) bytes, and as an encoded blockquery.SectorSet.
 	// fs.ErrNotExist: that is no longer known.
 	Changes(ctx context.Context, peer, resource string, size int64, since Position) (bitmap, sectors []byte, err error)
 }

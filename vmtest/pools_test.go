@@ -42,7 +42,7 @@ lvm vgcreate vg $pv; lvm lvcreate -y -L 4m -n mars.r0.aaaaaaaa vg; lvm lvcreate 
 func TestThinPool(t *testing.T) {
 	testutil.Soak(t)
 	program := filepath.Join(t.TempDir(), "store.test")
-	build := exec.Command("go", "test", "-c", "-vet=off", "-trimpath", "-ldflags=-s -w", "-o", program, "mars/cluster/internal/storage/poolstore")
+	build := exec.Command("go", "test", "-c", "-vet=off", "-trimpath", "-ldflags=-s -w", "-o", program, "mars/cluster/controller/poolstore")
 	build.Env = append(os.Environ(), "CGO_ENABLED=0")
 	out, buildErr := build.CombinedOutput()
 	data, err := os.ReadFile(program)

@@ -5,10 +5,10 @@ import (
 	"context"
 	"time"
 
-	"mars/cluster/internal/command/control"
-	"mars/cluster/internal/command/ops/admissionops"
-	"mars/cluster/internal/command/rules"
-	"mars/cluster/internal/model/setting"
+	"mars/cluster/command/control"
+	"mars/cluster/command/ops"
+	"mars/cluster/command/rules"
+	"mars/cluster/model/setting"
 )
 
 // InviteOptions are the options of Invite. Force invites a machine that replaces a node of the cluster.
@@ -22,8 +22,8 @@ type InviteOptions struct {
 // Invite returns a token with which the named node can call JoinCluster once, with this node as its peer.
 func (c *Client) Invite(ctx context.Context, node string, o InviteOptions) (token string, err error) {
 	_, err = c.onCluster(ctx, "invite", rules.Access{}, o.Options, func(ctx context.Context, s *control.Session) (err error) {
-		token, err = admissionops.Invite(ctx, s, node, admissionops.InviteOptions{
-			Valid: cmp.Or(o.Valid, admissionops.DefaultValidity), Backup: o.Backup, Resources: o.Resources,
+		token, err = ops.Invite(ctx, s, node, ops.InviteOptions{
+			Valid: cmp.Or(o.Valid, ops.DefaultTokenValidity), Backup: o.Backup, Resources: o.Resources,
 		})
 		return err
 	})
@@ -33,7 +33,7 @@ func (c *Client) Invite(ctx context.Context, node string, o InviteOptions) (toke
 // SetKey accepts a node with another key, after its machine was installed again.
 func (c *Client) SetKey(ctx context.Context, node, key string, o Options) (Result, error) {
 	return c.set(ctx, setting.Key.Row, "", o, func(_ context.Context, s *control.Session) error {
-		return admissionops.SetKey(s, node, key)
+		return ops.SetKey(s, node, key)
 	})
 }
 
@@ -41,20 +41,20 @@ func (c *Client) SetKey(ctx context.Context, node, key string, o Options) (Resul
 // a new node needs a token, unless RequireToken has turned that off.
 func (c *Client) RevokeKey(ctx context.Context, node string, o Options) (Result, error) {
 	return c.set(ctx, setting.Key.Row, "", o, func(_ context.Context, s *control.Session) error {
-		return admissionops.RevokeKey(s, node)
+		return ops.RevokeKey(s, node)
 	})
 }
 
 // SetBackup replaces the list of the resources that a backup node may store.
 func (c *Client) SetBackup(ctx context.Context, node string, resources []string, o Options) (Result, error) {
 	return c.set(ctx, setting.Backup.Row, "", o, func(_ context.Context, s *control.Session) error {
-		return admissionops.SetBackup(s, node, resources)
+		return ops.SetBackupNode(s, node, resources)
 	})
 }
 
 // RequireToken sets whether a new node needs a token of Invite, or the cluster secret is enough.
 func (c *Client) RequireToken(ctx context.Context, on bool, o Options) (Result, error) {
 	return c.set(ctx, setting.Admission.Row, "", o, func(_ context.Context, s *control.Session) error {
-		return admissionops.RequireToken(s, on)
+		return ops.RequireToken(s, on)
 	})
 }

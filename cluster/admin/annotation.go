@@ -9,11 +9,11 @@ import (
 
 	"github.com/fsnotify/fsnotify"
 
-	"mars/cluster/internal/command/change"
-	"mars/cluster/internal/command/control"
-	"mars/cluster/internal/command/rules"
-	"mars/cluster/internal/model/refusal"
-	"mars/cluster/internal/model/setting"
+	"mars/cluster/command/change"
+	"mars/cluster/command/control"
+	"mars/cluster/command/rules"
+	"mars/cluster/model/refusal"
+	"mars/cluster/model/setting"
 	"mars/internal/format/input"
 	"mars/internal/format/schema"
 	"mars/symlinktree"

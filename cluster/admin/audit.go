@@ -4,10 +4,8 @@ import (
 	"os"
 	"path/filepath"
 
-	"mars/cluster/internal/command/audit"
-	"mars/cluster/internal/command/control"
-	"mars/cluster/internal/command/effect"
-	"mars/cluster/internal/command/rules"
+	"mars/cluster/command/control"
+	"mars/cluster/command/rules"
 )
 
 // beginRecord lets the event log record an operation of a program. marsadm records its own commands.
@@ -15,7 +13,7 @@ func (c *Client) beginRecord(s *control.Session, a rules.Access) (end func(resul
 	if c.session != nil || a.ReadOnly || s.DryRun {
 		return func(error) {}
 	}
-	command := audit.Command{Name: s.Command, Program: filepath.Base(os.Args[0]), IsCall: true, Getenv: s.Env.Getenv, Now: s.Env.Now}
+	command := control.AuditedCommand{Name: s.Command, Program: filepath.Base(os.Args[0]), IsCall: true, Getenv: s.Env.Getenv, Now: s.Env.Now}
 	if s.Force {
 		command.Arguments = append(command.Arguments, "--force")
 	} else if s.Yes {
@@ -24,7 +22,7 @@ func (c *Client) beginRecord(s *control.Session, a rules.Access) (end func(resul
 	if s.HostNamed {
 		command.Arguments = append(command.Arguments, "--host="+s.Host)
 	}
-	s.Record, s.ChangeSet = audit.New(command), new(effect.ChangeSet)
+	s.Record, s.ChangeSet = control.NewAuditRecord(command), new(control.ChangeSet)
 	return func(result error) {
 		if s.ChangeSet.IsEvent(result == nil) {
 			s.Record.NoteChange("")

@@ -4,10 +4,10 @@ import (
 	"context"
 	"time"
 
-	"mars/cluster/internal/command/control"
-	"mars/cluster/internal/command/ops/autoops"
-	"mars/cluster/internal/command/rules"
-	"mars/cluster/internal/model/setting"
+	"mars/cluster/command/control"
+	"mars/cluster/command/ops"
+	"mars/cluster/command/rules"
+	"mars/cluster/model/setting"
 )
 
 // AutoFailoverOptions are the options of SetAutoFailover. A nil value keeps the present one.
@@ -33,7 +33,7 @@ func (c *Client) SetAutoFailover(ctx context.Context, res string, o AutoFailover
 		if err != nil {
 			return err
 		}
-		return autoops.SetAutoFailover(ctx, s, rules.FailoverChange{
+		return ops.SetAutoFailover(ctx, s, rules.FailoverChange{
 			Switch: sw, MaxLoss: o.MaxLoss, After: o.After, DropAfter: o.DropAfter, To: o.To, MinCopies: o.MinCopies,
 		})
 	})

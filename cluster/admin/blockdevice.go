@@ -3,12 +3,12 @@ package admin
 import (
 	"context"
 
-	"mars/cluster/internal/command/change"
-	"mars/cluster/internal/command/control"
-	"mars/cluster/internal/command/ops/operation"
-	"mars/cluster/internal/command/rules"
-	"mars/cluster/internal/model/refusal"
-	"mars/cluster/internal/model/remote"
+	"mars/cluster/command/change"
+	"mars/cluster/command/control"
+	"mars/cluster/command/ops"
+	"mars/cluster/command/rules"
+	"mars/cluster/model/refusal"
+	"mars/cluster/model/remote"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
 )
@@ -24,10 +24,10 @@ func (c *Client) BlockDevice(ctx context.Context, res string) (path string, err 
 		if err := s.Apply([]change.Op{change.Set(schema.AttachFuse.Of(s.Res, s.Node).To(true))}); err != nil {
 			return err
 		}
-		if err := operation.AwaitBlockDevice(ctx, s); err != nil {
+		if err := ops.AwaitBlockDevice(ctx, s); err != nil {
 			return err
 		}
-		path = operation.BlockDevice(s.Tree, s.Res, s.Node, volume.First)
+		path = ops.BlockDevice(s.Tree, s.Res, s.Node, volume.First)
 		return nil
 	})
 	return path, err
@@ -35,6 +35,6 @@ func (c *Client) BlockDevice(ctx context.Context, res string) (path string, err 
 
 // ReleaseBlockDevice removes the FUSE devices of BlockDevice, unless they are in use. Devices of a kernel driver stay.
 func (c *Client) ReleaseBlockDevice(ctx context.Context, res string) error {
-	_, err := c.onResource(ctx, "detach-fuse", res, rules.Access{AnyResource: true}, Options{}, operation.DetachFuse)
+	_, err := c.onResource(ctx, "detach-fuse", res, rules.Access{AnyResource: true}, Options{}, ops.DetachFuse)
 	return err
 }

@@ -5,10 +5,10 @@ import (
 	"context"
 	"time"
 
-	"mars/cluster/internal/command/control"
-	"mars/cluster/internal/command/rules"
-	"mars/cluster/internal/model/refusal"
-	"mars/cluster/internal/model/setting"
+	"mars/cluster/command/control"
+	"mars/cluster/command/rules"
+	"mars/cluster/model/refusal"
+	"mars/cluster/model/setting"
 )
 
 // Config has the settings of a Client. Its zero value has the defaults of marsadm: after the environment, the

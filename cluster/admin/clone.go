@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"context"
 
-	"mars/cluster/internal/command/control"
-	"mars/cluster/internal/command/ops/poolops"
-	"mars/cluster/internal/command/rules"
-	"mars/cluster/internal/model/pool"
+	"mars/cluster/command/control"
+	"mars/cluster/command/ops"
+	"mars/cluster/command/rules"
+	"mars/cluster/model/pool"
 )
 
 // CloneOptions are the options of Clone. The fields after At are as in ProvisionOptions.
@@ -28,7 +28,7 @@ type CloneOptions struct {
 func (c *Client) Clone(ctx context.Context, res, clone string, o CloneOptions) (Result, error) {
 	q := pool.Request{Copies: cmp.Or(o.Copies, len(o.Nodes), 2), Pool: o.Pool, Spread: o.Spread, Nodes: o.Nodes}
 	return c.onResource(ctx, "clone", res, rules.Access{Mounted: true}, o.Options, func(ctx context.Context, s *control.Session) error {
-		return poolops.Clone(ctx, s, clone, o.At, q)
+		return ops.Clone(ctx, s, clone, o.At, q)
 	})
 }
 
@@ -37,6 +37,6 @@ func (c *Client) Clone(ctx context.Context, res, clone string, o CloneOptions) (
 // Unless the target is an incomplete clone, it needs Force, and the caller keeps users away from its device.
 func (c *Client) CopySnapshot(ctx context.Context, from Snapshot, target string, o Options) (Result, error) {
 	return c.onResource(ctx, "clone", target, rules.Access{}, o, func(ctx context.Context, s *control.Session) error {
-		return poolops.CopySnapshot(ctx, s, from.Resource, from.Name)
+		return ops.CopySnapshot(ctx, s, from.Resource, from.Name)
 	})
 }

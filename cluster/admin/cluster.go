@@ -4,11 +4,9 @@ import (
 	"context"
 	"time"
 
-	"mars/cluster/internal/command/control"
-	"mars/cluster/internal/command/ops/admissionops"
-	"mars/cluster/internal/command/ops/replicaops"
-	"mars/cluster/internal/command/rules"
-	"mars/cluster/internal/command/rules/admissionrules"
+	"mars/cluster/command/control"
+	"mars/cluster/command/ops"
+	"mars/cluster/command/rules"
 	"mars/internal/format/schema"
 )
 
@@ -24,7 +22,7 @@ type ClusterOptions struct {
 func (c *Client) CreateCluster(ctx context.Context, o ClusterOptions) (Result, error) {
 	return c.onCluster(ctx, "create-cluster", rules.Access{NoCluster: true, Mounted: true}, o.Options,
 		func(ctx context.Context, s *control.Session) error {
-			return admissionops.CreateCluster(ctx, s, o.Address, false)
+			return ops.CreateCluster(ctx, s, o.Address, false)
 		})
 }
 
@@ -32,14 +30,14 @@ func (c *Client) CreateCluster(ctx context.Context, o ClusterOptions) (Result, e
 func (c *Client) JoinCluster(ctx context.Context, peer string, o ClusterOptions) (Result, error) {
 	return c.onCluster(ctx, "join-cluster", rules.Access{NoCluster: true, Mounted: true}, o.Options,
 		func(ctx context.Context, s *control.Session) error {
-			return admissionops.JoinCluster(ctx, s, peer, o.PeerAddress, o.Address, o.Token)
+			return ops.JoinCluster(ctx, s, peer, o.PeerAddress, o.Address, o.Token)
 		})
 }
 
 // LeaveCluster takes a host without resources out of the cluster, or cancels a JoinCluster that has not finished. With
 // Force the host leaves its resources first. The removal of another host changes the admission as RevokeKey does.
 func (c *Client) LeaveCluster(ctx context.Context, o Options) (Result, error) {
-	return c.onCluster(ctx, "leave-cluster", rules.Access{Joining: true}, o, admissionops.LeaveCluster)
+	return c.onCluster(ctx, "leave-cluster", rules.Access{Joining: true}, o, ops.LeaveCluster)
 }
 
 // CronOptions are the options of Cron.
@@ -57,7 +55,7 @@ func (c *Client) Cron(ctx context.Context, o CronOptions) (Result, error) {
 		if err != nil {
 			return err
 		}
-		return replicaops.Cron(ctx, s, list, o.AutoClean)
+		return ops.Cron(ctx, s, list, o.AutoClean)
 	})
 }
 
@@ -74,7 +72,7 @@ type NodeStatus struct {
 // NodeStatus returns the state of this node. It changes nothing, and needs neither a cluster nor marsd.
 func (c *Client) NodeStatus(ctx context.Context) (st NodeStatus, err error) {
 	_, err = c.onCluster(ctx, "status", rules.Access{ReadOnly: true}, Options{}, func(_ context.Context, s *control.Session) error {
-		st = NodeStatus{Joined: schema.UUID.Exists(s.Tree) && !admissionrules.JoinPending(s.Tree), Running: s.DaemonRuns()}
+		st = NodeStatus{Joined: schema.UUID.Exists(s.Tree) && !rules.JoinPending(s.Tree), Running: s.DaemonRuns()}
 		st.HasVoters = len(schema.Voters.Get(s.Tree).Nodes) > 0
 		st.HasAdmission = schema.TokenRequired.Exists(s.Tree)
 		return nil

@@ -5,12 +5,11 @@ import (
 	"math"
 	"time"
 
-	"mars/cluster/internal/command/control"
-	"mars/cluster/internal/command/ops/poolops"
-	"mars/cluster/internal/command/rules"
-	"mars/cluster/internal/command/rules/poolrules"
-	"mars/cluster/internal/model/pool"
-	"mars/cluster/internal/model/setting"
+	"mars/cluster/command/control"
+	"mars/cluster/command/ops"
+	"mars/cluster/command/rules"
+	"mars/cluster/model/pool"
+	"mars/cluster/model/setting"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 )
@@ -40,7 +39,7 @@ func (c *Client) SetCopies(ctx context.Context, res string, copies int, o Copies
 			w.ReplaceAfter = wholeSeconds(*o.ReplaceAfter)
 		}
 	}
-	run := func(ctx context.Context, s *control.Session) error { return poolops.SetCopies(ctx, s, edit) }
+	run := func(ctx context.Context, s *control.Session) error { return ops.SetCopies(ctx, s, edit) }
 	return c.set(ctx, setting.Copies.Row, res, o.Options, run)
 }
 
@@ -51,7 +50,7 @@ func (c *Client) SoundCopies(ctx context.Context) (map[string][]string, error) {
 		one := *s.Status()
 		for _, one.Res = range status.Resources(one.Tree) {
 			if status.IsMember(one.Tree, one.Res, s.Node) {
-				hosts[one.Res] = pool.Hosts(poolrules.CensusOf(&one).In(pool.Sound))
+				hosts[one.Res] = pool.Hosts(rules.CensusOf(&one).In(pool.Sound))
 			}
 		}
 		return nil

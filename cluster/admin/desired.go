@@ -3,11 +3,10 @@ package admin
 import (
 	"context"
 
-	"mars/cluster/internal/command/control"
-	"mars/cluster/internal/command/ops/archiveops"
-	"mars/cluster/internal/command/ops/desiredops"
-	"mars/cluster/internal/command/rules"
-	"mars/cluster/internal/model/desired"
+	"mars/cluster/command/control"
+	"mars/cluster/command/ops"
+	"mars/cluster/command/rules"
+	"mars/cluster/model/desired"
 	"mars/cluster/status"
 )
 
@@ -33,7 +32,7 @@ type Difference struct {
 // A new resource that may have data in a backup target or on an unreachable node needs Yes, and so does the removal of
 // a mount below units.
 func (c *Client) Apply(ctx context.Context, file []byte, o Options) (ApplyResult, error) {
-	return c.converge(ctx, "apply", o, func(s *control.Session) ([]desiredops.Outcome, error) { return desiredops.Apply(ctx, s, file) })
+	return c.converge(ctx, "apply", o, func(s *control.Session) ([]ops.ApplyOutcome, error) { return ops.Apply(ctx, s, file) })
 }
 
 // AwaitWishes waits until the voters and the resources of an applied cluster.yaml have reached their desired state. It
@@ -41,7 +40,7 @@ func (c *Client) Apply(ctx context.Context, file []byte, o Options) (ApplyResult
 // once and without an error.
 func (c *Client) AwaitWishes(ctx context.Context, file []byte, o Options) (unmet []status.WishReport, err error) {
 	_, err = c.onCluster(ctx, "apply", rules.Access{ReadOnly: true}, o, func(ctx context.Context, s *control.Session) (err error) {
-		unmet, err = desiredops.AwaitPolicies(ctx, s, file)
+		unmet, err = ops.AwaitPolicies(ctx, s, file)
 		return err
 	})
 	return unmet, err
@@ -53,7 +52,7 @@ func (c *Client) Export(ctx context.Context) (file []byte, err error) {
 		if err := rules.CheckCluster(s.Tree, s.Node, rules.Access{}); err != nil {
 			return err
 		}
-		file = desiredops.Export(s)
+		file = ops.ExportDesired(s)
 		return nil
 	})
 	return file, err
@@ -72,7 +71,7 @@ func (c *Client) Defaults(ctx context.Context) (defaults map[string]string, err 
 // ProvisionOptions.NoDefaults.
 func (c *Client) ApplyDefaults(ctx context.Context, res string, except []string, o Options) (Result, error) {
 	return c.onResource(ctx, "apply", res, rules.Access{AnyResource: true}, o, func(ctx context.Context, s *control.Session) error {
-		return desiredops.GiveDefaults(ctx, s, except)
+		return ops.GiveDefaults(ctx, s, except)
 	})
 }
 
@@ -94,15 +93,15 @@ type RestoreAllOptions struct {
 //
 // An unproven choice among directories needs Yes. Without Yes, data that stays unrestored gives CodeIncomplete.
 func (c *Client) RestoreAll(ctx context.Context, target string, o RestoreAllOptions) (ApplyResult, error) {
-	src := archiveops.Source{Target: archiveops.Target{Name: target, KeyFile: o.KeyFile, CredentialsFile: o.CredentialsFile},
+	src := ops.RestoreSource{ArchiveTarget: ops.ArchiveTarget{Name: target, KeyFile: o.KeyFile, CredentialsFile: o.CredentialsFile},
 		Resource: o.Resource, At: o.At, StoredBefore: o.StoredBefore, Drill: o.Rehearsal}
-	return c.converge(ctx, "restore", o.Options, func(s *control.Session) ([]desiredops.Outcome, error) {
-		return desiredops.RestoreAll(ctx, s, src, o.StartServices)
+	return c.converge(ctx, "restore", o.Options, func(s *control.Session) ([]ops.ApplyOutcome, error) {
+		return ops.RestoreAll(ctx, s, src, o.StartServices)
 	})
 }
 
 // converge runs an operation on many resources, without a timeout for the whole.
-func (c *Client) converge(ctx context.Context, name string, o Options, run func(*control.Session) ([]desiredops.Outcome, error)) (
+func (c *Client) converge(ctx context.Context, name string, o Options, run func(*control.Session) ([]ops.ApplyOutcome, error)) (
 	r ApplyResult, err error,
 ) {
 	r.Result, err = c.onCluster(ctx, name, rules.Access{Mounted: true}, o, func(_ context.Context, s *control.Session) error {

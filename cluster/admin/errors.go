@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 
-	"mars/cluster/internal/model/refusal"
+	"mars/cluster/model/refusal"
 )
 
 // Code is the kind of an Error. marsadm --json prints the same values. Later releases can add codes.

@@ -1,6 +1,6 @@
 package admin
 
-import "mars/cluster/internal/command/control"
+import "mars/cluster/command/control"
 
 // Event is a message of a running operation.
 type Event struct {

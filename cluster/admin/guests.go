@@ -3,17 +3,16 @@ package admin
 import (
 	"context"
 
-	"mars/cluster/internal/command/control"
-	"mars/cluster/internal/command/ops/remoteops"
-	"mars/cluster/internal/command/rules"
-	"mars/cluster/internal/command/rules/remoterules"
+	"mars/cluster/command/control"
+	"mars/cluster/command/ops"
+	"mars/cluster/command/rules"
 )
 
 // SetGuests records which virtual machines use a resource on this node, each as NAME or NAME/UUID. The record ends with
 // a reboot. OpenDevice refuses a migration from this node beside a guest other than the one that migrates. marsd need not run.
 func (c *Client) SetGuests(ctx context.Context, res string, guests []string) error {
 	_, err := c.onResource(ctx, "set-link", res, rules.Access{AnyResource: true}, Options{NoWait: true},
-		func(_ context.Context, s *control.Session) error { return remoteops.SetGuests(s, guests) })
+		func(_ context.Context, s *control.Session) error { return ops.SetGuests(s, guests) })
 	return err
 }
 
@@ -25,7 +24,7 @@ func (c *Client) CheckResume(ctx context.Context, res string, o Options) error {
 		if _, err := s.WaitCluster(ctx, res, control.ExchangeChanges); err != nil {
 			return err
 		}
-		return remoterules.CheckResume(s.Tree.Snapshot(), s.Res, s.Node)
+		return rules.CheckResume(s.Tree.Snapshot(), s.Res, s.Node)
 	})
 	return err
 }

@@ -5,12 +5,10 @@ import (
 	"strings"
 	"time"
 
-	"mars/cluster/internal/command/control"
-	"mars/cluster/internal/command/ops/nodeops"
-	"mars/cluster/internal/command/ops/roleops"
-	"mars/cluster/internal/command/rules"
-	"mars/cluster/internal/command/rules/volumerules"
-	"mars/cluster/internal/model/refusal"
+	"mars/cluster/command/control"
+	"mars/cluster/command/ops"
+	"mars/cluster/command/rules"
+	"mars/cluster/model/refusal"
 )
 
 // NodeOptions are the options of FailoverFrom, Drain and Failback. Timeout is for all resources together.
@@ -51,7 +49,7 @@ type NodeReport struct {
 // Like Drain and Failback, it runs on any node, spreads the primary roles over the best copies, and continues after the
 // failure of a resource. A repetition does the rest.
 func (c *Client) FailoverFrom(ctx context.Context, nodes string, o NodeOptions) (NodeResult, error) {
-	return c.onNodes(ctx, "failover --from", nodes, o, (*nodeops.Run).Failover)
+	return c.onNodes(ctx, "failover --from", nodes, o, (*ops.NodeRun).Failover)
 }
 
 // Drain hands over all primary roles of nodes, and returns an error unless they may be switched off. Until Failback,
@@ -59,14 +57,14 @@ func (c *Client) FailoverFrom(ctx context.Context, nodes string, o NodeOptions) 
 //
 // Without Yes, a desired archive that would stall gives CodeIncomplete.
 func (c *Client) Drain(ctx context.Context, nodes string, o NodeOptions) (NodeResult, error) {
-	return c.onNodes(ctx, "drain", nodes, o, (*nodeops.Run).Drain)
+	return c.onNodes(ctx, "drain", nodes, o, (*ops.NodeRun).Drain)
 }
 
 // Failback cancels the drain of nodes, rejoins their replicas that cannot follow the primary, and returns the primary
 // roles that a failover or a drain has taken from them. Only Force discards the writes that a failover has lost; marsd
 // saves them first.
 func (c *Client) Failback(ctx context.Context, nodes string, o NodeOptions) (NodeResult, error) {
-	return c.onNodes(ctx, "failback", nodes, o, (*nodeops.Run).Failback)
+	return c.onNodes(ctx, "failback", nodes, o, (*ops.NodeRun).Failback)
 }
 
 // PassRole hands the primary role over to the one of the targets that Drain would choose, if this node is primary. It
@@ -75,11 +73,11 @@ func (c *Client) Failback(ctx context.Context, nodes string, o NodeOptions) (Nod
 // has left if that is less.
 func (c *Client) PassRole(ctx context.Context, res string, targets []string, o NodeOptions) (Result, error) {
 	return c.onResource(ctx, "drain", res, rules.Access{}, o.Options, func(ctx context.Context, s *control.Session) error {
-		return roleops.ForgetHome(s, nodeops.PassRole(ctx, s, targets, nodeops.Options{Live: o.Live, MaxPause: o.MaxPause}))
+		return ops.ForgetHome(s, ops.PassRole(ctx, s, targets, ops.NodeOptions{Live: o.Live, MaxPause: o.MaxPause}))
 	})
 }
 
-func (c *Client) onNodes(ctx context.Context, command, nodes string, o NodeOptions, do func(*nodeops.Run, context.Context) error) (
+func (c *Client) onNodes(ctx context.Context, command, nodes string, o NodeOptions, do func(*ops.NodeRun, context.Context) error) (
 	result NodeResult, err error,
 ) {
 	name, _, _ := strings.Cut(command, " ")
@@ -88,8 +86,8 @@ func (c *Client) onNodes(ctx context.Context, command, nodes string, o NodeOptio
 		if o.MaxLoss != nil && *o.MaxLoss < 0 {
 			return refusal.Usage("%s: MaxLoss is negative", name)
 		}
-		run, err := nodeops.Begin(ctx, s, title, nodes, nodeops.Options{Live: o.Live, MaxPause: o.MaxPause,
-			FailoverOptions: roleops.FailoverOptions{MaxLoss: o.MaxLoss, AdmitClients: o.AdmitClients}})
+		run, err := ops.BeginNodeRun(ctx, s, title, nodes, ops.NodeOptions{Live: o.Live, MaxPause: o.MaxPause,
+			FailoverOptions: ops.FailoverOptions{MaxLoss: o.MaxLoss, AdmitClients: o.AdmitClients}})
 		if err != nil {
 			return err
 		}
@@ -101,7 +99,7 @@ func (c *Client) onNodes(ctx context.Context, command, nodes string, o NodeOptio
 			}
 			result.Resources = append(result.Resources, NodeReport{
 				Resource: string(x.Res), From: x.Old, Target: x.Target, Method: Method(x.Method), Done: x.Done, Rejoined: x.Rejoin,
-				LostBytes: x.Lost, LostTime: x.LostTime, LostVolumes: volumerules.VolumeNames(x.Lacks), Unknown: x.Unknown,
+				LostBytes: x.Lost, LostTime: x.LostTime, LostVolumes: rules.VolumeNames(x.Lacks), Unknown: x.Unknown,
 				KeepsConfirmed: x.KeepsConfirmed, Err: publicError(x.Err),
 			})
 		}

@@ -4,10 +4,10 @@ import (
 	"context"
 	"time"
 
-	"mars/cluster/internal/command/control"
-	"mars/cluster/internal/command/ops/pitrops"
-	"mars/cluster/internal/command/rules"
-	"mars/cluster/internal/model/setting"
+	"mars/cluster/command/control"
+	"mars/cluster/command/ops"
+	"mars/cluster/command/rules"
+	"mars/cluster/model/setting"
 	"mars/internal/format/schema"
 )
 
@@ -22,7 +22,7 @@ type Retention struct {
 // deletes a part of the recovery window.
 func (c *Client) SetRetention(ctx context.Context, res string, r Retention, o Options) (Result, error) {
 	return c.set(ctx, setting.Retention.Row, res, o, func(ctx context.Context, s *control.Session) error {
-		return pitrops.SetRetention(ctx, s, schema.RetentionPolicy(r))
+		return ops.SetRetention(ctx, s, schema.RetentionPolicy(r))
 	})
 }
 
@@ -31,7 +31,7 @@ func (c *Client) SetRetention(ctx context.Context, res string, r Retention, o Op
 // Yes.
 func (c *Client) SetProtection(ctx context.Context, res string, on bool, o Options) (Result, error) {
 	return c.set(ctx, setting.Protection.Row, res, o, func(ctx context.Context, s *control.Session) error {
-		return pitrops.SetProtection(ctx, s, on)
+		return ops.SetProtection(ctx, s, on)
 	})
 }
 
@@ -39,14 +39,14 @@ func (c *Client) SetProtection(ctx context.Context, res string, on bool, o Optio
 // marsd. While the designated primary does not answer, it needs Yes.
 func (c *Client) Mark(ctx context.Context, res, name string, o Options) (Result, error) {
 	return c.onResource(ctx, "mark", res, rules.Access{DisklessClients: true}, o, func(ctx context.Context, s *control.Session) error {
-		return pitrops.SetRestorePoint(ctx, s, name)
+		return ops.SetRestorePoint(ctx, s, name)
 	})
 }
 
 // DeleteMark deletes the name of a restore point on all members, and its content on this node.
 func (c *Client) DeleteMark(ctx context.Context, res, name string, o Options) (Result, error) {
 	return c.onResource(ctx, "mark", res, rules.Access{DisklessClients: true}, o, func(ctx context.Context, s *control.Session) error {
-		return pitrops.DeleteRestorePoint(ctx, s, name)
+		return ops.DeleteRestorePoint(ctx, s, name)
 	})
 }
 
@@ -67,7 +67,7 @@ type Rewound struct {
 // With CodeSalvaged the rollback is done, but has left out lost ranges.
 func (c *Client) Rewind(ctx context.Context, res, to string, o Options) (r Rewound, err error) {
 	r.Result, err = c.onResource(ctx, "rewind", res, rules.Access{}, o, func(ctx context.Context, s *control.Session) error {
-		done, err := pitrops.Rewind(ctx, s, to)
+		done, err := ops.Rewind(ctx, s, to)
 		r = Rewound{Position: done.At, Time: done.Time, Changed: done.Data + done.Zeroes, Written: done.Written, Before: done.Before, Undo: done.Undo}
 		return err
 	})

@@ -4,12 +4,11 @@ import (
 	"context"
 	"time"
 
-	"mars/cluster/internal/command/control"
-	"mars/cluster/internal/command/ops/archiveops"
-	"mars/cluster/internal/command/ops/desiredops"
-	"mars/cluster/internal/model/policy"
-	"mars/cluster/internal/model/setting"
-	"mars/cluster/internal/storage/archive"
+	"mars/cluster/command/control"
+	"mars/cluster/command/ops"
+	"mars/cluster/model/job"
+	"mars/cluster/model/policy"
+	"mars/cluster/model/setting"
 	"mars/internal/format/schema"
 )
 
@@ -17,7 +16,7 @@ import (
 // Force, and shortens only the recovery window of this node.
 func (c *Client) SetRetentionWish(ctx context.Context, res string, r Retention, o Options) (Result, error) {
 	return c.set(ctx, setting.WantedRetention.Row, res, o, func(ctx context.Context, s *control.Session) error {
-		return desiredops.SetRetention(ctx, s, schema.RetentionPolicy(r))
+		return ops.SetWantedRetention(ctx, s, schema.RetentionPolicy(r))
 	})
 }
 
@@ -35,7 +34,7 @@ type ArchiveWish struct {
 // archive needs Force, as in SetRetentionWish.
 func (c *Client) SetArchiveWish(ctx context.Context, res string, w ArchiveWish, o Options) (Result, error) {
 	return c.set(ctx, setting.WantedArchive.Row, res, o, func(ctx context.Context, s *control.Session) error {
-		return desiredops.SetArchive(ctx, s, schema.ArchiveWish{Target: w.Target, Keep: policy.Seconds(w.Keep), Daily: w.Daily,
+		return ops.SetWantedArchive(ctx, s, schema.ArchiveWish{Target: w.Target, Keep: policy.Seconds(w.Keep), Daily: w.Daily,
 			Lock: policy.Seconds(w.Lock), Interval: policy.Seconds(w.Interval)})
 	})
 }
@@ -56,7 +55,7 @@ type TargetOptions struct {
 // Another address or key for running archives needs Force.
 func (c *Client) SetTarget(ctx context.Context, name, address string, o TargetOptions) (Result, error) {
 	return c.set(ctx, setting.Target.Row, "", o.Options, func(ctx context.Context, s *control.Session) error {
-		return archiveops.SetTarget(ctx, s, name, archiveops.Target{Name: address, KeyFile: o.KeyFile, CredentialsFile: o.CredentialsFile,
-			NoEncryption: o.NoEncryption, MaxLock: o.MaxLock, Unshared: o.Unshared, Choices: archive.Choices{Create: o.Create}})
+		return ops.SetTarget(ctx, s, name, ops.ArchiveTarget{Name: address, KeyFile: o.KeyFile, CredentialsFile: o.CredentialsFile,
+			NoEncryption: o.NoEncryption, MaxLock: o.MaxLock, Unshared: o.Unshared, ArchiveChoices: job.ArchiveChoices{Create: o.Create}})
 	})
 }

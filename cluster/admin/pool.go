@@ -6,14 +6,12 @@ import (
 	"slices"
 	"time"
 
-	"mars/cluster/internal/command/control"
-	"mars/cluster/internal/command/ops/desiredops"
-	"mars/cluster/internal/command/ops/poolops"
-	"mars/cluster/internal/command/rules"
-	"mars/cluster/internal/command/rules/poolrules"
-	"mars/cluster/internal/model/desired"
-	"mars/cluster/internal/model/pool"
-	"mars/cluster/internal/model/refusal"
+	"mars/cluster/command/control"
+	"mars/cluster/command/ops"
+	"mars/cluster/command/rules"
+	"mars/cluster/model/desired"
+	"mars/cluster/model/pool"
+	"mars/cluster/model/refusal"
 	"mars/internal/format/schema"
 )
 
@@ -30,7 +28,7 @@ type Pool struct {
 // Pools returns the pools of all nodes, sorted by node and name. It changes nothing, and marsd need not run.
 func (c *Client) Pools(ctx context.Context) (pools []Pool, err error) {
 	read := func(_ context.Context, s *control.Session) error {
-		for _, o := range poolrules.Offers(s.Status()) {
+		for _, o := range rules.Offers(s.Status()) {
 			if o.Drained {
 				o.Problem = cmp.Or(o.Problem, pool.DrainedText)
 			} else if o.Evacuated {
@@ -73,9 +71,9 @@ func (c *Client) Provision(ctx context.Context, res string, o ProvisionOptions) 
 	}
 	run := func(ctx context.Context, s *control.Session) error {
 		if o.NoDefaults {
-			return desiredops.Provision(ctx, s, q, nil)
+			return ops.ProvisionWithDefaults(ctx, s, q, nil)
 		}
-		return desiredops.Provision(ctx, s, q, desired.Defaults(s.Tree))
+		return ops.ProvisionWithDefaults(ctx, s, q, desired.Defaults(s.Tree))
 	}
 	return c.onResource(ctx, "create-resource", res, rules.Access{NewResource: true, Mounted: true}, o.Options, run)
 }
@@ -83,7 +81,7 @@ func (c *Client) Provision(ctx context.Context, res string, o ProvisionOptions) 
 // JoinInPool joins a resource like JoinResource, but creates new disks in a pool of the host. Without a name it chooses
 // the pool as Provision did.
 func (c *Client) JoinInPool(ctx context.Context, res, name string, o Options) (Result, error) {
-	run := func(ctx context.Context, s *control.Session) error { return poolops.JoinInPool(ctx, s, name) }
+	run := func(ctx context.Context, s *control.Session) error { return ops.JoinInPool(ctx, s, name) }
 	return c.onResource(ctx, "join-resource", res, rules.Access{NewResource: true, Mounted: true}, o, run)
 }
 
@@ -102,8 +100,8 @@ func (c *Client) Placement(ctx context.Context, res string) (p Placement, err er
 		if !ok {
 			return refusal.NotFound.New("", "it has no replica in a pool")
 		}
-		nodes := slices.Sorted(slices.Values(poolrules.HostsOf(pool.Replicas(s.Tree, s.Res))))
-		p = Placement{poolrules.PlacedSize(s.Tree, s.Res), nodes, placed.Pool, placed.Spread}
+		nodes := slices.Sorted(slices.Values(rules.HostsOf(pool.Replicas(s.Tree, s.Res))))
+		p = Placement{rules.PlacedSize(s.Tree, s.Res), nodes, placed.Pool, placed.Spread}
 		return nil
 	}
 	_, err = c.onResource(ctx, "status", res, rules.Access{ReadOnly: true, AnyResource: true}, Options{NoWait: true}, read)
@@ -127,7 +125,7 @@ type MoveOptions struct {
 // member of the cluster. The opposite of an unfinished move cancels it.
 func (c *Client) Move(ctx context.Context, res string, o MoveOptions) (Result, error) {
 	run := func(ctx context.Context, s *control.Session) error {
-		return poolops.Move(ctx, s, poolrules.Move{From: o.From, To: o.To, Pool: o.Pool, Live: o.Live, MaxPause: o.MaxPause,
+		return ops.MoveReplica(ctx, s, rules.Move{From: o.From, To: o.To, Pool: o.Pool, Live: o.Live, MaxPause: o.MaxPause,
 			OrEvacuated: s.Script})
 	}
 	return c.onResource(ctx, "move", res, rules.Access{AnyResource: true}, o.Options, run)
@@ -148,8 +146,8 @@ type EvacuateOptions struct {
 func (c *Client) Evacuate(ctx context.Context, node string, o EvacuateOptions) (Result, error) {
 	return c.onCluster(ctx, "evacuate", rules.Access{}, o.Options, func(ctx context.Context, s *control.Session) error {
 		if o.Lift {
-			return poolops.SetEvacuated(s, node, false)
+			return ops.SetEvacuated(s, node, false)
 		}
-		return poolops.Evacuate(ctx, s, poolrules.Move{From: node, Pool: o.Pool, Live: o.Live, MaxPause: o.MaxPause})
+		return ops.Evacuate(ctx, s, rules.Move{From: node, Pool: o.Pool, Live: o.Live, MaxPause: o.MaxPause})
 	})
 }

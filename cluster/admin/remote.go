@@ -3,10 +3,10 @@ package admin
 import (
 	"context"
 
-	"mars/cluster/internal/command/control"
-	"mars/cluster/internal/command/ops/remoteops"
-	"mars/cluster/internal/command/rules"
-	"mars/cluster/internal/model/setting"
+	"mars/cluster/command/control"
+	"mars/cluster/command/ops"
+	"mars/cluster/command/rules"
+	"mars/cluster/model/setting"
 	"mars/internal/format/schema"
 )
 
@@ -30,20 +30,20 @@ func (c *Client) OpenDevice(ctx context.Context, res string, o OpenDeviceOptions
 		if err := rules.CheckComplete(s.Tree, s.Res); err != nil {
 			return err
 		}
-		return remoteops.Open(ctx, s, schema.Attachment{Migrate: o.Migrate, Owner: o.Owner, ReadOnly: o.ReadOnly})
+		return ops.OpenRemotely(ctx, s, schema.Attachment{Migrate: o.Migrate, Owner: o.Owner, ReadOnly: o.ReadOnly})
 	})
 }
 
 // CloseDevice undoes OpenDevice, and succeeds if there is nothing to undo. A device in use, or on an unreachable node,
 // needs Force.
 func (c *Client) CloseDevice(ctx context.Context, res string, o Options) (Result, error) {
-	return c.onResource(ctx, "close-device", res, rules.Access{AnyResource: true}, o, remoteops.Close)
+	return c.onResource(ctx, "close-device", res, rules.Access{AnyResource: true}, o, ops.CloseRemotely)
 }
 
 // SetFollow sets whether the primary role moves to the node that writes through OpenDevice, if that node has a replica.
 func (c *Client) SetFollow(ctx context.Context, res string, on bool, o Options) (Result, error) {
 	return c.set(ctx, setting.Follow.Row, res, o, func(_ context.Context, s *control.Session) error {
-		return remoteops.SetFollow(s, on)
+		return ops.SetFollow(s, on)
 	})
 }
 

@@ -5,14 +5,11 @@ import (
 	"context"
 	"time"
 
-	"mars/cluster/internal/command/control"
-	"mars/cluster/internal/command/ops/desiredops"
-	"mars/cluster/internal/command/ops/poolops"
-	"mars/cluster/internal/command/ops/replicaops"
-	"mars/cluster/internal/command/ops/roleops"
-	"mars/cluster/internal/command/rules"
-	"mars/cluster/internal/model/refusal"
-	"mars/cluster/internal/model/setting"
+	"mars/cluster/command/control"
+	"mars/cluster/command/ops"
+	"mars/cluster/command/rules"
+	"mars/cluster/model/refusal"
+	"mars/cluster/model/setting"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
@@ -57,7 +54,7 @@ func (c *Client) withDisk(ctx context.Context, name, res string, o DiskOptions,
 //
 // A size that truncates the file system, an image such as qcow2, or an unfinished restore needs Yes.
 func (c *Client) CreateResource(ctx context.Context, res string, o DiskOptions) (Result, error) {
-	return c.withDisk(ctx, "create-resource", res, o, desiredops.CreateResource)
+	return c.withDisk(ctx, "create-resource", res, o, ops.CreateWithDefaults)
 }
 
 // JoinResource makes a disk of this node a replica. The content of the disk is lost. It returns when the initial sync
@@ -65,14 +62,14 @@ func (c *Client) CreateResource(ctx context.Context, res string, o DiskOptions) 
 //
 // A disk with data needs Yes, unless it is the former disk of this replica, or was seeded from the primary.
 func (c *Client) JoinResource(ctx context.Context, res string, o DiskOptions) (Result, error) {
-	return c.withDisk(ctx, "join-resource", res, o, replicaops.JoinResource)
+	return c.withDisk(ctx, "join-resource", res, o, ops.JoinResource)
 }
 
 // LeaveResource removes a host from a resource. The host has to be down: see Down. Its disk stays as it is.
 //
 // It needs Yes if snapshots would be lost, or recovery points, writes or intact blocks that no other member has.
 func (c *Client) LeaveResource(ctx context.Context, res string, o Options) (Result, error) {
-	return c.onResource(ctx, "leave-resource", res, rules.Access{Ends: true}, o, replicaops.LeaveResource)
+	return c.onResource(ctx, "leave-resource", res, rules.Access{Ends: true}, o, ops.LeaveResource)
 }
 
 // DeleteOptions are the options of DeleteResource.
@@ -88,7 +85,7 @@ type DeleteOptions struct {
 func (c *Client) DeleteResource(ctx context.Context, res string, o DeleteOptions) (Result, error) {
 	return c.onResource(ctx, "delete-resource", res, rules.Access{AnyResource: true, Ends: true, Deletes: true},
 		o.Options, func(ctx context.Context, s *control.Session) error {
-			return poolops.DeleteResource(ctx, s, o.EvenIfOpen)
+			return ops.DeletePooledResource(ctx, s, o.EvenIfOpen)
 		})
 }
 
@@ -104,7 +101,7 @@ type InvalidateOptions struct {
 // It needs Yes to discard snapshots, the recovery window, or data that no other member has, as in a split brain.
 func (c *Client) Invalidate(ctx context.Context, res string, o InvalidateOptions) (Result, error) {
 	return c.onResource(ctx, "invalidate", res, rules.Access{}, o.Options, func(ctx context.Context, s *control.Session) error {
-		return replicaops.Invalidate(ctx, s, o.Full)
+		return ops.Invalidate(ctx, s, o.Full)
 	})
 }
 
@@ -127,7 +124,7 @@ func (c *Client) Resize(ctx context.Context, res string, o ResizeOptions) (Resul
 		if err := rules.CheckSize(o.Size); err != nil {
 			return err
 		}
-		return poolops.Resize(ctx, s, o.Volume, o.Size, o.KeepContent)
+		return ops.ResizePooled(ctx, s, o.Volume, o.Size, o.KeepContent)
 	})
 }
 
@@ -153,6 +150,6 @@ func (c *Client) SetSyncMode(ctx context.Context, res string, o SyncModeOptions)
 			if err != nil {
 				return err
 			}
-			return roleops.SetSyncMode(s, want, minCopies)
+			return ops.SetSyncMode(s, want, minCopies)
 		})
 }

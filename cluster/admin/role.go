@@ -4,12 +4,10 @@ import (
 	"context"
 	"time"
 
-	"mars/cluster/internal/command/control"
-	"mars/cluster/internal/command/ops/remoteops"
-	"mars/cluster/internal/command/ops/roleops"
-	"mars/cluster/internal/command/rules"
-	"mars/cluster/internal/command/rules/volumerules"
-	"mars/cluster/internal/model/refusal"
+	"mars/cluster/command/control"
+	"mars/cluster/command/ops"
+	"mars/cluster/command/rules"
+	"mars/cluster/model/refusal"
 )
 
 // PrimaryOptions are the options of Primary.
@@ -29,22 +27,22 @@ type PrimaryOptions struct {
 func (c *Client) Primary(ctx context.Context, res string, o PrimaryOptions) (Result, error) {
 	return c.onResource(ctx, "primary", res, rules.Access{}, o.Options, func(ctx context.Context, s *control.Session) error {
 		if o.Live {
-			return roleops.ForgetHome(s, remoteops.Live(ctx, s, o.MaxPause, o.IgnoreSync))
+			return ops.ForgetHome(s, ops.LiveHandover(ctx, s, o.MaxPause, o.IgnoreSync))
 		}
-		return roleops.ForgetHome(s, remoteops.SuggestLive(s, roleops.Primary(ctx, s, o.IgnoreSync)))
+		return ops.ForgetHome(s, ops.SuggestLive(s, ops.Primary(ctx, s, o.IgnoreSync)))
 	})
 }
 
 // Secondary demotes this node, so that the resource has no primary. On a secondary it does nothing.
 func (c *Client) Secondary(ctx context.Context, res string, o Options) (Result, error) {
-	return c.onResource(ctx, "secondary", res, rules.Access{}, o, roleops.Secondary)
+	return c.onResource(ctx, "secondary", res, rules.Access{}, o, ops.Secondary)
 }
 
 // AdmitClients makes all members forget the NBD clients that are not connected now. After a rollback, or a forced
 // failover that may have lost writes, the primary refuses the clients that had the device open. Stop them first: one
 // that still runs would read older data. A process on a socket stays refused until it ends.
 func (c *Client) AdmitClients(ctx context.Context, res string, o Options) (Result, error) {
-	return c.onResource(ctx, "admit-clients", res, rules.Access{}, o, roleops.AdmitClients)
+	return c.onResource(ctx, "admit-clients", res, rules.Access{}, o, ops.AdmitClients)
 }
 
 // FailoverOptions are the options of Failover. Force bypasses a primary that answers, and writes or volumes that
@@ -136,7 +134,7 @@ func (c *Client) Failover(ctx context.Context, resources []string, o FailoverOpt
 		if err := refusal.Join(errs); err != nil {
 			return err
 		}
-		outcomes, err := roleops.Failover(ctx, s, list, roleops.FailoverOptions{MaxLoss: o.MaxLoss, AdmitClients: o.AdmitClients})
+		outcomes, err := ops.Failover(ctx, s, list, ops.FailoverOptions{MaxLoss: o.MaxLoss, AdmitClients: o.AdmitClients})
 		for _, x := range outcomes {
 			if x.Method == "" {
 				x.LostTime = -1
@@ -147,7 +145,7 @@ func (c *Client) Failover(ctx context.Context, resources []string, o FailoverOpt
 			}
 			result.Resources = append(result.Resources, FailoverReport{
 				Resource: string(x.Res), OldPrimary: x.Old, Method: Method(x.Method), Done: x.Done, FlushBlocks: x.FlushBlocks,
-				LostBytes: x.Lost, LostTime: x.LostTime, LostVolumes: volumerules.VolumeNames(x.Lacks),
+				LostBytes: x.Lost, LostTime: x.LostTime, LostVolumes: rules.VolumeNames(x.Lacks),
 				Silence: x.Silence, Unknown: x.Unknown, KeepsConfirmed: x.KeepsConfirmed, KeptStateAge: age,
 			})
 		}

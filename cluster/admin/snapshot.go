@@ -6,9 +6,9 @@ import (
 	"errors"
 	"time"
 
-	"mars/cluster/internal/command/control"
-	"mars/cluster/internal/command/ops/pitrops"
-	"mars/cluster/internal/command/rules"
+	"mars/cluster/command/control"
+	"mars/cluster/command/ops"
+	"mars/cluster/command/rules"
 	"mars/cluster/status"
 )
 
@@ -64,8 +64,8 @@ type SnapshotOptions struct {
 	At string
 }
 
-func (o SnapshotOptions) spec() pitrops.SnapshotOptions {
-	return pitrops.SnapshotOptions{Writable: o.Writable, At: o.At}
+func (o SnapshotOptions) spec() ops.SnapshotOptions {
+	return ops.SnapshotOptions{Writable: o.Writable, At: o.At}
 }
 
 // TakeSnapshot takes a snapshot on this node, which has to have a consistent disk. It returns when the snapshot can be
@@ -73,12 +73,12 @@ func (o SnapshotOptions) spec() pitrops.SnapshotOptions {
 // If a scrub has cast doubt on its content, it exists, and the error has the code CodeSalvaged.
 func (c *Client) TakeSnapshot(ctx context.Context, res, name string, o SnapshotOptions) (snap Snapshot, result Result, err error) {
 	result, err = c.onResource(ctx, "snapshot", res, rules.Access{}, o.Options, func(ctx context.Context, s *control.Session) error {
-		taken, err := pitrops.TakeSnapshot(ctx, s, name, o.spec())
+		taken, err := ops.TakeSnapshot(ctx, s, name, o.spec())
 		snap = snapshotOf(taken)
 		if err != nil {
 			return err
 		}
-		return pitrops.ReportDoubt(s, taken)
+		return ops.ReportSnapshotDoubt(s, taken)
 	})
 	return snap, result, err
 }
@@ -92,8 +92,8 @@ func (c *Client) WithSnapshot(
 ) (Result, error) {
 	return c.onResource(ctx, "snapshot", res, rules.Access{}, o.Options, func(limited context.Context, s *control.Session) error {
 		var failed, doubt error
-		err := pitrops.WithSnapshot(limited, s, o.spec(), func(r status.SnapshotReport) {
-			doubt = pitrops.ReportDoubt(s, r)
+		err := ops.WithSnapshot(limited, s, o.spec(), func(r status.SnapshotReport) {
+			doubt = ops.ReportSnapshotDoubt(s, r)
 			failed = use(ctx, snapshotOf(r))
 		})
 		return cmp.Or(err, failed, doubt)
@@ -107,7 +107,7 @@ func (c *Client) WithSnapshot(
 func (c *Client) Rehearse(ctx context.Context, res string, o Options, test func(context.Context, Snapshot) error) (Result, error) {
 	return c.onResource(ctx, "rehearse", res, rules.Access{}, o, func(limited context.Context, s *control.Session) error {
 		var failed error
-		err := pitrops.Rehearse(limited, s, func(r status.SnapshotReport) (code int, valid bool) {
+		err := ops.Rehearse(limited, s, func(r status.SnapshotReport) (code int, valid bool) {
 			failed = cmp.Or(test(ctx, snapshotOf(r)), context.Cause(ctx))
 			return exitCodeOf(failed), ctx.Err() == nil
 		})
@@ -129,7 +129,7 @@ func exitCodeOf(err error) int {
 // DeleteSnapshot deletes a snapshot of this node. Without Force it refuses one that is in use. It always waits for marsd.
 func (c *Client) DeleteSnapshot(ctx context.Context, res, name string, o Options) (Result, error) {
 	return c.onResource(ctx, "snapshot-delete", res, rules.Access{}, o, func(ctx context.Context, s *control.Session) error {
-		return pitrops.DeleteSnapshot(ctx, s, name)
+		return ops.DeleteSnapshot(ctx, s, name)
 	})
 }
 

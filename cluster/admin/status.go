@@ -4,9 +4,9 @@ import (
 	"context"
 	"strings"
 
-	"mars/cluster/internal/command/control"
-	"mars/cluster/internal/command/rules"
-	"mars/cluster/internal/model/auto"
+	"mars/cluster/command/control"
+	"mars/cluster/command/rules"
+	"mars/cluster/model/failover"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 )
@@ -87,8 +87,8 @@ func statusOf(c *status.Context) Status {
 		Role: r.Role, DiskState: r.DiskState, ReplicationState: r.ReplicationState, Consistent: r.Consistent,
 		Behind: r.Fetch.Rest + r.Replay.Rest, BlockSize: schema.BlockSize.Of(c.Resource()).Get(c.Tree), DiskFailure: r.Disk.Failure,
 	}
-	st.AutoFailover = auto.Applies(c.Tree, c.Resource(), r.Members)
-	if record := auto.Record(c.Tree, c.Resource(), r.Members); record.Phase == schema.RoleHeld {
+	st.AutoFailover = failover.RecordApplies(c.Tree, c.Resource(), r.Members)
+	if record := failover.RoleRecord(c.Tree, c.Resource(), r.Members); record.Phase == schema.RoleHeld {
 		st.Holder = record.Holder
 	}
 	if r.Device.Present {

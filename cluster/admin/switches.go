@@ -3,31 +3,31 @@ package admin
 import (
 	"context"
 
-	"mars/cluster/internal/command/control"
-	"mars/cluster/internal/command/ops/replicaops"
-	"mars/cluster/internal/command/rules"
-	"mars/cluster/internal/model/refusal"
+	"mars/cluster/command/control"
+	"mars/cluster/command/ops"
+	"mars/cluster/command/rules"
+	"mars/cluster/model/refusal"
 	"mars/internal/format/schema"
 )
 
 // Up attaches the disk, and resumes all activities.
 func (c *Client) Up(ctx context.Context, res string, o Options) (Result, error) {
-	return c.onResource(ctx, "up", res, rules.Access{}, o, replicaops.Up)
+	return c.onResource(ctx, "up", res, rules.Access{}, o, ops.Up)
 }
 
 // Down pauses all activities, and detaches the disk.
 func (c *Client) Down(ctx context.Context, res string, o Options) (Result, error) {
-	return c.onResource(ctx, "down", res, rules.Access{}, o, replicaops.Down)
+	return c.onResource(ctx, "down", res, rules.Access{}, o, ops.Down)
 }
 
 // Attach lets marsd open the disk.
 func (c *Client) Attach(ctx context.Context, res string, o Options) (Result, error) {
-	return c.onResource(ctx, "attach", res, rules.Access{}, o, replicaops.Attach)
+	return c.onResource(ctx, "attach", res, rules.Access{}, o, ops.Attach)
 }
 
 // Detach lets marsd close the disk. It is refused while a client has the device open.
 func (c *Client) Detach(ctx context.Context, res string, o Options) (Result, error) {
-	return c.onResource(ctx, "detach", res, rules.Access{}, o, replicaops.Detach)
+	return c.onResource(ctx, "detach", res, rules.Access{}, o, ops.Detach)
 }
 
 // Activity is a part of replication that can be paused.
@@ -66,6 +66,6 @@ func (c *Client) setSwitch(ctx context.Context, prefix, res string, what Activit
 			if !known {
 				return refusal.Usage("unknown activity %q", what)
 			}
-			return replicaops.SetSwitch(ctx, s, link, on, o.AllMembers)
+			return ops.SetSwitch(ctx, s, link, on, o.AllMembers)
 		})
 }

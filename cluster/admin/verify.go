@@ -4,11 +4,11 @@ import (
 	"context"
 	"time"
 
-	"mars/cluster/internal/command/control"
-	"mars/cluster/internal/command/ops/verifyops"
-	"mars/cluster/internal/command/rules"
-	"mars/cluster/internal/model/setting"
-	"mars/internal/format/verifyreport"
+	"mars/cluster/command/control"
+	"mars/cluster/command/ops"
+	"mars/cluster/command/rules"
+	"mars/cluster/model/setting"
+	"mars/internal/format/schema"
 )
 
 // VerifyOptions are the options of Verify. A large disk needs a longer Timeout than the default.
@@ -53,7 +53,7 @@ type Range struct {
 // CodeTimeout the scrub goes on.
 func (c *Client) Verify(ctx context.Context, res string, o VerifyOptions) (r VerifyResult, err error) {
 	r.Result, err = c.onResource(ctx, "verify", res, rules.Access{}, o.Options, func(ctx context.Context, s *control.Session) error {
-		copies, err := verifyops.Verify(ctx, s, o.Repair, o.From)
+		copies, err := ops.Verify(ctx, s, o.Repair, o.From)
 		for _, one := range copies {
 			r.Copies = append(r.Copies, copyOf(one))
 		}
@@ -62,7 +62,7 @@ func (c *Client) Verify(ctx context.Context, res string, o VerifyOptions) (r Ver
 	return r, err
 }
 
-func copyOf(c verifyreport.Copy) Copy {
+func copyOf(c schema.VerifiedCopy) Copy {
 	out := Copy{Host: c.Host, Outcome: string(c.Outcome), Reason: string(c.Reason), Text: c.Text, Repaired: c.Repaired}
 	if c.Defect != nil {
 		out.Different = c.Defect.Bytes
@@ -75,12 +75,12 @@ func copyOf(c verifyreport.Copy) Copy {
 
 // StopVerify cancels the scrub that is running, if there is one.
 func (c *Client) StopVerify(ctx context.Context, res string, o Options) (Result, error) {
-	return c.onResource(ctx, "verify-stop", res, rules.Access{}, o, verifyops.StopVerify)
+	return c.onResource(ctx, "verify-stop", res, rules.Access{}, o, ops.StopVerify)
 }
 
 // SetVerifyInterval lets the primary start a scrub whenever the last one is that old. 0 turns the schedule off.
 func (c *Client) SetVerifyInterval(ctx context.Context, res string, interval time.Duration, o Options) (Result, error) {
 	return c.set(ctx, setting.VerifyInterval.Row, res, o, func(_ context.Context, s *control.Session) error {
-		return verifyops.SetVerifyInterval(s, interval)
+		return ops.SetVerifyInterval(s, interval)
 	})
 }

@@ -3,11 +3,10 @@ package admin
 import (
 	"context"
 
-	"mars/cluster/internal/command/control"
-	"mars/cluster/internal/command/ops/poolops"
-	"mars/cluster/internal/command/ops/volumeops"
-	"mars/cluster/internal/command/rules"
-	"mars/cluster/internal/model/refusal"
+	"mars/cluster/command/control"
+	"mars/cluster/command/ops"
+	"mars/cluster/command/rules"
+	"mars/cluster/model/refusal"
 	"mars/symlinktree"
 )
 
@@ -58,14 +57,14 @@ func (c *Client) AddVolume(ctx context.Context, res string, o VolumeOptions) (Re
 			if err := rules.CheckSize(o.Size); err != nil {
 				return err
 			}
-			return poolops.AddPoolVolume(ctx, s, poolops.NewVolume{Name: o.Name, Size: o.Size})
+			return ops.AddPoolVolume(ctx, s, ops.NewVolume{Name: o.Name, Size: o.Size})
 		}
 		if o.FromResource == "" {
 			disk, err := o.disk(res, o.Size)
 			if err != nil {
 				return err
 			}
-			return volumeops.AddVolume(ctx, s, disk)
+			return ops.AddVolume(ctx, s, disk)
 		}
 		if o.Disk != "" || o.FileSize != 0 || o.Size != 0 {
 			return refusal.Usage("add-volume: give either a disk or a resource")
@@ -76,7 +75,7 @@ func (c *Client) AddVolume(ctx context.Context, res string, o VolumeOptions) (Re
 		if err := rules.CheckVolumeName(o.Name); err != nil {
 			return err
 		}
-		return volumeops.AbsorbResource(ctx, s, o.Name, symlinktree.Resource(o.FromResource))
+		return ops.AbsorbResource(ctx, s, o.Name, symlinktree.Resource(o.FromResource))
 	})
 }
 
@@ -88,6 +87,6 @@ func (c *Client) RemoveVolume(ctx context.Context, res, name string, o Options) 
 		if err := rules.CheckVolumeName(name); err != nil {
 			return err
 		}
-		return poolops.RemoveVolume(ctx, s, name)
+		return ops.RemovePoolVolume(ctx, s, name)
 	})
 }

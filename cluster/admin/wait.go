@@ -3,9 +3,9 @@ package admin
 import (
 	"context"
 
-	"mars/cluster/internal/command/control"
-	"mars/cluster/internal/command/ops/roleops"
-	"mars/cluster/internal/command/rules"
+	"mars/cluster/command/control"
+	"mars/cluster/command/ops"
+	"mars/cluster/command/rules"
 )
 
 // Wait waits until a condition of marsadm wait-resource holds. "is-device" holds when applications can open the device,
@@ -13,14 +13,14 @@ import (
 // [is-]{attach|fetch|replay|sync|primary|secondary}[-on|-off]: with "is-" they are about the state, else about the switch.
 func (c *Client) Wait(ctx context.Context, res, condition string, o Options) error {
 	_, err := c.onResource(ctx, "wait-resource", res, rules.Access{DisklessClients: true}, o, func(ctx context.Context, s *control.Session) error {
-		return roleops.WaitResource(ctx, s, condition)
+		return ops.WaitResource(ctx, s, condition)
 	})
 	return err
 }
 
 // WaitUnused waits until no client has the device open.
 func (c *Client) WaitUnused(ctx context.Context, res string, o Options) error {
-	_, err := c.onResource(ctx, "wait-umount", res, rules.Access{AnyResource: true}, o, roleops.WaitUnused)
+	_, err := c.onResource(ctx, "wait-umount", res, rules.Access{AnyResource: true}, o, ops.WaitUnused)
 	return err
 }
 
@@ -36,7 +36,7 @@ type WaitClusterOptions struct {
 func (c *Client) WaitCluster(ctx context.Context, o WaitClusterOptions) (silent []string, err error) {
 	_, err = c.onCluster(ctx, "wait-cluster", rules.Access{AnyResource: true, Joining: true}, o.Options,
 		func(ctx context.Context, s *control.Session) (err error) {
-			silent, err = roleops.WaitCluster(ctx, s, o.Resources, o.WholeTrees)
+			silent, err = ops.WaitCluster(ctx, s, o.Resources, o.WholeTrees)
 			return err
 		})
 	return silent, err

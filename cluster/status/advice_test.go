@@ -5,9 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"mars/cluster/internal/finding"
-	"mars/cluster/internal/model/message"
-	"mars/cluster/internal/model/treefault"
+	"mars/cluster/model/message"
 )
 
 // A value with the syntax of a shell, and how a command has to show it.
@@ -50,11 +48,11 @@ func TestAssembledCommandsQuoteTheirValues(t *testing.T) {
 	c.Root = oddValue
 	c.Tree = links{"resource-r/data-a": oddValue, "ips/ip-b": "fe80::1%x;two"}
 	treeAdvice := func(code message.Code) string {
-		_, command := treefault.Advice(message.Reason{Code: code}.With(message.Path, oddValue))
+		_, command := message.TreeFaultAdvice(message.Reason{Code: code}.With(message.Path, oddValue))
 		return command
 	}
 	_, showSpace, _ := c.spaceUse("b")
-	x := &finder{Finder: &finding.Finder{View: c.view(), Host: "a"}}
+	x := &finder{Finder: &Finder{View: c.view(), Host: "a"}}
 	repairLink, _ := x.repairCommand("link", oddValue)
 	for got, want := range map[string]string{
 		closeDevice(DeviceReport{MountPoint: oddValue}):  "umount " + oddQuoted,

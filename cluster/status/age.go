@@ -3,7 +3,7 @@ package status
 import (
 	"time"
 
-	"mars/cluster/internal/model/elapsed"
+	"mars/cluster/model/elapsed"
 	"mars/internal/format/schema"
 	"mars/logfile"
 	"mars/symlinktree"

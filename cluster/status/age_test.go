@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/cluster/internal/model/elapsed"
+	"mars/cluster/model/elapsed"
 	"mars/logfile"
 )
 

@@ -1,10 +1,9 @@
 package status
 
 import (
-	"mars/cluster/internal/finding"
-	"mars/cluster/internal/model/growth"
-	"mars/cluster/internal/model/member"
-	"mars/cluster/internal/model/neededlogs"
+	"mars/cluster/model/diskstate"
+	"mars/cluster/model/history"
+	"mars/cluster/model/member"
 	"mars/internal/format/schema"
 	"mars/logfile"
 	"mars/symlinktree"
@@ -112,13 +111,13 @@ func (c *Context) countLogs(host string, isPrimary bool) Amounts {
 
 // Size returns the size of all volumes of the resource in bytes; 0 while its link is broken.
 func (c *Context) Size() int64 {
-	l := finding.Layout(c.view())
+	l := Layout(c.view())
 	return withoutHoles(l, l.Size())
 }
 
 // SyncAmounts returns how many bytes of the disks are synced, and how many have to be.
 func (c *Context) SyncAmounts(host string) (pos, size int64) {
-	l := finding.Layout(c.view())
+	l := Layout(c.view())
 	pos, size = c.syncAddresses(host)
 	return withoutHoles(l, pos), withoutHoles(l, size)
 }
@@ -127,7 +126,7 @@ func (c *Context) SyncAmounts(host string) (pos, size int64) {
 func (c *Context) syncAddresses(host string) (pos, size int64) {
 	size = c.Size()
 	if size > 0 {
-		size = growth.Read(c.Tree, c.Resource(), host).Replica
+		size = diskstate.ReadSizes(c.Tree, c.Resource(), host).Replica
 	}
 	return c.stateOf(host).Copied(), size
 }
@@ -233,7 +232,7 @@ func (c *Context) LogBytes(deletable bool) int64 {
 	if c.Logs == nil {
 		return 0
 	}
-	needs := neededlogs.Of(c.history())
+	needs := history.NeededLogsOf(c.history())
 	var n int64
 	for _, f := range c.Logs(c.Res) {
 		if !deletable || !needs.Has(f.Name) {

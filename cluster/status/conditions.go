@@ -3,45 +3,44 @@ package status
 import (
 	"slices"
 
-	"mars/cluster/internal/finding"
-	"mars/cluster/internal/model/message"
+	"mars/cluster/model/message"
 )
 
 // Conditions is the table of all conditions. docs/reference/CONDITIONS.md is generated from it.
 var Conditions, byName = joinTables(
 	replicationConditions,
-	finding.ForecastConditions,
+	ForecastConditions,
 	saturationConditions,
-	finding.RoleConditions,
-	finding.VolumeConditions,
-	finding.PITRConditions,
-	finding.ArchiveConditions,
-	finding.PolicyConditions,
-	finding.TargetConditions,
-	finding.UnfinishedConditions,
-	finding.DrainConditions,
-	finding.BadBlockConditions,
-	finding.VerifyConditions,
-	finding.PoolConditions,
-	finding.AbsenceConditions,
-	finding.AdmissionConditions,
-	finding.AttachmentConditions,
-	finding.ReplicaConditions,
-	finding.AutoFailoverConditions,
-	finding.ServiceConditions,
-	finding.NotifyConditions,
+	RoleConditions,
+	VolumeConditions,
+	PITRConditions,
+	ArchiveConditions,
+	PolicyConditions,
+	TargetConditions,
+	UnfinishedConditions,
+	DrainConditions,
+	BadBlockConditions,
+	VerifyConditions,
+	PoolConditions,
+	AbsenceConditions,
+	AdmissionConditions,
+	AttachmentConditions,
+	ReplicaConditions,
+	AutoFailoverConditions,
+	ServiceConditions,
+	NotifyConditions,
 )
 
-func joinTables(tables ...[]finding.Row) ([]Condition, map[string]*finding.Row) {
+func joinTables(tables ...[]Row) ([]Condition, map[string]*Row) {
 	rows := slices.Concat(tables...)
-	all, index := make([]Condition, len(rows)), make(map[string]*finding.Row, len(rows))
+	all, index := make([]Condition, len(rows)), make(map[string]*Row, len(rows))
 	for i, row := range rows {
-		all[i], index[row.Name] = row, (*finding.Row)(&all[i])
+		all[i], index[row.Name] = row, (*Row)(&all[i])
 	}
 	return all, index
 }
 
-var replicationConditions = []finding.Row{
+var replicationConditions = []Row{
 	// marsd
 	{"daemon-awaited", Info, "", "{host} has just become known here, and its first heartbeat has not arrived yet", "",
 		"", ""},
@@ -140,7 +139,7 @@ var replicationConditions = []finding.Row{
 	{"primary-without-disk-ahead", Critical, "", "the designated primary {lost} cannot use its disk{reason}",
 		"the resource is down. {lacks}. To keep these writes, give {lost} its disk {lostdisk} back. " +
 			"The action promotes {replica} without them",
-		finding.ForcedFailover, "{replica}"},
+		ForcedFailover, "{replica}"},
 	{"primary-without-disk-alone", Critical, "", "the designated primary {lost} cannot use its disk{reason}",
 		"the resource is down, and no other reachable member has a healthy copy. Give {lost} its disk back. " +
 			"The action shows whether the path exists",
@@ -198,11 +197,11 @@ var replicationConditions = []finding.Row{
 		"nothing is replicated between the sides. The action makes {taker} primary. " +
 			"Afterwards run on {losers}, which discards {loses}: marsadm invalidate {res}{hint}. " +
 			"To continue with {primary} and discard the writes that it lacks, run on {others}: marsadm invalidate {res}",
-		finding.ForcedFailover, "{taker}"},
+		ForcedFailover, "{taker}"},
 	{"split-brain-no-primary", Critical, "", "split brain: {reason}. {sides}, and no host is designated to be primary",
 		"the resource is down. The action continues with the data of {taker}. " +
 			"Afterwards run on {losers}, which discards {loses}: marsadm invalidate {res}{hint}",
-		finding.ForcedFailover, "{taker}"},
+		ForcedFailover, "{taker}"},
 	{"split-brain-silent", Warning, "", "{lose} has {loses} that {keep} lacks, and has been unreachable for {age}",
 		"continue with {keep}, and watch for {lose} to return. " +
 			"MARS then reports a split brain, and you decide whose data to keep",
@@ -237,7 +236,7 @@ var replicationConditions = []finding.Row{
 		"the resource is down, and no other member has a usable copy. " +
 			"The action continues with the unchanged disk of {host}, and discards the writes of the refused log and of " +
 			"later ones",
-		finding.ForcedFailover, "{host}"},
+		ForcedFailover, "{host}"},
 	{"log-missing", Critical, "disk", "{host} lacks the log that replay needs next, at {position}",
 		"{host} gets no new data unless a member still has this log. " +
 			"The action resyncs the disk from the primary {primary} instead",
@@ -250,7 +249,7 @@ var replicationConditions = []finding.Row{
 	{"log-damaged-elsewhere", Critical, "",
 		"the log of {host} is damaged at {position}. {best} has every write that {host} had reported to the cluster",
 		"the resource is down. The action promotes {best}. Afterwards run on {host}: marsadm invalidate {res}",
-		finding.ForcedFailover, "{best}"},
+		ForcedFailover, "{best}"},
 	{"log-damaged", Critical, "", "the log of {host} is damaged at {position}, with {bytes} bytes of log after it",
 		"{host} gets no new data from the primary {primary}. The action resyncs its disk",
 		"marsadm invalidate {res}", "{host}"},
@@ -268,7 +267,7 @@ var replicationConditions = []finding.Row{
 	{"replay-damaged-primary", Critical, "disk", "replay stopped on {host} at {position}: {error}. {where}",
 		"the resource is down. If another member has the writes after the damage, promote that member instead. " +
 			"The action promotes {host}, and discards these writes",
-		finding.ForcedFailover, "{host}"},
+		ForcedFailover, "{host}"},
 	{"replay-damaged-source", Critical, "disk",
 		"replay stopped on {host} at {position}: {error}. {where}, and {primary} still writes it",
 		"{host} gets no new data. The action begins a new log. Afterwards run on {host}: marsadm invalidate {res}",

@@ -6,11 +6,10 @@ import (
 	"slices"
 	"strings"
 
-	"mars/cluster/internal/finding"
-	"mars/cluster/internal/model/message"
-	"mars/cluster/internal/model/wording"
+	"mars/cluster/model/message"
 	"mars/internal/format/input"
 	"mars/internal/format/schema"
+	"mars/internal/format/wording"
 )
 
 // connection tells why one host cannot connect to another one, and what the operator can do.
@@ -93,7 +92,7 @@ func (c *Context) checkConnection(from, to string) connection {
 		l.command, l.commandHost = "marsadm lowlevel-set-host-ip "+to+" "+input.ShellWord(m.Reason.Arg(message.Addr)), from
 	case heardSince, c.measured().contactsUs(to), code == message.OtherNode:
 		l.running = true
-		l.hint = ". " + to + " runs, but it has another address, or a firewall or NAT closes " + finding.DataPort(l.addr) + ". " +
+		l.hint = ". " + to + " runs, but it has another address, or a firewall or NAT closes " + DataPort(l.addr) + ". " +
 			"The action lists its addresses. Set one that " + from + " can reach: marsadm lowlevel-set-host-ip " + to +
 			" ADDR"
 		l.command, l.commandHost = "ip -brief address", to

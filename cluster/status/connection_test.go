@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"mars/cluster/internal/model/message"
+	"mars/cluster/model/message"
 )
 
 // A primary that refuses the key of a member runs, so a failover would split the brain.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"mars/cluster/history"
+	"mars/cluster/model/history"
 	"mars/internal/format/schema"
 	"mars/logfile"
 	"mars/symlinktree"

@@ -1,10 +1,10 @@
 package status
 
 import (
-	"mars/cluster/history"
-	"mars/cluster/internal/model/member"
-	"mars/cluster/internal/model/wording"
+	"mars/cluster/model/history"
+	"mars/cluster/model/member"
 	"mars/internal/format/schema"
+	"mars/internal/format/wording"
 	"mars/symlinktree"
 )
 

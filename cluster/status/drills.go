@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"mars/cluster/internal/model/drill"
+	"mars/cluster/model/drill"
 )
 
 // DrillsReport describes the schedule of drills. Their results are in Report.Rehearsals.

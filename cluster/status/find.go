@@ -7,25 +7,24 @@ import (
 	"strings"
 	"time"
 
-	"mars/cluster/internal/finding"
-	"mars/cluster/internal/model/message"
-	"mars/cluster/internal/model/remote"
-	"mars/cluster/internal/model/wording"
+	"mars/cluster/model/message"
+	"mars/cluster/model/remote"
 	"mars/internal/format/input"
 	"mars/internal/format/schema"
+	"mars/internal/format/wording"
 	"mars/internal/sys/lists"
 )
 
 // finder searches for the conditions of one resource on one host, in the order in which they should be repaired.
 type finder struct {
-	*finding.Finder
+	*Finder
 	c        *Context
 	r        *Report
 	reported map[string]bool // members whose silence was reported, and links whose meaning was
 }
 
 func newFinder(c *Context, r *Report) *finder {
-	return &finder{&finding.Finder{View: c.view(), Host: r.Host, Members: r.Members}, c, r, make(map[string]bool)}
+	return &finder{&Finder{View: c.view(), Host: r.Host, Members: r.Members}, c, r, make(map[string]bool)}
 }
 
 // Findings returns the conditions of a resource, the one to repair first at the beginning: the worst one, and of equal
@@ -34,17 +33,17 @@ func (c *Context) Findings(r *Report) []Finding { return newFinder(c, r).finding
 
 func (x *finder) findings() []Finding {
 	x.find()
-	finding.ReviseFailoverAdvice(x.Finder, x.r.AutoFailover)
+	ReviseFailoverAdvice(x.Finder, x.r.AutoFailover)
 	return x.c.excuseDrained(publicFindings(x.c.Res, x.Findings...))
 }
 
 func (x *finder) find() {
 	r := x.r
 	x.broken(r.Broken)
-	if finding.FindUnfinished(x.Finder) {
+	if FindUnfinished(x.Finder) {
 		x.daemon()
 		x.unserved()
-		finding.Sort(x.Findings)
+		Sort(x.Findings)
 		return
 	}
 	explained := x.membership()
@@ -55,77 +54,77 @@ func (x *finder) find() {
 		unserved := x.unserved()
 		attached := x.attachments()
 		if unserved || attached {
-			finding.Sort(x.Findings)
+			Sort(x.Findings)
 		}
 		return
 	}
-	if finding.FindLastCopy(x.Finder) || finding.FindRemovedMember(x.Finder) {
+	if FindLastCopy(x.Finder) || FindRemovedMember(x.Finder) {
 		return
 	}
 	x.Explained = slices.Contains(x.causes(), true)
-	finding.FindAbsence(x.Finder)
-	finding.FindService(x.Finder, r.Service)
+	FindAbsence(x.Finder)
+	FindService(x.Finder, r.Service)
 	x.role().Find()
-	finding.FindGrowth(x.Finder)
+	FindGrowth(x.Finder)
 	if !x.Explained {
 		x.replication()
 	}
-	finding.FindVolumeDisks(x.Finder, r.Host, x.c.severalVolumes(r.Host))
+	FindVolumeDisks(x.Finder, r.Host, x.c.severalVolumes(r.Host))
 	x.device()
 	x.lostPrimary()
 	x.replicas()
 	x.syncMode()
-	finding.FindAutoFailover(x.Finder, r.AutoFailover)
-	finding.OfferDegradedCopy(x.Finder, x.c.designatedOrLast(), x.successor)
+	FindAutoFailover(x.Finder, r.AutoFailover)
+	OfferDegradedCopy(x.Finder, x.c.designatedOrLast(), x.successor)
 	x.historyUnknown() // after the silence of a member that could explain it
 	x.messages(r.Messages, x.isCovered)
 	x.amounts()
-	finding.FindPlacement(x.Finder)
-	finding.FindSnapshots(x.Finder, r.Snapshots, r.Rehearsals)
-	finding.FindOverdueDrill(x.Finder)
-	finding.FindTimelines(x.Finder, r.Timelines)
-	finding.FindArchives(x.Finder, r.Archives)
-	finding.FindPolicies(x.Finder)
-	finding.FindBadBlocks(x.Finder, r.Lost)
-	finding.FindVerify(x.Finder, r.Verify)
-	finding.FindCopies(x.Finder, r.Copies)
-	finding.FindOtherPools(x.Finder, r.Copies)
-	finding.FindUnconfigured(x.Finder)
+	FindPlacement(x.Finder)
+	FindSnapshots(x.Finder, r.Snapshots, r.Rehearsals)
+	FindOverdueDrill(x.Finder)
+	FindTimelines(x.Finder, r.Timelines)
+	FindArchives(x.Finder, r.Archives)
+	FindPolicies(x.Finder)
+	FindBadBlocks(x.Finder, r.Lost)
+	FindVerify(x.Finder, r.Verify)
+	FindCopies(x.Finder, r.Copies)
+	FindOtherPools(x.Finder, r.Copies)
+	FindUnconfigured(x.Finder)
 	x.unserved()
-	finding.FindPreResyncSnapshots(x.Finder, r.KeptStates)
+	FindPreResyncSnapshots(x.Finder, r.KeptStates)
 	x.attachments()
-	finding.FindStalledSteps(x.Finder, r.AutoFailover, r.Service)
+	FindStalledSteps(x.Finder, r.AutoFailover, r.Service)
 	x.advisePrimaryFirst()
-	if notes := lists.Filter(x.Findings, finding.IsLastingNote); len(notes) == len(x.Findings) {
+	if notes := lists.Filter(x.Findings, IsLastingNote); len(notes) == len(x.Findings) {
 		x.Findings = nil
 		x.noProblem()
 		x.Findings = append(x.Findings, notes...)
 	}
-	finding.FindForecasts(x.Finder, r.Forecasts)
-	finding.FindFailovers(x.Finder, r.AutoFailover)
-	finding.Sort(x.Findings)
+	FindForecasts(x.Finder, r.Forecasts)
+	FindFailovers(x.Finder, r.AutoFailover)
+	Sort(x.Findings)
 }
 
 // causes reports all conditions that can stop replication. Each result tells whether its condition does.
 func (x *finder) causes() []bool {
 	if x.Unconfirmed(x.Host) { // its links describe an earlier installation
-		return []bool{x.replacedMachine(), x.split(), finding.FindNoSuchPrimary(x.Finder)}
+		return []bool{x.replacedMachine(), x.split(), FindNoSuchPrimary(x.Finder)}
 	}
-	return []bool{x.replacedMachine(), finding.FindMissingSize(x.Finder, x.repairCommand),
+	return []bool{x.replacedMachine(), FindMissingSize(x.Finder, x.repairCommand),
 		x.primaryDisk(), x.disk(), x.otherDisk(), x.split(),
-		finding.FindOtherVolumes(x.Finder, x.Host), x.beforeGap(), finding.FindNoSuchPrimary(x.Finder),
-		x.logDamage(), x.emergency(), finding.FindProtection(x.Finder, x.Host) != nil}
+		FindOtherVolumes(x.Finder, x.Host), x.beforeGap(), FindNoSuchPrimary(x.Finder),
+		x.logDamage(), x.emergency(), FindProtection(x.Finder, x.Host) != nil}
 }
 
 // attachments reports the conditions of the devices that are open on any node.
 func (x *finder) attachments() (found bool) {
 	before := len(x.Findings)
-	finding.FindAttachments(x.Finder, x.r.Openings, x.closeCommand)
+	FindAttachments(x.Finder, x.r.Openings, x.closeCommand)
 	return len(x.Findings) > before
 }
 
-func (x *finder) role() *finding.RoleFinder {
-	return &finding.RoleFinder{Finder: x.Finder, Role: x.r.Role, Primaries: x.r.ActualPrimaries, SyncRest: x.r.Sync.Rest,
+func (x *finder) role() *RoleFinder {
+	return &RoleFinder{Finder: x.Finder, Role: x.r.Role, Primaries: x.r.ActualPrimaries, SyncRest: x.r.Sync.Rest,
 		LogRest: x.r.Fetch.Rest + x.r.Replay.Rest, CloseCommand: x.closeCommand, Unreachable: x.oldPrimarySilent}
 }
 
@@ -144,7 +143,7 @@ func (x *finder) membership() bool {
 	case r.Kind == "guest":
 		x.Add("guest", schema.Device.Of(x.Res, x.Host).Path, "disks", x.c.joinWords(r.Host))
 	case r.Kind == "none":
-		if finding.FindPlacement(x.Finder) {
+		if FindPlacement(x.Finder) {
 			break
 		}
 		x.Add("outsider", "", "members", wording.List(r.Members), "disks", x.c.joinWords(r.Host))
@@ -177,7 +176,7 @@ func (x *finder) daemon() bool {
 }
 
 // daemonFinding returns the condition of marsd on host; nil if it is alive.
-func (c *Context) daemonFinding(host string) *finding.Finding {
+func (c *Context) daemonFinding(host string) *FindingFinding {
 	link := schema.Time.Of(host).Path
 	own := host == c.Node
 	for _, h := range []string{c.Node, host} { // a node that cannot store changes knows nothing of the others
@@ -210,7 +209,7 @@ func (x *finder) device() {
 		x.Add("device-failed", schema.LogError.Of(x.Res, x.Host).Path, "device", d.Path, "error", errnoPhrase(d.Error))
 	}
 	if x.c.DevicePresent(x.Host) {
-		finding.FindRefusedClients(x.Finder)
+		FindRefusedClients(x.Finder)
 	}
 	if d.Users != nil && schema.HasSwap(*d.Users) {
 		x.Add("swap-on-device", schema.DeviceUsers.Of(x.Res, x.Host).Path, "device", d.Path)
@@ -244,7 +243,7 @@ func (x *finder) isCovered(key string) bool {
 	if key == message.KeyDisk && x.diskFault(x.Host) != "" {
 		return true
 	}
-	return slices.ContainsFunc(x.Findings, func(f finding.Finding) bool {
+	return slices.ContainsFunc(x.Findings, func(f FindingFinding) bool {
 		return slices.ContainsFunc(coveredBy[key], func(name string) bool { return strings.HasPrefix(f.Name, name) })
 	})
 }

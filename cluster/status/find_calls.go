@@ -3,7 +3,7 @@ package status
 import (
 	"slices"
 
-	"mars/cluster/internal/model/message"
+	"mars/cluster/model/message"
 	"mars/internal/format/schema"
 )
 

@@ -6,17 +6,16 @@ import (
 	"slices"
 	"strings"
 
-	"mars/cluster/internal/model/absence"
-	"mars/cluster/internal/model/diskstate"
-	"mars/cluster/internal/model/member"
-	"mars/cluster/internal/model/message"
-	"mars/cluster/internal/model/remote"
-	"mars/cluster/internal/model/service"
-	"mars/cluster/internal/model/verifystate"
-	"mars/cluster/internal/model/wording"
+	"mars/cluster/model/diskstate"
+	"mars/cluster/model/member"
+	"mars/cluster/model/message"
+	"mars/cluster/model/remote"
+	"mars/cluster/model/service"
+	"mars/cluster/model/verifystate"
 	"mars/internal/format/input"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
+	"mars/internal/format/wording"
 	"mars/symlinktree"
 )
 
@@ -50,7 +49,7 @@ func (x *finder) disk() bool {
 	case !r.Wanted.Attach:
 		x.Add("detached", attach)
 	case !r.Active.Attach && x.Is(schema.Resyncing, r.Host): // marsd keeps the disk closed while it prepares a resync
-		left := "up to " + wording.Bytes(absence.MostChanged(x.Tree, x.Res, r.Host))
+		left := "up to " + wording.Bytes(member.MostChanged(x.Tree, x.Res, r.Host))
 		x.Add("sync-starting", schema.Resyncing.Of(x.Res, r.Host).Path, "left", left)
 	case !r.Active.Attach && logIsIntact && !OtherDisk(x.Tree, r.Resource, r.Host):
 		x.Add("not-attached", schema.IsAttached.Of(x.Res, x.Host).Path, "disk", x.c.failedDisk(r.Host),

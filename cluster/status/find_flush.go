@@ -5,10 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"mars/cluster/internal/finding"
-	"mars/cluster/internal/model/auto"
-	"mars/cluster/internal/model/failover"
-	"mars/cluster/internal/model/message"
+	"mars/cluster/model/failover"
+	"mars/cluster/model/message"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
 	"mars/symlinktree"
@@ -45,7 +43,7 @@ func (x *finder) modeAt(primary string) symlinktree.SyncMode {
 	if x.awaitsLeases(primary) {
 		return schema.SyncModeInForce.Of(x.Res, primary).Get(x.Tree)
 	}
-	if limits := auto.Limits(x.Tree, x.Res); limits.Sync > 0 && auto.Enabled(x.Tree, x.Res) {
+	if limits := failover.Limits(x.Tree, x.Res); limits.Sync > 0 && failover.IsAutomatic(x.Tree, x.Res) {
 		mode.V.Members = max(0, limits.MinCopies-1) // the primary drops the standbys that fail
 	}
 	return mode.V
@@ -54,7 +52,7 @@ func (x *finder) modeAt(primary string) symlinktree.SyncMode {
 // awaitsLeases reports whether a FLUSH still waits on the designated primary although a weaker mode is set.
 func (x *finder) awaitsLeases(primary string) bool {
 	recalled := primary == x.Designated() && failover.LeaseRecall(x.Tree, x.Res, primary) != 0
-	return recalled && !auto.Enabled(x.Tree, x.Res) && x.hasWaitedLong(primary)
+	return recalled && !failover.IsAutomatic(x.Tree, x.Res) && x.hasWaitedLong(primary)
 }
 
 // hasWaitedLong reports whether a FLUSH on primary has waited for members for some seconds.
@@ -84,7 +82,7 @@ func (x *finder) flush(primary string, mode symlinktree.SyncMode) {
 	switch {
 	case x.hasWaitedLong(primary), unmet && certain && schema.SyncWaiting.Of(x.Res, primary).Get(x.Tree) != 0:
 		if primary == x.Host { // an effect, whose advice is to look at the disk
-			x.Findings = slices.DeleteFunc(x.Findings, func(f finding.Finding) bool { return f.Name == "device-hangs" })
+			x.Findings = slices.DeleteFunc(x.Findings, func(f FindingFinding) bool { return f.Name == "device-hangs" })
 		}
 	case unmet && primary == x.Designated():
 		name, link = "flush-will-wait", schema.SyncMode.Of(x.Res).Path
@@ -107,7 +105,7 @@ func (x *finder) flush(primary string, mode symlinktree.SyncMode) {
 func (x *finder) flushAdvice(primary string, mode symlinktree.SyncMode, obstacles []obstacle) []string {
 	res := x.r.Resource
 	causes := lists.Map(obstacles, func(o obstacle) string { return o.text })
-	async := auto.AloneCommand(x.Tree, x.Res)
+	async := failover.AloneCommand(x.Tree, x.Res)
 	hint := ". The action lets " + primary + " acknowledge writes alone. To keep the mode, "
 	command := async
 	at := primary

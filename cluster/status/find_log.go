@@ -8,9 +8,8 @@ import (
 	"strings"
 	"syscall"
 
-	"mars/cluster/history"
-	"mars/cluster/internal/finding"
-	"mars/cluster/internal/model/message"
+	"mars/cluster/model/history"
+	"mars/cluster/model/message"
 	"mars/internal/format/input"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
@@ -36,7 +35,7 @@ func (x *finder) beforeGap() bool {
 }
 
 func (x *finder) emergency() bool {
-	if slices.ContainsFunc(x.Findings, func(f finding.Finding) bool { return f.Name == "emergency" }) {
+	if slices.ContainsFunc(x.Findings, func(f FindingFinding) bool { return f.Name == "emergency" }) {
 		return true
 	}
 	p := cmp.Or(x.Designated(), x.Host)
@@ -162,7 +161,7 @@ func (x *finder) copyDamage() {
 		l = x.c.checkConnection(r.Host, at.Origin)
 		l.hint = ", as soon as " + at.Origin + " is back"
 		if p == r.Host {
-			l.hint += ". If it stays down, discard the writes after the damage: " + finding.ForcedFailoverOf(r.Resource)
+			l.hint += ". If it stays down, discard the writes after the damage: " + ForcedFailoverOf(r.Resource)
 		}
 	}
 	switch {
@@ -253,7 +252,7 @@ func (x *finder) logRefused(text string) {
 		return
 	}
 	res, hint := x.r.Resource, ""
-	command := finding.ForcedFailoverOf(res)
+	command := ForcedFailoverOf(res)
 	if x.r.Split == nil && isAhead(x.c.history(), best, x.Host) && schema.ReplayCode.Of(x.Res, x.Host).Get(x.Tree).Code < 0 {
 		command = "marsadm primary " + res // it waits for the position of any other primary
 	}

@@ -5,12 +5,10 @@ import (
 	"slices"
 	"strings"
 
-	"mars/cluster/internal/finding"
-	"mars/cluster/internal/model/absence"
-	"mars/cluster/internal/model/member"
-	"mars/cluster/internal/model/message"
-	"mars/cluster/internal/model/wording"
+	"mars/cluster/model/member"
+	"mars/cluster/model/message"
 	"mars/internal/format/schema"
+	"mars/internal/format/wording"
 )
 
 // replicas reports problems of the other members that prevent their promotion.
@@ -59,7 +57,7 @@ func (x *finder) replicaContact(m ReplicaReport) bool {
 	if m.Host == x.Designated() {
 		x.oneWayConnection(m)
 		if m.State != nil {
-			finding.FindOtherVolumes(x.Finder, m.Host)
+			FindOtherVolumes(x.Finder, m.Host)
 		}
 		return true
 	}
@@ -77,14 +75,14 @@ func (x *finder) replicaContact(m ReplicaReport) bool {
 // replicaStorage reports problems of the volumes, the disks and the space of a secondary. It returns true if its lag
 // does not count.
 func (x *finder) replicaStorage(m ReplicaReport) bool {
-	if slices.ContainsFunc(x.Findings, func(f finding.Finding) bool { return f.Name == "join-unfinished" && f.About == m.Host }) {
+	if slices.ContainsFunc(x.Findings, func(f FindingFinding) bool { return f.Name == "join-unfinished" && f.About == m.Host }) {
 		return true // its switches and its position are incomplete
 	}
-	if finding.FindOtherVolumes(x.Finder, m.Host) {
+	if FindOtherVolumes(x.Finder, m.Host) {
 		return true
 	}
 	x.unusable(m.Host)
-	finding.FindVolumeDisks(x.Finder, m.Host, x.c.severalVolumes(m.Host))
+	FindVolumeDisks(x.Finder, m.Host, x.c.severalVolumes(m.Host))
 	x.spaceLow(m)
 	syncs := x.syncing(m.Host)
 	return syncs && x.Lacking(m.Host) == nil // otherwise it can be promoted
@@ -96,7 +94,7 @@ func (x *finder) replicaLag(m ReplicaReport, limits *Limits) {
 	if m.Lag != nil {
 		late = limits.Lag.Rising(*m.Lag - x.c.intendedDelay(m.Host))
 	}
-	if f := finding.FindProtection(x.Finder, m.Host); f != nil {
+	if f := FindProtection(x.Finder, m.Host); f != nil {
 		f.Worse(late)
 	} else if f := x.paused(m.Host); f != nil {
 		f.Worse(late)
@@ -115,19 +113,19 @@ func (x *finder) isLagExplained(member string) bool {
 const logsKept = ", and logs are kept for it"
 
 // syncing reports the resync of a reachable member, with the findings that this member has itself.
-func (x *finder) syncing(member string) bool {
-	if x.c.SyncRest(member) == 0 || !x.Is(schema.Attach, member) {
+func (x *finder) syncing(node string) bool {
+	if x.c.SyncRest(node) == 0 || !x.Is(schema.Attach, node) {
 		return false
 	}
-	if absence.SyncPauses(x.Tree, x.Res, member) {
-		return true // finding.FindAbsence reports it
+	if member.SyncPauses(x.Tree, x.Res, node) {
+		return true // FindAbsence reports it
 	}
 	if p := x.Designated(); p != "" && p != x.Host {
 		if reported := x.secretDiffers(p); reported {
 			return true
 		}
 	}
-	y := x.finderFor(member)
+	y := x.finderFor(node)
 	y.sync()
 	if len(y.Findings) > 0 && slices.Contains(sourceConditions, y.Findings[0].Name) {
 		y.Findings = y.Findings[1:] // the findings about the primary cover it
@@ -138,8 +136,8 @@ func (x *finder) syncing(member string) bool {
 
 // paused reports a reachable member on which a switch is off that it needs, with the conditions that this member finds
 // itself.
-func (x *finder) paused(m string) *finding.Finding {
-	add := func(name string, by schema.Flag, left int64) *finding.Finding {
+func (x *finder) paused(m string) *FindingFinding {
+	add := func(name string, by schema.Flag, left int64) *FindingFinding {
 		f := x.Add(name, by.Of(x.Res, m).Path, "host", m, "member", m, "left", wording.Bytes(left))
 		f.State = "" // the state words belong to the host of the report
 		return f
@@ -158,7 +156,7 @@ func (x *finder) paused(m string) *finding.Finding {
 }
 
 // behind reports a member whose disk is old. Writes in its log are not lost.
-func (x *finder) behind(m ReplicaReport) *finding.Finding {
+func (x *finder) behind(m ReplicaReport) *FindingFinding {
 	link, age := schema.Replay.Of(x.Res, m.Host).Path, AgeText(*m.Lag)
 	lacks, log := x.missingLogAge(m.Host, x.c.Amounts(m.Host).FetchRest())
 	if lacks {
@@ -181,7 +179,7 @@ func (x *finder) spaceLow(m ReplicaReport) {
 // unusable reports a reachable member that cannot be promoted, because its disk or log has an error, or its disk cannot
 // be opened.
 func (x *finder) unusable(host string) {
-	if slices.ContainsFunc(x.Findings, func(f finding.Finding) bool { return f.Name == "replica-unusable" && f.About == host }) {
+	if slices.ContainsFunc(x.Findings, func(f FindingFinding) bool { return f.Name == "replica-unusable" && f.About == host }) {
 		return
 	}
 	r := x.Res

@@ -3,8 +3,7 @@ package status
 import (
 	"slices"
 
-	"mars/cluster/internal/finding"
-	"mars/cluster/internal/model/message"
+	"mars/cluster/model/message"
 )
 
 // NodeFindings returns the conditions of the host that concern all its resources, except those of marsd itself.
@@ -18,38 +17,38 @@ func (c *Context) NodeFindings(n *NodeReport) []Finding {
 	if c.TreeFault(n.Host) == "" { // else the links about space are out of date
 		x.space(n)
 		x.inodes(n)
-		finding.FindPools(x.Finder)
-		finding.FindTargets(x.Finder)
-		finding.FindEndedMemberships(x.Finder)
-		finding.FindVoters(x.Finder, n.Voters)
-		finding.FindOverdueDrains(x.Finder, n.Hosts)
-		finding.FindUnfinishedCommands(x.Finder)
-		finding.FindFailingDestinations(x.Finder)
+		FindPools(x.Finder)
+		FindTargets(x.Finder)
+		FindEndedMemberships(x.Finder)
+		FindVoters(x.Finder, n.Voters)
+		FindOverdueDrains(x.Finder, n.Hosts)
+		FindUnfinishedCommands(x.Finder)
+		FindFailingDestinations(x.Finder)
 	}
 	for _, h := range n.Hosts { // a wrong clock and an old secret concern all nodes
-		finding.FindOldSecret(x.Finder, h)
+		FindOldSecret(x.Finder, h)
 		source := message.OfNode(h)
 		if text := source.Get(c.Tree, message.KeyClock).Text; text != "" && c.Alive(h) {
 			x.Add("clock-off", source.Link(message.KeyClock), "text", text, "member", h)
 		}
 	}
-	finding.FindRefusedNodes(x.Finder, n.Hosts)
+	FindRefusedNodes(x.Finder, n.Hosts)
 	x.oneWayPeers(n.Hosts)
 	x.broken(n.Broken)
 	x.messages(n.Messages, func(key string) bool {
 		brokenReported := key == message.KeyBroken && len(n.Broken) > 0
-		return brokenReported || key == message.KeyClock || key == message.KeyTree || finding.IsAdmissionMessage(key)
+		return brokenReported || key == message.KeyClock || key == message.KeyTree || IsAdmissionMessage(key)
 	})
 	return node.excuseDrained(publicFindings("", x.Findings...))
 }
 
 // notes explains the rights and duties of the host, and what limits its traffic. They are no problems.
 func (c *Context) notes(n *NodeReport) (list []string) {
-	x := &finding.Finder{View: c.view(), Host: c.Host}
-	finding.FindRightsNotes(x)
-	finding.FindEvacuationNotes(x)
-	finding.FindProtectionNotes(x)
-	finding.FindTargetNotes(x)
+	x := &Finder{View: c.view(), Host: c.Host}
+	FindRightsNotes(x)
+	FindEvacuationNotes(x)
+	FindProtectionNotes(x)
+	FindTargetNotes(x)
 	findSaturations(x, n.Saturated)
 	for _, f := range x.Findings {
 		list = append(list, f.Problem+"; "+f.Effect)

@@ -3,13 +3,12 @@ package status
 import (
 	"slices"
 
-	"mars/cluster/internal/finding"
-	"mars/cluster/internal/model/member"
-	"mars/cluster/internal/model/pool"
-	"mars/cluster/internal/model/trust"
-	"mars/cluster/internal/model/wording"
+	"mars/cluster/model/member"
+	"mars/cluster/model/pool"
+	"mars/cluster/model/trust"
 	"mars/internal/format/input"
 	"mars/internal/format/schema"
+	"mars/internal/format/wording"
 	"mars/symlinktree"
 )
 
@@ -23,7 +22,7 @@ func (x *finder) finderFor(host string) *finder {
 
 // adopt adds findings for another member with at least this severity. They get no state word, because that belongs to
 // the host of the report.
-func (x *finder) adopt(found []finding.Finding, least Severity) {
+func (x *finder) adopt(found []FindingFinding, least Severity) {
 	for _, f := range found {
 		if f.Severity >= least {
 			f.State, f.Host = "", x.Host
@@ -129,7 +128,7 @@ func AttachError(t Tree, r symlinktree.Resource, host string) string {
 
 // unserved reports a resource of which no running member has a complete copy, unless a critical finding tells more.
 func (x *finder) unserved() (found bool) {
-	told := slices.ContainsFunc(x.Findings, func(f finding.Finding) bool {
+	told := slices.ContainsFunc(x.Findings, func(f FindingFinding) bool {
 		return f.Severity == Critical && !slices.Contains(daemonConditions, f.Name)
 	})
 	if f := x.c.unservedFinding(); f != nil && !told {
@@ -138,7 +137,7 @@ func (x *finder) unserved() (found bool) {
 	return found
 }
 
-func (c *Context) unservedFinding() *finding.Finding {
+func (c *Context) unservedFinding() *FindingFinding {
 	t, r := c.Tree, c.Resource()
 	members := trust.FullMembers(t, r)
 	serves := func(m string) bool {

@@ -6,11 +6,10 @@ import (
 	"math"
 	"slices"
 
-	"mars/cluster/internal/finding"
-	"mars/cluster/internal/model/member"
-	"mars/cluster/internal/model/message"
-	"mars/cluster/internal/model/wording"
+	"mars/cluster/model/member"
+	"mars/cluster/model/message"
 	"mars/internal/format/schema"
+	"mars/internal/format/wording"
 )
 
 // replication reports what prevents a secondary from copying and replaying the logs of its primary.
@@ -23,7 +22,7 @@ func (x *finder) replication() {
 		return
 	}
 	if x.Lacking(r.Host) != nil {
-		finding.AddSync(x.Finder, "sync-running", schema.SyncPos.Of(x.Res, r.Host).Path, "progress", ": replay has to catch up with the latest writes")
+		AddSync(x.Finder, "sync-running", schema.SyncPos.Of(x.Res, r.Host).Path, "progress", ": replay has to catch up with the latest writes")
 		return
 	}
 	for i := range x.Findings[first:] { // what delays replay is also the cause of the inconsistency
@@ -48,10 +47,10 @@ func (x *finder) sync() {
 	left := wording.Bytes(r.Sync.Rest)
 	switch {
 	case !r.Wanted.Sync:
-		finding.AddSync(x.Finder, "sync-paused", schema.AllowSync.Of(x.Res, x.Host).Path, "left", left,
+		AddSync(x.Finder, "sync-paused", schema.AllowSync.Of(x.Res, x.Host).Path, "left", left,
 			"done", fmt.Sprintf("%.0f %%", math.Floor(100*r.Sync.Progress())))
 	case r.Active.Sync:
-		finding.AddSync(x.Finder, "sync-running", schema.SyncStatus.Of(x.Res, x.Host).Path, "left", left,
+		AddSync(x.Finder, "sync-running", schema.SyncStatus.Of(x.Res, x.Host).Path, "left", left,
 			"remaining", remaining(r.Sync), "progress", ", "+left+" left"+remaining(r.Sync))
 	default:
 		x.syncWaiting(left)
@@ -70,7 +69,7 @@ func (x *finder) advisePrimaryFirst() {
 		f := &x.Findings[i]
 		attachesForSync := f.Action == "marsadm up"+res && f.Name == "detached" && x.c.SyncRest(f.On) > 0
 		resumes := f.Action == "marsadm resume-sync"+res || attachesForSync
-		verifies := finding.IsAboutVerify(f.Name)
+		verifies := IsAboutVerify(f.Name)
 		invalidates := f.Action == "marsadm invalidate"+res && !x.SplitBrain()
 		if !resumes && !verifies && !invalidates {
 			continue
@@ -116,18 +115,18 @@ func (x *finder) syncWaiting(left string) {
 	if l.reason != "" {
 		x.reported[p] = true
 	} else if x.Age(begun) <= FreshAge {
-		finding.AddSync(x.Finder, "sync-starting", schema.SyncStatus.Of(x.Res, x.Host).Path, "left", left, "progress", ", "+left+" left")
+		AddSync(x.Finder, "sync-starting", schema.SyncStatus.Of(x.Res, x.Host).Path, "left", left, "progress", ", "+left+" left")
 		return
 	} else {
 		m := x.Message(message.KeySyncStart, message.KeySyncStalled)
 		l.command = "journalctl -u marsd -n 20"
 		l.commandHost = x.Host
 		l.hint = ". Look in the journal for an error about the resync"
-		l.reason = finding.Quote(m)
+		l.reason = Quote(m)
 		back, oneWay := x.c.cannotCallBack(p, x.Host)
 		switch {
 		case m.Reason.Code == message.Queued:
-			finding.AddSync(x.Finder, "sync-queued", x.Source().Link(message.KeySyncStart), "left", left,
+			AddSync(x.Finder, "sync-queued", x.Source().Link(message.KeySyncStart), "left", left,
 				"progress", " when its turn has come, "+left+" left")
 			return
 		case l.reason == "" && oneWay: // so the primary may not know this member
@@ -140,7 +139,7 @@ func (x *finder) syncWaiting(left string) {
 			l.reason = ": it waits for its turn (sync-limit), or for " + wording.List([]string{p})
 		}
 	}
-	finding.AddSync(x.Finder, "sync-waiting", schema.IsSyncing.Of(x.Res, x.Host).Path, "left", left, "reason", l.reason,
+	AddSync(x.Finder, "sync-waiting", schema.IsSyncing.Of(x.Res, x.Host).Path, "left", left, "reason", l.reason,
 		"hint", l.hint, "command", l.command, "at", l.commandHost)
 }
 
@@ -161,7 +160,7 @@ func (x *finder) fetch() {
 	case r.Fetch.Rest > 0 && !r.Active.Fetch && !x.awaitsRelay():
 		x.fetchStalled(left)
 	case r.Fetch.Rest > 0:
-		x.Add("fetch-running", schema.IsCopying.Of(x.Res, x.Host).Path, "left", left, "remaining", x.logRemaining(finding.BottleneckFetch, r.Fetch))
+		x.Add("fetch-running", schema.IsCopying.Of(x.Res, x.Host).Path, "left", left, "remaining", x.logRemaining(BottleneckFetch, r.Fetch))
 	}
 }
 
@@ -173,7 +172,7 @@ func (x *finder) awaitsRelay() bool {
 
 // fetchPaused reports a member on which fetch is off. While the primary is unreachable, that is a step of a failover,
 // so the advice is not resume-fetch.
-func (x *finder) fetchPaused(host, left string) *finding.Finding {
+func (x *finder) fetchPaused(host, left string) *FindingFinding {
 	p, link := x.Designated(), schema.Connect.Of(x.Res, host).Path
 	k := x.c.Contact(p)
 	primaryIsLost := p != "" && k.Heard && x.Silent(p)
@@ -218,7 +217,7 @@ func (x *finder) fetchStalled(left string) {
 		l.command = "journalctl -u marsd -n 20"
 		l.commandHost = x.Host
 	}
-	l.reason = cmp.Or(l.reason, finding.Quote(m))
+	l.reason = cmp.Or(l.reason, Quote(m))
 	x.Add("fetch-stalled", schema.IsCopying.Of(x.Res, x.Host).Path, "left", left, "reason", l.reason,
 		"hint", l.hint, "command", l.command, "at", l.commandHost).LogSpaceFull = full
 }
@@ -235,12 +234,12 @@ func (x *finder) replay() {
 	case r.Replay.Rest > 0 && !r.Active.Replay:
 		x.Add("replay-stalled", schema.IsReplaying.Of(x.Res, x.Host).Path, "left", left)
 	case r.Replay.Rest > 0:
-		progress := x.logRemaining(finding.BottleneckReplay, r.Replay)
+		progress := x.logRemaining(BottleneckReplay, r.Replay)
 		if delay := x.c.replayDelay(r.Host); delay > 0 {
 			progress = ", and stays " + SpanText(delay) + " behind on purpose (marsadm set-replay-delay)"
 		}
 		x.Add("replay-running", schema.Replay.Of(x.Res, x.Host).Path, "left", left,
-			"remaining", cmp.Or(finding.Quote(x.Message("inf-disk-held")), progress))
+			"remaining", cmp.Or(Quote(x.Message("inf-disk-held")), progress))
 	}
 }
 
@@ -311,7 +310,7 @@ func (r *Report) BehindSeconds() float64 {
 func (x *finder) awaitsVolumeDisk() bool {
 	synced, _ := x.c.syncAddresses(x.Host)
 	return slices.ContainsFunc(x.r.Volumes, func(v VolumeReport) bool {
-		at, _ := finding.Layout(x.View).Find(v.Name)
+		at, _ := Layout(x.View).Find(v.Name)
 		return (v.Disk == "" || v.Problem != "") && synced >= at.Start
 	})
 }

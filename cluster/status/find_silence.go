@@ -4,10 +4,9 @@ import (
 	"slices"
 	"time"
 
-	"mars/cluster/internal/finding"
-	"mars/cluster/internal/model/failover"
-	"mars/cluster/internal/model/wording"
+	"mars/cluster/model/failover"
 	"mars/internal/format/schema"
+	"mars/internal/format/wording"
 	"mars/internal/sys/lists"
 )
 
@@ -77,10 +76,10 @@ func (x *finder) lostPrimary() {
 	x.putOutageFirst()
 }
 
-func isLostPrimary(f finding.Finding) bool { return slices.Contains(lostPrimaryConditions, f.Name) }
+func isLostPrimary(f FindingFinding) bool { return slices.Contains(lostPrimaryConditions, f.Name) }
 
 func (x *finder) syncAwaitsPrimary() bool {
-	return slices.ContainsFunc(x.Findings, func(f finding.Finding) bool { return f.Name == "sync-waiting" })
+	return slices.ContainsFunc(x.Findings, func(f FindingFinding) bool { return f.Name == "sync-waiting" })
 }
 
 // putOutageFirst moves the finding about a lost primary before those whose actions need that primary, and postpones
@@ -177,14 +176,14 @@ func (x *finder) silentMember(member, never, silent string, values ...string) bo
 
 // addUnreachable adds a finding about an unreachable host, with the probable cause and the command that its connection
 // suggests.
-func (x *finder) addUnreachable(name, host string, values ...string) *finding.Finding {
+func (x *finder) addUnreachable(name, host string, values ...string) *FindingFinding {
 	l := x.c.checkConnection(x.Node, host)
 	return x.Add(name, schema.Time.Of(host).Path, append(values, "member", host, "addr", l.addr, "reason", l.reason,
 		"hint", l.hint, "command", l.command, "at", l.commandHost)...)
 }
 
 // addNotConnected adds a finding about a running host to which another one cannot connect.
-func (x *finder) addNotConnected(from, to string, l connection) *finding.Finding {
+func (x *finder) addNotConnected(from, to string, l connection) *FindingFinding {
 	member := to
 	if to == x.Host {
 		member = from

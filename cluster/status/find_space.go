@@ -6,10 +6,10 @@ import (
 	"path/filepath"
 	"strings"
 
-	"mars/cluster/internal/model/logroom"
-	"mars/cluster/internal/model/wording"
+	"mars/cluster/model/space"
 	"mars/internal/format/input"
 	"mars/internal/format/schema"
+	"mars/internal/format/wording"
 	"mars/logfile"
 )
 
@@ -111,7 +111,7 @@ func (c *Context) spaceUse(host string) (use, command, at string) {
 // logExceedsRoom reports whether a member cannot store the log that it replays, and the primary has left that log. The
 // log was written before the member had joined, or by a rollback.
 func (c *Context) logExceedsRoom(host string) bool {
-	room, known := logroom.Of(c.Tree, host)
+	room, known := space.LogRoomOf(c.Tree, host)
 	at := schema.Replay.Of(c.Resource(), host).Get(c.Tree)
 	left := schema.Replay.Of(c.Resource(), c.Designated()).Get(c.Tree).Seq > at.Seq
 	log := logfile.Name{Seq: at.Seq, Host: at.Origin}

@@ -5,11 +5,10 @@ import (
 	"slices"
 	"strings"
 
-	"mars/cluster/internal/finding"
-	"mars/cluster/internal/model/remote"
-	"mars/cluster/internal/model/unwritten"
-	"mars/cluster/internal/model/wording"
+	"mars/cluster/model/diskstate"
+	"mars/cluster/model/remote"
 	"mars/internal/format/schema"
+	"mars/internal/format/wording"
 )
 
 // resolution is the advised end of a split brain.
@@ -45,7 +44,7 @@ func (x *finder) split() bool {
 		x.addSplit("split-brain-empty", r, reachable, silent)
 	case x.r.Split.CreatedTwice:
 		x.addSplit("created-twice", r, reachable, silent)
-	case finding.FindRejoins(x.Finder, reachable):
+	case FindRejoins(x.Finder, reachable):
 	case len(reachable) == 0:
 		x.silentSides(r)
 	default:
@@ -71,7 +70,7 @@ func (x *finder) resolve(sides []side) resolution {
 	keep := 0
 	taker := ""
 	most := writes{}
-	for i := 1; i < len(sides) && !x.r.Split.CreatedTwice && !finding.KeepsDesignated(x.Finder); i++ {
+	for i := 1; i < len(sides) && !x.r.Split.CreatedTwice && !KeepsDesignated(x.Finder); i++ {
 		m := x.takerOn(sides[i])
 		if m == "" || !writesBeyond(h, sides[0].tip(), m).none() {
 			continue
@@ -97,7 +96,7 @@ func (x *finder) resolve(sides []side) resolution {
 // only zeroes; else 0.
 func (x *finder) originalOfEmptyTwin(sides []side) int {
 	isEmpty := func(s, opponent side) bool {
-		return unwritten.OnMember(x.Tree, x.Res, x.c.history(), s.tip(), opponent.tip())
+		return diskstate.UnwrittenOn(x.Tree, x.Res, x.c.history(), s.tip(), opponent.tip())
 	}
 	for i := 1; i < len(sides) && x.r.Split.CreatedTwice; i++ {
 		if isEmpty(sides[0], sides[i]) && !isEmpty(sides[i], sides[0]) {
@@ -150,7 +149,7 @@ func (x *finder) addSplit(name string, r resolution, reachable, silent []string)
 	}
 	hint := x.silenceHint(r, reachable, silent)
 	if name == "split-brain" {
-		hint += x.otherChoice(r) + finding.RejoinHint(x.Finder)
+		hint += x.otherChoice(r) + RejoinHint(x.Finder)
 	}
 	how := "was made primary by force"
 	if x.r.Split.CreatedTwice {
@@ -169,7 +168,7 @@ func (x *finder) otherChoice(r resolution) string {
 			schema.OpenCount.Of(x.Res, m).Get(x.Tree) != 0 && !remote.IsDisklessClient(x.Tree, x.Res, m) {
 			return ". The device is still in use on " + m + ", and has to be closed for the action. If " +
 				x.Designated() + " was made primary by mistake, run instead on " + m +
-				": " + finding.ForcedFailoverOf(res)
+				": " + ForcedFailoverOf(res)
 		}
 	}
 	return ""

@@ -5,10 +5,8 @@ import (
 	"fmt"
 	"slices"
 
-	"mars/cluster/internal/finding"
-	"mars/cluster/internal/model/failover"
-	"mars/cluster/internal/model/message"
-	"mars/cluster/internal/model/treefault"
+	"mars/cluster/model/failover"
+	"mars/cluster/model/message"
 	"mars/internal/format/schema"
 )
 
@@ -18,7 +16,7 @@ func (c *Context) TreeFault(host string) string { return c.treeFault(host).Text 
 
 // TreeRepair returns the repair of that fault, as an imperative sentence, and the command that shows where to begin.
 func (c *Context) TreeRepair(host string) (repair, command string) {
-	return treefault.Advice(c.treeFault(host).Reason)
+	return message.TreeFaultAdvice(c.treeFault(host).Reason)
 }
 
 func (c *Context) treeFault(host string) (none message.Message) {
@@ -33,7 +31,7 @@ func (c *Context) treeFault(host string) (none message.Message) {
 }
 
 // treeFinding returns the condition of that name if member cannot write its tree, else nil.
-func (c *Context) treeFinding(host, name, member string) *finding.Finding {
+func (c *Context) treeFinding(host, name, member string) *FindingFinding {
 	cause := c.TreeFault(member)
 	if cause == "" {
 		return nil
@@ -79,6 +77,6 @@ func (x *finder) inodes(n *NodeReport) {
 			dir = cmp.Or(x.c.mountOfRoot(), dir)
 		}
 		x.Add("inodes-used", schema.UsedInodes.Of(n.Host).Path, "percent", fmt.Sprint(*n.UsedInodes),
-			"command", treefault.InodeCommand(dir)).Worse(s)
+			"command", message.InodeCommand(dir)).Worse(s)
 	}
 }

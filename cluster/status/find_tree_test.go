@@ -7,8 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/cluster/internal/model/message"
-	"mars/cluster/internal/model/treefault"
+	"mars/cluster/model/message"
 	"mars/internal/testkit/memtree"
 	"mars/symlinktree"
 )
@@ -80,7 +79,7 @@ func TestNewPeer(t *testing.T) {
 
 var (
 	noInodes = message.Message{Text: "/mars has no free inodes", Reason: message.NoInodes.With(message.Path, "/mars")}
-	readOnly = treefault.Describe(nil, "/mars", syscall.EROFS)
+	readOnly = message.DescribeTreeFault(nil, "/mars", syscall.EROFS)
 )
 
 // A node without logs whose file system counts as full gets advice, too.

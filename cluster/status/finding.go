@@ -4,23 +4,22 @@ import (
 	"cmp"
 	"slices"
 
-	"mars/cluster/internal/finding"
 	"mars/internal/sys/lists"
 )
 
 // Severity rates a condition. The numbers are the exit codes of monitoring plugins.
-type Severity = finding.Severity
+type Severity = FindingSeverity
 
 // Info only explains a state and is not a problem.
 const (
-	Info      = finding.Info
-	Warning   = finding.Warning
-	Critical  = finding.Critical
-	Undecided = finding.Undecided
+	Info      = FindingInfo
+	Warning   = FindingWarning
+	Critical  = FindingCritical
+	Undecided = FindingUndecided
 )
 
 // Condition is a row of Conditions. Words in braces stand for values.
-type Condition finding.Row
+type Condition Row
 
 // Finding is a condition that was found on a host.
 type Finding struct {
@@ -43,8 +42,8 @@ func (f *Finding) Command(node string) string {
 }
 
 // publicFindings converts the findings about a resource; res is empty for a node.
-func publicFindings(res string, found ...finding.Finding) []Finding {
-	return lists.Map(found, func(f finding.Finding) Finding {
+func publicFindings(res string, found ...FindingFinding) []Finding {
+	return lists.Map(found, func(f FindingFinding) Finding {
 		return Finding{f.Row, res, f.Host, f.About, f.Link, f.LogSpaceFull, ""}
 	})
 }

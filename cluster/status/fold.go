@@ -3,7 +3,7 @@ package status
 import (
 	"slices"
 
-	"mars/cluster/internal/model/trust"
+	"mars/cluster/model/trust"
 	"mars/internal/sys/lists"
 )
 

@@ -1,9 +1,6 @@
 package status
 
-import (
-	"mars/cluster/internal/finding"
-	"mars/cluster/internal/model/wording"
-)
+import "mars/internal/format/wording"
 
 // logRemaining tells how long the stage fetch or replay still takes, while the primary adds to the backlog. Without a
 // forecast, the rates of the last second count.
@@ -15,7 +12,7 @@ func (x *finder) logRemaining(stage string, p ProgressReport) string {
 		}
 		written = f.WriteRate
 		p.Rate = f.LineRate
-		if stage == finding.BottleneckReplay {
+		if stage == BottleneckReplay {
 			p.Rate = f.ReplayRate
 		}
 	}

@@ -10,8 +10,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"mars/cluster/internal/model/wording"
-	"mars/internal/format/schema/value"
+	"mars/internal/format/value"
+	"mars/internal/format/wording"
 )
 
 // marsErrors has the names of error codes that are not an errno.

@@ -1,9 +1,6 @@
 package status
 
-import (
-	"mars/cluster/internal/finding"
-	"mars/cluster/internal/model/service"
-)
+import "mars/cluster/model/service"
 
 // HealthCheckReport describes the program that tests the application of a service.
 type HealthCheckReport struct {
@@ -17,5 +14,5 @@ func (c *Context) healthCheck(members []string) *HealthCheckReport {
 	if name == "" {
 		return nil
 	}
-	return &HealthCheckReport{Name: name, Unchecked: finding.WhyUnchecked(c.view(), members)}
+	return &HealthCheckReport{Name: name, Unchecked: WhyUnchecked(c.view(), members)}
 }

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
-	"mars/cluster/internal/model/pool"
-	"mars/cluster/internal/model/wording"
+	"mars/cluster/model/pool"
 	"mars/internal/format/input"
+	"mars/internal/format/wording"
 	"mars/internal/sys/lists"
 )
 

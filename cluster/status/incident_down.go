@@ -7,9 +7,9 @@ import (
 	"strings"
 	"time"
 
-	"mars/cluster/internal/model/pool"
-	"mars/cluster/internal/model/wording"
+	"mars/cluster/model/pool"
 	"mars/internal/format/schema"
+	"mars/internal/format/wording"
 	"mars/internal/sys/lists"
 	"mars/symlinktree"
 )

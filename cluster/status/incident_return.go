@@ -4,10 +4,10 @@ import (
 	"slices"
 	"strings"
 
-	"mars/cluster/internal/model/failover"
-	"mars/cluster/internal/model/service"
-	"mars/cluster/internal/model/wording"
+	"mars/cluster/model/failover"
+	"mars/cluster/model/service"
 	"mars/internal/format/schema"
+	"mars/internal/format/wording"
 	"mars/internal/sys/lists"
 	"mars/symlinktree"
 )

@@ -1,8 +1,8 @@
 package status
 
 import (
-	"mars/cluster/internal/model/message"
-	"mars/cluster/internal/model/setting"
+	"mars/cluster/model/message"
+	"mars/cluster/model/setting"
 	"mars/symlinktree"
 )
 

@@ -3,8 +3,8 @@ package status
 import (
 	"time"
 
-	"mars/cluster/internal/model/wording"
 	"mars/internal/format/schema"
+	"mars/internal/format/wording"
 )
 
 // FreshAge is a multiple of the interval between two heartbeats, which is one second. If marsd sends none for longer,

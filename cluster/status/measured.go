@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"mars/cluster/internal/model/message"
+	"mars/cluster/model/message"
 )
 
 // Daemon has facts about marsd of this machine that are not in the tree.

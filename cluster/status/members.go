@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"mars/cluster/internal/model/member"
-	"mars/cluster/internal/model/remote"
+	"mars/cluster/model/member"
+	"mars/cluster/model/remote"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
 	"mars/symlinktree"

@@ -1,6 +1,6 @@
 package status
 
-import "mars/cluster/internal/model/failover"
+import "mars/cluster/model/failover"
 
 // Overview is the state of a node and of its resources at one point in time.
 type Overview struct {

@@ -5,15 +5,13 @@ import (
 	"slices"
 	"strings"
 
-	"mars/cluster/internal/finding"
-	"mars/cluster/internal/model/diskstate"
-	"mars/cluster/internal/model/exclusion"
-	"mars/cluster/internal/model/message"
-	"mars/cluster/internal/model/pool"
-	"mars/cluster/internal/model/setting"
-	"mars/cluster/internal/model/wording"
+	"mars/cluster/model/diskstate"
+	"mars/cluster/model/exclusion"
+	"mars/cluster/model/message"
+	"mars/cluster/model/pool"
+	"mars/cluster/model/setting"
 	"mars/internal/format/schema"
-	"mars/internal/format/verifyreport"
+	"mars/internal/format/wording"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -68,7 +66,7 @@ type Report struct {
 	Timelines  []TimelineReport     `json:"timelines,omitempty"`   // of the members with retention
 	Archives   []ArchiveReport      `json:"archives,omitempty"`
 	Openings   []OpeningReport      `json:"openings,omitempty"`
-	Verify     *verifyreport.Report `json:"verify,omitempty"`     // missing before the first verify
+	Verify     *schema.VerifyReport `json:"verify,omitempty"`     // missing before the first verify
 	Operations []OperationReport    `json:"operations,omitempty"` // the operations that have begun and not ended
 	Copies     *CopiesReport        `json:"copies,omitempty"`     // missing if no number was asked for
 
@@ -226,14 +224,14 @@ func (c *Context) Report(host string) *Report {
 		r.Log.LocalBytes, r.Log.FreeableSize = c.LogBytes(false), c.LogBytes(true)
 	}
 	r.addSplit(c)
-	r.Forecasts = finding.Forecasts(c.view(), r.Members)
-	r.Lost = finding.BadBlocks(c.view(), r.Members)
-	r.AutoFailover = finding.AutoFailover(c.view(), r.Members)
-	r.Service = finding.Service(c.view(), r.Members)
+	r.Forecasts = Forecasts(c.view(), r.Members)
+	r.Lost = BadBlocks(c.view(), r.Members)
+	r.AutoFailover = AutoFailover(c.view(), r.Members)
+	r.Service = Service(c.view(), r.Members)
 	r.Drills = c.drills(r.Members)
 	r.HealthCheck = c.healthCheck(r.Members)
-	r.KeptStates = finding.PreResyncSnapshots(c.view(), r.Members)
-	r.Snapshots, r.Rehearsals = c.Snapshots(r.Members...), finding.Drills(c.view(), r.Members)
+	r.KeptStates = PreResyncSnapshots(c.view(), r.Members)
+	r.Snapshots, r.Rehearsals = c.Snapshots(r.Members...), Drills(c.view(), r.Members)
 	r.Timelines, r.Archives = c.Timelines(r.Members...), c.Archives(r.Members...)
 	r.Messages = c.reportMessages(message.Of(c.Resource(), host))
 	r.Broken = brokenLinks(c.AsWritten(), schema.ResourceDir.Of(c.Resource()).Path, schema.ResourceDefaultsDir.Of(c.Resource()).Path,
@@ -313,7 +311,7 @@ func (r *Report) addIO(c *Context, host string) {
 
 // addAttachments adds the remote attachments. The device of a diskless client that is not primary is in no other links.
 func (r *Report) addAttachments(c *Context) {
-	r.Openings = finding.Attachments(c.view())
+	r.Openings = Attachments(c.view())
 	s := schema.Opened.Of(c.Resource(), r.Host).Get(c.Tree)
 	if s.Socket == "" || r.Device.Present {
 		return
@@ -423,14 +421,14 @@ func (c *Context) NodeReport() *NodeReport {
 		}
 	}
 	if schema.Voters.Exists(c.Tree) {
-		r.Voters = finding.Voters(c.view())
+		r.Voters = Voters(c.view())
 	}
 	sent := schema.Sent.Of(c.Host).Get(c.Tree)
 	r.SentBytes, r.LineBytes = sent.Content, sent.Line
 	r.Saturated = c.saturations(r.Hosts)
 	r.NewsAge = c.Contact(c.Host).seconds()
 	r.UsedInodes = c.usedInodes()
-	r.Pools = finding.Pools(c.view(), c.Host)
+	r.Pools = Pools(c.view(), c.Host)
 	if c.Host == c.Node && c.FreeSpace != nil {
 		if free, total, err := c.FreeSpace(); err == nil {
 			r.RestSpace = &free

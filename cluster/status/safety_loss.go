@@ -4,12 +4,12 @@ import (
 	"math"
 	"slices"
 
-	"mars/cluster/history"
-	"mars/cluster/internal/model/failover"
-	"mars/cluster/internal/model/member"
-	"mars/cluster/internal/model/pool"
-	"mars/cluster/internal/model/wording"
+	"mars/cluster/model/failover"
+	"mars/cluster/model/history"
+	"mars/cluster/model/member"
+	"mars/cluster/model/pool"
 	"mars/internal/format/schema"
+	"mars/internal/format/wording"
 	"mars/logfile"
 )
 

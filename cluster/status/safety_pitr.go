@@ -5,9 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"mars/cluster/internal/finding"
-	"mars/cluster/internal/model/wording"
-	"mars/internal/format/verifyreport"
+	"mars/internal/format/schema"
+	"mars/internal/format/wording"
 )
 
 // pitrFact tells the oldest recovery point that can be restored. The recovery window on an unreachable member and an
@@ -42,7 +41,7 @@ func (c safetyCheck) pitrFact(r ResourceSummary) Fact {
 }
 
 // verifyFact tells when all copies were last proven equal.
-func verifyFact(r *verifyreport.Report) Fact {
+func verifyFact(r *schema.VerifyReport) Fact {
 	f := fact(FactNone, "never", "no scrub has proven the copies equal")
 	if r == nil {
 		return f
@@ -66,7 +65,7 @@ func verifyFact(r *verifyreport.Report) Fact {
 	default:
 		f = fact(FactNone, fmt.Sprintf("%d of %d", all-len(unproven), all), "never proven equal: "+strings.Join(unproven, ", "))
 	}
-	if slices.ContainsFunc(r.Copies, func(x verifyreport.Copy) bool { return x.Overdue }) {
+	if slices.ContainsFunc(r.Copies, func(x schema.VerifiedCopy) bool { return x.Overdue }) {
 		f.State, f.Detail = FactRisk, f.Detail+". The scheduled scrub is overdue"
 	}
 	return f
@@ -83,7 +82,7 @@ func archiveFact(r ResourceSummary, problems []Finding) Fact {
 			f = Fact{FactGood, wording.RoughSpan(*age) + " old", "the newest recovery point is in " + a.Target + ", stored by " + a.Host, age}
 		}
 	}
-	unsound := func(a ArchiveReport) bool { return a.Problem != "" && !finding.IsRetired(a, r.Archives) }
+	unsound := func(a ArchiveReport) bool { return a.Problem != "" && !IsRetired(a, r.Archives) }
 	if slices.ContainsFunc(problems, aboutArchive) || slices.ContainsFunc(r.Archives, unsound) {
 		f.State = FactRisk
 	}

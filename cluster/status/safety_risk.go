@@ -3,8 +3,7 @@ package status
 import (
 	"slices"
 
-	"mars/cluster/internal/finding"
-	"mars/cluster/internal/model/auto"
+	"mars/cluster/model/failover"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
 )
@@ -52,8 +51,8 @@ func (c *Context) DataAtRisk() DataAtRisk {
 	}
 	risk.Known = true
 	risk.Stranded = l.bytes == nil
-	failover := finding.AutoFailover(c.view(), members)
-	cannotFailOver := failover != nil && auto.Enabled(c.Tree, c.Resource()) && len(failover.Standbys) == 0
+	takeover := AutoFailover(c.view(), members)
+	cannotFailOver := takeover != nil && failover.IsAutomatic(c.Tree, c.Resource()) && len(takeover.Standbys) == 0
 	risk.NoStandby = risk.Stranded || cannotFailOver
 	if !onlyUnflushed && !risk.NoCopy {
 		risk.LogBytes = c.Amounts(primary).WorkSize
@@ -64,7 +63,7 @@ func (c *Context) DataAtRisk() DataAtRisk {
 // rpoTarget returns how many seconds of writes may be at risk: none in mode sync, else max-loss, else the warning limit
 // of the lag.
 func (c *Context) rpoTarget() float64 {
-	switch limits := auto.Limits(c.Tree, c.Resource()); {
+	switch limits := failover.Limits(c.Tree, c.Resource()); {
 	case limits.Sync > 0:
 		return 0
 	case limits.MaxLoss > 0:
@@ -77,6 +76,6 @@ func (c *Context) rpoTarget() float64 {
 func (c *Context) confirmsFlushes(primary string) bool {
 	r := c.Resource()
 	inForce := schema.SyncModeInForce.Of(r, primary).Get(c.Tree)
-	isSync := auto.Limits(c.Tree, r).Sync > 0 && inForce.IsSynchronous()
+	isSync := failover.Limits(c.Tree, r).Sync > 0 && inForce.IsSynchronous()
 	return isSync && schema.SyncDegraded.Of(r, primary).Get(c.Tree) == 0 && !c.is(schema.HasEmergency, primary)
 }

@@ -3,13 +3,12 @@ package status
 import (
 	"fmt"
 
-	"mars/cluster/internal/finding"
-	"mars/cluster/internal/model/wording"
 	"mars/internal/format/schema"
+	"mars/internal/format/wording"
 )
 
 // saturationConditions is the part of Conditions about a network that limits replication.
-var saturationConditions = []finding.Row{
+var saturationConditions = []Row{
 	{"network-saturated", Info, "", "the network from {host} to {member} is the limit: it carries {bandwidth}, and loses {loss} of the packets",
 		"logs and resyncs to {member} cannot go faster, and other traffic competes with them", "", ""},
 }
@@ -35,7 +34,7 @@ func (c *Context) saturations(peers []string) (list []SaturationReport) {
 }
 
 // findSaturations notes each network that limits the traffic of the host.
-func findSaturations(x *finding.Finder, list []SaturationReport) {
+func findSaturations(x *Finder, list []SaturationReport) {
 	for _, s := range list {
 		x.Add("network-saturated", schema.Saturated.Of(x.Host, s.Peer).Path, "member", s.Peer,
 			"bandwidth", wording.SizeText(s.Bandwidth)+"/s", "loss", fmt.Sprintf("%.1f %%", 100*s.Loss))

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"mars/cluster/history"
-	"mars/cluster/internal/model/wording"
+	"mars/cluster/model/history"
+	"mars/internal/format/wording"
 )
 
 // side is one branch of a split brain, with the members that follow it. Members before all forks are on no side.

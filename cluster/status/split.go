@@ -3,7 +3,7 @@ package status
 import (
 	"slices"
 
-	"mars/cluster/history"
+	"mars/cluster/model/history"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
 	"mars/symlinktree"

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"mars/cluster/internal/model/member"
+	"mars/cluster/model/member"
 	"mars/internal/sys/lists"
 )
 

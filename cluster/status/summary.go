@@ -6,12 +6,10 @@ import (
 	"slices"
 	"strings"
 
-	"mars/cluster/internal/finding"
-	"mars/cluster/internal/model/buildtag"
-	"mars/cluster/internal/model/failover"
-	"mars/cluster/internal/model/trust"
+	"mars/cluster/model/buildtag"
+	"mars/cluster/model/failover"
+	"mars/cluster/model/trust"
 	"mars/internal/format/schema"
-	"mars/internal/format/verifyreport"
 	"mars/internal/sys/lists"
 )
 
@@ -86,7 +84,7 @@ type ResourceSummary struct {
 	Timelines  []TimelineReport     `json:"timelines,omitempty"`   // of the members with retention
 	Archives   []ArchiveReport      `json:"archives,omitempty"`
 	Openings   []OpeningReport      `json:"openings,omitempty"`
-	Verify     *verifyreport.Report `json:"verify,omitempty"`     // missing before the first verify
+	Verify     *schema.VerifyReport `json:"verify,omitempty"`     // missing before the first verify
 	Operations []OperationReport    `json:"operations,omitempty"` // the operations that have begun and not ended
 	Copies     *CopiesReport        `json:"copies,omitempty"`     // missing if no number was asked for
 
@@ -247,8 +245,8 @@ func (c *Context) Summary(resources []string) *Summary {
 	}
 	s.addKeepers(c)
 	s.noteMissingUsers()
-	s.Voters = finding.Voters(c.view())
-	s.UnmetWishes = append(finding.UnmetVoters(c.view(), s.Voters), s.UnmetWishes...)
+	s.Voters = Voters(c.view())
+	s.UnmetWishes = append(UnmetVoters(c.view(), s.Voters), s.UnmetWishes...)
 	own := s.addNodes(c, found)
 	found = append(own, Besides(own, found)...)
 	all := Resources(c.Tree)
@@ -269,7 +267,7 @@ func (s *Summary) noteMissingUsers() {
 		}
 	}
 	if len(resources) > 0 {
-		s.Notes = append(s.Notes, finding.MissingUserNote(resources))
+		s.Notes = append(s.Notes, MissingUserNote(resources))
 	}
 }
 
@@ -284,9 +282,9 @@ func Causes(list []Finding) []Finding {
 
 // canExplainLag is false for the problems of features that replication does not depend on.
 func canExplainLag(f Finding) bool {
-	aboutSafety := finding.IsAboutVerify(f.Name) || aboutArchive(f) || finding.IsAboutAutoFailover(f.Name)
-	aboutUsers := finding.IsAboutAttachment(f.Name) || finding.IsAboutService(f.Name)
-	aboutSettings := f.in(finding.CopyConditions) || f.Name == "settings-unfinished"
+	aboutSafety := IsAboutVerify(f.Name) || aboutArchive(f) || IsAboutAutoFailover(f.Name)
+	aboutUsers := IsAboutAttachment(f.Name) || IsAboutService(f.Name)
+	aboutSettings := f.in(CopyConditions) || f.Name == "settings-unfinished"
 	unrelated := aboutSafety || aboutUsers || aboutSettings
 	return !unrelated
 }

@@ -1,7 +1,7 @@
 package status
 
 import (
-	"mars/cluster/internal/model/logroom"
+	"mars/cluster/model/space"
 	"mars/internal/format/schema"
 )
 
@@ -31,7 +31,7 @@ func (n *NodeSummary) setSpace(t Tree, r *NodeReport) {
 // leastFree returns how many bytes are certainly free for the logs of a host. Logs fill at most half of a room that is
 // not short, and a published room is exact to an eighth.
 func leastFree(t Tree, host string) int64 {
-	room, known := logroom.Of(t, host)
+	room, known := space.LogRoomOf(t, host)
 	if !known || room.Short {
 		return 0
 	}

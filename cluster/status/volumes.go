@@ -5,8 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"mars/cluster/internal/finding"
-	"mars/cluster/internal/model/growth"
+	"mars/cluster/model/diskstate"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
 	"mars/symlinktree"
@@ -14,12 +13,12 @@ import (
 
 // States of a volume on a member.
 const (
-	VolumeConsistent   = finding.VolumeConsistent
-	VolumeCopying      = finding.VolumeCopying
-	VolumeWaiting      = finding.VolumeWaiting
-	VolumeDiffers      = finding.VolumeDiffers
-	VolumeNoDisk       = finding.VolumeNoDisk
-	VolumeUnusableDisk = finding.VolumeUnusableDisk
+	VolumeConsistent   = FindingVolumeConsistent
+	VolumeCopying      = FindingVolumeCopying
+	VolumeWaiting      = FindingVolumeWaiting
+	VolumeDiffers      = FindingVolumeDiffers
+	VolumeNoDisk       = FindingVolumeNoDisk
+	VolumeUnusableDisk = FindingVolumeUnusableDisk
 )
 
 // withoutHoles returns how many bytes before an address do not belong to removed volumes.
@@ -37,9 +36,9 @@ func withoutHoles(l volume.Layout, addr int64) int64 {
 func (c *Context) Volumes(host string) (list []VolumeReport) {
 	t := c.Tree
 	r := c.Resource()
-	l := finding.Layout(c.view())
+	l := Layout(c.view())
 	synced, wanted := c.syncAddresses(host)
-	consistent := growth.ConsistentSize(t, r, host)
+	consistent := diskstate.ConsistentSize(t, r, host)
 	blocked := false
 	complete := Unsynced(t, r, host) == nil
 	for _, v := range l.Volumes() {
@@ -50,7 +49,7 @@ func (c *Context) Volumes(host string) (list []VolumeReport) {
 			report.State = VolumeNoDisk
 		case report.Problem != "", c.diskAbsent(host, report.Disk), Unconfirmed(t, c.Res, host), OtherDisk(t, c.Res, host):
 			report.State = VolumeUnusableDisk
-		case finding.HasOtherVolumes(c.view(), host) && !slices.Contains(growth.Layout(t, r, host).Volumes(), v):
+		case HasOtherVolumes(c.view(), host) && !slices.Contains(diskstate.Layout(t, r, host).Volumes(), v):
 			report.State = VolumeDiffers
 		case v.Start >= wanted && wanted > 0: // its replay has not reached the addition
 			report.State = VolumeWaiting
@@ -84,7 +83,7 @@ func leaveOutUsers(v *VolumeReport, further []VolumeReport) {
 func (c *Context) volumeOn(host string, v volume.Volume) VolumeReport {
 	t, r := c.Tree, c.Resource()
 	report := VolumeReport{Name: v.Name, DeviceName: volume.DeviceName(r, v.Name), Host: host, SizeBytes: v.Size,
-		Disk: growth.Disk(t, r, host, v).Path}
+		Disk: diskstate.VolumeDisk(t, r, host, v).Path}
 	s := schema.VolumeState{DiskSize: schema.DiskSize.Of(r, host).Get(t), Socket: schema.Socket.Of(r, host).Get(t),
 		Device: c.blockDevice(host),
 		Users:  c.DeviceUsers(host), OpenCount: schema.OpenCount.Of(r, host).Get(t)}
@@ -120,7 +119,7 @@ func unlessZero[T comparable](v T) *T {
 
 // severalVolumes returns the volumes on host; nil if the resource has only one.
 func (c *Context) severalVolumes(host string) []VolumeReport {
-	if len(finding.Layout(c.view()).Volumes()) < 2 {
+	if len(Layout(c.view()).Volumes()) < 2 {
 		return nil
 	}
 	return c.Volumes(host)
@@ -132,7 +131,7 @@ func (c *Context) Lacking(host string) (names []string) {
 	if Unconfirmed(c.Tree, c.Res, host) || OtherDisk(c.Tree, c.Res, host) {
 		return nil
 	}
-	for _, v := range growth.Lacks(c.Tree, c.Resource(), host) {
+	for _, v := range diskstate.Lacks(c.Tree, c.Resource(), host) {
 		names = append(names, v.Name)
 	}
 	return names
@@ -147,7 +146,7 @@ func (c *Context) SpareSpace(v VolumeReport) (unused, possible int64) {
 		}
 		return size - v.SizeBytes
 	}
-	_, disk := finding.DiskSize(c.Tree, c.Resource(), v.Host, v.Name)
+	_, disk := DiskSize(c.Tree, c.Resource(), v.Host, v.Name)
 	return above(disk), above(PossibleVolumeSize(c.Tree, c.Res, v.Name))
 }
 
@@ -158,7 +157,7 @@ func (c *Context) volumesOf(members []MemberSummary) (list []VolumeReport) {
 			list = append(list, c.severalVolumes(m.Host)...)
 		}
 	}
-	l := finding.Layout(c.view())
+	l := Layout(c.view())
 	slices.SortStableFunc(list, func(a, b VolumeReport) int {
 		x, _ := l.Find(a.Name)
 		y, _ := l.Find(b.Name)
@@ -176,10 +175,10 @@ func PossibleVolumeSize(t Tree, res, name string) (least int64) {
 		return 0
 	}
 	for _, h := range Members(t, res) {
-		if name != volume.First && growth.Disk(t, r, h, v).Path == "" {
+		if name != volume.First && diskstate.VolumeDisk(t, r, h, v).Path == "" {
 			continue
 		}
-		_, n := finding.DiskSize(t, r, h, name)
+		_, n := DiskSize(t, r, h, name)
 		if n == 0 {
 			return 0
 		}

@@ -7,11 +7,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"mars/cluster/internal/finding"
-	"mars/cluster/internal/model/message"
-	"mars/cluster/internal/model/wording"
+	"mars/cluster/model/message"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
+	"mars/internal/format/wording"
 	"mars/symlinktree"
 )
 
@@ -98,7 +97,7 @@ func (c *Context) diskWord(host string) string {
 		}
 		return "InConsistent"
 	}
-	if finding.CopyDiffers(c.view(), host) {
+	if CopyDiffers(c.view(), host) {
 		return "Differs"
 	}
 	if a.WorkRest() > 0 {

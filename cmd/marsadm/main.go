@@ -11,24 +11,16 @@ import (
 	"slices"
 	"syscall"
 
-	"golang.org/x/sys/unix"
-
-	"mars/cluster/cli"
+	"mars/cmd/marsadm/cli"
 )
 
 func main() {
 	// A command runs so briefly that less garbage collection is worth more than the memory.
 	debug.SetGCPercent(400)
 	ctx, end := untilSignal(context.Background())
-	env := cli.Env{InTerminal: isTerminal(os.Stdin), ErrTerminal: isTerminal(os.Stderr), OutTerminal: isTerminal(os.Stdout)}
-	code := cli.Run(ctx, os.Args[1:], os.Stdout, os.Stderr, env)
+	code := cli.Run(ctx, os.Args[1:], os.Stdout, os.Stderr, cli.ProcessEnv())
 	end()
 	os.Exit(code)
-}
-
-func isTerminal(f *os.File) bool {
-	_, err := unix.IoctlGetTermios(int(f.Fd()), unix.TCGETS)
-	return err == nil
 }
 
 // stopSignals make a command undo what is half done, and exit.

@@ -10,8 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"mars/cmd/internal/csi/driver"
-	"mars/cmd/internal/csi/kube"
+	"mars/cmd/internal/csi"
+	"mars/cmd/internal/kube"
 	"mars/internal/sys/build"
 )
 
@@ -30,7 +30,7 @@ func newCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "marscsi",
 		Short:   "provide replicated volumes to Kubernetes",
-		Long:    "marscsi is the CSI driver " + driver.Name + ". The manifests in packaging/kubernetes run its commands.",
+		Long:    "marscsi is the CSI driver " + csi.Name + ". The manifests in packaging/kubernetes run its commands.",
 		Version: build.Version(), SilenceUsage: true, SilenceErrors: true,
 		CompletionOptions: cobra.CompletionOptions{DisableDefaultCmd: true},
 	}
@@ -39,8 +39,8 @@ func newCommand() *cobra.Command {
 	flags.StringVar(&o.root, "root", "", "directory of the symlink tree (MARS_ROOT, or /mars)")
 	flags.StringVar(&o.account, "account", kube.AccountDir, "directory with the files of the service account")
 	cmd.AddCommand(
-		o.service("controller", "create, enlarge and delete volumes and snapshots", (*driver.Driver).ServeController),
-		o.service("node", "mount volumes on this node", (*driver.Driver).ServeNode),
+		o.service("controller", "create, enlarge and delete volumes and snapshots", (*csi.Driver).ServeController),
+		o.service("node", "mount volumes on this node", (*csi.Driver).ServeNode),
 		o.marsd(), o.ready())
 	return cmd
 }

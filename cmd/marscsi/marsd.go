@@ -8,9 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"mars/cmd/internal/csi/bootstrap"
-	"mars/cmd/internal/csi/kube"
-	"mars/internal/sys/conffile"
+	"mars/cmd/internal/kube"
+	"mars/internal/format/conf"
 )
 
 func (o *options) marsd() *cobra.Command {
@@ -28,16 +27,16 @@ func (o *options) marsd() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		n := bootstrap.Node{
+		n := bootstrapNode{
 			Host: kube.Host{Name: o.node, Address: args[0]}, SecretFile: secretFile, Admin: o.client(), API: api, Log: slog.Default(),
 		}
-		if err := n.WriteSettings(*settings, conffile.Default); err != nil {
+		if err := n.WriteSettings(*settings, conf.DefaultFile); err != nil {
 			return err
 		}
 		if err := n.Enter(cmd.Context()); err != nil {
 			return err
 		}
-		line := []string{program, "--config", conffile.Default}
+		line := []string{program, "--config", conf.DefaultFile}
 		if o.root != "" {
 			line = append(line, "--root", o.root)
 		}

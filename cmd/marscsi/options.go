@@ -8,8 +8,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"mars/cluster/admin"
-	"mars/cmd/internal/csi/kube"
-	"mars/internal/sys/conffile"
+	"mars/cmd/internal/kube"
+	"mars/internal/format/conf"
 	"mars/internal/sys/logkey"
 	"mars/symlinktree"
 )
@@ -24,7 +24,7 @@ func (o *options) check(*cobra.Command, []string) error {
 	return nil
 }
 
-var secretFile = filepath.Join(filepath.Dir(conffile.Default), "secret")
+var secretFile = filepath.Join(filepath.Dir(conf.DefaultFile), "secret")
 
 func (o *options) client() *admin.Client {
 	return admin.New(admin.Config{Root: o.root, Node: kube.MarsName(o.node), SecretFile: secretFile, Observer: logEvent})

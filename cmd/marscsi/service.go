@@ -7,11 +7,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"mars/cmd/internal/csi/driver"
-	"mars/cmd/internal/csi/kube"
+	"mars/cmd/internal/csi"
+	"mars/cmd/internal/kube"
 )
 
-func (o *options) service(name, help string, serve func(*driver.Driver, context.Context, string) error) *cobra.Command {
+func (o *options) service(name, help string, serve func(*csi.Driver, context.Context, string) error) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: name, Short: help, Example: "  marscsi " + name + " --node worker-1", Args: cobra.NoArgs, PreRunE: o.check,
 	}
@@ -21,7 +21,7 @@ func (o *options) service(name, help string, serve func(*driver.Driver, context.
 		if err != nil {
 			return err
 		}
-		d := &driver.Driver{
+		d := &csi.Driver{
 			Host: kube.MarsName(o.node), Pod: os.Getenv("POD_NAME"), Admin: o.client(), Platform: api, Workloads: api, Log: slog.Default(),
 		}
 		return serve(d, cmd.Context(), *socket)

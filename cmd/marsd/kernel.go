@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"mars/cluster/export"
+	"mars/cluster/daemon/export"
 	"mars/cmd/internal/settings"
 	"mars/device/kernel"
 )

@@ -6,7 +6,7 @@ import (
 	"mars/cluster/admin"
 	"mars/cmd/internal/libvirt"
 	"mars/cmd/internal/settings"
-	"mars/internal/sys/conffile"
+	"mars/internal/format/conf"
 )
 
 // libvirtCommand returns the hidden command that the packaged hook of libvirt runs.
@@ -17,7 +17,7 @@ func libvirtCommand() *cobra.Command {
 			s := settings.New()
 			hook := libvirt.Hook{Admin: admin.New(admin.Config{}), DeviceDir: s.KernelConfig().Dir, SocketDir: s.Node.NBDDir,
 				GuestDir: "/etc/libvirt/qemu", NoteDir: "/run/libvirt/mars"}
-			lines, _ := conffile.Read(conffile.Default) // a mistake in the file must not stop guests that do not use marsd
+			lines, _ := conf.ReadFile(conf.DefaultFile) // a mistake in the file must not stop guests that do not use marsd
 			for _, l := range lines {
 				switch l.Name {
 				case "dev-dir":

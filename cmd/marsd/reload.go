@@ -15,7 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"mars/cmd/internal/settings"
-	"mars/internal/sys/procfd"
+	"mars/internal/sys/linux"
 	"mars/symlinktree"
 )
 
@@ -70,7 +70,7 @@ func adoptRunningFlags() ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	running, ok := procfd.LockHolder(filepath.Join(s.Node.Root, symlinktree.DaemonLock))
+	running, ok := linux.LockHolder(filepath.Join(s.Node.Root, symlinktree.DaemonLock))
 	if !ok {
 		return nil, fmt.Errorf("no marsd runs on %s", s.Node.Root)
 	}
@@ -95,7 +95,7 @@ func reload(args []string, out io.Writer) error {
 	if err != nil {
 		return fmt.Errorf("nothing has changed: %w", err)
 	}
-	running, ok := procfd.LockHolder(filepath.Join(s.Node.Root, symlinktree.DaemonLock))
+	running, ok := linux.LockHolder(filepath.Join(s.Node.Root, symlinktree.DaemonLock))
 	if !ok {
 		return fmt.Errorf("no marsd runs on %s", s.Node.Root)
 	}

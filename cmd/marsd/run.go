@@ -11,12 +11,12 @@ import (
 	"time"
 
 	"mars/cluster"
-	"mars/cluster/cli"
+	"mars/cluster/controller"
 	"mars/cluster/status"
-	"mars/cluster/trend"
+	"mars/cluster/status/trend"
 	"mars/cmd/internal/settings"
+	"mars/internal/format/conf"
 	"mars/internal/storage/eventlog"
-	"mars/internal/storage/rpo"
 	"mars/internal/sys/build"
 	"mars/internal/sys/wait"
 )
@@ -57,7 +57,7 @@ func run(ctx context.Context, s *settings.Settings) error {
 	go reloadOnSignal(ctx, hup, node, level, s)
 	go announce(ctx, node, up)
 	go up.watch(ctx, usr2, node, end, log)
-	risk, recorded := new(rpo.Recent), make(chan struct{})
+	risk, recorded := new(trend.RecentRPO), make(chan struct{})
 	go func() {
 		defer close(recorded)
 		recordTrend(ctx, s, node, risk)
@@ -92,7 +92,17 @@ func maintain(ctx context.Context, s *settings.Settings, node *cluster.Node, log
 		_ = wait.For(ctx, node.Stopping()) // either way the controllers end
 		cancel()
 	}()
-	cli.Maintain(ctx, node.Tree(), s.Pools.String(), s.Cron, s.Node.AliveWindow, log)
+	pools, err := conf.AppendPools(nil, s.Pools.String())
+	if err != nil {
+		log.Error("the node serves no pools", "err", err)
+	}
+	tree := node.Tree()
+	eventLog := eventlog.At(nil, tree.Root(), tree.Node())
+	log = eventlog.WithActions(log, tree.Node(), func(events ...eventlog.Event) {
+		_ = eventLog.Submit(events...) // a failure leaves a gap in the log
+	})
+	maintenance := controller.Maintenance{Pools: pools, Cron: s.Cron, AliveWindow: s.Node.AliveWindow}
+	controller.RunMaintenance(ctx, controller.Node{Tree: tree, Log: log}, maintenance)
 }
 
 func warnOfSettings(log *slog.Logger, s *settings.Settings) {
@@ -179,7 +189,7 @@ const recorderRetry = 10 * time.Second
 
 // recordTrend records lag, rates, events and the data at risk, from when the node serves its resources until ctx ends.
 // It fills recent if there is a status page.
-func recordTrend(ctx context.Context, s *settings.Settings, node *cluster.Node, recent *rpo.Recent) {
+func recordTrend(ctx context.Context, s *settings.Settings, node *cluster.Node, recent *trend.RecentRPO) {
 	if !awaitReady(ctx, node) {
 		return
 	}
@@ -188,7 +198,7 @@ func recordTrend(ctx context.Context, s *settings.Settings, node *cluster.Node, 
 		Context: func() *status.Context { return cluster.StatusContext(node.Tree(), s.Node.Node) }}
 	if s.HTTP.Addr != "" {
 		src.OnRisk = func(resource string, quiet, now time.Duration, risk status.DataAtRisk) {
-			recent.Add(resource, quiet, now, rpo.Sample(risk))
+			recent.Add(resource, quiet, now, trend.RPOSample(risk))
 		}
 	}
 	r, err := trend.NewRecorder(src)

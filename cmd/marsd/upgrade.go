@@ -22,10 +22,10 @@ import (
 	"golang.org/x/sys/unix"
 
 	"mars/cluster"
-	"mars/cluster/export"
+	"mars/cluster/daemon/export"
 	"mars/device/nbd"
-	parts "mars/internal/format/handover"
-	"mars/internal/sys/uptime"
+	"mars/internal/format/nbdproto"
+	"mars/internal/sys/linux"
 	"mars/internal/sys/wait"
 	"mars/symlinktree"
 )
@@ -179,7 +179,7 @@ func (u *upgrade) watch(ctx context.Context, usr2 <-chan os.Signal, node *cluste
 		}
 		u.args = args
 		log.Info("upgrade: stopping to execute the new program", "path", u.program)
-		notify("RELOADING=1\nMONOTONIC_USEC=" + strconv.FormatInt(uptime.Monotonic().Microseconds(), 10))
+		notify("RELOADING=1\nMONOTONIC_USEC=" + strconv.FormatInt(linux.MonotonicTime().Microseconds(), 10))
 		node.HandOver()
 		stop()
 		return
@@ -243,7 +243,7 @@ func (u *upgrade) exec(devices export.Handed) error {
 			switch {
 			case ofSnapshot:
 				h.Snapshots[string(r)] = append(h.Snapshots[string(r)], exportPart{s, d.Kind, d.State})
-			case d.Kind == parts.Kernel:
+			case d.Kind == nbdproto.HandedKernel:
 				h.Devices[string(r)] = append(h.Devices[string(r)], s)
 			default:
 				h.Exports[string(r)] = append(h.Exports[string(r)], exportPart{s, d.Kind, d.State})

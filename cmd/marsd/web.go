@@ -9,12 +9,11 @@ import (
 
 	"mars/cluster"
 	"mars/cluster/status"
-	"mars/cluster/trend"
+	"mars/cluster/status/trend"
 	"mars/cmd/internal/settings"
 	"mars/cmd/internal/web"
 	"mars/internal/format/schema"
 	"mars/internal/storage/eventlog"
-	"mars/internal/storage/rpo"
 	"mars/internal/storage/snapshot"
 	"mars/internal/storage/timeline"
 	"mars/symlinktree"
@@ -22,7 +21,7 @@ import (
 
 // startWeb starts the server of --http; nil if it is off.
 func startWeb(ctx context.Context, s *settings.Settings, node *cluster.Node, up *upgrade, lostMessages func() int64,
-	risk *rpo.Recent,
+	risk *trend.RecentRPO,
 ) *web.Server {
 	if s.HTTP.Addr == "" {
 		return nil

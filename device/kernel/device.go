@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"mars/device/nbd"
-	"mars/internal/sys/stuck"
 	"mars/internal/sys/wait"
 )
 
@@ -87,7 +86,7 @@ type Device struct {
 	sizeErr error // why the device keeps its old size; belongs to run
 
 	needsReset bool // it may have the settings of an earlier device with its number; belongs to run
-	resets     stuck.CallTimeout
+	resets     wait.CallTimeout
 
 	stop context.CancelCauseFunc
 	done chan struct{}

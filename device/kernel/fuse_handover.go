@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"mars/device/nbd"
-	"mars/internal/format/handover"
+	"mars/internal/format/nbdproto"
 )
 
 // handedFuse describes a device of Fuse for the next marsd, which runs in the same process: nbdfuse stays its child.
@@ -33,13 +33,13 @@ func (d *FuseDevice) HandOver(context.Context) []nbd.Handed {
 		return nil
 	}
 	state, _ := json.Marshal(handedFuse{d.f.dir, d.f.link(d.spec.Resource), d.loop, seq.(string), d.pid, d.state.BlockSize})
-	return []nbd.Handed{{Kind: handover.Fuse, State: string(state)}}
+	return []nbd.Handed{{Kind: nbdproto.HandedFuse, State: string(state)}}
 }
 
 // adopt returns the object of the device in Spec.Inherited; nil if there is no such device. After a reload a device is
 // attached twice: first to watch its users, and again when its export is open.
 func (f *Fuse) adopt(spec Spec) *FuseDevice {
-	i := slices.IndexFunc(spec.Inherited, func(h nbd.Handed) bool { return h.Kind == handover.Fuse })
+	i := slices.IndexFunc(spec.Inherited, func(h nbd.Handed) bool { return h.Kind == nbdproto.HandedFuse })
 	if i < 0 {
 		return nil
 	}

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"mars/device/nbd"
-	"mars/internal/format/handover"
+	"mars/internal/format/nbdproto"
 	"mars/internal/testkit/testutil"
 )
 
@@ -52,7 +52,7 @@ func handedFuseDevice(t *testing.T, f *Fuse, resource, loop string) []nbd.Handed
 	if err != nil {
 		t.Fatal(err)
 	}
-	return []nbd.Handed{{Kind: handover.Fuse, State: string(state)}}
+	return []nbd.Handed{{Kind: nbdproto.HandedFuse, State: string(state)}}
 }
 
 // After a reload marsd attaches each device twice: to watch its users, and to serve it. One object stands for both.

@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"mars/device/internal/ublk"
-	"mars/internal/sys/targets"
+	"mars/internal/sys/linux"
 )
 
 // lookupTimeout limits the wait for the file system that has the path of a target.
@@ -17,7 +17,7 @@ const lookupTimeout = 2 * time.Second
 
 // targets adds the NVMe and SCSI targets that export the disks.
 func (f *files) targets(disks []disk, out map[string]*Users) {
-	for _, t := range targets.List(f.sys) {
+	for _, t := range linux.ListTargets(f.sys) {
 		if d := f.exportedDisk(t.Path, disks); d != nil {
 			out[d.name].Targets = append(out[d.name].Targets, t.String())
 		}

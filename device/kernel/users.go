@@ -14,8 +14,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"mars/internal/sys/mounttable"
-	"mars/internal/sys/stuck"
+	"mars/internal/sys/linux"
+	"mars/internal/sys/wait"
 )
 
 // Users are the known users of a block device.
@@ -95,10 +95,10 @@ func (u Users) String() string {
 type files struct {
 	sys, proc, dev string
 
-	exe         string            // this program
-	claimants   sync.Map          // PIDs of our claimants, which do not count as users
-	loopSources sync.Map          // *loopSource, by the name of the loop device
-	lookups     stuck.CallTimeout // of the paths of targets
+	exe         string           // this program
+	claimants   sync.Map         // PIDs of our claimants, which do not count as users
+	loopSources sync.Map         // *loopSource, by the name of the loop device
+	lookups     wait.CallTimeout // of the paths of targets
 }
 
 func kernelFiles() *files {
@@ -244,7 +244,7 @@ func (f *files) swaps(disks []disk, out map[string]*Users) {
 	for line := range strings.Lines(string(b)) {
 		if fields := strings.Fields(line); len(fields) > 1 && filepath.IsAbs(fields[0]) {
 			for _, d := range disks {
-				out[d.name].Swap = out[d.name].Swap || f.stores(d, mounttable.Unescape(fields[0]))
+				out[d.name].Swap = out[d.name].Swap || f.stores(d, linux.UnescapeMountPath(fields[0]))
 			}
 		}
 	}
@@ -286,7 +286,7 @@ func (f *files) fileSystem(file string) uint64 {
 	if unix.Stat(file, &st) == nil {
 		return st.Dev
 	}
-	table, _ := mounttable.Read(filepath.Join(f.proc, "self"))
+	table, _ := linux.ReadMounts(filepath.Join(f.proc, "self"))
 	m, _ := table.At(filepath.Dir(file))
 	return m.Device
 }
@@ -308,7 +308,7 @@ func (f *files) mounts(dir string, seen map[string]bool, disks []disk, out map[s
 	if err != nil || seen[ns] {
 		return
 	}
-	table, _ := mounttable.Read(dir)
+	table, _ := linux.ReadMounts(dir)
 	if len(table) == 0 { // the process has ended
 		return
 	}
@@ -326,7 +326,7 @@ func (f *files) mounts(dir string, seen map[string]bool, disks []disk, out map[s
 }
 
 // addMount counts a file system once, however often it is mounted.
-func (u *Users) addMount(m mounttable.Mount, pid int) {
+func (u *Users) addMount(m linux.Mount, pid int) {
 	for _, have := range u.Mounts {
 		if have.dev == m.Device {
 			return

@@ -4,7 +4,7 @@ import (
 	"sync"
 
 	"mars/internal/format/nbdproto"
-	"mars/internal/sys/splice"
+	"mars/internal/sys/inplace"
 )
 
 // replyRoom is an upper bound for the headers and the error text of a reply, in bytes.
@@ -30,7 +30,7 @@ type buffer struct {
 	b     []byte // mem, or its end after alignAfter
 	n     int
 	class int
-	pages splice.Pages // the data of a read, which is sent after the bytes; nil: none
+	pages inplace.Pages // the data of a read, which is sent after the bytes; nil: none
 }
 
 // bufferClass is the smallest class that holds size bytes.

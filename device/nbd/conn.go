@@ -47,7 +47,7 @@ type conn struct {
 	exp            *export
 	structured     bool
 	contexts       contexts
-	flushFailed    bool         // the client was resumed with handover.FlushFailed
+	flushFailed    bool         // the client was resumed with nbdproto.FlushFailed
 	out            *outbox      // set under stopMu
 	receivingLarge atomic.Bool  // receiveLarge waits for the client
 	receivedLarge  atomic.Int64 // received by receiveLarge, in bytes

@@ -11,7 +11,6 @@ import (
 
 	"github.com/pojntfx/go-nbd/pkg/protocol"
 
-	"mars/internal/format/handover"
 	"mars/internal/format/nbdproto"
 	"mars/internal/sys/wait"
 )
@@ -27,7 +26,7 @@ type Handed struct {
 // stateStructured is a word in the State of a client. The names of its meta contexts are words, too.
 const stateStructured = "structured"
 
-// errFlushFailed answers the first FLUSH of a client with handover.FlushFailed.
+// errFlushFailed answers the first FLUSH of a client with nbdproto.FlushFailed.
 var errFlushFailed = errors.New("the disk has lost writes during a reload")
 
 // HandOver stops serving the connections of ServeKernel and those on the unix sockets of ServeExport, and returns their
@@ -89,7 +88,7 @@ func (c *conn) handOver(w *sockWire) error {
 	}
 	h := &Handed{Socket: os.NewFile(uintptr(fd), "nbd"), Received: slices.Concat(requests, c.rx.pending(), w.unread)}
 	if c.kernelConn == nil {
-		h.Kind, h.State = handover.Client, c.state()
+		h.Kind, h.State = nbdproto.HandedClient, c.state()
 	}
 	c.handed.Store(h)
 	c.log.Info("nbd: client handed over")
@@ -106,7 +105,7 @@ func (c *conn) state() string {
 		words = append(words, name)
 	}
 	if c.batch.queue.FailNextSync != nil {
-		words = append(words, handover.FlushFailed)
+		words = append(words, nbdproto.FlushFailed)
 	}
 	return strings.Join(words, " ")
 }
@@ -117,7 +116,7 @@ func (s *Server) Resume(name string, list []Handed) error {
 	l := &listener{only: &name, local: true, budget: s.local.socketBudget()}
 	var errs []error
 	for _, h := range list {
-		if h.Kind == handover.Client {
+		if h.Kind == nbdproto.HandedClient {
 			errs = append(errs, s.resume(l, h))
 		}
 	}
@@ -132,7 +131,7 @@ func (s *Server) resume(l *listener, h Handed) error {
 		switch word {
 		case stateStructured:
 			ses.structured = true
-		case handover.FlushFailed:
+		case nbdproto.FlushFailed:
 			flushFailed = true
 		default:
 			if !ses.contexts.add(word) {

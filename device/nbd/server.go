@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"mars/internal/format/nbdproto"
-	"mars/internal/sys/quietlog"
+	"mars/internal/sys/crowd"
 	"mars/internal/sys/wait"
 )
 
@@ -34,7 +34,7 @@ type Server struct {
 	cfg    Config
 	cfgErr error
 	log    *slog.Logger
-	quiet  *quietlog.Logger // for events that clients can cause as often as they like
+	quiet  *crowd.QuietLogger // for events that clients can cause as often as they like
 
 	mu        sync.Mutex
 	closed    bool
@@ -60,7 +60,7 @@ func NewServer(cfg Config) *Server {
 		cfg:       cfg,
 		cfgErr:    err,
 		log:       cfg.Log,
-		quiet:     quietlog.New(cfg.Log, refusalInterval),
+		quiet:     crowd.NewQuietLogger(cfg.Log, refusalInterval),
 		quit:      make(chan struct{}),
 		exports:   make(map[string]*export),
 		listeners: make(map[net.Listener]struct{}),

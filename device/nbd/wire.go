@@ -15,7 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"mars/internal/sys/splice"
+	"mars/internal/sys/inplace"
 )
 
 // wire is the socket of a connection in the transmission phase. One goroutine reads, and at most one writes at any
@@ -312,7 +312,7 @@ func takesPages(w wire) bool {
 }
 
 // sendPages sends spliced pages, on a wire that takes them.
-func sendPages(w wire, pages splice.Pages) error { return pages.Send(w.(*sockWire).fd) }
+func sendPages(w wire, pages inplace.Pages) error { return pages.Send(w.(*sockWire).fd) }
 
 func (w *sockWire) shut(how int) {
 	w.stopped.Store(true)

@@ -13,7 +13,7 @@ import (
 	"mars/device"
 	"mars/internal/format/lineage"
 	"mars/internal/format/schema"
-	"mars/internal/format/schema/value"
+	"mars/internal/format/value"
 	"mars/internal/format/volume"
 	"mars/internal/storage/emptymap"
 	"mars/internal/storage/snapshot"

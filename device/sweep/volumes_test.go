@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"mars/device"
-	"mars/device/internal/voldev"
 	"mars/device/nbd"
 	"mars/internal/format/volume"
 	"mars/internal/sys/vfs"
@@ -119,7 +118,7 @@ func (r *run) place(q request) (pieces []request) {
 // backendOf returns what the export of a volume serves.
 func (r *run) backendOf(name string) nbd.Backend {
 	e := r.n.e
-	return voldev.New(e.Backend(), name, func() volume.Layout { return e.Layout() })
+	return device.NewVolumeBackend(e.Backend(), name, func() volume.Layout { return e.Layout() })
 }
 
 // submitToVolumes joins the pieces of each request again, and sends it to the backend of its volume.

@@ -83,7 +83,7 @@ func TestAdviceIsTried(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	files = append(files, "../../cluster/internal/sim/model_service_draw_test.go") // it needs units that fail on demand
+	files = append(files, "../../cluster/sim/model_service_draw_test.go") // it needs units that fail on demand
 	var tests strings.Builder
 	for _, file := range files {
 		if file != "advice_test.go" && file != "shown_test.go" { // they name conditions without trying them

@@ -6,7 +6,7 @@ import (
 
 	"mars/e2e/internal/operator"
 	"mars/e2e/internal/rig"
-	"mars/internal/format/schema/value"
+	"mars/internal/format/value"
 	"mars/internal/testkit/testutil"
 )
 

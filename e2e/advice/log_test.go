@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"mars/e2e/internal/rig"
-	"mars/internal/format/schema/value"
+	"mars/internal/format/value"
 )
 
 // No test follows the advice of replay-stalled: an intact log that is present is replayed, unless marsd hangs.

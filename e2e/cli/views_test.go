@@ -14,7 +14,7 @@ import (
 
 	"mars/e2e/internal/rig"
 	"mars/e2e/internal/sampling"
-	"mars/internal/format/schema/value"
+	"mars/internal/format/value"
 	"mars/internal/sys/vfs"
 	"mars/internal/testkit/realnode"
 	"mars/internal/testkit/testutil"

@@ -12,7 +12,8 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"mars/cluster/admin"
-	"mars/cluster/cli"
+	"mars/cluster/command/control"
+	"mars/cmd/marsadm/cli"
 	"mars/internal/format/schema"
 	"mars/internal/testkit/testutil"
 )
@@ -21,7 +22,7 @@ func (n *node) marsadm(args ...string) string {
 	n.cluster.t.Helper()
 	var out testutil.Log
 	env := map[string]string{"MARS_ROOT": n.Root(), "MARS_NODE": n.Name, "MARS_SECRET": n.Secret}
-	if cli.Run(n.cluster.t.Context(), args, &out, &out, cli.Env{Getenv: func(key string) string { return env[key] }, SyncAll: func() {}}) != 0 {
+	if cli.Run(n.cluster.t.Context(), args, &out, &out, cli.Env{Env: control.Env{Getenv: func(key string) string { return env[key] }, SyncAll: func() {}}}) != 0 {
 		n.cluster.t.Fatalf("marsadm %s: %s", args, &out)
 	}
 	return out.String()

@@ -1,4 +1,4 @@
-// Package csi_test runs marscsi and marsd on three nodes, with a CSI client in the place of Kubernetes.
+// Package csi runs marscsi and marsd on three nodes, with a CSI client in the place of Kubernetes.
 package csi_test
 
 import (

@@ -8,8 +8,8 @@ import (
 
 	"mars/e2e/internal/operator"
 	"mars/e2e/internal/rig"
-	"mars/internal/format/schema/value"
-	"mars/internal/sys/procfd"
+	"mars/internal/format/value"
+	"mars/internal/sys/linux"
 	"mars/internal/testkit/testutil"
 	"mars/symlinktree"
 )
@@ -36,7 +36,7 @@ func TestDowntimeIsNoSilence(t *testing.T) {
 			restart(c.down, c.stop)
 			// A command waits for the marsd of its own node only if that marsd has locked the tree within a second.
 			testutil.WaitFor(t, rig.WaitLimit, "marsd of "+b.Name+" has locked its tree", func() bool {
-				_, locked := procfd.LockHolder(filepath.Join(b.Root(), symlinktree.DaemonLock))
+				_, locked := linux.LockHolder(filepath.Join(b.Root(), symlinktree.DaemonLock))
 				return locked
 			})
 			began := time.Now()

@@ -9,7 +9,7 @@ import (
 	"mars/cluster"
 	"mars/e2e/internal/crashdisk"
 	"mars/e2e/internal/rig"
-	"mars/internal/format/schema/value"
+	"mars/internal/format/value"
 	"mars/internal/sys/pagecache"
 	"mars/internal/testkit/mutants"
 	"mars/internal/testkit/oracle"

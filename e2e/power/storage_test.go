@@ -13,7 +13,7 @@ import (
 
 	"mars/e2e/internal/crashdisk"
 	"mars/e2e/internal/rig"
-	"mars/internal/sys/aio"
+	"mars/internal/sys/linux"
 	"mars/internal/testkit/testutil"
 )
 
@@ -65,7 +65,7 @@ func needBatches(t testing.TB, disk string) {
 	if errors.Is(err, unix.ENOSYS) || errors.Is(err, unix.EPERM) {
 		testutil.Skip(t, "the kernel has no cachestat")
 	}
-	queue := aio.Take()
+	queue := linux.TakeAIOQueue()
 	if queue == nil {
 		testutil.Skip(t, "the kernel has no AIO")
 	}

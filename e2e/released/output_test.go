@@ -143,7 +143,7 @@ type scriptInterface struct {
 // releasedInterface reads the list that TestReleasedInterface has recorded for the previous release.
 func releasedInterface(t testing.TB) scriptInterface {
 	s := scriptInterface{documents: map[string]bool{}, views: map[string]string{}}
-	for line := range strings.Lines(string(rig.ReadFile(t, "../../cluster/internal/cli/adm/testdata/released.txt"))) {
+	for line := range strings.Lines(string(rig.ReadFile(t, "../../cmd/marsadm/cli/testdata/released.txt"))) {
 		switch f := strings.Fields(line); f[0] {
 		case "json":
 			s.documents[f[1]] = true

@@ -6,9 +6,9 @@ import (
 	"os"
 	"strings"
 
-	"mars/cluster/fullsync"
+	"mars/cluster/daemon/resync"
 	"mars/e2e/internal/rig"
-	"mars/internal/format/schema/value"
+	"mars/internal/format/value"
 )
 
 // The features of this file are the logs, disks and positions of replicas.
@@ -181,7 +181,7 @@ var bitmapFeature = feature{
 	check: func(x *scene) {
 		resyncAfterEmergency(x)
 		same, different, _ := strings.Cut(x.link(x.b, "verifystatus-hostb"), ",")
-		compared := (value.LeadingInt(same) + value.LeadingInt(different)) * fullsync.VerifyUnit
+		compared := (value.LeadingInt(same) + value.LeadingInt(different)) * resync.VerifyUnit
 		if compared == 0 || compared > 256<<10 {
 			x.t.Errorf("the resync has compared %d bytes, although only one block has changed", compared)
 		}

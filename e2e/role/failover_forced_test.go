@@ -13,7 +13,7 @@ import (
 
 	"mars/e2e/internal/rig"
 	"mars/internal/format/schema"
-	"mars/internal/format/schema/value"
+	"mars/internal/format/value"
 	"mars/internal/testkit/oracle/logoracle"
 	"mars/internal/testkit/testutil"
 	"mars/symlinktree"

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"mars/e2e/internal/rig"
-	"mars/internal/format/schema/value"
+	"mars/internal/format/value"
 	"mars/internal/sys/vfs"
 	"mars/internal/testkit/oracle/logoracle"
 	"mars/symlinktree"

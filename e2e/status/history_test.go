@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/cluster/trend"
+	"mars/cluster/status/trend"
 	"mars/e2e/internal/rig"
 	"mars/internal/testkit/testutil"
 )

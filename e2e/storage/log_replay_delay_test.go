@@ -14,7 +14,7 @@ import (
 
 	"mars/e2e/internal/rig"
 	"mars/e2e/internal/scenario"
-	"mars/internal/format/schema/value"
+	"mars/internal/format/value"
 	"mars/internal/testkit/oracle"
 	"mars/internal/testkit/oracle/logoracle"
 	"mars/internal/testkit/testutil"

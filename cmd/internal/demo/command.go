@@ -9,8 +9,9 @@ import (
 	"syscall"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/term"
 
-	"mars/cluster/cli"
+	"mars/cmd/marsadm/cli"
 	"mars/internal/format/input"
 )
 
@@ -47,7 +48,7 @@ At last it destroys the file system, recovers to a point in time, and compares t
 It needs no root. The exit code is 0 if all checks have passed.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			o.Terminal = isTerminal(os.Stdout) && os.Getenv("TERM") != "dumb"
+			o.Terminal = term.IsTerminal(int(os.Stdout.Fd())) && os.Getenv("TERM") != "dumb"
 			o.NoColor = os.Getenv("NO_COLOR") != ""
 			ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
 			defer stop()
@@ -82,18 +83,12 @@ func marsadmCommand() *cobra.Command {
 			}
 			ctx, stop := signal.NotifyContext(ctx, syscall.SIGINT, syscall.SIGTERM)
 			defer stop()
-			env := cli.Env{InTerminal: isTerminal(os.Stdin), OutTerminal: isTerminal(os.Stdout), ErrTerminal: isTerminal(os.Stderr)}
-			if code := cli.Run(ctx, args, os.Stdout, os.Stderr, env); code != 0 {
+			if code := cli.Run(ctx, args, os.Stdout, os.Stderr, cli.ProcessEnv()); code != 0 {
 				os.Exit(code)
 			}
 			return nil
 		},
 	}
-}
-
-func isTerminal(f *os.File) bool {
-	_, err := terminalWidth(f)
-	return err == nil
 }
 
 // parseSize reads a size. A number alone counts in MiB.

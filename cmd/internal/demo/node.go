@@ -16,7 +16,8 @@ import (
 	"syscall"
 	"time"
 
-	"mars/cluster/cli"
+	"mars/cluster/command/control"
+	"mars/cmd/marsadm/cli"
 	"mars/internal/format/input"
 	"mars/internal/sys/lists"
 	"mars/internal/sys/wait"
@@ -177,7 +178,7 @@ func (n *node) stop(timeout time.Duration) {
 // marsadm runs a command of marsadm as on that machine.
 func (n *node) marsadm(ctx context.Context, args ...string) (stdout, stderr []byte, code int) {
 	var out, errs bytes.Buffer
-	code = cli.Run(ctx, args, &out, &errs, cli.Env{
+	code = cli.Run(ctx, args, &out, &errs, cli.Env{Env: control.Env{
 		Getenv: func(key string) string {
 			for _, e := range n.env() {
 				if v, ok := strings.CutPrefix(e, key+"="); ok {
@@ -190,7 +191,7 @@ func (n *node) marsadm(ctx context.Context, args ...string) (stdout, stderr []by
 			return os.Getenv(key)
 		},
 		SyncAll: func() {}, // else marsadm syncs all filesystems of this machine
-	})
+	}})
 	return out.Bytes(), errs.Bytes(), code
 }
 

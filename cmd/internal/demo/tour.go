@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"mars/internal/format/schema"
-	"mars/internal/format/schema/value"
+	"mars/internal/format/value"
 	"mars/symlinktree"
 )
 

@@ -9,9 +9,9 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"mars/cluster/cli"
 	"mars/cmd/internal/settings"
-	"mars/internal/format/roff"
+	"mars/cmd/marsadm/cli"
+	"mars/internal/format/wording"
 )
 
 // generatedMarker begins a comment in each page that is generated as a whole.
@@ -37,9 +37,14 @@ func write(root string) error {
 
 // generate returns the generated files by their names.
 func generate(root string) (map[string]string, error) {
-	manual, reference, _ := cli.Manual()
+	page, err := os.ReadFile(filepath.Join(root, "docs/reference/DIFFERENCES.md"))
+	if err != nil {
+		return nil, err
+	}
+	_, differences, _ := strings.Cut(string(page), "\n\n") // without the title
+	manual := cli.Manual(differences)
 	files := map[string]string{"docs/man/marsadm.8": manual, "docs/man/mars.5": tree(), "docs/reference/CONDITIONS.md": conditions()}
-	files["docs/reference/COMMANDS.md"] = commandsPage(reference)
+	files["docs/reference/COMMANDS.md"] = commandsPage(cli.Reference())
 	for shell, name := range map[string]string{"bash": "marsadm.bash", "zsh": "_marsadm", "fish": "marsadm.fish"} {
 		text, err := cli.CompletionScript(shell)
 		if err != nil {
@@ -156,7 +161,7 @@ func wrap(text string, width int) (lines []string) {
 
 // daemon returns the manual page marsd(8).
 func daemon(flags *pflag.FlagSet) string {
-	p := roff.New("marsd", 8, "replicate block devices asynchronously")
+	p := wording.NewManPage("marsd", 8, "replicate block devices asynchronously")
 	p.Section("SYNOPSIS")
 	p.Para("`marsd` [options]")
 	p.Para("`marsd demo` [options]")

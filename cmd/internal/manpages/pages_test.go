@@ -13,7 +13,7 @@ import (
 	"testing"
 	"unicode/utf8"
 
-	"mars/cluster/cli"
+	"mars/cmd/marsadm/cli"
 	"mars/internal/testkit/testutil"
 )
 

@@ -1,10 +1,10 @@
 package main
 
-import "mars/internal/format/roff"
+import "mars/internal/format/wording"
 
 // tree returns the manual page mars(5).
 func tree() string {
-	p := roff.New("mars", 5, "the symlink tree, the logs and the templates of MARS")
+	p := wording.NewManPage("mars", 5, "the symlink tree, the logs and the templates of MARS")
 	p.Section("DESCRIPTION")
 	p.Para("All state of a cluster is in symlinks below the root, usually /mars. " +
 		"The path of a link is a key, its target is the value, and its time stamp decides which of two values is newer. " +
@@ -75,7 +75,7 @@ func tree() string {
 	return p.String()
 }
 
-func items(p *roff.Page, list [][2]string) {
+func items(p *wording.ManPage, list [][2]string) {
 	for _, i := range list {
 		p.Item(i[0], i[1])
 	}

@@ -5,8 +5,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"mars/internal/format/notifyspec"
-	"mars/internal/sys/conffile"
+	"mars/internal/format/conf"
 )
 
 // fileFlag is the flag that names the file of the settings; the file itself cannot have it.
@@ -17,7 +16,7 @@ func readFile(path string, flags *pflag.FlagSet) error {
 	if path == "" {
 		return nil
 	}
-	lines, err := conffile.Read(path)
+	lines, err := conf.ReadFile(path)
 	if err != nil {
 		return err
 	}
@@ -34,7 +33,7 @@ func readFile(path string, flags *pflag.FlagSet) error {
 }
 
 // setLine sets the flag of a line, unless the command line has set it.
-func setLine(flags *pflag.FlagSet, l conffile.Line) error {
+func setLine(flags *pflag.FlagSet, l conf.Line) error {
 	switch f := flags.Lookup(l.Name); {
 	case l.Err != nil:
 		return l.Err
@@ -42,7 +41,7 @@ func setLine(flags *pflag.FlagSet, l conffile.Line) error {
 		return fmt.Errorf("marsd has no setting %q", l.Name)
 	case !f.Changed:
 		err := f.Value.Set(l.Value)
-		if err != nil && notifyspec.IsSecret(l.Name) {
+		if err != nil && conf.IsSecret(l.Name) {
 			return fmt.Errorf("%s: %w", l.Name, err)
 		}
 		if err != nil {

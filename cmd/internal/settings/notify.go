@@ -8,44 +8,44 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"mars/internal/format/conf"
 	"mars/internal/format/input"
-	"mars/internal/format/notifyspec"
 )
 
 // notifyFlags defines the settings for notifications. They show names instead of URLs.
 func (s *Settings) notifyFlags(f *pflag.FlagSet) {
 	c := &s.Node
 	addDestinations := func(value string) ([]string, error) {
-		words := append(slices.Clone(c.Notify), notifyspec.Split(value)...)
-		_, err := notifyspec.Parse(words, "")
+		words := append(slices.Clone(c.Notify), conf.SplitDestinations(value)...)
+		_, err := conf.ParseDestinations(words, "")
 		return words, err
 	}
 	f.Var(input.NewFlag(&c.Notify, "destinations", addDestinations, func(words []string) string { return names(words, "") }),
-		notifyspec.Setting, "where problems and failovers are announced, separated by blanks: mailto:ADDRESS, "+
+		conf.NotifySetting, "where problems and failovers are announced, separated by blanks: mailto:ADDRESS, "+
 			"an HTTP or HTTPS URL that gets JSON, or the path of a program that gets it (nowhere)")
 	f.Var(input.NewFlag(&c.NotifyHeartbeat, "url", parseHeartbeat, func(url string) string { return names(nil, url) }),
-		notifyspec.HeartbeatSetting, "URL that gets a request each minute while the cluster has no problem (none)")
-	f.Var(duration(&c.NotifyDelay), notifyspec.DelaySetting, "how long a problem has to last before it is announced; 1s to 1h")
+		conf.HeartbeatSetting, "URL that gets a request each minute while the cluster has no problem (none)")
+	f.Var(duration(&c.NotifyDelay), conf.NotifyDelaySetting, "how long a problem has to last before it is announced; 1s to 1h")
 }
 
 func parseHeartbeat(value string) (string, error) {
 	url := strings.TrimSpace(value)
-	_, err := notifyspec.Parse(nil, url)
+	_, err := conf.ParseDestinations(nil, url)
 	return url, err
 }
 
 func names(words []string, heartbeat string) string {
-	list, _ := notifyspec.Parse(words, heartbeat) // the flag has checked them
-	return notifyspec.Names(list)
+	list, _ := conf.ParseDestinations(words, heartbeat) // the flag has checked them
+	return conf.DestinationNames(list)
 }
 
 // ExposedURLs returns a warning for each setting with a URL that all users of the machine can read.
 func (s *Settings) ExposedURLs() (list []string) {
-	destinations, _ := notifyspec.Parse(s.Node.Notify, s.Node.NotifyHeartbeat)
+	destinations, _ := conf.ParseDestinations(s.Node.Notify, s.Node.NotifyHeartbeat)
 	for _, d := range destinations {
-		name := notifyspec.Setting
-		if d.Kind == notifyspec.Heartbeat {
-			name = notifyspec.HeartbeatSetting
+		name := conf.NotifySetting
+		if d.Kind == conf.Heartbeat {
+			name = conf.HeartbeatSetting
 		}
 		switch {
 		case !d.IsURL():

@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"mars/internal/format/input"
-	"mars/internal/format/schema/value"
+	"mars/internal/format/value"
 )
 
 // number returns a flag for a whole number from 0 to most.

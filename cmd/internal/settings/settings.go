@@ -13,14 +13,12 @@ import (
 	"github.com/spf13/pflag"
 
 	"mars/cluster"
-	"mars/cluster/space"
+	"mars/cluster/model/space"
 	"mars/device/kernel"
 	"mars/device/nbd"
+	"mars/internal/format/conf"
 	"mars/internal/format/input"
 	"mars/internal/format/nbdproto"
-	"mars/internal/format/notifyspec"
-	"mars/internal/format/poolspec"
-	"mars/internal/format/servicespec"
 	"mars/internal/sys/pagecache"
 	"mars/transport"
 )
@@ -47,8 +45,8 @@ type HTTP struct {
 }
 
 // Reloadable are the settings that can change in a running marsd; the others need marsd reload or a restart.
-var Reloadable = []string{"log-rotate-size", "log-level", "verify-rate", notifyspec.Setting,
-	notifyspec.HeartbeatSetting, notifyspec.DelaySetting}
+var Reloadable = []string{"log-rotate-size", "log-level", "verify-rate", conf.NotifySetting,
+	conf.HeartbeatSetting, conf.NotifyDelaySetting}
 
 // Values of --kernel-nbd.
 const (
@@ -82,7 +80,7 @@ func (s *Settings) Flags(f *pflag.FlagSet) {
 	s.logFlags(f)
 	f.Var(text(&s.Pools, s.Pools.with), "pools", "pools in which the cluster may create disks, separated by commas: NAME, "+
 		"then dir=DIRECTORY, lvm=GROUP or thin=GROUP/POOL, then optionally limit=SIZE and labels like site=east")
-	f.Var(wordList(&s.Node.AllowServices, checkAllowed), servicespec.AllowanceSetting,
+	f.Var(wordList(&s.Node.AllowServices, checkAllowed), conf.AllowanceSetting,
 		"what the services of resources may use on this node: directories for mounts, units, virtual IPs or their networks, "+
 			"and the mount options suid and dev (nothing)")
 	f.Var(duration(&s.Cron), "cron", "how often marsd does the work of marsadm cron by itself; 0 = never")
@@ -98,7 +96,7 @@ func (s *Settings) Flags(f *pflag.FlagSet) {
 }
 
 func checkAllowed(word string) error {
-	_, err := servicespec.ParseAllowance([]string{word})
+	_, err := conf.ParseAllowance([]string{word})
 	return err
 }
 
@@ -242,7 +240,7 @@ func (s *Settings) Warnings() (list []string) {
 // MissingPools returns a warning for each pool whose directory cannot be found. marsd starts without it.
 func (s *Settings) MissingPools() (list []string) {
 	for _, p := range s.Pools {
-		if _, err := os.Stat(p.Place); err != nil && p.Kind == poolspec.Dir {
+		if _, err := os.Stat(p.Place); err != nil && p.Kind == conf.DirPool {
 			list = append(list, fmt.Sprintf("pool %s cannot hold disks: %v", p.Name, err))
 		}
 	}

@@ -16,8 +16,8 @@ import (
 
 	"mars/cluster"
 	"mars/device"
+	"mars/internal/format/conf"
 	"mars/internal/format/input"
-	"mars/internal/format/poolspec"
 	"mars/internal/sys/lists"
 	"mars/symlinktree"
 )
@@ -152,12 +152,12 @@ func wordList(to *[]string, check func(word string) error) pflag.Value {
 }
 
 // poolList is the value of --pools. Each use of the flag adds to the list.
-type poolList []poolspec.Spec
+type poolList []conf.Pool
 
-func (l *poolList) with(s string) (poolList, error) { return poolspec.Append(*l, s) }
+func (l *poolList) with(s string) (poolList, error) { return conf.AppendPools(*l, s) }
 
 func (l poolList) String() string {
-	return strings.Join(lists.Map(l, poolspec.Spec.String), ", ")
+	return strings.Join(lists.Map(l, conf.Pool.String), ", ")
 }
 
 // checkHostName refuses a word that the Host header of no request can have.

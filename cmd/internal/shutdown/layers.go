@@ -10,8 +10,8 @@ import (
 	"strings"
 
 	"mars/device/kernel"
+	"mars/internal/sys/linux"
 	"mars/internal/sys/systemd"
-	"mars/internal/sys/targets"
 )
 
 // layer is a user of a device inside the kernel, such as a mount, a swap area or a mapping. No signal stops it.
@@ -76,9 +76,9 @@ func mappingLayer(device string) layer {
 	return l
 }
 
-func targetLayer(t targets.Target) layer {
+func targetLayer(t linux.Target) layer {
 	l := layer{name: t.String(), remove: writing(t.Dir+"/enable", "0")}
-	if t.Kind == targets.SCSI {
+	if t.Kind == linux.SCSI {
 		l.remove = func(context.Context) error { return removeBackstore(t.Dir) }
 	}
 	return l

@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"mars/internal/sys/procfd"
+	"mars/internal/sys/linux"
 )
 
 // model is a machine with a stack of layers, and a process on top of it.
@@ -37,7 +37,7 @@ func (m *model) search() (s stack) {
 		m.endsBy = 0
 	}
 	if m.endsBy != 0 {
-		s.processes = []procfd.Process{{PID: 7}}
+		s.processes = []linux.Process{{PID: 7}}
 	}
 	for _, name := range m.layers {
 		remove := func(context.Context) error { return m.remove(name) }

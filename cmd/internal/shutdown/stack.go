@@ -10,15 +10,13 @@ import (
 	"golang.org/x/sys/unix"
 
 	"mars/device/kernel"
-	"mars/internal/sys/mounttable"
-	"mars/internal/sys/procfd"
-	"mars/internal/sys/targets"
+	"mars/internal/sys/linux"
 )
 
 // stack is everything that depends on some block devices.
 type stack struct {
 	layers    []layer // from the bottom
-	processes []procfd.Process
+	processes []linux.Process
 }
 
 func (s stack) empty() bool { return len(s.layers) == 0 && len(s.processes) == 0 }
@@ -66,7 +64,7 @@ func stackOn(devices []string) (s stack) {
 	for _, path := range below.swapAreas() {
 		s.layers = append(s.layers, swapLayer(path))
 	}
-	for _, t := range targets.List("/sys") {
+	for _, t := range linux.ListTargets("/sys") {
 		if below.has(t.Path) {
 			s.layers = append(s.layers, targetLayer(t))
 		}
@@ -143,7 +141,7 @@ func (s storage) loops() (names []string) {
 func (s storage) swapAreas() (paths []string) {
 	table, _ := os.ReadFile("/proc/swaps")
 	for line := range strings.Lines(string(table)) {
-		path := mounttable.Unescape(strings.Fields(line)[0])
+		path := linux.UnescapeMountPath(strings.Fields(line)[0])
 		if filepath.IsAbs(path) && s.has(path) {
 			paths = append(paths, path)
 		}
@@ -152,7 +150,7 @@ func (s storage) swapAreas() (paths []string) {
 }
 
 // processes returns those that keep the storage busy, except for systemd and marsd.
-func (s storage) processes() (list []procfd.Process) {
+func (s storage) processes() (list []linux.Process) {
 	dirs, _ := filepath.Glob("/proc/[1-9]*")
 	for _, dir := range dirs {
 		if !s.isOpenIn(dir) && !s.isMappedIn(dir) {

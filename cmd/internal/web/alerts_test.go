@@ -26,7 +26,7 @@ func (noCounts) ClockOffsets() map[string]time.Duration              { return ni
 func (noCounts) CacheUsage() cluster.CacheUsage                      { return cluster.CacheUsage{} }
 
 // cases has the trees with which the output of marsadm is tested.
-const cases = "../../../cluster/internal/cli/adm/testdata/"
+const cases = "../../marsadm/cli/testdata/"
 
 // overviewOf returns what marsd reports about a tree that a text has filled.
 func overviewOf(tree *symlinktree.Tree) *status.Overview {

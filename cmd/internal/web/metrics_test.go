@@ -45,7 +45,7 @@ func (counted) CacheUsage() cluster.CacheUsage {
 // bigTree returns a tree with n healthy resources of hosta and hostb.
 func bigTree(t testing.TB, n int) *symlinktree.Tree {
 	t.Helper()
-	text, err := os.ReadFile("../../../cluster/internal/cli/adm/testdata/base/pair.txt")
+	text, err := os.ReadFile("../../marsadm/cli/testdata/base/pair.txt")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,9 +10,8 @@ import (
 	"time"
 
 	"mars/cluster/status"
-	"mars/cluster/trend"
+	"mars/cluster/status/trend"
 	"mars/internal/storage/eventlog"
-	"mars/internal/storage/rpo"
 	"mars/internal/storage/timeline"
 )
 
@@ -29,7 +28,7 @@ type PageSource struct {
 	// second, and can be nil.
 	Events, Measurements func() ([]eventlog.Event, error)
 	// Risk has the data at risk of the last hour, by the clock of package uptime. It can be nil.
-	Risk *rpo.Recent
+	Risk *trend.RecentRPO
 }
 
 //go:embed page
@@ -47,7 +46,7 @@ type page struct {
 	cluster shared[*view] // the view of the whole cluster
 	trend   shared[*trend.Trend]
 	events  shared[[]eventlog.Event]
-	history shared[*rpo.History]
+	history shared[*trend.RPOHistory]
 	recent  recentViews
 
 	charts struct { // of the whole cluster; only cluster.make uses them

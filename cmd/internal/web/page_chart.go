@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"mars/cluster/status"
-	"mars/cluster/trend"
+	"mars/cluster/status/trend"
 )
 
 // chart is a curve of the last hour, or of the last ten minutes.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"mars/cluster/status"
-	"mars/cluster/trend"
+	"mars/cluster/status/trend"
 	"mars/internal/storage/eventlog"
 	"mars/internal/sys/vfs"
 )

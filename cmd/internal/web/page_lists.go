@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"mars/cluster/status"
-	"mars/internal/format/poolspec"
+	"mars/internal/format/conf"
 )
 
 // answers reports whether the links of a node are current.
@@ -49,7 +49,7 @@ func poolTable(sum *status.Summary) *table {
 		case p.BackingBytes < p.FreeBytes:
 			space.Note = "its storage has only " + status.SizeText(p.BackingBytes)
 		}
-		t.add(row{Name: p.Name}, nodeCell(sum, p.Host), plain(p.Kind), plain(strconv.Itoa(p.Disks)), space, plain(poolspec.LabelText(p.Labels)))
+		t.add(row{Name: p.Name}, nodeCell(sum, p.Host), plain(p.Kind), plain(strconv.Itoa(p.Disks)), space, plain(conf.PoolLabelText(p.Labels)))
 	}
 	return t
 }

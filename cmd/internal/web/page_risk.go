@@ -8,15 +8,15 @@ import (
 	"time"
 
 	"mars/cluster/status"
+	"mars/cluster/status/trend"
 	"mars/internal/storage/eventlog"
-	"mars/internal/storage/rpo"
+	"mars/internal/sys/linux"
 	"mars/internal/sys/lists"
-	"mars/internal/sys/uptime"
 )
 
 // riskChart is the curve of the data at risk of one resource against its target.
 type riskChart struct {
-	rpo.Chart
+	trend.RPOChart
 	Title, Detail string
 	Label         string // of the target
 	From, Until   string
@@ -37,10 +37,10 @@ func MeasurementFilter(now time.Time) eventlog.Filter {
 type riskTail struct {
 	next    func() ([]eventlog.Event, error)
 	events  []eventlog.Event
-	history *rpo.History
+	history *trend.RPOHistory
 }
 
-func (t *riskTail) read() (_ *rpo.History, err error) {
+func (t *riskTail) read() (_ *trend.RPOHistory, err error) {
 	var fresh []eventlog.Event
 	if t.next != nil {
 		fresh, err = t.next()
@@ -48,7 +48,7 @@ func (t *riskTail) read() (_ *rpo.History, err error) {
 	if len(fresh) > 0 || t.history == nil {
 		now := time.Now()
 		t.events = lists.Filter(append(t.events, fresh...), func(e eventlog.Event) bool { return now.Sub(e.ClusterTime()) <= riskSpan })
-		t.history = rpo.NewHistory(t.events, now)
+		t.history = trend.NewRPOHistory(t.events, now)
 	}
 	return t.history, err
 }
@@ -56,7 +56,7 @@ func (t *riskTail) read() (_ *rpo.History, err error) {
 // riskCurve is the data at risk of one resource.
 type riskCurve struct {
 	resource    string
-	steps       []rpo.Step
+	steps       []trend.RPOStep
 	target      time.Duration
 	from, until time.Time
 }
@@ -95,12 +95,12 @@ func (p *page) lastHour(resource string, now time.Time) riskCurve {
 	if p.src.Risk == nil {
 		return c
 	}
-	steps, target := p.src.Risk.Steps(resource, uptime.Now())
-	if first := slices.IndexFunc(steps, func(s rpo.Step) bool { return s.Known }); first >= 0 {
+	steps, target := p.src.Risk.Steps(resource, linux.Uptime())
+	if first := slices.IndexFunc(steps, func(s trend.RPOStep) bool { return s.Known }); first >= 0 {
 		clear(steps[:first]) // what comes before the first sample is no gap
 		c.steps = steps[min(first, len(steps)-fewestSteps):]
 		c.target = target
-		c.from = now.Add(-time.Duration(len(c.steps)) * rpo.RecentStep)
+		c.from = now.Add(-time.Duration(len(c.steps)) * trend.RecentStep)
 	}
 	return c
 }
@@ -123,7 +123,7 @@ func newRiskChart(curves []riskCurve, now time.Time) riskChart {
 		missedB, peakB := b.badness()
 		return cmp.Or(cmp.Compare(missedA, missedB), cmp.Compare(peakA, peakB))
 	})
-	chart := riskChart{Chart: rpo.NewChart(c.steps, c.target), Title: "Data at risk", Detail: "none",
+	chart := riskChart{RPOChart: trend.NewRPOChart(c.steps, c.target), Title: "Data at risk", Detail: "none",
 		Label: "RPO target: no flushed write", From: c.from.Local().Format("15:04"), Until: c.until.Local().Format("15:04")}
 	if now.Sub(c.from) > 12*time.Hour {
 		chart.From = c.from.Local().Format("Jan 2, 15:04")

@@ -5,19 +5,19 @@ import (
 	"testing"
 	"time"
 
+	"mars/cluster/status/trend"
 	"mars/internal/storage/eventlog"
-	"mars/internal/storage/rpo"
-	"mars/internal/sys/uptime"
+	"mars/internal/sys/linux"
 	"mars/internal/sys/vfs"
 )
 
 // The page of the cluster draws the resource that has missed its target, although another one had more at risk.
 func TestRiskOfTheLastHour(t *testing.T) {
-	recent, then := new(rpo.Recent), uptime.Now()-time.Minute
-	for resource, s := range map[string]rpo.Sample{"r0": {Seconds: 50, Target: 300}, "r1": {Seconds: 20, Target: 10}} {
+	recent, then := new(trend.RecentRPO), linux.Uptime()-time.Minute
+	for resource, s := range map[string]trend.RPOSample{"r0": {Seconds: 50, Target: 300}, "r1": {Seconds: 20, Target: 10}} {
 		s.Known = true
 		recent.Add(resource, then, then, s)
-		recent.Add(resource, then, then, rpo.Sample{Known: true, Target: s.Target})
+		recent.Add(resource, then, then, trend.RPOSample{Known: true, Target: s.Target})
 	}
 	for path, want := range map[string]string{
 		"/":             "Data at risk r1: up to 20 s; the worst of 2 resources RPO target: 10 s",
@@ -33,9 +33,9 @@ func TestRiskOfTheLastHour(t *testing.T) {
 // A node without a copy draws what the primary has recorded, and marks the time after its last record.
 func TestRiskOfTheLastDay(t *testing.T) {
 	log := eventlog.At(vfs.OS, t.TempDir(), "b")
-	meter := rpo.NewMeter("boot", 0, log.Submit)
+	meter := trend.NewRPOMeter("boot", 0, log.Submit)
 	meter.Begin("r0", 0, func() (time.Duration, bool) { return 0, false })
-	meter.Add("r0", 0, rpo.Sample{Known: true, Seconds: 1})
+	meter.Add("r0", 0, trend.RPOSample{Known: true, Seconds: 1})
 	if err := meter.Close(9*time.Second, time.Now().Add(-3*time.Hour)); err != nil {
 		t.Fatal(err)
 	}
@@ -51,25 +51,25 @@ func TestRiskOfTheLastDay(t *testing.T) {
 func TestRiskOfTrees(t *testing.T) {
 	behind := holds("hostb", 2) + holds("hostc", 2)
 	sync := ofR0("sync-mode -> sync,1", "actual-hosta/sync-mode -> sync,1")
-	noCopy := rpo.Sample{Known: true, Target: 300, NoCopy: true, Stranded: true, NoStandby: true}
+	noCopy := trend.RPOSample{Known: true, Target: 300, NoCopy: true, Stranded: true, NoStandby: true}
 	for _, tc := range []struct {
 		name, links string
-		want        rpo.Sample
+		want        trend.RPOSample
 	}{
-		{"healthy", "", rpo.Sample{Known: true, Target: 300}},
-		{"one secondary is dead", dead("hostb"), rpo.Sample{Known: true, Target: 300}},
-		{"both are dead", dead("hostb") + dead("hostc"), rpo.Sample{Known: true, Target: 300, Stranded: true, NoStandby: true}},
-		{"writes of unknown age", behind, rpo.Sample{Target: 300}},
+		{"healthy", "", trend.RPOSample{Known: true, Target: 300}},
+		{"one secondary is dead", dead("hostb"), trend.RPOSample{Known: true, Target: 300}},
+		{"both are dead", dead("hostb") + dead("hostc"), trend.RPOSample{Known: true, Target: 300, Stranded: true, NoStandby: true}},
+		{"writes of unknown age", behind, trend.RPOSample{Target: 300}},
 		{"emergency mode", ofR0("actual-hosta/has-emergency -> 1"), noCopy},
 		{"one copy", ofR0("data-hostb -> -", "data-hostc -> -"), noCopy},
 		{"initial syncs", ofR0("syncstatus-hostb -> 0", "syncstatus-hostc -> 0"), noCopy},
-		{"unflushed writes in mode sync", sync + behind, rpo.Sample{Known: true}},
-		{"degraded mode sync", sync + behind + ofR0("actual-hosta/sync-degraded -> 999999.000000000"), rpo.Sample{}},
-		{"mode sync is not in force yet", behind + ofR0("sync-mode -> sync,1"), rpo.Sample{}},
+		{"unflushed writes in mode sync", sync + behind, trend.RPOSample{Known: true}},
+		{"degraded mode sync", sync + behind + ofR0("actual-hosta/sync-degraded -> 999999.000000000"), trend.RPOSample{}},
+		{"mode sync is not in force yet", behind + ofR0("sync-mode -> sync,1"), trend.RPOSample{}},
 	} {
 		c := contextOn("hosta", healthyLinks(t, "r0")+tc.links)
 		c.Res = "r0"
-		got := rpo.Sample(c.DataAtRisk())
+		got := trend.RPOSample(c.DataAtRisk())
 		got.LogBytes = 0
 		if got != tc.want {
 			t.Errorf("%s: %+v, want %+v", tc.name, got, tc.want)

@@ -16,7 +16,7 @@ import (
 // healthyLinks returns resources of hosta, hostb and hostc at second 1000000, as lines PATH -> VALUE. hosta is primary.
 func healthyLinks(t *testing.T, resources ...string) string {
 	t.Helper()
-	text, err := os.ReadFile("../../../cluster/internal/cli/adm/testdata/base/three.txt")
+	text, err := os.ReadFile("../../marsadm/cli/testdata/base/three.txt")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"mars/cluster/status"
-	"mars/cluster/trend"
+	"mars/cluster/status/trend"
 	"mars/internal/storage/timeline"
 	"mars/internal/sys/vfs"
 )

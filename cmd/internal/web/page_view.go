@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"mars/cluster/status"
-	"mars/cluster/trend"
+	"mars/cluster/status/trend"
 	"mars/internal/format/redact"
 	"mars/internal/sys/lists"
 )

@@ -3,7 +3,6 @@ package web
 import (
 	"mars/cluster/status"
 	"mars/internal/format/schema"
-	"mars/internal/format/verifyreport"
 )
 
 // The metrics of scrubs (marsadm verify). Each member reports all copies, because the results are in the tree.
@@ -19,11 +18,11 @@ var (
 )
 
 // verify puts the metrics of a resource that has been scrubbed or has a scrub schedule.
-func (o out) verify(res string, r *verifyreport.Report) {
+func (o out) verify(res string, r *schema.VerifyReport) {
 	if r == nil {
 		return
 	}
-	o.putBool(verifyRunning, r.Phase != verifyreport.Idle, res)
+	o.putBool(verifyRunning, r.Phase != schema.PhaseIdle, res)
 	putIfKnown(o, verifyInterval, r.Interval, res)
 	for _, c := range r.Copies {
 		putIfKnown(o, verifyEqualAge, c.EqualAge, res, c.Host)
@@ -50,7 +49,7 @@ type proof struct {
 }
 
 // newVerified returns nil if the resource was never scrubbed and has no schedule.
-func newVerified(r *verifyreport.Report) *verified {
+func newVerified(r *schema.VerifyReport) *verified {
 	if r == nil {
 		return nil
 	}
@@ -58,7 +57,7 @@ func newVerified(r *verifyreport.Report) *verified {
 	for _, c := range r.Copies {
 		p := proof{Host: status.Printable(c.Host), Badge: fine, Outcome: status.Printable(c.Text), Age: "never verified"}
 		if c.EqualAge != nil {
-			p.Age = "verified " + verifyreport.Days(*c.EqualAge, status.SpanText) + " ago"
+			p.Age = "verified " + schema.Days(*c.EqualAge, status.SpanText) + " ago"
 		}
 		switch {
 		case c.Defect != nil:

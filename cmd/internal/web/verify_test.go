@@ -5,15 +5,14 @@ import (
 	"testing"
 
 	"mars/internal/format/schema"
-	"mars/internal/format/verifyreport"
 )
 
 // someVerify returns a running verify of one copy that was equal and one that differs.
-func someVerify() *verifyreport.Report {
+func someVerify() *schema.VerifyReport {
 	age, week, rest := 30.0, 7*24*3600.0, int64(1<<20)
-	return &verifyreport.Report{Phase: "compare", Progress: "comparing: hosta 25 %, hostb done", Interval: &week, Copies: []verifyreport.Copy{
+	return &schema.VerifyReport{Phase: "compare", Progress: "comparing: hosta 25 %, hostb done", Interval: &week, Copies: []schema.VerifiedCopy{
 		{Host: "hosta", Outcome: schema.CopyEqual, Text: "equal", EqualAge: &age, Rest: &rest},
-		{Host: "hostb", Outcome: schema.CopyDifferent, Text: "differs <b>", Defect: &verifyreport.Defect{Kind: schema.DefectOdd, Bytes: 65536}},
+		{Host: "hostb", Outcome: schema.CopyDifferent, Text: "differs <b>", Defect: &schema.VerifiedDefect{Kind: schema.DefectOdd, Bytes: 65536}},
 	}}
 }
 

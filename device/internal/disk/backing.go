@@ -15,9 +15,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"mars/internal/format/volume"
-	"mars/internal/sys/imagelock"
+	"mars/internal/sys/inplace"
 	"mars/internal/sys/pagecache"
-	"mars/internal/sys/splice"
 	"mars/internal/sys/vfs"
 )
 
@@ -63,7 +62,7 @@ type backing struct {
 	account     *pagecache.File // in the budget of the page cache
 	direct      directFile
 	reads       directReads
-	spliced     splice.Source
+	spliced     inplace.SpliceSource
 	writes      writeKindLock
 	inMemory    bool   // a file on tmpfs
 	remote      bool   // see isRemote
@@ -181,7 +180,7 @@ func (d *backing) claim() error {
 			return fmt.Errorf("lock disk %s: %w", d.path, err)
 		}
 	}
-	if err := imagelock.Take(d.fd); err != nil {
+	if err := vfs.LockImage(d.fd); err != nil {
 		return fmt.Errorf("open disk %s: %w: %w", d.path, ErrInUse, err)
 	}
 	if err := checkDiskUse(d.fd, d.path, d.block); err != nil {

@@ -10,7 +10,7 @@ import (
 
 	"mars/internal/format/volume"
 	"mars/internal/storage/extent"
-	"mars/internal/sys/aio"
+	"mars/internal/sys/linux"
 )
 
 // Run is one write of a batch.
@@ -122,7 +122,7 @@ func (b batch) directRuns() (large, small []*Run) {
 	if len(small) < minDirectRuns {
 		return large, nil
 	}
-	return large, small[:min(len(small), aio.Depth)]
+	return large, small[:min(len(small), linux.AIODepth)]
 }
 
 // maxCheckedSpan bounds the range of spanIsUncached in bytes, because the kernel visits each cached page in it.
@@ -174,16 +174,16 @@ const progressInterval = 50 * time.Millisecond
 
 // writeTogether starts direct writes with one system call, and waits for all. writeCached repeats those that fail.
 func (b batch) writeTogether(fd int, runs []*Run) {
-	queue := aio.Take()
+	queue := linux.TakeAIOQueue()
 	if queue == nil {
 		return
 	}
 	defer queue.Release()
-	requests := make([]aio.Request, len(runs))
+	requests := make([]linux.AIORequest, len(runs))
 	for i, r := range runs {
-		requests[i] = aio.Request{Slot: i, Data: r.Data, Off: r.Off + b.shift}
+		requests[i] = linux.AIORequest{Slot: i, Data: r.Data, Off: r.Off + b.shift}
 	}
-	for left := queue.Submit(aio.Write, fd, requests); left > 0; {
+	for left := queue.Submit(linux.AIOWrite, fd, requests); left > 0; {
 		for _, result := range queue.Wait(left, progressInterval) {
 			r := runs[result.Slot]
 			r.Written = result.Bytes == int64(len(r.Data)) && !b.hasStalePages(r)

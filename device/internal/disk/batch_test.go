@@ -14,7 +14,7 @@ import (
 
 	"mars/internal/format/volume"
 	"mars/internal/storage/snapshot"
-	"mars/internal/sys/aio"
+	"mars/internal/sys/linux"
 	"mars/internal/sys/pagecache"
 	"mars/internal/sys/vfs"
 	"mars/internal/testkit/mutants"
@@ -49,7 +49,7 @@ func wantWritten(t *testing.T, d *Disk, runs []Run) {
 // needBatches empties the cache of d, and skips the test unless d can take batches of direct requests.
 func needBatches(t *testing.T, d *Disk) {
 	b := d.first
-	queue := aio.Take()
+	queue := linux.TakeAIOQueue()
 	if queue == nil {
 		testutil.Skip(t, "the kernel has no AIO")
 	}
@@ -157,7 +157,7 @@ func TestBatchRepeatsRefusedRuns(t *testing.T) {
 
 func TestBatchWithoutQueue(t *testing.T) {
 	cycle, d := batchesOnFile(t, t.TempDir())
-	for queue := aio.Take(); queue != nil; queue = aio.Take() {
+	for queue := linux.TakeAIOQueue(); queue != nil; queue = linux.TakeAIOQueue() {
 		defer queue.Release()
 	}
 	runs := scatteredRuns(0, 1)

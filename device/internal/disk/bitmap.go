@@ -6,8 +6,7 @@ import (
 	"iter"
 	"math/bits"
 
-	"mars/internal/format/granule"
-	"mars/internal/format/sectorset"
+	"mars/internal/format/blockquery"
 	"mars/internal/storage/badblocks"
 	"mars/internal/storage/extent"
 )
@@ -22,20 +21,20 @@ type DirtyBitmap struct {
 	size    int64 // of the device; a range beyond it has no bits and counts as changed
 	granule int64
 	bits    []byte
-	sectors *sectorset.Set // nil: only the granules are known
+	sectors *blockquery.SectorSet // nil: only the granules are known
 }
 
 // DefaultGranule is the smallest part that a resync compares and a DirtyBitmap marks, in bytes.
-const DefaultGranule = granule.MinFine
+const DefaultGranule = extent.MinFineGranule
 
 // NewDirtyBitmap returns an empty bitmap for a device of size bytes. If granule is 0, it is DefaultGranule.
 func NewDirtyBitmap(size, granule int64) *DirtyBitmap {
 	granule = bitmapGranule(size, granule)
-	return &DirtyBitmap{size: size, granule: granule, bits: make([]byte, DirtyBitmapLen(size, granule)), sectors: sectorset.New()}
+	return &DirtyBitmap{size: size, granule: granule, bits: make([]byte, DirtyBitmapLen(size, granule)), sectors: blockquery.NewSectorSet()}
 }
 
 func bitmapGranule(size, smallest int64) int64 {
-	return granule.Fine(size, cmp.Or(smallest, DefaultGranule))
+	return extent.FineGranule(size, cmp.Or(smallest, DefaultGranule))
 }
 
 // DirtyBitmapLen is the length of the encoded bitmap of a device of size bytes, in bytes.
@@ -62,7 +61,7 @@ func (m *DirtyBitmap) Encode() []byte { return append([]byte(nil), m.bits...) }
 func (m *DirtyBitmap) EncodeSectors() []byte { return m.sectors.Encode() }
 
 // DecodeSectors gives a decoded bitmap the result of EncodeSectors. If that is empty or damaged, whole granules count.
-func (m *DirtyBitmap) DecodeSectors(b []byte) { m.sectors = sectorset.Decode(b) }
+func (m *DirtyBitmap) DecodeSectors(b []byte) { m.sectors = blockquery.DecodeSectors(b) }
 
 // Size is the size of the device that the bitmap was made for, in bytes.
 func (m *DirtyBitmap) Size() int64 { return m.size }

@@ -11,7 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"mars/internal/format/granule"
+	"mars/internal/storage/extent"
 	"mars/internal/sys/vfs"
 )
 
@@ -71,7 +71,7 @@ func decodeBitmapFile(b []byte) (*DirtyBitmap, error) {
 	switch {
 	case version != bitmapVersion:
 		return nil, fmt.Errorf("version %d, not %d", version, bitmapVersion)
-	case min(size, unit) < 1 || max(size, unit) > math.MaxInt64/wordBits || granule.Fine(size, unit) != unit,
+	case min(size, unit) < 1 || max(size, unit) > math.MaxInt64/wordBits || extent.FineGranule(size, unit) != unit,
 		int64(len(b)) != bitmapFileLen(DirtyBitmapLen(size, unit)):
 		return nil, fmt.Errorf("%d bytes do not fit a device of %d with granules of %d", len(b), size, unit)
 	}
@@ -89,7 +89,7 @@ func decodeBitmapFile(b []byte) (*DirtyBitmap, error) {
 
 // load reads the file, without the marks ahead that f has made.
 func (f *bitmapFile) load() (*DirtyBitmap, error) {
-	b, err := vfs.ReadFile(f.fs, f.path, bitmapFileLen(granule.MaxBits/8)+1)
+	b, err := vfs.ReadFile(f.fs, f.path, bitmapFileLen(extent.MaxGranuleBits/8)+1)
 	if err != nil {
 		return nil, err
 	}

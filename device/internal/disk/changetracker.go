@@ -16,8 +16,7 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"mars/internal/format/granule"
-	"mars/internal/format/sectorset"
+	"mars/internal/format/blockquery"
 	"mars/internal/storage/extent"
 	"mars/internal/sys/vfs"
 	"mars/internal/sys/wait"
@@ -56,7 +55,7 @@ type ChangeTracker struct {
 	durable atomic.Pointer[changeTableHeader] // as it was last written; nil: nothing is known
 
 	bitmap       bitmapFile
-	sectors      *sectorset.Set        // the writes of bitmap; nil: not known
+	sectors      *blockquery.SectorSet // the writes of bitmap; nil: not known
 	bitmapsBegun int                   // how often bitmap was started empty
 	minGranule   int64                 // smallest granule of bitmap, in bytes
 	bitmapErr    atomic.Pointer[error] // of bitmap, until it is reported
@@ -132,8 +131,8 @@ func ReadChangeTracker(fsys vfs.FS, path string, size int64, at logfile.Name) *C
 // size of a region in bytes; 0 is the default, 4 MiB.
 func OpenChangeTracker(fsys vfs.FS, path string, size, region int64, end logfile.Position, distrust error) *ChangeTracker {
 	w := ReadChangeTracker(fsys, path, size, end.Log)
-	region = cmp.Or(region, granule.MinRegion)
-	w.minGranule = max(1, region/(granule.MinRegion/granule.MinFine))
+	region = cmp.Or(region, extent.MinRegionGranule)
+	w.minGranule = max(1, region/(extent.MinRegionGranule/extent.MinFineGranule))
 	if distrust != nil {
 		w.invalidReason = distrust
 	}
@@ -149,7 +148,7 @@ func OpenChangeTracker(fsys vfs.FS, path string, size, region int64, end logfile
 	if w.remove() != nil { // first, because a power cut must not leave parts of both files
 		return w
 	}
-	region = granule.Region(size, region)
+	region = extent.RegionGranule(size, region)
 	t := &changeTable{entries: make([]dirtyEntry, (size+region-1)/region), changeTableHeader: changeTableHeader{
 		Version: writtenVersion, Size: size, Region: region, Logs: [2]string{end.Log.String(), end.Log.String()}, From: end.Log.Seq,
 	}}
@@ -195,7 +194,7 @@ func (w *ChangeTracker) growTable(size int64) error {
 		// The file is new, or a killed marsd may have left its name unsynced.
 		return w.fs.SyncDir(filepath.Dir(w.path))
 	}
-	t.Size, t.Region = size, granule.Region(size, t.Region)
+	t.Size, t.Region = size, extent.RegionGranule(size, t.Region)
 	t.entries = make([]dirtyEntry, (size+t.Region-1)/t.Region)
 	for r, m := range old.entries {
 		k := &t.entries[int64(r)*old.Region/t.Region]
@@ -453,7 +452,7 @@ func (w *ChangeTracker) tryWrite(flag int, sectors []int) error {
 }
 
 func readWritten(fsys vfs.FS, path string) (*changeTable, error) {
-	const limit = (granule.MaxRegions/sectorEntries + 2) * sectorSize
+	const limit = (extent.MaxRegions/sectorEntries + 2) * sectorSize
 	b, err := vfs.ReadFile(fsys, path, limit+1)
 	if err != nil {
 		return nil, err

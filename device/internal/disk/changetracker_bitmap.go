@@ -3,8 +3,7 @@ package disk
 import (
 	"iter"
 
-	"mars/internal/format/granule"
-	"mars/internal/format/sectorset"
+	"mars/internal/format/blockquery"
 	"mars/internal/storage/extent"
 )
 
@@ -18,7 +17,7 @@ import (
 // bitmapSuffix follows the path of the table in that of the bitmap.
 const bitmapSuffix = "-fine"
 
-func (w *ChangeTracker) bitmapGranule() int64 { return granule.Fine(w.table.Size, w.minGranule) }
+func (w *ChangeTracker) bitmapGranule() int64 { return extent.FineGranule(w.table.Size, w.minGranule) }
 
 // openBitmap adapts the bitmap to the size of the device. If it is in use, its bits become durable: after a kill of
 // marsd they may be in the page cache only. Otherwise only its space is reserved.
@@ -49,7 +48,7 @@ func (w *ChangeTracker) beginBitmap(seq int) {
 		return
 	}
 	w.bitmapsBegun++
-	w.sectors = sectorset.New()
+	w.sectors = blockquery.NewSectorSet()
 	lastGap := t.UnmarkedGap
 	for _, m := range t.entries {
 		lastGap = max(lastGap, int(m[InGap]))

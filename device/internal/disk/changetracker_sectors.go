@@ -3,7 +3,7 @@ package disk
 import (
 	"path/filepath"
 
-	"mars/internal/format/sectorset"
+	"mars/internal/format/blockquery"
 	"mars/internal/sys/vfs"
 )
 
@@ -45,8 +45,8 @@ func (w *ChangeTracker) writeSectors() bool {
 // loadSectors is called after the table was read.
 func (w *ChangeTracker) loadSectors() {
 	if w.table.SectorsSaved {
-		content, _ := vfs.ReadFile(w.fs, w.path+sectorsSuffix, sectorset.MaxEncoded) // Decode notices a missing part
-		w.sectors = sectorset.Decode(content)
+		content, _ := vfs.ReadFile(w.fs, w.path+sectorsSuffix, blockquery.MaxEncodedSectors) // Decode notices a missing part
+		w.sectors = blockquery.DecodeSectors(content)
 	}
 }
 

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"mars/internal/storage/snapshot"
-	"mars/internal/sys/aio"
 	"mars/internal/sys/inplace"
+	"mars/internal/sys/linux"
 	"mars/internal/testkit/mutants"
 	"mars/internal/testkit/testutil"
 )
@@ -77,7 +77,7 @@ func TestColdIsOnlyFirstScatteredRead(t *testing.T) {
 
 // Each read comes back once, also if the queue is full, or the file has lost its place.
 func TestColdReadsComeBack(t *testing.T) {
-	const reads = aio.Depth + 10
+	const reads = linux.AIODepth + 10
 	cycle, d := batchesOnFile(t, t.TempDir())
 	runs := scatteredRuns(0, 1)
 	cycle.WriteBatch(runs)

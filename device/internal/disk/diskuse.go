@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"mars/internal/sys/mounttable"
+	"mars/internal/sys/linux"
 )
 
 // checkDiskUse refuses disks that must not be written, although the kernel lets this process open them for writing: a
@@ -150,7 +150,7 @@ func isOtherExportFile(backingFile, path string) bool {
 // isOtherFuseMount reports whether dir is the mount point of a FUSE file system that does not have the number dev. It
 // does not ask that file system: after a reload, nbdfuse answers only when the disk of its resource is attached.
 func isOtherFuseMount(dir string, dev uint64) bool {
-	table, _ := mounttable.Read(mounttable.Self)
+	table, _ := linux.ReadMounts(linux.OwnMounts)
 	m, _ := table.At(dir)
 	return strings.HasPrefix(m.Type, "fuse") && m.Device != dev
 }

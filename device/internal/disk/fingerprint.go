@@ -15,8 +15,8 @@ import (
 	"sync"
 	"time"
 
-	"mars/internal/format/blocksample"
 	"mars/internal/storage/extent"
+	"mars/internal/storage/snapshot"
 	"mars/internal/sys/vfs"
 	"mars/logfile"
 )
@@ -65,7 +65,7 @@ func digestPosition(at logfile.Position) positionDigest {
 	return positionDigest(sum[:16])
 }
 
-type sample = blocksample.Sample
+type sample = snapshot.Sample
 
 // fingerprintSlot is a slot of the file, little endian; a CRC-32C follows.
 type fingerprintSlot struct {
@@ -80,7 +80,7 @@ type fingerprintSlot struct {
 }
 
 const (
-	sampleSize    = blocksample.Size
+	sampleSize    = snapshot.SampleSize
 	maxSamples    = 64
 	wideSamples   = 32 // of the whole device
 	recentSamples = 16 // so many of the newest samples of writeback are always kept
@@ -411,7 +411,7 @@ func (v *Fingerprint) sample(d *Disk, size, off int64) (s sample, zero, ok bool)
 	if _, err := d.ReadAt(block, off); err != nil {
 		return s, false, false
 	}
-	return blocksample.Of(off, block), extent.AllZero(block), true
+	return snapshot.SampleOf(off, block), extent.AllZero(block), true
 }
 
 // Comparison is the result of Fingerprint.Check.
@@ -428,7 +428,7 @@ func (v *Fingerprint) Check(disk *Disk) (c Comparison) {
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	c.Places, c.Differ = blocksample.Compare(v.samples, func(block []byte, off int64) bool {
+	c.Places, c.Differ = snapshot.CompareSamples(v.samples, func(block []byte, off int64) bool {
 		_, err := disk.ReadAt(block, off)
 		return err == nil && !disk.isHole(off)
 	})

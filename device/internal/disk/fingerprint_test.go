@@ -6,7 +6,7 @@ import (
 	"os"
 	"testing"
 
-	"mars/internal/format/blocksample"
+	"mars/internal/storage/snapshot"
 	"mars/internal/testkit/crashfs"
 	"mars/internal/testkit/testutil"
 	"mars/logfile"
@@ -38,7 +38,7 @@ func TestGoldenFingerprint(t *testing.T) {
 	fsys := crashfs.New(1)
 	must(t, fsys.MkdirAll(logDir+"/local-a"))
 	v := OpenFingerprint(fsys, fingerprintPath, logfile.Position{}, 0)
-	v.samples, v.wideCount = []sample{blocksample.Of(4096, []byte("whole device")), blocksample.Of(1<<40, []byte("last record"))}, 1
+	v.samples, v.wideCount = []sample{snapshot.SampleOf(4096, []byte("whole device")), snapshot.SampleOf(1<<40, []byte("last record"))}, 1
 	must(t, v.save(true))
 	must(t, v.dropWritten(ranges(4096, 512), logfile.Position{Log: name(1, "a"), Offset: 512}))
 	got, err := fsys.ReadFile(fingerprintPath)

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"mars/device/internal/report"
-	"mars/device/internal/watchdog"
 	"mars/internal/storage/snapshot"
 	"mars/internal/sys/vfs"
 )
@@ -29,7 +28,7 @@ const secondDeadline = time.Second
 
 // calls watches the system calls on one disk. Reads and writes are separate, because a frozen file system still reads.
 type calls struct {
-	reading, writing watchdog.Watchdog
+	reading, writing Watchdog
 
 	owner   atomic.Pointer[watcher]
 	answers atomic.Uint64 // writes and flushes that have returned
@@ -63,7 +62,7 @@ func (c *calls) deadline() time.Duration { return c.owner.Load().deadline }
 
 func (d *backing) watchCalls(deadline time.Duration) {
 	d.owner.Store(&watcher{deadline, func() {}})
-	for _, w := range []*watchdog.Watchdog{&d.reading, &d.writing} {
+	for _, w := range []*Watchdog{&d.reading, &d.writing} {
 		w.Overdue, w.Changed = d.overdue, func() { d.owner.Load().changed() }
 		w.Deadline = func() time.Duration {
 			if d.hang() != nil {
@@ -117,7 +116,7 @@ func inBuffers(p []byte, off int64, move func(part, buf []byte, off int64) (int,
 // readWithin calls read under the deadline.
 func (d *backing) readWithin(p []byte, off int64, read func(*backing, []byte, int64) (int, error)) (int, error) {
 	return inBuffers(p, off, func(part, buf []byte, off int64) (int, error) {
-		n, err := watchdog.Do(&d.reading, func() (int, error) { return read(d, buf, off) })
+		n, err := watch(&d.reading, func() (int, error) { return read(d, buf, off) })
 		return copy(part, buf[:n]), err
 	})
 }
@@ -134,12 +133,12 @@ func (d *backing) ReadAt(p []byte, off int64) (int, error) {
 func (d *backing) WriteAt(p []byte, off int64) (int, error) {
 	return inBuffers(p, off, func(part, buf []byte, off int64) (int, error) {
 		copy(buf, part)
-		return watchdog.Do(&d.writing, func() (int, error) { return d.writeBlocking(buf, off) })
+		return watch(&d.writing, func() (int, error) { return d.writeBlocking(buf, off) })
 	})
 }
 
 // advise gives the kernel a hint, unless the disk hangs.
-func advise(w *watchdog.Watchdog, hint func()) {
+func advise(w *Watchdog, hint func()) {
 	_ = w.Run(func() error { hint(); return nil })
 }
 
@@ -174,7 +173,7 @@ func openWithin(fsys vfs.FS, path string, deadline time.Duration) (*backing, err
 	if hang, ok := unfinished.Load(key); ok {
 		return nil, hang.(error)
 	}
-	w := watchdog.Watchdog{Deadline: func() time.Duration { return deadline }, Overdue: func() error { return report.Hanging(path, deadline) }}
+	w := Watchdog{Deadline: func() time.Duration { return deadline }, Overdue: func() error { return report.Hanging(path, deadline) }}
 	var opened *backing
 	err := w.Run(func() (err error) {
 		opened, err = openBacking(fsys, path, deadline)
@@ -209,7 +208,7 @@ func (d *backing) closeAfter(awaitUsers func()) error {
 		d.key.finishLater(hang, func() { _ = finish() }) // no caller relies on its writes
 		return nil
 	}
-	w := watchdog.Watchdog{Deadline: d.deadline, Overdue: d.overdue, Progress: d.progress}
+	w := Watchdog{Deadline: d.deadline, Overdue: d.overdue, Progress: d.progress}
 	err := w.Run(finish)
 	if report.IsHang(err) {
 		d.key.finishLater(err, w.Close)

@@ -6,7 +6,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"mars/device/internal/watchdog"
 	"mars/internal/storage/scrubsums"
 )
 
@@ -48,7 +47,7 @@ func restOfTimeStep(changed, now time.Time) time.Duration {
 
 func timesOfImages(d *Disk, read func(*backing) (scrubsums.ImageTimes, error)) (images []scrubsums.ImageTimes, err error) {
 	err = eachImage(d, func(b *backing) error {
-		times, err := watchdog.Do(&b.writing, func() (scrubsums.ImageTimes, error) { return read(b) })
+		times, err := watch(&b.writing, func() (scrubsums.ImageTimes, error) { return read(b) })
 		images = append(images, times)
 		return err
 	})

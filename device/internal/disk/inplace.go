@@ -6,7 +6,6 @@ import (
 	"mars/internal/format/volume"
 	"mars/internal/storage/extent"
 	"mars/internal/sys/inplace"
-	"mars/internal/sys/splice"
 )
 
 // Locate returns the place of a range that lies on one disk, and has no bad blocks. The place has no Counter.
@@ -31,9 +30,9 @@ func (d *Disk) revokeSplices() {
 }
 
 // Splice implements inplace.File.
-func (d *backing) Splice(off int64, length int) *splice.Pipe {
+func (d *backing) Splice(off int64, length int) *inplace.Pipe {
 	d.account.Keep(off)
-	var pipe *splice.Pipe
+	var pipe *inplace.Pipe
 	var oneEnded atomic.Bool // the call and its caller; whichever finishes second owns the pipe
 	_ = d.reading.Run(func() (err error) {
 		pipe, err = d.spliced.Read(d.fd, off, length)

@@ -4,9 +4,8 @@ import (
 	"sync"
 	"time"
 
-	"mars/device/internal/watchdog"
-	"mars/internal/sys/aio"
 	"mars/internal/sys/inplace"
+	"mars/internal/sys/linux"
 )
 
 // collectInterval is the most by which a readQueue notices late that its disk hangs, or that it is no longer needed.
@@ -17,18 +16,18 @@ const collectInterval = 20 * time.Millisecond
 // none.
 type readQueue struct {
 	disk   *backing
-	kernel *aio.Queue
+	kernel *linux.AIOQueue
 
 	// Guarded by disk.reads.mu.
-	slots       [aio.Depth]queuedRead
+	slots       [linux.AIODepth]queuedRead
 	free        []int // indexes of slots
-	unsubmitted []aio.Request
+	unsubmitted []linux.AIORequest
 	submitting  bool // a goroutine runs submitAll
 }
 
 type queuedRead struct {
 	inplace.Read // zero once its owner has it back
-	call         watchdog.Call
+	call         watchedCall
 }
 
 // directReads has the present readQueue of a disk.
@@ -62,7 +61,7 @@ func (d *backing) enqueue(reads []inplace.Read) (queued int) {
 		slot := q.free[len(q.free)-1]
 		q.free = q.free[:len(q.free)-1]
 		q.slots[slot] = queuedRead{r, call}
-		q.unsubmitted = append(q.unsubmitted, aio.Request{Slot: slot, Data: r.Data, Off: r.Place.Off})
+		q.unsubmitted = append(q.unsubmitted, linux.AIORequest{Slot: slot, Data: r.Data, Off: r.Place.Off})
 		queued++
 	}
 	if queued > 0 && !q.submitting {
@@ -74,11 +73,11 @@ func (d *backing) enqueue(reads []inplace.Read) (queued int) {
 
 // startReadQueue returns nil if the kernel has no queue for it.
 func startReadQueue(d *backing) *readQueue {
-	kernel := aio.Take()
+	kernel := linux.TakeAIOQueue()
 	if kernel == nil {
 		return nil
 	}
-	q := &readQueue{disk: d, kernel: kernel, free: make([]int, aio.Depth)}
+	q := &readQueue{disk: d, kernel: kernel, free: make([]int, linux.AIODepth)}
 	for slot := range q.free {
 		q.free[slot] = slot
 	}
@@ -94,7 +93,7 @@ func (q *readQueue) submitAll() {
 }
 
 // takeUnsubmitted returns nil if submitAll has to end.
-func (q *readQueue) takeUnsubmitted() []aio.Request {
+func (q *readQueue) takeUnsubmitted() []linux.AIORequest {
 	q.disk.reads.mu.Lock()
 	defer q.disk.reads.mu.Unlock()
 	requests := q.unsubmitted
@@ -104,10 +103,10 @@ func (q *readQueue) takeUnsubmitted() []aio.Request {
 }
 
 // submit passes requests to the kernel, and finishes those that it refuses.
-func (q *readQueue) submit(requests []aio.Request) {
+func (q *readQueue) submit(requests []linux.AIORequest) {
 	started := 0
 	if f := q.disk.direct.open(q.disk.fd); f != nil {
-		started = q.kernel.Submit(aio.Read, int(f.Fd()), requests)
+		started = q.kernel.Submit(linux.AIORead, int(f.Fd()), requests)
 	}
 	var refused []inplace.Read
 	for _, r := range requests[started:] {
@@ -171,7 +170,7 @@ func (q *readQueue) abandon(ended []inplace.Read) []inplace.Read {
 func (q *readQueue) retire() bool {
 	q.disk.reads.mu.Lock()
 	defer q.disk.reads.mu.Unlock()
-	if len(q.free) < aio.Depth {
+	if len(q.free) < linux.AIODepth {
 		return false
 	}
 	q.disk.reads.queue = nil

@@ -6,7 +6,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"mars/device/internal/request"
-	"mars/device/internal/watchdog"
 	"mars/internal/format/volume"
 	"mars/internal/storage/extent"
 )
@@ -77,7 +76,7 @@ func (d *Disk) test(off, end int64, has func(*backing) bool) (length int64, ok b
 }
 
 func (d *backing) state(off, end int64) (length int64, state request.State) {
-	x, err := watchdog.Do(&d.reading, func() (x request.Extent, _ error) {
+	x, err := watch(&d.reading, func() (x request.Extent, _ error) {
 		x.Len, x.State = d.stateBlocking(off, end)
 		return x, nil
 	})

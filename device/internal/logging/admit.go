@@ -3,14 +3,12 @@ package logging
 import (
 	"context"
 	"time"
-
-	"mars/device/internal/admit"
 )
 
 // admit delays a batch while writers are faster than the syncs of the log. mu is not held, so that the log can be
 // rotated or closed meanwhile.
 func (l *Log) admit(b *batch) {
-	if l.unsynced() <= admit.Free {
+	if l.unsynced() <= Unthrottled {
 		return
 	}
 	l.sync.clientSyncs.Add(1) // writeback yields to the log

@@ -8,7 +8,6 @@ import (
 	"syscall"
 	"time"
 
-	"mars/device/internal/admit"
 	"mars/device/internal/report"
 	"mars/device/internal/request"
 	"mars/internal/storage/extent"
@@ -137,13 +136,13 @@ func (l *Log) append(b *batch) error {
 		return l.Fail(w, err)
 	}
 	switch unsynced := w.End() - w.Durable(); {
-	case l.cfg.SyncAlways || unsynced > admit.Limit:
+	case l.cfg.SyncAlways || unsynced > ThrottleLimit:
 		l.sync.clientSyncs.Add(1)
 		defer l.sync.clientSyncDone()
 		if err := l.syncWriter(w); err != nil {
 			return err
 		}
-	case unsynced > admit.Free:
+	case unsynced > Unthrottled:
 		l.sync.hurry()
 	default:
 		l.sync.arm()

@@ -12,8 +12,6 @@ import (
 	"syscall"
 	"time"
 
-	"mars/device/internal/admit"
-	"mars/device/internal/confirm"
 	"mars/device/internal/disk"
 	"mars/device/internal/logio"
 	"mars/device/internal/report"
@@ -32,7 +30,7 @@ type Config struct {
 	Writeback *writeback.Writeback
 	Disk      *disk.Disk // is flushed directly, and written only through Writer
 	Writer    *disk.Writer
-	Confirm   *confirm.Waiter
+	Confirm   *ConfirmWaiter
 	Lineage   *lineage.Tracker
 
 	Host           string
@@ -82,7 +80,7 @@ type Log struct {
 
 	limit    atomic.Pointer[sizeLimit]
 	sync     syncer
-	throttle *admit.Throttle
+	throttle *Throttle
 	pacedAt  atomic.Pointer[time.Time] // when keepPaceWithDisk has last delayed a batch; nil: never
 	watches  watches                   // of rewrites
 }
@@ -96,7 +94,7 @@ func NewLog(ctx context.Context, cfg Config) *Log {
 		noWriterErr: fmt.Errorf("resource %s: not primary: %w", cfg.Report.Resource, syscall.ESHUTDOWN),
 		sync:        syncer{kick: make(chan struct{}, 1)},
 	}
-	l.throttle = admit.New(l.unsynced)
+	l.throttle = NewThrottle(l.unsynced)
 	return l
 }
 

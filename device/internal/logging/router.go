@@ -8,7 +8,6 @@ import (
 	"syscall"
 	"time"
 
-	"mars/device/internal/confirm"
 	"mars/device/internal/report"
 	"mars/device/internal/request"
 	"mars/internal/sys/wait"
@@ -69,11 +68,11 @@ func (r *Router) flushIsNoop() bool {
 }
 
 // Flush answers a request when everything is durable whose Submit has returned. It does not block.
-func (r *Router) Flush(flush confirm.Request) {
+func (r *Router) Flush(flush ConfirmRequest) {
 	r.rep.Counters.FlushOps.Add(1)
 	flush.End = r.idx.End()
 	if r.flushIsNoop() && !r.cfg.Confirm.On() {
-		r.cfg.Confirm.Answer([]confirm.Request{flush}, nil)
+		r.cfg.Confirm.Answer([]ConfirmRequest{flush}, nil)
 		return
 	}
 	s := &r.log.sync

@@ -6,7 +6,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"mars/device/internal/confirm"
 	"mars/internal/sys/wait"
 	"mars/logfile"
 )
@@ -15,9 +14,9 @@ import (
 // write, because peers get only durable bytes.
 type syncer struct {
 	mu      sync.Mutex
-	waiting []confirm.Request // FLUSH requests
-	spare   []confirm.Request // the spare slice that is swapped with waiting
-	armed   bool              // a write needs a background sync
+	waiting []ConfirmRequest // FLUSH requests
+	spare   []ConfirmRequest // the spare slice that is swapped with waiting
+	armed   bool             // a write needs a background sync
 	closed  error
 	kick    chan struct{}
 
@@ -79,7 +78,7 @@ func (s *syncer) wake() {
 
 // take returns the waiting requests, and whether a background sync is requested. disarm clears that request. This comes
 // before the sync, so that a write during the sync requests another one.
-func (s *syncer) take(disarm bool) (waiting []confirm.Request, armed bool) {
+func (s *syncer) take(disarm bool) (waiting []ConfirmRequest, armed bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	waiting = s.waiting
@@ -92,7 +91,7 @@ func (s *syncer) take(disarm bool) (waiting []confirm.Request, armed bool) {
 	return waiting, armed
 }
 
-func (s *syncer) recycle(waiting []confirm.Request) {
+func (s *syncer) recycle(waiting []ConfirmRequest) {
 	clear(waiting)
 	s.mu.Lock()
 	s.spare = waiting

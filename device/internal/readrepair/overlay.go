@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"mars/device/internal/report"
+	"mars/internal/format/blockquery"
 	"mars/internal/format/lineage"
-	"mars/internal/format/replicaread"
 	"mars/internal/storage/extent"
 	"mars/logfile"
 )
@@ -15,7 +15,7 @@ import (
 var errNoLog = errors.New("this node lacks the log from its position on")
 
 // overlay turns p, the data of an answer at off, into the present content: it applies all records after a.From.
-func (r *Reader) overlay(p []byte, off int64, a replicaread.Answer) error {
+func (r *Reader) overlay(p []byte, off int64, a blockquery.Answer) error {
 	pieces, start, end := r.cfg.Index.LookupWithBounds(off, off+int64(len(p)))
 	if r.cfg.Unlogged() {
 		return report.ErrDirect
@@ -40,7 +40,7 @@ func (r *Reader) overlay(p []byte, off int64, a replicaread.Answer) error {
 
 // moveTo turns the data of an answer into the content at q.Since. It returns the parts for which that is not possible,
 // because the replica has later writes.
-func (r *Reader) moveTo(q replicaread.Request, a replicaread.Answer) (unknown extent.Ranges, err error) {
+func (r *Reader) moveTo(q blockquery.Request, a blockquery.Answer) (unknown extent.Ranges, err error) {
 	switch {
 	case a.Ahead:
 		unknown = a.Changed

@@ -14,8 +14,8 @@ import (
 	"mars/device/internal/disk"
 	"mars/device/internal/logio"
 	"mars/device/internal/report"
+	"mars/internal/format/blockquery"
 	"mars/internal/format/lineage"
-	"mars/internal/format/replicaread"
 	"mars/internal/format/volume"
 	"mars/internal/storage/extent"
 	"mars/logfile"
@@ -29,7 +29,7 @@ type Config struct {
 	Disk     *disk.Disk
 	Writer   *disk.Writer
 	Lineage  *lineage.Tracker
-	Replicas replicaread.Source
+	Replicas blockquery.ReplicaSource
 
 	IndexLimit   int
 	DiskDeadline time.Duration
@@ -150,7 +150,7 @@ func (r *Reader) needsDisk(span extent.Range) bool {
 	return false
 }
 
-// Doubts reports whether a read would need a part of the disk that is suspect or wrong; see replicaread.Defects. A nil
+// Doubts reports whether a read would need a part of the disk that is suspect or wrong; see blockquery.Defects. A nil
 // Reader has no doubts.
 func (r *Reader) Doubts(span extent.Range) (suspect, wrong bool) {
 	if r == nil {
@@ -185,7 +185,7 @@ func (r *Reader) readReplicas(ctx context.Context, p []byte, off int64) error {
 			clear(p[pc.Addr-off:][:pc.Len])
 			continue
 		}
-		for part := range (extent.Ranges{{Off: pc.Addr, Len: pc.Len}}).Pieces(replicaread.MaxRead) {
+		for part := range (extent.Ranges{{Off: pc.Addr, Len: pc.Len}}).Pieces(blockquery.MaxRead) {
 			wg.Go(func() {
 				if err := r.readPart(ctx, p[part.Off-off:][:part.Len], part); err != nil {
 					first.Do(func() { failure = err; cancel() })
@@ -198,7 +198,7 @@ func (r *Reader) readReplicas(ctx context.Context, p []byte, off int64) error {
 }
 
 func (r *Reader) readPart(ctx context.Context, p []byte, part extent.Range) error {
-	return r.ask(ctx, replicaread.Request{Range: part}, func(a replicaread.Answer) error {
+	return r.ask(ctx, blockquery.Request{Range: part}, func(a blockquery.Answer) error {
 		copy(p, a.Data)
 		return r.overlay(p, part.Off, a)
 	})
@@ -208,8 +208,8 @@ func (r *Reader) readPart(ctx context.Context, p []byte, part extent.Range) erro
 // be deleted.
 const attempts = 3
 
-// ask calls replicaread.Source.Read, with several attempts.
-func (r *Reader) ask(ctx context.Context, q replicaread.Request, use func(replicaread.Answer) error) (err error) {
+// ask calls blockquery.ReplicaSource.Read, with several attempts.
+func (r *Reader) ask(ctx context.Context, q blockquery.Request, use func(blockquery.Answer) error) (err error) {
 	for range attempts {
 		err = r.cfg.Replicas.Read(ctx, q, use)
 		if !errors.Is(err, errNoLog) {

@@ -7,9 +7,9 @@ import (
 	"fmt"
 
 	"mars/device/internal/disk"
+	"mars/internal/format/blockquery"
 	"mars/internal/format/lineage"
 	"mars/internal/format/logrecord"
-	"mars/internal/format/replicaread"
 	"mars/internal/storage/extent"
 	"mars/logfile"
 )
@@ -29,7 +29,7 @@ func (r *Reader) IntactRecord(ctx context.Context, at logfile.Position) (record 
 		return nil, context.Cause(ctx)
 	}
 	blocks := extent.Range{Off: at.Offset &^ (disk.BlockSize - 1), Len: logrecord.MaxTotal + 2*disk.BlockSize}
-	err = r.cfg.Replicas.ReadLog(ctx, at.Log, blocks, func(c replicaread.LogCopy) error {
+	err = r.cfg.Replicas.ReadLog(ctx, at.Log, blocks, func(c blockquery.LogCopy) error {
 		rest := c.Data[min(at.Offset-blocks.Off, int64(len(c.Data))):]
 		if !r.isSameLog(lineage.ParseFirst(at.Log, c.Start).ID, at, rest) {
 			return fmt.Errorf("its %s is another log of that name", at.Log)

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"mars/device/internal/disk"
-	"mars/internal/format/replicaread"
+	"mars/internal/format/blockquery"
 	"mars/internal/storage/badblocks"
 	"mars/internal/storage/extent"
 	"mars/internal/sys/wait"
@@ -70,7 +70,7 @@ func (r *Reader) repairAll() {
 	list := r.toRepair
 	r.toRepair = nil
 	r.mu.Unlock()
-	for span := range list.Pieces(replicaread.MaxRead) {
+	for span := range list.Pieces(blockquery.MaxRead) {
 		// A disk that has failed as a whole would turn each read into a write, and fill the log.
 		if r.ctx.Err() != nil || r.rep.Failure() != nil || r.cfg.Disk.Truncated() != nil || r.cfg.Disk.Probe() != nil {
 			return

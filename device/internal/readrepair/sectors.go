@@ -10,8 +10,8 @@ import (
 
 	"mars/device/internal/disk"
 	"mars/device/internal/report"
+	"mars/internal/format/blockquery"
 	"mars/internal/format/lineage"
-	"mars/internal/format/replicaread"
 	"mars/internal/storage/badblocks"
 	"mars/internal/storage/extent"
 	"mars/logfile"
@@ -185,8 +185,8 @@ func (r *Reader) fetchSectors(ctx context.Context, p []byte, off int64, parts ex
 // fetchTogether fetches all parts with one request.
 func (r *Reader) fetchTogether(ctx context.Context, p []byte, off int64, parts extent.Ranges, since lineage.LogPoint) (missing extent.Ranges, why error) {
 	missing = parts
-	q := replicaread.Request{Range: extent.Between(parts[0].Off, parts[len(parts)-1].End()), Since: since}
-	why = r.ask(ctx, q, func(a replicaread.Answer) error {
+	q := blockquery.Request{Range: extent.Between(parts[0].Off, parts[len(parts)-1].End()), Since: since}
+	why = r.ask(ctx, q, func(a blockquery.Answer) error {
 		unknown, err := r.moveTo(q, a)
 		if err != nil {
 			return err

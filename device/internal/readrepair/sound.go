@@ -7,8 +7,8 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"mars/internal/format/blockquery"
 	"mars/internal/format/logrecord"
-	"mars/internal/format/replicaread"
 	"mars/internal/storage/extent"
 	"mars/internal/sys/vfs"
 	"mars/internal/sys/wait"
@@ -17,14 +17,14 @@ import (
 // intactRanges remembers which of the ranges that a scrub has found wrong are intact again, because they were written or
 // found correct since. Its file keeps them across a restart; docs/internals/VERIFY-FORMAT.md has the layout.
 type intactRanges struct {
-	file    replicaread.File
+	file    blockquery.File
 	adding  wait.Mutex
 	current atomic.Pointer[intactList]
 }
 
 // intactList does not change.
 type intactList struct {
-	key    replicaread.Key
+	key    blockquery.Key
 	ranges extent.Ranges
 }
 
@@ -33,7 +33,7 @@ type intactHeader struct {
 	Magic   [8]byte
 	Version uint32
 	Count   uint32
-	Key     replicaread.Key
+	Key     blockquery.Key
 }
 
 func (l *intactList) encode() []byte {
@@ -59,7 +59,7 @@ func decodeSound(b []byte) *intactList {
 }
 
 // load reads the file. Without it, the ranges come from a replica once more.
-func (s *intactRanges) load(file replicaread.File) {
+func (s *intactRanges) load(file blockquery.File) {
 	const maxFile = 1 << 20
 	s.file = file
 	var b []byte
@@ -70,7 +70,7 @@ func (s *intactRanges) load(file replicaread.File) {
 }
 
 // of returns the parts of some findings that are intact again. It does not block.
-func (s *intactRanges) of(found *replicaread.Defects) extent.Ranges {
+func (s *intactRanges) of(found *blockquery.Defects) extent.Ranges {
 	l := s.current.Load()
 	if l.key != found.Key {
 		return nil
@@ -79,7 +79,7 @@ func (s *intactRanges) of(found *replicaread.Defects) extent.Ranges {
 }
 
 // add adds ranges whose right content is durable. After an error they count until the next restart.
-func (s *intactRanges) add(found *replicaread.Defects, more extent.Ranges) error {
+func (s *intactRanges) add(found *blockquery.Defects, more extent.Ranges) error {
 	s.adding.Lock()
 	defer s.adding.Unlock()
 	before := s.of(found)
@@ -125,7 +125,7 @@ func (r *Reader) BeforeMemtable(l *extent.Memtable) {
 }
 
 // noteSound records that the disk is no longer wrong in some ranges, unless newer findings have replaced found.
-func (r *Reader) noteSound(found *replicaread.Defects, ranges extent.Ranges) {
+func (r *Reader) noteSound(found *blockquery.Defects, ranges extent.Ranges) {
 	now := r.cfg.Replicas.Defects()
 	if now == nil || now.Key != found.Key {
 		return

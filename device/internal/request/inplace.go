@@ -1,13 +1,10 @@
 package request
 
-import (
-	"mars/internal/sys/inplace"
-	"mars/internal/sys/splice"
-)
+import "mars/internal/sys/inplace"
 
 // Splice returns the pages that have a range, or nil if the caller has to use Backend.ReadAt. Later writes can change
 // them, so the read is in flight until the client has received all. The caller has a ReadSlot, and closes the pages.
-func (d *Device) Splice(off int64, length int) (pages splice.Pages) {
+func (d *Device) Splice(off int64, length int) (pages inplace.Pages) {
 	place, ok := inplace.Locate(d.backend, off, int64(length))
 	if !ok {
 		return nil

@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"mars/device/internal/disk"
-	"mars/internal/format/syncquery"
+	"mars/internal/format/blockquery"
 	"mars/internal/storage/extent"
 	"mars/internal/sys/window"
 )
@@ -69,7 +69,7 @@ func (r *run) comparePieces(ctx context.Context, ranges extent.Ranges, piece int
 	}
 	chunk := r.Writer.BeginChunk(ranges)
 	defer chunk.End()
-	q := syncquery.Query{Kind: syncquery.Digests, Ranges: ranges, Piece: piece, Key: r.key}
+	q := blockquery.SyncQuery{Kind: blockquery.Digests, Ranges: ranges, Piece: piece, Key: r.key}
 	remote, err := r.ask(ctx, q, nil)
 	if err != nil {
 		rest, err := r.skipBadBlocks(chunk, ranges, err)
@@ -78,8 +78,8 @@ func (r *run) comparePieces(ctx context.Context, ranges extent.Ranges, piece int
 		}
 		return r.comparePieces(ctx, rest, piece)
 	}
-	for sum := range slices.Chunk(remote, syncquery.SumLen) {
-		if syncquery.IsUnkeyed(syncquery.Sum(sum)) {
+	for sum := range slices.Chunk(remote, blockquery.SumLen) {
+		if blockquery.IsUnkeyed(blockquery.Sum(sum)) {
 			q.Key = nil
 		}
 	}
@@ -104,18 +104,18 @@ func (r *run) comparePieces(ctx context.Context, ranges extent.Ranges, piece int
 		if lost {
 			r.Report.Counters.SyncRepeated.Add(1)
 		}
-		switch want := syncquery.Sum(remote); {
-		case want == syncquery.Sum(local) && !lost:
+		switch want := blockquery.Sum(remote); {
+		case want == blockquery.Sum(local) && !lost:
 			same += x.Len
-			if want == (syncquery.Sum{}) {
+			if want == (blockquery.Sum{}) {
 				bothZero.Add(x)
 			}
-		case want == syncquery.Sum{}:
+		case want == blockquery.Sum{}:
 			zeros.Add(x)
 		default:
 			differ.Add(x)
 		}
-		remote, local = remote[syncquery.SumLen:], local[syncquery.SumLen:]
+		remote, local = remote[blockquery.SumLen:], local[blockquery.SumLen:]
 	}
 	for _, d := range differ {
 		if d.Len >= r.Chunk { // the copy overwrites it without reading it

@@ -6,7 +6,7 @@ import (
 
 	"mars/device/internal/disk"
 	"mars/device/internal/request"
-	"mars/internal/format/syncquery"
+	"mars/internal/format/blockquery"
 	"mars/internal/storage/extent"
 )
 
@@ -33,13 +33,13 @@ func ShownExtent(idx *extent.Index, d *disk.Disk, off, end int64) (length int64,
 const minHoleSearch = 256 << 10
 
 // Answer appends the answer to a valid query.
-func (c Content) Answer(ctx context.Context, q syncquery.Query, dst []byte) ([]byte, error) {
+func (c Content) Answer(ctx context.Context, q blockquery.SyncQuery, dst []byte) ([]byte, error) {
 	switch q.Kind {
-	case syncquery.Digests:
+	case blockquery.Digests:
 		return c.digests(ctx, q, dst)
-	case syncquery.Extents:
+	case blockquery.Extents:
 		return c.extents(ctx, q.Ranges[0], dst)
-	case syncquery.BadBlocks:
+	case blockquery.BadBlocks:
 		return c.badBlocks(ctx, q.Ranges, dst)
 	}
 	dst = slices.Grow(dst, int(q.Ranges.Bytes()))
@@ -53,7 +53,7 @@ func (c Content) Answer(ctx context.Context, q syncquery.Query, dst []byte) ([]b
 	return dst, nil
 }
 
-func (c Content) digests(ctx context.Context, q syncquery.Query, dst []byte) (_ []byte, err error) {
+func (c Content) digests(ctx context.Context, q blockquery.SyncQuery, dst []byte) (_ []byte, err error) {
 	buf := disk.Buffers.Get().(*[disk.MaxRun]byte)
 	defer disk.Buffers.Put(buf)
 	var known extent.Range // the last result of Extent
@@ -67,10 +67,10 @@ func (c Content) digests(ctx context.Context, q syncquery.Query, dst []byte) (_ 
 		case ctx.Err() != nil:
 			err = context.Cause(ctx)
 		case zero && r.End() <= known.End():
-			dst = append(dst, make([]byte, (r.Len+q.Piece-1)/q.Piece*syncquery.SumLen)...)
+			dst = append(dst, make([]byte, (r.Len+q.Piece-1)/q.Piece*blockquery.SumLen)...)
 		default:
 			if err = c.ReadAt(buf[:r.Len], r.Off); err == nil {
-				dst, err = syncquery.AppendSums(dst, q.Key, buf[:r.Len], q.Piece)
+				dst, err = blockquery.AppendSums(dst, q.Key, buf[:r.Len], q.Piece)
 			}
 		}
 		if err != nil {
@@ -83,7 +83,7 @@ func (c Content) digests(ctx context.Context, q syncquery.Query, dst []byte) (_ 
 func (c Content) badBlocks(ctx context.Context, ranges extent.Ranges, dst []byte) ([]byte, error) {
 	found, err := c.FindBadBlocks(ctx, ranges)
 	for _, r := range found {
-		dst = syncquery.AppendExtent(dst, r)
+		dst = blockquery.AppendExtent(dst, r)
 	}
 	return dst, err
 }
@@ -92,7 +92,7 @@ func (c Content) badBlocks(ctx context.Context, ranges extent.Ranges, dst []byte
 func (c Content) extents(ctx context.Context, r extent.Range, dst []byte) ([]byte, error) {
 	var data extent.Ranges
 	off := r.Off
-	for i := 0; off < r.End() && i < syncquery.MaxExtents && ctx.Err() == nil; i++ {
+	for i := 0; off < r.End() && i < blockquery.MaxExtents && ctx.Err() == nil; i++ {
 		length, zero := c.Extent(off, r.End())
 		if !zero {
 			data.Add(extent.Range{Off: off, Len: length})
@@ -100,7 +100,7 @@ func (c Content) extents(ctx context.Context, r extent.Range, dst []byte) ([]byt
 		off += length
 	}
 	for _, x := range append(data, extent.Range{Off: off}) {
-		dst = syncquery.AppendExtent(dst, x)
+		dst = blockquery.AppendExtent(dst, x)
 	}
 	return dst, context.Cause(ctx)
 }

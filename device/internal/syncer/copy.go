@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"mars/device/internal/disk"
-	"mars/internal/format/syncquery"
+	"mars/internal/format/blockquery"
 	"mars/internal/storage/badblocks"
 	"mars/internal/storage/extent"
 	"mars/internal/sys/window"
@@ -42,7 +42,7 @@ func (r *run) copyRanges(ctx context.Context, ranges extent.Ranges) error {
 	defer disk.Buffers.Put(buf)
 	chunk := r.Writer.BeginChunk(ranges)
 	defer chunk.End()
-	data, err := r.ask(ctx, syncquery.Query{Kind: syncquery.Read, Ranges: ranges}, buf[:0])
+	data, err := r.ask(ctx, blockquery.SyncQuery{Kind: blockquery.Read, Ranges: ranges}, buf[:0])
 	if badblocks.IsLoss(err) {
 		rest, err := r.skipBadBlocks(chunk, ranges, err)
 		if rest == nil {

@@ -2,20 +2,20 @@ package syncer
 
 import (
 	"mars/device/internal/disk"
-	"mars/internal/format/syncquery"
+	"mars/internal/format/blockquery"
 	"mars/internal/storage/extent"
 )
 
 // discardUnread discards the ranges of a query that are zero at the source, where that is cheaper than reading them. They
 // count as equal. It returns the other ranges with their digests.
-func (r *run) discardUnread(chunk *disk.Chunk, q syncquery.Query, sums []byte) (rest extent.Ranges, restSums []byte, err error) {
+func (r *run) discardUnread(chunk *disk.Chunk, q blockquery.SyncQuery, sums []byte) (rest extent.Ranges, restSums []byte, err error) {
 	var zeros, discard extent.Ranges
 	next := sums
 	for x := range q.Ranges.Pieces(q.Piece) {
-		if syncquery.Sum(next) == (syncquery.Sum{}) {
+		if blockquery.Sum(next) == (blockquery.Sum{}) {
 			zeros.Add(x)
 		}
-		next = next[syncquery.SumLen:]
+		next = next[blockquery.SumLen:]
 	}
 	for _, z := range zeros {
 		if r.Disk.DiscardIsCheaper(z.Off, z.Len) {
@@ -32,9 +32,9 @@ func (r *run) discardUnread(chunk *disk.Chunk, q syncquery.Query, sums []byte) (
 	for x := range q.Ranges.Pieces(q.Piece) {
 		if !discard.Overlaps(x) {
 			rest.Add(x)
-			restSums = append(restSums, sums[:syncquery.SumLen]...)
+			restSums = append(restSums, sums[:blockquery.SumLen]...)
 		}
-		sums = sums[syncquery.SumLen:]
+		sums = sums[blockquery.SumLen:]
 	}
 	return rest, restSums, nil
 }

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"mars/internal/format/syncquery"
+	"mars/internal/format/blockquery"
 	"mars/internal/storage/badblocks"
 	"mars/internal/storage/extent"
 	"mars/internal/sys/wait"
@@ -87,7 +87,7 @@ func (f *flusher) finish(ctx context.Context, err error) error {
 // report flushes and reports the progress, once the end of the source's log is known.
 func (f *flusher) report(ctx context.Context, done int64) error {
 	if !f.endCoversReplay() { // each answer brings the end
-		q := syncquery.Query{Kind: syncquery.Read, Ranges: extent.Ranges{{Len: min(512, f.size)}}}
+		q := blockquery.SyncQuery{Kind: blockquery.Read, Ranges: extent.Ranges{{Len: min(512, f.size)}}}
 		if _, err := f.ask(ctx, q, nil); err != nil && !badblocks.IsLoss(err) {
 			return err
 		}

@@ -3,7 +3,7 @@ package syncer
 import (
 	"context"
 
-	"mars/internal/format/syncquery"
+	"mars/internal/format/blockquery"
 	"mars/internal/storage/extent"
 )
 
@@ -33,11 +33,11 @@ func (p *pipeline) plan(ctx context.Context, from int64) error {
 // addExtents adds the parts of a range that may have data at the source or here.
 func (p *pipeline) addExtents(ctx context.Context, b *batcher, r extent.Range) error {
 	for r.Len > 0 {
-		answer, err := p.ask(ctx, syncquery.Query{Kind: syncquery.Extents, Ranges: extent.Ranges{r}}, nil)
+		answer, err := p.ask(ctx, blockquery.SyncQuery{Kind: blockquery.Extents, Ranges: extent.Ranges{r}}, nil)
 		if err != nil {
 			return err
 		}
-		data, end, err := syncquery.DecodeExtents(answer, r)
+		data, end, err := blockquery.DecodeExtents(answer, r)
 		if err != nil {
 			return err
 		}

@@ -11,7 +11,7 @@ import (
 
 	"mars/device/internal/disk"
 	"mars/device/internal/report"
-	"mars/internal/format/syncquery"
+	"mars/internal/format/blockquery"
 	"mars/internal/storage/badblocks"
 	"mars/internal/storage/extent"
 	"mars/internal/storage/snapshot"
@@ -55,7 +55,7 @@ type Syncer struct {
 // run is one call of Syncer.Run.
 type run struct {
 	*Syncer
-	src      syncquery.Source
+	src      blockquery.SyncSource
 	only     *disk.DirtyBitmap // what can differ; nil: everything
 	size     int64
 	progress func(Progress)
@@ -74,14 +74,14 @@ const maxRanges = 1024
 
 // Run runs one resync; see device.Engine.FullSync.
 func (s *Syncer) Run(
-	ctx context.Context, src syncquery.RangeSource, only *disk.DirtyBitmap, from, size int64, progress func(Progress),
+	ctx context.Context, src blockquery.RangeSource, only *disk.DirtyBitmap, from, size int64, progress func(Progress),
 ) (logfile.Position, error) {
-	r := &run{Syncer: s, only: only, size: size, progress: progress, key: make([]byte, syncquery.KeyLen), maxRanges: maxRanges,
+	r := &run{Syncer: s, only: only, size: size, progress: progress, key: make([]byte, blockquery.KeyLen), maxRanges: maxRanges,
 		reading: make(chan struct{}, localReaders)}
 	rand.Read(r.key)
-	r.src, _ = src.(syncquery.Source)
+	r.src, _ = src.(blockquery.SyncSource)
 	if r.src == nil {
-		r.src = &syncquery.ByRange{RangeSource: src}
+		r.src = &blockquery.ByRange{RangeSource: src}
 		r.maxRanges = 1
 	}
 	if !s.begun {
@@ -158,15 +158,15 @@ func (p *pipeline) fail(err error) error {
 }
 
 // ask asks the source, checks the length of its answer, and notes the end of its log.
-func (r *run) ask(ctx context.Context, q syncquery.Query, dst []byte) ([]byte, error) {
+func (r *run) ask(ctx context.Context, q blockquery.SyncQuery, dst []byte) ([]byte, error) {
 	answer, end, err := r.src.Ask(ctx, q, dst)
 	switch n := int64(len(answer)); {
 	case badblocks.IsLoss(err): // it comes with the end of the log, too
 	case err != nil:
 		return answer, err
-	case q.Kind == syncquery.Digests && n != q.Pieces()*syncquery.SumLen:
-		return nil, fmt.Errorf("source sent %d digests for %d chunks", n/syncquery.SumLen, q.Pieces())
-	case q.Kind == syncquery.Read && n != q.Ranges.Bytes():
+	case q.Kind == blockquery.Digests && n != q.Pieces()*blockquery.SumLen:
+		return nil, fmt.Errorf("source sent %d digests for %d chunks", n/blockquery.SumLen, q.Pieces())
+	case q.Kind == blockquery.Read && n != q.Ranges.Bytes():
 		return nil, fmt.Errorf("source sent %d bytes instead of %d", n, q.Ranges.Bytes())
 	}
 	r.mu.Lock()

@@ -5,12 +5,12 @@
 // virtual: the run ends normally, and for any index of the history the disks are
 // rebuilt as they might have looked if the power had failed there.
 //
-//	rec := crashdisk.New(journal.Tick)
+//	rec := New(journal.Tick)
 //	err := rec.AddDisk("mars", image)           // what mkfs has left
 //	err = rec.AddDisk("disk", image)
 //	stop, err := rec.Serve(socket, nil)         // nbdfuse, loop device, mount, work, umount
 //	cutter := rec.History().Cutter()
-//	state := cutter.Cut(index, crashdisk.Half, rng)
+//	state := cutter.Cut(index, Half, rng)
 //	err = state.WriteFile("mars", path)         // mount it and look
 //
 // # Guarantees

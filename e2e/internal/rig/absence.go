@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"mars/cluster/fullsync"
-	"mars/internal/format/schema/value"
+	"mars/cluster/daemon/resync"
+	"mars/internal/format/value"
 )
 
 // Sizes of an Absence, in bytes.
@@ -95,7 +95,7 @@ func (x *Absence) rareBlock() int { return AbsenceHot + x.rounds*384<<10 }
 func (x *Absence) wantCompared(most int64) {
 	x.C.T.Helper()
 	same, different, _ := strings.Cut(x.C.Res("verifystatus-"+x.C.Name), ",")
-	compared := (value.LeadingInt(same) + value.LeadingInt(different)) * fullsync.VerifyUnit
+	compared := (value.LeadingInt(same) + value.LeadingInt(different)) * resync.VerifyUnit
 	if compared == 0 || compared > most {
 		x.C.T.Errorf("the sync has compared %d bytes, want some and at most %d", compared, most)
 	}

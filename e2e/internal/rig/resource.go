@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"mars/internal/format/schema"
-	"mars/internal/format/schema/value"
+	"mars/internal/format/value"
 	"mars/symlinktree"
 )
 

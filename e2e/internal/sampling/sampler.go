@@ -19,7 +19,7 @@ import (
 	"mars/e2e/internal/rig"
 	"mars/e2e/internal/scenario"
 	"mars/internal/format/logrecord"
-	"mars/internal/format/schema/value"
+	"mars/internal/format/value"
 	"mars/internal/testkit/realnode"
 	"mars/internal/testkit/testutil"
 )

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"mars/e2e/internal/rig"
-	"mars/internal/format/schema/value"
+	"mars/internal/format/value"
 	"mars/symlinktree"
 )
 

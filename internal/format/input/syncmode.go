@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"mars/internal/format/schema/value"
+	"mars/internal/format/value"
 )
 
 // SyncMode parses the list MODE [MEMBERS [SPAN]]. The defaults are one member, and for the mode near 100 ms.

@@ -4,7 +4,7 @@
 //
 // A row and the names for its pattern give a Link:
 //
-//	link := schema.IsPrimary.Of(r, host)
+//	link := IsPrimary.Of(r, host)
 //	link.Get(tree)          // the value; the zero value if the link is missing
 //	link.Lookup(tree)       // the value, and whether the link is Present
 //	link.Read(tree)         // the State (Missing, Broken, Empty or Present), value, text and stamp

@@ -19,10 +19,10 @@ import (
 // exempt matches the files that may name links themselves.
 var exempt = regexp.MustCompile(`_test\.go$|^(` + strings.Join([]string{
 	"internal/format/schema", "symlinktree", // the schema and the store
-	"cluster/internal/cli/macro", "cmd/internal/manpages", // the compatible views, and the manual
-	"cluster/internal/model/desired/desiredfile", // its key defaults is no path
-	"bench", "e2e", "vmtest", "cmd/internal/demo", "cluster/internal/sim", // users of the product
-	"cluster/history/historytest", "cluster/internal/command/rules/rulestest", // test equipment
+	"cmd/marsadm/macro", "cmd/internal/manpages", // the compatible views, and the manual
+	"cluster/model/desired", // its key defaults is no path
+	"bench", "e2e", "vmtest", "cmd/internal/demo", "cluster/sim", // users of the product
+	"cluster/model/history/historytest", "cluster/command/rules/rulestest", // test equipment
 	"internal/testkit/memtree", "internal/testkit/overlay",
 }, "|") + `)/`)
 

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"mars/internal/format/logrecord"
-	"mars/internal/format/schema/value"
+	"mars/internal/format/value"
 )
 
 // Getter reads the values of live links: a tree or a snapshot.

@@ -7,7 +7,7 @@ import (
 
 	"mars/internal/format/lineage"
 	"mars/internal/format/logrecord"
-	"mars/internal/format/schema/value"
+	"mars/internal/format/value"
 )
 
 // Range is the part of a device from the offset From up to the offset To.

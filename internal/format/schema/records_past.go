@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"mars/internal/format/logrecord"
-	"mars/internal/format/schema/value"
+	"mars/internal/format/value"
 )
 
 // RetentionPolicy says how long the recovery window of a member is. It converts to timeline.Policy.

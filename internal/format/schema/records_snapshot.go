@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"mars/internal/format/logrecord"
-	"mars/internal/format/schema/value"
+	"mars/internal/format/value"
 	"mars/internal/format/volume"
 )
 

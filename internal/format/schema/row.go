@@ -9,7 +9,7 @@ import (
 	"sync"
 
 	"mars/internal/format/logrecord"
-	"mars/internal/format/schema/value"
+	"mars/internal/format/value"
 )
 
 // Row describes the links, files or directories whose paths fit one pattern.

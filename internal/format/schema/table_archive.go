@@ -1,6 +1,6 @@
 package schema
 
-import "mars/internal/format/schema/value"
+import "mars/internal/format/value"
 
 // Archives. Only a request on the member itself starts, changes or stops one. No link has credentials or keys.
 var (

@@ -3,7 +3,7 @@ package schema
 import (
 	"time"
 
-	"mars/internal/format/schema/value"
+	"mars/internal/format/value"
 )
 
 // Automatic failover.

@@ -3,7 +3,7 @@ package schema
 import (
 	"time"
 
-	"mars/internal/format/schema/value"
+	"mars/internal/format/value"
 )
 
 // NBD clients that can reconnect, and the content that they have seen.

@@ -1,6 +1,6 @@
 package schema
 
-import "mars/internal/format/schema/value"
+import "mars/internal/format/value"
 
 // Scheduled drills. Their results are also in Rehearsed, which earlier releases read.
 var (

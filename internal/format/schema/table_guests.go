@@ -1,6 +1,6 @@
 package schema
 
-import "mars/internal/format/schema/value"
+import "mars/internal/format/value"
 
 // Guests tells a migration whether its guest is the only user of a resource.
 var Guests = ofMember("resource-R/guests-H", jsonType[GuestList]("JSON object"), marsdAnd("the hook of libvirt"), Ours|Expires,

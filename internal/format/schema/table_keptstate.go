@@ -3,7 +3,7 @@ package schema
 import (
 	"encoding/json"
 
-	"mars/internal/format/schema/value"
+	"mars/internal/format/value"
 )
 
 // The pre-resync snapshot: the content of a consistent replica from before its invalidation.

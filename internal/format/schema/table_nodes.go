@@ -3,7 +3,7 @@ package schema
 import (
 	"time"
 
-	"mars/internal/format/schema/value"
+	"mars/internal/format/value"
 )
 
 // Commands for a node or a site. No path of a request names a host, so a backup node cannot make one.

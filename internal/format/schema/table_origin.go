@@ -1,6 +1,6 @@
 package schema
 
-import "mars/internal/format/schema/value"
+import "mars/internal/format/value"
 
 // Where the content of a resource comes from.
 var (

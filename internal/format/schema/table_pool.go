@@ -1,6 +1,6 @@
 package schema
 
-import "mars/internal/format/schema/value"
+import "mars/internal/format/value"
 
 // Pools, and the disks that marsd makes in them. No path of a request names a host, so a backup node cannot make one.
 var (

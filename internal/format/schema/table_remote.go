@@ -3,7 +3,7 @@ package schema
 import (
 	"time"
 
-	"mars/internal/format/schema/value"
+	"mars/internal/format/value"
 )
 
 // Remote attachments. A diskless client need not be a member, and a member that has attached the device can leave, so

@@ -1,6 +1,6 @@
 package schema
 
-import "mars/internal/format/schema/value"
+import "mars/internal/format/value"
 
 // The directories of a resource.
 var (

@@ -1,6 +1,6 @@
 package schema
 
-import "mars/internal/format/schema/value"
+import "mars/internal/format/value"
 
 // The service of a resource: what its primary mounts and starts, and its virtual IP. The settings are in one directory,
 // so peers get them together.

@@ -4,7 +4,7 @@ import (
 	"encoding/json"
 	"strings"
 
-	"mars/internal/format/schema/value"
+	"mars/internal/format/value"
 )
 
 // The keys and rights of nodes.

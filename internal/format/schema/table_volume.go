@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"mars/internal/format/schema/value"
+	"mars/internal/format/value"
 	"mars/internal/format/volume"
 )
 

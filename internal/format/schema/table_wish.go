@@ -1,6 +1,6 @@
 package schema
 
-import "mars/internal/format/schema/value"
+import "mars/internal/format/value"
 
 // The desired retention and archive of a resource. To satisfy them, marsd starts or lengthens a retention or an
 // archive, and never stops or shortens one.

@@ -9,7 +9,7 @@ import (
 
 	"mars/internal/format/lineage"
 	"mars/internal/format/logrecord"
-	"mars/internal/format/schema/value"
+	"mars/internal/format/value"
 )
 
 // Format is the type of a row's values, for code that handles all rows.

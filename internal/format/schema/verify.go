@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"mars/internal/format/logrecord"
-	"mars/internal/format/schema/value"
+	"mars/internal/format/value"
 	"mars/internal/storage/extent"
 	"mars/internal/sys/lists"
 )

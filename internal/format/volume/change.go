@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"mars/internal/format/logrecord"
-	"mars/internal/format/schema/value"
+	"mars/internal/format/value"
 )
 
 // with returns l with one more segment, which it joins with the last one if they are alike.

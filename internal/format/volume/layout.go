@@ -13,7 +13,7 @@ import (
 	"strings"
 
 	"mars/internal/format/logrecord"
-	"mars/internal/format/schema/value"
+	"mars/internal/format/value"
 )
 
 // First is the name of the volume with which a resource is created. It begins at address 0 and cannot be removed.

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"mars/internal/format/logrecord"
-	"mars/internal/format/schema/value"
+	"mars/internal/format/value"
 )
 
 // prefix begins the text of a layout with further volumes. It is no number, so that older releases find no size, and

@@ -1,5 +1,5 @@
 // Package badblocks finds and records the ranges of a disk whose content no member could supply, so that reads fail
-// there instead of returning wrong data. The manual calls them lost sectors. See DESIGN.md.
+// there instead of returning wrong data. The manual calls them lost sectors. See docs/internals/design/badblocks.md.
 //
 // # Guarantees
 //

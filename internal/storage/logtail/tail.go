@@ -1,5 +1,5 @@
 // Package logtail keeps the recent part of the logs of a resource in memory, where shipping, replay and writeback use
-// it in place. See DESIGN.md.
+// it in place. See docs/internals/design/logtail.md.
 //
 // # Guarantees
 //

@@ -1,7 +1,7 @@
 // Package snapshot implements copy-on-write snapshots of a disk at log positions. Snapshots, scrubs, backups and
 // point-in-time recovery all build on it. A Store belongs to one resource. The engine announces what it is going to
 // overwrite, and the Store saves the old data first. On top of that, RecoveryWindow keeps every position within the
-// retention. DESIGN.md describes the mechanism.
+// retention. docs/internals/design/snapshot.md describes the mechanism.
 //
 // # Guarantees
 //

@@ -6,7 +6,6 @@ import (
 	"encoding/hex"
 	"slices"
 
-	"mars/internal/format/blocksample"
 	"mars/internal/format/logrecord"
 	"mars/internal/storage/extent"
 	"mars/internal/storage/timeline"
@@ -42,15 +41,15 @@ func partSize(size int64) int64 { return roundUp(size/sampleCount + 1) }
 
 // sample returns the digests of the first block with data in each part of a disk.
 func sample(d Disk, size int64) map[int64]string {
-	sums, block := make(map[int64]string), make([]byte, blocksample.Size)
+	sums, block := make(map[int64]string), make([]byte, SampleSize)
 	for off := int64(0); off < size; off += partSize(size) {
 		at, end := off, min(off+partSize(size), size)
 		if length, hole := d.Extent(at, end); hole {
 			at += length - length%blockSize
 		}
 		if at < end && readSample(d, block, at, size) && !extent.AllZero(block) {
-			s := blocksample.Of(at, block)
-			sums[at] = hex.EncodeToString(s.Sum[:blocksample.Compared])
+			s := SampleOf(at, block)
+			sums[at] = hex.EncodeToString(s.Sum[:ComparedSampleBytes])
 		}
 	}
 	return sums
@@ -78,10 +77,10 @@ func (p *RecoveryWindow) recognises(d Disk) bool {
 	}
 	size := p.s.deltas[len(p.s.deltas)-1].Size
 	read := func(block []byte, off int64) bool { return readSample(d, block, off, size) }
-	var list []blocksample.Sample
+	var list []Sample
 	hadData := make(map[int64]bool) // by part
 	for off, text := range p.samples.Sums {
-		s := blocksample.Sample{Off: off}
+		s := Sample{Off: off}
 		sum, _ := hex.DecodeString(text) // a damaged digest differs
 		copy(s.Sum[:], sum)
 		list, hadData[off/partSize(size)] = append(list, s), true
@@ -89,13 +88,13 @@ func (p *RecoveryWindow) recognises(d Disk) bool {
 	if !p.samples.Exact && p.s.Get(PreResyncSnapshotName) != nil && MissingDir(p.s) == nil {
 		return p.recognisesOverwritten(d, size, list, read)
 	}
-	places, differ := blocksample.Compare(list, read)
+	places, differ := CompareSamples(list, read)
 	if !p.samples.Exact {
 		return 2*differ < places
 	}
 	for off := range sample(d, size) {
 		// The sample of a part that begins with a removed volume has moved to the next volume.
-		if part := off / partSize(size); !hadData[part] && read(make([]byte, blocksample.Size), part*partSize(size)) {
+		if part := off / partSize(size); !hadData[part] && read(make([]byte, SampleSize), part*partSize(size)) {
 			return false
 		}
 	}
@@ -111,12 +110,12 @@ func (p *RecoveryWindow) Vouch(proven bool) {
 
 // recognisesOverwritten reports whether a disk is the sampled one, after a crash with a pre-resync snapshot. A sample
 // that was overwritten may differ, so the disk needs other proof if all were. change is held.
-func (p *RecoveryWindow) recognisesOverwritten(d Disk, size int64, list []blocksample.Sample, read func([]byte, int64) bool) bool {
+func (p *RecoveryWindow) recognisesOverwritten(d Disk, size int64, list []Sample, read func([]byte, int64) bool) bool {
 	s := p.s
-	if _, differ := blocksample.Compare(slices.DeleteFunc(slices.Clone(list), s.overwritten), read); differ > 0 {
+	if _, differ := CompareSamples(slices.DeleteFunc(slices.Clone(list), s.overwritten), read); differ > 0 {
 		return false
 	}
-	if places, differ := blocksample.Compare(list, read); differ < places {
+	if places, differ := CompareSamples(list, read); differ < places {
 		return true
 	}
 	now := sample(d, size)
@@ -150,7 +149,7 @@ func (s *Store) savedAt(off int64) place {
 }
 
 // overwritten reports whether the block of a sample may have changed. change is held.
-func (s *Store) overwritten(sample blocksample.Sample) bool {
+func (s *Store) overwritten(sample Sample) bool {
 	return s.savedAt(sample.Off).file != nil
 }
 

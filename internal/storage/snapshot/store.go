@@ -17,7 +17,6 @@ import (
 	"mars/internal/format/logrecord"
 	"mars/internal/storage/snapshot/blockindex"
 	"mars/internal/sys/vfs"
-	"mars/internal/sys/vfs/timedfs"
 	"mars/internal/sys/wait"
 )
 
@@ -130,7 +129,7 @@ func Open(cfg Config) *Store {
 	}
 	s := &Store{cfg: cfg, format: listFormat}
 	if cfg.DataDir != "" {
-		s.cfg.FS = timedfs.New(cfg.FS, cfg.DataDir, mountTimeout, s.impatient)
+		s.cfg.FS = vfs.NewTimed(cfg.FS, cfg.DataDir, mountTimeout, s.impatient)
 	}
 	s.open, s.endOpen = context.WithCancel(context.Background())
 	s.index = blockindex.New(blockindex.Config{FS: s.cfg.FS, Room: cfg.Room, Log: cfg.Log})

@@ -5,8 +5,6 @@
 // errors are reported, and bad sectors are repaired, in one place.
 package inplace
 
-import "mars/internal/sys/splice"
-
 // Locator is a device that can tell where its data lies.
 type Locator interface {
 	// Locate returns the place of a range, if one file has all of its present content, and clients may read that now.
@@ -37,8 +35,8 @@ type Counter interface {
 
 // File is a disk. Its methods may be called concurrently, also after it was closed.
 type File interface {
-	// Splice is splice.Source.Read within the deadline of the disk. It returns nil if it fails.
-	Splice(off int64, length int) *splice.Pipe
+	// Splice is SpliceSource.Read within the deadline of the disk. It returns nil if it fails.
+	Splice(off int64, length int) *Pipe
 	// Cold reports whether a range should be read by Start, and notes that it is read. It does not block.
 	Cold(off int64, length int) bool
 	// Start begins reads that are Cold, and passes each to Finish within the deadline of the disk. It does not block.

@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"mars/internal/sys/mounttable"
+	"mars/internal/sys/linux"
 )
 
 // scratchDirs are replaced by empty ones, because the sockets in them lead to the daemons of the machine.
@@ -87,12 +87,12 @@ var systemMounts = []string{"/", "/usr", "/var"}
 // detachMounts removes the copies of the mounts that MARS could serve, and of those within some directories. A copy
 // would not only show the data: it would keep the device in use, and so prevent a handover.
 func detachMounts(dirs []string) error {
-	isUnwanted := func(m mounttable.Mount) bool {
+	isUnwanted := func(m linux.Mount) bool {
 		isHidden := slices.ContainsFunc(dirs, func(dir string) bool { return isWithin(m.Point, dir) })
 		return !slices.Contains(systemMounts, m.Point) && (isHidden || mayBeServed(m))
 	}
 	for {
-		table, err := mounttable.Read(mounttable.Self)
+		table, err := linux.ReadMounts(linux.OwnMounts)
 		if err != nil {
 			return err
 		}
@@ -115,7 +115,7 @@ func detachMounts(dirs []string) error {
 }
 
 // mayBeServed reports whether a mount is on a device of the kinds that marsd makes, or belongs to such a device.
-func mayBeServed(m mounttable.Mount) bool {
+func mayBeServed(m linux.Mount) bool {
 	switch {
 	case m.Type == "squashfs" || m.Type == "erofs": // images of programs
 		return false

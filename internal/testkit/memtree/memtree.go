@@ -6,7 +6,7 @@ import (
 	"sort"
 	"strings"
 
-	"mars/internal/format/schema/value"
+	"mars/internal/format/value"
 )
 
 // Tree is a tree in memory: path to value. The stamp of every link is 1000 s.

@@ -9,5 +9,5 @@ var absenceMutants = []Mutant{
 	// The logs of an absent member are deleted before the record of their blocks is durable.
 	{Name: "record-not-durable", In: "disk.bitmapFile.store", Old: "err = h.Datasync()", New: "if m.Bytes() == 0 { OLD }"},
 	// The lost writes of a member keep the logs with the same numbers on the other branch.
-	{Name: "needs-by-number", In: "neededlogs.Need.Has", Old: "n.inBranch == nil ||", New: "true || OLD"},
+	{Name: "needs-by-number", In: "history.NeededLogs.Has", Old: "n.inBranch == nil ||", New: "true || OLD"},
 }

@@ -10,5 +10,5 @@ var ageMutants = []Mutant{
 	// Points stay after the retention.
 	{Name: "past-never-expires", In: "snapshot.RecoveryWindow.expire", New: "return nil"},
 	// cron removes no tombstones.
-	{Name: "tombstones-stay", In: "replicarules.tombstones", Old: "if e.IsDeleted() &&", New: "if false && e.IsDeleted() &&"},
+	{Name: "tombstones-stay", In: "rules.tombstones", Old: "if e.IsDeleted() &&", New: "if false && e.IsDeleted() &&"},
 }

@@ -3,7 +3,7 @@ package mutants
 // identityMutants are mistakes in the proof that a resource was never written.
 var identityMutants = []Mutant{
 	// A log with a write proves that its resource is empty.
-	{Name: "writes-count-as-marks", In: "blankcheck.Part.scan", Old: `extent.BarrierOf(record) == ""`, New: "OLD && false"},
+	{Name: "writes-count-as-marks", In: "logs.BlankCheck.scan", Old: `extent.BarrierOf(record) == ""`, New: "OLD && false"},
 	// The proof for a discarded log counts for the next log of that name.
-	{Name: "proof-outlives-log", In: "blankcheck.WithdrawDiscarded", Old: "if !isAhead", New: "OLD || true"},
+	{Name: "proof-outlives-log", In: "logs.WithdrawDiscarded", Old: "if !isAhead", New: "OLD || true"},
 }

@@ -8,30 +8,30 @@ var replicationMutants = []Mutant{
 	{Name: "tombstones-lost",
 		In: "symlinktree.Open", Old: "wins: newer", New: "wins: func(a, b Entry) bool { return !a.IsDeleted() && newer(a, b) }"},
 	// A sync that starts again trusts the name of its source, whatever history the source has now.
-	{Name: "sync-source-by-name", In: "fullsync.Syncer.sourceHas", Old: "!s.r.History().Has(source, now, upTo)", New: "false && OLD"},
+	{Name: "sync-source-by-name", In: "resync.Syncer.sourceHas", Old: "!s.r.History().Has(source, now, upTo)", New: "false && OLD"},
 	// A rejoin only replays the log of the primary, and does not undo the lost writes.
 	{Name: "rejoin-keeps-lost-writes",
-		In: "fullsync.Syncer.regionsToCompare", Old: "s.replayBrings(ctx, p.name, now, m) {",
+		In: "resync.Syncer.regionsToCompare", Old: "s.replayBrings(ctx, p.name, now, m) {",
 		New: "OLD m.changes = device.NewDirtyBitmap(m.Size, s.cfg.Sizes.Fine)"},
 	// A rejoin relies on replay, although that begins with the newest log of the primary.
 	{Name: "rejoin-skips-logs",
-		In: "fullsync.Syncer.regionsToCompare", Old: "s.replayBrings(ctx, p.name, now, m)", New: "(OLD || true)",
+		In: "resync.Syncer.regionsToCompare", Old: "s.replayBrings(ctx, p.name, now, m)", New: "(OLD || true)",
 		Also: []Edit{
-			{In: "fullsync.Syncer.addOwnWrites", Old: "m.Token = schema.RejoinToken(m.Token, m.Rejoin.First)", New: "if false { OLD }"},
+			{In: "resync.Syncer.addOwnWrites", Old: "m.Token = schema.RejoinToken(m.Token, m.Rejoin.First)", New: "if false { OLD }"},
 		}},
 	// A rejoin does not ask whether the primary has the logs since the fork.
-	{Name: "rejoin-logs-unchecked", In: "fullsync.Syncer.planRejoin", Old: "primary.client, parts); err != nil", New: "OLD && false"},
+	{Name: "rejoin-logs-unchecked", In: "resync.Syncer.planRejoin", Old: "primary.client, parts); err != nil", New: "OLD && false"},
 	// The logs since the fork are deleted while a member has diverged.
 	{Name: "rejoin-logs-not-kept", In: "history.History.Needs", Old: "rel.Kind == Diverged &&", New: "false && OLD"},
 	// A primary in mode sync takes the mode that was set for its successor.
-	{Name: "old-primary-takes-mode", In: "serveplan.keepPromise", Old: "if mayAnswerFlush(", New: "if false && mayAnswerFlush("},
+	{Name: "old-primary-takes-mode", In: "plan.keepPromise", Old: "if mayAnswerFlush(", New: "if false && mayAnswerFlush("},
 	// A machine that was installed again is a replica because its peers say so.
 	{Name: "peers-tell-membership",
-		In: "merge.memberNote.confirms", Old: "return data.Value ==", New: "return true || data.Value =="},
+		In: "peers.memberNote.confirms", Old: "return data.Value ==", New: "return true || data.Value =="},
 	// A replica that was restored from a snapshot goes on where its peers remember it.
-	{Name: "peers-tell-position", In: "merge.Merger.keepPosition", New: "return true"},
+	{Name: "peers-tell-position", In: "peers.Merger.keepPosition", New: "return true"},
 	// A primary that was restored from a snapshot serves its old state.
-	{Name: "lost-log-ignored", In: "merge.Merger.noticeLostLog", New: "return true"},
+	{Name: "lost-log-ignored", In: "peers.Merger.noticeLostLog", New: "return true"},
 	// A member that lacks writes of a lost primary takes over without force.
 	{Name: "successor-lacks-writes",
 		In: "status.Lacks", Old: "\tcase history.Behind:\n\t\treturn rel.ExtraB, \"\"",
@@ -42,15 +42,15 @@ var replicationMutants = []Mutant{
 	// A clone of a node is not sent away.
 	{Name: "clone-stays", In: "peers.instances.greet", Old: "return l.choose(in.epoch, c)", New: "return instanceAdmitted; OLD"},
 	// A disk counts as ready for a larger device without being zeroed.
-	{Name: "new-part-not-zeroed", In: "resizer.Resizer.Facts", Old: "\tif g.Err != nil {", New: "\tz.Ready = 1 << 62\nOLD",
+	{Name: "new-part-not-zeroed", In: "attach.Resizer.Facts", Old: "\tif g.Err != nil {", New: "\tz.Ready = 1 << 62\nOLD",
 		Also: []Edit{
-			{In: "resizer.Resizer.Prepare", Old: "eng.PrepareGrowth(sizes.ZeroTo, zero)", New: "eng.PrepareGrowth(sizes.ZeroTo, zero && false)"},
+			{In: "attach.Resizer.Prepare", Old: "eng.PrepareGrowth(sizes.ZeroTo, zero)", New: "eng.PrepareGrowth(sizes.ZeroTo, zero && false)"},
 		}},
 	// A disk is not compared with what the node has written.
-	{Name: "any-disk", In: "diskcheck.Checker.Check", Old: "if c.Differ == 0 {", New: "if true || c.Differ == 0 {"},
+	{Name: "any-disk", In: "attach.Checker.Check", Old: "if c.Differ == 0 {", New: "if true || c.Differ == 0 {"},
 	// A membership that has ended counts when an old tree brings it back.
 	{Name: "old-membership-counts",
-		In: "merge.memberNote.afterLocal", Old: "\t\treturn memberNote{}\n", New: "\t\treturn note; return memberNote{}\n"},
+		In: "peers.memberNote.afterLocal", Old: "\t\treturn memberNote{}\n", New: "\t\treturn note; return memberNote{}\n"},
 	// Links get the time of the clock of the node, also if that is slow.
 	{Name: "wall-clock-stamps",
 		In: "symlinktree.Clock.Now", Old: "c.last = max(stampOf(c.real()), c.last+1)", New: "OLD; c.last = stampOf(c.real())"},
@@ -63,8 +63,8 @@ var replicationMutants = []Mutant{
 	{Name: "names-identify-logs",
 		In: "worker.Worker.facts", Old: "w.logs.StaleFacts(&f.Facts, st, w.versions.Lineage)", New: "if false { OLD }",
 		Also: []Edit{
-			{In: "replicaplan.decision.discard", New: "return false"},
-			{In: "replicaplan.decision.unusedLog", New: "return d.NextOwn()"},
+			{In: "plan.decision.discard", New: "return false"},
+			{In: "plan.decision.unusedLog", New: "return d.NextOwn()"},
 		}},
 	// As names-identify-logs, and the engine does not check what a log continues.
 	{Name: "engine-admits-all",
@@ -72,8 +72,8 @@ var replicationMutants = []Mutant{
 		New: "if true || has.Position == needs.Position && !has",
 		Also: []Edit{
 			{In: "worker.Worker.facts", Old: "w.logs.StaleFacts(&f.Facts, st, w.versions.Lineage)", New: "if false { OLD }"},
-			{In: "replicaplan.decision.discard", New: "return false"},
-			{In: "replicaplan.decision.unusedLog", New: "return d.NextOwn()"},
+			{In: "plan.decision.discard", New: "return false"},
+			{In: "plan.decision.unusedLog", New: "return d.NextOwn()"},
 		}},
 	// Logs are not synced, so writes are acknowledged before they are durable.
 	{Name: "logs-not-synced",

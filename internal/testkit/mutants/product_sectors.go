@@ -14,9 +14,9 @@ var sectorMutants = []Mutant{
 	// A backup does not name the blocks that it lacks.
 	{Name: "backup-forgets-loss", In: "archiver.round.finish", Old: "h.Lost = img.Lost", New: "h.Lost = nil"},
 	// A member that joins a restored resource replays outdated data over its lost sectors.
-	{Name: "copy-stays-in-its-log", In: "poolops.copying.leaveLog", Old: "c.end.Offset == 0", New: "(OLD || true)"},
+	{Name: "copy-stays-in-its-log", In: "ops.copying.leaveLog", Old: "c.end.Offset == 0", New: "(OLD || true)"},
 	// Lost sectors are not read again when a member returns.
-	{Name: "return-heals-nothing", In: "badblockplan.Plan", Old: "changed || !facts.Pausing", New: "(OLD) && false"},
+	{Name: "return-heals-nothing", In: "plan.planBadBlocks", Old: "changed || !facts.Pausing", New: "(OLD) && false"},
 	// A member that returns by a sync takes over the loss of a sector that it has.
 	{Name: "return-drops-last-copy",
 		In: "syncer.run.skipBadBlocks", Old: "chunk.MarkBadBlocks(gone, r.only)", New: "chunk.MarkBadBlocks(gone, nil)"},
@@ -29,12 +29,12 @@ var sectorMutants = []Mutant{
 	// Recovery cuts a damaged end off before it has heard the other members.
 	{Name: "cut-before-hearing", In: "replay.recovery.cutLog", Old: "if r.keepsTail {", New: "if false {"},
 	// A primary serves although a member has more of its log than its scan has found.
-	{Name: "short-scan-counts", In: "replicaplan.decision.needsRecovery", Old: "|| d.scanIsOutdated()", New: ""},
+	{Name: "short-scan-counts", In: "plan.decision.needsRecovery", Old: "|| d.scanIsOutdated()", New: ""},
 	// Remembered digests do not choose between differing copies.
-	{Name: "digests-do-not-decide", In: "verifier.env.compare", Old: "if e.digestsDecide(", New: "if false && e.digestsDecide("},
+	{Name: "digests-do-not-decide", In: "scrub.env.compare", Old: "if e.digestsDecide(", New: "if false && e.digestsDecide("},
 	// A sync and a backup copy a chunk that contradicts its remembered digest.
-	{Name: "source-not-checked", In: "verifier.supplier.Replace", Old: "if x.pauses() {", New: "if true {"},
+	{Name: "source-not-checked", In: "scrub.supplier.Replace", Old: "if x.pauses() {", New: "if true {"},
 	// A repair by a majority or a digest does not keep what it overwrites.
 	{Name: "repair-without-undo",
-		In: "verifier.repairer.prepare", Old: "r.kept.keep(old.overwrittenBy(data))", New: "if false { OLD }"},
+		In: "scrub.repairer.prepare", Old: "r.kept.keep(old.overwrittenBy(data))", New: "if false { OLD }"},
 }

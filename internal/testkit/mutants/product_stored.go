@@ -5,7 +5,7 @@ var StoredData = []Mutant{
 	// A log without lineage has no predecessor.
 	{Name: "history-needs-lineage", In: "history.History.derivedBefore", Old: "if at.log.Seq <= 1", New: "OLD || true"},
 	// A node of a tree without keys gets none.
-	{Name: "first-key-not-pinned", In: "auth.Authenticator.PinFirst", New: "return nil"},
+	{Name: "first-key-not-pinned", In: "admission.Authenticator.PinFirst", New: "return nil"},
 	// A delta of format 1 is read as a list.
 	{Name: "deltas-are-lists", In: "snapshot.Store.fileOf", Old: "if p.Format == listFormat", New: "OLD || true"},
 	// A catalog of version 1 or 2 is refused.
@@ -18,13 +18,13 @@ var StoredData = []Mutant{
 	{Name: "withheld-images-lost", In: "archiver.target.unwrapped", Old: "if t.Withheld != nil", New: "OLD && false"},
 	// The key incomplete does not confirm a membership.
 	{Name: "incomplete-disk-unconfirmed",
-		In: "merge.Merger.memberNote", Old: "err = json.Unmarshal(b, &note)", New: `OLD; note.Incomplete = ""`},
+		In: "peers.Merger.memberNote", Old: "err = json.Unmarshal(b, &note)", New: `OLD; note.Incomplete = ""`},
 	// The switches that an automatic resync has turned off stay off.
-	{Name: "old-switches-stay-off", In: "autoresync.resyncer.oldSwitches", Old: "!now.V && now.Stamp == begun", New: "OLD && false"},
+	{Name: "old-switches-stay-off", In: "controller.resyncer.oldSwitches", Old: "!now.V && now.Stamp == begun", New: "OLD && false"},
 	// A repeated join-resource does not finish one without a membership link.
-	{Name: "old-join-stays-unfinished", In: "replicarules.JoinUnfinished", Old: "return onlyAttachIsOff", New: "OLD && false"},
+	{Name: "old-join-stays-unfinished", In: "rules.JoinUnfinished", Old: "return onlyAttachIsOff", New: "OLD && false"},
 	// The marker of an unfinished restore of version 0.4 does not count.
-	{Name: "restore-marker-ignored", In: "archiveops.Source.Unfinished", Old: "if !marked", New: "OLD || true"},
+	{Name: "restore-marker-ignored", In: "ops.RestoreSource.Unfinished", Old: "if !marked", New: "OLD || true"},
 	// The device of an unfinished restore of version 0.4 is not removed.
 	{Name: "incomplete-device-stays",
 		In: "pitr.filler.removeDevice", Old: "if !schema.DeviceOn.Of(f.r.Res, f.r.Node).Get(f.r.Tree)", New: "OLD || true"},
@@ -55,7 +55,7 @@ var StoredData = []Mutant{
 		In: "scrubsums.Store.imagesEdited", Old: "file, err := l.cfg.FS.Lstat(l.cfg.Record)", New: "return true; OLD"},
 	// The units from before version 0.3 are not allowed.
 	{Name: "present-units-refused",
-		In: "triggers.Writer.AllowPresentUnits", Old: "ok && schema.Disk.Of(r, node).Exists(s)", New: "OLD && false"},
+		In: "services.TriggerWriter.AllowPresentUnits", Old: "ok && schema.Disk.Of(r, node).Exists(s)", New: "OLD && false"},
 	// A pool without an identity counts as unused.
-	{Name: "old-pool-is-new", In: "agent.memory.Load", Old: "return pooled &&", New: "OLD false &&"},
+	{Name: "old-pool-is-new", In: "controller.memory.Load", Old: "return pooled &&", New: "OLD false &&"},
 }

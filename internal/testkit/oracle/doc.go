@@ -4,10 +4,10 @@
 // application only, which is the Journal that a Load keeps while it writes
 // self-describing sectors through a Client.
 //
-//	j, err := oracle.NewJournal(oracle.JournalConfig{Run: seed, Branch: 1, Size: size})
-//	load := oracle.NewLoad(j, oracle.P8, seed)
+//	j, err := NewJournal(JournalConfig{Run: seed, Branch: 1, Size: size})
+//	load := NewLoad(j, P8, seed)
 //	err = load.Run(ctx, conn1, conn2)         // until ctx ends or a connection breaks
-//	v, err := j.CheckImage(disk, oracle.Options{Durable: oracle.Flushed, AsOf: tick})
+//	v, err := j.CheckImage(disk, Options{Durable: Flushed, AsOf: tick})
 //	if err := v.Err(); err != nil { ... }     // says which sector, which writes, why
 //
 // Package logoracle below is the second opinion, which trusts the log instead.

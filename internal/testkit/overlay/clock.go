@@ -21,7 +21,7 @@ func (tc Toolchain) ClockPatches() []Patch {
 		// The modification time of a link is a stamp, which the programs set from their own clock.
 		{File: tc.source("os/stat_linux.go"), Old: stat, New: stat +
 			"	time.Shift(&fs.sys.Ctim)\n	if fs.sys.Mode&syscall.S_IFMT != syscall.S_IFLNK { time.Shift(&fs.sys.Mtim) }\n"},
-		{File: "internal/sys/uptime/uptime.go", Old: "t.Nano()", New: "t.Nano() + time.Skipped()"},
+		{File: "internal/sys/linux/uptime.go", Old: "t.Nano()", New: "t.Nano() + time.Skipped()"},
 		{File: "cmd/marsd/clock.go", New: followClock},
 		{File: "cmd/marsadm/clock.go", New: followClock},
 	}

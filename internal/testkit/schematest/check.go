@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"mars/internal/format/schema"
-	"mars/internal/format/schema/value"
+	"mars/internal/format/value"
 )
 
 // Check fails the test for each link, file and directory below root that has no row.

@@ -19,9 +19,9 @@ func inTier(tier testutil.Tier, list []part) []part {
 }
 
 const (
-	sim     = "cluster/internal/sim"
-	adm     = "cluster/internal/cli/adm"
-	forward = "cluster/internal/daemon/serve/forward"
+	sim     = "cluster/sim"
+	adm     = "cmd/marsadm/cli"
+	forward = "cluster/daemon/forward"
 	linter  = "internal/testkit/lint"
 	minute  = time.Minute
 	second  = time.Second
@@ -33,7 +33,7 @@ var (
 
 	// concurrent has the tests in which many goroutines share state. make test runs them with the race detector.
 	concurrent = []string{
-		"device/nbd", "logfile", "symlinktree", "cluster/internal/daemon/peers", "device/internal/request", "device/internal/writeback",
+		"device/nbd", "logfile", "symlinktree", "cluster/daemon/peers", "device/internal/request", "device/internal/writeback",
 		"internal/sys/window", "internal/storage/logtail",
 		"transport:TestLog*", "transport:TestTree*", "transport:TestLimits*", "transport:TestServerRestart", "transport:TestClose",
 		"device:TestConcurrentUse", "device:TestModel", "device:TestHotSectorsAreLinearizable", "device:TestReplayAsRecordsArrive",
@@ -51,10 +51,10 @@ var (
 		"cluster:TestEmergencyByFullLog", "cluster:TestRewind", "cluster:TestVerifyVolumes",
 		"cluster:TestVolumeIsAddedInUse", "cluster:TestMergeByLinks", "cluster:TestDamagedCopyIsRepaired",
 		"cluster:TestArchiveAtStop", "cluster:TestArchiveOfWrongCopy", "cluster:TestFillClone", "cluster:TestRepairByLog",
-		"cluster/fetch", "cluster/fullsync", "cluster/export", "device/kernel",
-		"cluster/internal/model/pool", "cluster/internal/controller/agent", "cluster/internal/controller/runner",
-		"cluster/internal/command/rules/poolrules", "cluster/internal/storage/poolstore",
-		"cluster/internal/daemon/auto/raftstore:TestRandomFaults",
+		"cluster/daemon/fetch", "cluster/daemon/resync", "cluster/daemon/export", "device/kernel",
+		"cluster/model/pool", "cluster/controller", "cluster/controller",
+		"cluster/command/rules", "cluster/controller/poolstore",
+		"cluster/daemon/raftstore:TestRandomFaults",
 		sim + ":TestSnapshots", sim + ":TestLiveHandoverFaults",
 	}
 

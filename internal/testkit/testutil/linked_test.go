@@ -21,7 +21,7 @@ func TestProductLinksNoTestkit(t *testing.T) {
 	if links(t, testkit, "mars/cmd/marsd", "mars/cmd/marsadm", "mars/cmd/marscsi", "mars/cluster/admin") {
 		t.Error("the product imports a package below internal/testkit")
 	}
-	if !links(t, testkit, "-test", "mars/cluster/internal/sim") {
+	if !links(t, testkit, "-test", "mars/cluster/sim") {
 		t.Error("the check does not find the test equipment of the simulation")
 	}
 }

@@ -23,28 +23,28 @@ type mechanism struct {
 
 var mechanisms = []mechanism{
 	{
-		job: "reads the mount table", owner: "internal/sys/mounttable",
+		job: "reads the mount table", owner: "internal/sys/linux",
 		byHand: regexp.MustCompile(`mountinfo"|"/proc/[^"]*mounts"|"/etc/mtab"|\.ParseMountInfo\(`),
 		sample: `f, err := os.Open("/proc/self/mounts")`,
 	},
 	{
-		job: "reads blocks from another member", owner: "cluster/internal/daemon/blockreader",
+		job: "reads blocks from another member", owner: "cluster/daemon/repair",
 		// The request ReadReplica has five arguments. The methods of that name that answer it have four.
 		byHand: regexp.MustCompile(`\.ReadReplica\(([^,\n]+, ){4}|\.ReadForMember\(`),
-		others: []string{"transport/", "cluster/internal/daemon/readrepair/rules.go"},
+		others: []string{"transport/", "cluster/daemon/repair/read_rules.go"},
 		sample: `_, err := client.ReadReplica(ctx, string(s.res), off, p, since)`,
 	},
 	{
-		job: "judges a member by its links", owner: "cluster/internal/model/member",
+		job: "judges a member by its links", owner: "cluster/model/member",
 		// Other code may name these links and write them, with Path and To, but neither read them nor keep them for later.
 		byHand: regexp.MustCompile(`(?m)schema\.(SyncStatus|SyncPos|Unconfirmed|DiskDiffers|Verified)\.Of\(([^()]|\(\))*\)` +
 			`($|[^.]|\.(Get|Read|Lookup|Is|Exists|Text)\()`),
 		others: []string{
 			// Package member is built on these.
-			"cluster/internal/model/growth/", "cluster/internal/model/verifystate/", "cluster/internal/model/pool/overdue.go",
+			"cluster/model/diskstate/", "cluster/model/verifystate/", "cluster/model/pool/overdue.go",
 			// These write the links, and compare with what they have written.
-			"cluster/fullsync/replica.go", "cluster/internal/daemon/resizer/", "cluster/internal/daemon/verifier/verifier.go",
-			"cluster/internal/daemon/verifier/steps.go", "cluster/internal/daemon/worker/publish.go",
+			"cluster/daemon/resync/replica.go", "cluster/daemon/attach/", "cluster/daemon/scrub/verifier.go",
+			"cluster/daemon/scrub/steps.go", "cluster/daemon/worker/publish.go",
 		},
 		sample: `healthy := schema.Verified.Of(c.Resource(), m).Get(t).Defect.Kind == ""`,
 	},

@@ -84,8 +84,8 @@ func importFault(from, to string) string {
 
 // notForNode has the packages that package cluster must not import, although they are below it. It only connects the
 // parts of a node. Code that acts on a resource or its logs belongs to the worker and its parts.
-var notForNode = []string{"cluster/internal/planning/", "cluster/internal/daemon/replica", "cluster/history",
-	"cluster/fetch", "cluster/fullsync", "logfile"}
+var notForNode = []string{"cluster/plan/", "cluster/daemon/replica", "cluster/model/history",
+	"cluster/daemon/fetch", "cluster/daemon/resync", "logfile"}
 
 var ownImport = regexp.MustCompile(`^(?:import |\t)(?:[\w.]+ )?"mars/([\w/]+)"\s`)
 
@@ -129,7 +129,7 @@ func TestStructureFinds(t *testing.T) {
 		"logfile/sideways.go":  {Data: []byte("import (\n\tx \"mars/transport\"\n\t\"mars/internal/sys/vfs\"\n)\n")},
 		"cluster/status/up.go": {Data: []byte("import \"mars/cluster/plan\"\n")},
 
-		"cluster/round.go":                       {Data: []byte("import \"mars/cluster/internal/daemon/replica\"\n")},
+		"cluster/round.go":                       {Data: []byte("import \"mars/cluster/daemon/replica\"\n")},
 		"cluster/internal/daemon/worker/node.go": {Data: []byte("import \"mars/cluster\"\n")},
 	}
 	for from, to := range map[string]string{

@@ -14,7 +14,7 @@ import (
 	"testing"
 )
 
-// The tests in this file keep what marsd does unasked in the runner of cluster/internal/controller.
+// The tests in this file keep what marsd does unasked in the runner of cluster/controller.
 
 // forProductFiles calls visit for each Go file below a directory of the module that is no test.
 func forProductFiles(t *testing.T, dir string, visit func(name, text string)) {
@@ -40,7 +40,7 @@ func TestStructureOneOpenerOfSessions(t *testing.T) {
 			users = append(users, name)
 		}
 	})
-	want := []string{"cluster/internal/command/control/indaemon.go", "cluster/internal/controller/runner/node.go"}
+	want := []string{"cluster/command/control/indaemon.go", "cluster/controller/runner_node.go"}
 	if !slices.Equal(users, want) {
 		t.Errorf("InDaemon is declared and used in %q, want %q: call runner.Node.Session", users, want)
 	}

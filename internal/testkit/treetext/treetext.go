@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/format/schema/value"
+	"mars/internal/format/value"
 )
 
 // Tree is the part of symlinktree.Tree that Put needs.

@@ -2,9 +2,9 @@
 // It was written from a description of the format, without a look at package logfile, and
 // must stay so: a mistake that both make the same way would be invisible.
 //
-//	img := logoracle.NewImage(base, size)
-//	res, err := logoracle.Reduce(img, logs, logoracle.Position{Log: "log-000000003-hosta", Offset: 81920})
-//	diffs, err := logoracle.Compare(img, disk, size, 10)
+//	img := NewImage(base, size)
+//	res, err := Reduce(img, logs, Position{Log: "log-000000003-hosta", Offset: 81920})
+//	diffs, err := Compare(img, disk, size, 10)
 //
 // # Guarantees
 //

@@ -1,0 +1,85 @@
+package notifier
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"mars/cluster/model/message"
+	"mars/internal/format/conf"
+	"mars/internal/format/schema"
+	"mars/internal/sys/logkey"
+)
+
+const (
+	attemptTimeout = 15 * time.Second
+	killTimeout    = 5 * time.Second // after that
+)
+
+// result is the end of an attempt.
+type result struct {
+	outbox  *outbox
+	message *message.Notice     // nil for a heartbeat
+	test    schema.NotifyResult // the beginning of the answer; zero unless it is a test
+	output  string
+	err     error
+}
+
+// startAttempts delivers the oldest message of each outbox. A node that is no longer the sender goes on with its queue
+// until another node has delivered something.
+func (n *Notifier) startAttempts(ctx context.Context) {
+	for _, o := range n.outboxes {
+		switch {
+		case o.busy || time.Now().Before(o.retryAt):
+		case len(o.Queue) > 0:
+			o.busy = true
+			go n.attempt(ctx, result{outbox: o, message: o.next()})
+		case o.to.Kind == conf.Heartbeat && o.needsObserver() && n.observer != nil && n.observer.watch.AllIsWell(o.to.ID):
+			o.busy = true
+			go n.attempt(ctx, result{outbox: o})
+		}
+	}
+}
+
+// attempt runs beside the Notifier, so that a destination that hangs delays no other.
+func (n *Notifier) attempt(ctx context.Context, r result) {
+	limited, cancel := context.WithTimeout(ctx, attemptTimeout)
+	defer cancel()
+	ended := r
+	send := func() { ended.output, ended.err = deliver(limited, ended.outbox.to, ended.message) }
+	if r.outbox.calls.DoContext(ctx, attemptTimeout+killTimeout, send) {
+		r = ended
+	} else {
+		r.err = errors.New("it hangs, and cannot be killed")
+	}
+	if ctx.Err() != nil {
+		return
+	}
+	select {
+	case n.results <- r:
+	case <-ctx.Done():
+	}
+}
+
+func (n *Notifier) finish(r result) {
+	o := r.outbox
+	if r.test.Token != "" {
+		n.finishTest(r)
+		return
+	}
+	o.busy = false
+	switch {
+	case r.err != nil:
+		o.failed(r.err)
+		if o.failures == 1 || o.failures == failureLimit {
+			n.Log.Warn("a notification has failed, and will be repeated", "destination", o.to.String(), logkey.Err, r.err)
+		}
+	case r.message == nil:
+		o.succeeded()
+		o.retryAt = time.Now().Add(n.pingInterval())
+	default:
+		o.succeeded()
+		o.delivered(r.message.ID)
+		n.Log.Info("notification sent", "destination", o.to.String(), "subject", r.message.Subject)
+	}
+}

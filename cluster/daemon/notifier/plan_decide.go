@@ -1,0 +1,159 @@
+package notifier
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"mars/cluster/model/message"
+	"mars/cluster/status"
+	"mars/internal/format/conf"
+	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
+)
+
+// reminderInterval is how often a critical problem is repeated.
+const reminderInterval = 24 * time.Hour
+
+// Decision is what a destination gets now.
+type Decision struct {
+	Message *message.Notice // nil: nothing
+	Ledger  schema.Ledger   // after that message
+	Waiting bool            // a message can become due soon, without a change in the cluster
+}
+
+// news is one reason for a message.
+type news struct {
+	kind     message.NoticeKind
+	key      string       // of a topic
+	failover SeenFailover // of KindFailover
+
+	due    time.Duration // it is not announced earlier
+	latest time.Duration // until then it waits for other news
+}
+
+// Decide compares the last observation with what a destination has been told.
+func (w *Watch) Decide(to conf.Destination, ledger schema.Ledger) Decision {
+	all := slices.Concat(w.newProblems(to, ledger), w.newFailovers(ledger), w.endedProblems(ledger))
+	due := lists.Filter(all, func(n news) bool { return n.due <= w.Now })
+	if len(due) == 0 || w.waitsForMore(all, due) {
+		soon := slices.ContainsFunc(all, func(n news) bool { return n.due <= w.Now+w.delay })
+		return Decision{Ledger: ledger, Waiting: soon || w.outageIsNear()}
+	}
+	due = w.withRelated(all, due)
+	next := w.record(ledger, due)
+	return Decision{Message: w.compose(due, ledger, next), Ledger: next, Waiting: true}
+}
+
+// outageIsNear reports whether a node has been unreachable so briefly that status may not call it a problem yet.
+func (w *Watch) outageIsNear() bool {
+	limit := time.Duration(status.DefaultLimits().Silent.Warn)*time.Second + w.gatherTime()
+	for _, silence := range w.silence {
+		if 0 < silence && silence < limit {
+			return true
+		}
+	}
+	return false
+}
+
+// waitsForMore reports whether further news becomes due in time to join the message.
+func (w *Watch) waitsForMore(all, due []news) bool {
+	deadline := slices.Min(lists.Map(due, func(n news) time.Duration { return n.latest }))
+	return slices.ContainsFunc(all, func(n news) bool { return n.due > w.Now && n.due <= deadline })
+}
+
+// withRelated adds the news that would otherwise cause a second message about the same incident.
+func (w *Watch) withRelated(all, due []news) []news {
+	incidents := make(map[string]bool)
+	for _, n := range due {
+		if n.kind == message.NoticeProblem && w.topics[n.key].incident != "" {
+			incidents[w.topics[n.key].incident] = true
+		}
+	}
+	return lists.Filter(all, func(n news) bool {
+		sameIncident := n.kind == message.NoticeProblem && incidents[w.topics[n.key].incident]
+		return n.due <= w.Now || sameIncident || n.kind == message.NoticeFailover
+	})
+}
+
+// newProblems returns the problems that are new, worse than announced, or critical for another day.
+func (w *Watch) newProblems(to conf.Destination, ledger schema.Ledger) (list []news) {
+	for _, key := range slices.Sorted(maps.Keys(w.topics)) {
+		t := w.topics[key]
+		told, isTold := ledger.Open[key]
+		n := news{kind: message.NoticeProblem, key: key}
+		switch {
+		case destinationOf(t) == to.ID && (to.IsURL() || t.host == w.node):
+			continue // it would arrive only when it is no longer true
+		case !isTold:
+			n.due = w.confirmedAt(key)
+		case t.isWorseThan(told):
+			n.due = w.sightings[key].worsened + w.delay
+		case t.critical && w.Time.Sub(time.Unix(told.Time, 0)).Abs() >= reminderInterval:
+			n.kind = message.NoticeReminder
+			n.due = w.Now
+		default:
+			continue
+		}
+		n.latest = n.due + w.gatherTime()
+		list = append(list, n)
+	}
+	return list
+}
+
+// isWorseThan is false for an outage, which becomes critical by its duration alone.
+func (t *topic) isWorseThan(told schema.ToldProblem) bool {
+	return t.critical && !t.outage && (!told.Critical || t.resources > told.Resources)
+}
+
+// newFailovers lets a failover wait for the message about the outage that has caused it.
+func (w *Watch) newFailovers(ledger schema.Ledger) (list []news) {
+	for _, f := range w.untoldFailovers(ledger) {
+		n := news{kind: message.NoticeFailover, failover: f, due: w.failovers[f.key()] + w.failoverDelay()}
+		if silence, silent := w.silence[f.From]; silent {
+			n.due = max(n.due, silentSince(w.Now, silence)+w.delay+w.gatherTime()/4)
+			n.due = min(n.due, w.failovers[f.key()]+w.delay+w.gatherTime())
+		}
+		n.latest = n.due + w.gatherTime()
+		list = append(list, n)
+	}
+	return list
+}
+
+// endedProblems returns the announced problems that are gone. Their end waits for the problems that can follow them.
+func (w *Watch) endedProblems(ledger schema.Ledger) (list []news) {
+	for _, key := range slices.Sorted(maps.Keys(ledger.Open)) {
+		_, unknown := w.silence[ledger.Open[key].Host] // its problems are out of sight
+		if w.topics[key] != nil || w.expected[key] || unknown {
+			delete(w.gone, key)
+			continue
+		}
+		if _, known := w.gone[key]; !known {
+			w.gone[key] = w.Now
+		}
+		due := w.gone[key] + w.endDelay()
+		list = append(list, news{kind: message.NoticeResolved, key: key, due: due, latest: due + w.delay})
+	}
+	return list
+}
+
+// maxToldText bounds the text with which the ledger remembers a problem.
+const maxToldText = 160
+
+// record returns the ledger after a message with this news.
+func (w *Watch) record(ledger schema.Ledger, list []news) schema.Ledger {
+	next := successor(ledger, w.node)
+	for _, n := range list {
+		switch n.kind {
+		case message.NoticeFailover:
+			next.Failovers[n.failover.Node] = n.failover.markAfter(next)
+		case message.NoticeResolved:
+			delete(next.Open, n.key)
+		default:
+			t := w.topics[n.key]
+			next.Open[n.key] = schema.ToldProblem{Host: t.host, Text: clip(t.problems[0].Text, maxToldText),
+				Critical: t.critical, Resources: t.resources, Time: w.Time.Unix()}
+		}
+	}
+	return next
+}

@@ -1,0 +1,318 @@
+package notifier
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"mars/cluster/model/message"
+	"mars/cluster/status"
+	"mars/internal/format/conf"
+	"mars/internal/format/schema"
+)
+
+const (
+	second = time.Second
+	hour   = time.Hour
+	never  = 1000 * hour
+	look   = 5 * second
+	uptime = hour // of the sender when a story begins
+)
+
+var (
+	epoch   = time.Date(2027, 1, 5, 0, 0, 0, 0, time.UTC)
+	webhook = conf.Destination{Kind: conf.Webhook, ID: "1234"}
+)
+
+// fact changes the observation at a time of a story.
+type fact func(at time.Duration, o *Observation)
+
+func during(from, to time.Duration, change func(lasted time.Duration, o *Observation)) fact {
+	return func(at time.Duration, o *Observation) {
+		if from <= at && at < to {
+			change(at-from, o)
+		}
+	}
+}
+
+func problem(from, to time.Duration, level status.Severity, condition, host string, resources ...string) fact {
+	return during(from, to, func(_ time.Duration, o *Observation) {
+		o.Summary.Problems = append(o.Summary.Problems, status.Problem{Level: level.String(), Condition: condition, Host: host,
+			Resources: resources, Text: condition + " on " + host, Effect: "it hurts", Command: "marsadm why r0", On: host})
+	})
+}
+
+func nodeOf(o *Observation, host string) *status.NodeSummary {
+	return &o.Summary.Nodes[slices.IndexFunc(o.Summary.Nodes, func(n status.NodeSummary) bool { return n.Host == host })]
+}
+
+// outage is reported as status does it for a secondary: as a warning after a minute, and as critical after five.
+func outage(from, to time.Duration, host string) fact {
+	return during(from, to, func(lasted time.Duration, o *Observation) {
+		n := nodeOf(o, host)
+		n.State = "silent"
+		n.NewsAge = new(lasted.Seconds())
+		level := status.DefaultLimits().Silent.Rising(lasted.Seconds())
+		switch {
+		case level == status.Info || n.Drained:
+		case len(o.Summary.Incidents) > 0:
+			o.Summary.Incidents[0].Nodes = append(o.Summary.Incidents[0].Nodes, host)
+		default:
+			o.Summary.Incidents = []status.Incident{{Kind: "down", Level: level.String(), Nodes: []string{host}, Text: host + " is unreachable"}}
+		}
+	})
+}
+
+func drained(host string) fact {
+	return func(_ time.Duration, o *Observation) { nodeOf(o, host).Drained = true }
+}
+
+func syncing(from, to time.Duration) fact {
+	return during(from, to, func(_ time.Duration, o *Observation) {
+		o.Summary.Resources[0].Members[0].State = &status.ReplicaState{Sync: status.ProgressReport{Rest: 1}}
+	})
+}
+
+// failovers begin at a time, and follow each other at an interval.
+func failovers(begin, interval time.Duration, count int) fact {
+	return func(at time.Duration, o *Observation) {
+		for i := range count {
+			if when := begin + time.Duration(i)*interval; when <= at {
+				o.Failovers = append(o.Failovers, SeenFailover{Node: "c", ID: fmt.Sprint(when), Time: epoch.Add(when),
+					Resources: []string{fmt.Sprint("r", i)}, From: "b", To: "c", Automatic: true, Text: "Failover."})
+			}
+		}
+	}
+}
+
+// clockJump sets the clocks of the sender and of later events.
+func clockJump(from, by time.Duration) fact {
+	return during(from, never, func(_ time.Duration, o *Observation) {
+		o.Time = o.Time.Add(by)
+		for i, f := range o.Failovers {
+			if f.Time.After(epoch.Add(from)) {
+				o.Failovers[i].Time = f.Time.Add(by)
+			}
+		}
+	})
+}
+
+func observe(at time.Duration, facts []fact) Observation {
+	o := Observation{Now: uptime + at, Time: epoch.Add(at), Summary: &status.Summary{
+		Nodes:     []status.NodeSummary{{Host: "a", State: "alive"}, {Host: "b", State: "alive"}, {Host: "c", State: "alive"}},
+		Resources: []status.ResourceSummary{{Resource: "r0", Members: []status.MemberSummary{{Host: "b"}}}}}}
+	for _, f := range facts {
+		f(at, &o)
+	}
+	return o
+}
+
+type story struct {
+	name     string
+	facts    []fact
+	length   time.Duration // 0: an hour
+	takeover time.Duration // when another node continues with the ledger; 0: never
+	want     string
+}
+
+// play returns the time and the kind of each message, with its numbers of problems, failovers and ends.
+func (s story) play() string {
+	var sent []string
+	var ledger schema.Ledger
+	w := NewWatch("a", conf.DefaultNotifyDelay)
+	for at := time.Duration(0); at < max(s.length, hour); at += look {
+		if at == s.takeover && at > 0 {
+			w = NewWatch("c", conf.DefaultNotifyDelay)
+		}
+		w.Observe(observe(at, s.facts))
+		if at == 0 {
+			ledger = w.FirstLedger(0)
+		}
+		d := w.Decide(webhook, ledger)
+		ledger = d.Ledger
+		if m := d.Message; m != nil {
+			count := 0
+			for _, f := range m.Failovers {
+				count += f.Count
+			}
+			sent = append(sent, fmt.Sprintf("%v %s %d/%d/%d", at, m.Kind, len(m.Problems), count, len(m.Resolved)))
+		}
+	}
+	return strings.Join(sent, ", ")
+}
+
+func TestStories(t *testing.T) {
+	const warning, critical = status.Warning, status.Critical
+	const minute = time.Minute
+	for _, s := range []story{
+		{name: "a brief condition", facts: []fact{problem(0, 55*second, critical, "disk-full", "b")}},
+		{name: "a lasting one", facts: []fact{problem(0, 10*minute, warning, "detached", "b")},
+			want: "1m0s problem 1/0/0, 10m30s resolved 0/0/1"},
+		{name: "a short gap neither delays nor ends it",
+			facts: []fact{problem(0, 30*second, warning, "detached", "b"), problem(40*second, 2*minute, warning, "detached", "b"),
+				problem(140*second, never, warning, "detached", "b")},
+			want: "1m0s problem 1/0/0"},
+		{name: "two brief ones do not add up",
+			facts: []fact{problem(0, 40*second, warning, "detached", "b"), problem(70*second, 110*second, warning, "detached", "b")}},
+		{name: "problems that begin together",
+			facts: []fact{problem(0, never, warning, "detached", "b"), problem(15*second, never, warning, "space-used", "c")},
+			want:  "1m15s problem 2/0/0"},
+		{name: "a warning becomes critical, and flaps",
+			facts: []fact{problem(0, never, warning, "space-used", "b"), problem(5*minute, 7*minute, critical, "space-used", "b"),
+				problem(9*minute, 12*minute, critical, "space-used", "b")},
+			want: "1m0s problem 1/0/0, 6m0s problem 1/0/0"},
+		{name: "a critical condition reaches another resource",
+			facts: []fact{problem(0, never, critical, "disk-failed", "b", "r0"), problem(5*minute, never, critical, "disk-failed", "b", "r1")},
+			want:  "1m0s problem 1/0/0, 6m0s problem 2/0/0"},
+		{name: "only a critical problem is repeated daily", length: 50 * hour,
+			facts: []fact{problem(0, never, critical, "disk-failed", "b"), problem(0, never, warning, "detached", "c")},
+			want:  "1m0s problem 2/0/0, 24h1m0s reminder 1/0/0, 48h1m0s reminder 1/0/0"},
+		{name: "a clock that is set back by a year", length: 26 * hour,
+			facts: []fact{problem(0, never, critical, "disk-failed", "b"), clockJump(hour, -365*24*hour)},
+			want:  "1m0s problem 1/0/0, 1h0m0s reminder 1/0/0, 25h0m0s reminder 1/0/0"},
+		{name: "a clock that jumps confirms nothing",
+			facts: []fact{problem(0, 50*second, critical, "disk-failed", "b"), clockJump(10*second, 48*hour)}},
+
+		{name: "a quick reboot", facts: []fact{outage(0, 55*second, "b")}},
+		{name: "a node with 100 resources dies",
+			facts: []fact{outage(0, 20*minute, "b"), failovers(10*second, 400*time.Millisecond, 100)},
+			want:  "1m5s problem 1/100/0, 20m30s resolved 0/0/1"},
+		{name: "two nodes die", facts: []fact{outage(0, 20*minute, "b"), outage(0, 20*minute, "c")},
+			want: "1m0s problem 1/0/0, 20m30s resolved 0/0/2"},
+		{name: "a node returns with a problem",
+			facts: []fact{outage(0, 10*minute, "b"), problem(10*minute+10*second, never, critical, "split-brain", "b")},
+			want:  "1m0s problem 1/0/0, 11m10s problem 1/0/1"},
+		{name: "a node returns, and catches up",
+			facts: []fact{outage(0, 10*minute, "b"), problem(10*minute, 20*minute, warning, "replica-behind", "b", "r0")},
+			want:  "1m0s problem 1/0/0, 10m30s resolved 0/0/1"},
+		{name: "a lag that lasts", facts: []fact{problem(0, never, warning, "replica-behind", "b", "r0")}, want: "15m0s problem 1/0/0"},
+		{name: "an outage hides a problem, and does not end it",
+			facts: []fact{problem(0, 5*minute, critical, "disk-failed", "b"), outage(5*minute, never, "b")},
+			want:  "1m0s problem 1/0/0, 6m0s problem 1/0/0"},
+
+		{name: "a failover without an outage", facts: []fact{failovers(minute, 0, 1)}, want: "1m15s failover 0/1/0"},
+		{name: "a failover from a node that returns soon", facts: []fact{outage(0, 40*second, "b"), failovers(10*second, 0, 1)},
+			want: "40s failover 0/1/0"},
+		{name: "a forced failover after the message", facts: []fact{outage(0, never, "b"), failovers(10*minute, second, 10)},
+			want: "1m0s problem 1/0/0, 10m25s failover 0/10/0"},
+		{name: "a failover from a drained node", facts: []fact{drained("b"), outage(0, never, "b"), failovers(10*second, 0, 1)},
+			want: "1m5s failover 0/1/0"},
+		{name: "old failovers are history", facts: []fact{failovers(-hour, second, 3)}},
+		{name: "a failover after its clock was set back",
+			facts: []fact{failovers(minute, 10*minute, 2), clockJump(5*minute, -48*hour)},
+			want:  "1m15s failover 0/1/0, 11m15s failover 0/1/0"},
+
+		{name: "a drained node is off",
+			facts: []fact{drained("b"), outage(0, never, "b"), problem(0, never, warning, "copies-missing", "a", "r0")}},
+		{name: "an initial sync", facts: []fact{syncing(0, never), problem(0, never, warning, "sync-running", "b", "r0"),
+			problem(0, never, warning, "copies-missing", "a", "r0")}},
+		{name: "a copy that nobody makes", facts: []fact{problem(0, never, warning, "copies-missing", "a", "r0")},
+			want: "15m0s problem 1/0/0"},
+		{name: "a missing copy is not over when its sync begins",
+			facts: []fact{problem(0, 40*minute, warning, "copies-missing", "a", "r0"), syncing(20*minute, 40*minute)},
+			want:  "15m0s problem 1/0/0, 40m30s resolved 0/0/1"},
+
+		{name: "a successor repeats nothing, and announces the end", takeover: 5 * minute,
+			facts: []fact{outage(0, 10*minute, "b"), failovers(10*second, second, 5)},
+			want:  "1m5s problem 1/5/0, 10m30s resolved 0/0/1"},
+		{name: "a successor announces what is left", takeover: 30 * second,
+			facts: []fact{outage(0, never, "b"), failovers(10*second, second, 5)},
+			want:  "1m5s problem 1/5/0"},
+	} {
+		if got := s.play(); got != s.want {
+			t.Errorf("%s:\n got %s\nwant %s", s.name, got, s.want)
+		}
+	}
+}
+
+// After a power failure of the whole cluster, the other nodes seem to have been down for hours.
+func TestOutageCountsFromOwnStart(t *testing.T) {
+	w := NewWatch("a", conf.DefaultNotifyDelay)
+	for now, wantMessage := range []bool{false, false, true} {
+		o := observe(5*hour, []fact{outage(0, never, "b")})
+		o.Now = time.Duration(now) * 30 * second
+		w.Observe(o)
+		if m := w.Decide(webhook, schema.Ledger{}).Message; (m != nil) != wantMessage {
+			t.Errorf("%v after the start: %+v", o.Now, m)
+		}
+	}
+}
+
+// confirmed returns a watch that has seen the facts for long enough.
+func confirmed(facts ...fact) *Watch {
+	w := NewWatch("a", conf.DefaultNotifyDelay)
+	w.Observe(observe(0, facts))
+	w.Observe(observe(time.Minute, facts))
+	return w
+}
+
+// The caller makes summaries rarely, unless a decision says that it is waiting.
+func TestWaiting(t *testing.T) {
+	for name, tt := range map[string]struct {
+		facts []fact
+		want  bool
+	}{
+		"all is well":           {nil, false},
+		"a new problem":         {[]fact{problem(time.Minute, never, status.Warning, "detached", "b")}, true},
+		"a lag":                 {[]fact{problem(0, never, status.Warning, "replica-behind", "b")}, false},
+		"a node turns silent":   {[]fact{outage(50*second, never, "b")}, true},
+		"a drained node is off": {[]fact{drained("b"), outage(-hour, never, "b")}, false},
+	} {
+		if d := confirmed(tt.facts...).Decide(webhook, schema.Ledger{}); d.Waiting != tt.want || d.Message != nil {
+			t.Errorf("%s: %+v", name, d)
+		}
+	}
+}
+
+func TestFailingDestination(t *testing.T) {
+	w := confirmed(problem(0, never, status.Warning, status.NotifyFailing, "b"), func(_ time.Duration, o *Observation) {
+		o.Summary.Problems[0].Link = schema.Notifier.Of("b", webhook.ID).Path
+	})
+	for to, isTold := range map[conf.Destination]bool{
+		webhook:                           false,
+		{Kind: conf.Webhook, ID: "other"}: true,
+		{Kind: conf.Mail, ID: webhook.ID}: true, // the sendmail of this node works
+	} {
+		if m := w.Decide(to, schema.Ledger{}).Message; (m != nil) != isTold {
+			t.Errorf("%s %s gets %+v", to.Kind, to.ID, m)
+		}
+	}
+	if !w.AllIsWell(webhook.ID) || w.AllIsWell("other") {
+		t.Error("a heartbeat has to ignore its own failure, and no other")
+	}
+}
+
+func TestMessageIsBoundedText(t *testing.T) {
+	facts := []fact{problem(0, never, status.Critical, "message", "x\r\nBcc: y\x00"+strings.Repeat("ä", 5000))}
+	for i := range 500 {
+		facts = append(facts, problem(0, never, status.Warning, "detached", fmt.Sprint("host", i)))
+	}
+	m := confirmed(facts...).Decide(webhook, schema.Ledger{}).Message
+	if m.Kind != message.NoticeProblem || m.Level != "CRITICAL" || len(m.Subject) > maxSubject || strings.ContainsAny(m.Subject, "\r\n\x00") {
+		t.Errorf("%s, %s: %q", m.Kind, m.Level, m.Subject)
+	}
+	for _, want := range []string{"493 more are left out", "\n  effect: it hurts\n  action: on host0: marsadm why r0\n"} {
+		if !strings.Contains(m.Text, want) || len(m.Text) > 4000 || strings.Contains(m.Text, "\nBcc") {
+			t.Errorf("want %q in a short text:\n%q", want, m.Text)
+		}
+	}
+}
+
+func TestSpecialConditionsExist(t *testing.T) {
+	for _, name := range slices.Concat(progressConditions, shortageConditions, lagConditions) {
+		if !slices.ContainsFunc(status.Conditions, func(c status.Condition) bool { return c.Name == name }) {
+			t.Errorf("there is no condition %s", name)
+		}
+	}
+}
+
+func TestClipKeepsWordsWhole(t *testing.T) {
+	if got, want := clip("a was unreachable. No loss is known, except for new writes", 45), "a was unreachable. ..."; got != want {
+		t.Errorf("%q, want %q", got, want)
+	}
+	if got, want := clip("back in service after 125 s", 26), "back in service after ..."; got != want {
+		t.Errorf("%q, want %q", got, want)
+	}
+}

@@ -1,0 +1,171 @@
+package notifier
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"mars/cluster/status"
+	"mars/internal/format/schema"
+)
+
+// This part of the package decides which node sends which notification, and when. It has no I/O and no clock, and judges
+// nothing: the problems are those of marsadm status. See ../../daemon/notifier/DESIGN.md.
+
+// SeenFailover is an event of the event log.
+type SeenFailover struct {
+	Node, ID  string // the node in whose log it is, and the ID of the event
+	Time      time.Time
+	Resources []string
+	From, To  string
+	Automatic bool
+	Text      string
+}
+
+// Observation is the cluster at one point in time.
+type Observation struct {
+	Now       time.Duration // since this node began to listen to its peers, by the monotonic clock
+	Time      time.Time     // by the wall clock
+	Cluster   string
+	Summary   *status.Summary
+	Failovers []SeenFailover // in the order of their arrival
+}
+
+// Watch remembers since when problems and failovers have been seen. One serves all destinations of a node.
+type Watch struct {
+	node  string
+	delay time.Duration
+
+	Observation // the last one
+	*situation
+	begun     time.Duration // the first observation
+	sightings map[string]*sighting
+	failovers map[string]time.Duration // when each was first seen, by node and ID
+	gone      map[string]time.Duration // when each announced topic was first missed
+}
+
+// sighting is the history of a topic.
+type sighting struct {
+	first, last time.Duration
+	worsened    time.Duration // when it last became critical, or reached further resources
+	critical    bool
+	resources   int
+}
+
+// NewWatch returns a watch for a node. delay is how long a problem has to last.
+func NewWatch(node string, delay time.Duration) *Watch {
+	return &Watch{node: node, delay: delay, sightings: make(map[string]*sighting), gone: make(map[string]time.Duration)}
+}
+
+// The times, which all follow from the delay. With its default, an outage is announced after 60 to 80 s.
+func (w *Watch) slowDelay() time.Duration     { return 15 * w.delay }
+func (w *Watch) endDelay() time.Duration      { return w.delay / 2 }
+func (w *Watch) failoverDelay() time.Duration { return w.delay / 4 }
+func (w *Watch) gatherTime() time.Duration    { return w.delay / 3 } // that a message waits for further news
+func (w *Watch) maxGap() time.Duration        { return w.delay / 4 } // in a problem that counts as lasting
+
+// Observe takes the next observation.
+func (w *Watch) Observe(o Observation) {
+	if w.situation == nil {
+		w.begun = o.Now
+	}
+	previous := w.Now
+	w.Observation = o
+	w.situation = newSituation(o.Summary)
+	for key, t := range w.topics {
+		s := w.sightings[key]
+		if s == nil || (s.last < previous && o.Now-s.last > w.maxGap()) {
+			s = &sighting{first: o.Now}
+			w.sightings[key] = s
+		}
+		s.note(t, o.Now)
+		delete(w.gone, key)
+	}
+	maps.DeleteFunc(w.sightings, func(_ string, s *sighting) bool { return o.Now-s.last > w.slowDelay() })
+	maps.DeleteFunc(w.gone, func(_ string, since time.Duration) bool { return previous-since > 2*w.delay })
+
+	seen := make(map[string]time.Duration, len(o.Failovers))
+	for _, f := range o.Failovers {
+		first, known := w.failovers[f.key()]
+		if !known {
+			first = o.Now
+		}
+		seen[f.key()] = first
+	}
+	w.failovers = seen
+}
+
+func (f SeenFailover) key() string { return f.Node + " " + f.ID }
+
+func (s *sighting) note(t *topic, now time.Duration) {
+	if t.outage {
+		s.first = min(s.first, silentSince(now, t.silence))
+	}
+	if t.critical && (!s.critical || t.resources > s.resources) {
+		s.worsened = now
+	}
+	s.last = now
+	s.critical = t.critical
+	s.resources = t.resources
+}
+
+// silentSince does not count the time before this node has listened, as after a power failure of the whole cluster.
+func silentSince(now, silence time.Duration) time.Duration { return max(0, now-silence) }
+
+// confirmedAt returns when a topic has lasted long enough.
+func (w *Watch) confirmedAt(key string) time.Duration {
+	if w.topics[key].slow {
+		return w.sightings[key].first + w.slowDelay()
+	}
+	return w.sightings[key].first + w.delay
+}
+
+// AllIsWell reports whether no problem has lasted long enough for a message. The failure of the destination with this
+// ID does not count.
+func (w *Watch) AllIsWell(id string) bool {
+	for key, t := range w.topics {
+		if destinationOf(t) != id && w.confirmedAt(key) <= w.Now {
+			return false
+		}
+	}
+	return true
+}
+
+// destinationOf returns the ID of the destination whose failure a topic is; "" for other topics.
+func destinationOf(t *topic) string {
+	at, _ := schema.Notifier.Row.Match(t.destination)
+	return at.Key
+}
+
+// FirstLedger returns the ledger of a new destination. The failovers that are older than it are history.
+func (w *Watch) FirstLedger(age time.Duration) schema.Ledger {
+	ledger := successor(schema.Ledger{}, w.node)
+	for _, f := range w.Failovers {
+		if f.Time.Before(w.Time.Add(-age)) {
+			ledger.Failovers[f.Node] = f.markAfter(ledger)
+		}
+	}
+	return ledger
+}
+
+func (f SeenFailover) markAfter(ledger schema.Ledger) schema.ToldFailover {
+	return schema.ToldFailover{ID: f.ID, Time: max(f.Time.UnixNano(), ledger.Failovers[f.Node].Time)}
+}
+
+// untoldFailovers returns those after the last announced one of each node. A clock can be set back, so times count only
+// for the events whose arrival this watch has not seen.
+func (w *Watch) untoldFailovers(ledger schema.Ledger) (list []SeenFailover) {
+	reached := make(map[string]bool)
+	for _, f := range slices.Backward(w.Failovers) {
+		told := ledger.Failovers[f.Node]
+		reached[f.Node] = reached[f.Node] || f.ID == told.ID
+		if !reached[f.Node] {
+			list = append(list, f)
+		}
+	}
+	slices.Reverse(list)
+	return slices.DeleteFunc(list, func(f SeenFailover) bool {
+		arrivedLater := reached[f.Node] && w.failovers[f.key()] > w.begun
+		return !arrivedLater && f.Time.UnixNano() <= ledger.Failovers[f.Node].Time
+	})
+}

@@ -1,0 +1,15 @@
+package plan
+
+import "mars/logfile"
+
+// OwnLogFacts tells what ScanLogs has found.
+type OwnLogFacts struct {
+	Provisional bool // Facts.Recovered rests on a scan alone
+	Torn        bool // the last log ends with something unreadable, which is still in the file
+	TornForLong bool // ... and the users of a block device have waited long enough for the other members
+}
+
+// ScanLogs is Recover for a node that has not heard the other members yet. It cuts nothing off.
+type ScanLogs struct{ Known []logfile.Position }
+
+func (ScanLogs) String() string { return "scan logs" }

@@ -1,0 +1,45 @@
+package plan
+
+import (
+	"maps"
+	"testing"
+)
+
+func TestRecoveryHearsMembers(t *testing.T) {
+	const recovers = "recover up to log-000000002-b,50 force=false"
+	first := version(1, "a", 100, "")
+	tree := map[string]string{"primary": "b", "actual-a/is-primary": "0", "replay-b": "log-000000002-b,10,0",
+		"version-000000002-b": version(2, "b", 50, first)}
+	longerCopy := maps.Clone(tree)
+	longerCopy["version-000000002-a"] = version(2, "b", 70, first)
+	found := func(scan OwnLogFacts) func(*Input) {
+		return func(f *Input) {
+			own(f)
+			f.Parts.OwnLog = &scan
+			f.Recovered = scan.Provisional
+		}
+	}
+	unscanned := found(OwnLogFacts{})
+	intact := found(OwnLogFacts{Provisional: true})
+	torn := found(OwnLogFacts{Torn: true})
+	tornForLong := found(OwnLogFacts{Torn: true, TornForLong: true})
+	unheard := func(f *Input) { f.Heard = false }
+	inUse := func(f *Input) { f.Held, f.HeldInUse = true, true }
+	recovered := func(f *Input) { f.Recovered = true }
+	runRows(t, []row{
+		{"heard", tree, unscanned, recovers},
+		{"unheard", tree, all(unscanned, unheard), "scan logs"},
+		{"unheard, for another program", tree, all(own, unheard), recovers},
+		{"unheard and damaged", tree, all(unscanned, damaged, unheard), "say:err-replay-stop; scan logs"},
+		{"intact", tree, intact, "start logging log-000000003-b"},
+		{"intact and in use", tree, all(intact, unheard, inUse), "start logging log-000000003-b"},
+		{"intact, but short", longerCopy, intact, "recover up to log-000000002-b,70 force=false"},
+		{"short after a forced recovery", longerCopy, all(unscanned, recovered), "start logging log-000000003-b"},
+		{"torn", tree, all(torn, unheard), "say:inf-primary"},
+		{"torn for long", tree, all(tornForLong, unheard), "say:inf-primary"},
+		{"torn and in use", tree, all(torn, unheard, inUse), "say:inf-primary"},
+		{"torn for long and in use", tree, all(tornForLong, unheard, inUse), recovers},
+		{"torn and heard", tree, torn, recovers},
+		{"torn, and a member has more", longerCopy, torn, "recover up to log-000000002-b,70 force=false"},
+	})
+}

@@ -1,0 +1,47 @@
+package status
+
+import (
+	"fmt"
+	"math"
+	"time"
+
+	"mars/cluster/model/failover"
+	"mars/cluster/model/remote"
+	"mars/internal/format/schema"
+	"mars/internal/format/wording"
+)
+
+// This file has what status tells about automatic failover although it is no present problem.
+
+// notableAlone is the time without a standby that status mentions. The first enrolment, or a handover, takes less.
+const notableAlone = 5 * time.Second
+
+// noStandbyShare returns the share of the last day in which a record has had no standby.
+func noStandbyShare(v *View, record schema.RoleRecord) float64 {
+	if record.Alone.Until == 0 && record.Holder != "" { // release 0.5 has made the last change
+		record.Alone.Until = schema.Role.Of(v.Res, record.Holder).Read(v.Tree).Stamp
+	}
+	return failover.TimeAlone(record, v.Now).Round(time.Second).Seconds() / failover.AloneWindow.Seconds()
+}
+
+// AloneText tells for which share of the last day no standby has existed; "" if that is negligible.
+func AloneText(r *FindingAutoFailoverReport) string {
+	seconds := math.Round(r.NoStandbyShare * failover.AloneWindow.Seconds())
+	if seconds < notableAlone.Seconds() {
+		return ""
+	}
+	return fmt.Sprintf("had no standby for %.2f %% of the last day (%s)", 100*r.NoStandbyShare, wording.RoughSpan(seconds))
+}
+
+// lacksFormerUser reports whether the holder has taken over a device that was in use, and serves it to no user.
+func lacksFormerUser(v *View, record schema.RoleRecord) bool {
+	last, automatic := failover.AutomaticOf(record)
+	serves := v.Is(schema.IsPrimary, record.Holder) && !v.Silent(record.Holder)
+	return automatic && last.InUse && serves && !remote.HasUser(v.Tree, v.Res, record.Holder)
+}
+
+// MissingUserNote returns the note of status about the resources with UserMissing.
+func MissingUserNote(resources []string) string {
+	return "the device of " + wording.List(resources) + " was in use before the failover, and is unused now: " +
+		"start the application on the new primary"
+}

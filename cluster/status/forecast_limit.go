@@ -1,0 +1,50 @@
+package status
+
+import (
+	"mars/internal/format/schema"
+	"mars/symlinktree"
+)
+
+// limitingCommand returns the command whose limit on the primary the logs for a member use up; "" if there is none.
+func limitingCommand(v *View, primary, member string, members []string) string {
+	if relay := schema.Relay.Of(v.Res, member).Get(v.Tree); relay != "" {
+		member = relay
+	}
+	var ofResource int64
+	for _, m := range members {
+		ofResource += directRate(v, v.Res, primary, m)
+	}
+	if usesUp(ofResource, schema.ResourceTrafficLimit.Of(v.Res, primary, "log").Get(v.Tree)) {
+		return "set-resource-traffic-limit"
+	}
+
+	limit, hasOwn := schema.PeerTrafficLimit.Of(primary, "log", member).Lookup(v.Tree)
+	if !hasOwn {
+		limit = schema.TrafficLimit.Of(primary, "log").Get(v.Tree)
+	}
+	if limit <= 0 {
+		return ""
+	}
+	var toPeer int64
+	for _, r := range symlinktree.Resources(v.Tree) {
+		toPeer += directRate(v, r, primary, member)
+	}
+	if usesUp(toPeer, limit) {
+		return "set-traffic-limit"
+	}
+	return ""
+}
+
+// directRate returns the bytes per second that a member with a backlog fetches from the primary itself.
+func directRate(v *View, r symlinktree.Resource, primary, member string) int64 {
+	if schema.Relay.Of(r, member).Exists(v.Tree) {
+		return 0
+	}
+	return schema.Backlog.Of(r, primary, member).Get(v.Tree).Fetched
+}
+
+// usesUp reports whether a measured rate in bytes comes close to a limit in KiB.
+func usesUp(rate, limit int64) bool {
+	const share = 0.8
+	return limit > 0 && float64(rate)/1024 >= share*float64(limit)
+}

@@ -1,0 +1,113 @@
+package status
+
+import (
+	"cmp"
+
+	"mars/cluster/model/service"
+	"mars/cluster/model/trust"
+	"mars/internal/format/schema"
+)
+
+// FindingServiceReport tells where the application of a resource runs, and which members could not run it.
+type FindingServiceReport struct {
+	Host    string            `json:"host"`    // the designated primary; empty if there is none
+	State   string            `json:"state"`   // running, unhealthy, starting, stopping, stopped, failed, stuck, held, dormant or unknown
+	Cause   string            `json:"cause"`   // of the state; can be empty
+	Mounts  []string          `json:"mounts"`  // the mount points
+	Units   []string          `json:"units"`   // in the order of their start
+	Address string            `json:"address"` // on Host; empty if it has none
+	Unfit   map[string]string `json:"unfit"`   // why each of these members could not run it
+}
+
+// The states that a FindingServiceReport has beside those of schema.ServiceState.
+const (
+	serviceUnhealthy schema.ServiceState = "unhealthy" // all parts are up, but one fails its health test
+	serviceHeld      schema.ServiceState = "held"
+	serviceDormant   schema.ServiceState = "dormant"
+	serviceUnknown   schema.ServiceState = "unknown"
+)
+
+// Service returns nil for a resource that has neither keys nor templates.
+func Service(v *View, members []string) *FindingServiceReport {
+	spec := service.Wanted(v.Tree, v.Res)
+	template := schema.StartUnit.Of(v.Res).Get(v.Tree)
+	if !spec.Exists() && template == "" {
+		return nil
+	}
+	r := &FindingServiceReport{Host: v.Designated(), Mounts: []string{}, Units: append([]string{}, spec.Units...), Unfit: map[string]string{}}
+	if !spec.Exists() {
+		r.Units = []string{template}
+	}
+	for _, volume := range spec.Volumes {
+		if volume.Path != "" {
+			r.Mounts = append(r.Mounts, volume.Path)
+		}
+	}
+	if address := spec.On(v.Tree, r.Host).Address; address.IsValid() {
+		r.Address = address.Addr().String()
+	}
+	for _, m := range members {
+		why := service.WhyUnfit(v.Tree, v.Res, m)
+		if m != r.Host {
+			why = cmp.Or(why, service.FaultOf(v.Tree, v.Res, m))
+		}
+		if why != "" && !trust.IsBackup(v.Tree, m) && !v.Silent(m) {
+			r.Unfit[m] = why
+		}
+	}
+	state, cause := serviceState(v, spec)
+	r.State = string(state)
+	r.Cause = cause
+	return r
+}
+
+func serviceState(v *View, spec service.Spec) (state schema.ServiceState, cause string) {
+	primary := v.Designated()
+	_, reports := schema.Service.Of(v.Res, primary).Lookup(v.Tree)
+	switch {
+	case spec.Exists() && service.IsDormant(v.Tree, v.Res):
+		return serviceDormant, "no member allows it"
+	case primary == "":
+		return schema.ServiceStopped, "no primary is designated"
+	case v.Silent(primary):
+		return serviceUnknown, "marsd does not answer"
+	case !spec.Exists() && !reports:
+		return serviceUnknown, "marsd does not report on it"
+	}
+	state, cause = service.StateOn(v.Tree, v.Res, primary)
+	if fault := service.FaultOf(v.Tree, v.Res, primary); fault != "" && state == schema.ServiceRunning {
+		return serviceUnhealthy, fault
+	}
+	if spec.IsHeld() && state != schema.ServiceFailed {
+		if spec.Hold.Reason == schema.HoldArchive {
+			return serviceHeld, "it waits for the restore of its data"
+		}
+		return serviceHeld, "it waits for marsadm start-service"
+	}
+	return state, cause
+}
+
+// Runs reports whether all parts of the service are up on Host, and pass their health tests.
+func (r *FindingServiceReport) Runs() bool { return r.is(schema.ServiceRunning) }
+
+func (r *FindingServiceReport) is(state schema.ServiceState) bool { return r.State == string(state) }
+
+// String tells where the service runs, or why it does not.
+func (r *FindingServiceReport) String() string {
+	verbs := map[schema.ServiceState]string{
+		schema.ServiceRunning: "runs",
+		schema.ServiceFailed:  "has failed",
+		serviceUnknown:        "has an unknown state",
+	}
+	text := "the service " + cmp.Or(verbs[schema.ServiceState(r.State)], "is "+r.State)
+	if r.Host != "" && !r.is(serviceDormant) {
+		text += " on " + r.Host
+	}
+	if r.Runs() && r.Address != "" && r.Unfit[r.Host] == "" { // else it can have the address of former keys
+		text += " at " + r.Address
+	}
+	if r.Cause != "" {
+		text += ": " + r.Cause
+	}
+	return text
+}

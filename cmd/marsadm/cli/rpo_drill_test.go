@@ -1,0 +1,26 @@
+package cli
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"mars/cluster/status"
+)
+
+func TestPassHidesNoFailureOfAnotherMember(t *testing.T) {
+	now := time.Unix(1_800_000_000, 0)
+	r := RPOResource{Drill: &RPOTest{Time: now.Add(-time.Hour), Host: "c", Passed: true}}
+	r.addRehearsal([]status.RehearsalReport{{Host: "c", Passed: true, Age: 3600}, {Host: "b", Age: 7200}}, now)
+	if r.Drill.Passed || r.Drill.Host != "b" {
+		t.Errorf("%+v", r.Drill)
+	}
+}
+
+func TestWorstNamesTheTimeWithoutACopy(t *testing.T) {
+	r := RPOResource{Worst: new(2.0), WorstBefore: new(time.Unix(0, 0)), P99: new(2.0), NoCopy: 5 * 3600}
+	lines := r.riskLines()
+	if r.worstText() != "no copy; else 2 s" || !lines[0].Bad || !strings.HasPrefix(lines[0].Text, "worst: no copy for 5 h") {
+		t.Errorf("%q, %+v", r.worstText(), lines)
+	}
+}

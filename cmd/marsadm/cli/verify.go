@@ -1,0 +1,150 @@
+package cli
+
+import (
+	"context"
+	"time"
+
+	"mars/cluster/admin"
+	"mars/cluster/command/ops"
+	"mars/cluster/model/setting"
+	"mars/cluster/status"
+	"mars/internal/format/schema"
+)
+
+var (
+	optRepair   = switchOption(option{name: "repair", strict: true, help: "correct the sectors whose right content is known"})
+	optFromHost = textOption(option{name: "from", value: "HOST", nonEmpty: true, strict: true, complete: hostNames,
+		help: "with --repair: the member with the right copy"})
+	optKept = textOption(option{name: "kept", value: "NUMBER", nonEmpty: true, strict: true,
+		help: "with --from: restore the sectors of that host that repair NUMBER has overwritten"})
+)
+
+func verifyVerbs() []verb {
+	return []verb{{
+		name: "verify", args: "RES", suggestFor: "scrub compare",
+		help: "scrub: compare the disks of all members while the device is in use; --repair corrects them",
+		about: "Each member reads its disk at the same log position. The command waits for the result without a time " +
+			"limit unless --timeout is given; --watch shows the progress, --no-wait only starts it. Exit code 0: all " +
+			"copies are equal; 4: a copy differs or is unreadable, or all copies have changed without a write; 5: a " +
+			"member or a backup target was not compared. --repair writes the right content, also on the primary: that " +
+			"of the last scrub if the range was not written since, or else that of the majority, or else that of the " +
+			"copy that agrees with the log. If none of these decides, no copy changes, and the exit code is 4. The " +
+			"same holds if a disk that differs was changed while it was closed. With " +
+			"--repair --from HOST that member always wins, and with --repair --force the primary. Only these accept " +
+			"a change of all copies. The repair keeps the overwritten sectors, and prints the command with --kept " +
+			"that chooses them instead.",
+		example: "marsadm verify r0 --watch",
+		options: uses(optRepair, optFromHost, optKept, optWatch.withHelp("show the progress (2)")),
+		res:     oneRes, json: true, unlimited: true, each: verify,
+	}, {
+		name: "verify-stop", args: "RES",
+		help:    "cancel the running scrub",
+		about:   "The members remove their snapshots. Differences that were found stay reported.",
+		example: "marsadm verify-stop r0",
+		res:     oneRes, each: call((*admin.Client).StopVerify),
+	}, setVerb(setting.VerifyInterval, setVerifyInterval, verb{
+		help: "schedule a regular scrub, for example every 7d; 0 = never",
+		about: "INTERVAL is a duration such as 12h or 7d, or a number of seconds. The primary starts a scrub when " +
+			"the last one is that old, or at once if there was none. A scheduled scrub repairs nothing. A copy that " +
+			"has not been proven equal for two intervals raises a warning.",
+		example:  "marsadm set-verify-interval r0 7d",
+		complete: offer("0", "1d", "7d", "30d"),
+	}), getVerb(setting.VerifyInterval.Row, verb{
+		help:    "print the scrub interval in seconds",
+		about:   "0 means that no scrub is scheduled.",
+		example: "marsadm get-verify-interval r0",
+	})}
+}
+
+func verify(ctx context.Context, j *job) error {
+	j.liftTimeout()
+	if optKept.of(j) != "" {
+		return ops.RestoreKept(ctx, j.Session, optKept.of(j), optFromHost.of(j))
+	}
+	result, err := j.client().Verify(ctx, string(j.Res), admin.VerifyOptions{Options: j.options(), Repair: optRepair.of(j), From: optFromHost.of(j)})
+	j.followInterval = 0 // there is no copy to follow
+	if j.result != nil && result.Copies != nil {
+		resultMu.Lock()
+		defer resultMu.Unlock()
+		j.result.Verify = append(j.result.Verify, verifyJSON(string(j.Res), result.Copies))
+	}
+	return err
+}
+
+// verifyReport is the result for one resource as `verify --json` shows it.
+type verifyReport struct {
+	Resource string       `json:"resource"`
+	Copies   []copyReport `json:"copies"`
+}
+
+// copyReport is admin.Copy as `verify --json` shows it.
+type copyReport struct {
+	Host      string                 `json:"host"`
+	Outcome   string                 `json:"outcome"`
+	Reason    string                 `json:"reason"`
+	Text      string                 `json:"text"`
+	Different int64                  `json:"different_bytes"`
+	Ranges    []schema.VerifiedRange `json:"ranges"`
+	Repaired  int64                  `json:"repaired_bytes"`
+}
+
+func verifyJSON(res string, copies []admin.Copy) verifyReport {
+	r := verifyReport{Resource: res}
+	for _, c := range copies {
+		ranges := []schema.VerifiedRange{}
+		for _, g := range c.Ranges {
+			ranges = append(ranges, schema.VerifiedRange{Off: g.Offset, Len: g.Length, Device: g.Device})
+		}
+		r.Copies = append(r.Copies, copyReport{c.Host, c.Outcome, c.Reason, c.Text, c.Different, ranges, c.Repaired})
+	}
+	return r
+}
+
+func setVerifyInterval(ctx context.Context, j *job, interval time.Duration) error {
+	return errorOf(j.client().SetVerifyInterval(ctx, string(j.Res), interval, j.options()))
+}
+
+// verified writes when each copy was last proven equal.
+func (p *page) verified(list []status.ResourceSummary) {
+	t := table{page: p, head: []string{"RESOURCE", "COPY", "PROVEN EQUAL", "LAST VERIFY"}}
+	for _, r := range list {
+		if r.Verify == nil {
+			continue
+		}
+		name := r.Resource
+		for _, c := range r.Verify.Copies {
+			t.add(cell{name, ""}, cell{c.Host, ""}, proofCell(c), outcomeCell(c))
+			name = ""
+		}
+	}
+	if len(t.rows) > 0 {
+		p.b.WriteString("\n")
+		t.write()
+	}
+}
+
+func proofCell(c schema.VerifiedCopy) cell {
+	out := cell{"never", ""}
+	if c.EqualAge != nil {
+		out.text = schema.Days(*c.EqualAge, span) + " ago"
+	}
+	if c.Overdue {
+		out.colour = yellow
+	}
+	return out
+}
+
+// outcomeCell describes the last scrub of a copy in a few words. The problems above the table have the ranges.
+func outcomeCell(c schema.VerifiedCopy) cell {
+	switch {
+	case c.Defect != nil && c.Defect.Kind == schema.DefectUnreadable:
+		return cell{size(c.Defect.Unreadable) + " unreadable", red}
+	case c.Defect != nil:
+		return cell{size(c.Defect.Bytes) + " differ", red}
+	case c.Outcome == schema.CopyEqual || c.Outcome == schema.CopyRepaired:
+		return cell{c.Text, green}
+	case c.Reason != "":
+		return cell{"not compared: " + string(c.Reason), yellow}
+	}
+	return cell{c.Text, ""}
+}
